@@ -3,7 +3,7 @@
 use crate::types::{KeyspaceId, Shard};
 use std::collections::BTreeMap;
 
-/// See the module. It iterates in the order of shards.
+/// A map with shards as keys, which iterates in their order.
 #[derive(Debug)]
 pub struct ShardMap<T>(BTreeMap<KeyspaceId, Vec<Option<T>>>);
 

@@ -11,7 +11,6 @@ use crate::types::Instant;
 const NS_PER_US: u64 = 1000;
 const NS_PER_S: u64 = 1_000_000_000;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Meter {
     /// The clocks of requests and of bytes, in nanoseconds.

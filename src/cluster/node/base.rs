@@ -13,7 +13,6 @@ use crate::wire::peer::{PeerReply, PeerRequest, TimeLeft};
 /// The request id of messages whose reply needs no row.
 pub const NO_ROW: RequestId = RequestId(0);
 
-/// See the module.
 #[derive(Debug)]
 pub struct Base {
     /// The time of the input being handled.

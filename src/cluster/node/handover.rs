@@ -11,7 +11,6 @@ use crate::types::{Instant, SectorId};
 use crate::wire::manager::{Arrived, NodeToManager};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Handover {
     /// The complete streams of this node's own slots, and when each was first found complete.

@@ -12,7 +12,6 @@ const DISK_STALL_MS: u64 = 5000;
 /// Most time that one sample adds, in milliseconds. A longer gap means that the process was paused.
 const STEP_MS_MAX: u64 = 2 * REPORT_MS;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Lasting {
     sampled_at: Instant,

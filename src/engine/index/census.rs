@@ -18,7 +18,6 @@ pub const FIRST_UNCOUNTED: KeyspaceId = KeyspaceId(0x4000);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Expiry(u32);
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Census {
     live: u64,

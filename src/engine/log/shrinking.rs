@@ -10,7 +10,6 @@ const SHRINK_SHARE: u64 = 64;
 /// A few rounds of reaping.
 const PATIENCE_MS: u64 = 3000;
 
-/// See the module.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Shrinking {
     /// The live bytes from which the next loss is counted.

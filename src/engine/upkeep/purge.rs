@@ -16,7 +16,6 @@ use crate::ring::Durability;
 use crate::types::{Shard, Stamp};
 use smallvec::SmallVec;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Purge {
     /// Segments that begin before this log position must go; 0 without a purge.

@@ -15,7 +15,6 @@ use crate::ring::Durability;
 use crate::types::{KeyspaceId, SectorId};
 use std::collections::BTreeSet;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Reclaim {
     /// Keyspaces that are dropped for good. Compaction may forget their shards' state records.

@@ -8,7 +8,7 @@ use crate::types::{ConnId, Key, RequestId};
 /// The pseudo-connection on which the node answers their reads and writes. No real one has this id.
 pub const CONN: ConnId = ConnId(u64::MAX - 1);
 
-/// See the module.
+/// A request from the Redis port to the node in its own process.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LocalRequest {
     /// Reads and writes, each with the default timeout.

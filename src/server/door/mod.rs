@@ -33,7 +33,6 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 
-/// See the module.
 pub(super) struct Door {
     /// `None` without `--tls`.
     passwords: Option<Passwords>,

@@ -23,7 +23,6 @@ pub(super) enum Told {
 /// When a command was sent, and when it was answered, in microseconds.
 type Span = (u64, u64);
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Checks {
     report: RedisReport,

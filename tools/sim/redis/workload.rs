@@ -49,7 +49,6 @@ pub(super) enum Op {
     Exec(u64),
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Workload {
     rng: Rng,

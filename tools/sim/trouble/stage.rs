@@ -18,7 +18,6 @@ pub(super) const KEYSPACE: &str = "strong";
 const SECTORS: u16 = 16;
 const TUNING: Tuning = Tuning { cache_bytes: 1 << 20, segment_bytes: 1 << 20, ..Tuning::SMALL };
 
-/// See the module.
 pub(super) struct Stage {
     pub(super) world: World,
     pub(super) rng: Rng,

@@ -5,7 +5,6 @@ use crate::sim::process::{ProcId, Running};
 use crate::types::{Fence, NodeId};
 use std::collections::BTreeMap;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Absences {
     /// The highest fence that a node enforced when it reaped.

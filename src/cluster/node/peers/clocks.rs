@@ -11,7 +11,6 @@ use crate::register::ClusterTime;
 use crate::types::{Instant, NodeId, Now, WallMs};
 use std::collections::BTreeMap;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Clocks {
     /// The manager is node 0.

@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 /// How long a computed delay is cached.
 const DELAY_HOLDS_MS: u64 = 1;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Hedges {
     paces: BTreeMap<NodeId, Pace>,

@@ -3,7 +3,6 @@
 use crate::limits::{GOSSIP_MS, WATCH_MS};
 use crate::types::Instant;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Schedule {
     /// None before the first check.

@@ -32,7 +32,7 @@ pub const FIRST_SHELF: Shard = (KeyspaceId(DEBTS), SectorId(0));
 /// The lowest shelf of copies. They follow all debts.
 const FIRST_COPY_SHELF: Shard = (KeyspaceId(COPIES), SectorId(0));
 
-/// See the module.
+/// How a hint stands for its write: as a copy of the object, or as a debt.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum HintKind {
     Copy,

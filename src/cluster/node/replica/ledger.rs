@@ -5,7 +5,6 @@ use crate::limits::HINT_OVERHEAD_BYTES;
 use crate::types::{NodeId, Shard};
 use std::collections::BTreeMap;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Ledger {
     owed: BTreeMap<NodeId, Owed>,

@@ -63,7 +63,6 @@ use trust::Trust;
 use twox_hash::XxHash3_64;
 use vote::Voter;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Replica {
     pub engine: Engine,

@@ -18,7 +18,6 @@ use crate::limits::{
 use crate::mutant::{Mutant, Planted};
 use crate::types::Instant;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Admission {
     planted: Planted,

@@ -29,7 +29,6 @@ use statistics::Statistics;
 pub use statistics::{Served, StrongCounts};
 use std::collections::BTreeMap;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Traffic {
     pub freshness: Freshness,

@@ -42,7 +42,6 @@ const REST_EVERY_MS_MIN: u64 = 500;
 /// timers that fire a millisecond or two late, the second also for rests.
 const CREDIT_US: (u64, u64) = (10_000, 2 * TRANSFER_REST_MS * 1000);
 
-/// See the module.
 #[derive(Debug)]
 pub struct Pace {
     /// The adaptive rate.

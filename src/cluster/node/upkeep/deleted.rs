@@ -9,7 +9,6 @@ use crate::node::env::Env;
 use crate::node::replica::kind_of;
 use crate::types::{Instant, KeyspaceId, SectorId};
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Deleted {
     is_busy: bool,

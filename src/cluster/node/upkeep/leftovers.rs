@@ -18,7 +18,6 @@ use crate::node::io::Output;
 use crate::node::replica::FIRST_SHELF;
 use crate::types::{Epoch, Health, Instant, NodeId, Shard};
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Leftovers {
     look_at: Instant,

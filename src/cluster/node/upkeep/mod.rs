@@ -38,7 +38,6 @@ use leftovers::Leftovers;
 use reaping::Reaping;
 use transfer::Transfers;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Upkeep {
     pub transfers: Transfers,

@@ -19,7 +19,6 @@ use crate::wire::{decode_table, encode_table, table_sum};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// See the module.
 #[derive(Debug)]
 pub struct View {
     /// 0 before the node has joined.

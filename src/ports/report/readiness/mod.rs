@@ -38,7 +38,6 @@ pub struct Verdict {
     pub note: Option<String>,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Readiness {
     started: Option<Instant>,

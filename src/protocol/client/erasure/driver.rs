@@ -63,7 +63,7 @@ pub struct Eraser {
     doing: Doing,
 }
 
-/// See the module.
+/// The step that an erasure is at.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
     Keys,

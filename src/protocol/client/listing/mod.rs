@@ -35,7 +35,7 @@ pub struct ListedKey {
     pub value_bytes: usize,
 }
 
-/// See the module.
+/// The merge of all nodes' key lists, in their common order.
 #[derive(Debug)]
 pub struct Merge {
     is_strong: bool,

@@ -7,7 +7,6 @@ use crate::version::Object;
 use smallvec::SmallVec;
 use std::borrow::Cow;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Copies {
     /// Distinct objects. There is nearly always just one.

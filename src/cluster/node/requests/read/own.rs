@@ -9,7 +9,7 @@ use crate::node::env::Env;
 use crate::node::pending::Owner;
 use crate::types::NodeId;
 
-/// See the module.
+/// How far the coordinator has got in reading its own copy.
 #[derive(Debug, Default)]
 pub(super) enum Own {
     /// There is none, it is unreadable, or this node is no owner.

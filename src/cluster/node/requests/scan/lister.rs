@@ -13,7 +13,6 @@ use crate::wire::peer::{CopyPage, KeyCopy, Position, Refusal, Scan};
 /// More keys than ever share a sector and a tag of 32 bits.
 const SAME_TAG_KEYS: usize = 64;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Lister {
     /// The hash roots at which shards had only tombstones. FLUSHDB leaves many, and the next one need not walk them.

@@ -25,7 +25,6 @@ use twox_hash::XxHash3_64;
 #[derive(Debug, Default)]
 pub(super) struct Leads(ShardMap<Lead>);
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Lead {
     /// The configuration under which the term began.

@@ -25,7 +25,6 @@ use crate::version::{Few, Object};
 use crate::wire::client::Provenance;
 use crate::wire::peer::{Motion, Step, StepReply};
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Queue {
     pub(super) shard: Shard,

@@ -16,7 +16,6 @@ use crate::types::{Instant, KeyspaceId, SectorId, Shard};
 use crate::wire::peer::Address;
 use std::collections::VecDeque;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
     pub(super) look_at: Instant,

@@ -26,7 +26,6 @@ const ROOTS_AT_ONCE: usize = 128;
 /// Keys fetched at once. With long keys the request is as large as its reply.
 const FETCHED_AT_ONCE: usize = 256;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Exchange {
     pub(super) peer: NodeId,

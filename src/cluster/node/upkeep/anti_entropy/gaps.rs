@@ -14,7 +14,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The pause between two exchanges with one owner. It leaves the regular rounds a turn, however many hints are dropped.
 const AGAIN_MS: u64 = 2 * COMPARE_RETRY_MS;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Gaps {
     /// By owner. This node shares each of the shards by the table of `epoch`.

@@ -38,7 +38,6 @@ use std::collections::BTreeSet;
 /// The pause while clients come first, or while a peer is about to be ready.
 const BUSY_MS: u64 = 50;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct AntiEntropy {
     look_at: Instant,

@@ -9,7 +9,6 @@ use crate::types::{Instant, NodeId, Shard};
 use crate::wire::peer::Place;
 use std::collections::BTreeMap;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Rounds {
     /// No round begins before then.

@@ -12,7 +12,7 @@ use crate::register::{is_pinned, transaction_of};
 use crate::types::{Key, Shard, Stamp, WallMs};
 use crate::wire::erasure::{Findings, State};
 
-/// See the module. The default is that of round 0, before any search.
+/// The default is the state of round 0, before any search.
 #[derive(Debug, Default)]
 pub(super) struct Search {
     pub(super) round: u32,

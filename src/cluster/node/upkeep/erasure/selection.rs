@@ -8,7 +8,6 @@ use crate::types::{Key, KeyspaceId, NodeId, SectorId, Shard};
 use crate::wire::erasure::Part;
 use std::collections::BTreeSet;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Selection {
     pub(super) keyspace: KeyspaceId,

@@ -16,7 +16,6 @@ use crate::types::{Epoch, Fence, NodeId, Shard, Stamp};
 use crate::wire::peer::{FinishedRound, PeerReply, PeerRequest, Place, ReapReply, Tenure};
 use std::collections::BTreeSet;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Batch {
     pub(super) from: Position,

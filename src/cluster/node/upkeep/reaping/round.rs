@@ -20,7 +20,6 @@ use crate::wire::peer::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Round {
     pub(super) row: RowId,

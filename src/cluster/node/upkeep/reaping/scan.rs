@@ -23,7 +23,6 @@ pub(super) type Candidates = Vec<(Place, Vec<ReapCandidate>)>;
 /// A pass of the scan, and a shard in it.
 pub(super) type Position = (u64, Shard);
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Scan {
     pass: u64,
