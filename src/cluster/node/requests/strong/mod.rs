@@ -337,9 +337,7 @@ impl Strong {
             }
             Need::Unlock(lock) => self.block(id, &lock, env),
             Need::Time => {
-                log::warn!(
-                    "keys with a lifetime wait for the cluster's time: too few clocks answer and agree"
-                );
+                log::warn!("keys with a TTL wait for the cluster's time: too few clocks answer and agree");
                 self.pause(id, env);
             }
         }
