@@ -4,6 +4,7 @@ use super::screen::{Screen, Style};
 use crate::client::{Error, ErrorKind};
 use crate::shell::console::{say, show};
 use crate::text::printable;
+use crate::wire::client::Fault;
 use std::fmt;
 use std::io;
 use std::process::ExitCode;
@@ -102,8 +103,10 @@ pub(crate) fn exit_of(error: &Error) -> Exit {
         ErrorKind::Usage => Exit::Usage,
         ErrorKind::Timeout => Exit::Unavailable,
         ErrorKind::Refused => Exit::Error,
-        ErrorKind::Failed => match error.reason {
-            Some(reason) if reason.is_cluster_fault() || reason.may_pass() => Exit::Unavailable,
+        ErrorKind::Failed => match error.rejection() {
+            Some(why) if matches!(why.fault(), Fault::Cluster | Fault::Clock) || why.may_pass() => {
+                Exit::Unavailable
+            }
             Some(_) => Exit::Error,
             // No server could be reached.
             None => Exit::Unavailable,
@@ -175,6 +178,7 @@ mod tests {
         assert_eq!(failed(ErrorKind::Failed, Some(Reason::NotServing { members: 1, needed: 3 })), 4);
         assert_eq!(failed(ErrorKind::Failed, Some(Reason::DiskFull { node: NodeId(2) })), 4);
         assert_eq!(failed(ErrorKind::Timeout, None), 4);
+        assert_eq!(failed(ErrorKind::Failed, Some(Reason::WRONG_CLOCK)), 4);
         assert_eq!(failed(ErrorKind::Unknown, Some(Reason::Unconfirmed)), 5);
         assert_eq!(failed(ErrorKind::Conflict, Some(Reason::TooManySiblings { max: 64 })), 6);
         assert_eq!(failed(ErrorKind::Usage, Some(Reason::EmptyKey)), 2);

@@ -2,7 +2,7 @@
 
 use crate::workload::OpKind;
 use gtstore::types::Instant;
-use gtstore::wire::client::Reason;
+use gtstore::wire::client::Rejection;
 use hdrhistogram::Histogram;
 
 /// The histograms' upper bound in microseconds, above the longest timeout.
@@ -78,29 +78,36 @@ impl Trouble {
     }
 
     /// Classifies a refusal of an operation of this kind.
-    pub fn of(kind: OpKind, reason: Reason) -> Self {
+    pub fn of(kind: OpKind, reason: Rejection) -> Self {
         match (reason, kind) {
-            (Reason::NoQuorum, _) => Trouble::NoQuorum,
-            (Reason::Unconfirmed, kind) if kind.writes() => Trouble::Unknown,
-            (Reason::Unconfirmed | Reason::Expired, _) => Trouble::Timeout,
-            (Reason::Overloaded, _) => Trouble::Overloaded,
-            (Reason::NotServing { .. }, _) => Trouble::NotServing,
-            (Reason::NotOwner(_), _) => Trouble::NotOwner,
-            (Reason::Stopping, _) => Trouble::Stopping,
-            (Reason::HintsFull, _) => Trouble::HintsFull,
-            (Reason::DiskFull { .. }, _) => Trouble::DiskFull,
-            (Reason::CONTENDED, _) => Trouble::Overloaded,
-            (Reason::Unreadable { .. }, _) => Trouble::Unreadable,
-            (Reason::TooManySiblings { .. }, _) => Trouble::Conflict,
+            (Rejection::NoQuorum, _) => Trouble::NoQuorum,
+            (Rejection::Unconfirmed, kind) if kind.writes() => Trouble::Unknown,
+            (Rejection::Unconfirmed | Rejection::Expired, _) => Trouble::Timeout,
+            (Rejection::Overloaded | Rejection::Contended | Rejection::OverLimit, _) => Trouble::Overloaded,
+            (Rejection::NotServing { .. }, _) => Trouble::NotServing,
+            (Rejection::NotOwner(_), _) => Trouble::NotOwner,
+            (Rejection::Stopping, _) => Trouble::Stopping,
+            (Rejection::HintsFull, _) => Trouble::HintsFull,
+            (Rejection::DiskFull { .. }, _) => Trouble::DiskFull,
+            (Rejection::Unreadable { .. }, _) => Trouble::Unreadable,
+            (Rejection::TooManySiblings { .. } | Rejection::Changed | Rejection::Held, _) => {
+                Trouble::Conflict
+            }
             (
-                Reason::EmptyKey
-                | Reason::ForeignContext
-                | Reason::HistoryFull { .. }
-                | Reason::KeyTooLong { .. }
-                | Reason::ValueTooLarge { .. }
-                | Reason::UnknownKeyspace
-                | Reason::BadQuorum { .. }
-                | Reason::NotOnDataPath,
+                Rejection::EmptyKey
+                | Rejection::ForeignContext
+                | Rejection::HistoryFull { .. }
+                | Rejection::KeyTooLong { .. }
+                | Rejection::ValueTooLarge { .. }
+                | Rejection::UnknownKeyspace
+                | Rejection::BadQuorum { .. }
+                | Rejection::WrongClock
+                | Rejection::NotStrong
+                | Rejection::BadCommand
+                | Rejection::TransactionTooLarge
+                | Rejection::ReservedKey
+                | Rejection::WrongKind
+                | Rejection::NotOnDataPath,
                 _,
             ) => Trouble::Rejected,
         }

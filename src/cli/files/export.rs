@@ -9,9 +9,10 @@ use crate::cli::options::{Export, Format};
 use crate::cli::output::{object, print_json};
 use crate::cli::progress::Progress;
 use crate::cli::{interrupt, terminal};
-use crate::client::{Error, ListedKey, Listing, Reason, Store};
+use crate::client::{Error, ListedKey, Listing, Store};
 use crate::shell::console::say;
 use crate::text::{counted, quoted};
+use crate::wire::client::Rejection;
 use crate::wire::hello::LACKS_RIGHT;
 use gtstore_client::store::{IN_FLIGHT, IN_FLIGHT_BYTES};
 use std::io::{self, IsTerminal, Write};
@@ -201,8 +202,12 @@ impl Tally {
         self.failed += 1;
         let exit = exit_of(error);
         self.exit.get_or_insert(exit);
-        // An unreadable copy affects this key only.
-        let is_lost = exit == Exit::Unavailable && !matches!(error.reason, Some(Reason::Unreadable { .. }));
+        // These do not show that the cluster is down.
+        let is_served = matches!(
+            error.rejection(),
+            Some(Rejection::Unreadable { .. } | Rejection::Contended | Rejection::OverLimit)
+        );
+        let is_lost = exit == Exit::Unavailable && !is_served;
         self.unavailable = if is_lost { self.unavailable + 1 } else { 0 };
     }
 
@@ -253,6 +258,7 @@ impl Tally {
 mod tests {
     use super::*;
     use crate::client::ErrorKind;
+    use crate::client::Reason;
 
     #[test]
     fn of_large_values_few_are_read_at_a_time() {

@@ -3,10 +3,11 @@
 use super::{Store, told, unexpected};
 use crate::client::{
     Call, ClientReply, ClientRequest, Epoch, Error, ErrorKind, Key, KeyspaceId, KeyspaceSettings, ListedKey,
-    NodeId, Provenance, Reason, Target,
+    NodeId, Provenance, Target,
 };
 use crate::limits::KEY_BYTES_MAX;
 use crate::ring::Table;
+use crate::wire::client::Rejection;
 use crate::wire::hello::LACKS_RIGHT;
 use gtstore_protocol::client::Intent;
 use gtstore_protocol::client::listing::{Merge, Page};
@@ -64,7 +65,7 @@ impl Store {
     pub fn listing(&mut self, prefix: impl AsRef<[u8]>) -> Result<Listing, Error> {
         let refused = |reason| Error::refused(Intent::Read, reason, &Provenance::default());
         if prefix.as_ref().len() > KEY_BYTES_MAX {
-            return Err(refused(Reason::KeyTooLong { max: KEY_BYTES_MAX as u32 }));
+            return Err(refused(Rejection::KeyTooLong { max: KEY_BYTES_MAX as u32 }));
         }
         let table = self.table(Target::Any)?;
         let (id, keyspace) = table

@@ -4,9 +4,10 @@
 //! it *sent* the last successful request, on a monotonic clock, and gives up a tenth early.
 
 use super::{Store, StoreOptions};
-use crate::client::{Action, Bytes, Condition, Error, ErrorKind, Provenance, Reason};
+use crate::client::{Action, Bytes, Condition, Error, ErrorKind, Provenance};
 use crate::limits::{LOCK_LEASE_MS, LOCK_POLL_MS, REQUEST_TTL_MS};
 use crate::types::Instant;
+use crate::wire::client::Rejection;
 use crate::{clock, random};
 use gtstore_protocol::client::Intent;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
@@ -183,7 +184,8 @@ impl Claim {
     /// Tries once. It reads first, because a condition that does not hold costs the cluster a write.
     fn attempt(&mut self) -> Result<Option<Grant>, Error> {
         let entry = self.store.get(&self.name)?;
-        let eventual = || Error::refused(Intent::WriteUnapplied, Reason::NOT_STRONG, &Provenance::default());
+        let eventual =
+            || Error::refused(Intent::WriteUnapplied, Rejection::NotStrong, &Provenance::default());
         let version = entry.version().ok_or_else(eventual)?;
         let sent = clock::mono();
         let fence = match entry.value() {

@@ -10,7 +10,7 @@
 use super::pending::{Owner, RowId};
 use crate::engine::{Engine, Loaded, ReadDone, ReadFault, ReadId, Wanted};
 use crate::types::Instant;
-use crate::wire::client::Reason;
+use crate::wire::client::Rejection;
 use std::collections::BTreeMap;
 
 /// All waits, by their rows.
@@ -33,7 +33,7 @@ pub struct DiskWait {
     loaded: Loaded,
     reads: Vec<ReadId>,
     /// Why a value that exists was not read.
-    refused: Option<Reason>,
+    refused: Option<Rejection>,
 }
 
 impl DiskWait {
@@ -54,11 +54,11 @@ impl DiskWait {
     }
 
     /// The values, or why the waiter has to go on without them.
-    pub fn outcome(self, now: Instant) -> Result<Loaded, Reason> {
+    pub fn outcome(self, now: Instant) -> Result<Loaded, Rejection> {
         match self.refused {
             Some(reason) if self.reads.is_empty() => Err(reason),
             None if now < self.deadline => Ok(self.loaded),
-            Some(_) | None => Err(Reason::Expired),
+            Some(_) | None => Err(Rejection::Expired),
         }
     }
 }
@@ -89,9 +89,9 @@ impl DiskWaits {
             Ok(bytes) => {
                 wait.loaded.insert(name, bytes);
             }
-            Err(ReadFault::Busy) => wait.refused = Some(Reason::Overloaded),
+            Err(ReadFault::Busy) => wait.refused = Some(Rejection::Overloaded),
             // Retrying this disk is no use; another owner's may work.
-            Err(ReadFault::Failed) => wait.refused = Some(Reason::NoQuorum),
+            Err(ReadFault::Failed) => wait.refused = Some(Rejection::NoQuorum),
             // The engine has noted it, and will not ask for the value again.
             Err(ReadFault::Missing | ReadFault::Damaged) => {}
         }

@@ -14,7 +14,7 @@ use crate::mutant::Mutant;
 use crate::ring::Durability;
 use crate::types::NodeId;
 use crate::wire::SelfReport;
-use crate::wire::client::{ClientReply, ClientRequest, Reason};
+use crate::wire::client::{ClientReply, ClientRequest, Rejection};
 use crate::wire::erasure;
 use crate::wire::local::LocalRequest;
 use crate::wire::manager::NodeToManager;
@@ -119,7 +119,7 @@ impl Node {
             PeerRequest::Forward { time_left, begin_ms, keyspace, only_recalls, relays, request } => {
                 let deadline =
                     deadline_of(TimeLeft { ttl_ms: begin_ms, ..time_left }).and(deadline_of(time_left));
-                let (to, deadline) = (ReplyTo::Forwarder(asker), deadline.ok_or(Reason::Expired));
+                let (to, deadline) = (ReplyTo::Forwarder(asker), deadline.ok_or(Rejection::Expired));
                 let meant = (keyspace, only_recalls);
                 self.requests.begin_forwarded(to, (&request, meant), relays, deadline, &mut self.env);
             }

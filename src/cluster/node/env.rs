@@ -10,7 +10,7 @@ use crate::mutant::Mutant;
 use crate::register::ClusterTime;
 use crate::ring::{Slot, Table};
 use crate::types::{Health, Instant, KeyspaceId, NodeId, Now, Room, SectorId, Shard, Stamp, WallMs};
-use crate::wire::client::Reason;
+use crate::wire::client::Rejection;
 use crate::wire::peer::PeerRequest;
 use std::sync::Arc;
 
@@ -51,14 +51,14 @@ impl Env {
 
     /// The table, if this node takes clients' requests.
     #[inline(always)]
-    pub fn serving_table(&self) -> Result<&Table, Reason> {
+    pub fn serving_table(&self) -> Result<&Table, Rejection> {
         if self.base.is_stopping {
-            return Err(Reason::Stopping);
+            return Err(Rejection::Stopping);
         }
-        let table = self.table().ok_or(Reason::NotServing { members: 0, needed: 1 })?;
+        let table = self.table().ok_or(Rejection::NotServing { members: 0, needed: 1 })?;
         if !table.is_serving() {
             let members = u16::try_from(table.present().count()).unwrap_or(u16::MAX);
-            return Err(Reason::NotServing { members, needed: table.members_min });
+            return Err(Rejection::NotServing { members, needed: table.members_min });
         }
         Ok(table)
     }

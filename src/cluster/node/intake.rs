@@ -11,7 +11,7 @@ use super::requests::{Checked, ReplyTo};
 use crate::engine::{Loaded, Prefetch};
 use crate::limits::{PREFETCHED_KEYS, REQUEST_TTL_MS};
 use crate::types::{ConnId, Instant, RequestId};
-use crate::wire::client::{DataReply, DataRequest, Reason, RequestRef};
+use crate::wire::client::{DataRequest, Rejection, RequestRef};
 use crate::wire::frame::Frame;
 use crate::wire::local;
 use crate::wire::peer::TimeLeft;
@@ -56,19 +56,23 @@ impl Node {
         &mut self,
         to: ReplyTo,
         request: &DataRequest,
-        deadline: Result<Instant, Reason>,
+        deadline: Result<Instant, Rejection>,
     ) {
         self.requests.check_and_begin(to, request, deadline, &Loaded::new(), &mut self.env);
     }
 
     /// Where a client's answer goes, and the request's deadline, unless it has waited too long in its socket.
     #[inline]
-    pub(super) fn admit(&mut self, asker: Asker, time_left: TimeLeft) -> (ReplyTo, Result<Instant, Reason>) {
+    pub(super) fn admit(
+        &mut self,
+        asker: Asker,
+        time_left: TimeLeft,
+    ) -> (ReplyTo, Result<Instant, Rejection>) {
         let (now, traffic) = (self.env.now(), &mut self.env.traffic);
         let arrival = traffic.freshness.arrival(asker.conn, now, time_left);
         let deadline = match traffic.admission.refuses(arrival) {
-            true => Err(Reason::Overloaded),
-            false => arrival.deadline.ok_or(Reason::Expired),
+            true => Err(Rejection::Overloaded),
+            false => arrival.deadline.ok_or(Rejection::Expired),
         };
         (ReplyTo::Client { asker, asked_at: now }, deadline)
     }
@@ -77,7 +81,7 @@ impl Node {
     #[inline(always)]
     fn take_in<'a>(
         &mut self,
-        (to, deadline): (ReplyTo, Result<Instant, Reason>),
+        (to, deadline): (ReplyTo, Result<Instant, Rejection>),
         request: RequestRef<'a>,
         group: &mut Group<'a>,
     ) {
@@ -87,7 +91,7 @@ impl Node {
         }
         match deadline.and_then(|deadline| Checked::new(&request, deadline, &self.env)) {
             Ok(checked) => group.push((to, request, checked)),
-            Err(reason) => to.send(DataReply::refused(reason), &mut self.env),
+            Err(reason) => to.refuse(reason, &mut self.env),
         }
         if group.len() == PREFETCHED_KEYS {
             self.begin_group(group);

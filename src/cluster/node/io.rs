@@ -4,7 +4,7 @@ use crate::engine::{DiskEvent, DiskRequest, ReadDone, ReadRequest};
 use crate::types::{ConnId, Dot, Key, NodeId, RequestId, Shard};
 use crate::version::VersionVector;
 use crate::wire::Message;
-use crate::wire::client::{ClientReply, ClientRequest, Reason};
+use crate::wire::client::{ClientReply, ClientRequest, Rejection};
 use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
 use crate::wire::local::{KeyPage, LocalRequest};
@@ -110,7 +110,7 @@ pub enum Output {
         /// The request's id.
         request: RequestId,
         /// The keys, or why they cannot be listed now.
-        page: Result<KeyPage, Reason>,
+        page: Result<KeyPage, Rejection>,
     },
     /// Close the connection of a client whose request is malformed.
     Reject {

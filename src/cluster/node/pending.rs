@@ -7,7 +7,7 @@
 use super::io::Lane;
 use crate::engine::Loaded;
 use crate::types::{Fence, Instant, NodeId, RequestId};
-use crate::wire::client::Reason;
+use crate::wire::client::Rejection;
 use crate::wire::peer::PeerReply;
 use std::collections::BTreeSet;
 
@@ -61,7 +61,7 @@ pub enum Event {
     /// The row's local write is durable.
     Durable,
     /// The values that it needs were read from the disk, or could not be.
-    Loaded(Result<Loaded, Reason>),
+    Loaded(Result<Loaded, Rejection>),
     /// A newer table was adopted. Sent to every row.
     TableChanged,
     /// Its timer fired.

@@ -109,6 +109,6 @@ pub(super) fn outcome(intent: Intent, reply: ClientReply) -> Outcome {
         DataResult::Stored { context } => Ok(Answer::Stored { context, by }),
         DataResult::Found { values, context } => Ok(Answer::Found { values, context, by }),
         DataResult::Missing { context } => Ok(Answer::Missing { context, by }),
-        DataResult::Refused(reason) => Err(Error::refused(intent, reason, &by)),
+        DataResult::Refused(reason) => Err(Error::refused(intent, reason.into(), &by)),
     }
 }

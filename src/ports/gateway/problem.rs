@@ -1,9 +1,9 @@
 //! Error responses: `application/problem+json` (RFC 9457) with a machine-readable code.
 
 use super::http::{Fault, Response};
-use crate::client::{Error, ErrorKind, Reason};
+use crate::client::{Error, ErrorKind};
 use crate::report::json::object;
-use crate::wire::client::Provenance;
+use crate::wire::client::{Provenance, Rejection};
 use serde_json::Value;
 
 /// The message for a read whose values do not fit in memory.
@@ -63,7 +63,7 @@ pub(super) fn too_late() -> Response {
 /// The cluster has no storage nodes yet.
 pub(super) fn no_nodes() -> Error {
     let text = "the cluster has no storage nodes yet; nothing was done: start some with gtstore-storage";
-    let reason = Some(Reason::NotServing { members: 0, needed: 1 });
+    let reason = Some(Rejection::NotServing { members: 0, needed: 1 }.into());
     Error { reason, ..Error::new(ErrorKind::Failed, text) }
 }
 
@@ -104,7 +104,7 @@ fn counted([answered, fallbacks, needed, slots]: [u8; 4]) -> Vec<(&'static str, 
 
 /// The HTTP status and error code of a failed call.
 pub(super) fn status_of(error: &Error) -> (u16, &'static str) {
-    match (error.kind, error.reason) {
+    match (error.kind, error.rejection()) {
         // Regardless of the last reason, an earlier attempt may have been applied.
         (ErrorKind::Unknown, _) => (504, "unknown_outcome"),
         (ErrorKind::Timeout, _) => (504, "timeout"),
@@ -116,32 +116,33 @@ pub(super) fn status_of(error: &Error) -> (u16, &'static str) {
     }
 }
 
-fn status_of_reason(reason: Reason) -> (u16, &'static str) {
+fn status_of_reason(reason: Rejection) -> (u16, &'static str) {
     match reason {
-        Reason::CHANGED => (412, UNMET),
-        Reason::CONTENDED => (503, "contended"),
-        Reason::HELD => (409, "held"),
-        Reason::TRANSACTION_TOO_LARGE => (413, "transaction_too_large"),
-        Reason::RESERVED_KEY => (400, "reserved_key"),
-        Reason::WRONG_KIND => (409, "wrong_kind"),
-        Reason::NOT_STRONG | Reason::BAD_COMMAND => (400, "bad_request"),
-        Reason::WRONG_CLOCK => (503, "wrong_clock"),
-        Reason::NotServing { .. } => (503, "not_serving"),
-        Reason::NoQuorum | Reason::NotOwner(_) | Reason::NotOnDataPath => (503, "no_quorum"),
-        Reason::Stopping => (503, "stopping"),
-        Reason::HintsFull => (503, "hints_full"),
-        Reason::DiskFull { .. } => (503, "disk_full"),
-        Reason::Unreadable { .. } => (503, "unreadable"),
-        Reason::Unconfirmed => (504, "unknown_outcome"),
-        Reason::Expired => (504, "timeout"),
-        Reason::Overloaded => (429, "overloaded"),
-        Reason::KeyTooLong { .. } => (413, "key_too_long"),
-        Reason::ValueTooLarge { .. } => (413, "value_too_large"),
-        Reason::TooManySiblings { .. } => (409, "too_many_siblings"),
-        Reason::EmptyKey => (400, "empty_key"),
-        Reason::ForeignContext => (400, "foreign_context"),
-        Reason::HistoryFull { .. } => (503, "history_full"),
-        Reason::UnknownKeyspace => (404, UNKNOWN_KEYSPACE),
-        Reason::BadQuorum { .. } => (400, "bad_quorum"),
+        Rejection::Changed => (412, UNMET),
+        Rejection::Contended => (503, "contended"),
+        Rejection::Held => (409, "held"),
+        Rejection::TransactionTooLarge => (413, "transaction_too_large"),
+        Rejection::ReservedKey => (400, "reserved_key"),
+        Rejection::WrongKind => (409, "wrong_kind"),
+        Rejection::NotStrong | Rejection::BadCommand => (400, "bad_request"),
+        Rejection::WrongClock => (503, "wrong_clock"),
+        Rejection::NotServing { .. } => (503, "not_serving"),
+        Rejection::NoQuorum | Rejection::NotOwner(_) | Rejection::NotOnDataPath => (503, "no_quorum"),
+        Rejection::Stopping => (503, "stopping"),
+        Rejection::HintsFull => (503, "hints_full"),
+        Rejection::DiskFull { .. } => (503, "disk_full"),
+        Rejection::Unreadable { .. } => (503, "unreadable"),
+        Rejection::Unconfirmed => (504, "unknown_outcome"),
+        Rejection::Expired => (504, "timeout"),
+        Rejection::Overloaded => (429, "overloaded"),
+        Rejection::OverLimit => (429, "over_limit"),
+        Rejection::KeyTooLong { .. } => (413, "key_too_long"),
+        Rejection::ValueTooLarge { .. } => (413, "value_too_large"),
+        Rejection::TooManySiblings { .. } => (409, "too_many_siblings"),
+        Rejection::EmptyKey => (400, "empty_key"),
+        Rejection::ForeignContext => (400, "foreign_context"),
+        Rejection::HistoryFull { .. } => (503, "history_full"),
+        Rejection::UnknownKeyspace => (404, UNKNOWN_KEYSPACE),
+        Rejection::BadQuorum { .. } => (400, "bad_quorum"),
     }
 }

@@ -7,12 +7,12 @@ use super::keys::{json, known_by, other_answer, ttl_ms};
 use super::params::{Params, Terms};
 use super::problem::{UNMET, failed, json_problem, problem, wrong};
 use super::{Answered, Next, upload};
-use crate::client::{Answer, Call, Context, Error, Intent, Item, Provenance, Reason};
+use crate::client::{Answer, Call, Context, Error, Intent, Item, Provenance};
 use crate::limits::VALUE_BYTES_MAX;
 use crate::report::json::{json_effect, object};
 use crate::text::json_bytes;
 use crate::types::Key;
-use crate::wire::client::{Action, Command, Condition, Effect, Status};
+use crate::wire::client::{Action, Command, Condition, Effect, Rejection, Status};
 use serde_json::{Map, Value};
 
 /// The answer to a command.
@@ -108,7 +108,7 @@ pub(super) fn call(command: &Command, item: Item) -> Result<Call, Error> {
     let old = if let Condition::Value(old) = &command.condition { old.len() } else { 0 };
     let new = if let Action::Put(new) | Action::Append(new) = &command.action { new.len() } else { 0 };
     if old + new > VALUE_BYTES_MAX {
-        let reason = Reason::ValueTooLarge { max: u32::try_from(VALUE_BYTES_MAX).unwrap_or(u32::MAX) };
+        let reason = Rejection::ValueTooLarge { max: u32::try_from(VALUE_BYTES_MAX).unwrap_or(u32::MAX) };
         return Err(Error::refused(Intent::WriteUnapplied, reason, &Provenance::default()));
     }
     Ok(command.call(item))

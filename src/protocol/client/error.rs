@@ -1,7 +1,9 @@
 //! The error of a call: a kind that says whether a write was applied, and a message that says what failed, how
 //! many replicas replied, and what to do next.
 
-use crate::wire::client::{Outcome, Provenance, Reason, Retry, TraceStep, TransactionId, collection_in};
+use crate::wire::client::{
+    Fault, Outcome, Provenance, Reason, Rejection, Retry, TraceStep, TransactionId, v1::collection_in,
+};
 use std::fmt;
 
 /// How a call failed, and whether a write may have been applied.
@@ -76,31 +78,27 @@ impl Error {
 
     /// The error for a server's refusal.
     #[doc(hidden)]
-    pub fn refused(intent: Intent, reason: Reason, by: &Provenance) -> Self {
+    pub fn refused(intent: Intent, reason: Rejection, by: &Provenance) -> Self {
+        let is_usage = reason.fault() == Fault::Caller;
         let kind = match (intent, reason.outcome()) {
             (Intent::WriteMaybeApplied, _) | (Intent::WriteUnapplied, Outcome::Unknown) => ErrorKind::Unknown,
             (Intent::Read, Outcome::Unknown) => ErrorKind::Timeout,
-            (Intent::Read, Outcome::Failed) if reason == Reason::Expired => ErrorKind::Timeout,
+            (Intent::Read, Outcome::Failed) if reason == Rejection::Expired => ErrorKind::Timeout,
             (Intent::Read | Intent::WriteUnapplied, Outcome::Conflict) => ErrorKind::Conflict,
-            (Intent::Read | Intent::WriteUnapplied, Outcome::Failed) => {
-                if reason.is_caller_fault() {
-                    ErrorKind::Usage
-                } else {
-                    ErrorKind::Failed
-                }
-            }
+            (Intent::Read | Intent::WriteUnapplied, Outcome::Failed) if is_usage => ErrorKind::Usage,
+            (Intent::Read | Intent::WriteUnapplied, Outcome::Failed) => ErrorKind::Failed,
         };
         let text = match (intent, reason) {
-            (_, Reason::HELD) => {
+            (_, Rejection::Held) => {
                 TransactionId::in_trace(&by.trace).map_or_else(|| reason.to_string(), held_by)
             }
-            (Intent::Read, Reason::WRONG_KIND) => match collection_in(&by.trace) {
+            (Intent::Read, Rejection::WrongKind) => match collection_in(&by.trace) {
                 Some((kind, command)) => {
                     format!("the key holds a Redis {kind}; read it through the Redis port, with {command}")
                 }
                 None => reason.to_string(),
             },
-            (Intent::Read | Intent::WriteUnapplied, Reason::NoQuorum)
+            (Intent::Read | Intent::WriteUnapplied, Rejection::NoQuorum)
                 if by.slots > 0 && by.answered >= by.needed =>
             {
                 let unwritten = if intent == Intent::Read { "" } else { "; nothing was written" };
@@ -109,16 +107,16 @@ impl Error {
                      are down, and one with a stalled disk cannot vote{unwritten}; see `gtstore health`"
                 )
             }
-            (Intent::Read, Reason::NoQuorum) => {
+            (Intent::Read, Rejection::NoQuorum) => {
                 "too few owners of the key could be reached; see `gtstore health`".to_owned()
             }
-            (Intent::Read, Reason::Unreadable { copies: copies @ 1.. }) if reason != Reason::OVER_LIMIT => {
+            (Intent::Read, Rejection::Unreadable { copies }) => {
                 format!(
                     "{copies} of the copies cannot be read where they are, and the others are too few; \
                  ask for fewer with -r, and see `gtstore health`"
                 )
             }
-            (Intent::Read, Reason::Unconfirmed) => {
+            (Intent::Read, Rejection::Unconfirmed) => {
                 "too few owners answered in time; try again, or allow more time".to_owned()
             }
             (Intent::WriteMaybeApplied, _) if reason.outcome() == Outcome::Failed => format!(
@@ -129,7 +127,7 @@ impl Error {
         };
         let Provenance { answered, fallbacks, needed, slots, ref trace, .. } = *by;
         let trace = trace.clone();
-        Self { kind, reason: Some(reason), answered, fallbacks, needed, slots, trace, text }
+        Self { kind, reason: Some(reason.into()), answered, fallbacks, needed, slots, trace, text }
     }
 
     /// The error for a name that the table lacks.
@@ -139,13 +137,20 @@ impl Error {
         Self { reason: Some(Reason::UnknownKeyspace), ..Self::new(ErrorKind::Usage, text) }
     }
 
+    /// The cause of the last refusal, if there was one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rejection(&self) -> Option<Rejection> {
+        self.reason.map(Rejection::from)
+    }
+
     /// Whether the same call may succeed a little later.
     #[doc(hidden)]
     pub fn may_pass(&self) -> bool {
         match self.kind {
             ErrorKind::Refused | ErrorKind::Usage | ErrorKind::Conflict => false,
             ErrorKind::Failed | ErrorKind::Unknown | ErrorKind::Timeout => {
-                self.reason.is_none_or(|reason| matches!(reason.retry(), Retry::Soon | Retry::WithTime))
+                self.rejection().is_none_or(|reason| matches!(reason.retry(), Retry::Soon | Retry::WithTime))
             }
         }
     }
@@ -232,7 +237,7 @@ mod tests {
     #[test]
     fn a_failed_quorum_says_how_many_answered_and_what_to_do() {
         let by = Provenance { answered: 1, needed: 2, slots: 3, ..Provenance::default() };
-        let error = Error::refused(Intent::WriteUnapplied, Reason::NoQuorum, &by);
+        let error = Error::refused(Intent::WriteUnapplied, Rejection::NoQuorum, &by);
         assert_eq!(error.kind, ErrorKind::Failed);
         assert_eq!(
             error.to_string(),
@@ -244,16 +249,16 @@ mod tests {
     #[test]
     fn owners_that_are_up_and_do_not_vote_are_not_said_to_be_out_of_reach() {
         let by = Provenance { answered: 2, needed: 2, slots: 3, ..Provenance::default() };
-        let text = Error::refused(Intent::Read, Reason::NoQuorum, &by).to_string();
+        let text = Error::refused(Intent::Read, Rejection::NoQuorum, &by).to_string();
         assert!(text.starts_with("failed: 2 of 3 replicas are up: too few of them can vouch"), "{text}");
     }
 
     #[test]
     fn replicas_are_not_counted_where_their_number_is_not_the_cause() {
         for (reason, answered, begins) in [
-            (Reason::WRONG_KIND, 2, "not accepted: the key holds a Redis"),
-            (Reason::HELD, 1, "conflict: a prepared transaction holds"),
-            (Reason::CONTENDED, 2, "failed: the request did not get its keys"),
+            (Rejection::WrongKind, 2, "not accepted: the key holds a Redis"),
+            (Rejection::Held, 1, "conflict: a prepared transaction holds"),
+            (Rejection::Contended, 2, "failed: the request did not get its keys"),
         ] {
             let by = Provenance { answered, needed: 2, slots: 3, ..Provenance::default() };
             let text = Error::refused(Intent::WriteUnapplied, reason, &by).to_string();
@@ -263,14 +268,17 @@ mod tests {
 
     #[test]
     fn a_refusal_after_an_unanswered_attempt_is_still_unknown() {
-        let error = Error::refused(Intent::WriteMaybeApplied, Reason::NoQuorum, &Provenance::default());
+        let error = Error::refused(Intent::WriteMaybeApplied, Rejection::NoQuorum, &Provenance::default());
         assert_eq!(error.kind, ErrorKind::Unknown);
     }
 
     #[test]
     fn a_limit_is_the_callers_to_mend() {
-        let error =
-            Error::refused(Intent::WriteUnapplied, Reason::KeyTooLong { max: 1024 }, &Provenance::default());
+        let error = Error::refused(
+            Intent::WriteUnapplied,
+            Rejection::KeyTooLong { max: 1024 },
+            &Provenance::default(),
+        );
         assert_eq!(error.kind, ErrorKind::Usage);
         assert!(error.to_string().contains("1024 bytes"));
     }

@@ -5,7 +5,7 @@ use super::io::{Answer, Call, Item};
 use crate::limits::{PREPARED_MAX, VALUE_BYTES_MAX};
 use crate::ring::Keyspace;
 use crate::wire::client::{
-    Command, DataReply, Provenance, Reason, Results, Transaction, TransactionCall, TransactionReply,
+    Command, DataReply, Provenance, Rejection, Results, Transaction, TransactionCall, TransactionReply,
 };
 use std::collections::BTreeSet;
 
@@ -31,7 +31,7 @@ impl TransactionCall {
         }
         let value = self.encoded();
         if value.len() > VALUE_BYTES_MAX {
-            return Err(refused(Reason::TRANSACTION_TOO_LARGE));
+            return Err(refused(Rejection::TransactionTooLarge));
         }
         Ok(Call::Put { item: Item { quorum: Command::QUORUM, ..item }, value, context: None })
     }
@@ -46,7 +46,7 @@ impl Error {
         usual: &str,
         transaction: impl FnOnce() -> Option<Transaction>,
     ) -> Self {
-        if !matches!(self.reason, Some(Reason::UnknownKeyspace | Reason::NOT_STRONG)) {
+        if !matches!(self.rejection(), Some(Rejection::UnknownKeyspace | Rejection::NotStrong)) {
             return self;
         }
         let Some(transaction) = transaction() else { return self };
@@ -99,7 +99,7 @@ impl TransactionReply {
             }
             Self::Blocked(id) => {
                 let by = DataReply::held(Provenance::default(), Some(id)).by;
-                return Err(Error::refused(Intent::WriteUnapplied, Reason::HELD, &by));
+                return Err(Error::refused(Intent::WriteUnapplied, Rejection::Held, &by));
             }
             Self::TooManyPrepared => {
                 format!(

@@ -7,7 +7,7 @@ use crate::types::{ConnId, Instant, Now};
 use crate::wire::Message;
 use crate::wire::client::cursor::veil_page;
 use crate::wire::client::{
-    ClientReply, ClientRequest, DATA_REQUEST, DataReply, DataResult, Reason, RequestRef,
+    ClientReply, ClientRequest, DATA_REQUEST, DataReply, DataResult, Rejection, RequestRef,
 };
 use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
@@ -73,7 +73,7 @@ fn screen_data(
     for (at, (id, body)) in frame.messages().enumerate() {
         let (_, request) = RequestRef::read(body)?;
         let reply = if caller.wait(now).is_some() {
-            ClientReply::Data(DataReply::refused(Reason::OVER_LIMIT))
+            ClientReply::Data(DataReply::refused(Rejection::OverLimit.into()))
         } else if let Err(why) = native::permit_data(caller, &request) {
             ClientReply::Error(why.to_string())
         } else {
@@ -109,7 +109,7 @@ fn screen_other(
     // The requests that only travel as a dump have a keyspace whose name is invalid.
     let is_listing = matches!(&request, ClientRequest::Dump { keyspace, .. } if !keyspace.starts_with('/'));
     if is_listing && caller.wait(now).is_some() {
-        net.send(conn, frame.request, &ClientReply::Error(Reason::OVER_LIMIT.to_string()));
+        net.send(conn, frame.request, &ClientReply::Error(Rejection::OverLimit.to_string()));
         return Ok(());
     }
     match native::permit(caller, &request) {

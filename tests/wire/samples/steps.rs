@@ -1,7 +1,7 @@
 //! The steps of transactions, and their replies: one of each kind.
 
 use super::*;
-use gtstore::wire::client::{Action, Relation, Status, Test, TransactionId};
+use gtstore::wire::client::{Action, Rejection, Relation, Status, Test, TransactionId};
 use gtstore::wire::peer::{
     Address, Branch, Commit, End, Part, PartOp, Prepared, Run, Step, StepId, StepReply, StepRequest, Trial,
     Verdict,
@@ -90,7 +90,7 @@ pub(super) fn replies() -> Vec<(StepId, StepReply)> {
         StepReply::Decided(verdict()),
         StepReply::WrongClock(Stamp(120)),
         StepReply::Listed(vec![(run(), WallMs(121))]),
-        StepReply::Refused(Reason::NoQuorum),
+        StepReply::Refused(Rejection::NoQuorum),
     ];
     (0..).map(id).zip(replies).collect()
 }

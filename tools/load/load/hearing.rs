@@ -140,7 +140,7 @@ impl Load {
                 {
                     self.ask_table(now, conn);
                 }
-                (Done::Failed(Trouble::of(kind, reason)), None)
+                (Done::Failed(Trouble::of(kind, reason.into())), None)
             }
             (_, DataResult::Stored { .. })
             | (true, DataResult::Found { .. } | DataResult::Missing { .. }) => {

@@ -16,7 +16,7 @@ use crate::limits::SPACE_PERCENT_TIGHT;
 use crate::ring::Durability;
 use crate::types::{Dot, Room, WallMs};
 use crate::version::{Content, Object, ObjectRef};
-use crate::wire::client::Reason;
+use crate::wire::client::Rejection;
 use crate::wire::manager::DiskSpace;
 use crate::wire::peer::Refusal;
 
@@ -138,14 +138,18 @@ impl Replica {
     }
 
     /// Refuses a client's write that has no room, before anything is stored.
-    pub fn check_space(&self, is_delete: bool, durability: Durability) -> Result<(), Reason> {
+    pub fn check_space(&self, is_delete: bool, durability: Durability) -> Result<(), Rejection> {
         if self.engine.is_disk_behind(durability) {
-            return Err(Reason::Overloaded);
+            return Err(Rejection::Overloaded);
         }
         if durability == Durability::Memory && !is_delete && self.engine.is_memory_full() {
-            return Err(Reason::Overloaded);
+            return Err(Rejection::Overloaded);
         }
-        if self.space.takes(is_delete) { Ok(()) } else { Err(Reason::DiskFull { node: self.identity.node }) }
+        if self.space.takes(is_delete) {
+            Ok(())
+        } else {
+            Err(Rejection::DiskFull { node: self.identity.node })
+        }
     }
 
     /// Refuses a vote that has no room. A value may use most of the reserve, because a read may have to write it.

@@ -10,7 +10,7 @@ use crate::register::is_reserved;
 use crate::ring::{KeyspaceSettings, Profile, Slot};
 use crate::types::{Instant, KeyspaceId, NodeId, Stamp, WallMs};
 use crate::version::Context;
-use crate::wire::client::{Command, DataReply, DataResult, Provenance, Reason, RequestRef, WriteRef};
+use crate::wire::client::{Command, DataReply, DataResult, Provenance, Rejection, RequestRef, WriteRef};
 use crate::wire::peer::Place;
 
 /// What is known of a valid request.
@@ -32,18 +32,18 @@ pub struct Checked {
 
 impl Checked {
     #[inline(always)]
-    pub(crate) fn new(request: &RequestRef<'_>, deadline: Instant, env: &Env) -> Result<Self, Reason> {
+    pub(crate) fn new(request: &RequestRef<'_>, deadline: Instant, env: &Env) -> Result<Self, Rejection> {
         let table = env.serving_table()?;
         check_sizes(request, table.profile)?;
-        let (keyspace, entry) = table.keyspace(request.keyspace).ok_or(Reason::UnknownKeyspace)?;
+        let (keyspace, entry) = table.keyspace(request.keyspace).ok_or(Rejection::UnknownKeyspace)?;
         if let Some(WriteRef { context: Some(context), .. }) = &request.write
             && !is_genuine(context, env.replica.key_marks(keyspace).of(request.key))
             && !env.is_planted(Mutant::TakeAnyContext)
         {
-            return Err(Reason::ForeignContext);
+            return Err(Rejection::ForeignContext);
         }
         if keyspace.is_strong() && is_reserved(request.key) {
-            return Err(Reason::RESERVED_KEY);
+            return Err(Rejection::ReservedKey);
         }
         let settings = entry.settings;
         let quorum = match (request.quorum, &request.write) {
@@ -52,11 +52,11 @@ impl Checked {
             // A read of one copy is the only alternative to a strong keyspace's majority.
             (1, None) => 1,
             _ if keyspace.is_strong() => settings.w,
-            (Command::QUORUM, Some(_)) => return Err(Reason::NOT_STRONG),
+            (Command::QUORUM, Some(_)) => return Err(Rejection::NotStrong),
             (asked, _) => asked,
         };
         if quorum > settings.n {
-            return Err(Reason::BadQuorum { n: settings.n });
+            return Err(Rejection::BadQuorum { n: settings.n });
         }
         let sector = table.sector_of(request.key);
         let route = env.base.view.route(sector, settings.n);
@@ -75,12 +75,12 @@ impl Checked {
         request: &RequestRef<'_>,
         deadline: Instant,
         env: &Env,
-    ) -> Result<Self, Reason> {
+    ) -> Result<Self, Rejection> {
         let checked = Self::new(request, deadline, env)?;
         if checked.place.keyspace == keyspace {
             Ok(Self { only_recalls, ..checked })
         } else {
-            Err(Reason::UnknownKeyspace)
+            Err(Rejection::UnknownKeyspace)
         }
     }
 
@@ -131,8 +131,8 @@ impl Checked {
     }
 
     /// Refuses a read whose quorum is out of reach.
-    pub(super) fn check_readable(&self, env: &Env) -> Result<(), Reason> {
-        if self.can_reach_quorum(env, |_, _| true) { Ok(()) } else { Err(Reason::NoQuorum) }
+    pub(super) fn check_readable(&self, env: &Env) -> Result<(), Rejection> {
+        if self.can_reach_quorum(env, |_, _| true) { Ok(()) } else { Err(Rejection::NoQuorum) }
     }
 
     /// The first reachable slot that was not asked and replies promptly. Under load all may have been late: then the
@@ -182,12 +182,12 @@ impl Checked {
     }
 
     /// The answer to a request that this node does not begin.
-    pub(super) fn refusal(&self, reason: Reason, env: &Env) -> DataReply {
+    pub(super) fn refusal(&self, reason: Rejection, env: &Env) -> DataReply {
         let mut by = self.provenance(env.me(), env);
-        if let Reason::Unreadable { copies } = reason {
+        if let Rejection::Unreadable { copies } = reason {
             by.answered = by.answered.saturating_sub(copies);
         }
-        DataReply { by, result: DataResult::Refused(reason) }
+        DataReply { by, result: DataResult::Refused(reason.into()) }
     }
 
     /// The number of slots whose nodes are all reachable.
@@ -197,24 +197,24 @@ impl Checked {
 }
 
 #[inline]
-pub(super) fn check_key(key: &[u8], profile: Profile) -> Result<(), Reason> {
+pub(super) fn check_key(key: &[u8], profile: Profile) -> Result<(), Rejection> {
     match key.len() {
-        0 => Err(Reason::EmptyKey),
+        0 => Err(Rejection::EmptyKey),
         bytes if bytes > profile.key_bytes_max() => {
-            Err(Reason::KeyTooLong { max: profile.key_bytes_max() as u32 })
+            Err(Rejection::KeyTooLong { max: profile.key_bytes_max() as u32 })
         }
         _ => Ok(()),
     }
 }
 
 #[inline]
-fn check_sizes(request: &RequestRef<'_>, profile: Profile) -> Result<(), Reason> {
+fn check_sizes(request: &RequestRef<'_>, profile: Profile) -> Result<(), Rejection> {
     check_key(request.key, profile)?;
     if let Some(WriteRef { value: Some(value), .. }) = request.write
         && value.len()
             > if request.is_command() { Command::bytes_max(value) } else { profile.value_bytes_max() }
     {
-        return Err(Reason::ValueTooLarge { max: profile.value_bytes_max() as u32 });
+        return Err(Rejection::ValueTooLarge { max: profile.value_bytes_max() as u32 });
     }
     Ok(())
 }

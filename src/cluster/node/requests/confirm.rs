@@ -23,7 +23,7 @@ use crate::quorum::Tally;
 use crate::ring::Conflict;
 use crate::types::{Fence, Instant, NodeId};
 use crate::version::{Context, KeyMarks, Sibling};
-use crate::wire::client::{Reason, write_found, write_value};
+use crate::wire::client::{Rejection, write_found, write_value};
 use crate::wire::codec::Writer;
 use crate::wire::peer::{PeerReply, PeerRequest, Question, Questions};
 use bytes::Bytes;
@@ -103,7 +103,7 @@ impl Drafts {
         key: &[u8],
         checked: &Checked,
         env: &mut Env,
-    ) -> Result<Added, Reason> {
+    ) -> Result<Added, Rejection> {
         let open = self.open.iter().position(|draft| draft.checked.has_same_quorum(checked));
         if open.is_none() {
             checked.check_readable(env)?;

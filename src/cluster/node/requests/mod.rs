@@ -38,7 +38,7 @@ use crate::engine::Loaded;
 use crate::limits::{PENDING_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::mutant::Mutant;
 use crate::types::{ConnId, Instant, KeyspaceId, NodeId, RequestId};
-use crate::wire::client::{DataReply, DataRequest, Reason, RequestRef, WriteRef};
+use crate::wire::client::{DataRequest, Rejection, RequestRef, WriteRef};
 use crate::wire::peer::{Scan, StepId, StepReply, StepRequest};
 use confirm::{Added, Confirm};
 use forward::Forward;
@@ -101,7 +101,7 @@ impl Requests {
         &mut self,
         to: ReplyTo,
         request: &DataRequest,
-        deadline: Result<Instant, Reason>,
+        deadline: Result<Instant, Rejection>,
         loaded: &Loaded,
         env: &mut Env,
     ) {
@@ -111,7 +111,7 @@ impl Requests {
         }
         match deadline.and_then(|deadline| Checked::new(&request, deadline, env)) {
             Ok(checked) => self.begin(to, &request, &checked, loaded, env),
-            Err(reason) => to.send(DataReply::refused(reason), env),
+            Err(reason) => to.refuse(reason, env),
         }
     }
 
@@ -122,14 +122,14 @@ impl Requests {
         to: ReplyTo,
         (request, meant): (&DataRequest, (KeyspaceId, bool)),
         relays: bool,
-        deadline: Result<Instant, Reason>,
+        deadline: Result<Instant, Rejection>,
         env: &mut Env,
     ) {
         let request = request.borrowed();
         match deadline.and_then(|deadline| Checked::in_keyspace(meant, &request, deadline, env)) {
             Ok(checked) if relays && !self.is_full(env) => self.forward(to, &request, &checked, None, env),
             Ok(checked) => self.begin(to, &request, &checked, &Loaded::new(), env),
-            Err(reason) => to.send(DataReply::refused(reason), env),
+            Err(reason) => to.refuse(reason, env),
         }
     }
 
@@ -143,7 +143,7 @@ impl Requests {
         env: &mut Env,
     ) {
         if self.is_full(env) {
-            return to.send(DataReply::refused(Reason::Overloaded), env);
+            return to.refuse(Rejection::Overloaded, env);
         }
         let is_from_client = matches!(to, ReplyTo::Client { .. });
         if is_from_client && !checked.only_recalls && checked.may_have_run_elsewhere(request, env) {
@@ -153,7 +153,7 @@ impl Requests {
             if is_from_client && !request.direct {
                 return self.forward(to, request, checked, None, env);
             }
-            return to.send(checked.refusal(Reason::NotOwner(env.base.view.epoch()), env), env);
+            return to.send(checked.refusal(Rejection::NotOwner(env.base.view.epoch()), env), env);
         }
         if is_from_client && checked.leader(env).is_some_and(|leader| leader != env.me()) {
             return self.forward(to, request, checked, None, env);
@@ -168,10 +168,10 @@ impl Requests {
             }
             // Another owner may reach the quorum, have room, or have a readable copy.
             Err(NotBegun::Refused(
-                reason @ (Reason::NoQuorum
-                | Reason::HintsFull
-                | Reason::DiskFull { .. }
-                | Reason::Unreadable { .. }),
+                reason @ (Rejection::NoQuorum
+                | Rejection::HintsFull
+                | Rejection::DiskFull { .. }
+                | Rejection::Unreadable { .. }),
             )) if is_from_client => self.forward(to, request, checked, Some(reason), env),
             Err(NotBegun::Refused(reason)) => to.send(checked.refusal(reason, env), env),
         }
@@ -182,26 +182,26 @@ impl Requests {
         &mut self,
         to: ReplyTo,
         request: &RequestRef<'_>,
-        deadline: Result<Instant, Reason>,
+        deadline: Result<Instant, Rejection>,
         env: &mut Env,
     ) {
         let begun = deadline.and_then(|deadline| match request.transaction() {
             _ if self.is_full(env) || env.base.pending.owed_bytes() > PENDING_BYTES_MAX => {
-                Err(Reason::Overloaded)
+                Err(Rejection::Overloaded)
             }
-            Some((_, value)) if value.len() > VALUE_BYTES_MAX => Err(Reason::TRANSACTION_TOO_LARGE),
+            Some((_, value)) if value.len() > VALUE_BYTES_MAX => Err(Rejection::TransactionTooLarge),
             Some(call) => self.transactions.begin(to, call, deadline, &mut self.strong, env),
-            None => Err(Reason::BAD_COMMAND),
+            None => Err(Rejection::BadCommand),
         });
         if let Err(reason) = begun {
-            to.send(DataReply::refused(reason), env);
+            to.refuse(reason, env);
         }
     }
 
     /// Begins to gather a page of keys.
     pub fn begin_scan(&mut self, request: RequestId, scan: Scan, env: &mut Env) {
         let epoch = env.serving_table().map(|table| table.epoch);
-        match if self.is_full(env) { Err(Reason::Overloaded) } else { epoch } {
+        match if self.is_full(env) { Err(Rejection::Overloaded) } else { epoch } {
             Ok(epoch) => self.start(Row::Scan(Box::new(Gather::new(request, scan, epoch))), env),
             Err(reason) => env.base.out.push(Output::Page { request, page: Err(reason) }),
         }
@@ -246,9 +246,9 @@ impl Requests {
         for (key, call) in std::mem::take(&mut self.strong.returned) {
             match call.request(key, env) {
                 Some(request) => {
-                    self.forward(call.to, &request.borrowed(), &call.checked, Some(Reason::NoQuorum), env);
+                    self.forward(call.to, &request.borrowed(), &call.checked, Some(Rejection::NoQuorum), env);
                 }
-                None => call.refuse(Reason::UnknownKeyspace, env),
+                None => call.refuse(Rejection::UnknownKeyspace, env),
             }
         }
     }
@@ -261,7 +261,7 @@ impl Requests {
             self.held_bytes -= request.payload_bytes();
             match loaded {
                 Ok(loaded) => self.check_and_begin(to, &request, Ok(deadline), loaded, env),
-                Err(reason) => to.send(DataReply::refused(*reason), env),
+                Err(reason) => to.refuse(*reason, env),
             }
             return self.seal(env);
         }
@@ -305,10 +305,10 @@ impl Requests {
         env: &mut Env,
     ) -> Result<(), NotBegun> {
         if env.replica.withholds(checked.place.shard()) {
-            return Err(Reason::Unreadable { copies: 1 }.into());
+            return Err(Rejection::Unreadable { copies: 1 }.into());
         }
         if checked.quorum == 1 && env.base.doubts_name_of(checked.place.keyspace) {
-            return Err(Reason::NoQuorum.into());
+            return Err(Rejection::NoQuorum.into());
         }
         let ready = match &request.write {
             _ if checked.is_strong() => {
@@ -356,7 +356,7 @@ impl Requests {
         request: &RequestRef<'_>,
         checked: &Checked,
         env: &mut Env,
-    ) -> Result<Option<Row>, Reason> {
+    ) -> Result<Option<Row>, Rejection> {
         let added = match request.trace {
             true => checked.check_readable(env).map(|()| Added::Unfit)?,
             false => self.reads.add(to, request.key, checked, env)?,
@@ -376,7 +376,7 @@ impl Requests {
         to: ReplyTo,
         request: &RequestRef<'_>,
         checked: &Checked,
-        refused: Option<Reason>,
+        refused: Option<Rejection>,
         env: &mut Env,
     ) {
         let forward = Forward::new(to, self.hold(request), checked, refused, env);
@@ -430,8 +430,8 @@ impl Requests {
                 (forward.request.borrowed(), forward.checked);
             let begun = match Checked::in_keyspace((place.keyspace, only_recalls), &request, deadline, env) {
                 Err(reason) => Err(reason.into()),
-                Ok(_) if self.is_full(env) => Err(Reason::Overloaded.into()),
-                Ok(checked) if !checked.route.is_holder => Err(Reason::NoQuorum.into()),
+                Ok(_) if self.is_full(env) => Err(Rejection::Overloaded.into()),
+                Ok(checked) if !checked.route.is_holder => Err(Rejection::NoQuorum.into()),
                 Ok(checked) => self.coordinate(forward.to, &request, &checked, &loaded, env),
             };
             self.seal(env);

@@ -7,7 +7,7 @@ use crate::node::io::{Answer, Answers, Output};
 use crate::node::pending::{Event, RowId, Wait};
 use crate::node::traffic::Served;
 use crate::types::Instant;
-use crate::wire::client::{ClientReply, DATA_REPLY, DataReply, DataResult, Provenance, Reason};
+use crate::wire::client::{ClientReply, DATA_REPLY, DataReply, DataResult, Provenance, Rejection};
 use crate::wire::peer::{FORWARDED, PeerReply};
 use bytes::Bytes;
 use std::ops::Range;
@@ -40,7 +40,7 @@ pub(super) enum Step {
 pub(super) enum NotBegun {
     /// These values must be read from the disk first.
     OnDisk(Vec<Wanted>),
-    Refused(Reason),
+    Refused(Rejection),
 }
 
 /// Who awaits the answer to a request.
@@ -50,8 +50,8 @@ pub enum ReplyTo {
     Forwarder(Asker),
 }
 
-impl From<Reason> for NotBegun {
-    fn from(reason: Reason) -> Self {
+impl From<Rejection> for NotBegun {
+    fn from(reason: Rejection) -> Self {
         NotBegun::Refused(reason)
     }
 }
@@ -68,13 +68,18 @@ impl ReplyTo {
                     Served::of(&reply.result),
                     1,
                 );
-                if matches!(reply.result, DataResult::Refused(Reason::Overloaded)) {
+                if reply.result == DataResult::Refused(Rejection::Overloaded.into()) {
                     env.traffic.admission.count(now.mono);
                 }
                 env.base.out.push(Output::Reply { conn, request, message: ClientReply::Data(reply) });
             }
             ReplyTo::Forwarder(asker) => env.base.reply(asker, PeerReply::Forwarded(reply)),
         }
+    }
+
+    /// Refuses a request that has reached no coordinator.
+    pub fn refuse(self, reason: Rejection, env: &mut Env) {
+        self.send(DataReply::refused(reason.into()), env);
     }
 }
 

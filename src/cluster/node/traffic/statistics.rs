@@ -119,7 +119,7 @@ mod tests {
     use super::*;
     use crate::types::Epoch;
     use crate::version::Context;
-    use crate::wire::client::Reason;
+    use crate::wire::client::Rejection;
 
     #[test]
     fn the_latest_steps_are_kept_and_told_once() {
@@ -142,8 +142,9 @@ mod tests {
     #[test]
     fn a_caller_s_mistake_is_no_failure_of_the_cluster() {
         let mut figures = Statistics::default();
-        for reason in [Reason::KeyTooLong { max: 20 }, Reason::NotOwner(Epoch(3)), Reason::NoQuorum] {
-            figures.answered(WallMs(0), 100, Served::of(&DataResult::Refused(reason)), 1);
+        for reason in [Rejection::KeyTooLong { max: 20 }, Rejection::NotOwner(Epoch(3)), Rejection::NoQuorum]
+        {
+            figures.answered(WallMs(0), 100, Served::of(&DataResult::Refused(reason.into())), 1);
         }
         assert_eq!(figures.tell(WallMs(0)).work.failed, 1);
     }

@@ -16,7 +16,7 @@ use crate::limits::{REDIS_COMBINED_BYTES_MAX, REDIS_PAUSE_MS, REDIS_RETRY_MS, RE
 use crate::redis::batch::{Change, Head, Mark, Reprieve};
 use crate::redis::commands::{View, reply_too_large};
 use crate::redis::reply::Reply;
-use crate::wire::client::Reason;
+use crate::wire::client::Rejection;
 use std::collections::BTreeMap;
 
 /// See the module.
@@ -58,7 +58,7 @@ impl Task for Across {
         let mut answers = answers.map_err(refusal)?;
         match std::mem::replace(&mut self.stage, Stage::Waiting) {
             Stage::New if self.keys.len() > REDIS_TRANSACTION_KEYS_MAX => {
-                Err(refusal(Reason::TRANSACTION_TOO_LARGE))
+                Err(refusal(Rejection::TransactionTooLarge))
             }
             Stage::New if self.work.writes() => {
                 let first =
@@ -107,7 +107,7 @@ impl Across {
             return Ok(pause);
         }
         if answers.iter().map(Answer::bytes).sum::<usize>() > REDIS_COMBINED_BYTES_MAX {
-            return Err(refusal(Reason::TRANSACTION_TOO_LARGE));
+            return Err(refusal(Rejection::TransactionTooLarge));
         }
         let mut views: BTreeMap<&Database, View> = BTreeMap::new();
         let mut outcomes = BTreeMap::new();

@@ -6,7 +6,7 @@ use crate::redis::batch::Seen;
 use crate::types::Key;
 use crate::version::{Content, Context};
 use crate::wire::client::{
-    Action, Command, Condition, DataResult, Effect, Op, Reason, Status, Transaction, TransactionCall,
+    Action, Command, Condition, DataResult, Effect, Op, Rejection, Status, Transaction, TransactionCall,
     TransactionReply,
 };
 use crate::wire::local::KeyPage;
@@ -86,22 +86,22 @@ impl Ask {
     /// Runs batches for distinct keys in one atomic step. There is at least one.
     pub(super) fn atomic<'a>(
         mut batches: impl ExactSizeIterator<Item = (&'a Database, &'a Key, Action)>,
-    ) -> Result<Self, Reason> {
+    ) -> Result<Self, Rejection> {
         if batches.len() > REDIS_TRANSACTION_KEYS_MAX {
-            return Err(Reason::TRANSACTION_TOO_LARGE);
+            return Err(Rejection::TransactionTooLarge);
         }
-        let first = batches.next().ok_or(Reason::EmptyKey)?;
+        let first = batches.next().ok_or(Rejection::EmptyKey)?;
         if batches.len() == 0 {
             return Ok(Self::batch(first.0, first.1, first.2));
         }
         let (database, mut others, mut transaction, mut bytes) = (first.0, Vec::new(), Transaction::new(), 0);
         for (of, key, action) in std::iter::once(first).chain(batches) {
             if key.len() > KEY_BYTES_MAX {
-                return Err(Reason::KeyTooLong { max: KEY_BYTES_MAX as u32 });
+                return Err(Rejection::KeyTooLong { max: KEY_BYTES_MAX as u32 });
             }
             bytes += if let Action::Redis { batch, .. } = &action { batch.len() } else { 0 };
             if bytes > VALUE_BYTES_MAX {
-                return Err(Reason::TRANSACTION_TOO_LARGE);
+                return Err(Rejection::TransactionTooLarge);
             }
             if of != database && !others.contains(of) {
                 others.push(of.clone());
@@ -112,7 +112,7 @@ impl Ask {
         let call = TransactionCall::Run(transaction);
         let (encoded, writes) = (call.encoded(), !call.is_read());
         if encoded.len() > VALUE_BYTES_MAX {
-            return Err(Reason::TRANSACTION_TOO_LARGE);
+            return Err(Rejection::TransactionTooLarge);
         }
         Ok(Self {
             database: database.clone(),
@@ -128,12 +128,12 @@ impl Ask {
 
 impl Answer {
     /// Reads the answer to [`Ask::batch`] or [`Ask::atomic`].
-    pub(super) fn ran(self) -> Result<Ran, Reason> {
-        let Answer::Data(result) = self else { return Err(Reason::BAD_COMMAND) };
+    pub(super) fn ran(self) -> Result<Ran, Rejection> {
+        let Answer::Data(result) = self else { return Err(Rejection::BadCommand) };
         if let Some(replies) = result.replies() {
             return Ok(Ran::Replies(vec![replies]));
         }
-        let DataResult::Found { values, .. } = &result else { return Err(Reason::BAD_COMMAND) };
+        let DataResult::Found { values, .. } = &result else { return Err(Rejection::BadCommand) };
         match (TransactionReply::among(values), Effect::among(values).map(|effect| effect.status)) {
             (Some(TransactionReply::Applied(results)), _) => {
                 Ok(Ran::Replies(results.ops.into_iter().map(|op| op.value.unwrap_or_default()).collect()))
@@ -144,19 +144,19 @@ impl Answer {
                 Ok(Ran::OverShare)
             }
             (Some(TransactionReply::ResultsTooLarge), _) => Ok(Ran::TooManyReplies),
-            (Some(TransactionReply::Blocked(_)), _) => Err(Reason::HELD),
-            _ => Err(Reason::BAD_COMMAND),
+            (Some(TransactionReply::Blocked(_)), _) => Err(Rejection::Held),
+            _ => Err(Rejection::BadCommand),
         }
     }
 
     /// Reads the answer to a look at one key; none if its guard does not hold.
-    pub(super) fn seen(self) -> Result<Option<Seen>, Reason> {
+    pub(super) fn seen(self) -> Result<Option<Seen>, Rejection> {
         match self.ran()? {
             Ran::Replies(mut replies) => {
-                replies.pop().and_then(Seen::decode).map(Some).ok_or(Reason::BAD_COMMAND)
+                replies.pop().and_then(Seen::decode).map(Some).ok_or(Rejection::BadCommand)
             }
             Ran::Unmet(_) => Ok(None),
-            Ran::OverShare | Ran::TooManyReplies => Err(Reason::BAD_COMMAND),
+            Ran::OverShare | Ran::TooManyReplies => Err(Rejection::BadCommand),
         }
     }
 

@@ -5,7 +5,7 @@
 
 use crate::limits::{REDIS_TRANSACTION_KEYS_MAX, VALUE_BYTES_MAX};
 use crate::redis::reply::Reply;
-use crate::wire::client::Reason;
+use crate::wire::client::Rejection;
 
 /// For a write that a retry has found applied, while its reply was too long to be kept.
 pub(super) const REPLY_LOST: Reply = Reply::fixed_error(
@@ -24,47 +24,52 @@ pub(super) const CONTENDED: Reply = Reply::fixed_error(
 );
 
 /// The reply for a refusal.
-pub(super) fn refusal(reason: Reason) -> Reply {
+pub(super) fn refusal(reason: Rejection) -> Reply {
     let word = match reason {
-        Reason::WRONG_KIND => return Reply::WRONG_TYPE,
-        Reason::TRANSACTION_TOO_LARGE => {
+        Rejection::WrongKind => return Reply::WRONG_TYPE,
+        Rejection::TransactionTooLarge => {
             return Reply::error(format!(
                 "ERR too large for one atomic step, which has at most {REDIS_TRANSACTION_KEYS_MAX} keys and \
                  {VALUE_BYTES_MAX} bytes of commands or new values, counting each key twice and 70 bytes more; nothing \
                  was changed; split it, or use a pipeline without MULTI"
             ));
         }
-        Reason::ValueTooLarge { max } => {
+        Rejection::ValueTooLarge { max } => {
             return Reply::error(format!(
                 "ERR the command is over the limit of {max} bytes, counting 4 more for each word; nothing was changed"
             ));
         }
-        Reason::UnknownKeyspace => {
+        Rejection::UnknownKeyspace => {
             return Reply::fixed_error(
                 "ERR the database's keyspace does not exist. A numbered one is created at its first use, which needs \
                  the manager; see `gtstore health` and `gtstore keyspace list`",
             );
         }
-        Reason::Unconfirmed => "ERR outcome unknown:",
-        Reason::CONTENDED | Reason::HELD | Reason::WRONG_CLOCK => "TRYAGAIN",
-        Reason::Overloaded | Reason::Expired | Reason::Stopping => "TRYAGAIN",
-        Reason::NotServing { .. } | Reason::NoQuorum | Reason::NotOwner(_) | Reason::Unreadable { .. } => {
-            "CLUSTERDOWN"
-        }
-        Reason::DiskFull { .. } | Reason::HintsFull => "OOM",
-        Reason::EmptyKey
-        | Reason::KeyTooLong { .. }
-        | Reason::TooManySiblings { .. }
-        | Reason::ForeignContext
-        | Reason::HistoryFull { .. }
-        | Reason::BadQuorum { .. }
-        | Reason::NotOnDataPath => "ERR",
+        Rejection::Unconfirmed => "ERR outcome unknown:",
+        Rejection::Contended | Rejection::Held | Rejection::WrongClock => "TRYAGAIN",
+        Rejection::Overloaded | Rejection::Expired | Rejection::Stopping | Rejection::OverLimit => "TRYAGAIN",
+        Rejection::NotServing { .. }
+        | Rejection::NoQuorum
+        | Rejection::NotOwner(_)
+        | Rejection::Unreadable { .. } => "CLUSTERDOWN",
+        Rejection::DiskFull { .. } | Rejection::HintsFull => "OOM",
+        Rejection::EmptyKey
+        | Rejection::KeyTooLong { .. }
+        | Rejection::TooManySiblings { .. }
+        | Rejection::ForeignContext
+        | Rejection::HistoryFull { .. }
+        | Rejection::BadQuorum { .. }
+        | Rejection::Changed
+        | Rejection::NotStrong
+        | Rejection::BadCommand
+        | Rejection::ReservedKey
+        | Rejection::NotOnDataPath => "ERR",
     };
     Reply::error(format!("{word} {reason}"))
 }
 
 /// The reply for a command that writes key by key, and was refused on the way.
-pub(super) fn partly_done(reason: Reason) -> Reply {
+pub(super) fn partly_done(reason: Rejection) -> Reply {
     Reply::error(format!(
         "ERR outcome unknown: the command may have changed some of its keys; for another, {reason}"
     ))

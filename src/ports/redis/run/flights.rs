@@ -14,7 +14,7 @@ use crate::limits::{REDIS_PAUSE_MS, REDIS_RETRY_MS};
 use crate::ring::Table;
 use crate::types::{ClientId, Instant, KeyspaceId, OpId, RequestId, Stamp};
 use crate::version::Content;
-use crate::wire::client::{Command, DataRequest, Reason, Retry, Terms, Write};
+use crate::wire::client::{Command, DataRequest, Rejection, Retry, Terms, Write};
 use crate::wire::local::LocalRequest;
 use crate::wire::peer::Scan;
 use slab::Slab;
@@ -35,12 +35,12 @@ pub(super) struct Flights {
     flights: Slab<Flight>,
     unsent: Vec<usize>,
     /// Refused since the last [`take_request`](Self::take_request), which has the time.
-    refused: Vec<(usize, Reason)>,
+    refused: Vec<(usize, Rejection)>,
     paused: BTreeSet<(Instant, usize)>,
     /// Requests for the node that are no reads or writes.
     others: VecDeque<LocalRequest>,
     /// Flights that have ended without an answer, for the caller to take.
-    pub(super) failed: Vec<(Owner, Reason)>,
+    pub(super) failed: Vec<(Owner, Rejection)>,
     writes: u64,
     sends: u32,
     clock: HybridClock,
@@ -81,10 +81,10 @@ impl Flights {
     }
 
     /// Takes a refusal, which may come with the stamp to use.
-    pub(super) fn refuse(&mut self, id: RequestId, reason: Reason, time: Option<Stamp>) {
+    pub(super) fn refuse(&mut self, id: RequestId, reason: Rejection, time: Option<Stamp>) {
         let Some(at) = self.take_place(id) else { return };
         let flight = &mut self.flights[at];
-        flight.may_be_applied |= reason == Reason::Unconfirmed && flight.ask.writes();
+        flight.may_be_applied |= reason == Rejection::Unconfirmed && flight.ask.writes();
         if time.is_some() && !flight.may_be_applied {
             (flight.name, flight.corrected) = (None, time);
         }
@@ -131,8 +131,8 @@ impl Flights {
     }
 
     /// The keyspace of a flight, if all that it names exist. A numbered database that does not is asked for.
-    fn find_keyspace(&mut self, at: usize, table: Option<&Table>) -> Result<KeyspaceId, Reason> {
-        let table = table.ok_or(Reason::NotServing { members: 0, needed: 1 })?;
+    fn find_keyspace(&mut self, at: usize, table: Option<&Table>) -> Result<KeyspaceId, Rejection> {
+        let table = table.ok_or(Rejection::NotServing { members: 0, needed: 1 })?;
         let Ask { database, what, .. } = &self.flights[at].ask;
         let mut find = |database: &Database| {
             let found = table.keyspace(database.keyspace()).map(|(id, _)| id);
@@ -140,7 +140,7 @@ impl Flights {
                 let wish = LocalRequest::Keyspace(database.keyspace().to_owned(), self.options.durability);
                 self.others.extend((!self.others.contains(&wish)).then_some(wish));
             }
-            found.ok_or(Reason::UnknownKeyspace)
+            found.ok_or(Rejection::UnknownKeyspace)
         };
         if let What::Command { others, .. } = what {
             others.iter().try_for_each(|other| find(other).map(drop))?;
@@ -197,7 +197,7 @@ impl Flights {
         Some((id, DataRequest::Put { terms, write }))
     }
 
-    fn pause_or_fail(&mut self, at: usize, reason: Reason, now: Instant) {
+    fn pause_or_fail(&mut self, at: usize, reason: Rejection, now: Instant) {
         let flight = &mut self.flights[at];
         let until = now.after_ms((REDIS_PAUSE_MS.0 << flight.pauses.min(16)).min(REDIS_PAUSE_MS.1));
         if flight.is_worth_repeating(reason) && until < flight.started.unwrap_or(now).after_ms(REDIS_RETRY_MS)
@@ -208,9 +208,9 @@ impl Flights {
         }
         let reason = match reason {
             // It has a receipt, so it holds for every attempt.
-            Reason::HELD => reason,
-            _ if flight.may_be_applied => Reason::Unconfirmed,
-            Reason::Unconfirmed => Reason::NoQuorum,
+            Rejection::Held => reason,
+            _ if flight.may_be_applied => Rejection::Unconfirmed,
+            Rejection::Unconfirmed => Rejection::NoQuorum,
             _ => reason,
         };
         self.failed.push((self.flights.remove(at).owner, reason));
@@ -218,13 +218,13 @@ impl Flights {
 }
 
 impl Flight {
-    fn is_worth_repeating(&self, reason: Reason) -> bool {
+    fn is_worth_repeating(&self, reason: Rejection) -> bool {
         match reason {
             // An eventual keyspace could apply it twice.
             _ if self.may_be_applied && !self.is_strong => false,
-            Reason::Stopping => false,
+            Rejection::Stopping => false,
             // Another node may not have the table with a new keyspace yet.
-            Reason::UnknownKeyspace => {
+            Rejection::UnknownKeyspace => {
                 let others =
                     if let What::Command { others, .. } = &self.ask.what { &others[..] } else { &[] };
                 others
@@ -232,7 +232,7 @@ impl Flight {
                     .chain([&self.ask.database])
                     .any(|database| matches!(database, Database::Numbered(_)))
             }
-            Reason::WRONG_CLOCK => !self.may_be_applied,
+            Rejection::WrongClock => !self.may_be_applied,
             _ => matches!(reason.retry(), Retry::Soon | Retry::WithTime),
         }
     }

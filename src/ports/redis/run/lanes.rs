@@ -13,7 +13,7 @@ use crate::redis::call::{Access, Call};
 use crate::redis::reply::Reply;
 use crate::types::Key;
 use crate::version::Content;
-use crate::wire::client::{DataResult, Reason};
+use crate::wire::client::{DataResult, Rejection};
 use slab::Slab;
 use smallvec::SmallVec;
 
@@ -106,10 +106,10 @@ impl Lanes {
     }
 
     /// Refuses the commands in flight, and also those behind them if the next request would fare no better.
-    pub(super) fn refuse(&mut self, id: usize, reason: Reason, done: &mut Vec<Done>) {
+    pub(super) fn refuse(&mut self, id: usize, reason: Rejection, done: &mut Vec<Done>) {
         let lane = &mut self.lanes[id];
         // A full disk still takes the reads and pops that have shared a batch with a push.
-        let spares_others = matches!(reason, Reason::DiskFull { .. })
+        let spares_others = matches!(reason, Rejection::DiskFull { .. })
             && lane.waiters[..lane.sent].iter().filter_map(Waiter::call).any(|(_, call)| needs_room(call));
         lane.answer_first(
             lane.sent,
@@ -118,9 +118,12 @@ impl Lanes {
         );
         if matches!(
             reason,
-            Reason::Unconfirmed | Reason::NoQuorum | Reason::NotServing { .. } | Reason::UnknownKeyspace
+            Rejection::Unconfirmed
+                | Rejection::NoQuorum
+                | Rejection::NotServing { .. }
+                | Rejection::UnknownKeyspace
         ) {
-            let reason = if reason == Reason::Unconfirmed { Reason::NoQuorum } else { reason };
+            let reason = if reason == Rejection::Unconfirmed { Rejection::NoQuorum } else { reason };
             lane.answer_first(usize::MAX, |_| Some(refusal(reason)), done);
         }
         self.release(id);

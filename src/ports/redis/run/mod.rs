@@ -43,7 +43,7 @@ use super::reply::Reply;
 use super::table::{Class, Database as Whole};
 use crate::limits::{REDIS_FAN_OUT_MAX, REDIS_FETCHES_MAX, REDIS_REPLY_BYTES_MAX};
 use crate::types::{Instant, RequestId};
-use crate::wire::client::{DataReply, DataResult, Reason};
+use crate::wire::client::{DataReply, DataResult, Rejection};
 use crate::wire::local::{KeyPage, LocalRequest};
 use ask::{Answer, Ask};
 use eventual::Eventual;
@@ -84,7 +84,7 @@ struct Running {
     in_flight: usize,
     answers: Vec<Option<Answer>>,
     bytes: usize,
-    failure: Option<Reason>,
+    failure: Option<Rejection>,
 }
 
 impl Runner {
@@ -146,7 +146,7 @@ impl Runner {
     /// Takes the node's reply to a read or a write.
     pub fn on_reply(&mut self, request: RequestId, reply: &DataReply) {
         if let DataResult::Refused(reason) = reply.result {
-            return self.flights.refuse(request, reason, reply.cluster_time());
+            return self.flights.refuse(request, reason.into(), reply.cluster_time());
         }
         match self.flights.finish(request) {
             Some(Owner::Lane(lane)) => self.lanes.answer(lane, &reply.result, &mut self.done),
@@ -156,7 +156,7 @@ impl Runner {
     }
 
     /// Takes the node's reply to a scan.
-    pub fn on_page(&mut self, request: RequestId, page: Result<KeyPage, Reason>) {
+    pub fn on_page(&mut self, request: RequestId, page: Result<KeyPage, Rejection>) {
         match page {
             Ok(page) => {
                 if let Some(Owner::Task(id, place)) = self.flights.finish(request) {
@@ -270,13 +270,13 @@ impl Runner {
         }
     }
 
-    fn collect(&mut self, id: usize, place: usize, answer: Result<Answer, Reason>) {
+    fn collect(&mut self, id: usize, place: usize, answer: Result<Answer, Rejection>) {
         let running = &mut self.tasks[id];
         running.in_flight -= 1;
         running.bytes += answer.as_ref().map_or(0, Answer::bytes);
         match answer {
             Ok(_) if running.bytes > REDIS_REPLY_BYTES_MAX => {
-                running.failure = Some(Reason::TRANSACTION_TOO_LARGE);
+                running.failure = Some(Rejection::TransactionTooLarge);
             }
             Ok(answer) => running.answers[place] = Some(answer),
             Err(reason) => running.failure = running.failure.or(Some(reason)),

@@ -17,7 +17,7 @@ use crate::redis::batch::{Head, Mark, decode_replies};
 use crate::redis::call::Call;
 use crate::redis::reply::Reply;
 use crate::types::Key;
-use crate::wire::client::Reason;
+use crate::wire::client::Rejection;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -70,7 +70,7 @@ impl Task for Multi {
                 (Ran::Unmet(_), _) => return Ok(Next::Done(Reply::NilArray)),
                 (Ran::OverShare | Ran::TooManyReplies, Form::Exec) => return Ok(self.read_first()),
                 (Ran::OverShare | Ran::TooManyReplies, Form::Bundle) => {
-                    return Err(refusal(Reason::TRANSACTION_TOO_LARGE));
+                    return Err(refusal(Rejection::TransactionTooLarge));
                 }
                 (Ran::OverShare, Form::Single) if scene.age_ms >= REDIS_RETRY_MS => return Err(CONTENDED),
                 (Ran::OverShare, Form::Single) if !self.work.writes() => {
@@ -127,7 +127,7 @@ impl Multi {
         let next = if together > 1 {
             match Ask::atomic(batches) {
                 Ok(ask) => Next::Ask(vec![ask]),
-                Err(Reason::TRANSACTION_TOO_LARGE) if self.work.form == Form::Single => {
+                Err(Rejection::TransactionTooLarge) if self.work.form == Form::Single => {
                     return self.begin(Way::Apart, scene);
                 }
                 Err(reason) => return Err(refusal(reason)),

@@ -9,10 +9,10 @@ use crate::redis::commands::View;
 use crate::redis::reply::Reply;
 use crate::ring::KeyspaceSettings;
 use crate::types::{Key, WallMs};
-use crate::wire::client::Reason;
+use crate::wire::client::Rejection;
 
 /// The answers in the order of their requests, or why one has none. Any of the requests may have been applied.
-pub(super) type Answers = Result<Vec<Answer>, Reason>;
+pub(super) type Answers = Result<Vec<Answer>, Rejection>;
 
 /// See the module.
 pub(super) trait Task: std::fmt::Debug {

@@ -10,7 +10,7 @@ use crate::redis::call::{Access, Call};
 use crate::redis::commands::reply_too_large;
 use crate::redis::reply::Reply;
 use crate::types::Key;
-use crate::wire::client::Reason;
+use crate::wire::client::Rejection;
 use std::collections::BTreeMap;
 
 /// A key in its database.
@@ -99,7 +99,7 @@ impl Work {
             (Form::Exec, Reply::Error(text)) => {
                 Reply::error(format!("{text}; the whole MULTI was discarded"))
             }
-            (Form::Bundle, _) => refusal(Reason::TRANSACTION_TOO_LARGE),
+            (Form::Bundle, _) => refusal(Rejection::TransactionTooLarge),
             (Form::Single | Form::Exec, error) => error,
         }
     }

@@ -10,8 +10,8 @@ use crate::limits::{CLIENT_RETRIES_MAX, CLIENT_RETRY_WORTH_MS};
 use crate::types::{Epoch, Now, RequestId};
 use crate::version::{Content, Context};
 use crate::wire::client::{
-    ClientReply, ContactInfo, DataReply, DataResult, Outcome as WriteOutcome, Provenance, Reason, Retry,
-    Terms,
+    ClientReply, ContactInfo, DataReply, DataResult, Fault, Outcome as WriteOutcome, Provenance, Rejection,
+    Retry, Terms,
 };
 use crate::wire::decode_table;
 use crate::wire::hello::Server;
@@ -39,7 +39,7 @@ impl Client {
         }
         if was_left && let ClientReply::Data(DataReply { by, result: DataResult::Refused(reason) }) = message
         {
-            return self.left_refused(now, id, row, reason, by, out);
+            return self.left_refused(now, id, row, reason.into(), by, out);
         }
         if let (Job::Ask { tried, .. }, ClientReply::Contact(info)) = (&mut row.job, &message)
             && info.nodes.is_empty()
@@ -99,7 +99,7 @@ impl Client {
     /// Fails a read or write that the server's guard has refused. That attempt was not applied, but another may be.
     fn denied(&mut self, now: Now, mut row: Row, text: &str, out: &mut Vec<Output>) {
         // Like overload, it is decided before the attempt begins.
-        row.attempt_failed(Reason::Overloaded);
+        row.attempt_failed(Rejection::Overloaded);
         let error = match row.intent() {
             Intent::Read | Intent::WriteUnapplied => Error::new(ErrorKind::Refused, text),
             Intent::WriteMaybeApplied => Error::new(
@@ -124,7 +124,7 @@ impl Client {
         }
         let by = reply.by;
         let answer = match reply.result {
-            DataResult::Refused(reason) => return self.refused(now, id, row, server, reason, by, out),
+            DataResult::Refused(reason) => return self.refused(now, id, row, server, reason.into(), by, out),
             DataResult::Stored { context } => Answer::Stored { context, by },
             DataResult::Found { values, context } => {
                 if let Job::ReadToDelete { terms, w } = &row.job {
@@ -188,7 +188,7 @@ impl Client {
         id: RowId,
         mut row: Row,
         server: ServerId,
-        reason: Reason,
+        reason: Rejection,
         by: Provenance,
         out: &mut Vec<Output>,
     ) {
@@ -197,11 +197,11 @@ impl Client {
             return self.restamp(now, id, row, out);
         }
         let error = Error::refused(row.intent(), reason, &by);
-        if matches!(reason, Reason::NoQuorum | Reason::Unconfirmed | Reason::NotServing { .. }) {
+        if matches!(reason, Rejection::NoQuorum | Rejection::Unconfirmed | Rejection::NotServing { .. }) {
             self.leave(now, server, out);
         }
-        let in_doubt = self.is_in_doubt(&row) && !reason.is_caller_fault();
-        if reason == Reason::Unconfirmed && !in_doubt && self.is_worth_classifying(now, &row) {
+        let in_doubt = self.is_in_doubt(&row) && reason.fault() != Fault::Caller;
+        if reason == Rejection::Unconfirmed && !in_doubt && self.is_worth_classifying(now, &row) {
             (row.trouble, row.avoid) = (Trouble::Refused(reason, by), Some(server));
             (row.phase, row.wake) = (Phase::Classifying, row.deadline);
             self.park(id, row);
@@ -212,10 +212,10 @@ impl Client {
         }
         row.trouble = Trouble::Refused(reason, by);
         row.avoid = Some(server);
-        if let Reason::NotOwner(epoch) = reason {
+        if let Rejection::NotOwner(epoch) = reason {
             return self.not_owner(now, id, row, epoch, out);
         }
-        if reason == Reason::Stopping && row.retries < CLIENT_RETRIES_MAX {
+        if reason == Rejection::Stopping && row.retries < CLIENT_RETRIES_MAX {
             // Treated as a lost connection, except that the request is known not to have been applied.
             if let Some(peer) = self.servers.peer_mut(server) {
                 peer.suspect(now, "it is stopping");
@@ -233,12 +233,12 @@ impl Client {
         let again = now.mono.after_ms(self.jitter.delay_ms(row.retries));
         // A retry that times out would turn a known outcome into an unknown one.
         // After a wait in a queue it also needs most of its time, since a leader tries a request however little it has.
-        let was_queued = matches!(reason, Reason::CONTENDED | Reason::Overloaded);
+        let was_queued = matches!(reason, Rejection::Contended | Rejection::Overloaded);
         let spent_ms =
             if was_queued { self.time.to_true(now.mono).micros_since(row.began) / 1000 } else { 0 };
         let in_time =
             u64::from(row.deadline.ms_left(again)) >= (2 * spent_ms).max(CLIENT_RETRY_WORTH_MS.into());
-        if reason == Reason::NoQuorum && in_time && !std::mem::replace(&mut row.is_rerouted, true) {
+        if reason == Rejection::NoQuorum && in_time && !std::mem::replace(&mut row.is_rerouted, true) {
             // A node that has just restarted has no links yet, and refuses every request. The budget would retry only
             // a tenth of them, so each call may try one other node at once.
             row.retries = row.retries.saturating_add(1);
@@ -246,7 +246,7 @@ impl Client {
             return self.place(now, id, row, out);
         }
         // A change of leader refuses all writes of a shard at once. The budget is there for overload.
-        let is_free = reason != Reason::Overloaded && self.is_strong_write(&row);
+        let is_free = reason != Rejection::Overloaded && self.is_strong_write(&row);
         if !(in_time && (is_free || (row.retries < CLIENT_RETRIES_MAX && self.budget.spend()))) {
             return self.finish(now, &row, Err(error), out);
         }
@@ -274,7 +274,7 @@ impl Client {
         now: Now,
         id: RowId,
         mut row: Row,
-        reason: Reason,
+        reason: Rejection,
         by: Provenance,
         out: &mut Vec<Output>,
     ) {
@@ -364,7 +364,7 @@ impl Client {
 impl Row {
     /// Records a refusal of an attempt. The write is known not to be applied only if the reason says
     /// so and no earlier attempt is in doubt.
-    fn attempt_failed(&mut self, reason: Reason) {
+    fn attempt_failed(&mut self, reason: Rejection) {
         if let Job::Write { write, applied, .. } = &mut self.job
             && (write.attempt == 0 || settles_all_attempts(reason))
             && reason.outcome() != WriteOutcome::Unknown

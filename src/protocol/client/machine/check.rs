@@ -6,7 +6,7 @@
 use crate::client::error::{Error, ErrorKind, Intent};
 use crate::client::io::{Call, Item};
 use crate::limits::{KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, MEMBERS_MAX, VALUE_BYTES_MAX};
-use crate::wire::client::{ClientRequest, Command, Provenance, Reason};
+use crate::wire::client::{ClientRequest, Command, Provenance, Rejection};
 
 /// Refuses a call that no server could take.
 ///
@@ -28,16 +28,16 @@ pub(super) fn check(call: &Call) -> Result<(), Error> {
     broken.map_or(Ok(()), |reason| Err(Error::refused(intent, reason, &Provenance::default())))
 }
 
-fn over_limit(item: &Item, value_bytes: usize) -> Option<Reason> {
+fn over_limit(item: &Item, value_bytes: usize) -> Option<Rejection> {
     let small = |max: usize| u32::try_from(max).unwrap_or(u32::MAX);
     if item.keyspace.len() > KEYSPACE_NAME_BYTES_MAX {
-        Some(Reason::UnknownKeyspace)
+        Some(Rejection::UnknownKeyspace)
     } else if item.key.is_empty() {
-        Some(Reason::EmptyKey)
+        Some(Rejection::EmptyKey)
     } else if item.key.len() > KEY_BYTES_MAX {
-        Some(Reason::KeyTooLong { max: small(KEY_BYTES_MAX) })
+        Some(Rejection::KeyTooLong { max: small(KEY_BYTES_MAX) })
     } else if value_bytes > VALUE_BYTES_MAX {
-        Some(Reason::ValueTooLarge { max: small(VALUE_BYTES_MAX) })
+        Some(Rejection::ValueTooLarge { max: small(VALUE_BYTES_MAX) })
     } else {
         None
     }

@@ -34,7 +34,7 @@ use crate::machine::Machine;
 use crate::ring::Edit;
 use crate::types::{ClientId, ClusterId, Instant, Now, OpId, RequestId, Stamp};
 use crate::version::{Content, Context};
-use crate::wire::client::{ClientRequest, Reason, Terms, Write};
+use crate::wire::client::{ClientRequest, Rejection, Terms, Write};
 use crate::wire::hello::{Server, clusters_meet};
 use budget::{Budget, Jitter};
 use names::Names;
@@ -182,7 +182,7 @@ impl Client {
                 ErrorKind::Failed,
                 "the client has too many calls in progress; wait for some to be answered",
             );
-            error.reason = Some(Reason::Overloaded);
+            error.reason = Some(Rejection::Overloaded.into());
             out.push(Output::Done { call, outcome: Err(error) });
             return;
         }

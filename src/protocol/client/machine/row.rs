@@ -13,7 +13,7 @@ use crate::client::error::Intent;
 use crate::client::io::{CallId, ServerId, Target};
 use crate::types::{Instant, RequestId};
 use crate::version::{Content, Context};
-use crate::wire::client::{ClientRequest, Command, Provenance, Reason, Terms, TransactionCall, Write};
+use crate::wire::client::{ClientRequest, Command, Provenance, Rejection, Terms, TransactionCall, Write};
 
 /// A row's key. Ids increase, so rows are visited in the order of their calls.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -88,7 +88,7 @@ pub(crate) enum Trouble {
     /// A server could not be reached or did not answer.
     Lost(String),
     /// A server refused.
-    Refused(Reason, Provenance),
+    Refused(Rejection, Provenance),
 }
 
 /// An attempt left in flight on a slow server when the row moved to another. The slow server is alive and may

@@ -9,7 +9,7 @@ use crate::client::io::Output;
 use crate::limits::{CLIENT_RETRIES_MAX, CLIENT_RETRY_WORTH_MS};
 use crate::types::{Instant, Now, Stamp, WallMs};
 use crate::version::Context;
-use crate::wire::client::{Command, Reason};
+use crate::wire::client::{Command, Rejection};
 use std::collections::BTreeMap;
 
 /// The keyspaces that replies have shown to be strong. One that has refused a stamp comes with the cluster's time,
@@ -108,8 +108,8 @@ impl Client {
 
 impl Row {
     /// Whether this refusal is mended by [`Client::restamp`].
-    pub(super) fn needs_restamp(&self, reason: Reason) -> bool {
-        reason == Reason::WRONG_CLOCK
+    pub(super) fn needs_restamp(&self, reason: Rejection) -> bool {
+        reason == Rejection::WrongClock
             && matches!(self.job, Job::Write { applied: Applied::No, .. })
             && self.restamps < CLIENT_RETRIES_MAX
     }
@@ -117,6 +117,6 @@ impl Row {
 
 /// Whether a refusal holds for all attempts of a write. A key would have answered from its receipt if an earlier
 /// attempt had been applied, and an eventual keyspace applies no command.
-pub(super) fn settles_all_attempts(reason: Reason) -> bool {
-    matches!(reason, Reason::CHANGED | Reason::HELD | Reason::NOT_STRONG)
+pub(super) fn settles_all_attempts(reason: Rejection) -> bool {
+    matches!(reason, Rejection::Changed | Rejection::Held | Rejection::NotStrong)
 }

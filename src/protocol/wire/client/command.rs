@@ -1,7 +1,7 @@
 //! Commands for the keys of strong keyspaces, and how they travel in the messages of protocol 1.
 //!
 //! Programs match on the enums of the client protocol, so those cannot gain variants. Strong keyspaces therefore use
-//! values that are otherwise invalid, and only this file and [`Reason`] know them:
+//! values that are otherwise invalid, and only this file and `v1` know them:
 //!
 //! | what | travels as |
 //! |---|---|
@@ -13,7 +13,7 @@
 //!
 //! So a command is routed, forwarded and retried like any write.
 
-use super::{DataReply, DataResult, Provenance, Reason, TraceRole, TraceStep, Version};
+use super::{DataResult, Version};
 use crate::limits::{CARRIED_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::types::{Actor, Dot, Stamp};
 use crate::version::Context;
@@ -156,6 +156,7 @@ impl Command {
     #[doc(hidden)]
     pub const QUORUM: u8 = u8::MAX;
     /// The cap on an encoded command. An expected and a new value share it.
+    #[doc(hidden)]
     pub const BYTES_MAX: usize = VALUE_BYTES_MAX + 16;
 
     /// A command that takes `action` if `condition` holds.
@@ -230,7 +231,7 @@ impl Effect {
         Self { status, version, number }
     }
 
-    /// In a receipt: a prepared transaction held the key. The client gets [`Reason::HELD`] for it.
+    /// In a receipt: a prepared transaction held the key. The client gets [`Held`](super::Rejection::Held) for it.
     #[doc(hidden)]
     pub const HELD: Self = Self { status: Status::Unmet, version: 0, number: -1 };
 
@@ -300,48 +301,6 @@ impl Context {
     #[must_use]
     pub fn version(&self) -> Option<u64> {
         (self.vector.entries() == [(Actor::default(), 1)]).then_some(self.stamp.0)
-    }
-}
-
-impl DataReply {
-    /// Refuses a write whose stamp is too far from `time`. The client may send it again under a new id and stamp.
-    #[doc(hidden)]
-    pub fn wrong_clock(by: Provenance, time: Stamp) -> Self {
-        Self::refused_with(Reason::WRONG_CLOCK, by, vec![Dot { actor: Actor::default(), seq: time.0 }])
-    }
-
-    /// Refuses to read a Redis collection as a value. `kind` is the number under which its kind is stored.
-    #[doc(hidden)]
-    pub fn wrong_kind(by: Provenance, kind: u8) -> Self {
-        Self::refused_with(Reason::WRONG_KIND, by, vec![Dot { actor: Actor::default(), seq: kind.into() }])
-    }
-
-    /// A refusal that says more in the dots of its trace.
-    pub(super) fn refused_with(reason: Reason, mut by: Provenance, dots: Vec<Dot>) -> Self {
-        let (node, role) = (by.coordinator, TraceRole::Coordinator);
-        by.trace = vec![TraceStep { node, role, asked_us: 0, answered_us: None, dots }];
-        Self { by, result: DataResult::Refused(reason) }
-    }
-
-    /// The time in a [`wrong_clock`](Self::wrong_clock) reply.
-    #[doc(hidden)]
-    pub fn cluster_time(&self) -> Option<Stamp> {
-        let step =
-            self.by.trace.last().filter(|_| self.result == DataResult::Refused(Reason::WRONG_CLOCK))?;
-        Some(Stamp(step.dots.first()?.seq))
-    }
-}
-
-/// The collection that the trace of a `DataReply::wrong_kind` names, and the Redis command that reads it. An older
-/// server names none.
-pub(crate) fn collection_in(trace: &[TraceStep]) -> Option<(&'static str, &'static str)> {
-    let [TraceStep { dots, answered_us: None, .. }] = trace else { return None };
-    match dots.first()?.seq {
-        1 => Some(("hash", "HGETALL")),
-        2 => Some(("list", "LRANGE")),
-        3 => Some(("set", "SMEMBERS")),
-        4 => Some(("sorted set", "ZRANGE")),
-        _ => None,
     }
 }
 

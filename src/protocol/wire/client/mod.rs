@@ -14,18 +14,19 @@ mod keyspace;
 mod membership;
 mod process;
 mod reason;
+mod rejection;
 mod transaction;
+pub mod v1;
 mod value;
 
 pub use borrowed::{RequestRef, WriteRef, write_found, write_stored, write_value};
-pub(crate) use command::collection_in;
 pub use command::{Action, Command, Condition, Effect, Status};
 pub use encoding::{DATA_REPLY, DATA_REQUEST};
 pub use figures::{FigureStep, Figures, Work};
 pub use membership::{ClusterCommand, ClusterPlan, PlanRow, SectorLoad, TransferStatus};
 pub use process::ProcessFigures;
-pub use reason::Retry;
-pub use reason::{Outcome, Reason};
+pub use reason::Reason;
+pub use rejection::{Fault, Outcome, Rejection, Retry};
 pub use transaction::{
     Comparison, InDoubt, Op, OpResult, Relation, Results, Test, Transaction, TransactionCall, TransactionId,
     TransactionReply,

@@ -5,7 +5,7 @@ use crate::limits::{
     CARRIED_BYTES_MAX, KEY_BYTES_MAX, PREPARED_MAX, REDIS_TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX,
 };
 use crate::types::{Key, KeyspaceId, NodeId, RequestId, Stamp, WallMs};
-use crate::wire::client::{Action, InDoubt, OpResult, Reason, Status, Test, TransactionId};
+use crate::wire::client::{Action, InDoubt, OpResult, Rejection, Status, Test, TransactionId};
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::field::{Field, List, Max, NoneIsZero};
 use crate::wire::layout::{enums, structs};
@@ -236,7 +236,7 @@ pub enum StepReply {
     /// The runs of a directory, each with the time at which it was added.
     Listed(Vec<(Run, WallMs)>),
     /// This node cannot serve it now. It may have been applied.
-    Refused(Reason),
+    Refused(Rejection),
 }
 
 /// What a [`Part`] would do to its key.

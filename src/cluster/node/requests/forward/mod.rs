@@ -32,7 +32,7 @@ use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Wait};
 use crate::ring::Slot;
 use crate::types::{Instant, NodeId};
-use crate::wire::client::{DataReply, DataRequest, DataResult, Provenance, Reason, TraceRole, TraceStep};
+use crate::wire::client::{DataReply, DataRequest, DataResult, Provenance, Rejection, TraceRole, TraceStep};
 use crate::wire::peer::{PeerReply, PeerRequest, TimeLeft};
 use smallvec::SmallVec;
 
@@ -54,7 +54,7 @@ pub(super) struct Forward {
     by: Provenance,
     sends: u8,
     /// The last refusal for lack of room, for the write or for its hint.
-    no_room: Option<Reason>,
+    no_room: Option<Rejection>,
     /// The leader has said that it is overloaded.
     is_overloaded: bool,
     /// The most copies that an owner found unreadable.
@@ -130,7 +130,7 @@ impl Forward {
         to: ReplyTo,
         request: DataRequest,
         checked: &Checked,
-        refused: Option<Reason>,
+        refused: Option<Rejection>,
         env: &Env,
     ) -> Box<Self> {
         let mut forward = Box::new(Self {
@@ -184,7 +184,7 @@ impl Forward {
             }
             Err(NotBegun::Refused(_)) if self.was_attempted() => self.fail(env),
             Err(NotBegun::Refused(reason)) => {
-                self.relay(DataReply { by: self.by.clone(), result: DataResult::Refused(reason) }, env)
+                self.relay(DataReply { by: self.by.clone(), result: DataResult::Refused(reason.into()) }, env)
             }
         }
     }
@@ -273,23 +273,24 @@ impl Forward {
             }
             return self.relay(reply, env);
         };
+        let reason = Rejection::from(reason);
         // It has a receipt, so it holds for every attempt.
-        if matches!(reason, Reason::CHANGED | Reason::HELD) {
+        if matches!(reason, Rejection::Changed | Rejection::Held) {
             return self.relay(reply, env);
         }
-        if reason == Reason::CONTENDED && !self.was_attempted() {
+        if reason == Rejection::Contended && !self.was_attempted() {
             return self.relay(reply, env);
         }
-        if let Reason::NotOwner(epoch) = reason {
+        if let Rejection::NotOwner(epoch) = reason {
             env.peers.compare_epoch(from, epoch, &mut env.base);
             return self.go_on_without(from, env);
         }
         if reply.by.slots > 0 {
             self.by = reply.by.clone();
         }
-        let is_busy = matches!(reason, Reason::Overloaded | Reason::Expired | Reason::CONTENDED);
+        let is_busy = matches!(reason, Rejection::Overloaded | Rejection::Expired | Rejection::Contended);
         if is_busy && self.stays_with_leader(env) && self.is_asking(from) {
-            self.is_overloaded = reason == Reason::Overloaded;
+            self.is_overloaded = reason == Rejection::Overloaded;
             self.ask_leader_again(env)
         } else if is_busy || reason.may_pass() {
             // Too late to begin there is not too late elsewhere.
@@ -366,11 +367,11 @@ impl Forward {
     }
 
     /// Remembers a refusal that is the best explanation if no other owner serves the request either.
-    fn note_refusal(&mut self, reason: Reason) {
-        if matches!(reason, Reason::DiskFull { .. } | Reason::HintsFull) {
+    fn note_refusal(&mut self, reason: Rejection) {
+        if matches!(reason, Rejection::DiskFull { .. } | Rejection::HintsFull) {
             self.no_room = Some(reason);
         }
-        if let Reason::Unreadable { copies } = reason {
+        if let Rejection::Unreadable { copies } = reason {
             self.unreadable = self.unreadable.max(copies);
         }
     }
@@ -386,14 +387,14 @@ impl Forward {
         let is_put = matches!(self.request, DataRequest::Put { .. });
         let may_be_applied = self.was_attempted() || (is_put && matches!(self.phase, Phase::Asking { .. }));
         let reason = match (self.no_room, self.unreadable) {
-            _ if may_be_applied => Reason::Unconfirmed,
+            _ if may_be_applied => Rejection::Unconfirmed,
             (Some(reason), _) => reason,
-            (None, 0) if self.is_overloaded => Reason::Overloaded,
-            (None, 0) => Reason::NoQuorum,
-            (None, copies) => Reason::Unreadable { copies },
+            (None, 0) if self.is_overloaded => Rejection::Overloaded,
+            (None, 0) => Rejection::NoQuorum,
+            (None, copies) => Rejection::Unreadable { copies },
         };
         let by = Provenance { answered: self.answered(env), ..self.by.clone() };
-        self.relay(DataReply { by, result: DataResult::Refused(reason) }, env)
+        self.relay(DataReply { by, result: DataResult::Refused(reason.into()) }, env)
     }
 
     fn relay(&self, mut reply: DataReply, env: &mut Env) -> Step {

@@ -9,7 +9,7 @@ use crate::node::tests::options;
 use crate::ring::{Keyspace, KeyspaceSettings, Member, MemberState, Sector, Slot, Table};
 use crate::types::{ClusterId, ConnId, DiskUuid, Epoch, KeyspaceId, Now, OpId, RequestId, Stamp, WallMs};
 use crate::version::{Content, Context};
-use crate::wire::client::{ClientReply, ClientRequest, Terms, Write};
+use crate::wire::client::{ClientReply, ClientRequest, Reason, Terms, Write};
 use crate::wire::encode_table;
 use crate::wire::manager::ManagerToNode;
 use bytes::Bytes;

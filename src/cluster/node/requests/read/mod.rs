@@ -29,7 +29,7 @@ use crate::quorum::Tally;
 use crate::ring::Conflict;
 use crate::types::{Fence, Instant, Key, NodeId};
 use crate::version::{Content, Context, Object, Sibling};
-use crate::wire::client::{DataReply, DataResult, Reason, TraceRole, Version};
+use crate::wire::client::{DataReply, DataResult, Rejection, TraceRole, Version};
 use crate::wire::peer::{PeerReply, PeerRequest, ReadReply, Records, Refusal};
 use copies::{Copies, CopyId};
 use fallbacks::{Fallback, State};
@@ -319,10 +319,10 @@ impl Read {
 
     fn refuse(&mut self, env: &mut Env) {
         let reason = match u8::try_from(self.copies.unreadable.len()).unwrap_or(u8::MAX) {
-            0 => Reason::NoQuorum,
-            copies => Reason::Unreadable { copies },
+            0 => Rejection::NoQuorum,
+            copies => Rejection::Unreadable { copies },
         };
-        self.answer(DataResult::Refused(reason), env);
+        self.answer(DataResult::Refused(reason.into()), env);
     }
 
     /// Sends the answer, unless one was sent before.

@@ -19,7 +19,7 @@ use crate::node::io::{Lane, Output};
 use crate::node::pending::{Event, Owner, RowId, Wait};
 use crate::ring::{Table, tag_of};
 use crate::types::{Epoch, Instant, NodeId, RequestId, SectorId};
-use crate::wire::client::Reason;
+use crate::wire::client::Rejection;
 use crate::wire::local::{KeyPage, ListedKey};
 use crate::wire::peer::{CopyPage, KeyCopy, PeerReply, PeerRequest, Position, Scan};
 
@@ -64,7 +64,7 @@ impl Request for Gather {
         match event {
             Event::Reply(node, PeerReply::Scanned(page)) => self.take(node, Some(page), env),
             Event::Reply(node, _) | Event::Lost(node, Lane::Foreground) => self.take(node, None, env),
-            Event::Due | Event::TableChanged => self.answer(Err(Reason::NoQuorum), env),
+            Event::Due | Event::TableChanged => self.answer(Err(Rejection::NoQuorum), env),
             Event::Lost(..) | Event::Loaded(_) | Event::Durable => Step::Wait,
         }
     }
@@ -100,7 +100,7 @@ impl Gather {
         let table = env.table().filter(|table| table.epoch == self.epoch);
         match table.map_or(Err(Lack::Majority), |table| self.merge(table, env)) {
             Ok(page) => self.answer(Ok(page), env),
-            Err(Lack::Majority) if self.awaited.is_empty() => self.answer(Err(Reason::NoQuorum), env),
+            Err(Lack::Majority) if self.awaited.is_empty() => self.answer(Err(Rejection::NoQuorum), env),
             Err(Lack::Majority) => Step::Wait,
             Err(Lack::DeadKeys) => {
                 env.base.pending.end(self.id);
@@ -110,7 +110,7 @@ impl Gather {
         }
     }
 
-    fn answer(&self, page: Result<KeyPage, Reason>, env: &mut Env) -> Step {
+    fn answer(&self, page: Result<KeyPage, Rejection>, env: &mut Env) -> Step {
         env.base.out.push(Output::Page { request: self.request, page });
         Step::Done
     }

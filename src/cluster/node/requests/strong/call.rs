@@ -12,8 +12,8 @@ use crate::ring::Slot;
 use crate::types::{Actor, Dot, Instant, Key, NodeId, Room, Shard, Stamp};
 use crate::version::{Content, Context};
 use crate::wire::client::{
-    Action, Command, Condition, DataReply, DataRequest, DataResult, Effect, Provenance, Reason, RequestRef,
-    Status, Terms, TransactionId, Version, Write,
+    Action, Command, Condition, DataReply, DataRequest, DataResult, Effect, Provenance, Rejection,
+    RequestRef, Status, Terms, TransactionId, Version, Write,
 };
 use crate::wire::peer::PeerReply;
 use bytes::{Bytes, BytesMut};
@@ -86,7 +86,7 @@ impl Call {
         checked: &Checked,
         (copies, arrival): (&mut Copies, u64),
         env: &Env,
-    ) -> Result<Self, Reason> {
+    ) -> Result<Self, Rejection> {
         let mut call = Self {
             to,
             checked: *checked,
@@ -104,11 +104,11 @@ impl Call {
         let Some(write) = &request.write else { return Ok(call) };
         let value = write.value.map(|value| copies.of(value));
         let command = if call.is_command {
-            value.and_then(|value| Command::decode(value).ok()).ok_or(Reason::BAD_COMMAND)?
+            value.and_then(|value| Command::decode(value).ok()).ok_or(Rejection::BadCommand)?
         } else {
             let context = write.context.as_deref().filter(|context| !context.is_empty());
             let version =
-                context.map(|context| context.version().ok_or(Reason::ForeignContext)).transpose()?;
+                context.map(|context| context.version().ok_or(Rejection::ForeignContext)).transpose()?;
             Command::new(
                 version.map_or(Condition::Always, Condition::Version),
                 value.map_or(Action::Delete, Action::Put),
@@ -182,13 +182,15 @@ impl Call {
                 Status::Applied => {
                     DataResult::Stored { context: Context::of_version(effect.version, key_mark) }
                 }
-                _ => DataResult::Refused(Reason::CHANGED),
+                _ => DataResult::Refused(Rejection::Changed.into()),
             },
             Outcome::Ran(Ran::Replied { replies, .. }) => DataResult::of_replies(replies, !self.is_read()),
             Outcome::Ran(Ran::WrongClock(time)) if !self.may_be_applied => {
                 return self.to.send(DataReply::wrong_clock(by, time), env);
             }
-            Outcome::Ran(Ran::WrongClock(_) | Ran::Superseded) => DataResult::Refused(Reason::Unconfirmed),
+            Outcome::Ran(Ran::WrongClock(_) | Ran::Superseded) => {
+                DataResult::Refused(Rejection::Unconfirmed.into())
+            }
         };
         if let DataResult::Stored { context } | DataResult::Found { context, .. } = &result {
             let voters = by.trace.iter_mut().filter(|step| step.answered_us.is_some());
@@ -198,8 +200,8 @@ impl Call {
     }
 
     /// Answers "not applied" for this reason, or "unknown" if it may have been.
-    pub(in crate::node::requests) fn refuse(&self, reason: Reason, env: &mut Env) {
-        let reason = if self.may_be_applied { Reason::Unconfirmed } else { reason };
+    pub(in crate::node::requests) fn refuse(&self, reason: Rejection, env: &mut Env) {
+        let reason = if self.may_be_applied { Rejection::Unconfirmed } else { reason };
         self.to.send(self.checked.refusal(reason, env), env);
     }
 
@@ -216,10 +218,10 @@ impl Call {
     /// Answers that its time is over. A forwarder must not take that for a reason to ask another owner.
     pub(super) fn expire(&self, env: &mut Env) {
         let reason = match (self.behind, self.to) {
-            (Behind::Lock, _) => Reason::CONTENDED,
-            (Behind::Calls, _) => Reason::Overloaded,
-            (Behind::Votes, ReplyTo::Forwarder(_)) => Reason::Expired,
-            (Behind::Votes, ReplyTo::Client { .. }) => Reason::NoQuorum,
+            (Behind::Lock, _) => Rejection::Contended,
+            (Behind::Calls, _) => Rejection::Overloaded,
+            (Behind::Votes, ReplyTo::Forwarder(_)) => Rejection::Expired,
+            (Behind::Votes, ReplyTo::Client { .. }) => Rejection::NoQuorum,
         };
         self.refuse(reason, env);
     }
@@ -229,7 +231,7 @@ impl Call {
         if self.may_be_applied {
             env.base.reply(to, PeerReply::Returned);
         } else {
-            self.refuse(Reason::NoQuorum, env);
+            self.refuse(Rejection::NoQuorum, env);
         }
     }
 
@@ -272,7 +274,7 @@ pub(super) fn read_local(
         Fetched::OnDisk(wanted) => return Err(NotBegun::OnDisk(wanted)),
         Fetched::Unreadable => None,
     };
-    let mut register = register.ok_or(Reason::Unreadable { copies: 1 })?;
+    let mut register = register.ok_or(Rejection::Unreadable { copies: 1 })?;
     if let Some(time) = env.cluster_time() {
         register.expire(time);
     }
@@ -288,12 +290,12 @@ pub(super) fn read_local(
 }
 
 /// Refuses a new value if the owners that have room are no majority. The leader could not take it back.
-pub(super) fn check_room(shard: Shard, env: &Env) -> Result<(), Reason> {
+pub(super) fn check_room(shard: Shard, env: &Env) -> Result<(), Rejection> {
     let holders = || env.base.view.slots_of(shard).iter().map(Slot::holder);
     let lacks_room = |&node: &NodeId| env.peers.heartbeat(node).vitals.room != Room::Enough;
     let Some(node) = holders().find(lacks_room) else { return Ok(()) };
     let fit = holders().filter(|node| env.reaches(*node) && !lacks_room(node));
-    if fit.count() > holders().count() / 2 { Ok(()) } else { Err(Reason::DiskFull { node }) }
+    if fit.count() > holders().count() / 2 { Ok(()) } else { Err(Rejection::DiskFull { node }) }
 }
 
 fn shown(register: &Register) -> Result<Option<Version>, Kind> {

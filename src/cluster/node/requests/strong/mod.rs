@@ -38,7 +38,7 @@ use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Wait};
 use crate::register::{Holder, Lock};
 use crate::types::{ConnId, Instant, Key, KeyspaceId, NodeId, Shard};
-use crate::wire::client::{Reason, RequestRef};
+use crate::wire::client::{Rejection, RequestRef};
 use crate::wire::peer::{Address, Motion, PeerRequest, Step, StepReply, StepRequest};
 use call::{Call, Copies};
 use fetch::{Fetch, Progress};
@@ -96,7 +96,7 @@ impl Strong {
             return call::read_local(to, request.key, checked, loaded, env);
         }
         if !self.may_lead(shard, env) {
-            return Err(Reason::NoQuorum.into());
+            return Err(Rejection::NoQuorum.into());
         }
         self.arrivals += 1;
         let call = Call::new(to, request, checked, (&mut self.copies, self.arrivals), env)?;
@@ -235,23 +235,23 @@ impl Strong {
         from: Option<ConnId>,
         request: &StepRequest,
         env: &Env,
-    ) -> Result<(Shard, StepCall), Reason> {
-        let shard = env.base.view.shard_of(&request.address).ok_or(Reason::NoQuorum)?;
+    ) -> Result<(Shard, StepCall), Rejection> {
+        let shard = env.base.view.shard_of(&request.address).ok_or(Rejection::NoQuorum)?;
         let serves = env.base.view.route_of(shard).is_holder && !env.replica.withholds(shard);
         // A node that stops still finishes its own transactions.
         if !serves || (env.base.is_stopping && from.is_some()) || !self.may_lead(shard, env) {
-            return Err(Reason::NoQuorum);
+            return Err(Rejection::NoQuorum);
         }
         let begins = matches!(request.step, Step::Lock { .. } | Step::Peek(_) | Step::Enlist(_));
         if (begins || matches!(request.step, Step::Decide(_)))
             && env.table().is_some_and(|it| it.is_draining(shard.0))
         {
-            return Err(Reason::UnknownKeyspace);
+            return Err(Rejection::UnknownKeyspace);
         }
         // Steps that end a transaction make room, so they get twice as much.
         let share = if begins { 1 } else { 2 };
         if self.calls >= share * PENDING_ROWS_MAX || self.bytes > share * PENDING_BYTES_MAX {
-            return Err(Reason::Overloaded);
+            return Err(Rejection::Overloaded);
         }
         Ok((shard, StepCall::new(from, request, shard, self.arrivals, env)?))
     }
@@ -394,7 +394,7 @@ impl Strong {
         }
         for step in steps {
             (self.calls, self.bytes) = (self.calls - 1, self.bytes - step.bytes);
-            self.stepped.push((step.to, StepReply::Refused(Reason::NoQuorum)));
+            self.stepped.push((step.to, StepReply::Refused(Rejection::NoQuorum)));
         }
         for (call, _) in calls {
             (self.calls, self.bytes) = (self.calls - 1, self.bytes - call.bytes);
@@ -421,7 +421,7 @@ impl Strong {
                     _ if now >= expiry => call.expire(env),
                     ReplyTo::Forwarder(to) if is_stranded => call.hand_back(to, env),
                     ReplyTo::Client { .. } if is_stranded && call.is_half_spent(now) => {
-                        call.refuse(Reason::NoQuorum, env);
+                        call.refuse(Rejection::NoQuorum, env);
                     }
                     ReplyTo::Forwarder(_) | ReplyTo::Client { .. } => {
                         next = next.min(expiry);
@@ -434,7 +434,7 @@ impl Strong {
             let leaves = |step: &mut StepCall| step.deadline <= now || (is_stranded && step.to.0.is_some());
             for step in queue.steps.extract_if(.., leaves) {
                 (self.calls, self.bytes) = (self.calls - 1, self.bytes - step.bytes);
-                let reason = if is_stranded { Reason::NoQuorum } else { Reason::Expired };
+                let reason = if is_stranded { Rejection::NoQuorum } else { Rejection::Expired };
                 self.stepped.push((step.to, StepReply::Refused(reason)));
             }
             next = queue.steps.iter().map(|step| step.deadline).fold(next, Instant::min);

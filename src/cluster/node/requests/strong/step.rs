@@ -15,7 +15,7 @@ use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::register::{Holder, Lock, Register, Rules};
 use crate::types::{ConnId, Instant, Shard, Stamp};
-use crate::wire::client::Reason;
+use crate::wire::client::Rejection;
 use crate::wire::peer::{Address, Run, Step, StepId, StepReply, StepRequest};
 
 /// Who awaits the reply to a step: a peer on this connection, or else this node.
@@ -70,7 +70,7 @@ impl StepCall {
         shard: Shard,
         arrival: u64,
         env: &Env,
-    ) -> Result<Self, Reason> {
+    ) -> Result<Self, Rejection> {
         let adds_bytes = matches!(&request.step, Step::Lock { part, .. }
             if part.then.iter().chain(&part.otherwise).any(|op| op.action.as_ref().is_some_and(|it| it.adds_value())));
         if adds_bytes {
@@ -99,7 +99,7 @@ impl StepCall {
         let Some((reply, is_changed)) = ran else { return false };
         // The coordinator takes a wrong clock to mean that its verdict was never stored.
         let is_unsure = self.was_proposed && matches!(reply, StepReply::WrongClock(_));
-        self.reply = Some(if is_unsure { StepReply::Refused(Reason::Unconfirmed) } else { reply });
+        self.reply = Some(if is_unsure { StepReply::Refused(Rejection::Unconfirmed) } else { reply });
         self.was_proposed |= is_changed;
         is_changed
     }

@@ -9,13 +9,13 @@ use crate::node::requests::strong::Inquiry;
 use crate::register::Holder;
 use crate::types::{ConnId, Instant, Stamp};
 use crate::wire::client::{
-    DataReply, DataResult, Provenance, Reason, TransactionCall, TransactionReply, WriteRef,
+    DataReply, DataResult, Provenance, Rejection, TransactionCall, TransactionReply, WriteRef,
 };
 use crate::wire::peer::{Address, Step, StepId, StepReply};
 use bytes::Bytes;
 
 /// The replies of a phase in the order of its steps, or why one has none. Any of the steps may have been applied.
-pub(super) type Replies = Result<Vec<StepReply>, Reason>;
+pub(super) type Replies = Result<Vec<StepReply>, Rejection>;
 
 /// See the module.
 pub(super) trait Job: std::fmt::Debug {
@@ -141,9 +141,9 @@ impl Client {
     }
 
     /// Answers "not applied" for this reason, or "unknown" if it may have been.
-    pub(super) fn refuse(&self, reason: Reason, env: &mut Env) {
-        let reason = if self.may_be_applied { Reason::Unconfirmed } else { reason };
-        self.to.send(DataReply { by: by(env), result: DataResult::Refused(reason) }, env);
+    pub(super) fn refuse(&self, reason: Rejection, env: &mut Env) {
+        let reason = if self.may_be_applied { Rejection::Unconfirmed } else { reason };
+        self.to.send(DataReply { by: by(env), result: DataResult::Refused(reason.into()) }, env);
     }
 
     /// Tells it that nothing was applied, and to ask again with this stamp.
@@ -153,8 +153,8 @@ impl Client {
 }
 
 /// The reply of a phase of one step.
-pub(super) fn only(replies: Replies) -> Result<StepReply, Reason> {
-    replies?.pop().ok_or(Reason::NoQuorum)
+pub(super) fn only(replies: Replies) -> Result<StepReply, Rejection> {
+    replies?.pop().ok_or(Rejection::NoQuorum)
 }
 
 fn by(env: &Env) -> Provenance {

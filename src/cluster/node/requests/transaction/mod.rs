@@ -32,7 +32,7 @@ use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Wait};
 use crate::types::{ConnId, Instant, NodeId};
-use crate::wire::client::{Reason, TransactionCall, WriteRef};
+use crate::wire::client::{Rejection, TransactionCall, WriteRef};
 use crate::wire::peer::{PeerReply, PeerRequest, StepId, StepReply, StepRequest};
 use bytes::Bytes;
 use finish::{Inquire, Recover, Resolve};
@@ -67,9 +67,10 @@ impl Transactions {
         deadline: Instant,
         strong: &mut Strong,
         env: &mut Env,
-    ) -> Result<(), Reason> {
+    ) -> Result<(), Rejection> {
         env.serving_table()?;
-        let call = TransactionCall::decode(Bytes::copy_from_slice(value)).map_err(|_| Reason::BAD_COMMAND)?;
+        let call =
+            TransactionCall::decode(Bytes::copy_from_slice(value)).map_err(|_| Rejection::BadCommand)?;
         let client = Client::new(to, write, deadline, &call, value.len(), env);
         let job: Box<dyn Job> = match call {
             TransactionCall::Commit(id) => Box::new(Resolve { client, id, commits: true }),
@@ -78,7 +79,7 @@ impl Transactions {
             TransactionCall::Run(_) | TransactionCall::Prepare(_) | TransactionCall::Vote(_) => {
                 Box::new(Runner::new(client, call, (write, value), self.run_number(env), env)?)
             }
-            _ => return Err(Reason::BAD_COMMAND),
+            _ => return Err(Rejection::BadCommand),
         };
         self.start(job, strong, env);
         Ok(())
@@ -87,7 +88,7 @@ impl Transactions {
     /// Passes a peer's step on to its leader.
     pub(super) fn relay(&mut self, conn: ConnId, step: StepRequest, strong: &mut Strong, env: &mut Env) {
         if env.base.pending.is_crowded() {
-            strong.stepped.push(((Some(conn), step.id), StepReply::Refused(Reason::Overloaded)));
+            strong.stepped.push(((Some(conn), step.id), StepReply::Refused(Rejection::Overloaded)));
         } else if self.relayed.insert((conn, step.id)) {
             self.start(Box::new(Relay(conn, step)), strong, env);
         }
@@ -148,7 +149,7 @@ impl Transactions {
                     reply_bytes += bytes;
                     let fits =
                         reply_bytes <= STEP_REPLY_BYTES_MAX || bytes <= BATCH_BYTES_MAX / BATCH_REQUESTS_MAX;
-                    let reply = if fits { reply } else { StepReply::Refused(Reason::Overloaded) };
+                    let reply = if fits { reply } else { StepReply::Refused(Rejection::Overloaded) };
                     replies.entry(conn).or_default().push((id, reply));
                 }
                 None => self.on_reply(env.me(), id, reply, strong, env),

@@ -9,7 +9,7 @@ use crate::node::env::Env;
 use crate::node::pending::RowId;
 use crate::ring::Slot;
 use crate::types::{Instant, NodeId};
-use crate::wire::client::Reason;
+use crate::wire::client::Rejection;
 use crate::wire::peer::{Address, Step, StepId, StepReply, StepRequest};
 use smallvec::SmallVec;
 
@@ -28,7 +28,7 @@ pub(super) struct Phase {
     uses_relays: bool,
     /// When it next looks at the unanswered steps.
     again_at: Instant,
-    refusal: Option<Reason>,
+    refusal: Option<Rejection>,
     has_failed: bool,
     /// The bytes of values that the replies may still bring for each branch. More would be of no use.
     room: (usize, usize),
@@ -87,11 +87,11 @@ impl Phase {
         match reply {
             _ if matches!(errand.state, State::Answered(_)) => return false,
             StepReply::Refused(_) if !is_awaited => return false,
-            StepReply::Refused(Reason::UnknownKeyspace) => self.fail(Reason::UnknownKeyspace),
+            StepReply::Refused(Rejection::UnknownKeyspace) => self.fail(Rejection::UnknownKeyspace),
             StepReply::Refused(reason) => self.pause(at, reason, env),
             // It would say that the verdict was never stored, but another copy of the step may have stored it.
             StepReply::WrongClock(_) if errand.sends > 1 && matches!(errand.step, Step::Decide(_)) => {
-                self.fail(Reason::Unconfirmed);
+                self.fail(Rejection::Unconfirmed);
             }
             mut reply => {
                 if let StepReply::Tried(trial) = &mut reply {
@@ -117,7 +117,7 @@ impl Phase {
     pub(super) fn on_due(&mut self, outbox: &mut Outbox, env: &mut Env) {
         let now = env.now();
         if now >= self.deadline {
-            return self.fail(self.refusal.unwrap_or(Reason::CONTENDED));
+            return self.fail(self.refusal.unwrap_or(Rejection::Contended));
         }
         let again_ms = (env.traffic.latencies.phases.ms(now) * 5 / 4).clamp(STEP_AGAIN_MS.0, STEP_AGAIN_MS.1);
         self.again_at = now.after_ms(AWAIT_LOOK_MS);
@@ -167,13 +167,13 @@ impl Phase {
         let errand = &mut self.errands[at];
         if env.base.view.is_deleted(errand.address.keyspace) {
             let Some(reply) = reply_of_deleted(&errand.step) else {
-                return self.fail(Reason::UnknownKeyspace);
+                return self.fail(Rejection::UnknownKeyspace);
             };
             (errand.state, self.unanswered) = (State::Answered(reply), self.unanswered - 1);
             return;
         }
         let Some(owner) = errand.next_owner(self.uses_relays, env) else {
-            return self.pause(at, Reason::NoQuorum, env);
+            return self.pause(at, Rejection::NoQuorum, env);
         };
         let relay = env.peers.relay_to(owner);
         let (owner, wait_ms) = (relay.unwrap_or(owner), self.waits_until.ms_left(env.now()));
@@ -184,20 +184,20 @@ impl Phase {
         outbox.entry(owner).or_default().push(request);
     }
 
-    fn pause(&mut self, at: usize, reason: Reason, env: &Env) {
+    fn pause(&mut self, at: usize, reason: Rejection, env: &Env) {
         let errand = &mut self.errands[at];
         // A leader that is only busy must not lose its term to the next owner.
-        let is_busy = matches!(reason, Reason::Overloaded | Reason::Expired);
+        let is_busy = matches!(reason, Rejection::Overloaded | Rejection::Expired);
         (errand.state, errand.failures) = (State::Paused, errand.failures.saturating_add((!is_busy).into()));
         let pause_ms = STEP_PAUSE_MS << errand.failures.min(4);
         self.again_at = self.again_at.min(env.now().after_ms(pause_ms));
-        if reason != Reason::Expired {
+        if reason != Rejection::Expired {
             self.refusal = Some(reason);
             self.has_failed |= !self.insists && (is_busy || errand.failures >= STEP_TRIES_MAX);
         }
     }
 
-    fn fail(&mut self, reason: Reason) {
+    fn fail(&mut self, reason: Rejection) {
         (self.refusal, self.has_failed) = (Some(reason), true);
     }
 }

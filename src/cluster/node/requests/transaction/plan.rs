@@ -6,7 +6,7 @@ use crate::register::is_reserved;
 use crate::ring::{Durability, Table};
 use crate::types::{Key, Stamp};
 use crate::wire::client::{
-    Action, Op, OpResult, Reason, Results, Transaction, TransactionId, TransactionReply,
+    Action, Op, OpResult, Rejection, Results, Transaction, TransactionId, TransactionReply,
 };
 use crate::wire::field::Field;
 use crate::wire::peer::{Address, Branch, Commit, Part, PartOp, Trial};
@@ -36,16 +36,16 @@ impl Plan {
         transaction: Transaction,
         commits_at_once: bool,
         table: &Table,
-    ) -> Result<Self, Reason> {
+    ) -> Result<Self, Rejection> {
         let used = transaction.keys().map(|(keyspace, key)| address(keyspace, key, table));
-        let used = used.collect::<Result<Vec<Address>, Reason>>()?;
+        let used = used.collect::<Result<Vec<Address>, Rejection>>()?;
         let mut keys = used.clone();
         keys.sort_unstable();
         keys.dedup();
         let batches = transaction.then.iter().filter(|op| matches!(op.action, Some(Action::Redis { .. })));
         let is_large = keys.len() > TRANSACTION_KEYS_MAX || transaction.then.len() > TRANSACTION_OPS_MAX;
         if is_large && !(commits_at_once && batches.count() == used.len() && keys.len() == used.len()) {
-            return Err(Reason::TRANSACTION_TOO_LARGE);
+            return Err(Rejection::TransactionTooLarge);
         }
         let safety = |address: &&Address| {
             let settings = table.keyspaces.get(&address.keyspace).map(|keyspace| keyspace.settings);
@@ -106,12 +106,12 @@ impl Plan {
     }
 }
 
-fn address(keyspace: &str, key: &Key, table: &Table) -> Result<Address, Reason> {
+fn address(keyspace: &str, key: &Key, table: &Table) -> Result<Address, Rejection> {
     check_key(key, table.profile)?;
-    let (keyspace, _) = table.keyspace(keyspace).ok_or(Reason::UnknownKeyspace)?;
+    let (keyspace, _) = table.keyspace(keyspace).ok_or(Rejection::UnknownKeyspace)?;
     match (keyspace.is_strong(), is_reserved(key)) {
-        (false, _) => Err(Reason::NOT_STRONG),
-        (true, true) => Err(Reason::RESERVED_KEY),
+        (false, _) => Err(Rejection::NotStrong),
+        (true, true) => Err(Rejection::ReservedKey),
         (true, false) => Ok(Address { keyspace, key: key.clone() }),
     }
 }

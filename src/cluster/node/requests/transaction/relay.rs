@@ -4,7 +4,7 @@ use super::job::{For, Job, Next, Replies, Steps, only};
 use crate::limits::{REQUEST_TTL_MS_MAX, STEP_MS};
 use crate::node::env::Env;
 use crate::types::ConnId;
-use crate::wire::client::Reason;
+use crate::wire::client::Rejection;
 use crate::wire::peer::{StepReply, StepRequest};
 
 /// A step, and the connection on which it came.
@@ -25,8 +25,9 @@ impl Job for Relay {
 
     fn on(&mut self, replies: Replies, _: &mut Env) -> Next {
         // A relay's deadline is no reason for the coordinator to leave the leader.
-        let refused =
-            |reason| StepReply::Refused(if reason == Reason::CONTENDED { Reason::Expired } else { reason });
+        let refused = |reason| {
+            StepReply::Refused(if reason == Rejection::Contended { Rejection::Expired } else { reason })
+        };
         Next::Relayed(self.0, self.1.id, only(replies).unwrap_or_else(refused))
     }
 }

@@ -18,7 +18,7 @@ use crate::node::env::Env;
 use crate::register::ClusterTime;
 use crate::ring::tag_beside;
 use crate::types::{OpId, Stamp};
-use crate::wire::client::{Reason, TransactionCall, TransactionId, TransactionReply, WriteRef};
+use crate::wire::client::{Rejection, TransactionCall, TransactionId, TransactionReply, WriteRef};
 use crate::wire::peer::{Address, Commit, End, Prepared, Run, Step, StepReply, Trial, Verdict};
 use bytes::Bytes;
 use ring::digest::{SHA256, digest};
@@ -119,7 +119,7 @@ impl Runner {
         (write, value): (&WriteRef<'_>, &[u8]),
         number: u64,
         env: &Env,
-    ) -> Result<Self, Reason> {
+    ) -> Result<Self, Rejection> {
         let is_read = call.is_read();
         let (kind, transaction) = match call {
             TransactionCall::Run(transaction) => {
@@ -127,12 +127,12 @@ impl Runner {
             }
             TransactionCall::Prepare(transaction) => (Kind::Prepares, transaction),
             TransactionCall::Vote(transaction) => (Kind::Votes(XxHash3_64::oneshot(value)), transaction),
-            _ => return Err(Reason::BAD_COMMAND),
+            _ => return Err(Rejection::BadCommand),
         };
         let table = env.serving_table()?;
         let plan = Plan::new(transaction, matches!(kind, Kind::Reads | Kind::Writes), table)?;
         if plan.home.is_none() && !is_read {
-            return Err(Reason::EmptyKey);
+            return Err(Rejection::EmptyKey);
         }
         let prepares = matches!(kind, Kind::Prepares | Kind::Votes(_));
         // A read needs no protection from retries. It has a record of its own, and gets a stamp if it has to lock.
@@ -145,7 +145,7 @@ impl Runner {
         Ok(Self { client, kind, plan, run, trials: Vec::new(), peeked: Vec::new(), stage: Stage::Restarting })
     }
 
-    fn on_recalled(&mut self, outcome: Result<StepReply, Reason>, env: &mut Env) -> Next {
+    fn on_recalled(&mut self, outcome: Result<StepReply, Rejection>, env: &mut Env) -> Next {
         match outcome {
             Ok(StepReply::Undecided { .. }) if !self.is_across_rename(env) => return self.begin_run(env),
             Ok(StepReply::Decided(verdict)) => {
@@ -155,7 +155,7 @@ impl Runner {
             Ok(StepReply::WrongClock(time)) if !self.client.may_be_applied => {
                 self.client.correct_clock(time, env);
             }
-            Ok(_) | Err(_) => self.client.refuse(outcome.err().unwrap_or(Reason::NoQuorum), env),
+            Ok(_) | Err(_) => self.client.refuse(outcome.err().unwrap_or(Rejection::NoQuorum), env),
         }
         Next::Done
     }
@@ -267,7 +267,7 @@ impl Runner {
         // A run that cannot finish must not take a key, or it would make the next ones late too.
         let phases = if is_busy && lowest + 1 < self.trials.len() { 2 } else { 1 };
         if (is_busy && asked == 1) || self.is_late(phases, env) {
-            return self.give_up(Reason::CONTENDED, env);
+            return self.give_up(Rejection::Contended, env);
         }
         if !is_busy {
             return self.lock_all(env);
@@ -342,11 +342,11 @@ impl Runner {
     /// A read needs its verdict only to learn that it has kept all its locks.
     fn propose(&mut self, mut verdict: Verdict, env: &mut Env) -> Next {
         if self.kind != Kind::Reads && self.is_late(0, env) {
-            return self.give_up(Reason::CONTENDED, env);
+            return self.give_up(Rejection::Contended, env);
         }
         // By now the keys' leaders have sent their tables.
         if self.is_across_rename(env) {
-            return self.give_up(Reason::Unconfirmed, env);
+            return self.give_up(Rejection::Unconfirmed, env);
         }
         let reply =
             if self.kind == Kind::Reads { std::mem::take(&mut verdict.reply) } else { verdict.reply.clone() };
@@ -359,7 +359,7 @@ impl Runner {
 
     fn on_decided(
         &mut self,
-        outcome: Result<StepReply, Reason>,
+        outcome: Result<StepReply, Rejection>,
         verdict: Arc<Verdict>,
         reply: Bytes,
         is_repeat: bool,
@@ -389,14 +389,14 @@ impl Runner {
                 self.release()
             }
             Ok(_) | Err(_) => {
-                self.client.refuse(outcome.err().unwrap_or(Reason::NoQuorum), env);
+                self.client.refuse(outcome.err().unwrap_or(Rejection::NoQuorum), env);
                 Next::Job(Box::new(Inquire::to_end(self.run, std::mem::take(&mut self.plan.keys))))
             }
         }
     }
 
     /// Refuses the request. No verdict of this run was sent, so it can never commit.
-    fn give_up(&self, reason: Reason, env: &mut Env) -> Next {
+    fn give_up(&self, reason: Rejection, env: &mut Env) -> Next {
         self.client.refuse(reason, env);
         if self.kind == Kind::Reads && self.run.stamp == Stamp(0) { Next::Done } else { self.release() }
     }
@@ -426,8 +426,9 @@ impl Runner {
     }
 }
 
-fn trials(replies: Vec<StepReply>) -> Result<Vec<Trial>, Reason> {
-    let trial = |reply| if let StepReply::Tried(trial) = reply { Ok(trial) } else { Err(Reason::NoQuorum) };
+fn trials(replies: Vec<StepReply>) -> Result<Vec<Trial>, Rejection> {
+    let trial =
+        |reply| if let StepReply::Tried(trial) = reply { Ok(trial) } else { Err(Rejection::NoQuorum) };
     replies.into_iter().map(trial).collect()
 }
 

@@ -31,7 +31,7 @@ use crate::node::traffic::Served;
 use crate::quorum::{Tally, Verdict};
 use crate::types::{Dot, Fence, Instant, NodeId, Stamp};
 use crate::version::Context;
-use crate::wire::client::{DataReply, DataResult, Reason, TraceRole, write_stored};
+use crate::wire::client::{DataReply, DataResult, Rejection, TraceRole, write_stored};
 use crate::wire::codec::Writer;
 use crate::wire::peer::{Exception, PeerReply, PeerRequest, Place, Records, Refusal};
 use draft::Draft;
@@ -306,7 +306,7 @@ impl Write {
 
     /// Answers the members whose deadline is at or before `until`.
     fn answer_unknown(&mut self, until: Instant, env: &mut Env) {
-        let result = DataResult::Refused(Reason::Unconfirmed);
+        let result = DataResult::Refused(Rejection::Unconfirmed.into());
         let reply = DataReply { by: self.trace.provenance(&self.tally), result };
         for member in self.members.iter_mut().filter(|member| member.deadline <= until) {
             let Some(to) = member.to.take() else { continue };

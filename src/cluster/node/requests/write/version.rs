@@ -15,7 +15,7 @@ use crate::node::requests::request::NotBegun;
 use crate::ring::{Conflict, Slot};
 use crate::types::{Dot, Shard, Stamp, WallMs};
 use crate::version::{Context, Few, Object, ObjectRef, Replaces, Sibling, SiblingRef};
-use crate::wire::client::{Reason, WriteRef};
+use crate::wire::client::{Rejection, WriteRef};
 use gtstore_engine::StoredSibling;
 
 /// A write that is ready to be stored.
@@ -54,7 +54,7 @@ pub(super) fn new<'a>(
     let mut object = if held.siblings().iter().any(|sibling| stays(sibling.dot)) {
         check_not_stale(key.shard, env)?;
         let read = env.replica.engine.read(key.shard, key.bytes, stays, loaded);
-        kept.insert(object_of(read, Reason::Unreadable { copies: 1 })?).borrowed()
+        kept.insert(object_of(read, Rejection::Unreadable { copies: 1 })?).borrowed()
     } else {
         Object::from_sorted(held.context().clone(), Few::new())
     };
@@ -81,10 +81,10 @@ pub(super) fn held<'a>(
     env: &mut Env,
 ) -> Result<Version<'a>, NotBegun> {
     let held = env.replica.engine.read(key.shard, key.bytes, |_| true, loaded);
-    let object = kept.insert(object_of(held, Reason::Unconfirmed)?).borrowed();
+    let object = kept.insert(object_of(held, Rejection::Unconfirmed)?).borrowed();
     if !object.context().covers(dot) {
         // This node has dropped the write: it was reaped, its shard moved away, or the directory was restored.
-        return Err(Reason::Unconfirmed.into());
+        return Err(Rejection::Unconfirmed.into());
     }
     let sibling = object.siblings().iter().find(|sibling| sibling.dot == dot);
     let stamp = sibling.map_or(write.stamp, |sibling| sibling.stamp);
@@ -92,25 +92,25 @@ pub(super) fn held<'a>(
 }
 
 /// Refuses a write whose quorum is out of reach, or for which the fallbacks have no room.
-pub(super) fn check_quorum(write: &WriteRef<'_>, checked: &Checked, env: &Env) -> Result<(), Reason> {
+pub(super) fn check_quorum(write: &WriteRef<'_>, checked: &Checked, env: &Env) -> Result<(), Rejection> {
     let room = HintRoom::new(checked.settings.durability, write.value.is_none());
     let has_room = |fallback, absent| env.peers.full_fallbacks.may_keep(env.now(), fallback, absent, room);
     if !checked.can_reach_quorum(env, has_room) {
         let lacks_only_room = checked.can_reach_quorum(env, |_, _| true);
-        return Err(if lacks_only_room { Reason::HintsFull } else { Reason::NoQuorum });
+        return Err(if lacks_only_room { Rejection::HintsFull } else { Rejection::NoQuorum });
     }
     Ok(())
 }
 
 /// A restored node learns from another owner whether a shard is outdated. Until then it must not send old siblings
 /// along with a write: they may have been replaced and reaped since the snapshot.
-fn check_not_stale(shard: Shard, env: &Env) -> Result<(), Reason> {
+fn check_not_stale(shard: Shard, env: &Env) -> Result<(), Rejection> {
     if !env.replica.trust.is_restored() || !env.replica.trust.is_in_doubt(shard) {
         return Ok(());
     }
     let others = env.base.view.shared(shard).map(|shared| shared.others).unwrap_or_default();
     let has_met_one = others.iter().any(|&owner| env.peers.is_up(owner, Lane::Foreground));
-    if has_met_one || others.is_empty() { Ok(()) } else { Err(Reason::NoQuorum) }
+    if has_met_one || others.is_empty() { Ok(()) } else { Err(Rejection::NoQuorum) }
 }
 
 /// Tombstones and long-expired values. A new write replaces them unseen, or they would stay concurrent for ever.
@@ -134,20 +134,20 @@ fn new_sibling<'a>(write: &WriteRef<'a>, dot: Dot, replaced: Stamp, env: &mut En
 }
 
 #[inline]
-fn check_limits(object: &ObjectRef<'_>, write: &WriteRef<'_>) -> Result<(), Reason> {
+fn check_limits(object: &ObjectRef<'_>, write: &WriteRef<'_>) -> Result<(), Rejection> {
     let new_bytes = write.value.map_or(0, <[u8]>::len);
     // The new value's bytes do not count: the retry of a large value stands beside the value that it is to replace.
     if object.siblings().len() > SIBLINGS_MAX || object.value_bytes() - new_bytes > SIBLING_BYTES_MAX {
-        return Err(Reason::TooManySiblings { max: SIBLINGS_MAX as u16 });
+        return Err(Rejection::TooManySiblings { max: SIBLINGS_MAX as u16 });
     }
     let max = if write.value.is_none() { HISTORY_ACTORS_DELETED_MAX } else { HISTORY_ACTORS_MAX };
     if object.context().entries().len() > max {
-        return Err(Reason::HistoryFull { max: max as u16 });
+        return Err(Rejection::HistoryFull { max: max as u16 });
     }
     Ok(())
 }
 
-fn object_of(fetched: Fetched, if_unreadable: Reason) -> Result<Object, NotBegun> {
+fn object_of(fetched: Fetched, if_unreadable: Rejection) -> Result<Object, NotBegun> {
     match fetched {
         Fetched::Absent => Ok(Object::default()),
         Fetched::Whole(object) => Ok(object),

@@ -10,7 +10,7 @@ use crate::node::tests::{CLUSTER, options, settled, table};
 use crate::node::{Node, Options};
 use crate::ring::{Durability, Keyspace, KeyspaceSettings, Member, MemberState, Slot, Table};
 use crate::types::{ConnId, DiskUuid, Epoch, Instant, KeyspaceId, NodeId, Now, RequestId, WallMs};
-use crate::wire::client::{ClientReply, DataResult, Reason};
+use crate::wire::client::{ClientReply, DataResult, Reason, Rejection};
 use crate::wire::encode_table;
 use crate::wire::local::KeyPage;
 use crate::wire::manager::{ManagerToNode, NodeToManager};
@@ -66,7 +66,7 @@ pub(super) struct Cluster {
     pub(super) results: BTreeMap<RequestId, DataResult>,
     pub(super) stepped: BTreeMap<RequestId, StepReply>,
     /// The reply to the last scan.
-    pub(super) page: Option<Result<KeyPage, Reason>>,
+    pub(super) page: Option<Result<KeyPage, Rejection>>,
     /// The steps of transactions that get lost between nodes.
     pub(super) loses: fn(&Step) -> bool,
 }

@@ -3,6 +3,7 @@
 use super::*;
 use crate::limits::RECEIPT_MS;
 use crate::types::{Stamp, WallMs};
+use crate::wire::client::{DataResult, Rejection};
 
 #[test]
 fn a_retry_at_another_leader_is_applied_once() {
@@ -54,6 +55,19 @@ fn a_late_retry_of_a_client_with_a_fast_clock_is_not_applied() {
         add.attempt += 1;
         [cluster.attempt(1, &add), cluster.get(1)]
     });
+}
+
+#[test]
+fn a_client_s_wrong_clock_is_no_failed_request() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    for at in 1..=3 {
+        let mut add = cluster.command(Condition::Always, Action::Add(1));
+        add.stamp = Stamp::at(WallMs(cluster.now().wall.0 + 3_600_000));
+        let id = cluster.submit(at, &add);
+        assert_eq!(cluster.answer(id), "failed");
+        assert_eq!(cluster.results[&id], DataResult::Refused(Rejection::WrongClock.into()));
+        assert_eq!(cluster.node(at).statistics(WallMs(0)).work.failed, 0, "node {at}");
+    }
 }
 
 #[test]

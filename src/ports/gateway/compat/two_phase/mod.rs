@@ -6,7 +6,7 @@
 pub(in crate::gateway) mod follower;
 
 use super::{Role, member_at};
-use crate::client::{Answer, Call, Error, Reason, Target};
+use crate::client::{Answer, Call, Error, Target};
 use crate::gateway::ask::ask_status;
 use crate::gateway::http::{Method, Request, Response};
 use crate::gateway::keys::{Deleted, delete, entry, written};
@@ -15,7 +15,7 @@ use crate::gateway::{Answered, Gateway, Next};
 use crate::ring::{Change, MemberState};
 use crate::text::escaped;
 use crate::types::{Key, NodeId};
-use crate::wire::client::{ClientReply, ClientRequest, ClusterCommand};
+use crate::wire::client::{ClientReply, ClientRequest, ClusterCommand, Rejection};
 use bytes::Bytes;
 
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -63,11 +63,11 @@ fn other_method(allowed: &str) -> Response {
 }
 
 fn failure(why: &Error) -> Response {
-    let text = match why.reason {
-        Some(Reason::RESERVED_KEY) => INVALID,
-        Some(Reason::EmptyKey | Reason::KeyTooLong { .. }) => KEY_LENGTH,
-        Some(Reason::ValueTooLarge { .. }) => VALUE_LENGTH,
-        Some(Reason::NotServing { .. }) => NOT_FULL,
+    let text = match why.rejection() {
+        Some(Rejection::ReservedKey) => INVALID,
+        Some(Rejection::EmptyKey | Rejection::KeyTooLong { .. }) => KEY_LENGTH,
+        Some(Rejection::ValueTooLarge { .. } | Rejection::TransactionTooLarge) => VALUE_LENGTH,
+        Some(Rejection::NotServing { .. }) => NOT_FULL,
         Some(_) | None => UNABLE,
     };
     explained(text, &why.text)

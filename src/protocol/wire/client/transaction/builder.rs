@@ -3,7 +3,7 @@
 use super::{Comparison, Op, Relation, Test, Transaction};
 use crate::limits::{KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, TRANSACTION_OPS_MAX};
 use crate::types::Key;
-use crate::wire::client::{Action, IntoValue, Reason};
+use crate::wire::client::{Action, IntoValue, Rejection};
 use std::cmp::Ordering;
 use std::time::Duration;
 
@@ -43,16 +43,16 @@ impl Transaction {
     }
 
     /// Refuses what a node could not decode. The node checks the other limits.
-    pub(crate) fn check(&self) -> Result<(), Reason> {
+    pub(crate) fn check(&self) -> Result<(), Rejection> {
         if self.compare.len().max(self.then.len()).max(self.otherwise.len()) > TRANSACTION_OPS_MAX {
-            return Err(Reason::TRANSACTION_TOO_LARGE);
+            return Err(Rejection::TransactionTooLarge);
         }
         self.keys().try_for_each(|(keyspace, key)| match () {
-            () if keyspace.len() > KEYSPACE_NAME_BYTES_MAX => Err(Reason::UnknownKeyspace),
+            () if keyspace.len() > KEYSPACE_NAME_BYTES_MAX => Err(Rejection::UnknownKeyspace),
             () if key.len() > KEY_BYTES_MAX => {
-                Err(Reason::KeyTooLong { max: u32::try_from(KEY_BYTES_MAX).unwrap_or(u32::MAX) })
+                Err(Rejection::KeyTooLong { max: u32::try_from(KEY_BYTES_MAX).unwrap_or(u32::MAX) })
             }
-            () if key.is_empty() => Err(Reason::EmptyKey),
+            () if key.is_empty() => Err(Rejection::EmptyKey),
             () => Ok(()),
         })
     }

@@ -8,17 +8,16 @@ mod builder;
 mod parts;
 
 use super::command::{decode, encode};
-use super::{Action, DataReply, DataResult, Provenance, Reason, Status, TraceStep, Version};
+use super::{Action, DataResult, Status, Version};
 use crate::limits::{
     KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, PREPARED_MAX, REDIS_TRANSACTION_KEYS_MAX, TRANSACTION_KEYS_MAX,
     TRANSACTION_OPS_MAX, VALUE_BYTES_MAX,
 };
-use crate::types::{Actor, Dot, Incarnation, Key, KeyspaceId, NodeId, Stamp};
+use crate::types::{Dot, Key, KeyspaceId, NodeId, Stamp};
 use crate::version::Context;
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::field::{Field, List, Max, NoneIsZero, Optional};
 use crate::wire::layout::{enums, structs};
-use byteorder::{BigEndian, ByteOrder};
 use bytes::Bytes;
 use std::fmt;
 
@@ -288,13 +287,6 @@ impl Field for TransactionId {
 }
 
 impl TransactionId {
-    /// The transaction that the trace of a [`DataReply::held`] names.
-    #[doc(hidden)]
-    pub fn in_trace(trace: &[TraceStep]) -> Option<Self> {
-        let Dot { actor, seq } = *trace.last()?.dots.first()?;
-        Some(Self(u128::from(actor.node.0) << 96 | u128::from(actor.incarnation.0) << 64 | u128::from(seq)))
-    }
-
     /// An id of 96 bits of `hash`, and of where its record is: in this keyspace, and in the sector of this hash tag.
     #[doc(hidden)]
     pub fn new(hash: u128, keyspace: KeyspaceId, tag: [u8; 2]) -> Self {
@@ -310,20 +302,6 @@ impl TransactionId {
     pub(crate) fn tag(self) -> [u8; 2] {
         let [_, _, low, high, ..] = self.0.to_le_bytes();
         [low, high]
-    }
-}
-
-impl DataReply {
-    /// Refuses a write because a prepared transaction holds its key, or held it at the first attempt.
-    #[doc(hidden)]
-    pub fn held(by: Provenance, holder: Option<TransactionId>) -> Self {
-        let dot = holder.map(|TransactionId(id)| {
-            let bytes = id.to_be_bytes();
-            let (node, incarnation) = (BigEndian::read_u32(&bytes), BigEndian::read_u32(&bytes[4..]));
-            let actor = Actor { node: NodeId(node), incarnation: Incarnation(incarnation) };
-            Dot { actor, seq: BigEndian::read_u64(&bytes[8..]) }
-        });
-        Self::refused_with(Reason::HELD, by, dot.into_iter().collect())
     }
 }
 

@@ -1,0 +1,139 @@
+//! Each [`Rejection`] as a [`Reason`], and its details as dots in the reply's trace.
+
+use crate::types::{Actor, Dot, Incarnation, NodeId, Stamp};
+use crate::wire::client::{
+    DataReply, DataResult, Provenance, Reason, Rejection, TraceRole, TraceStep, TransactionId,
+};
+use crate::wire::codec::{DecodeError, Reader, Writer};
+use crate::wire::field::Field;
+use byteorder::{BigEndian, ByteOrder};
+
+impl Reason {
+    /// In a strong keyspace: the key no longer has the version of the write's context.
+    pub const CHANGED: Self = Self::TooManySiblings { max: 0 };
+    /// In a strong keyspace: the write's stamp is too far from the cluster's time. The client corrects it by itself.
+    pub const WRONG_CLOCK: Self = Self::HistoryFull { max: 0 };
+    /// The command needs a strong keyspace.
+    pub const NOT_STRONG: Self = Self::BadQuorum { n: 0 };
+    /// The node cannot decode the command.
+    pub const BAD_COMMAND: Self = Self::BadQuorum { n: u8::MAX };
+    /// In a strong keyspace: a prepared transaction holds the key.
+    pub const HELD: Self = Self::TooManySiblings { max: u16::MAX };
+    /// In a strong keyspace: the request has waited for transactions' locks until too little time was left.
+    pub const CONTENDED: Self = Self::Unreadable { copies: 0 };
+    /// The transaction has too many keys, operations or bytes.
+    pub const TRANSACTION_TOO_LARGE: Self = Self::ValueTooLarge { max: 0 };
+    /// In a strong keyspace: the key has the prefix of transactions' records.
+    pub const RESERVED_KEY: Self = Self::KeyTooLong { max: 0 };
+    /// In a strong keyspace: the key holds a Redis collection, which only Redis commands can read.
+    pub const WRONG_KIND: Self = Self::BadQuorum { n: u8::MAX - 1 };
+    /// The user is over its limit of requests or bytes a second at this node.
+    pub const OVER_LIMIT: Self = Self::Unreadable { copies: u8::MAX };
+}
+
+/// Derives both directions from one table: the variants that both enums have, then those that travel as a constant.
+macro_rules! reasons {
+    ($($same:ident $({ $($named:ident),* })? $(($only:ident))?),*; $($own:ident => $constant:ident),*) => {
+        impl From<Reason> for Rejection {
+            fn from(reason: Reason) -> Self {
+                match reason {
+                    $(Reason::$constant => Self::$own,)*
+                    $(Reason::$same $({ $($named),* })? $(($only))? => Self::$same $({ $($named),* })? $(($only))?,)*
+                }
+            }
+        }
+
+        impl From<Rejection> for Reason {
+            fn from(it: Rejection) -> Self {
+                match it {
+                    $(Rejection::$own => Self::$constant,)*
+                    $(Rejection::$same $({ $($named),* })? $(($only))? => Self::$same $({ $($named),* })? $(($only))?,)*
+                }
+            }
+        }
+    };
+}
+
+reasons! {
+    NotServing { members, needed }, NoQuorum, HintsFull, Unconfirmed, Overloaded, Expired, EmptyKey, KeyTooLong { max },
+    ValueTooLarge { max }, TooManySiblings { max }, ForeignContext, HistoryFull { max }, UnknownKeyspace,
+    BadQuorum { n }, NotOwner(epoch), NotOnDataPath, Stopping, DiskFull { node }, Unreadable { copies };
+    Changed => CHANGED, WrongClock => WRONG_CLOCK, NotStrong => NOT_STRONG, BadCommand => BAD_COMMAND, Held => HELD,
+    Contended => CONTENDED, TransactionTooLarge => TRANSACTION_TOO_LARGE, ReservedKey => RESERVED_KEY,
+    WrongKind => WRONG_KIND, OverLimit => OVER_LIMIT
+}
+
+impl Field for Rejection {
+    const BYTES_MIN: usize = Reason::BYTES_MIN;
+
+    fn write(&self, out: &mut Writer) {
+        Reason::from(*self).write(out);
+    }
+
+    fn read(reader: &mut Reader, name: &'static str) -> Result<Self, DecodeError> {
+        Reason::read(reader, name).map(Self::from)
+    }
+}
+
+impl DataReply {
+    /// Refuses a write whose stamp is too far from `time`. The client may send it again under a new id and stamp.
+    #[doc(hidden)]
+    pub fn wrong_clock(by: Provenance, time: Stamp) -> Self {
+        Self::refused_with(Reason::WRONG_CLOCK, by, vec![Dot { actor: Actor::default(), seq: time.0 }])
+    }
+
+    /// Refuses to read a Redis collection as a value. `kind` is the number under which its kind is stored.
+    #[doc(hidden)]
+    pub fn wrong_kind(by: Provenance, kind: u8) -> Self {
+        Self::refused_with(Reason::WRONG_KIND, by, vec![Dot { actor: Actor::default(), seq: kind.into() }])
+    }
+
+    /// Refuses a write because a prepared transaction holds its key, or held it at the first attempt.
+    #[doc(hidden)]
+    pub fn held(by: Provenance, holder: Option<TransactionId>) -> Self {
+        let dot = holder.map(|TransactionId(id)| {
+            let bytes = id.to_be_bytes();
+            let (node, incarnation) = (BigEndian::read_u32(&bytes), BigEndian::read_u32(&bytes[4..]));
+            let actor = Actor { node: NodeId(node), incarnation: Incarnation(incarnation) };
+            Dot { actor, seq: BigEndian::read_u64(&bytes[8..]) }
+        });
+        Self::refused_with(Reason::HELD, by, dot.into_iter().collect())
+    }
+
+    /// A refusal that says more in the dots of its trace.
+    fn refused_with(reason: Reason, mut by: Provenance, dots: Vec<Dot>) -> Self {
+        let (node, role) = (by.coordinator, TraceRole::Coordinator);
+        by.trace = vec![TraceStep { node, role, asked_us: 0, answered_us: None, dots }];
+        Self { by, result: DataResult::Refused(reason) }
+    }
+
+    /// The time in a [`wrong_clock`](Self::wrong_clock) reply.
+    #[doc(hidden)]
+    pub fn cluster_time(&self) -> Option<Stamp> {
+        let step =
+            self.by.trace.last().filter(|_| self.result == DataResult::Refused(Reason::WRONG_CLOCK))?;
+        Some(Stamp(step.dots.first()?.seq))
+    }
+}
+
+/// The collection that the trace of a `DataReply::wrong_kind` names, and the Redis command that reads it. An older
+/// server names none.
+pub(crate) fn collection_in(trace: &[TraceStep]) -> Option<(&'static str, &'static str)> {
+    let [TraceStep { dots, answered_us: None, .. }] = trace else { return None };
+    match dots.first()?.seq {
+        1 => Some(("hash", "HGETALL")),
+        2 => Some(("list", "LRANGE")),
+        3 => Some(("set", "SMEMBERS")),
+        4 => Some(("sorted set", "ZRANGE")),
+        _ => None,
+    }
+}
+
+impl TransactionId {
+    /// The transaction that the trace of a [`DataReply::held`] names.
+    #[doc(hidden)]
+    pub fn in_trace(trace: &[TraceStep]) -> Option<Self> {
+        let Dot { actor, seq } = *trace.last()?.dots.first()?;
+        Some(Self(u128::from(actor.node.0) << 96 | u128::from(actor.incarnation.0) << 64 | u128::from(seq)))
+    }
+}
