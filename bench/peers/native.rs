@@ -17,6 +17,8 @@ use std::time::{Instant, UNIX_EPOCH};
 
 /// The keyspace of all requests.
 pub const KEYSPACE: &str = "bench";
+/// Marks a put as a command or a transaction.
+const COMMAND_QUORUM: u8 = 255;
 
 // Kinds of frame.
 const HELLO: u8 = 0x01;
@@ -99,7 +101,7 @@ impl Native {
         self.bodies.put_u8(if value.is_some() { PUT } else { GET });
         sized(&mut self.bodies, KEYSPACE.as_bytes());
         sized(&mut self.bodies, key);
-        self.bodies.put_u8(if self.writes.is_command || is_transaction { Command::QUORUM } else { 0 });
+        self.bodies.put_u8(if self.writes.is_command || is_transaction { COMMAND_QUORUM } else { 0 });
         self.bodies.put_u8(0); // No flags.
         if let Some(value) = value {
             self.write(slot, number, value);

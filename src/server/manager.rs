@@ -19,7 +19,7 @@ use crate::ring::Profile;
 use crate::types::{ConnId, Now, RequestId};
 use crate::version::new_cluster_id;
 use crate::wire::Message;
-use crate::wire::client::{ClientReply, ClientRequest, http_addr};
+use crate::wire::client::{ClientReply, ClientRequest, Request, v1};
 use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Role};
 use crate::wire::manager::{ManagerToNode, NodeToManager};
@@ -360,24 +360,22 @@ impl Process {
         {
             caller.changed_cluster("keyspace", format_args!("create {name}, which a Redis client uses"));
         }
-        if let Input::Client { conn, request, message: ClientRequest::Process } = input {
-            let message = ClientReply::Process(Box::new(self.server.figures()));
-            self.reply(now, conn, request, message);
-            return Ok(());
-        }
-        if let Input::Client { conn, request, message } = &input
-            && http_addr::is_request(message)
-        {
-            self.reply(now, *conn, *request, http_addr::reply(self.web.as_ref().map(Web::bound)));
-            return Ok(());
-        }
-        if let Input::Client { conn, request, message } = &input
-            && let Some(asked) = Asked::of(&self.door, &self.server.net, now, (*conn, *request), message)
-        {
-            if let Some(reply) = self.access.answer(&mut self.server.net, now, &asked) {
-                self.reply(now, *conn, *request, reply.message());
+        if let Input::Client { conn, request, ref message } = input {
+            let asked = Request::at_manager(message);
+            if asked == Request::Process {
+                let figures = Box::new(self.server.figures());
+                self.reply(now, conn, request, ClientReply::Process(figures));
+                return Ok(());
+            } else if asked == Request::HttpAddr {
+                self.reply(now, conn, request, v1::http_addr_reply(self.web.as_ref().map(Web::bound)));
+                return Ok(());
+            } else if let Request::Access(encoded) = asked {
+                let asked = Asked::of(&self.door, &self.server.net, now, (conn, request), encoded);
+                if let Some(reply) = self.access.answer(&mut self.server.net, now, &asked) {
+                    self.reply(now, conn, request, reply.message());
+                }
+                return Ok(());
             }
-            return Ok(());
         }
         if let Input::Gone { conn } = input {
             self.access.handle(&mut self.server.net, now.mono, registry::Input::Gone(conn));

@@ -27,15 +27,15 @@ use super::net::{MANAGER_PORT, Net, NetEvent, with_default_port};
 use super::random;
 use super::tls::Credentials;
 use crate::client::{
-    Answer, Call, CallId, Client, Command, Context, Entry, Error, ErrorKind, Input, IntoValue, Item, Options,
-    Outcome, Output, Routing, Target, Written,
+    Answer, Call, CallId, Client, Context, Entry, Error, ErrorKind, Input, IntoValue, Item, Options, Outcome,
+    Output, Routing, Target, Written,
 };
 use crate::limits::REQUEST_TTL_MS;
 use crate::limits::cli::INTERRUPT_POLL;
 use crate::machine::Machine;
 use crate::ring::Table;
 use crate::types::{ClientId, Epoch, Key};
-use crate::wire::client::{ClientReply, ClientRequest, ContactInfo};
+use crate::wire::client::{ClientReply, ClientRequest, ContactInfo, v1};
 use crate::wire::decode_table;
 use crate::wire::hello::Login;
 use bytes::Bytes;
@@ -328,8 +328,8 @@ impl Store {
     pub fn item(&self, key: impl AsRef<[u8]>, quorum: u8) -> Item {
         let StoreOptions { strict, ttl_ms, .. } = self.options;
         let key = Key::copy_from_slice(key.as_ref());
-        // No keyspace has this many copies. The highest number would make a put a command.
-        let quorum = quorum.min(Command::QUORUM - 1);
+        // No keyspace has this many copies. A higher number would make a put a command.
+        let quorum = quorum.min(v1::QUORUM_MAX);
         Item { quorum, strict, ttl_ms, ..Item::new(&self.options.keyspace, key) }
     }
 

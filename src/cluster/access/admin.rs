@@ -1,7 +1,4 @@
 //! The requests of the command line about users, tokens and the mode, and their replies. No reply holds a hash.
-//!
-//! Programs match on the enums of the client protocol, so those cannot gain variants. A request therefore travels as
-//! the prefix of a dump of a keyspace whose name is invalid, and its reply as a value that was found.
 
 use super::certs::{Concern, Expiry};
 use super::hashes::{Digest, PasswordHash};
@@ -14,16 +11,13 @@ use crate::limits::access::{
     CLIENTS_LISTED_MAX, PATTERNS_MAX, TOKEN_NOTE_BYTES_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX, USERS_MAX,
 };
 use crate::limits::{ADDR_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX, TEXT_BYTES_MAX};
-use crate::types::{Dot, NodeId, Stamp, WallMs};
-use crate::version::Context;
+use crate::types::{NodeId, WallMs};
 use crate::wire::certs::{CertsReply, CertsRequest};
-use crate::wire::client::{self, ClientReply, ClientRequest, DataReply, DataResult, Provenance};
-use crate::wire::codec::{DecodeError, Reader, Writer};
-use crate::wire::field::{Clipped, Field, List, Max, NoneIsZero, Optional};
+use crate::wire::client::{ClientReply, ClientRequest, v1};
+use crate::wire::codec::DecodeError;
+use crate::wire::field::{Clipped, List, Max, NoneIsZero, Optional, decode, encode};
 use crate::wire::layout::{enums, structs};
 use bytes::Bytes;
-
-const KEYSPACE: &str = "/access";
 
 /// A request about access. All but the first four go to the manager.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -317,14 +311,15 @@ impl AccessRequest {
     /// The message that carries it.
     #[must_use]
     pub fn message(&self) -> ClientRequest {
-        ClientRequest::Dump { keyspace: KEYSPACE.to_owned(), prefix: encode(self), after: None }
+        v1::access_request(encode(self))
     }
 
-    /// The request that a message carries; `None` if it is another message.
-    #[must_use]
-    pub fn of(message: &ClientRequest) -> Option<Result<Self, DecodeError>> {
-        let ClientRequest::Dump { keyspace, prefix, .. } = message else { return None };
-        (keyspace == KEYSPACE).then(|| decode(prefix.clone()))
+    /// Decodes the bytes of a [`Request::Access`](crate::wire::client::Request::Access).
+    ///
+    /// # Errors
+    /// They are malformed, or ask for something that this version does not know.
+    pub fn decode(encoded: &Bytes) -> Result<Self, DecodeError> {
+        decode(encoded.clone())
     }
 }
 
@@ -332,19 +327,13 @@ impl AccessReply {
     /// The message that carries it.
     #[must_use]
     pub fn message(&self) -> ClientReply {
-        let value =
-            client::Version { dot: Dot::default(), stamp: Stamp(0), expiry: None, value: encode(self) };
-        let result = DataResult::Found { values: vec![value], context: Context::default() };
-        ClientReply::Data(DataReply { by: Provenance::default(), result })
+        v1::access_reply(encode(self))
     }
 
     /// The reply that a message carries, if it carries one.
     #[must_use]
     pub fn of(message: &ClientReply) -> Option<Self> {
-        let ClientReply::Data(DataReply { result: DataResult::Found { values, .. }, .. }) = message else {
-            return None;
-        };
-        decode(values.first()?.value.clone()).ok()
+        decode(v1::access_reply_in(message)?).ok()
     }
 }
 
@@ -382,16 +371,4 @@ impl From<&Token> for TokenInfo {
         let Token { user, note, created, expires, .. } = token.clone();
         Self { id: token.digest.id(), user, note, created, expires }
     }
-}
-
-pub(super) fn encode(value: &impl Field) -> Bytes {
-    let mut out = Writer::default();
-    value.write(&mut out);
-    out.into_bytes()
-}
-
-pub(super) fn decode<T: Field>(bytes: Bytes) -> Result<T, DecodeError> {
-    let mut reader = Reader::new(bytes);
-    let value = T::read(&mut reader, "access")?;
-    reader.finish().map(|()| value)
 }

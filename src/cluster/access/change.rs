@@ -1,6 +1,6 @@
 //! The rules by which an administrator's [`Change`] is applied to the list, and its words for the audit.
 
-use super::admin::{Change, Link, Refusal, UserEdit, encode};
+use super::admin::{Change, Link, Refusal, UserEdit};
 use super::hashes::Digest;
 use super::list::{AccessList, Mode};
 use super::rights::{Role, is_keyspace_name};
@@ -8,6 +8,7 @@ use super::user::{ADMIN, Token, User};
 use crate::limits::access::{ACCESS_LIST_BYTES_MAX, TOKENS_MAX, USERS_MAX};
 use crate::text::{human_bytes, human_span};
 use crate::types::{NodeId, WallMs};
+use crate::wire::field::encode;
 use std::fmt::Display;
 use std::sync::Arc;
 

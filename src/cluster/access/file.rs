@@ -4,9 +4,9 @@
 //! "GTSACC01" | the list, as on the wire | CRC-32C of both
 //! ```
 
-use super::admin::{decode, encode};
 use super::list::{AccessList, Mode};
 use crate::types::ClusterId;
+use crate::wire::field::{decode, encode};
 use bytes::Bytes;
 
 const MAGIC: &[u8] = b"GTSACC01";

@@ -10,10 +10,8 @@ use super::rights::Role;
 use crate::ring::{Edit, Table};
 use crate::types::Key;
 use crate::version::Context;
-use crate::wire::SelfReport;
 use crate::wire::client::{
-    Action, ClientRequest, ClusterCommand, Command, Condition, RequestRef, Transaction, TransactionCall,
-    http_addr,
+    Action, ClusterCommand, Command, Condition, Payload, Request, RequestRef, Transaction, TransactionCall,
 };
 use crate::wire::erasure;
 use bytes::Bytes;
@@ -25,30 +23,31 @@ pub fn permit_data(caller: &Caller, request: &RequestRef<'_>) -> Result<(), Refu
     let keys = Keys::One(request.keyspace, request.key);
     match &request.write {
         None => caller.permit("get", &[Need::Read(keys)]),
-        Some(write) => permit_write(caller, keys, request.quorum, write.value, write.context.as_deref()),
+        Some(write) => {
+            permit_write(caller, keys, Payload::of(request.quorum, write.value), write.context.as_deref())
+        }
     }
 }
 
-/// Decides on a put of `value`, or on a delete. The quorum tells whether the value is a command or a transaction.
+/// Decides on a put or a delete.
 pub fn permit_write(
     caller: &Caller,
     keys: Keys<'_>,
-    quorum: u8,
-    value: Option<&[u8]>,
+    payload: Payload<'_>,
     context: Option<&Context>,
 ) -> Result<(), Refusal> {
     let (read, write) = (Need::Read(keys), Need::Write(keys));
     // A strong key's context is a condition on its version.
     let is_conditional = context.is_some_and(|context| context.version().is_some());
     let plain = &[write, read][..if is_conditional { 2 } else { 1 }];
-    let encoded = match value {
-        None => return caller.permit("delete", plain),
-        Some(_) if quorum != Command::QUORUM => return caller.permit("put", plain),
-        Some(encoded) => Bytes::copy_from_slice(encoded),
+    let encoded = match payload {
+        Payload::Tombstone => return caller.permit("delete", plain),
+        Payload::Value(_) => return caller.permit("put", plain),
+        Payload::Transaction(encoded) => {
+            return permit_transaction(caller, TransactionCall::decode(Bytes::copy_from_slice(encoded)).ok());
+        }
+        Payload::Command(encoded) => Bytes::copy_from_slice(encoded),
     };
-    if TransactionCall::is_in(&encoded) {
-        return permit_transaction(caller, TransactionCall::decode(encoded).ok());
-    }
     // The node refuses a command that cannot be decoded.
     let Ok(Command { condition, action, .. }) = Command::decode(encoded) else {
         return caller.permit("command", &[write, read]);
@@ -105,19 +104,18 @@ fn needs_of<'a>(first: Need<'a>, transaction: &'a Transaction) -> Vec<Need<'a>> 
 }
 
 /// Decides on any request at the manager, or on one at a node that is no read or write.
-pub fn permit(caller: &Caller, request: &ClientRequest) -> Result<(), Refusal> {
+pub fn permit(caller: &Caller, request: &Request<'_>) -> Result<(), Refusal> {
     let role = |action, role| caller.permit(action, &[Need::Role(role)]);
     match request {
-        ClientRequest::Data { request: data, .. } => match Edit::of(request) {
-            // Rights go by a keyspace's name, so a new name could hand its keys to anybody.
-            Some((_, Edit::Rename(_))) => {
-                role("keyspace", Role::Keyspaces).and_then(|()| caller.require("keyspace", &EVERYTHING))
-            }
-            Some((_, Edit::Delete | Edit::Set(_))) => role("keyspace", Role::Keyspaces),
-            None => permit_data(caller, &data.borrowed()),
-        },
-        ClientRequest::CreateKeyspace { .. } => role("keyspace", Role::Keyspaces),
-        _ if let Some(request) = erasure::Request::of(request) => match request.map(|request| request.ask) {
+        Request::Data(_, data) => permit_data(caller, &data.borrowed()),
+        // Rights go by a keyspace's name, so a new name could hand its keys to anybody.
+        Request::EditKeyspace(_, Edit::Rename(_)) => {
+            role("keyspace", Role::Keyspaces).and_then(|()| caller.require("keyspace", &EVERYTHING))
+        }
+        Request::EditKeyspace(_, Edit::Delete | Edit::Set(_)) | Request::CreateKeyspace(..) => {
+            role("keyspace", Role::Keyspaces)
+        }
+        Request::Erasure(request) => match request.as_ref().map(|request| &request.ask) {
             Ok(erasure::Ask::Select(part)) => {
                 permit_erasure(caller, &part.keyspace, &part.keys, &part.prefixes)
             }
@@ -126,34 +124,35 @@ pub fn permit(caller: &Caller, request: &ClientRequest) -> Result<(), Refusal> {
                 role("erase", Role::Cluster)
             }
         },
-        ClientRequest::Dump { keyspace, prefix, .. } => match AccessRequest::of(request) {
-            Some(Ok(request)) => caller.permit("access", &[need_of(&request)]),
-            Some(Err(_)) => role("access", Role::Admin),
-            None if keyspace == SelfReport::KEYSPACE || http_addr::is_request(request) => {
-                caller.permit("status", &[Need::Login])
-            }
-            None => caller.permit("list", &[Need::Read(Keys::Prefix(keyspace, prefix))]),
+        Request::Access(encoded) => match AccessRequest::decode(encoded) {
+            Ok(request) => caller.permit("access", &[need_of(&request)]),
+            Err(_) => role("access", Role::Admin),
         },
-        ClientRequest::Cluster(
+        Request::Dump { keyspace, prefix, .. } => {
+            caller.permit("list", &[Need::Read(Keys::Prefix(keyspace, prefix))])
+        }
+        Request::Cluster(
             ClusterCommand::Stage(_)
             | ClusterCommand::Balance { .. }
             | ClusterCommand::Revert
             | ClusterCommand::Apply { .. }
             | ClusterCommand::Cancel,
         ) => role("cluster", Role::Cluster),
-        ClientRequest::Repair { begin: true, .. } => role("repair", Role::Cluster),
-        ClientRequest::Faults { .. } => role("faults", Role::Faults),
-        ClientRequest::Contact
-        | ClientRequest::Table { .. }
-        | ClientRequest::Status
-        | ClientRequest::Hints
-        | ClientRequest::Repair { begin: false, .. }
-        | ClientRequest::Cluster(ClusterCommand::Plan)
-        | ClientRequest::Transfers
-        | ClientRequest::Heat
-        | ClientRequest::Figures { .. }
-        | ClientRequest::Dropped
-        | ClientRequest::Process => caller.permit("status", &[Need::Login]),
+        Request::Repair { begin: true, .. } => role("repair", Role::Cluster),
+        Request::Faults(_) => role("faults", Role::Faults),
+        Request::Contact
+        | Request::Table(_)
+        | Request::Status
+        | Request::Hints
+        | Request::Repair { begin: false, .. }
+        | Request::Cluster(ClusterCommand::Plan)
+        | Request::Transfers
+        | Request::Heat
+        | Request::Figures(_)
+        | Request::Dropped
+        | Request::SelfReport { .. }
+        | Request::HttpAddr
+        | Request::Process => caller.permit("status", &[Need::Login]),
     }
 }
 
@@ -192,11 +191,10 @@ fn need_of(request: &AccessRequest) -> Need<'static> {
 }
 
 /// The audit's action and detail for a request that changes the cluster. `table` names the keyspaces.
-pub fn change(request: &ClientRequest, table: Option<&Table>) -> Option<(&'static str, String)> {
+pub fn change(request: &Request<'_>, table: Option<&Table>) -> Option<(&'static str, String)> {
     Some(match request {
-        ClientRequest::Data { .. } => {
-            let (id, edit) = Edit::of(request)?;
-            let known = table.and_then(|table| table.keyspaces.get(&id));
+        Request::EditKeyspace(id, edit) => {
+            let known = table.and_then(|table| table.keyspaces.get(id));
             let name = known.map_or_else(|| format!("number {}", id.0), |keyspace| keyspace.name.clone());
             let detail = match edit {
                 Edit::Delete => format!("delete {name}"),
@@ -207,8 +205,8 @@ pub fn change(request: &ClientRequest, table: Option<&Table>) -> Option<(&'stati
             };
             ("keyspace", detail)
         }
-        ClientRequest::CreateKeyspace { name, .. } => ("keyspace", format!("create {name}")),
-        ClientRequest::Cluster(command) => {
+        Request::CreateKeyspace(name, _) => ("keyspace", format!("create {name}")),
+        Request::Cluster(command) => {
             let detail = match command {
                 ClusterCommand::Plan => return None,
                 ClusterCommand::Stage(change) => format!("stage: {change}"),
@@ -219,27 +217,29 @@ pub fn change(request: &ClientRequest, table: Option<&Table>) -> Option<(&'stati
             };
             ("cluster", detail)
         }
-        _ if let Some(request) = erasure::Request::of(request) => {
-            erasure_change(&request.ok()?.first_part()?.keyspace)
-        }
-        ClientRequest::Repair { begin: true, sector } => (
+        Request::Erasure(request) => erasure_change(&request.as_ref().ok()?.first_part()?.keyspace),
+        Request::Repair { begin: true, sector } => (
             "repair",
             sector.map_or_else(|| "all sectors".to_owned(), |sector| format!("sector {}", sector.0)),
         ),
-        ClientRequest::Faults { drop_from } => {
+        Request::Faults(drop_from) => {
             let nodes: Vec<u32> = drop_from.iter().map(|node| node.0).collect();
             ("faults", format!("drop the messages of nodes {nodes:?}"))
         }
-        ClientRequest::Contact
-        | ClientRequest::Table { .. }
-        | ClientRequest::Status
-        | ClientRequest::Dump { .. }
-        | ClientRequest::Hints
-        | ClientRequest::Repair { begin: false, .. }
-        | ClientRequest::Transfers
-        | ClientRequest::Heat
-        | ClientRequest::Figures { .. }
-        | ClientRequest::Dropped
-        | ClientRequest::Process => return None,
+        Request::Contact
+        | Request::Table(_)
+        | Request::Status
+        | Request::Dump { .. }
+        | Request::Hints
+        | Request::Repair { begin: false, .. }
+        | Request::Transfers
+        | Request::Heat
+        | Request::Figures(_)
+        | Request::Dropped
+        | Request::Data(..)
+        | Request::Access(_)
+        | Request::SelfReport { .. }
+        | Request::HttpAddr
+        | Request::Process => return None,
     })
 }

@@ -8,7 +8,7 @@ use super::{Asker, Manager, TOO_LATE};
 use crate::limits::WISHES_MAX;
 use crate::ring::{Durability, Edit, KeyspaceSettings, Table};
 use crate::types::{ConnId, Epoch, Instant, KeyspaceId, Now, RequestId};
-use crate::wire::client::{ClientReply, ClientRequest};
+use crate::wire::client::ClientReply;
 
 /// How long a reply waits for nodes to get the new table, in milliseconds.
 pub(super) const KEYSPACE_WAIT_MS: u64 = 1000;
@@ -34,14 +34,6 @@ pub(super) struct Granted {
 }
 
 impl KeyspaceWish {
-    /// The wish that a request carries, if it is about a keyspace.
-    pub(super) fn of(asker: Asker, request: &ClientRequest) -> Option<Self> {
-        if let ClientRequest::CreateKeyspace { name, settings } = request {
-            return Some(Self::Create(asker, name.clone(), *settings));
-        }
-        Edit::of(request).map(|(id, edit)| Self::Edit(asker, id, edit))
-    }
-
     pub(super) fn asker(&self) -> Option<Asker> {
         match self {
             Self::Create(asker, ..) | Self::Edit(asker, ..) => Some(*asker),

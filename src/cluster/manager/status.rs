@@ -8,6 +8,7 @@ use crate::limits::WISHES_MAX;
 use crate::types::{ConnId, Health, Incarnation, Instant, NodeId, Now, RequestId};
 use crate::wire::client::{
     ClientReply, ClientRequest, ClusterCommand, ClusterStatus, ContactInfo, DataReply, NodeStatus, Reason,
+    Request,
 };
 use crate::wire::client_table;
 
@@ -24,43 +25,47 @@ impl Manager {
         out: &mut Vec<Output>,
     ) {
         let asker = Asker { conn, request, since: now.mono };
-        if let Some(wish) = KeyspaceWish::of(asker, &message) {
+        let mut queue = |wish| {
             let refusal = self.queue_keyspace(now.mono, wish);
-            return out.extend(refusal.map(|message| Output::Reply { conn, request, message }));
-        }
-        let message = match message {
-            ClientRequest::Data { .. } => ClientReply::Data(DataReply::refused(Reason::NotOnDataPath)),
-            ClientRequest::Contact => self.contact(now),
+            out.extend(refusal.map(|message| Output::Reply { conn, request, message }));
+        };
+        let message = match Request::at_manager(&message) {
+            Request::CreateKeyspace(name, settings) => {
+                return queue(KeyspaceWish::Create(asker, name.to_owned(), settings));
+            }
+            Request::EditKeyspace(id, edit) => return queue(KeyspaceWish::Edit(asker, id, edit)),
+            Request::Data(..) => ClientReply::Data(DataReply::refused(Reason::NotOnDataPath)),
+            Request::Contact => self.contact(now),
             // Publish only a durable table: the previous one while the next is being stored.
-            ClientRequest::Table { known } if self.durable.0 > known => {
+            Request::Table(known) if self.durable.0 > known => {
                 ClientReply::Table(client_table(&self.durable.1))
             }
-            ClientRequest::Table { known } => ClientReply::TableIsCurrent(known),
-            ClientRequest::Status => ClientReply::Status(self.status(now)),
+            Request::Table(known) => ClientReply::TableIsCurrent(known),
+            Request::Status => ClientReply::Status(self.status(now)),
             // Publish only durable state: while a table is being stored, the request is queued.
-            ClientRequest::Cluster(ClusterCommand::Plan) if self.storing.is_none() => {
+            Request::Cluster(ClusterCommand::Plan) if self.storing.is_none() => {
                 ClientReply::Plan(self.plan_from(now.mono, &self.table))
             }
-            ClientRequest::Cluster(command) => match self.refuses_wishes(now.mono) {
+            Request::Cluster(command) => match self.refuses_wishes(now.mono) {
                 Some(refusal) => refusal,
-                None => return self.wishes.commands.push((asker, command)),
+                None => return self.wishes.commands.push((asker, command.clone())),
             },
-            ClientRequest::Process => {
+            Request::Process | Request::HttpAddr | Request::Access(_) => {
                 ClientReply::Error("this manager runs outside a server process".to_owned())
             }
-            ClientRequest::Faults { .. } | ClientRequest::Dropped => {
+            Request::Faults(_) | Request::Dropped => {
                 ClientReply::Error("the manager injects no faults; ask a storage node".to_owned())
             }
-            ClientRequest::Dump { .. }
-            | ClientRequest::Hints
-            | ClientRequest::Transfers
-            | ClientRequest::Heat
-            | ClientRequest::Figures { .. }
-            | ClientRequest::Repair { .. } => {
+            Request::Dump { .. }
+            | Request::Hints
+            | Request::Transfers
+            | Request::Heat
+            | Request::Figures(_)
+            | Request::Erasure(_)
+            | Request::SelfReport { .. }
+            | Request::Repair { .. } => {
                 ClientReply::Error("the manager holds no keys; ask a storage node".to_owned())
             }
-            // Taken above.
-            ClientRequest::CreateKeyspace { .. } => return,
         };
         out.push(Output::Reply { conn, request, message });
     }

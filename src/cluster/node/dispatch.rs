@@ -13,9 +13,7 @@ use crate::machine::Machine;
 use crate::mutant::Mutant;
 use crate::ring::Durability;
 use crate::types::NodeId;
-use crate::wire::SelfReport;
-use crate::wire::client::{ClientReply, ClientRequest, Rejection};
-use crate::wire::erasure;
+use crate::wire::client::{ClientReply, ClientRequest, Rejection, Request};
 use crate::wire::local::LocalRequest;
 use crate::wire::manager::NodeToManager;
 use crate::wire::peer::{ClusterReply, PeerReply, PeerRequest, ReapReply, Refusal, TimeLeft};
@@ -63,37 +61,33 @@ impl Node {
 
     fn on_client(&mut self, asker: Asker, message: ClientRequest) {
         let error = |text: &str| ClientReply::Error(text.to_owned());
-        let message = match message {
-            ClientRequest::Data { time_left, request } => {
+        let message = match Request::at_node(&message) {
+            Request::Data(time_left, request) => {
                 let (to, deadline) = self.admit(asker, time_left);
-                return self.on_request(to, &request, deadline);
+                return self.on_request(to, request, deadline);
             }
-            ClientRequest::Contact => self.contact(),
-            ClientRequest::Table { known } => self.table_since(known),
-            ClientRequest::Status => ClientReply::Status(self.cluster_status()),
-            _ if let Some(request) = erasure::Request::of(&message) => match request {
-                Ok(request) => self.upkeep.erasures.answer(request, &mut self.env).message(),
-                Err(why) => error(&format!("the request about an erasure is malformed: {why}")),
-            },
-            ClientRequest::Dump { keyspace, prefix, .. } if keyspace == SelfReport::KEYSPACE => {
-                self.self_report().to_reply(&prefix)
-            }
-            ClientRequest::Dump { keyspace, prefix, after } => self.dump(&keyspace, &prefix, after),
-            ClientRequest::Transfers => ClientReply::Transfers(self.upkeep.transfers.status()),
-            ClientRequest::Heat => {
+            Request::Contact => self.contact(),
+            Request::Table(known) => self.table_since(known),
+            Request::Status => ClientReply::Status(self.cluster_status()),
+            Request::Erasure(Ok(request)) => self.upkeep.erasures.answer(request, &mut self.env).message(),
+            Request::Erasure(Err(why)) => error(&format!("the request about an erasure is malformed: {why}")),
+            Request::SelfReport { with_condition } => self.self_report().to_reply(with_condition),
+            Request::Dump { keyspace, prefix, after } => self.dump(keyspace, prefix, after.clone()),
+            Request::Transfers => ClientReply::Transfers(self.upkeep.transfers.status()),
+            Request::Heat => {
                 let (over_ms, sectors) = self.env.traffic.heat.lately(self.env.now());
                 ClientReply::Heat { over_ms, sectors }
             }
-            ClientRequest::Figures { since } => ClientReply::Figures(Box::new(self.statistics(since))),
-            ClientRequest::Hints => ClientReply::Hints(self.hint_status()),
-            ClientRequest::Repair { begin, sector } => self.repair(begin, sector),
-            ClientRequest::Faults { drop_from } => self.faults.inject(self.env.me(), &drop_from),
-            ClientRequest::Dropped => self.faults.status(),
-            ClientRequest::Process => error("this node runs outside a server process"),
-            ClientRequest::Cluster(_) => {
-                error("only the manager changes the membership; name it with --manager")
+            Request::Figures(since) => ClientReply::Figures(Box::new(self.statistics(since))),
+            Request::Hints => ClientReply::Hints(self.hint_status()),
+            Request::Repair { begin, sector } => self.repair(begin, sector),
+            Request::Faults(drop_from) => self.faults.inject(self.env.me(), drop_from),
+            Request::Dropped => self.faults.status(),
+            Request::Process | Request::HttpAddr | Request::Access(_) => {
+                error("this node runs outside a server process")
             }
-            ClientRequest::CreateKeyspace { .. } => {
+            Request::Cluster(_) => error("only the manager changes the membership; name it with --manager"),
+            Request::CreateKeyspace(..) | Request::EditKeyspace(..) => {
                 error("keyspaces are made by the manager; this is a storage node")
             }
         };

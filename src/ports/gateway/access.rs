@@ -12,6 +12,7 @@ use crate::client::{Call, Erasure, Item};
 use crate::ring::Table;
 use crate::text::host_of;
 use crate::types::Instant;
+use crate::wire::client::{self, Payload};
 
 const LOGIN: Need<'_> = Need::Login;
 const CLUSTER: Need<'_> = Need::Role(Role::Cluster);
@@ -131,12 +132,12 @@ pub(super) fn permit(caller: &Caller, now: Instant, calls: &[Call]) -> Result<()
     let permit = |call: &Call| match call {
         Call::Get { item } => caller.permit("get", &[Need::Read(keys(item))]),
         Call::Put { item, value, context } => {
-            native::permit_write(caller, keys(item), item.quorum, Some(value), context.as_ref())
+            native::permit_write(caller, keys(item), Payload::of(item.quorum, Some(value)), context.as_ref())
         }
         Call::Delete { item, context } => {
-            native::permit_write(caller, keys(item), item.quorum, None, context.as_ref())
+            native::permit_write(caller, keys(item), Payload::of(item.quorum, None), context.as_ref())
         }
-        Call::Ask { request, .. } => native::permit(caller, request),
+        Call::Ask { request, .. } => native::permit(caller, &client::Request::at_manager(request)),
     };
     calls.iter().try_for_each(permit).map_err(|why| refused(&why))?;
     // A keyspace's change is audited where its name is known.
@@ -167,7 +168,11 @@ pub(super) fn before_writing(items: Vec<Item>, next: Next) -> Answered {
 
 /// The audit's action and detail for a call that changes the cluster.
 pub(super) fn change(call: &Call, table: Option<&Table>) -> Option<(&'static str, String)> {
-    if let Call::Ask { request, .. } = call { native::change(request, table) } else { None }
+    if let Call::Ask { request, .. } = call {
+        native::change(&client::Request::at_manager(request), table)
+    } else {
+        None
+    }
 }
 
 fn keys(item: &Item) -> Keys<'_> {

@@ -6,7 +6,7 @@ use crate::limits::{REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
 use crate::types::{ClientId, Now, OpId, Stamp};
 use crate::version::{Content, Context};
 use crate::wire::client::{
-    ClientReply, ClientRequest, Command, DataReply, DataRequest, DataResult, Terms, Write,
+    ClientReply, ClientRequest, DataReply, DataRequest, DataResult, Payload, Terms, Write,
 };
 use crate::wire::peer::TimeLeft;
 use slab::Slab;
@@ -49,7 +49,7 @@ impl Own {
         let ClientRequest::Data { request: DataRequest::Put { terms, write }, .. } = request else {
             return None;
         };
-        if terms.keyspace.is_empty() && terms.quorum != Command::QUORUM {
+        if terms.keyspace.is_empty() && !Payload::of(terms.quorum, write.content.value()).needs_strong() {
             return None;
         }
         write.op.client = ClientId(self.id.0.wrapping_add(self.slots.vacant_key() as u128));

@@ -20,7 +20,7 @@ use crate::types::{Epoch, Key, NodeId, SectorId, WallMs};
 use crate::wire::client::{
     ClientReply, ClientRequest, ClusterStatus, DataReply, DataResult, Figures, HintStatus, InDoubt,
     NodeStatus, ProcessFigures, RepairStatus, SectorLoad, TransactionCall, TransactionReply, TransferStatus,
-    http_addr,
+    v1,
 };
 use crate::wire::{SelfReport, decode_table};
 use core::net::SocketAddr;
@@ -114,7 +114,7 @@ pub fn process() -> Question<Box<ProcessFigures>> {
 
 /// The address that the server's HTTP port is bound to; `None` if HTTP is off.
 pub fn http_addr() -> Question<Option<SocketAddr>> {
-    question!(http_addr::request(), ClientReply::Dump { entries, .. } => http_addr::read(&entries))
+    Question { request: v1::http_addr_request(), extract: v1::http_addr_in }
 }
 
 /// `HOST:PORT` of an HTTP port. One that is bound to all addresses is reached at the host of `via`, a `HOST[:PORT]`.

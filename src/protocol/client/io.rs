@@ -3,7 +3,7 @@
 use super::error::Error;
 use crate::types::{ClusterId, Key, RequestId};
 use crate::version::Context;
-use crate::wire::client::{ClientReply, ClientRequest, Command, Effect, Provenance, Version};
+use crate::wire::client::{ClientReply, ClientRequest, Command, Effect, Provenance, Terms, Version};
 use crate::wire::hello::Server;
 use bytes::Bytes;
 
@@ -232,6 +232,12 @@ impl Item {
 }
 
 impl Call {
+    /// The call that carries an encoded command or transaction.
+    pub(super) fn command(item: Item, value: Bytes) -> Self {
+        let Terms { quorum, .. } = Terms::default().for_command();
+        Call::Put { item: Item { quorum, ..item }, value, context: None }
+    }
+
     /// The size of key and value in bytes. The client holds them until the call finishes.
     #[must_use]
     pub fn payload_bytes(&self) -> usize {
@@ -247,7 +253,7 @@ impl Command {
     /// The call that runs this command on a key of a strong keyspace. [`Answer::effect`] gives its result.
     #[must_use]
     pub fn call(&self, item: Item) -> Call {
-        Call::Put { item: Item { quorum: Self::QUORUM, ..item }, value: self.encoded(), context: None }
+        Call::command(item, self.encoded())
     }
 }
 

@@ -5,7 +5,7 @@ use super::io::{Answer, Call, Item};
 use crate::limits::{PREPARED_MAX, VALUE_BYTES_MAX};
 use crate::ring::Keyspace;
 use crate::wire::client::{
-    Command, DataReply, Provenance, Rejection, Results, Transaction, TransactionCall, TransactionReply,
+    DataReply, Provenance, Rejection, Results, Transaction, TransactionCall, TransactionReply,
 };
 use std::collections::BTreeSet;
 
@@ -33,7 +33,7 @@ impl TransactionCall {
         if value.len() > VALUE_BYTES_MAX {
             return Err(refused(Rejection::TransactionTooLarge));
         }
-        Ok(Call::Put { item: Item { quorum: Command::QUORUM, ..item }, value, context: None })
+        Ok(Call::command(item, value))
     }
 }
 

@@ -1,19 +1,13 @@
 //! The messages of an erasure, between its driver (`client::erasure`) and each node (`node::upkeep::erasure`).
 //!
-//! Programs match on the client's enums, so these have no variants there. A request travels as the prefix of a dump of
-//! a keyspace whose name is invalid, and a reply in the one that carries opaque bytes. Every request may be repeated.
+//! Every request may be repeated.
 
-use super::client::{ClientReply, ClientRequest, TransactionId};
-use super::codec::{DecodeError, Reader, Writer};
-use super::field::{Clipped, Field, List, Max, Optional};
+use super::client::TransactionId;
+use super::field::{Clipped, List, Max, Optional};
 use super::layout::{enums, structs};
 use crate::limits::erasure::{LIVE_KEYS_MAX, PART_BYTES_MAX, PREFIXES_MAX};
 use crate::limits::{KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, TEXT_BYTES_MAX};
 use crate::types::{Epoch, Incarnation, Key, KeyspaceId, NodeId, WallMs};
-use bytes::Bytes;
-
-/// The keyspace name that marks a request.
-pub const KEYSPACE: &str = "/erase";
 
 /// A request to one node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -153,19 +147,6 @@ enums! {
 }
 
 impl Request {
-    /// The message that carries it.
-    #[must_use]
-    pub fn message(&self) -> ClientRequest {
-        ClientRequest::Dump { keyspace: KEYSPACE.to_owned(), prefix: encode(self), after: None }
-    }
-
-    /// The request that a message carries; `None` if it is another message.
-    #[must_use]
-    pub fn of(message: &ClientRequest) -> Option<Result<Self, DecodeError>> {
-        let ClientRequest::Dump { keyspace, prefix, .. } = message else { return None };
-        (keyspace == KEYSPACE).then(|| decode(prefix.clone()))
-    }
-
     /// The part that it selects, if it begins an erasure.
     #[must_use]
     pub fn first_part(&self) -> Option<&Part> {
@@ -173,36 +154,10 @@ impl Request {
     }
 }
 
-impl Reply {
-    /// The message that carries it.
-    #[must_use]
-    pub fn message(&self) -> ClientReply {
-        ClientReply::Table(encode(self))
-    }
-
-    /// The reply that a message carries, if it does.
-    #[must_use]
-    pub fn of(message: ClientReply) -> Option<Self> {
-        let ClientReply::Table(bytes) = message else { return None };
-        decode(bytes).ok()
-    }
-}
-
-fn encode(value: &impl Field) -> Bytes {
-    let mut out = Writer::default();
-    value.write(&mut out);
-    out.into_bytes()
-}
-
-fn decode<T: Field>(bytes: Bytes) -> Result<T, DecodeError> {
-    let mut reader = Reader::new(bytes);
-    let value = T::read(&mut reader, "erasure")?;
-    reader.finish().map(|()| value)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wire::field::{Field, decode, encode};
     use std::fmt::Debug;
 
     fn check<T: Field + PartialEq + Debug>(value: &T) {

@@ -332,3 +332,21 @@ impl<F, G, H, A: Field<F>, B: Field<G>, C: Field<H>> Field<(F, G, H)> for (A, B,
         Ok((A::read(reader, name)?, B::read(reader, name)?, C::read(reader, name)?))
     }
 }
+
+/// Encodes a value that travels inside another message, or is stored in a file.
+pub fn encode(value: &impl Field) -> Bytes {
+    // Enough for most commands and effects, so that their buffer need not grow.
+    let mut out = Writer::with_capacity(96);
+    value.write(&mut out);
+    out.into_bytes()
+}
+
+/// Decodes bytes that are exactly one value.
+///
+/// # Errors
+/// They are not.
+pub fn decode<T: Field>(bytes: Bytes) -> Result<T, DecodeError> {
+    let mut reader = Reader::new(bytes);
+    let value = T::read(&mut reader, "value")?;
+    reader.finish().map(|()| value)
+}

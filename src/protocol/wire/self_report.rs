@@ -1,17 +1,10 @@
 //! What a node knows about its readiness, clock, disk and reaping, for `/readyz`, `/metrics`, `health` and `status`.
-//!
-//! Programs match on the client's enums, so the report has no variants of its own there. It is requested as a dump of a
-//! keyspace whose name is invalid, and returned in the reply that carries opaque bytes. Older programs refuse a
-//! report with its [`Condition`], so the request says whether that is wanted.
 
 use super::Backlog;
-use super::client::{ClientReply, ClientRequest};
-use super::codec::{Reader, Writer};
-use super::field::{Field, List};
+use super::field::List;
 use super::layout::structs;
 use crate::limits::{KEYSPACES_MAX, MEMBERS_MAX, SECTORS_MAX};
 use crate::types::{KeyspaceId, NodeId, SectorId, Shard};
-use bytes::Bytes;
 use std::collections::BTreeSet;
 
 /// A node's report on itself.
@@ -85,47 +78,11 @@ impl FromIterator<Shard> for Shards {
     }
 }
 
-impl SelfReport {
-    /// The keyspace name that asks for the report.
-    pub const KEYSPACE: &str = "/self";
-    /// The prefix that asks for the condition, too.
-    const WITH_CONDITION: &[u8] = b"condition";
-
-    /// The request for a node's report.
-    #[must_use]
-    pub fn request() -> ClientRequest {
-        let prefix = Bytes::from_static(Self::WITH_CONDITION);
-        ClientRequest::Dump { keyspace: Self::KEYSPACE.to_owned(), prefix, after: None }
-    }
-
-    /// The reply to a request with this prefix.
-    #[must_use]
-    pub fn to_reply(&self, prefix: &[u8]) -> ClientReply {
-        let mut out = Writer::default();
-        let mut condition = Writer::default();
-        self.write(&mut out);
-        if prefix != Self::WITH_CONDITION {
-            self.condition.write(&mut condition);
-        }
-        // The condition is the last field.
-        let mut bytes = out.into_bytes();
-        bytes.truncate(bytes.len() - condition.into_bytes().len());
-        ClientReply::Table(bytes)
-    }
-
-    /// The report in a reply, if there is one.
-    #[must_use]
-    pub fn from_reply(reply: ClientReply) -> Option<Self> {
-        let ClientReply::Table(bytes) = reply else { return None };
-        let mut reader = Reader::new(bytes);
-        let report = Self::read(&mut reader, "report").ok()?;
-        reader.finish().ok().map(|()| report)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wire::client::ClientReply;
+    use bytes::Bytes;
 
     #[test]
     fn a_report_is_read_as_written_and_a_truncated_one_is_refused() {
@@ -133,9 +90,7 @@ mod tests {
         let learning = Shards::from_iter([(KeyspaceId(9), SectorId(4)), (KeyspaceId(9), SectorId(1))]);
         let condition = Condition { dead_keys: 5, learning, ..Condition::default() };
         let report = SelfReport { awaited, learners: 3, clock_offset_ms, condition, ..SelfReport::default() };
-        let ClientReply::Table(bytes) = report.to_reply(SelfReport::WITH_CONDITION) else {
-            panic!("another reply")
-        };
+        let ClientReply::Table(bytes) = report.to_reply(true) else { panic!("another reply") };
         for length in 0..bytes.len() {
             assert_eq!(SelfReport::from_reply(ClientReply::Table(bytes.slice(..length))), None);
         }
@@ -146,6 +101,6 @@ mod tests {
     fn an_older_program_gets_the_report_that_it_knows() {
         let condition = Condition { dead_keys: 5, ..Condition::default() };
         let report = SelfReport { condition, ..SelfReport::default() };
-        assert_eq!(report.to_reply(b""), ClientReply::Table(Bytes::from_static(&[0; 39])));
+        assert_eq!(report.to_reply(false), ClientReply::Table(Bytes::from_static(&[0; 39])));
     }
 }

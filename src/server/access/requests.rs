@@ -8,8 +8,8 @@ use crate::shell::net::Net;
 use crate::shell::tls::Tls;
 use crate::types::{ConnId, Instant, NodeId, Now, RequestId};
 use crate::wire::certs::CertsRequest;
-use crate::wire::client::ClientRequest;
 use crate::wire::codec::DecodeError;
+use bytes::Bytes;
 use gtstore_cluster::access::admin::{
     AccessReply, AccessRequest, CallerInfo, Change, Posture, Refusal, Report, UserEdit,
 };
@@ -39,21 +39,21 @@ pub(crate) struct Asked {
 }
 
 impl Asked {
-    /// The request that a client's message carries, if it carries one.
+    /// Decodes a client's request, and gathers the facts for its reply.
     pub(crate) fn of(
         door: &Door,
         net: &Net,
         now: Now,
         (conn, id): (ConnId, RequestId),
-        message: &ClientRequest,
-    ) -> Option<Self> {
-        let request = AccessRequest::of(message)?;
+        encoded: &Bytes,
+    ) -> Self {
+        let request = AccessRequest::decode(encoded);
         let is_recent =
             |at: Option<Instant>| at.is_some_and(|at| now.mono < at.after_ms(CLIENT_SEEN_LATELY_MS));
         let (anonymous, plain) = door.lately();
         let clients =
             if request == Ok(AccessRequest::Clients) { door.unready(net, now.mono) } else { Vec::new() };
-        Some(Self {
+        Self {
             clients,
             conn,
             id,
@@ -64,7 +64,7 @@ impl Asked {
             concern: net.tls().and_then(|tls| Concern::of(&tls.certificate(), &tls.issuers(), now.wall)),
             renewal_failure: net.tls().and_then(Tls::failure),
             revoked: door.revoked(now.mono),
-        })
+        }
     }
 
     /// The reply, if this is a request that every server answers.

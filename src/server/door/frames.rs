@@ -7,7 +7,7 @@ use crate::types::{ConnId, Instant, Now};
 use crate::wire::Message;
 use crate::wire::client::cursor::veil_page;
 use crate::wire::client::{
-    ClientReply, ClientRequest, DATA_REQUEST, DataReply, DataResult, Rejection, RequestRef,
+    ClientReply, ClientRequest, DATA_REQUEST, DataReply, DataResult, Rejection, Request, RequestRef,
 };
 use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
@@ -105,10 +105,9 @@ fn screen_other(
     (conn, frame): (ConnId, Frame),
     passed: &mut Vec<NetEvent>,
 ) -> Result<(), DecodeError> {
-    let request = ClientRequest::decode(frame.kind, frame.body.clone())?;
-    // The requests that only travel as a dump have a keyspace whose name is invalid.
-    let is_listing = matches!(&request, ClientRequest::Dump { keyspace, .. } if !keyspace.starts_with('/'));
-    if is_listing && caller.wait(now).is_some() {
+    let message = ClientRequest::decode(frame.kind, frame.body.clone())?;
+    let request = Request::at_manager(&message);
+    if matches!(request, Request::Dump { .. }) && caller.wait(now).is_some() {
         net.send(conn, frame.request, &ClientReply::Error(Rejection::OverLimit.to_string()));
         return Ok(());
     }

@@ -32,9 +32,8 @@ use crate::node::Node;
 use crate::node::io::{Answers, Input, Output};
 use crate::types::{ConnId, Instant, NodeId, Now, RequestId};
 use crate::wire::Message;
-use crate::wire::client::{ClientReply, ClientRequest, DATA_REQUEST, ProcessFigures, http_addr};
+use crate::wire::client::{ClientReply, ClientRequest, DATA_REQUEST, ProcessFigures, Request, v1};
 use crate::wire::codec::DecodeError;
-use crate::wire::erasure;
 use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Role};
 use crate::wire::local;
@@ -364,11 +363,16 @@ impl Process {
         self.inputs.extend(questions.map(input));
     }
 
-    /// Feeds the node one input and executes its outputs in order.
-    fn handle(&mut self, now: Now, input: Input) -> Result<(), String> {
-        if let Input::Client { conn, request, message: ClientRequest::Process } = input {
+    /// The reply to a request that the process answers in place of the node.
+    fn own_reply(
+        &mut self,
+        now: Now,
+        asker: (ConnId, RequestId),
+        request: &Request<'_>,
+    ) -> Option<ClientReply> {
+        if let Request::Process = request {
             // `/metrics` begins with this request. The client protocol has no place for these counts.
-            if let Some(web) = self.web.as_mut().filter(|_| conn == gateway::OWN) {
+            if let Some(web) = self.web.as_mut().filter(|_| asker.0 == gateway::OWN) {
                 web.set_node_metrics(
                     self.node.metrics(),
                     self.redis.as_ref().map(|redis| redis.sessions.metrics()),
@@ -376,34 +380,35 @@ impl Process {
             }
             let (manager, manager_trouble) = self.links.manager();
             let figures = ProcessFigures { manager, manager_trouble, ..self.server.figures() };
-            let message = ClientReply::Process(Box::new(figures));
-            self.reply(now, conn, request, &message);
-            return Ok(());
+            return Some(ClientReply::Process(Box::new(figures)));
         }
-        if let Input::Client { conn, request, message } = &input
-            && http_addr::is_request(message)
-        {
-            self.reply(now, *conn, *request, &http_addr::reply(self.web.as_ref().map(Web::bound)));
-            return Ok(());
+        if let Request::HttpAddr = request {
+            return Some(v1::http_addr_reply(self.web.as_ref().map(Web::bound)));
         }
-        if let Input::Client { conn, request, message } = &input
-            && let Some(asked) = Asked::of(&self.door, &self.server.net, now, (*conn, *request), message)
-        {
-            self.reply(now, *conn, *request, &self.access.answer(&asked).message());
-            return Ok(());
+        if let Request::Access(encoded) = request {
+            let asked = Asked::of(&self.door, &self.server.net, now, asker, encoded);
+            return Some(self.access.answer(&asked).message());
         }
-        if let Input::Client { conn, request, message } = &input
-            && erasure::Request::of(message)
-                .is_some_and(|asked| asked.is_ok_and(|it| it.first_part().is_some()))
-        {
+        if matches!(request, Request::Erasure(Ok(request)) if request.first_part().is_some()) {
             match self.files.copies() {
                 Ok(names) => self.node.set_foreign_directories(names),
                 Err(error) => {
-                    let text = format!("a node cannot list its data directory: {error}");
-                    self.reply(now, *conn, *request, &ClientReply::Error(text));
-                    return Ok(());
+                    return Some(ClientReply::Error(format!(
+                        "a node cannot list its data directory: {error}"
+                    )));
                 }
             }
+        }
+        None
+    }
+
+    /// Feeds the node one input and executes its outputs in order.
+    fn handle(&mut self, now: Now, input: Input) -> Result<(), String> {
+        if let Input::Client { conn, request, ref message } = input
+            && let Some(reply) = self.own_reply(now, (conn, request), &Request::at_node(message))
+        {
+            self.reply(now, conn, request, &reply);
+            return Ok(());
         }
         if matches!(input, Input::Manager(ManagerToNode::Joined { .. })) {
             self.managers.remember();

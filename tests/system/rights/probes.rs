@@ -15,7 +15,7 @@ use gtstore::wire::SelfReport;
 use gtstore::wire::certs::CertsRequest;
 use gtstore::wire::client::{
     Action, ClientRequest, ClusterCommand, Command, Condition, DataRequest, Terms, TransactionCall,
-    TransactionId, Write, http_addr,
+    TransactionId, Write, v1,
 };
 use gtstore::wire::erasure::{self, Ask, Part};
 use std::collections::BTreeSet;
@@ -79,6 +79,9 @@ pub fn all() -> Vec<Probe> {
     probes
 }
 
+/// Marks a put as a command or a transaction.
+pub const COMMAND_QUORUM: u8 = 255;
+
 /// A write of `KEY` with this quorum.
 pub fn write(quorum: u8, content: Content) -> ClientRequest {
     let op = OpId { client: ClientId(random::id().unwrap()), seq: 1 };
@@ -87,7 +90,7 @@ pub fn write(quorum: u8, content: Content) -> ClientRequest {
 }
 
 fn data() -> Vec<(&'static str, ClientRequest)> {
-    let encoded = |value| write(Command::QUORUM, Content::Value(value));
+    let encoded = |value| write(COMMAND_QUORUM, Content::Value(value));
     let command = |condition, action| encoded(Command::new(condition, action).encoded());
     let always = |action| command(Condition::Always, action);
     let call = |call: TransactionCall| encoded(call.encoded());
@@ -155,7 +158,7 @@ fn others() -> Vec<ClientRequest> {
         ClientRequest::Status,
         ClientRequest::Dump { keyspace: "KEYSPACE".to_owned(), prefix: "PREFIX".into(), after: None },
         SelfReport::request(),
-        http_addr::request(),
+        v1::http_addr_request(),
         ClientRequest::Hints,
         ClientRequest::Repair { begin: false, sector: None },
         ClientRequest::Repair { begin: true, sector: None },
@@ -177,46 +180,47 @@ fn others() -> Vec<ClientRequest> {
 const NAMES: usize = 34;
 
 fn name(request: &ClientRequest) -> &'static str {
-    match request {
-        ClientRequest::Data { .. } => panic!("reads and writes bring their names"),
-        ClientRequest::Contact => "contact",
-        ClientRequest::Table { .. } => "table",
-        ClientRequest::Status => "status",
-        ClientRequest::Dump { keyspace, .. } => match AccessRequest::of(request).map(Result::unwrap) {
-            Some(AccessRequest::WhoAmI) => "whoami",
-            Some(AccessRequest::Posture) => "a server's mode",
-            Some(AccessRequest::Report) => "a server's mode and certificate",
-            Some(AccessRequest::Clients) => "a server's clients without a login",
-            Some(AccessRequest::Standing) => "security status",
-            Some(AccessRequest::Users) => "list users",
-            Some(AccessRequest::Tokens) => "list tokens",
-            Some(AccessRequest::OwnPassword(_)) => "change one's own password",
-            Some(AccessRequest::Change(_)) => "change the access list",
-            Some(AccessRequest::Certs(_)) => "list or change certificates",
-            None if keyspace == SelfReport::KEYSPACE => "a node's report",
-            None if http_addr::is_request(request) => "HTTP address",
-            None if let Some(Ok(request)) = erasure::Request::of(request) => match request.ask {
-                Ask::Select(_) => "begin an erasure",
-                Ask::Search { .. } | Ask::Rewrite { .. } | Ask::End => "go on with an erasure",
-            },
-            None => "list keys",
+    use gtstore::wire::client::Request;
+    match Request::at_node(request) {
+        Request::Data(..) | Request::EditKeyspace(..) => panic!("reads and writes bring their names"),
+        Request::Contact => "contact",
+        Request::Table(..) => "table",
+        Request::Status => "status",
+        Request::Access(encoded) => match AccessRequest::decode(encoded).unwrap() {
+            AccessRequest::WhoAmI => "whoami",
+            AccessRequest::Posture => "a server's mode",
+            AccessRequest::Report => "a server's mode and certificate",
+            AccessRequest::Clients => "a server's clients without a login",
+            AccessRequest::Standing => "security status",
+            AccessRequest::Users => "list users",
+            AccessRequest::Tokens => "list tokens",
+            AccessRequest::OwnPassword(_) => "change one's own password",
+            AccessRequest::Change(_) => "change the access list",
+            AccessRequest::Certs(_) => "list or change certificates",
         },
-        ClientRequest::Hints => "hints",
-        ClientRequest::Repair { begin: false, .. } => "a repair's progress",
-        ClientRequest::Repair { begin: true, .. } => "begin a repair",
-        ClientRequest::Cluster(ClusterCommand::Plan) => "plan",
-        ClientRequest::Cluster(ClusterCommand::Stage(_)) => "stage a change",
-        ClientRequest::Cluster(ClusterCommand::Balance { .. }) => "balance",
-        ClientRequest::Cluster(ClusterCommand::Revert) => "revert",
-        ClientRequest::Cluster(ClusterCommand::Apply { .. }) => "apply",
-        ClientRequest::Cluster(ClusterCommand::Cancel) => "cancel",
-        ClientRequest::Transfers => "transfers",
-        ClientRequest::Heat => "heat",
-        ClientRequest::Figures { .. } => "figures",
-        ClientRequest::Faults { .. } => "inject faults",
-        ClientRequest::Dropped => "list faults",
-        ClientRequest::Process => "process metrics",
-        ClientRequest::CreateKeyspace { .. } => "create a keyspace",
+        Request::SelfReport { .. } => "a node's report",
+        Request::HttpAddr => "HTTP address",
+        Request::Erasure(request) => match request.unwrap().ask {
+            Ask::Select(_) => "begin an erasure",
+            Ask::Search { .. } | Ask::Rewrite { .. } | Ask::End => "go on with an erasure",
+        },
+        Request::Dump { .. } => "list keys",
+        Request::Hints => "hints",
+        Request::Repair { begin: false, .. } => "a repair's progress",
+        Request::Repair { begin: true, .. } => "begin a repair",
+        Request::Cluster(ClusterCommand::Plan) => "plan",
+        Request::Cluster(ClusterCommand::Stage(_)) => "stage a change",
+        Request::Cluster(ClusterCommand::Balance { .. }) => "balance",
+        Request::Cluster(ClusterCommand::Revert) => "revert",
+        Request::Cluster(ClusterCommand::Apply { .. }) => "apply",
+        Request::Cluster(ClusterCommand::Cancel) => "cancel",
+        Request::Transfers => "transfers",
+        Request::Heat => "heat",
+        Request::Figures(..) => "figures",
+        Request::Faults(..) => "inject faults",
+        Request::Dropped => "list faults",
+        Request::Process => "process metrics",
+        Request::CreateKeyspace(..) => "create a keyspace",
     }
 }
 

@@ -6,7 +6,7 @@ use crate::redis::client::encode;
 use gtstore::access::Limits;
 use gtstore::client::{Credentials, ErrorKind, Op, Reason, Store, StoreOptions, Transaction};
 use gtstore::version::Content;
-use gtstore::wire::client::{ClientReply, ClientRequest, Command, DataRequest, DataResult, TransactionCall};
+use gtstore::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult, TransactionCall};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -78,7 +78,8 @@ fn a_transaction_is_judged_by_its_own_keys_and_not_by_the_key_that_routes_it() {
     let mut closed = Closed::new();
     let token = closed.user("ann", &["read KEYSPACE/KEY", "write KEYSPACE/KEY", "role keyspaces"]);
     let call = TransactionCall::Run(Transaction::new().then(Op::put("KEY", "x")));
-    let reply = closed.native(&token).ask(&probes::write(Command::QUORUM, Content::Value(call.encoded())));
+    let reply =
+        closed.native(&token).ask(&probes::write(probes::COMMAND_QUORUM, Content::Value(call.encoded())));
     assert_eq!(reply, Ok(ClientReply::Error("ann lacks a right: write default/KEY".to_owned())));
 }
 

@@ -7,9 +7,7 @@ use bytes::Bytes;
 use gtstore::ring::KeyspaceSettings;
 use gtstore::types::{OpId, Stamp};
 use gtstore::version::{Content, Context};
-use gtstore::wire::client::{
-    ClientRequest, Command, DataRequest, Op, Terms, Transaction, TransactionCall, Write,
-};
+use gtstore::wire::client::{ClientRequest, DataRequest, Op, Terms, Transaction, TransactionCall, Write};
 use gtstore::wire::peer::TimeLeft;
 
 /// The messages.
@@ -62,7 +60,7 @@ impl Messages {
         Self {
             get: data(DataRequest::Get { terms: terms(settings.r) }),
             transaction: data(DataRequest::Put {
-                terms: terms(Command::QUORUM),
+                terms: terms(0).for_command(),
                 write: Write { ttl_ms: None, ..write.clone() },
             }),
             keyspace: settings.keyspace.clone(),

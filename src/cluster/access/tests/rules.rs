@@ -8,7 +8,7 @@ use crate::limits::{CARRIED_BYTES_MAX, KEY_BYTES_MAX};
 use crate::secret::Secret;
 use crate::text::hex;
 use crate::types::{ClusterId, NodeId, WallMs};
-use crate::wire::client::ClientRequest;
+use crate::wire::client::{ClientRequest, Request};
 
 const CLUSTER: ClusterId = ClusterId(7);
 const CHEAP: (u32, u32) = (8, 1);
@@ -162,9 +162,7 @@ fn a_full_list_fits_a_reply_and_still_drops_users() {
     let mut list = list_with_ann();
     let refused = (10..).find(|&id| apply(&mut list, &Change::AddUser(largest(id))).is_err()).unwrap();
     let users: Vec<UserInfo> = list.users.iter().map(|user| user.as_ref().into()).collect();
-    assert!(
-        refused > 20 && crate::access::admin::encode(&AccessReply::Users(users)).len() < CARRIED_BYTES_MAX
-    );
+    assert!(refused > 20 && crate::wire::field::encode(&AccessReply::Users(users)).len() < CARRIED_BYTES_MAX);
     apply(&mut list, &Change::DropUser("ann".into())).unwrap();
 }
 
@@ -173,10 +171,10 @@ fn a_request_is_read_as_written_and_a_costly_hash_is_not() {
     let request = AccessRequest::Change(Change::AddUser(largest(1)));
     let ClientRequest::Dump { prefix, .. } = request.message() else { panic!("another message") };
     assert!(prefix.len() <= ACCESS_REQUEST_BYTES_MAX);
-    assert_eq!(AccessRequest::of(&request.message()), Some(Ok(request)));
-    assert_eq!(AccessRequest::of(&ClientRequest::Status), None);
+    assert_eq!(Request::at_node(&request.message()), Request::Access(&prefix));
+    assert_eq!(AccessRequest::decode(&prefix), Ok(request));
     let costly = PasswordHash::new(&Secret::new("correct horse"), 5, (8, 5)).unwrap();
-    assert!(matches!(AccessRequest::of(&AccessRequest::OwnPassword(costly).message()), Some(Err(_))));
+    assert!(AccessRequest::decode(&crate::wire::field::encode(&AccessRequest::OwnPassword(costly))).is_err());
 }
 
 #[test]

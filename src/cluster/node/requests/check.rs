@@ -52,7 +52,7 @@ impl Checked {
             // A read of one copy is the only alternative to a strong keyspace's majority.
             (1, None) => 1,
             _ if keyspace.is_strong() => settings.w,
-            (Command::QUORUM, Some(_)) => return Err(Rejection::NotStrong),
+            _ if request.is_command() => return Err(Rejection::NotStrong),
             (asked, _) => asked,
         };
         if quorum > settings.n {

@@ -16,8 +16,8 @@ use crate::types::{
 };
 use crate::version::Context;
 use crate::wire::client::{
-    ClientRequest, ClusterStatus, Command, DataReply, DataRequest, DataResult, DumpEntry, Effect, Figures,
-    NodeStatus, Provenance, Reason, Status, Version,
+    ClientRequest, ClusterStatus, DataReply, DataRequest, DataResult, DumpEntry, Effect, Figures, NodeStatus,
+    Provenance, Reason, Status, Version,
 };
 use crate::wire::hello::Server;
 use crate::wire::{SelfReport, Vitals, encode_table};
@@ -138,7 +138,7 @@ impl Node {
                 DataResult::Found { values: vec![Version { value, ..version(1) }], context }
             }
             (Node::Executes(status), DataRequest::Put { .. }) => Effect::new(status, 7, 1).into_result(0),
-            (_, DataRequest::Put { terms, .. }) if terms.quorum == Command::QUORUM => {
+            (_, DataRequest::Put { .. }) if request.borrowed().is_command() => {
                 DataResult::Refused(Reason::NOT_STRONG)
             }
             (_, DataRequest::Put { .. }) => DataResult::Stored { context },
@@ -163,7 +163,11 @@ impl Node {
     fn answer(self, request: &ClientRequest) -> ClientReply {
         match request {
             ClientRequest::CreateKeyspace { .. } => ClientReply::KeyspaceCreated(KeyspaceId(1)),
-            _ if let Some((id, _)) = crate::ring::Edit::of(request) => ClientReply::KeyspaceCreated(id),
+            _ if let crate::wire::client::Request::EditKeyspace(id, _) =
+                crate::wire::client::Request::at_manager(request) =>
+            {
+                ClientReply::KeyspaceCreated(id)
+            }
             ClientRequest::Data { request, .. } => self.data(request),
             ClientRequest::Table { .. } => ClientReply::Table(encode_table(&self.table())),
             ClientRequest::Status => ClientReply::Status(self.status()),
@@ -171,8 +175,8 @@ impl Node {
             ClientRequest::Transfers => ClientReply::Transfers(Vec::new()),
             ClientRequest::Heat => ClientReply::Heat { over_ms: 1000, sectors: Vec::new() },
             ClientRequest::Figures { .. } => ClientReply::Figures(Box::<Figures>::default()),
-            ClientRequest::Dump { prefix, .. } if *request == SelfReport::request() => {
-                SelfReport::default().to_reply(prefix)
+            ClientRequest::Dump { .. } if *request == SelfReport::request() => {
+                SelfReport::default().to_reply(true)
             }
             ClientRequest::Dump { after, .. } if self == Node::HoldsOneBehindMany => {
                 if after.as_ref().is_none_or(|(sector, _)| sector.0 < 50) {

@@ -14,7 +14,7 @@ use crate::limits::{REDIS_PAUSE_MS, REDIS_RETRY_MS};
 use crate::ring::Table;
 use crate::types::{ClientId, Instant, KeyspaceId, OpId, RequestId, Stamp};
 use crate::version::Content;
-use crate::wire::client::{Command, DataRequest, Rejection, Retry, Terms, Write};
+use crate::wire::client::{DataRequest, Rejection, Retry, Terms, Write};
 use crate::wire::local::LocalRequest;
 use crate::wire::peer::Scan;
 use slab::Slab;
@@ -177,7 +177,7 @@ impl Flights {
                 (terms(0), content.clone(), context.as_deref().cloned(), ttl_ms)
             }
             What::Command { ref encoded, .. } => {
-                (terms(Command::QUORUM), Content::Value(encoded.clone()), None, None)
+                (terms(0).for_command(), Content::Value(encoded.clone()), None, None)
             }
         };
         let (seq, stamp) = *flight.name.get_or_insert_with(|| {

@@ -3,7 +3,8 @@
 use crate::client::error::CHECK_ADDRESS;
 use crate::client::{Answer, Call, Error, ErrorKind, Outcome, Target};
 use crate::types::{Epoch, Incarnation, Instant, Key, NodeId};
-use crate::wire::erasure::{Ask, Findings, KEYSPACE, Reply, Request, State};
+use crate::wire::client::v1;
+use crate::wire::erasure::{Ask, Findings, Reply, Request, State};
 
 /// See the module.
 #[derive(Debug)]
@@ -59,7 +60,7 @@ impl Member {
             Ok(Answer::Told(message)) => Reply::of(message).filter(|reply| reply.node == self.node),
             Ok(Answer::Stored { .. } | Answer::Found { .. } | Answer::Missing { .. }) => None,
             // It has taken the request for a listing.
-            Err(error) if error.kind == ErrorKind::Refused && error.text.contains(KEYSPACE) => {
+            Err(error) if error.kind == ErrorKind::Refused && error.text.contains(v1::ERASURE) => {
                 let text = format!("node {} ({}) cannot erase; upgrade it", self.node, self.addr);
                 return Err(Error::new(ErrorKind::Failed, text));
             }

@@ -6,7 +6,7 @@
 use crate::client::error::{Error, ErrorKind, Intent};
 use crate::client::io::{Call, Item};
 use crate::limits::{KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, MEMBERS_MAX, VALUE_BYTES_MAX};
-use crate::wire::client::{ClientRequest, Command, Provenance, Rejection};
+use crate::wire::client::{ClientRequest, Command, Payload, Provenance, Rejection};
 
 /// Refuses a call that no server could take.
 ///
@@ -15,7 +15,7 @@ use crate::wire::client::{ClientRequest, Command, Provenance, Rejection};
 pub(super) fn check(call: &Call) -> Result<(), Error> {
     let (intent, broken) = match call {
         Call::Get { item } => (Intent::Read, over_limit(item, 0)),
-        Call::Put { item, value, .. } if item.quorum == Command::QUORUM => {
+        Call::Put { item, value, .. } if Payload::of(item.quorum, Some(value)).needs_strong() => {
             // A value just over the limit fits in an encoded command, but the command does not decode.
             let fits = value.len() <= VALUE_BYTES_MAX
                 || (value.len() <= Command::BYTES_MAX && Command::decode(value.clone()).is_ok());

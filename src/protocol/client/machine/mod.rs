@@ -31,10 +31,9 @@ use crate::clock::HybridClock;
 use crate::limits::tls::PASSWORD_WELCOME_MS;
 use crate::limits::{CLIENT_BYTES_MAX, CLIENT_CALLS_MAX, CLIENT_HOP_MS, REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
 use crate::machine::Machine;
-use crate::ring::Edit;
 use crate::types::{ClientId, ClusterId, Instant, Now, OpId, RequestId, Stamp};
 use crate::version::{Content, Context};
-use crate::wire::client::{ClientRequest, Rejection, Terms, Write};
+use crate::wire::client::{Rejection, Request, Terms, Write};
 use crate::wire::hello::{Server, clusters_meet};
 use budget::{Budget, Jitter};
 use names::Names;
@@ -595,7 +594,7 @@ fn job_of(request: Call) -> Result<Job, Error> {
             let w = item.quorum;
             Job::ReadToDelete { terms: Terms { quorum: 0, ..terms(item) }, w }
         }
-        Call::Ask { request: request @ ClientRequest::Data { .. }, .. } if Edit::of(&request).is_none() => {
+        Call::Ask { request, .. } if matches!(Request::at_manager(&request), Request::Data(..)) => {
             let text = "reads and writes of keys are calls of their own: Get, Put and Delete";
             return Err(Error::new(ErrorKind::Usage, text));
         }

@@ -13,7 +13,9 @@ use crate::client::error::Intent;
 use crate::client::io::{CallId, ServerId, Target};
 use crate::types::{Instant, RequestId};
 use crate::version::{Content, Context};
-use crate::wire::client::{ClientRequest, Command, Provenance, Rejection, Terms, TransactionCall, Write};
+use crate::wire::client::{
+    ClientRequest, Command, Payload, Provenance, Rejection, Terms, TransactionCall, Write,
+};
 
 /// A row's key. Ids increase, so rows are visited in the order of their calls.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -189,8 +191,13 @@ impl Row {
 
     /// Whether it carries a [`TransactionCall`].
     pub(crate) fn is_transaction(&self) -> bool {
-        matches!(&self.job, Job::Write { terms, write, .. }
-            if terms.quorum == Command::QUORUM && write.content.value().is_some_and(TransactionCall::is_in))
+        matches!(self.payload(), Some(Payload::Transaction(_)))
+    }
+
+    /// What it carries, if it is a write.
+    pub(crate) fn payload(&self) -> Option<Payload<'_>> {
+        let Job::Write { terms, write, .. } = &self.job else { return None };
+        Some(Payload::of(terms.quorum, write.content.value()))
     }
 
     /// Whether it was sent to, or waits for, this server.
@@ -228,7 +235,10 @@ impl Row {
 
 /// Whether a write carries a command or a transaction that changes nothing.
 fn only_reads(terms: &Terms, write: &Write) -> bool {
-    let (Command::QUORUM, Content::Value(value)) = (terms.quorum, &write.content) else { return false };
-    Command::decode(value.clone()).is_ok_and(|command| command.is_read())
-        || TransactionCall::decode(value.clone()).is_ok_and(|call| call.is_read())
+    let Content::Value(value) = &write.content else { return false };
+    match Payload::of(terms.quorum, Some(value)) {
+        Payload::Command(_) => Command::decode(value.clone()).is_ok_and(|command| command.is_read()),
+        Payload::Transaction(_) => TransactionCall::decode(value.clone()).is_ok_and(|call| call.is_read()),
+        Payload::Value(_) | Payload::Tombstone => false,
+    }
 }

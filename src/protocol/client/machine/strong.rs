@@ -9,7 +9,7 @@ use crate::client::io::Output;
 use crate::limits::{CLIENT_RETRIES_MAX, CLIENT_RETRY_WORTH_MS};
 use crate::types::{Instant, Now, Stamp, WallMs};
 use crate::version::Context;
-use crate::wire::client::{Command, Rejection};
+use crate::wire::client::{Payload, Rejection};
 use std::collections::BTreeMap;
 
 /// The keyspaces that replies have shown to be strong. One that has refused a stamp comes with the cluster's time,
@@ -36,7 +36,7 @@ impl Client {
     pub(super) fn is_strong_write(&self, row: &Row) -> bool {
         let Job::Write { terms, write, .. } = &row.job else { return false };
         let listed = || self.route.table()?.keyspace(&terms.keyspace);
-        terms.quorum == Command::QUORUM
+        row.payload().is_some_and(Payload::needs_strong)
             || write.context.as_ref().and_then(Context::version).is_some()
             || self.strong.0.contains_key(&terms.keyspace)
             || listed().is_some_and(|(id, _)| id.is_strong())
@@ -45,7 +45,9 @@ impl Client {
     /// A reply has shown the row's keyspace to be eventual. A strong one may have had its name before, and writes must
     /// not be repeated as they were for that one.
     pub(super) fn note_eventual(&mut self, row: &Row) {
-        let named = row.terms().filter(|terms| !terms.keyspace.is_empty() && terms.quorum != Command::QUORUM);
+        let named = row
+            .terms()
+            .filter(|terms| !terms.keyspace.is_empty() && !row.payload().is_some_and(Payload::needs_strong));
         if let Some(terms) = named {
             self.strong.0.remove(&terms.keyspace);
             self.route.forget_strong(&terms.keyspace);

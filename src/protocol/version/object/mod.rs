@@ -85,7 +85,8 @@ impl Content {
 
     /// The value; `None` for a tombstone.
     #[inline]
-    pub(crate) fn value(&self) -> Option<&[u8]> {
+    #[doc(hidden)]
+    pub fn value(&self) -> Option<&[u8]> {
         match self {
             Content::Value(value) => Some(value),
             Content::Tombstone => None,

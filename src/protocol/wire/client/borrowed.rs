@@ -3,7 +3,7 @@
 //! The bytes are those of the tables in `encoding`, which clients use. Tests compare the two.
 
 use super::encoding::{KEY_DECODED_BYTES_MAX, VALUE_DECODED_BYTES_MAX, read_flags};
-use super::{Command, DataRequest, Terms, TransactionCall, Write};
+use super::{DataRequest, Payload, Terms, Write};
 use crate::limits::KEYSPACE_NAME_BYTES_MAX;
 use crate::types::{ClientId, Key, OpId, Stamp};
 use crate::version::{Content, Context, Sibling};
@@ -67,17 +67,23 @@ impl<'a> RequestRef<'a> {
         Ok((time_left, Self { keyspace, key, quorum, direct, strict, trace, write }))
     }
 
-    /// Whether it carries a [`Command`].
+    /// What its write carries; none for a get.
     #[inline]
-    pub fn is_command(&self) -> bool {
-        self.quorum == Command::QUORUM && self.write.is_some()
+    pub fn payload(&self) -> Option<Payload<'a>> {
+        self.write.as_ref().map(|write| Payload::of(self.quorum, write.value))
     }
 
-    /// Its write and the encoded [`TransactionCall`], if it carries one.
+    /// Whether it carries a command or a transaction.
+    #[inline]
+    pub fn is_command(&self) -> bool {
+        self.payload().is_some_and(Payload::needs_strong)
+    }
+
+    /// Its write and the encoded [`TransactionCall`](super::TransactionCall), if it carries one.
     #[inline]
     pub fn transaction(&self) -> Option<(&WriteRef<'a>, &'a [u8])> {
-        let write = self.write.as_ref().filter(|_| self.quorum == Command::QUORUM)?;
-        Some((write, write.value.filter(|value| TransactionCall::is_in(value))?))
+        let Payload::Transaction(encoded) = self.payload()? else { return None };
+        Some((self.write.as_ref()?, encoded))
     }
 
     /// A copy that can be kept beyond this turn.

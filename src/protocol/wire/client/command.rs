@@ -17,14 +17,12 @@ use super::{DataResult, Version};
 use crate::limits::{CARRIED_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::types::{Actor, Dot, Stamp};
 use crate::version::Context;
-use crate::wire::codec::{DecodeError, Reader, Writer};
-use crate::wire::field::{Field, Max};
+use crate::wire::codec::DecodeError;
+use crate::wire::field::{Max, decode, encode};
 use crate::wire::layout::{enums, structs};
 use bytes::Bytes;
 use std::fmt;
 
-/// Enough for most commands and effects, so that their buffer need not grow.
-const ENCODED_BYTES_USUAL: usize = 96;
 /// The stamps of the values that carry the replies to [`Action::Redis`], if it reads and if it writes.
 const READ_REPLIES: Stamp = Stamp(2);
 const WRITE_REPLIES: Stamp = Stamp(3);
@@ -152,9 +150,6 @@ enums! {
 }
 
 impl Command {
-    /// The quorum that marks a put as a command.
-    #[doc(hidden)]
-    pub const QUORUM: u8 = u8::MAX;
     /// The cap on an encoded command. An expected and a new value share it.
     #[doc(hidden)]
     pub const BYTES_MAX: usize = VALUE_BYTES_MAX + 16;
@@ -318,16 +313,4 @@ impl fmt::Display for Status {
             }
         })
     }
-}
-
-pub(super) fn encode(value: &impl Field) -> Bytes {
-    let mut out = Writer::with_capacity(ENCODED_BYTES_USUAL);
-    value.write(&mut out);
-    out.into_bytes()
-}
-
-pub(super) fn decode<T: Field>(bytes: Bytes) -> Result<T, DecodeError> {
-    let mut reader = Reader::new(bytes);
-    let value = T::read(&mut reader, "command")?;
-    reader.finish().map(|()| value)
 }

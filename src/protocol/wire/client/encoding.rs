@@ -12,6 +12,7 @@ use crate::limits::{
     MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX, SIBLINGS_DECODED_MAX, TEXT_BYTES_MAX,
     TRANSFERS_TOLD_MAX, VALUE_BYTES_MAX, ZONE_BYTES_MAX,
 };
+use crate::ring::Edit;
 use crate::types::{Epoch, Health, NodeId, OpId};
 use crate::version::Content;
 use crate::wire::codec::{DecodeError, Reader, Writer};
@@ -76,6 +77,7 @@ enums! {
         3 => Missing { context },
         4 => Refused(reason),
     }
+    Edit, "keyspace edit" { 1 => Delete, 2 => Rename(name: Max<KEYSPACE_NAME_BYTES_MAX>), 3 => Set(settings) }
     TraceRole, "trace role" { 1 => Forwarder, 2 => Coordinator, 3 => Replica, 4 => Fallback }
     Health, "health" { 1 => Up, 2 => Suspected, 3 => CutOff, 4 => Down }
 }

@@ -9,8 +9,6 @@ mod command;
 pub mod cursor;
 mod encoding;
 mod figures;
-pub mod http_addr;
-mod keyspace;
 mod membership;
 mod process;
 mod reason;
@@ -31,6 +29,7 @@ pub use transaction::{
     Comparison, InDoubt, Op, OpResult, Relation, Results, Test, Transaction, TransactionCall, TransactionId,
     TransactionReply,
 };
+pub use v1::{Payload, Request};
 pub use value::IntoValue;
 
 use super::Vitals;

@@ -240,15 +240,15 @@ impl Call {
         let id = self.checked.place.keyspace;
         let keyspace = env.table()?.keyspaces.get(&id).filter(|entry| !entry.is_draining())?.name.clone();
         let key_mark = env.replica.key_marks(id).of(&key);
-        let mut terms = Terms { keyspace, key, trace: self.is_traced, ..Terms::default() };
+        let terms = Terms { keyspace, key, trace: self.is_traced, ..Terms::default() };
         let Some(Operation { id: op, stamp, ref command, ttl_ms }) = self.operation else {
             return Some(DataRequest::Get { terms });
         };
         let attempt = self.may_be_applied.into();
         let mut write = Write { content: Content::Tombstone, context: None, op, attempt, stamp, ttl_ms };
         if self.is_command {
-            (terms.quorum, write.content) = (Command::QUORUM, Content::Value(command.encoded()));
-            return Some(DataRequest::Put { terms, write });
+            write.content = Content::Value(command.encoded());
+            return Some(DataRequest::Put { terms: terms.for_command(), write });
         }
         if let Action::Put(value) = &command.action {
             write.content = Content::Value(value.clone());

@@ -45,7 +45,7 @@ impl Cluster {
 
     /// Sends a command, and does not wait for its answer.
     pub(super) fn begin(&mut self, at: u32, write: &Write) -> RequestId {
-        let terms = Terms { keyspace: KEYSPACE.to_owned(), quorum: Command::QUORUM, ..terms() };
+        let terms = Terms { keyspace: KEYSPACE.to_owned(), ..terms() }.for_command();
         self.forward(at, DataRequest::Put { terms, write: write.clone() })
     }
 

@@ -7,8 +7,8 @@ use crate::node::tests::terms;
 use crate::types::{KeyspaceId, NodeId, RequestId, Stamp};
 use crate::version::Content;
 use crate::wire::client::{
-    Action, ClientRequest, Command, Condition, DataRequest, DataResult, Op, Terms, Transaction,
-    TransactionCall, TransactionId, TransactionReply, Write,
+    Action, ClientRequest, Condition, DataRequest, DataResult, Op, Terms, Transaction, TransactionCall,
+    TransactionId, TransactionReply, Write,
 };
 use crate::wire::peer::{
     Address, Commit, End, Part, PartOp, PeerRequest, Run, Step, StepId, StepReply, StepRequest, TimeLeft,
@@ -40,7 +40,7 @@ impl Cluster {
     /// Sends a client's request, and does not wait for its reply.
     pub(super) fn submit(&mut self, at: u32, write: &Write) -> RequestId {
         self.calls += 1;
-        let terms = Terms { keyspace: KEYSPACE.to_owned(), quorum: Command::QUORUM, ..terms() };
+        let terms = Terms { keyspace: KEYSPACE.to_owned(), ..terms() }.for_command();
         let (request, time_left) =
             (RequestId(self.calls), TimeLeft { ttl_ms: 2000, sent_us: self.now().mono.0 });
         let message =

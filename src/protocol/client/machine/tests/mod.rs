@@ -5,7 +5,7 @@ use crate::client::{Answer, Provenance};
 use crate::ring::{Member, MemberState, Sector, Slot, Table};
 use crate::types::{ClusterId, DiskUuid, Epoch, NodeId, WallMs};
 use crate::wire::client::{
-    ClientReply, ClusterCommand, ContactInfo, DataReply, DataRequest, DataResult, Reason,
+    ClientReply, ClientRequest, ClusterCommand, ContactInfo, DataReply, DataRequest, DataResult, Reason,
 };
 use crate::wire::encode_table;
 

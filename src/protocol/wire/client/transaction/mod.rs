@@ -7,7 +7,6 @@
 mod builder;
 mod parts;
 
-use super::command::{decode, encode};
 use super::{Action, DataResult, Status, Version};
 use crate::limits::{
     KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, PREPARED_MAX, REDIS_TRANSACTION_KEYS_MAX, TRANSACTION_KEYS_MAX,
@@ -16,13 +15,11 @@ use crate::limits::{
 use crate::types::{Dot, Key, KeyspaceId, NodeId, Stamp};
 use crate::version::Context;
 use crate::wire::codec::{DecodeError, Reader, Writer};
-use crate::wire::field::{Field, List, Max, NoneIsZero, Optional};
+use crate::wire::field::{Field, List, Max, NoneIsZero, Optional, decode, encode};
 use crate::wire::layout::{enums, structs};
 use bytes::Bytes;
 use std::fmt;
 
-/// The first byte of an encoded [`TransactionCall`].
-const MARK: u8 = u8::MAX;
 /// The stamp of the value that carries a [`TransactionReply`].
 const CARRIER: Stamp = Stamp(1);
 
@@ -322,32 +319,6 @@ impl std::str::FromStr for TransactionId {
 }
 
 impl TransactionCall {
-    /// The value of the put that carries it.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn encoded(&self) -> Bytes {
-        let mut out = Writer::default();
-        out.u8(MARK);
-        self.write(&mut out);
-        out.into_bytes()
-    }
-
-    /// Whether the value of a command is one of these.
-    #[inline]
-    #[doc(hidden)]
-    pub fn is_in(value: &[u8]) -> bool {
-        value.first() == Some(&MARK)
-    }
-
-    #[doc(hidden)]
-    pub fn decode(value: Bytes) -> Result<Self, DecodeError> {
-        if Self::is_in(&value) {
-            decode(value.slice(1..))
-        } else {
-            Err(DecodeError::Invalid("transaction call"))
-        }
-    }
-
     /// Whether it never changes a key.
     #[doc(hidden)]
     pub fn is_read(&self) -> bool {

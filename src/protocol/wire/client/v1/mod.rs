@@ -1,5 +1,24 @@
-//! How meanings that came later travel in the messages of protocol 1.
+//! Maps each meaning to the released messages of protocol 1, and back.
+//!
+//! Programs match on the enums of the client protocol, so those cannot gain variants. Meanings that came later travel
+//! as values that are otherwise invalid, and only this module knows which. Other code matches on [`Request`],
+//! [`Payload`] and [`Rejection`](super::Rejection), which have a variant for each meaning.
+//!
+//! | meaning | travels as |
+//! |---|---|
+//! | a command or a transaction | a put with quorum 255, so it is routed, forwarded and retried like any write |
+//! | a keyspace's edit | such a put without a key, to the manager |
+//! | a request about access, an erasure, a node's report or the HTTP port | a dump of a keyspace with an invalid name |
+//! | their replies | a value that was found, a table, a table, and the only key of a dump |
+//! | ten later refusals | older ones with impossible numbers, and with details as dots in the trace |
+//!
+//! Add nothing here. A new message takes a new kind number behind a capability bit.
 
 mod refusals;
+mod replies;
+mod requests;
 
 pub(crate) use refusals::collection_in;
+pub use replies::{access_reply, access_reply_in, http_addr_in, http_addr_reply};
+pub(crate) use requests::ERASURE;
+pub use requests::{Payload, QUORUM_MAX, Request, access_request, http_addr_request};

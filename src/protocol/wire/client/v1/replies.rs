@@ -1,0 +1,75 @@
+//! The replies to the requests that have no variant in [`ClientReply`]. Only the request tells what such a reply is.
+
+use crate::types::{Dot, SectorId, Stamp};
+use crate::version::Context;
+use crate::wire::client::{ClientReply, DataReply, DataResult, DumpEntry, Provenance, Version};
+use crate::wire::field::{decode, encode};
+use crate::wire::{SelfReport, erasure};
+use bytes::Bytes;
+use core::net::SocketAddr;
+
+impl SelfReport {
+    /// The message that carries it.
+    #[must_use]
+    pub fn to_reply(&self, with_condition: bool) -> ClientReply {
+        let mut bytes = encode(self);
+        if !with_condition {
+            // The condition is the last field.
+            bytes.truncate(bytes.len() - encode(&self.condition).len());
+        }
+        ClientReply::Table(bytes)
+    }
+
+    /// The report in a reply, if there is one.
+    #[must_use]
+    pub fn from_reply(reply: ClientReply) -> Option<Self> {
+        let ClientReply::Table(bytes) = reply else { return None };
+        decode(bytes).ok()
+    }
+}
+
+impl erasure::Reply {
+    /// The message that carries it.
+    #[must_use]
+    pub fn message(&self) -> ClientReply {
+        ClientReply::Table(encode(self))
+    }
+
+    /// The reply that a message carries, if it does.
+    #[must_use]
+    pub fn of(message: ClientReply) -> Option<Self> {
+        let ClientReply::Table(bytes) = message else { return None };
+        decode(bytes).ok()
+    }
+}
+
+/// The message that carries an encoded `AccessReply`.
+#[must_use]
+pub fn access_reply(value: Bytes) -> ClientReply {
+    let values = vec![Version { dot: Dot::default(), stamp: Stamp(0), expiry: None, value }];
+    let result = DataResult::Found { values, context: Context::default() };
+    ClientReply::Data(DataReply { by: Provenance::default(), result })
+}
+
+/// The bytes of an [`access_reply`].
+#[must_use]
+pub fn access_reply_in(reply: &ClientReply) -> Option<Bytes> {
+    let ClientReply::Data(DataReply { result: DataResult::Found { values, .. }, .. }) = reply else {
+        return None;
+    };
+    Some(values.first()?.value.clone())
+}
+
+/// The reply of a server whose HTTP port is bound to this address; `None` if HTTP is off.
+#[must_use]
+pub fn http_addr_reply(bound: Option<SocketAddr>) -> ClientReply {
+    let entry = |key: String| DumpEntry { sector: SectorId(0), key: key.into(), siblings: Vec::new() };
+    ClientReply::Dump { entries: bound.iter().map(|addr| entry(addr.to_string())).collect(), next: None }
+}
+
+/// What was given to [`http_addr_reply`], if this is such a reply.
+#[must_use]
+pub fn http_addr_in(reply: ClientReply) -> Option<Option<SocketAddr>> {
+    let ClientReply::Dump { entries, .. } = reply else { return None };
+    Some(entries.first().and_then(|entry| std::str::from_utf8(&entry.key).ok()?.parse().ok()))
+}
