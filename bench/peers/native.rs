@@ -6,9 +6,7 @@
 use super::driver::{Protocol, key, key_number};
 use bytes::{Buf, BufMut, Bytes};
 use gtstore::wire::Message;
-use gtstore::wire::client::{
-    ClientReply, Command, DataResult, Op, Transaction, TransactionCall, TransactionReply,
-};
+use gtstore::wire::client::{ClientReply, KeyResult, Op, Transaction, TransactionCall, TransactionReply};
 use slab::Slab;
 use std::cell::RefCell;
 use std::hash::{BuildHasher, RandomState};
@@ -233,8 +231,7 @@ impl Protocol for Native {
 fn check_applied(body: &[u8]) -> Result<(), String> {
     let reply = ClientReply::decode(REPLY, Bytes::copy_from_slice(body));
     if let Ok(ClientReply::Data(reply)) = &reply
-        && let DataResult::Found { values, .. } = &reply.result
-        && let Some(TransactionReply::Applied(_)) = TransactionReply::among(values)
+        && let KeyResult::Transaction(TransactionReply::Applied(_)) = KeyResult::of(&reply.result)
     {
         return Ok(());
     }

@@ -10,7 +10,7 @@ use crate::client::{Answer, Call, Context, Entry, Error, ErrorKind, Item, Outcom
 use crate::report::json::{json_owners, json_provenance, json_siblings, json_steps, object};
 use crate::text::{context_from_hex, context_hex, json_bytes, quoted};
 use crate::types::{Key, Now};
-use crate::wire::client::{Action, Command, Condition, Effect, Status};
+use crate::wire::client::{Action, Command, Condition, Status};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -72,10 +72,11 @@ pub(super) fn delete_after(found: &Entry, item: Item) -> Option<Call> {
 impl Deleted {
     /// Reads the outcome of a delete, or of the command from [`delete_after`].
     pub(super) fn of(outcome: Outcome) -> Self {
-        let Ok(Answer::Found { values, context, by }) = outcome else {
+        let effect = outcome.as_ref().ok().and_then(Answer::effect);
+        let Ok(Answer::Found { context, by, .. }) = outcome else {
             return outcome.and_then(written).map_or_else(Self::Failed, Self::Done);
         };
-        match Effect::among(&values).map(|effect| effect.status == Status::Applied) {
+        match effect.map(|effect| effect.status == Status::Applied) {
             Some(true) => Self::Done(Written { written: true, context, by }),
             Some(false) => Self::Missing(Entry { values: Vec::new(), context, by }),
             None => Self::Failed(other_answer()),

@@ -10,7 +10,7 @@ use crate::client::{Answer, Error, ErrorKind, Outcome, Reason};
 use crate::limits::{HTTP_HEAD_BYTES_MAX, HTTP_VALUE_BYTES_MAX};
 use crate::text::json_bytes_len_max;
 use crate::types::Now;
-use crate::wire::client::{Effect, TransactionReply};
+use crate::wire::client::KeyResult;
 use bytes::Bytes;
 
 impl Gateway {
@@ -44,10 +44,7 @@ impl Gateway {
     /// Admits a read's values if they fit both the cap per response and the shared cap.
     pub(super) fn weigh(&mut self, asker: &mut Asker, outcome: Outcome) -> Outcome {
         let Ok(Answer::Found { values, context, .. }) = &outcome else { return outcome };
-        // The result of a command or a transaction looks like a value, but reports a write.
-        if Effect::among(values).is_some() || TransactionReply::among(values).is_some() {
-            return outcome;
-        }
+        let KeyResult::Found(values) = KeyResult::of_values(values) else { return outcome };
         if asker.value_bytes > HTTP_VALUE_BYTES_MAX {
             let what = "the values before this one fill the answer: ask for it again, with fewer others";
             return Err(Error::new(ErrorKind::Failed, what));

@@ -116,8 +116,9 @@ pub(super) fn call(command: &Command, item: Item) -> Result<Call, Error> {
 
 impl Executed {
     pub(super) fn of(answer: Answer) -> Result<Self, Error> {
-        let Answer::Found { values, context, by } = answer else { return Err(other_answer()) };
-        Ok(Self { effect: Effect::among(&values).ok_or_else(other_answer)?, context, by })
+        let effect = answer.effect().ok_or_else(other_answer)?;
+        let Answer::Found { context, by, .. } = answer else { return Err(other_answer()) };
+        Ok(Self { effect, context, by })
     }
 
     /// The result as a row of a batch.

@@ -3,7 +3,9 @@
 use super::error::Error;
 use crate::types::{ClusterId, Key, RequestId};
 use crate::version::Context;
-use crate::wire::client::{ClientReply, ClientRequest, Command, Effect, Provenance, Terms, Version};
+use crate::wire::client::{
+    ClientReply, ClientRequest, Command, Effect, KeyResult, Provenance, Terms, Version,
+};
 use crate::wire::hello::Server;
 use bytes::Bytes;
 
@@ -261,9 +263,7 @@ impl Answer {
     /// The result of a [`Command`]; `None` if this answers another call.
     #[must_use]
     pub fn effect(&self) -> Option<Effect> {
-        match self {
-            Answer::Found { values, .. } => Effect::among(values),
-            Answer::Stored { .. } | Answer::Missing { .. } | Answer::Told(_) => None,
-        }
+        let Answer::Found { values, .. } = self else { return None };
+        if let KeyResult::Effect(effect) = KeyResult::of_values(values) { Some(effect) } else { None }
     }
 }

@@ -5,7 +5,7 @@ use super::io::{Answer, Call, Item};
 use crate::limits::{PREPARED_MAX, VALUE_BYTES_MAX};
 use crate::ring::Keyspace;
 use crate::wire::client::{
-    DataReply, Provenance, Rejection, Results, Transaction, TransactionCall, TransactionReply,
+    DataReply, KeyResult, Provenance, Rejection, Results, Transaction, TransactionCall, TransactionReply,
 };
 use std::collections::BTreeSet;
 
@@ -77,9 +77,9 @@ impl Answer {
     /// # Errors
     /// This answers another call.
     pub fn transaction(&self) -> Result<TransactionReply, Error> {
-        let reply =
-            if let Answer::Found { values, .. } = self { TransactionReply::among(values) } else { None };
-        reply.ok_or_else(mismatch)
+        let Answer::Found { values, .. } = self else { return Err(mismatch()) };
+        let KeyResult::Transaction(reply) = KeyResult::of_values(values) else { return Err(mismatch()) };
+        Ok(reply)
     }
 }
 

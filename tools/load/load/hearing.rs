@@ -10,7 +10,7 @@ use gtstore::types::{ConnId, Instant, Now, RequestId};
 use gtstore::version::Context;
 use gtstore::wire::Message;
 use gtstore::wire::client::{
-    ClientReply, ClientRequest, DataReply, DataResult, Reason, TransactionReply, Version,
+    ClientReply, ClientRequest, DataReply, DataResult, KeyResult, Reason, TransactionReply, Version,
 };
 use gtstore::wire::decode_table;
 use gtstore::wire::frame::Frame;
@@ -151,11 +151,14 @@ impl Load {
 
     /// Classifies the reply to a transaction. A read counts as missing if one of its keys is.
     fn judge_transaction(&mut self, op: Op, values: &[Version]) -> Done {
-        let results = match TransactionReply::among(values) {
-            Some(TransactionReply::Applied(results)) if results.ops.len() == op.keys as usize => results.ops,
-            Some(TransactionReply::Blocked(_)) => return Done::Failed(Trouble::Conflict),
-            Some(TransactionReply::ResultsTooLarge) => return Done::Failed(Trouble::Rejected),
-            Some(_) | None => return Done::Failed(Trouble::Wrong),
+        let KeyResult::Transaction(reply) = KeyResult::of_values(values) else {
+            return Done::Failed(Trouble::Wrong);
+        };
+        let results = match reply {
+            TransactionReply::Applied(results) if results.ops.len() == op.keys as usize => results.ops,
+            TransactionReply::Blocked(_) => return Done::Failed(Trouble::Conflict),
+            TransactionReply::ResultsTooLarge => return Done::Failed(Trouble::Rejected),
+            _ => return Done::Failed(Trouble::Wrong),
         };
         let mut done = Done::Right;
         for (key, result) in op.numbers().zip(results).filter(|_| !op.kind.writes()) {

@@ -5,7 +5,9 @@
 use crate::histogram::Histogram;
 use crate::limits::{FIGURE_STEP_MS, FIGURE_STEPS_MAX};
 use crate::types::WallMs;
-use crate::wire::client::{DataResult, Effect, FigureStep, Figures, TransactionReply, Version, Work};
+use crate::wire::client::{
+    DataResult, Fault, FigureStep, Figures, KeyResult, Results, TransactionReply, Work,
+};
 use std::collections::VecDeque;
 
 /// See the module.
@@ -52,15 +54,17 @@ pub struct StrongCounts {
 
 impl Served {
     pub fn of(result: &DataResult) -> Self {
-        match result {
-            DataResult::Stored { .. } => Served::Write,
-            DataResult::Found { values, .. } if Effect::among(values).is_some() => Served::Write,
-            DataResult::Found { values, .. } if TransactionReply::is_of_write(values) => Served::Write,
-            DataResult::Found { values, .. } if values.iter().any(Version::answers_redis_write) => {
+        match KeyResult::of(result) {
+            KeyResult::Found(_)
+            | KeyResult::Missing
+            | KeyResult::Transaction(
+                TransactionReply::Listed(_) | TransactionReply::Applied(Results { version: 0, .. }),
+            ) => Served::Read,
+            KeyResult::Redis(replies) if !replies.writes => Served::Read,
+            KeyResult::Stored | KeyResult::Effect(_) | KeyResult::Transaction(_) | KeyResult::Redis(_) => {
                 Served::Write
             }
-            DataResult::Found { .. } | DataResult::Missing { .. } => Served::Read,
-            DataResult::Refused(reason) => Served::Refused { is_cluster_fault: reason.is_cluster_fault() },
+            KeyResult::Refused(why) => Served::Refused { is_cluster_fault: why.fault() == Fault::Cluster },
         }
     }
 }

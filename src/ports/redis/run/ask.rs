@@ -6,7 +6,7 @@ use crate::redis::batch::Seen;
 use crate::types::Key;
 use crate::version::{Content, Context};
 use crate::wire::client::{
-    Action, Command, Condition, DataResult, Effect, Op, Rejection, Status, Transaction, TransactionCall,
+    Action, Command, Condition, DataResult, KeyResult, Op, Rejection, Status, Transaction, TransactionCall,
     TransactionReply,
 };
 use crate::wire::local::KeyPage;
@@ -130,22 +130,23 @@ impl Answer {
     /// Reads the answer to [`Ask::batch`] or [`Ask::atomic`].
     pub(super) fn ran(self) -> Result<Ran, Rejection> {
         let Answer::Data(result) = self else { return Err(Rejection::BadCommand) };
-        if let Some(replies) = result.replies() {
-            return Ok(Ran::Replies(vec![replies]));
-        }
-        let DataResult::Found { values, .. } = &result else { return Err(Rejection::BadCommand) };
-        match (TransactionReply::among(values), Effect::among(values).map(|effect| effect.status)) {
-            (Some(TransactionReply::Applied(results)), _) => {
+        match KeyResult::of(&result) {
+            KeyResult::Redis(replies) => Ok(Ran::Replies(vec![replies.encoded()])),
+            KeyResult::Effect(effect) if effect.status == Status::Unmet => Ok(Ran::Unmet(0)),
+            KeyResult::Effect(effect) if effect.status == Status::TooLarge => Ok(Ran::OverShare),
+            KeyResult::Transaction(TransactionReply::Applied(results)) => {
                 Ok(Ran::Replies(results.ops.into_iter().map(|op| op.value.unwrap_or_default()).collect()))
             }
-            (Some(TransactionReply::Rejected { status: Status::Unmet, op, .. }), _) => Ok(Ran::Unmet(op)),
-            (None, Some(Status::Unmet)) => Ok(Ran::Unmet(0)),
-            (Some(TransactionReply::Rejected { .. }), _) | (None, Some(Status::TooLarge)) => {
-                Ok(Ran::OverShare)
+            KeyResult::Transaction(TransactionReply::Rejected { status: Status::Unmet, op, .. }) => {
+                Ok(Ran::Unmet(op))
             }
-            (Some(TransactionReply::ResultsTooLarge), _) => Ok(Ran::TooManyReplies),
-            (Some(TransactionReply::Blocked(_)), _) => Err(Rejection::Held),
-            _ => Err(Rejection::BadCommand),
+            KeyResult::Transaction(TransactionReply::Rejected { .. }) => Ok(Ran::OverShare),
+            KeyResult::Transaction(TransactionReply::ResultsTooLarge) => Ok(Ran::TooManyReplies),
+            KeyResult::Transaction(TransactionReply::Blocked(_)) => Err(Rejection::Held),
+            KeyResult::Effect(_) | KeyResult::Transaction(_) => Err(Rejection::BadCommand),
+            KeyResult::Stored | KeyResult::Found(_) | KeyResult::Missing | KeyResult::Refused(_) => {
+                Err(Rejection::BadCommand)
+            }
         }
     }
 

@@ -13,7 +13,7 @@ use crate::redis::call::{Access, Call};
 use crate::redis::reply::Reply;
 use crate::types::Key;
 use crate::version::Content;
-use crate::wire::client::{DataResult, Rejection};
+use crate::wire::client::{DataResult, KeyResult, Rejection};
 use slab::Slab;
 use smallvec::SmallVec;
 
@@ -88,19 +88,20 @@ impl Lanes {
     /// Answers the commands that a result serves. The others stay first in the lane.
     pub(super) fn answer(&mut self, id: usize, result: &DataResult, done: &mut Vec<Done>) {
         let lane = &mut self.lanes[id];
-        match (result.replies(), result) {
-            (Some(replies), _) if replies.is_empty() => {
+        let result = KeyResult::of(result);
+        match if let KeyResult::Redis(replies) = result { Some(replies.encoded()) } else { None } {
+            Some(replies) if replies.is_empty() => {
                 lane.answer_first(
                     lane.sent,
                     |call| (call.access() != Access::Read).then_some(REPLY_LOST),
                     done,
                 );
             }
-            (Some(replies), _) => {
+            Some(replies) => {
                 let mut replies = decode_replies(replies);
                 lane.answer_first(lane.sent, |_| replies.next().flatten(), done);
             }
-            (None, result) => lane.answer_first(lane.sent, |call| Some(plain_reply(call, result)), done),
+            None => lane.answer_first(lane.sent, |call| Some(plain_reply(call, &result)), done),
         }
         self.release(id);
     }
@@ -188,13 +189,17 @@ impl Waiter {
 }
 
 /// The reply to a GET or a SET that went as a plain get or put.
-fn plain_reply(call: &Call, result: &DataResult) -> Reply {
+fn plain_reply(call: &Call, result: &KeyResult<'_>) -> Reply {
     match result {
-        DataResult::Stored { .. } => Reply::OK,
-        DataResult::Missing { .. } => Reply::Nil,
-        DataResult::Found { values, .. } if call.spec.name == "get" => {
+        KeyResult::Stored => Reply::OK,
+        KeyResult::Missing => Reply::Nil,
+        KeyResult::Found(values) if call.spec.name == "get" => {
             values.first().map(|version| version.value.clone()).into()
         }
-        DataResult::Found { .. } | DataResult::Refused(_) => UNEXPECTED,
+        KeyResult::Found(_)
+        | KeyResult::Effect(_)
+        | KeyResult::Transaction(_)
+        | KeyResult::Redis(_)
+        | KeyResult::Refused(_) => UNEXPECTED,
     }
 }

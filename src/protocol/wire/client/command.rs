@@ -1,31 +1,11 @@
-//! Commands for the keys of strong keyspaces, and how they travel in the messages of protocol 1.
-//!
-//! Programs match on the enums of the client protocol, so those cannot gain variants. Strong keyspaces therefore use
-//! values that are otherwise invalid, and only this file and `v1` know them:
-//!
-//! | what | travels as |
-//! |---|---|
-//! | a [`Command`] | a put with quorum 255, whose value is the encoded command. Eventual keyspaces refuse that quorum |
-//! | its [`Effect`] | "found", with one value without a dot: the encoded effect |
-//! | the replies to Redis commands | "found", with values without a dot: the pieces of the encoded replies |
-//! | a key's version | the stamp of a context whose only actor is node 0 |
-//! | the cluster's time, for a client with a wrong clock | a dot in the trace of the refusal |
-//!
-//! So a command is routed, forwarded and retried like any write.
+//! Commands for the keys of strong keyspaces, and their effects. [`v1`](super::v1) says how they travel.
 
-use super::{DataResult, Version};
 use crate::limits::{CARRIED_BYTES_MAX, VALUE_BYTES_MAX};
-use crate::types::{Actor, Dot, Stamp};
-use crate::version::Context;
 use crate::wire::codec::DecodeError;
 use crate::wire::field::{Max, decode, encode};
 use crate::wire::layout::{enums, structs};
 use bytes::Bytes;
 use std::fmt;
-
-/// The stamps of the values that carry the replies to [`Action::Redis`], if it reads and if it writes.
-const READ_REPLIES: Stamp = Stamp(2);
-const WRITE_REPLIES: Stamp = Stamp(3);
 
 /// An atomic operation on one key of a strong keyspace.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -229,74 +209,6 @@ impl Effect {
     /// In a receipt: a prepared transaction held the key. The client gets [`Held`](super::Rejection::Held) for it.
     #[doc(hidden)]
     pub const HELD: Self = Self { status: Status::Unmet, version: 0, number: -1 };
-
-    /// The result that carries it.
-    #[doc(hidden)]
-    pub fn into_result(self, key_mark: u32) -> DataResult {
-        let carrier = Version { dot: Dot::default(), stamp: Stamp(0), expiry: None, value: encode(&self) };
-        DataResult::Found { values: vec![carrier], context: Context::of_version(self.version, key_mark) }
-    }
-
-    /// The effect in the values of a result, if that answers a command.
-    #[inline]
-    #[doc(hidden)]
-    #[must_use]
-    pub fn among(values: &[Version]) -> Option<Self> {
-        let carrier = values.first().filter(|carrier| (carrier.dot, carrier.stamp) == Default::default())?;
-        decode(carrier.value.clone()).ok()
-    }
-}
-
-impl DataResult {
-    /// The result that carries the encoded replies to an [`Action::Redis`]. They may be longer than one value.
-    #[doc(hidden)]
-    pub fn of_replies(mut replies: Bytes, writes: bool) -> Self {
-        let stamp = if writes { WRITE_REPLIES } else { READ_REPLIES };
-        let carrier = |value| Version { dot: Dot::default(), stamp, expiry: None, value };
-        let mut values = Vec::with_capacity(1);
-        while replies.len() > CARRIED_BYTES_MAX {
-            values.push(carrier(replies.split_to(CARRIED_BYTES_MAX)));
-        }
-        values.push(carrier(replies));
-        DataResult::Found { values, context: Context::default() }
-    }
-
-    /// The replies that it [carries](Self::of_replies), if it does.
-    #[doc(hidden)]
-    pub fn replies(&self) -> Option<Bytes> {
-        let DataResult::Found { values, .. } = self else { return None };
-        let first = values.first().filter(|first| first.dot == Dot::default())?;
-        matches!(first.stamp, READ_REPLIES | WRITE_REPLIES).then(|| match values.len() {
-            1 => first.value.clone(),
-            _ => values.iter().map(|piece| &piece.value[..]).collect::<Vec<_>>().concat().into(),
-        })
-    }
-}
-
-impl Version {
-    /// Whether it carries the replies to Redis commands that may have written.
-    #[inline]
-    #[doc(hidden)]
-    pub fn answers_redis_write(&self) -> bool {
-        (self.dot, self.stamp) == (Dot::default(), WRITE_REPLIES)
-    }
-}
-
-impl Context {
-    /// The context of a strong key. A write that brings it is applied only if the key still has this version.
-    #[inline]
-    #[doc(hidden)]
-    pub fn of_version(version: u64, key_mark: u32) -> Self {
-        let vector = Dot { actor: Actor::default(), seq: 1 }.into();
-        Self { vector, own: None, stamp: Stamp(version), key_mark }
-    }
-
-    /// The key's version if its keyspace is strong. It is 0 for a key without a value.
-    #[inline]
-    #[must_use]
-    pub fn version(&self) -> Option<u64> {
-        (self.vector.entries() == [(Actor::default(), 1)]).then_some(self.stamp.0)
-    }
 }
 
 impl fmt::Display for Status {

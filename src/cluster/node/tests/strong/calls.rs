@@ -5,9 +5,7 @@ use crate::node::io::Input;
 use crate::node::tests::terms;
 use crate::types::{ClientId, KeyspaceId, NodeId, OpId, RequestId, SectorId, Shard, Stamp};
 use crate::version::Content;
-use crate::wire::client::{
-    Action, Command, Condition, DataRequest, DataResult, Effect, Reason, Terms, Write,
-};
+use crate::wire::client::{Action, Command, Condition, DataRequest, KeyResult, Rejection, Terms, Write};
 use crate::wire::peer::{PeerRequest, TimeLeft};
 
 const SHARD: Shard = (KeyspaceId::FIRST_STRONG, SectorId(0));
@@ -70,15 +68,15 @@ impl Cluster {
 
     pub(super) fn answer(&mut self, id: RequestId) -> String {
         self.until(|cluster| cluster.results.contains_key(&id));
-        let text = match &self.results[&id] {
-            DataResult::Found { values, .. } => match Effect::among(values) {
-                Some(effect) => format!("{:?}", effect.status),
-                None => String::from_utf8_lossy(&values[0].value).into_owned(),
-            },
-            DataResult::Missing { .. } => "missing".to_owned(),
-            DataResult::Refused(Reason::DiskFull { .. }) => "disk full".to_owned(),
-            DataResult::Refused(reason) => format!("{:?}", reason.outcome()),
-            DataResult::Stored { .. } => panic!("a command was answered as a put"),
+        let text = match KeyResult::of(&self.results[&id]) {
+            KeyResult::Effect(effect) => format!("{:?}", effect.status),
+            KeyResult::Found(values) => String::from_utf8_lossy(&values[0].value).into_owned(),
+            KeyResult::Missing => "missing".to_owned(),
+            KeyResult::Refused(Rejection::DiskFull { .. }) => "disk full".to_owned(),
+            KeyResult::Refused(reason) => format!("{:?}", reason.outcome()),
+            other @ (KeyResult::Stored | KeyResult::Transaction(_) | KeyResult::Redis(_)) => {
+                panic!("a command was answered with {other:?}")
+            }
         };
         text.to_lowercase()
     }

@@ -7,7 +7,7 @@ use crate::node::tests::terms;
 use crate::types::{KeyspaceId, NodeId, RequestId, Stamp};
 use crate::version::Content;
 use crate::wire::client::{
-    Action, ClientRequest, Condition, DataRequest, DataResult, Op, Terms, Transaction, TransactionCall,
+    Action, ClientRequest, Condition, DataRequest, KeyResult, Op, Terms, Transaction, TransactionCall,
     TransactionId, TransactionReply, Write,
 };
 use crate::wire::peer::{
@@ -52,8 +52,8 @@ impl Cluster {
     /// The reply to a request; none if it was refused.
     pub(super) fn reply(&mut self, id: RequestId) -> Option<TransactionReply> {
         self.until(|cluster| cluster.results.contains_key(&id));
-        let DataResult::Found { values, .. } = &self.results[&id] else { return None };
-        TransactionReply::among(values)
+        let KeyResult::Transaction(reply) = KeyResult::of(&self.results[&id]) else { return None };
+        Some(reply)
     }
 
     pub(super) fn ask(&mut self, at: u32, call: &TransactionCall) -> TransactionReply {

@@ -1,27 +1,19 @@
 //! Transactions over the keys of strong keyspaces: what a client asks, and what it is told.
-//!
-//! They travel as [commands](super::command) do. A request is a put whose value begins with a byte that begins no
-//! command, and its reply is "found" with one value without a dot. A write that meets a prepared transaction is told
-//! its id as a dot in the trace of the refusal.
 
 mod builder;
 mod parts;
 
-use super::{Action, DataResult, Status, Version};
+use super::{Action, Status};
 use crate::limits::{
     KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, PREPARED_MAX, REDIS_TRANSACTION_KEYS_MAX, TRANSACTION_KEYS_MAX,
     TRANSACTION_OPS_MAX, VALUE_BYTES_MAX,
 };
-use crate::types::{Dot, Key, KeyspaceId, NodeId, Stamp};
-use crate::version::Context;
+use crate::types::{Key, KeyspaceId, NodeId};
 use crate::wire::codec::{DecodeError, Reader, Writer};
-use crate::wire::field::{Field, List, Max, NoneIsZero, Optional, decode, encode};
+use crate::wire::field::{Field, List, Max, NoneIsZero, Optional, encode};
 use crate::wire::layout::{enums, structs};
 use bytes::Bytes;
 use std::fmt;
-
-/// The stamp of the value that carries a [`TransactionReply`].
-const CARRIER: Stamp = Stamp(1);
 
 /// Comparisons, and the operations to apply atomically if all of them hold or if one does not.
 ///
@@ -334,29 +326,5 @@ impl TransactionReply {
     #[doc(hidden)]
     pub fn encoded(&self) -> Bytes {
         encode(self)
-    }
-
-    /// The result that carries an encoded reply.
-    #[doc(hidden)]
-    pub fn carrier(encoded: Bytes) -> DataResult {
-        let carrier = Version { dot: Dot::default(), stamp: CARRIER, expiry: None, value: encoded };
-        DataResult::Found { values: vec![carrier], context: Context::default() }
-    }
-
-    /// Whether these values carry the reply to a request that may have written.
-    #[doc(hidden)]
-    pub fn is_of_write(values: &[Version]) -> bool {
-        Self::among(values).is_some_and(|reply| {
-            !matches!(reply, Self::Listed(_) | Self::Applied(Results { version: 0, .. }))
-        })
-    }
-
-    /// The reply in the values of a result, if that answers a [`TransactionCall`].
-    #[doc(hidden)]
-    #[must_use]
-    pub fn among(values: &[Version]) -> Option<Self> {
-        let carrier =
-            values.first().filter(|carrier| (carrier.dot, carrier.stamp) == (Dot::default(), CARRIER))?;
-        decode(carrier.value.clone()).ok()
     }
 }

@@ -2,12 +2,14 @@
 //!
 //! Programs match on the enums of the client protocol, so those cannot gain variants. Meanings that came later travel
 //! as values that are otherwise invalid, and only this module knows which. Other code matches on [`Request`],
-//! [`Payload`] and [`Rejection`](super::Rejection), which have a variant for each meaning.
+//! [`Payload`], [`KeyResult`] and [`Rejection`](super::Rejection), which have a variant for each meaning.
 //!
 //! | meaning | travels as |
 //! |---|---|
 //! | a command or a transaction | a put with quorum 255, so it is routed, forwarded and retried like any write |
-//! | a keyspace's edit | such a put without a key, to the manager |
+//! | their results, and the replies to Redis commands | "found", with values that have no dot |
+//! | a strong key's version | the stamp of a context whose only actor is node 0 |
+//! | a keyspace's edit | a command without a key, to the manager |
 //! | a request about access, an erasure, a node's report or the HTTP port | a dump of a keyspace with an invalid name |
 //! | their replies | a value that was found, a table, a table, and the only key of a dump |
 //! | ten later refusals | older ones with impossible numbers, and with details as dots in the trace |
@@ -17,8 +19,10 @@
 mod refusals;
 mod replies;
 mod requests;
+mod results;
 
 pub(crate) use refusals::collection_in;
 pub use replies::{access_reply, access_reply_in, http_addr_in, http_addr_reply};
 pub(crate) use requests::ERASURE;
 pub use requests::{Payload, QUORUM_MAX, Request, access_request, http_addr_request};
+pub use results::{KeyResult, RedisReplies};
