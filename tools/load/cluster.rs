@@ -7,10 +7,10 @@ use gtstore::shell::net::{Net, NetEvent};
 use gtstore::shell::random;
 use gtstore::types::{ClientId, ClusterId, ConnId, Epoch, Incarnation, NodeId, RequestId};
 use gtstore::wire::Message;
-use gtstore::wire::client::{ClientReply, ClientRequest};
+use gtstore::wire::client::{ClientReply, ClientRequest, v1};
 use gtstore::wire::decode_table;
 use gtstore::wire::frame::Frame;
-use gtstore::wire::hello::{DENIED, Hello, Role};
+use gtstore::wire::hello::{Hello, Role};
 use std::time::{Duration, Instant};
 
 /// How long each address may take to answer.
@@ -79,7 +79,7 @@ pub fn find(net: &mut Net, addrs: &[String]) -> Result<Cluster, String> {
     for addr in addrs {
         match ask(net, addr) {
             Ok(cluster) => return Ok(cluster),
-            Err(why) if why.contains(DENIED) => return Err(format!("{addr}: {why}")),
+            Err(why) if v1::denials(&why).next().is_some() => return Err(format!("{addr}: {why}")),
             Err(why) => last = why,
         }
     }

@@ -18,7 +18,7 @@ use crate::ring::change::{enact, stage};
 use crate::ring::{Change, ChangeError, Slot, Table};
 use crate::shell::console::say;
 use crate::types::{Epoch, NodeId};
-use crate::wire::client::{ClientReply, ClientRequest, ClusterCommand, ClusterPlan};
+use crate::wire::client::{ClientReply, ClientRequest, ClusterCommand, ClusterPlan, Objection};
 use gtstore_client::store::unexpected;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -87,7 +87,7 @@ fn command(store: &mut Store, command: ClusterCommand) -> Result<ClusterPlan, Fa
     let reply = loop {
         match store.ask(Target::Manager, ClientRequest::Cluster(command.clone())) {
             Err(error)
-                if error.text.ends_with(ChangeError::TRY_AGAIN) && began.elapsed() < VERDICT_WITHIN =>
+                if Objection::of(&error.text) == Objection::NotYet && began.elapsed() < VERDICT_WITHIN =>
             {
                 interrupt::sleep(ASK_AGAIN_AFTER)?;
             }

@@ -12,8 +12,7 @@ use crate::cli::{interrupt, terminal};
 use crate::client::{Error, ListedKey, Listing, Store};
 use crate::shell::console::say;
 use crate::text::{counted, quoted};
-use crate::wire::client::Rejection;
-use crate::wire::hello::LACKS_RIGHT;
+use crate::wire::client::{Objection, Rejection};
 use gtstore_client::store::{IN_FLIGHT, IN_FLIGHT_BYTES};
 use std::io::{self, IsTerminal, Write};
 
@@ -92,7 +91,7 @@ pub(crate) fn export(
         print_json(out, line)?;
     }
     let (exit, why) = match (tally.gap, tally.exit) {
-        (Some(gap), _) if gap.contains(LACKS_RIGHT) => {
+        (Some(gap), _) if Objection::of(&gap) == Objection::LacksRight => {
             return Err(Failure::new(Exit::Error, format!("refused: {gap}{kept}")));
         }
         (Some(gap), _) => (Exit::Unavailable, gap),

@@ -7,8 +7,7 @@ use crate::client::{
 };
 use crate::limits::KEY_BYTES_MAX;
 use crate::ring::Table;
-use crate::wire::client::Rejection;
-use crate::wire::hello::LACKS_RIGHT;
+use crate::wire::client::{Objection, Rejection};
 use gtstore_protocol::client::Intent;
 use gtstore_protocol::client::listing::{Merge, Page};
 use std::collections::BTreeMap;
@@ -123,7 +122,7 @@ impl Listing {
         let pages = store.many(&wanted, dump, |answer| page(told(answer)?));
         for (node, page) in wanted.into_keys().zip(pages) {
             match page {
-                Err(error) if error.text.contains(LACKS_RIGHT) => return Err(error),
+                Err(error) if Objection::of(&error.text) == Objection::LacksRight => return Err(error),
                 page => merge.add(node, page.map_err(|error| error.text)),
             }
         }

@@ -12,7 +12,7 @@ use super::rights::{Rights, Role};
 use super::user::User;
 use crate::limits::audit::AUDIT_KEYS_MAX;
 use crate::types::Instant;
-use crate::wire::hello::LACKS_RIGHT;
+use crate::wire::client::v1::LACKS_RIGHT;
 use core::net::SocketAddr;
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};

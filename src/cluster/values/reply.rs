@@ -55,6 +55,13 @@ impl Reply {
         Self::Error(Cow::Borrowed(text))
     }
 
+    /// Whether it is an error after which the command may have been applied. RESP has an error's code in its first
+    /// words.
+    #[must_use]
+    pub fn is_unknown_outcome(&self) -> bool {
+        matches!(self, Self::Error(text) if text.starts_with("ERR outcome unknown"))
+    }
+
     /// The error for a command, named in lower case, with too few or too many arguments.
     #[must_use]
     pub fn wrong_arity(name: &str) -> Self {

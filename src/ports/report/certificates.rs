@@ -6,7 +6,7 @@
 use super::finding::Finding;
 use super::survey::{Survey, answered};
 use crate::types::NodeId;
-use crate::wire::hello::DENIED;
+use crate::wire::client::v1;
 
 /// What is wrong with the certificate of a server that could not be asked, if the error is about that.
 pub(super) fn refused_by_us(error: &str) -> Option<String> {
@@ -25,7 +25,7 @@ fn refused_by_manager(error: &str) -> Option<String> {
 
 /// The predicate of `subject` in a denial, without the advice that follows it.
 fn fault(error: &str, subject: &str) -> Option<String> {
-    let (_, rest) = error.split_once(&format!("{DENIED}: {subject}"))?;
+    let rest = v1::denials(error).find_map(|why| why.strip_prefix(subject))?;
     rest.split([';', '.', ')']).next().map(str::to_owned)
 }
 

@@ -37,8 +37,6 @@ const CAPABILITIES: u64 = PACKS | EXPIRY_TIMES;
 pub const DENIED: &str = "access denied";
 /// Follows [`DENIED`] if a client with TLS has met a server without.
 pub const NO_TLS: &str = "it does not speak TLS";
-/// Stands between the user and the right in the refusal of a request, which has no code of its own.
-pub const LACKS_RIGHT: &str = " lacks a right: ";
 
 /// What a connection is for. Requests go one way only: from the dialer to the listener.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -10,11 +10,10 @@ use gtstore::types::{ConnId, Instant, Now, RequestId};
 use gtstore::version::Context;
 use gtstore::wire::Message;
 use gtstore::wire::client::{
-    ClientReply, ClientRequest, DataReply, DataResult, KeyResult, Reason, TransactionReply, Version,
+    ClientReply, ClientRequest, DataReply, DataResult, KeyResult, Reason, TransactionReply, Version, v1,
 };
 use gtstore::wire::decode_table;
 use gtstore::wire::frame::Frame;
-use gtstore::wire::hello::DENIED;
 
 /// Minimum interval between table requests.
 const TABLE_GAP_MS: u64 = 200;
@@ -36,7 +35,7 @@ impl Load {
             }
             NetEvent::Closed { conn, why } => {
                 log::debug!("connection closed: {why}");
-                if let Some((_, why)) = why.split_once(&format!("{DENIED}: ")) {
+                if let Some(why) = v1::denials(&why).next() {
                     self.note_refusal(why);
                     self.denial = Some(why.escape_debug().to_string());
                 }

@@ -82,3 +82,18 @@ pub(super) fn needs_strong(name: &str) -> Reply {
          keyspace made with `gtstore keyspace create NAME --strong`"
     ))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_that_leaves_the_outcome_open_has_the_code_for_that() {
+        let unreadable = crate::redis::batch::decode_replies(b"\xf0"[..].into()).next().flatten().unwrap();
+        let partly = partly_done(Rejection::NoQuorum);
+        for reply in [REPLY_LOST, UNEXPECTED, refusal(Rejection::Unconfirmed), partly, unreadable] {
+            assert!(reply.is_unknown_outcome(), "{reply:?}");
+        }
+        assert!(!refusal(Rejection::NoQuorum).is_unknown_outcome());
+    }
+}

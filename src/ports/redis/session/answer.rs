@@ -35,7 +35,7 @@ pub(super) fn land(cx: &mut Context<'_>, flight: Flight<Then>, reply: Reply) {
 fn land_bundle(cx: &mut Context<'_>, calls: Vec<Call>, took_us: u64, reply: Reply) {
     if let Reply::Array(replies) = &reply {
         calls.iter().zip(replies).for_each(|(call, reply)| answer_job(cx, call.spec.name, took_us, reply));
-    } else if matches!(&reply, Reply::Error(text) if !text.starts_with("ERR outcome unknown")) {
+    } else if matches!(reply, Reply::Error(_)) && !reply.is_unknown_outcome() {
         cx.session.unbundled = calls.len();
         calls.into_iter().rev().for_each(|call| cx.session.next.push_front(Request::Call(call)));
     } else {

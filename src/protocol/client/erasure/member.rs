@@ -3,7 +3,7 @@
 use crate::client::error::CHECK_ADDRESS;
 use crate::client::{Answer, Call, Error, ErrorKind, Outcome, Target};
 use crate::types::{Epoch, Incarnation, Instant, Key, NodeId};
-use crate::wire::client::v1;
+use crate::wire::client::Objection;
 use crate::wire::erasure::{Ask, Findings, Reply, Request, State};
 
 /// See the module.
@@ -59,12 +59,13 @@ impl Member {
         let reply = match outcome {
             Ok(Answer::Told(message)) => Reply::of(message).filter(|reply| reply.node == self.node),
             Ok(Answer::Stored { .. } | Answer::Found { .. } | Answer::Missing { .. }) => None,
-            // It has taken the request for a listing.
-            Err(error) if error.kind == ErrorKind::Refused && error.text.contains(v1::ERASURE) => {
+            Err(error) if error.kind == ErrorKind::Refused => {
                 let text = format!("node {} ({}) cannot erase; upgrade it", self.node, self.addr);
-                return Err(Error::new(ErrorKind::Failed, text));
+                return Err(match Objection::of(&error.text) {
+                    Objection::CannotErase => Error::new(ErrorKind::Failed, text),
+                    Objection::LacksRight | Objection::NotYet | Objection::Other => error,
+                });
             }
-            Err(error) if error.kind == ErrorKind::Refused => return Err(error),
             Err(error) => return Ok(self.note_away(now, error.text.trim_end_matches(CHECK_ADDRESS))),
         };
         let Some(Reply { epoch, mark, obstacle, mut state, .. }) = reply else {

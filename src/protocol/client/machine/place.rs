@@ -9,8 +9,8 @@ use crate::client::error::{CHECK_ADDRESS, Error, ErrorKind, Intent};
 use crate::client::io::{Output, ServerId, Target};
 use crate::limits::{CLIENT_ASK_AGAIN_MS, CLIENT_GRACE_MS, CLIENT_HOP_MS, REQUEST_TTL_MS};
 use crate::types::{Epoch, Instant, Now, RequestId};
-use crate::wire::client::{ClientRequest, DataRequest};
-use crate::wire::hello::{DENIED, Server};
+use crate::wire::client::{ClientRequest, DataRequest, v1};
+use crate::wire::hello::Server;
 use crate::wire::peer::TimeLeft;
 
 impl Client {
@@ -112,7 +112,8 @@ impl Client {
     /// The error if one of these servers has refused our login or is not trusted, which no retry mends.
     fn denial(&self, servers: &[ServerId]) -> Option<Error> {
         let mut peers = servers.iter().filter_map(|&id| self.servers.peer(id));
-        let denier = peers.find(|peer| peer.dial == Dial::Refused && peer.why.contains(DENIED))?;
+        let denier =
+            peers.find(|peer| peer.dial == Dial::Refused && v1::denials(&peer.why).next().is_some())?;
         Some(Error::new(ErrorKind::Refused, denier.trouble()))
     }
 

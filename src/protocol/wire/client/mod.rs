@@ -29,7 +29,7 @@ pub use transaction::{
     Comparison, InDoubt, Op, OpResult, Relation, Results, Test, Transaction, TransactionCall, TransactionId,
     TransactionReply,
 };
-pub use v1::{KeyResult, Payload, Request};
+pub use v1::{KeyResult, Objection, Payload, Request};
 pub use value::IntoValue;
 
 use super::Vitals;

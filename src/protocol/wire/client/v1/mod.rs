@@ -2,7 +2,7 @@
 //!
 //! Programs match on the enums of the client protocol, so those cannot gain variants. Meanings that came later travel
 //! as values that are otherwise invalid, and only this module knows which. Other code matches on [`Request`],
-//! [`Payload`], [`KeyResult`] and [`Rejection`](super::Rejection), which have a variant for each meaning.
+//! [`Payload`], [`KeyResult`], [`Rejection`](super::Rejection) and [`Objection`], which have a variant for each meaning.
 //!
 //! | meaning | travels as |
 //! |---|---|
@@ -13,6 +13,7 @@
 //! | a request about access, an erasure, a node's report or the HTTP port | a dump of a keyspace with an invalid name |
 //! | their replies | a value that was found, a table, a table, and the only key of a dump |
 //! | ten later refusals | older ones with impossible numbers, and with details as dots in the trace |
+//! | why another request or a dial has failed | fixed words in the error's text |
 //!
 //! Add nothing here. A new message takes a new kind number behind a capability bit.
 
@@ -20,9 +21,10 @@ mod refusals;
 mod replies;
 mod requests;
 mod results;
+mod texts;
 
 pub(crate) use refusals::collection_in;
 pub use replies::{access_reply, access_reply_in, http_addr_in, http_addr_reply};
-pub(crate) use requests::ERASURE;
 pub use requests::{Payload, QUORUM_MAX, Request, access_request, http_addr_request};
 pub use results::{KeyResult, RedisReplies};
+pub use texts::{LACKS_RIGHT, Objection, denials};

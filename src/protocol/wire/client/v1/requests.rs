@@ -18,7 +18,7 @@ const COMMAND_QUORUM: u8 = u8::MAX;
 const TRANSACTION: u8 = u8::MAX;
 
 const ACCESS: &str = "/access";
-pub(crate) const ERASURE: &str = "/erase";
+pub(super) const ERASURE: &str = "/erase";
 const HTTP_ADDR: &str = "/http";
 const SELF_REPORT: &str = "/self";
 const WITH_CONDITION: &[u8] = b"condition";
