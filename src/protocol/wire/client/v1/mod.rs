@@ -2,7 +2,7 @@
 //!
 //! Programs match on the enums of the client protocol, so those cannot gain variants. Meanings that came later travel
 //! as values that are otherwise invalid, and only this module knows which. Other code matches on [`Request`],
-//! [`Payload`], [`KeyResult`], [`Rejection`](super::Rejection) and [`Objection`], which have a variant for each meaning.
+//! [`Payload`], [`KeyResult`], [`Rejection`](super::Rejection) and [`Objection`], which have a variant for each.
 //!
 //! | meaning | travels as |
 //! |---|---|
@@ -21,6 +21,8 @@ mod refusals;
 mod replies;
 mod requests;
 mod results;
+#[cfg(test)]
+mod tests;
 mod texts;
 
 pub(crate) use refusals::collection_in;
