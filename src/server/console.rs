@@ -9,8 +9,19 @@ use std::io::{self, ErrorKind, Write};
 use std::os::fd::AsFd;
 use std::time::Duration;
 
+/// Begins the message of a server that cannot bind a port.
+pub(crate) const CANNOT_LISTEN: &str = "cannot listen";
+/// Is in the message of a server whose data directory is locked.
+pub(crate) const IN_USE: &str = "in use by another process";
 /// Pause before a full non-blocking pipe is tried again.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
+
+/// Whether the last lines of a server that did not start say that its port or directory was taken. Its exit code does
+/// not tell.
+#[must_use]
+pub fn says_taken(lines: &str) -> bool {
+    lines.contains(CANNOT_LISTEN) || lines.contains(IN_USE)
+}
 
 /// Prints a line on standard error.
 pub fn say(line: impl Display) {

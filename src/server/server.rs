@@ -19,6 +19,7 @@ use super::net::{Net, NetEvent};
 use super::process;
 use super::settings::{Configured, Reloads, Values, table};
 use super::signals::StopSignals;
+use crate::console::CANNOT_LISTEN;
 use crate::engine::{DiskEvent, DiskRequest};
 use crate::histogram::Histogram;
 use crate::types::{Instant, Now, WallMs};
@@ -313,7 +314,7 @@ pub(super) fn listen(
     }
     let bound = net.listen(addr).map_err(|error| {
         format!(
-            "cannot listen on {addr}: {error}. \
+            "{CANNOT_LISTEN} on {addr}: {error}. \
              Choose another address with --listen HOST:PORT; port 0 picks a free one"
         )
     })?;

@@ -10,6 +10,7 @@ use super::net::{Net, NetEvent};
 use super::random;
 use super::settings::{Port, Values, table};
 use crate::certificate::Fingerprint;
+use crate::console::CANNOT_LISTEN;
 use crate::gateway::http::{Header, Request, Response};
 use crate::gateway::{Compat, Gateway, Hosts, Input, Options, Origins, Output, Role};
 use crate::machine::Machine;
@@ -105,7 +106,7 @@ impl Web {
     ) -> Result<Option<Self>, String> {
         let bound = settings.port.bind(usual_port(native.port()), |addr| net.listen_http(addr));
         let bound =
-            bound.map_err(|error| format!("cannot listen for HTTP: {error}; choose another --http"))?;
+            bound.map_err(|error| format!("{CANNOT_LISTEN} for HTTP: {error}; choose another --http"))?;
         let Some(bound) = bound else { return Ok(None) };
         let id = ClientId(random::id().map_err(|error| format!("no random numbers: {error}"))?);
         let options = about(id);

@@ -9,6 +9,7 @@ use crate::cli::exit::{Exit, Failure};
 use crate::cli::interrupt;
 use crate::cli::options::DevOptions;
 use crate::engine::FileName;
+use crate::shell::console::says_taken;
 use crate::shell::files::check_directory;
 use gtstore_net::random;
 use std::cell::RefCell;
@@ -340,7 +341,7 @@ impl Server {
             watch.began(self.process.start(listen, &kept)?);
             heard = self.process.wait_for(hear, is_stopping);
         }
-        if heard.as_ref().is_err_and(may_pass) && !is_stopping() {
+        if heard.as_ref().is_err_and(|failure| says_taken(&failure.text)) && !is_stopping() {
             std::thread::sleep(LET_GO);
             watch.began(self.process.start(ANY_PORT, &[])?);
             heard = self.process.wait_for(hear, is_stopping);
@@ -349,13 +350,6 @@ impl Server {
         self.page = page.into_inner();
         Ok(())
     }
-}
-
-/// Whether the server's last log lines suggest that an immediate retry may succeed.
-fn may_pass(failure: &Failure) -> bool {
-    ["cannot listen on", "cannot listen for", "in use by another process"]
-        .iter()
-        .any(|said| failure.text.contains(said))
 }
 
 /// The server of this name: a node's number, the name of its directory, or `manager`.

@@ -9,6 +9,7 @@ mod spare;
 
 use super::log_thread::{Disk, Gauge, SyncJob};
 use super::trash::Trash;
+use crate::console::IN_USE;
 use crate::engine::{FileName, Storage, SyncPlan};
 use crate::limits::SEGMENT_ROOM_BYTES;
 use bytes::Bytes;
@@ -171,7 +172,7 @@ impl Files {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
                 return Err(format!(
-                    "the data directory {} is in use by another process: \
+                    "the data directory {} is {IN_USE}: \
                      stop that one, or give this one a directory of its own with --data-dir",
                     path.display()
                 ));

@@ -1,5 +1,6 @@
 //! A node's Redis port: its settings, and the link between the event loop, the [`Sessions`] and the [`Runner`].
 
+use crate::console::CANNOT_LISTEN;
 use crate::limits::NODE_PORT;
 use crate::node::Node;
 use crate::redis::run::{self, Local, Runner};
@@ -91,7 +92,7 @@ impl Redis {
     ) -> Result<Option<Self>, String> {
         let bound = settings.port.bind(usual_port(native), |addr| net.listen_redis(addr));
         let bound = bound
-            .map_err(|error| format!("cannot listen for Redis clients: {error}; choose another --redis"))?;
+            .map_err(|error| format!("{CANNOT_LISTEN} for Redis clients: {error}; choose another --redis"))?;
         let Some(bound) = bound else { return Ok(None) };
         let addr = settings.advertised(bound, outer);
         let chance = || random::id().map_err(|error| format!("no random numbers: {error}"));
