@@ -210,7 +210,7 @@ fn node_changes(
     }
     match (before.vitals.hint_bytes, now.vitals.hint_bytes) {
         (0, 1..) => {
-            tell("hints", Level::Info, node, format!("node {id} holds hints for a node that is away"))
+            tell("hints", Level::Info, node, format!("node {id} holds hints for a node that is away"));
         }
         (1.., 0) => tell("hints", Level::Good, node, format!("node {id} has delivered its hints")),
         (_, _) => {}
