@@ -1,10 +1,10 @@
-//! The guard at the HTTP door: what each route needs, and the responses to a caller who lacks it.
+//! The guard at the HTTP door: the checks of rights, and the responses to a caller who lacks one.
 //!
 //! A request is checked twice. Its route is checked before anything is done. Then every call that it makes is checked
 //! as if a native client had sent it, so no route can do more than the native protocol allows. That second check is
 //! the one for keys.
 
-use super::http::{Header, Method, Request, Response};
+use super::http::{Header, Request, Response};
 use super::problem::{json_problem, no_route, problem};
 use super::{Answered, Next};
 use crate::access::{Caller, Keys, Need, Refusal, Role, native};
@@ -14,81 +14,23 @@ use crate::text::host_of;
 use crate::types::Instant;
 use crate::wire::client::{self, Payload};
 
-const LOGIN: Need<'_> = Need::Login;
-const CLUSTER: Need<'_> = Need::Role(Role::Cluster);
-const TRANSACTIONS: Need<'_> = Need::Role(Role::Transactions);
-const FAULTS: Need<'_> = Need::Role(Role::Faults);
-
-/// Each path, what GET and HEAD need there, and what other methods do. A final `*` stands for any rest. A path that is
-/// missing here is not found.
-const ROUTES: &[(&str, Need<'_>, Need<'_>)] = &[
-    ("/v1/kv/*", LOGIN, LOGIN),
-    ("/healthz", Need::Nothing, Need::Nothing),
-    ("/readyz", Need::Nothing, Need::Nothing),
-    ("/v1/siblings/*", LOGIN, LOGIN),
-    ("/v1/owners/*", LOGIN, LOGIN),
-    ("/v1/trace/*", LOGIN, LOGIN),
-    ("/v1/keys", LOGIN, LOGIN),
-    ("/v1/batch", LOGIN, LOGIN),
-    ("/v1/txn", LOGIN, LOGIN),
-    ("/v1/transactions", TRANSACTIONS, TRANSACTIONS),
-    ("/v1/transactions/*", TRANSACTIONS, TRANSACTIONS),
-    ("/v1/erasures", CLUSTER, CLUSTER),
-    ("/v1/erasures/*", CLUSTER, CLUSTER),
-    ("/v1/about", LOGIN, LOGIN),
-    ("/v1/keyspaces", LOGIN, LOGIN),
-    ("/v1/keyspaces/*", LOGIN, Need::Role(Role::Keyspaces)),
-    ("/v1/cluster/status", LOGIN, LOGIN),
-    ("/v1/cluster/health", LOGIN, LOGIN),
-    ("/v1/cluster/ring", LOGIN, LOGIN),
-    ("/v1/cluster/nodes", LOGIN, LOGIN),
-    ("/v1/cluster/targets", LOGIN, LOGIN),
-    ("/v1/cluster/hints", LOGIN, LOGIN),
-    ("/v1/cluster/transfers", LOGIN, LOGIN),
-    ("/v1/cluster/load", LOGIN, LOGIN),
-    ("/v1/cluster/faults", LOGIN, FAULTS),
-    ("/v1/events", LOGIN, LOGIN),
-    ("/v1/openapi.json", LOGIN, LOGIN),
-    ("/metrics", LOGIN, LOGIN),
-    ("/", LOGIN, LOGIN),
-    ("/register", LOGIN, CLUSTER),
-    ("/commit", LOGIN, TRANSACTIONS),
-    ("/abort", LOGIN, TRANSACTIONS),
-    ("/get", LOGIN, LOGIN),
-    ("/put", LOGIN, LOGIN),
-    ("/addNode", LOGIN, LOGIN),
-    ("/kill", LOGIN, FAULTS),
-    ("/revive", LOGIN, FAULTS),
-    ("/health", LOGIN, LOGIN),
-];
-
-/// Checks a request's route and the caller's limits. Returns whether its calls must be checked too, which those of a
-/// route that needs nothing are not.
-pub(super) fn admit(caller: &Caller, now: Instant, request: &Request, path: &[u8]) -> Result<bool, Response> {
-    let is_it = |route: &str| {
-        route.strip_suffix('*').map_or(route.as_bytes() == path, |to| path.starts_with(to.as_bytes()))
-    };
-    let row = ROUTES.iter().find(|row| is_it(row.0));
-    let (route, need) = match (row, request.method) {
-        // HAProxy's health check.
-        (Some(("/", ..)), Method::Options) => return Ok(false),
-        (Some(&(route, need, _)), Method::Get | Method::Head) => (route, need),
-        (
-            Some(&(route, _, need)),
-            Method::Put | Method::Post | Method::Delete | Method::Options | Method::Other,
-        ) => (route, need),
-        (None, _) => ("unknown route", LOGIN),
-    };
-    if need == Need::Nothing {
-        return Ok(false);
-    }
+/// Checks the right to a route, and the caller's limits. `right` is the route's name and what the method needs there,
+/// or `None` for an unknown path.
+pub(super) fn admit(
+    caller: &Caller,
+    now: Instant,
+    request: &Request,
+    path: &[u8],
+    right: Option<(&'static str, Need<'_>)>,
+) -> Result<(), Response> {
+    let (route, need) = right.unwrap_or(("unknown route", Need::Login));
     // As in the native protocol, a rename needs all keys too.
     let renames = need == Need::Role(Role::Keyspaces) && path.ends_with(b"/rename");
     let needs = [need, Need::Read(Keys::All), Need::Write(Keys::All)];
     caller
         .permit(route, &needs[..if renames { 3 } else { 1 }])
         .map_err(|why| challenge(refused(&why), request))?;
-    row.ok_or_else(no_route)?;
+    right.ok_or_else(no_route)?;
     if let Some(at) = caller.wait(now) {
         let text = format!(
             "{} is over its limit; nothing was done: ask again in {} ms",
@@ -98,7 +40,7 @@ pub(super) fn admit(caller: &Caller, now: Instant, request: &Request, path: &[u8
         return Err(problem(429, "over_limit", &text));
     }
     caller.charge(now, 1, request.target().len() + request.body.len());
-    Ok(true)
+    Ok(())
 }
 
 /// The page's files need no login, since they hold its form. They need TLS wherever the login does.

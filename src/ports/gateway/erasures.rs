@@ -5,7 +5,7 @@
 //! process's memory. One that is over keeps only its result, which names no key.
 
 use super::ask::ask_table;
-use super::http::{Method, Request, Response};
+use super::http::{Request, Response};
 use super::keys::json;
 use super::params::Params;
 use super::problem::{failed, problem, status_of, wrong};
@@ -38,9 +38,6 @@ enum Job {
 
 /// `POST /v1/erasures?keyspace=K`.
 pub(super) fn begin(request: &Request, mut params: Params) -> Answered {
-    if request.method != Method::Post {
-        return Err(problem(405, "method_not_allowed", "an erasure is posted").with("Allow", "POST"));
-    }
     let keyspace: String = params.parsed("keyspace")?.unwrap_or_default();
     params.finish()?;
     let erasure = read(body::json(upload::body(request)?)?).map_err(|why| wrong(&why))?;

@@ -15,8 +15,8 @@
 //! |---|---|
 //! | `http` | requests and responses as bytes |
 //! | `guard`, `cors` | host and cross-site checks; the origins that may ask |
-//! | `access` | what each route and call needs of its caller |
-//! | `routes`, `params` | paths, methods and query parameters |
+//! | `access` | the checks of a caller's rights |
+//! | `routes`, `params` | the table of paths, methods, rights and handlers; query parameters |
 //! | `own`, `problem` | calls to the local machine; error responses |
 //! | `upload`, `body` | checks on request bodies; JSON bodies |
 //! | `room` | the memory cap on responses |

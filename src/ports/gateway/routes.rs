@@ -1,4 +1,4 @@
-//! Dispatches a request by path and method.
+//! The table of routes: path, methods, right and handler. A new route is a row here, and a path in `openapi.json`.
 
 use super::compat::{dynamo, two_phase, two_phase::follower};
 use super::http::{Method, Request, Response, decoded};
@@ -8,13 +8,163 @@ use super::{
     Answered, Gateway, Next, access, batch, checkup, cluster, erasures, guard, keys, keyspaces, kv, late,
     listing, metrics, moves, pace, targets, transactions, ui, upload,
 };
-use crate::access::Caller;
+use crate::access::{Caller, Need, Role};
 use crate::types::{Key, Now};
+use Methods::{Own, Post, Probe, Read};
 use bytes::Bytes;
 use std::sync::Arc;
 
 /// The API description. `gateway::tests` checks it against the routes.
 pub(super) const OPENAPI: &str = include_str!("openapi.json");
+
+const LOGIN: Need<'_> = Need::Login;
+const CLUSTER: Need<'_> = Need::Role(Role::Cluster);
+const KEYSPACES: Need<'_> = Need::Role(Role::Keyspaces);
+const TRANSACTIONS: Need<'_> = Need::Role(Role::Transactions);
+const FAULTS: Need<'_> = Need::Role(Role::Faults);
+
+/// Searched in this order. The rights to keys are not here: `access` checks them for each call of a handler.
+const ROUTES: &[Route] = &[
+    of_key("/v1/kv/*", Own, LOGIN, |it| kv::kv(it.request, it.rest, it.params, it.now.wall)),
+    route("/healthz", Probe, Need::Nothing, |it| checkup::alive(it.params)),
+    route("/readyz", Probe, Need::Nothing, |it| checkup::ready(it.params)),
+    of_key("/v1/siblings/*", Read, LOGIN, |it| keys::siblings(it.rest, it.params)),
+    of_key("/v1/owners/*", Read, LOGIN, |it| keys::owners(it.rest, it.params)),
+    of_key("/v1/trace/*", Read, LOGIN, |it| keys::trace(it.now, it.rest, it.params)),
+    route("/v1/keys", Read, LOGIN, |it| listing::keys(it.now, it.params)),
+    route("/v1/batch", Post("a batch is posted"), LOGIN, |it| {
+        batch::batch(upload::body(it.request)?, it.params)
+    }),
+    route("/v1/txn", Post("this is a POST"), LOGIN, |it| transactions::run(it.request, it.params)),
+    route("/v1/transactions", Read, TRANSACTIONS, |it| transactions::list(it.params)),
+    route("/v1/transactions/*", Own, TRANSACTIONS, |it| {
+        transactions::decide(it.request, &it.rest, it.params)
+    }),
+    route("/v1/erasures", Post("an erasure is posted"), CLUSTER, |it| erasures::begin(it.request, it.params)),
+    route("/v1/erasures/*", Read, CLUSTER, |it| it.gateway.erasures.report(&it.rest, it.params)),
+    route("/v1/about", Read, LOGIN, |it| cluster::about(it.gateway, it.params)),
+    route("/v1/keyspaces", Read, LOGIN, |it| cluster::keyspaces(it.params)),
+    route("/v1/keyspaces/*", Own, KEYSPACES, |it| keyspaces::keyspace(it.request, &it.rest, it.params))
+        .read_with(LOGIN),
+    route("/v1/cluster/status", Read, LOGIN, |it| cluster::status(it.params)),
+    route("/v1/cluster/health", Read, LOGIN, |it| checkup::health(it.params)),
+    route("/v1/cluster/ring", Read, LOGIN, |it| cluster::ring(it.request, it.params)),
+    route("/v1/cluster/nodes", Read, LOGIN, |it| pace::nodes(it.params)),
+    route("/v1/cluster/targets", Read, LOGIN, |it| targets::targets(it.gateway, it.request, it.params)),
+    route("/v1/cluster/hints", Read, LOGIN, |it| cluster::hints(it.params)),
+    route("/v1/cluster/transfers", Read, LOGIN, |it| moves::transfers(it.params)),
+    route("/v1/cluster/load", Read, LOGIN, |it| pace::load(it.params)),
+    route("/v1/cluster/faults", Own, FAULTS, |it| cluster::faults(it.request, it.params)).read_with(LOGIN),
+    route("/v1/events", Read, LOGIN, |it| it.gateway.events.answer(it.request, it.params)),
+    route("/v1/openapi.json", Read, LOGIN, |it| openapi(it.params)),
+    route("/metrics", Read, LOGIN, |it| metrics::metrics(it.params)),
+    raw("/", LOGIN, two_phase::root),
+    raw("/register", CLUSTER, |gateway, request, params| two_phase::register(gateway, request, params))
+        .read_with(LOGIN),
+    raw("/commit", TRANSACTIONS, |gateway, request, params| follower::decide(gateway, request, params, true))
+        .read_with(LOGIN),
+    raw("/abort", TRANSACTIONS, |gateway, request, params| follower::decide(gateway, request, params, false))
+        .read_with(LOGIN),
+    route("/get", Read, LOGIN, |it| dynamo::get(it.params)),
+    route("/put", Own, LOGIN, |it| dynamo::put(it.request, it.params)),
+    route("/addNode", Read, LOGIN, |it| dynamo::add_node(it.gateway, it.params)),
+    route("/kill", Own, FAULTS, |it| dynamo::kill_or_revive(it.request, it.params, true)).read_with(LOGIN),
+    route("/revive", Own, FAULTS, |it| dynamo::kill_or_revive(it.request, it.params, false)).read_with(LOGIN),
+    route("/health", Read, LOGIN, |it| dynamo::health(it.params)),
+];
+
+struct Route {
+    /// A final `*` stands for any rest.
+    path: &'static str,
+    /// What GET and HEAD need.
+    read_need: Need<'static>,
+    /// What all other methods need.
+    need: Need<'static>,
+    handler: Handler,
+}
+
+#[derive(Clone, Copy)]
+enum Handler {
+    Plain(Methods, fn(Routed<'_>) -> Answered),
+    /// The rest of the path is a key.
+    OfKey(Methods, fn(Routed<'_>) -> Answered),
+    /// It refuses a wrong method or query itself, because its errors have another format.
+    Raw(RawHandler),
+}
+
+type RawHandler = fn(&mut Gateway, &Request, Result<Params, Response>) -> Answered;
+
+/// The methods that reach a handler. Others get status 405.
+#[derive(Clone, Copy)]
+enum Methods {
+    /// GET and HEAD.
+    Read,
+    /// Those and OPTIONS, which HAProxy's health checks use unless told otherwise.
+    Probe,
+    /// POST. The text is the error for other methods.
+    Post(&'static str),
+    /// All: the handler tells them apart.
+    Own,
+}
+
+/// What a handler gets.
+struct Routed<'a> {
+    gateway: &'a Gateway,
+    now: Now,
+    request: &'a Request,
+    /// What the route's `*` stands for. A key is decoded.
+    rest: Bytes,
+    params: Params,
+}
+
+const fn route(
+    path: &'static str,
+    methods: Methods,
+    need: Need<'static>,
+    handler: fn(Routed<'_>) -> Answered,
+) -> Route {
+    Route { path, read_need: need, need, handler: Handler::Plain(methods, handler) }
+}
+
+const fn of_key(
+    path: &'static str,
+    methods: Methods,
+    need: Need<'static>,
+    handler: fn(Routed<'_>) -> Answered,
+) -> Route {
+    Route { path, read_need: need, need, handler: Handler::OfKey(methods, handler) }
+}
+
+const fn raw(path: &'static str, need: Need<'static>, handler: RawHandler) -> Route {
+    Route { path, read_need: need, need, handler: Handler::Raw(handler) }
+}
+
+impl Route {
+    /// Lets GET and HEAD need less.
+    const fn read_with(self, read_need: Need<'static>) -> Self {
+        Self { read_need, ..self }
+    }
+
+    /// The rest of `path`, if this is its route.
+    fn rest_of<'a>(&self, path: &'a [u8]) -> Option<&'a [u8]> {
+        let rest = path.strip_prefix(self.path.trim_end_matches('*').as_bytes())?;
+        (rest.is_empty() || self.path.ends_with('*')).then_some(rest)
+    }
+}
+
+impl Methods {
+    fn check(self, request: &Request) -> Result<(), Response> {
+        let (text, allowed) = match (self, request.method) {
+            (Own, _)
+            | (Read | Probe, Method::Get | Method::Head)
+            | (Probe, Method::Options)
+            | (Post(_), Method::Post) => return Ok(()),
+            (Read | Probe, _) => ("this can only be read", "GET, HEAD"),
+            (Post(text), _) => (text, "POST"),
+        };
+        Err(problem(405, "method_not_allowed", text).with("Allow", allowed))
+    }
+}
 
 /// Begins to answer a request. It clears `caller` if the route needs nothing.
 pub(super) fn begin(
@@ -36,121 +186,40 @@ pub(super) fn begin(
     }
     if is_page {
         caller.as_deref().map_or(Ok(()), |caller| access::admit_to_page(caller, request))?;
-        reads(request)?;
+        Read.check(request)?;
         return ui::file(request, path.strip_prefix(b"/ui/").unwrap_or(b"index.html"));
     }
-    if let Some(known) = caller
-        && !access::admit(known, now.mono, request, &path)?
-    {
-        *caller = None;
-    }
+    // HAProxy's health check asks for `/` unless told otherwise.
+    let path = if path == "/" && request.method == Method::Options { "/healthz".into() } else { path };
+    let found = ROUTES.iter().find_map(|route| Some((route, route.rest_of(&path)?)));
+    let right = found.map(|(route, _)| (route.path, if is_read { route.read_need } else { route.need }));
+    caller.take_if(|_| matches!(right, Some((_, Need::Nothing))));
+    caller.as_deref().map_or(Ok(()), |caller| access::admit(caller, now.mono, request, &path, right))?;
     late::check_route(request, &path)?;
     let params = Params::of(&query);
-    match &path[..] {
-        // HAProxy's health checks use OPTIONS unless told otherwise.
-        b"/" | b"/healthz" if request.method == Method::Options => return checkup::alive(params?),
-        b"/readyz" if request.method == Method::Options => return checkup::ready(params?),
-        b"/" => return two_phase::root(gateway, request, params),
-        b"/register" => return two_phase::register(gateway, request, params),
-        b"/commit" | b"/abort" => return follower::decide(gateway, request, params, path == "/commit"),
-        _ => {}
-    }
-    let mut params = params?;
-    if let Some(key) = key_in(&path, b"/v1/kv/", &mut params)? {
-        return kv::kv(request, key, params, now.wall);
-    }
-    if let Some(rest) = path.strip_prefix(b"/v1/keyspaces/") {
-        return keyspaces::keyspace(request, rest, params);
-    }
-    if let Some(rest) = path.strip_prefix(b"/v1/transactions/") {
-        return transactions::decide(request, rest, params);
-    }
-    match &path[..] {
-        b"/put" => dynamo::put(request, params),
-        b"/kill" | b"/revive" => dynamo::kill_or_revive(request, params, path == "/kill"),
-        b"/v1/txn" => transactions::run(request, params),
-        b"/v1/erasures" => erasures::begin(request, params),
-        b"/v1/cluster/faults" => cluster::faults(request, params),
-        b"/v1/batch" if request.method == Method::Post => batch::batch(upload::body(request)?, params),
-        b"/v1/batch" => Err(problem(405, "method_not_allowed", "a batch is posted").with("Allow", "POST")),
-        _ => read(gateway, now, request, &path, params),
-    }
-}
-
-/// The read-only routes.
-fn read(gateway: &Gateway, now: Now, request: &Request, path: &Bytes, mut params: Params) -> Answered {
-    type OfKey = fn(Now, Key, Params) -> Answered;
-    const OF_KEYS: [(&[u8], OfKey); 3] = [
-        (b"/v1/siblings/", |_, key, params| keys::siblings(key, params)),
-        (b"/v1/owners/", |_, key, params| keys::owners(key, params)),
-        (b"/v1/trace/", keys::trace),
-    ];
-    for (prefix, answer) in OF_KEYS {
-        if let Some(key) = key_in(path, prefix, &mut params)? {
-            reads(request)?;
-            return answer(now, key, params);
-        }
-    }
-    if let Some(id) = path.strip_prefix(b"/v1/erasures/") {
-        reads(request)?;
-        return gateway.erasures.report(id, params);
-    }
-    if path == "/v1/keys" {
-        reads(request)?;
-        return listing::keys(now, params);
-    }
-    let answer: fn(&Gateway, &Request, Params) -> Answered = match &path[..] {
-        b"/v1/about" => |gateway, _, params| cluster::about(gateway, params),
-        b"/v1/keyspaces" => |_, _, params| cluster::keyspaces(params),
-        b"/v1/transactions" => |_, _, params| transactions::list(params),
-        b"/v1/events" => |gateway, request, params| {
-            // A stream or a list.
-            gateway.events.answer(request, params)
-        },
-        b"/v1/openapi.json" => |_, _, params| {
-            params.finish()?;
-            Ok(Next::Respond(Response::new(200, "application/json", OPENAPI)))
-        },
-        b"/v1/cluster/status" => |_, _, params| cluster::status(params),
-        b"/v1/cluster/ring" => |_, request, params| cluster::ring(request, params),
-        b"/v1/cluster/hints" => |_, _, params| cluster::hints(params),
-        b"/v1/cluster/transfers" => |_, _, params| moves::transfers(params),
-        b"/v1/cluster/nodes" => |_, _, params| pace::nodes(params),
-        b"/v1/cluster/targets" => targets::targets,
-        b"/v1/cluster/load" => |_, _, params| pace::load(params),
-        b"/v1/cluster/health" => |_, _, params| checkup::health(params),
-        b"/healthz" => |_, _, params| checkup::alive(params),
-        b"/readyz" => |_, _, params| checkup::ready(params),
-        b"/metrics" => |_, _, params| metrics::metrics(params),
-        b"/get" => |_, _, params| dynamo::get(params),
-        b"/health" => |_, _, params| dynamo::health(params),
-        b"/addNode" => |gateway, _, params| dynamo::add_node(gateway, params),
-        _ => return Err(no_route()),
+    let Some((route, rest)) = found else { return params.and(Err(no_route())) };
+    let rest = path.slice_ref(rest);
+    let (methods, handler, (rest, params)) = match route.handler {
+        Handler::Plain(methods, handler) => (methods, handler, (rest, params?)),
+        Handler::OfKey(methods, handler) => (methods, handler, take_key(&rest, params?)?),
+        Handler::Raw(handler) => return handler(gateway, request, params),
     };
-    reads(request)?;
-    answer(gateway, request, params)
+    methods.check(request)?;
+    handler(Routed { gateway, now, request, rest, params })
 }
 
-/// The key after `prefix`, if the path starts with it. The query may name the key instead, because URL
-/// normalisation removes `.` and `..` from paths even when they are percent-encoded.
-fn key_in(path: &Bytes, prefix: &[u8], params: &mut Params) -> Result<Option<Key>, Response> {
-    if !path.starts_with(prefix) {
-        return Ok(None);
-    }
-    let key = match path.slice(prefix.len()..) {
-        none if none.is_empty() => params.take("key").unwrap_or_default(),
-        coded => decoded(&coded).ok_or_else(|| wrong("the key has a % without two digits"))?,
+/// The key in the rest of a path. The query may name the key instead, because URL normalisation removes `.` and `..`
+/// from paths even when they are percent-encoded.
+fn take_key(rest: &Bytes, mut params: Params) -> Result<(Key, Params), Response> {
+    let key = match rest.is_empty() {
+        true => params.take("key").unwrap_or_default(),
+        false => decoded(rest).ok_or_else(|| wrong("the key has a % without two digits"))?,
     };
     // The key lives until the response, so it must not pin the receive buffer.
-    Ok(Some(Key::copy_from_slice(&key)))
+    Ok((Key::copy_from_slice(&key), params))
 }
 
-/// Rejects all methods but GET and HEAD.
-fn reads(request: &Request) -> Result<(), Response> {
-    match request.method {
-        Method::Get | Method::Head => Ok(()),
-        Method::Put | Method::Post | Method::Delete | Method::Options | Method::Other => {
-            Err(problem(405, "method_not_allowed", "this can only be read").with("Allow", "GET, HEAD"))
-        }
-    }
+fn openapi(params: Params) -> Answered {
+    params.finish()?;
+    Ok(Next::Respond(Response::new(200, "application/json", OPENAPI)))
 }

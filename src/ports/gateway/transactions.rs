@@ -34,16 +34,8 @@ pub(super) fn decision(id: TransactionId, commit: bool) -> TransactionCall {
     if commit { TransactionCall::Commit(id) } else { TransactionCall::Abort(id) }
 }
 
-fn posts(request: &Request) -> Result<(), Response> {
-    if request.method == Method::Post {
-        return Ok(());
-    }
-    Err(problem(405, "method_not_allowed", "this is a POST").with("Allow", "POST"))
-}
-
 /// `POST /v1/txn`.
 pub(super) fn run(request: &Request, mut params: Params) -> Answered {
-    posts(request)?;
     let keyspace: String = params.parsed("keyspace")?.unwrap_or_default();
     let (prepares, timeout_ms) = (params.parsed("prepare")?.unwrap_or(false), params.timeout_ms()?);
     params.finish()?;
@@ -98,7 +90,9 @@ pub(super) fn decide(request: &Request, path: &[u8], mut params: Params) -> Answ
             "a transaction is decided at /v1/transactions/ID/commit or /abort",
         ));
     };
-    posts(request)?;
+    if request.method != Method::Post {
+        return Err(problem(405, "method_not_allowed", "this is a POST").with("Allow", "POST"));
+    }
     let id: TransactionId = id.parse().map_err(|why: String| wrong(&why))?;
     let (commit, timeout_ms) = (word == "commit", params.timeout_ms()?);
     params.finish()?;
