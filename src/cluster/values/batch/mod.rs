@@ -15,6 +15,7 @@ pub use replies::{Replies, decode_replies};
 use super::call::{Access, Call};
 use super::commands::{Kind, Stored, TOO_MUCH_WORK, View};
 use super::reply::Reply;
+use super::table::Flags;
 use crate::limits::{CARRIED_BYTES_MAX, REDIS_TRIAL_BYTES_MAX, REDIS_WATCH_SLACK_MS, VALUE_BYTES_MAX};
 use crate::mutant::{Mutant, Planted};
 use crate::types::{Stamp, WallMs};
@@ -30,41 +31,6 @@ type Words = List<CARRIED_BYTES_MAX, Max<CARRIED_BYTES_MAX>>;
 
 /// A batch without its commands or its value, at most.
 const HEAD_BYTES: usize = 56;
-
-/// The writes that a disk without room still takes, so that its data can be consumed. Scripts only handle locks.
-const SHRINKING: [&str; 31] = [
-    "del",
-    "unlink",
-    "getdel",
-    "delex",
-    "delifeq",
-    "expire",
-    "pexpire",
-    "expireat",
-    "pexpireat",
-    "eval",
-    "evalsha",
-    "hdel",
-    "lpop",
-    "rpop",
-    "blpop",
-    "brpop",
-    "lmpop",
-    "blmpop",
-    "lrem",
-    "ltrim",
-    "spop",
-    "srem",
-    "zrem",
-    "zpopmin",
-    "zpopmax",
-    "bzpopmin",
-    "bzpopmax",
-    "zmpop",
-    "zremrangebyrank",
-    "zremrangebyscore",
-    "zremrangebylex",
-];
 
 /// What every batch begins with.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -259,7 +225,7 @@ pub fn call_bytes(call: &Call) -> usize {
 /// Whether a disk without room refuses a command.
 #[must_use]
 pub fn needs_room(call: &Call) -> bool {
-    call.access() != Access::Read && !SHRINKING.contains(&call.spec.name)
+    call.access() != Access::Read && !call.spec.flags.has(Flags::SHRINKS)
 }
 
 /// Runs a batch on its key.

@@ -74,10 +74,12 @@ impl Call {
     /// What it does with its keys.
     #[must_use]
     pub fn access(&self) -> Access {
-        match self.spec.name {
-            _ if !self.spec.flags.has(Flags::WRITE) => Access::Read,
-            "mset" | "setex" | "psetex" => Access::Overwrite,
-            "set" if commands::strings::is_plain_set(&self.args) => Access::Overwrite,
+        match self.spec.flags {
+            flags if !flags.has(Flags::WRITE) => Access::Read,
+            flags if flags.has(Flags::OVERWRITES) => Access::Overwrite,
+            flags if flags.has(Flags::SET) && commands::strings::is_plain_set(&self.args) => {
+                Access::Overwrite
+            }
             _ => Access::Update,
         }
     }

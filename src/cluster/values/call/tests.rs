@@ -322,7 +322,7 @@ fn no_words_and_no_stored_bytes_cause_a_panic_or_a_change_that_is_not_declared()
 fn the_manual_lists_every_command_on_data() {
     let page = include_str!("../../../../docs/redis.md");
     let listed: BTreeSet<_> = page.split(|letter: char| !letter.is_ascii_uppercase()).collect();
-    for (_, spec) in table::all().filter(|(_, spec)| !matches!(spec.class, Class::Session)) {
+    for (_, spec) in table::all().filter(|(_, spec)| !matches!(spec.class, Class::Session(_))) {
         assert!(listed.contains(&spec.name.to_uppercase()[..]), "docs/redis.md lacks {}", spec.name);
     }
 }

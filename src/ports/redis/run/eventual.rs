@@ -10,6 +10,7 @@ use super::task::{Answers, Next, Scene, Task};
 use crate::redis::call::{Access, Call};
 use crate::redis::commands::{Kind, Stored};
 use crate::redis::reply::Reply;
+use crate::redis::table::Flags;
 use crate::ring::Conflict;
 use crate::types::Key;
 use crate::version::Content;
@@ -57,7 +58,7 @@ impl Eventual {
             Access::Overwrite => {
                 scene.settings(&self.database).is_some_and(|it| it.conflict == Conflict::Siblings)
             }
-            Access::Update if matches!(self.call.spec.name, "del" | "unlink") => true,
+            Access::Update if self.call.spec.flags.has(Flags::DELETES) => true,
             Access::Update => return Err(needs_strong(self.call.spec.name)),
         };
         let keys: BTreeSet<Key> = self.call.keys().filter(|_| needs_values).cloned().collect();

@@ -11,6 +11,7 @@ use crate::lookup::Unordered;
 use crate::redis::batch::{Head, call_bytes, decode_replies, needs_room};
 use crate::redis::call::{Access, Call};
 use crate::redis::reply::Reply;
+use crate::redis::table::Flags;
 use crate::types::Key;
 use crate::version::Content;
 use crate::wire::client::{DataResult, KeyResult, Rejection};
@@ -72,10 +73,10 @@ impl Lanes {
         let (database, key) = &lane.name;
         Turn::Ask(match &lane.waiters[..lane.sent] {
             [] => return Turn::Alone(lane.waiters.remove(0)),
-            [Waiter::Call { call, is_stale, .. }] if call.spec.name == "get" => {
+            [Waiter::Call { call, is_stale, .. }] if call.spec.flags.has(Flags::GET) => {
                 Ask::new(database, key, What::Get { is_of_one_copy: *is_stale })
             }
-            [Waiter::Call { call, .. }] if call.spec.name == "set" && call.args.len() == 3 => {
+            [Waiter::Call { call, .. }] if call.spec.flags.has(Flags::SET) && call.args.len() == 3 => {
                 Ask::overwrite(database, key, Content::Value(call.args[2].clone()))
             }
             waiters => {
@@ -193,7 +194,7 @@ fn plain_reply(call: &Call, result: &KeyResult<'_>) -> Reply {
     match result {
         KeyResult::Stored => Reply::OK,
         KeyResult::Missing => Reply::Nil,
-        KeyResult::Found(values) if call.spec.name == "get" => {
+        KeyResult::Found(values) if call.spec.flags.has(Flags::GET) => {
             values.first().map(|version| version.value.clone()).into()
         }
         KeyResult::Found(_)

@@ -196,7 +196,7 @@ impl Runner {
             }
             Class::Keys(_) if is_pop => Ok(Box::new(Pop::new(database, call))),
             Class::Keys(_) if Shift::takes(&call) => Ok(Box::new(Shift::new(database, call))),
-            Class::Keys(_) | Class::Session => Ok(Box::new(Multi::new(Work::of(database, call)))),
+            Class::Keys(_) | Class::Session(_) => Ok(Box::new(Multi::new(Work::of(database, call)))),
         };
         match task {
             Ok(task) => self.spawn(ticket, task, None),

@@ -16,6 +16,7 @@ use crate::limits::{REDIS_RETRY_MS, REDIS_TRIAL_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::redis::batch::{Head, Mark, decode_replies};
 use crate::redis::call::Call;
 use crate::redis::reply::Reply;
+use crate::redis::table::{Flags, Keys};
 use crate::types::Key;
 use crate::wire::client::Rejection;
 use bytes::Bytes;
@@ -170,10 +171,11 @@ fn pieces(call: &Call, value_bytes_max: usize) -> Option<Vec<(Key, Call)>> {
         return Some(vec![(key.clone(), call.clone())]);
     }
     let (name, rest) = call.args.split_first()?;
-    let width = match call.spec.name {
+    let width = match call.spec.keys {
         _ if call.keys().next().is_none() => return Some(Vec::new()),
-        "mget" | "del" | "unlink" | "exists" | "touch" => 1,
-        "mset" if rest.len() % 2 == 0 && rest.iter().all(|word| word.len() <= value_bytes_max) => 2,
+        _ if !call.spec.flags.has(Flags::SPLITS) => return None,
+        Keys::Range { step: 1, .. } => 1,
+        _ if rest.len() % 2 == 0 && rest.iter().all(|word| word.len() <= value_bytes_max) => 2,
         _ => return None,
     };
     let piece =

@@ -13,7 +13,7 @@ use crate::redis::batch::{Head, decode_replies};
 use crate::redis::call::Call;
 use crate::redis::commands::reply_too_large;
 use crate::redis::reply::Reply;
-use crate::redis::table::Flags;
+use crate::redis::table::{Flags, Keys};
 use crate::types::Key;
 use std::collections::BTreeSet;
 
@@ -63,11 +63,7 @@ impl Pop {
     /// Whether a command blocks, and has one key or else pops from the first of several.
     pub(super) fn takes(call: &Call) -> bool {
         call.spec.flags.has(Flags::BLOCKING)
-            && (only_key(call).is_some()
-                || matches!(
-                    call.spec.name,
-                    "blpop" | "brpop" | "blmpop" | "bzpopmin" | "bzpopmax" | "bzmpop"
-                ))
+            && (only_key(call).is_some() || !call.spec.flags.has(Flags::MOVES))
     }
 
     pub(super) fn new(database: Database, call: Call) -> Self {
@@ -89,9 +85,9 @@ impl Pop {
                 continue;
             }
             let mut pop = self.call.clone();
-            match (self.keys.len(), self.call.spec.name, self.call.keys().count()) {
+            match (self.keys.len(), self.call.spec.keys, self.call.keys().count()) {
                 (1, ..) => {}
-                (_, "blmpop" | "bzmpop", named) => {
+                (_, Keys::Counted { .. }, named) => {
                     drop(pop.args.splice(2..3 + named, ["1".into(), key.clone()]));
                 }
                 (_, _, named) => drop(pop.args.splice(1..=named, [key.clone()])),

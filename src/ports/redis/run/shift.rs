@@ -70,7 +70,7 @@ impl Task for Shift {
 
 impl Shift {
     pub(super) fn takes(call: &Call) -> bool {
-        matches!(call.spec.name, "lmove" | "blmove" | "rpoplpush" | "brpoplpush")
+        call.spec.flags.has(Flags::MOVES)
     }
 
     pub(super) fn new(database: Database, call: Call) -> Self {

@@ -11,7 +11,7 @@ use crate::redis::call::{Access, Call};
 use crate::redis::commands::scan::Scan;
 use crate::redis::reply::Reply;
 use crate::redis::run::{DATABASES, Database};
-use crate::redis::table::Right;
+use crate::redis::table::{Class, Database as Whole, Right};
 use crate::wire::hello::Login;
 use bytes::Bytes;
 use smallvec::{SmallVec, smallvec};
@@ -54,8 +54,8 @@ pub(super) fn with_needs<T>(database: &Database, call: &Call, decide: impl FnOnc
 /// The pattern of KEYS or SCAN; empty if there is none.
 fn pattern_of(call: &Call) -> Bytes {
     let words = call.args.get(1..).unwrap_or_default();
-    let pattern = match call.spec.name {
-        "keys" => words.first().cloned(),
+    let pattern = match call.spec.class {
+        Class::Database(Whole::Keys) => words.first().cloned(),
         _ => Scan::parse(words, true).ok().and_then(|scan| scan.pattern),
     };
     pattern.unwrap_or_default()

@@ -5,6 +5,7 @@ use crate::histogram::Histogram;
 use crate::redis::call::Call;
 use crate::redis::reply::Reply;
 use crate::redis::run::{DATABASES, Database};
+use crate::redis::table::Flags;
 use crate::types::{ConnId, Instant, Now, WallMs};
 use bytes::Bytes;
 use core::net::SocketAddr;
@@ -88,8 +89,7 @@ impl Activity {
         }
         let (seconds, ms) = (now.wall.0 / 1000, now.wall.0 % 1000);
         let _ = write!(self.lines, "+{seconds}.{ms:03}000 [{}]", origin(database, peer));
-        // These may carry a password.
-        let shown = if matches!(call.spec.name, "auth" | "hello") { 1 } else { SHOWN_WORDS_MAX };
+        let shown = if call.spec.flags.has(Flags::SECRET) { 1 } else { SHOWN_WORDS_MAX };
         for word in call.args.iter().take(shown) {
             // Redis leaves single quotes as they are.
             let _ = write!(self.lines, " \"{}\"", clip(word).escape_ascii().to_string().replace("\\'", "'"));

@@ -16,7 +16,7 @@ pub(super) fn land(cx: &mut Context<'_>, flight: Flight<Then>, reply: Reply) {
     let (Flight { reach, command, started, then, .. }, now) = (flight, cx.now.mono);
     let (session, took_us) = (&*cx.session, now.micros_since(started));
     cx.shared.activity.time(cx.now.wall, took_us, (command, &reach), (session.peer, &session.choices.name));
-    cx.session.has_failed_watch |= command.0 == "watch" && matches!(reply, Reply::Error(_));
+    cx.session.has_failed_watch |= matches!((&then, &reply), (Then::Watch, Reply::Error(_)));
     let reply = match (then, reply) {
         (Then::Bundle(calls), reply) => return land_bundle(cx, calls, took_us, reply),
         (Then::Exec(own), Reply::Array(replies)) => add_own_replies(cx, replies, own),
@@ -26,7 +26,7 @@ pub(super) fn land(cx: &mut Context<'_>, flight: Flight<Then>, reply: Reply) {
             return;
         }
         (Then::Pop(_), Reply::Nil | Reply::NilArray) => Reply::NilArray,
-        (Then::Answer | Then::Exec(_) | Then::Pop(_), reply) => reply,
+        (Then::Answer | Then::Watch | Then::Exec(_) | Then::Pop(_), reply) => reply,
     };
     answer_job(cx, command.0, took_us, &reply);
 }

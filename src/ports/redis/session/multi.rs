@@ -4,7 +4,7 @@ use crate::limits::{REDIS_REQUEST_BYTES_MAX, REQUESTS_PER_CONNECTION_PER_TURN};
 use crate::redis::call::Call;
 use crate::redis::reply::Reply;
 use crate::redis::run::Database;
-use crate::redis::table::{Class, Database as Whole};
+use crate::redis::table::{Class, Database as Whole, Flags};
 use bytes::Bytes;
 
 /// An open MULTI.
@@ -38,16 +38,16 @@ impl Multi {
         let is_on_keys = match call.spec.class {
             Class::Keys(_) => true,
             Class::Database(Whole::Wait) => false,
-            Class::Session if !matches!(call.spec.name, "monitor" | "client|reply") => false,
+            Class::Session(_) if !call.spec.flags.has(Flags::NO_MULTI) => false,
             Class::Database(
                 Whole::Size | Whole::FlushAll | Whole::Flush | Whole::Keys | Whole::RandomKey | Whole::Scan,
             )
-            | Class::Session => return self.doom("ERR Command not allowed inside a transaction"),
+            | Class::Session(_) => return self.doom("ERR Command not allowed inside a transaction"),
         };
         if let Self::Queues(queue) = self {
             queue.bytes += bytes + size_of::<(Database, Call)>();
             // They all run in one turn.
-            queue.own_cost += if is_on_keys { 0 } else { cost(call.spec.name) };
+            queue.own_cost += if is_on_keys { 0 } else { cost(&call) };
             if queue.bytes > REDIS_REQUEST_BYTES_MAX || queue.own_cost > REQUESTS_PER_CONNECTION_PER_TURN {
                 return self.doom("ERR the transaction is too large; split it into several");
             }
@@ -75,8 +75,7 @@ impl Multi {
     }
 }
 
-/// As how many requests of a turn a command of the session counts. Some walk the table, a sector or all sessions.
-pub(super) fn cost(name: &str) -> usize {
-    let walks = matches!(name, "info" | "client|list" | "client|kill") || name.starts_with("cluster|");
-    if walks { REQUESTS_PER_CONNECTION_PER_TURN / 8 } else { 1 }
+/// As how many requests of a turn a command of the session counts.
+pub(super) fn cost(call: &Call) -> usize {
+    if call.spec.flags.has(Flags::WALKS) { REQUESTS_PER_CONNECTION_PER_TURN / 8 } else { 1 }
 }

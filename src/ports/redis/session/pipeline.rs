@@ -60,7 +60,7 @@ impl Reach {
             (Class::Keys(_), Some(_), ..REDIS_OVERLAPPING_KEYS_MAX) => {
                 Self::Slots(call.keys().map(|key| hash_slot(key)).collect())
             }
-            (Class::Keys(_) | Class::Database(_) | Class::Session, ..) => Self::ALL,
+            (Class::Keys(_) | Class::Database(_) | Class::Session(_), ..) => Self::ALL,
         }
     }
 

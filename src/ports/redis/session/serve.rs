@@ -20,7 +20,7 @@ use crate::redis::call::Call;
 use crate::redis::reply::Reply;
 use crate::redis::resp::Fault;
 use crate::redis::run::{Database, Job, Ticket};
-use crate::redis::table::{Class, Flags, Right};
+use crate::redis::table::{Flags, Own, Right};
 use crate::types::Instant;
 use bytes::Bytes;
 
@@ -145,7 +145,7 @@ fn begin(cx: &mut Context<'_>, call: &Call) {
         access::with_needs(cx.session.next_database(), call, |needs| caller.note(call.spec.name, needs));
         caller.charge(cx.now.mono, call.keys().count().max(1), call.args.iter().map(Bytes::len).sum());
         if let Right::Role(Role::Cluster) = call.spec.right
-            && call.spec.name != "client|list"
+            && !call.spec.flags.has(Flags::OBSERVES)
         {
             caller.changed_cluster("redis", call.spec.name.replace('|', " "));
         }
@@ -202,13 +202,14 @@ fn guard(cx: &mut Context<'_>, call: Call) -> Result<Option<Call>, Held> {
 
 fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
     let Some(call) = guard(cx, call)? else { return Ok(()) };
-    let (now, name) = (cx.now.mono, call.spec.name);
+    let (now, own) = (cx.now.mono, call.spec.own());
     let writes = call.spec.flags.has(Flags::WRITE) && cx.session.multi.is_none();
-    let paused_until = if writes || name == "exec" { cx.shared.pause.writes } else { cx.shared.pause.all };
-    if now < paused_until && name != "client|unpause" {
+    let paused_until =
+        if writes || own == Some(Own::Exec) { cx.shared.pause.writes } else { cx.shared.pause.all };
+    if now < paused_until && !call.spec.flags.has(Flags::UNPAUSES) {
         return Err((Request::Call(call), Some(paused_until)));
     }
-    let is_job = cx.session.multi.is_none() && !matches!(call.spec.class, Class::Session);
+    let is_job = cx.session.multi.is_none() && own.is_none();
     let timeout_ms = call.timeout_ms();
     let reach = if is_job && timeout_ms.is_none() { Reach::of(&call) } else { Reach::ALL };
     // Each session may have one job, so that none waits for the jobs of others.
@@ -235,31 +236,31 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
 
 /// Starts a command of the session, or one inside MULTI. No job is in flight.
 fn start_own(cx: &mut Context<'_>, call: Call) {
-    let name = call.spec.name;
-    let reply = match (name, &mut cx.session.multi) {
-        ("exec", _) => match exec(cx, &call) {
+    let (name, own) = (call.spec.name, call.spec.own());
+    let reply = match (own, &mut cx.session.multi) {
+        (Some(Own::Exec), _) => match exec(cx, &call) {
             Some(reply) => reply,
             None => return,
         },
-        ("watch", None) => match watch(cx, &call) {
+        (Some(Own::Watch), None) => match watch(cx, &call) {
             Some(reply) => reply,
             None => return,
         },
-        ("watch", Some(_)) => Reply::fixed_error("ERR WATCH inside MULTI is not allowed"),
-        ("multi", Some(_)) => Reply::fixed_error("ERR MULTI calls can not be nested"),
-        ("multi", multi @ None) => {
+        (Some(Own::Watch), Some(_)) => Reply::fixed_error("ERR WATCH inside MULTI is not allowed"),
+        (Some(Own::Multi), Some(_)) => Reply::fixed_error("ERR MULTI calls can not be nested"),
+        (Some(Own::Multi), multi @ None) => {
             *multi = Some(Multi::new(cx.session.choices.database.clone()));
             Reply::OK
         }
-        ("discard", None) => Reply::fixed_error("ERR DISCARD without MULTI"),
-        ("discard", multi @ Some(_)) => {
+        (Some(Own::Discard), None) => Reply::fixed_error("ERR DISCARD without MULTI"),
+        (Some(Own::Discard), multi @ Some(_)) => {
             *multi = None;
             cx.session.unwatch();
             Reply::OK
         }
-        ("quit" | "reset", _) | (_, None) => commands::run(cx, &call),
+        (Some(Own::Quit | Own::Reset), _) | (_, None) => commands::run(cx, &call),
         (_, Some(multi)) => {
-            if let ("select", Multi::Queues(queue), [_, word]) = (name, &mut *multi, &call.args[..])
+            if let (Some(Own::Select), Multi::Queues(queue), [_, word]) = (own, &mut *multi, &call.args[..])
                 && let Ok(database) = commands::database(cx.host, word)
             {
                 queue.database = database;
@@ -284,7 +285,7 @@ fn watch(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
     // A slice would keep the whole receive buffer alive.
     let keys = call.keys().map(|key| Bytes::copy_from_slice(key)).collect();
     let job = Job::Watch(session.choices.database.clone(), keys);
-    submit(cx, job, (Reach::ALL, about(call)), Then::Answer);
+    submit(cx, job, (Reach::ALL, about(call)), Then::Watch);
     None
 }
 

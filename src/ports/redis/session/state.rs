@@ -157,6 +157,8 @@ pub(super) enum Replies {
 pub(super) enum Then {
     /// It is sent.
     Answer,
+    /// It is sent, and an error fails the next EXEC.
+    Watch,
     /// It is joined by the replies to these commands, each at its place.
     Exec(Vec<(usize, Call)>),
     /// It is split into the replies to these commands.

@@ -60,7 +60,7 @@ fn keys(name: &[u8], args: &[Bytes]) -> Result<Reply, Reply> {
         .map_err(|_| Reply::fixed_error("ERR Invalid number of arguments specified for command"))?;
     let keys_min = match call.spec.keys {
         Keys::None => return Err(Reply::fixed_error("ERR The command has no key arguments")),
-        _ if call.spec.name.starts_with("eval") => 0,
+        _ if call.spec.flags.has(Flags::SCRIPT) => 0,
         Keys::Range { .. } | Keys::Counted { .. } | Keys::CountedPairs => 1,
         Keys::TargetAndCounted => 2,
     };

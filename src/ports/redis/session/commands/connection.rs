@@ -10,6 +10,7 @@ use crate::redis::run::{DATABASES, Database};
 use crate::redis::session::access;
 use crate::redis::session::host::Host;
 use crate::redis::session::state::{Attempt, Choices, Context, Session};
+use crate::redis::table::Own;
 use crate::wire::hello::Login;
 use bytes::Bytes;
 
@@ -56,11 +57,11 @@ impl<'a> Hello<'a> {
 
 /// The login that a command asks for, if it asks for one. RESET asks for `None`.
 pub(in crate::redis::session) fn login_in(call: &Call) -> Option<Option<Login>> {
-    let (user, password) = match (call.spec.name, call.args.get(1..)?) {
-        ("reset", _) => return Some(None),
-        ("auth", [password]) => (&b"default"[..], &password[..]),
-        ("auth", [user, password]) => (&user[..], &password[..]),
-        ("hello", args) => Hello::parse(args).ok()?.login?,
+    let (user, password) = match (call.spec.own()?, call.args.get(1..)?) {
+        (Own::Reset, _) => return Some(None),
+        (Own::Auth, [password]) => (&b"default"[..], &password[..]),
+        (Own::Auth, [user, password]) => (&user[..], &password[..]),
+        (Own::Hello, args) => Hello::parse(args).ok()?.login?,
         _ => return None,
     };
     Some(Some(login_of(user, password)))

@@ -15,51 +15,53 @@ use super::multi::cost;
 use super::state::{Context, Stage};
 use crate::redis::call::Call;
 use crate::redis::reply::Reply;
+use crate::redis::table::Own;
 use words::{is, too_many_words};
 
 /// Runs a command of the session. MULTI, EXEC, DISCARD and WATCH are not among them.
 pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
+    // Any other is a WAIT inside MULTI, where it does not wait.
+    let Some(own) = call.spec.own() else { return Reply::Integer(0) };
     let name = call.spec.name;
-    let args = call.args.get(if name.contains('|') { 2 } else { 1 }..).unwrap_or_default();
-    cx.session.turn_requests += cost(name) - 1;
-    let outcome = match (name, args) {
-        ("ping", []) => Ok(Reply::Status("PONG")),
-        ("ping" | "echo", [text]) => Ok(Reply::Bulk(text.clone())),
-        ("hello", _) => connection::hello(cx, args),
-        ("auth", _) => connection::auth(cx, args),
-        ("select", [word]) => connection::select(cx, word),
-        ("reset", _) => Ok(connection::reset(cx)),
-        ("quit", _) => done(|| cx.session.stage = Stage::Ended),
-        ("unwatch", _) => done(|| drop(cx.session.unwatch())),
-        ("readonly" | "readwrite", _) => done(|| cx.session.choices.reads_stale = name == "readonly"),
-        ("asking", _) => Ok(Reply::OK),
-        ("monitor", _) => done(|| cx.shared.activity.monitors.extend([cx.session.conn])),
-        // Only inside MULTI, where it does not wait.
-        ("wait", _) => Ok(Reply::Integer(0)),
-        ("time", _) => {
+    let (family, sub) = name.split_once('|').unwrap_or((name, ""));
+    let args = call.args.get(if sub.is_empty() { 1 } else { 2 }..).unwrap_or_default();
+    cx.session.turn_requests += cost(call) - 1;
+    let outcome = match (own, args) {
+        (Own::Ping, []) => Ok(Reply::Status("PONG")),
+        (Own::Ping | Own::Echo, [text]) => Ok(Reply::Bulk(text.clone())),
+        (Own::Hello, _) => connection::hello(cx, args),
+        (Own::Auth, _) => connection::auth(cx, args),
+        (Own::Select, [word]) => connection::select(cx, word),
+        (Own::Reset, _) => Ok(connection::reset(cx)),
+        (Own::Quit, _) => done(|| cx.session.stage = Stage::Ended),
+        (Own::Unwatch, _) => done(|| drop(cx.session.unwatch())),
+        (Own::ReadOnly | Own::ReadWrite, _) => done(|| cx.session.choices.reads_stale = own == Own::ReadOnly),
+        (Own::Asking, _) => Ok(Reply::OK),
+        (Own::Monitor, _) => done(|| cx.shared.activity.monitors.extend([cx.session.conn])),
+        (Own::Time, _) => {
             let (seconds, ms) = (cx.now.wall.0 / 1000, cx.now.wall.0 % 1000);
             Ok(Reply::bulks([seconds, ms * 1000].map(|number| number.to_string().into())))
         }
-        ("info", _) => Ok(info::info(cx, args)),
-        ("debug", _) => Err(Reply::fixed_error("ERR DEBUG command not allowed")),
-        ("module|list", _) => Ok(Reply::Array(Vec::new())),
-        ("function|flush", []) => Ok(Reply::OK),
-        ("function|flush", [mode]) if is(mode, "sync") || is(mode, "async") => Ok(Reply::OK),
-        ("function|flush" | "slowlog|get", [_, _, ..]) => Err(too_many_words(name)),
-        ("function|flush", _) => {
+        (Own::Info, _) => Ok(info::info(cx, args)),
+        (Own::Debug, _) => Err(Reply::fixed_error("ERR DEBUG command not allowed")),
+        (Own::ModuleList, _) => Ok(Reply::Array(Vec::new())),
+        (Own::FunctionFlush, []) => Ok(Reply::OK),
+        (Own::FunctionFlush, [mode]) if is(mode, "sync") || is(mode, "async") => Ok(Reply::OK),
+        (Own::FunctionFlush | Own::SlowLog, [_, _, ..]) => Err(too_many_words(name)),
+        (Own::FunctionFlush, _) => {
             Err(Reply::fixed_error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option"))
         }
-        _ => match name.split_once('|').unwrap_or((name, "")) {
-            (container, "help") => Ok(catalog::help(container)),
-            ("acl", sub) => Ok(acl::run(cx, sub, args)),
-            ("client", sub) => clients::run(cx, sub, args),
-            ("cluster", sub) => cluster::run(cx, sub, args),
-            ("command", sub) => catalog::run(sub, args),
-            ("config", sub) => config::run(cx, sub, args),
-            ("slowlog", sub) => config::slowlog(cx, sub, args),
-            ("script", _) => Ok(cx.shared.scripts.command(&call.args)),
-            _ => Err(Reply::wrong_arity(name)),
-        },
+        (Own::Help, _) => Ok(catalog::help(family)),
+        (Own::Acl, _) => Ok(acl::run(cx, sub, args)),
+        (Own::Client, _) => clients::run(cx, sub, args),
+        (Own::Cluster, _) => cluster::run(cx, sub, args),
+        (Own::Command, _) => catalog::run(sub, args),
+        (Own::Config, _) => config::run(cx, sub, args),
+        (Own::SlowLog, _) => config::slowlog(cx, sub, args),
+        (Own::Script, _) => Ok(cx.shared.scripts.command(&call.args)),
+        (Own::Ping | Own::Echo | Own::Select | Own::Multi | Own::Exec | Own::Discard | Own::Watch, _) => {
+            Err(Reply::wrong_arity(name))
+        }
     };
     outcome.unwrap_or_else(|error| error)
 }
