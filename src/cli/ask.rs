@@ -5,7 +5,7 @@
 use super::exit::{Failure, warn};
 use super::options::Format;
 use super::suggest;
-use crate::client::{CallId, Error, ErrorKind, Reason, Store, Target};
+use crate::client::{Call, CallId, Error, ErrorKind, Outcome, Reason, Store, Target};
 use crate::report::names::Names;
 use crate::report::survey::{self, Page, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster};
 use crate::ring::{Keyspace, KeyspaceSettings, Table};
@@ -98,15 +98,20 @@ pub(crate) fn ask_each<T>(
     roster: &Roster,
     question: impl Fn(NodeId) -> Question<T>,
 ) -> Replies<T> {
+    let (calls, round) = roster.ask(question);
+    round.finish(call_nodes(store, calls))
+}
+
+/// Makes a survey's calls concurrently, and returns their outcomes in the same order.
+pub(crate) fn call_nodes(store: &mut Store, calls: Vec<Call>) -> Vec<Outcome> {
     let timeout_ms = match store.options().timeout_ms {
         0 => REPLY_TIMEOUT_MS,
         ms => ms.min(REPLY_TIMEOUT_MS),
     };
-    let (calls, round) = roster.ask(question);
     let calls: Vec<CallId> =
         store.within_ms(timeout_ms, |store| calls.into_iter().map(|call| store.submit(call)).collect());
     let mut done = BTreeMap::new();
-    round.finish(calls.iter().map(|call| {
+    let outcomes = calls.iter().map(|call| {
         loop {
             if let Some(outcome) = done.remove(call) {
                 return outcome;
@@ -115,7 +120,8 @@ pub(crate) fn ask_each<T>(
                 store.next_done()?.ok_or_else(|| Error::new(ErrorKind::Failed, "no reply"))?;
             done.insert(other, outcome);
         }
-    }))
+    });
+    outcomes.collect()
 }
 
 /// Whether no server hears the node.

@@ -2,7 +2,7 @@
 //!
 //! Asks every node, since their views may differ. [`diagnosis`](crate::report::diagnosis) interprets the replies.
 
-use crate::cli::ask::{ask_each, ask_one, ask_status, ask_table, roll_call};
+use crate::cli::ask::{ask_one, ask_status, ask_table, call_nodes};
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::interrupt;
 use crate::cli::options::{Format, Globals};
@@ -10,8 +10,8 @@ use crate::cli::output::{object, plain, print_json};
 use crate::cli::screen::{CLEAR, Screen, Style};
 use crate::client::{Store, Target};
 use crate::report::checkup::{Checkup, State};
-use crate::report::survey::{self, Listing, REPLY_TIMEOUT_MS, Roster, Survey};
-use crate::types::NodeId;
+use crate::report::rounds::{self, FromManager, Listing, Step};
+use crate::report::survey::{self, REPLY_TIMEOUT_MS, Survey};
 use crate::wire::client::{ClusterStatus, ProcessFigures};
 use serde_json::Value;
 use std::io::Write;
@@ -75,24 +75,26 @@ pub(super) fn ask(store: &mut Store, listing: Listing) -> Result<Survey, Failure
         Err(_) if !status.serving => None,
         Err(failure) => return Err(failure),
     };
-    let roll_call = roll_call(store, Roster::all(&status));
-    let hints = ask_each(store, &roll_call.present, |_| survey::hints());
-    let reports = ask_each(store, &roll_call.present, |_| survey::self_report());
-    let mut present = roll_call.present.clone();
-    present.skip_silent(&reports);
-    let mut postures = ask_each(store, &present, |_| survey::posture());
-    let named = if has_manager(store, &status) { ask_named_manager(store) } else { None };
-    if matches!(named, Some(Ok(_))) {
-        let posture = |store: &mut Store| ask_one(store, Target::Manager, &survey::posture());
-        postures.insert(NodeId(0), store.within_ms(REPLY_TIMEOUT_MS, posture));
+    let has_manager = has_manager(store, &status);
+    let mut step = rounds::begin(status, table, listing);
+    loop {
+        step = match step {
+            Step::Nodes(calls, next) => next(call_nodes(store, calls)),
+            Step::Manager(next) => next(find_manager(store, has_manager)),
+            Step::Prepared(call, next) => {
+                next(Some(store.within_ms(REPLY_TIMEOUT_MS, |store| store.call(*call))))
+            }
+            Step::Done(survey) => return Ok(*survey),
+        };
     }
-    let manager = named.or_else(|| ask_manager_of_node(store));
-    let mut survey = Survey { manager, reports, postures, ..Survey::new(status, table, roll_call, hints) };
-    survey.read_dials(ask_each(store, &survey.unheard(), |_| survey::process()));
-    if let Some(call) = survey.call_for_prepared(listing) {
-        survey.read_prepared(store.within_ms(REPLY_TIMEOUT_MS, |store| store.call(call)));
-    }
-    Ok(survey)
+}
+
+/// Asks the manager among the seeds, or else the one that the contacted node uses.
+fn find_manager(store: &mut Store, is_seed: bool) -> FromManager {
+    let named = if is_seed { ask_named_manager(store) } else { None };
+    let ask_posture = |store: &mut Store| ask_one(store, Target::Manager, &survey::posture());
+    let posture = matches!(named, Some(Ok(_))).then(|| store.within_ms(REPLY_TIMEOUT_MS, ask_posture));
+    FromManager { status: named.or_else(|| ask_manager_of_node(store)), posture }
 }
 
 /// Whether a seed address belongs to no node, and is therefore presumed to be a manager's.

@@ -1,6 +1,6 @@
 //! `/v1/cluster/health`, `/healthz`, `/readyz`: cluster health, liveness and readiness.
 
-use super::ask::{ask_each, ask_status, ask_table};
+use super::ask::{ask_status, ask_table};
 use super::http::{Method, Request, Response};
 use super::keys::json;
 use super::params::Params;
@@ -11,16 +11,10 @@ use crate::limits::READY_MANAGER_WAIT_MS;
 use crate::report::checkup::Checkup;
 use crate::report::json::object;
 use crate::report::readiness::{Facts, Verdict};
-use crate::report::survey::{self, Listing, Prepared, REPLY_TIMEOUT_MS, RollCall, Roster, Survey};
-use crate::ring::Table;
-use crate::types::{NodeId, Now};
+use crate::report::rounds::{self, FromManager, Listing, Step};
+use crate::report::survey::{self, REPLY_TIMEOUT_MS, Survey};
+use crate::types::Now;
 use crate::wire::client::ClusterStatus;
-
-/// How a survey ends.
-struct Ending {
-    listing: Listing,
-    then: Box<dyn FnOnce(Checkup) -> Answered + Send>,
-}
 
 /// `GET /v1/cluster/health`: what `gtstore health` says.
 pub(super) fn health(params: Params) -> Answered {
@@ -33,96 +27,42 @@ pub(super) fn ask_checkup(
     listing: Listing,
     then: impl FnOnce(Checkup) -> Answered + Send + 'static,
 ) -> Answered {
-    let ending = Ending { listing, then: Box::new(then) };
+    let begin = move |status: ClusterStatus, table| match status.nodes.is_empty() {
+        true => then(Checkup::of(&Survey { status, table, ..Survey::default() })),
+        false => take(rounds::begin(status, table, listing), Box::new(then)),
+    };
     ask_status(|_, _, status| {
         if !status.serving {
-            return ask_nodes(status, None, ending);
+            return begin(status, None);
         }
-        ask_table(move |_, _, table| ask_nodes(status, Some(table), ending))
+        ask_table(move |_, _, table| begin(status, Some(table)))
     })
 }
 
-fn ask_nodes(status: ClusterStatus, table: Option<Table>, ending: Ending) -> Answered {
-    if status.nodes.is_empty() {
-        return ending.with(&Survey { status, table, ..Survey::default() });
-    }
-    let roster = Roster::all(&status);
-    ask_each(
-        &roster.clone(),
-        |_| survey::status(),
-        move |_, _, statuses| {
-            let roll_call = RollCall::new(roster, statuses);
-            let mut present = roll_call.present.clone();
-            ask_each(
-                &present.clone(),
-                |_| survey::hints(),
-                move |_, _, hints| {
-                    present.skip_silent(&hints);
-                    ask_reports(present, Survey::new(status, table, roll_call, hints), ending)
-                },
-            )
-        },
-    )
-}
-
-fn ask_reports(mut present: Roster, nodes: Survey, ending: Ending) -> Answered {
-    ask_each(
-        &present.clone(),
-        |_| survey::self_report(),
-        move |_, _, reports| {
-            present.skip_silent(&reports);
-            ask_postures(&present, Survey { reports, ..nodes }, ending)
-        },
-    )
-}
-
-fn ask_postures(present: &Roster, nodes: Survey, ending: Ending) -> Answered {
-    ask_each(
-        present,
-        |_| survey::posture(),
-        move |_, _, postures| ask_manager(Survey { postures, ..nodes }, ending),
-    )
-}
-
-fn ask_manager(mut survey: Survey, ending: Ending) -> Answered {
-    let (status, posture) = (survey::status(), survey::posture());
-    let calls = vec![status.call(Target::Manager), posture.call(Target::Manager)];
-    let finish = move |_: &mut Gateway, _, outcomes: Vec<Outcome>| {
-        let mut outcomes = outcomes.into_iter();
-        survey.manager = outcomes.next().map(|outcome| status.read(outcome));
-        survey.postures.extend(outcomes.next().map(|outcome| (NodeId(0), posture.read(outcome))));
-        ask_dials(survey, ending)
-    };
-    Ok(Next::Ask(calls, REPLY_TIMEOUT_MS, Box::new(finish)))
-}
-
-fn ask_dials(mut survey: Survey, ending: Ending) -> Answered {
-    ask_each(
-        &survey.unheard(),
-        |_| survey::process(),
-        move |_, _, processes| {
-            survey.read_dials(processes);
-            ask_prepared(survey, ending)
-        },
-    )
-}
-
-fn ask_prepared(mut survey: Survey, ending: Ending) -> Answered {
-    let Some(call) = survey.call_for_prepared(ending.listing) else { return ending.with(&survey) };
-    Next::with_caller(|caller| {
-        if caller.is_some_and(|caller| !caller.meets(Need::Role(Role::Transactions))) {
-            return ending.with(&Survey { prepared: Prepared(None), ..survey });
+/// Takes the steps of a survey.
+fn take(step: Step, then: Box<dyn FnOnce(Checkup) -> Answered + Send>) -> Answered {
+    match step {
+        Step::Nodes(calls, next) => {
+            Ok(Next::Ask(calls, REPLY_TIMEOUT_MS, Box::new(|_, _, outcomes| take(next(outcomes), then))))
         }
-        Next::ask(call, REPLY_TIMEOUT_MS, move |_, _, outcome| {
-            survey.read_prepared(outcome);
-            ending.with(&survey)
-        })
-    })
-}
-
-impl Ending {
-    fn with(self, survey: &Survey) -> Answered {
-        (self.then)(Checkup::of(survey))
+        Step::Manager(next) => {
+            let (status, posture) = (survey::status(), survey::posture());
+            let calls = vec![status.call(Target::Manager), posture.call(Target::Manager)];
+            let read = move |_: &mut Gateway, _, outcomes: Vec<Outcome>| {
+                let mut outcomes = outcomes.into_iter();
+                let status = outcomes.next().map(|outcome| status.read(outcome));
+                let posture = outcomes.next().map(|outcome| posture.read(outcome));
+                take(next(FromManager { status, posture }), then)
+            };
+            Ok(Next::Ask(calls, REPLY_TIMEOUT_MS, Box::new(read)))
+        }
+        Step::Prepared(call, next) => Next::with_caller(|caller| {
+            if caller.is_some_and(|caller| !caller.meets(Need::Role(Role::Transactions))) {
+                return take(next(None), then);
+            }
+            Next::ask(*call, REPLY_TIMEOUT_MS, |_, _, outcome| take(next(Some(outcome)), then))
+        }),
+        Step::Done(survey) => then(Checkup::of(&survey)),
     }
 }
 

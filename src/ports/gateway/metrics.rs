@@ -14,7 +14,8 @@ use crate::node::{DiskFigures, NodeMetrics, StrongCounts};
 use crate::redis::session;
 use crate::report::checkup::{Checkup, State};
 use crate::report::readiness::{Facts, Verdict};
-use crate::report::survey::{self, Listing};
+use crate::report::rounds::Listing;
+use crate::report::survey::{self};
 use crate::types::{ClusterId, NodeId, Room, WallMs};
 use crate::wire::client::{
     ClientReply, ClientRequest, ClusterStatus, Figures, HintStatus, ProcessFigures, TransferStatus,

@@ -1,11 +1,11 @@
 //! The result of a health check, for `health`, `status`, `/v1/cluster/health`, `/metrics` and the page.
 
 use super::diagnosis::{Diagnosis, diagnose, repairs};
-use super::finding::{Finding, MANAGER, describe, listed, names, what_to_do};
+use super::finding::{Finding, describe, listed, names, what_to_do};
 use super::json::{json_finding, json_side, object};
 use super::names::Names;
 use super::service::Side;
-use super::survey::{Survey, answered};
+use super::survey::{MANAGER, Survey, answered};
 use super::transaction::in_doubt;
 use crate::ring::MemberState;
 use crate::types::{Health, NodeId};

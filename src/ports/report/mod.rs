@@ -4,7 +4,7 @@
 //!
 //! | module | owns |
 //! |---|---|
-//! | `survey` | which nodes are asked what, and how replies are read |
+//! | `survey`, `rounds` | which nodes are asked what, and how replies are read; the order of a health survey |
 //! | `sides`, `service` | the sides of a partition, and the keys that each refuses |
 //! | `diagnosis`, `finding`, `checkup` | detecting problems; their text and advice; the health report |
 //! | `certificates` | the problems of certificates |
@@ -23,6 +23,7 @@ pub mod names;
 pub(crate) mod quorum;
 pub mod ranges;
 pub mod readiness;
+pub mod rounds;
 pub(crate) mod service;
 mod sides;
 pub mod standing;

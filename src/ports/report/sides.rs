@@ -1,7 +1,6 @@
 //! Groups the nodes into the sides of a partition, by who hears whom. A cluster without a partition has one side.
 
-use super::finding::MANAGER;
-use super::survey::Survey;
+use super::survey::{MANAGER, Survey};
 use crate::ring::MemberState;
 use crate::types::{Health, NodeId};
 use crate::wire::client::ClusterStatus;

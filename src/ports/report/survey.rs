@@ -8,23 +8,22 @@
 //! Only a status reply names its sender. A [`RollCall`] uses that to find out which member is really there;
 //! [`Roster::presumed`] guesses instead, and saves a round trip.
 
-use super::certificates::{self, denial, refused_by_us};
-use super::finding::Dial;
 use crate::access::admin::{AccessReply, AccessRequest, Report};
 pub use crate::client::listing::Page;
 use crate::client::{Answer, Call, Outcome, Target};
-use crate::limits::PREPARED_OVERDUE_MS;
 use crate::ring::Table;
 use crate::text::host_of;
 use crate::types::{Epoch, Key, NodeId, SectorId, WallMs};
 use crate::wire::client::{
     ClientReply, ClientRequest, ClusterStatus, DataReply, DataResult, Figures, HintStatus, InDoubt,
-    NodeStatus, ProcessFigures, RepairStatus, SectorLoad, TransactionCall, TransactionReply, TransferStatus,
-    v1,
+    NodeStatus, ProcessFigures, RepairStatus, SectorLoad, TransferStatus, v1,
 };
 use crate::wire::{SelfReport, decode_table};
 use core::net::SocketAddr;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The manager's id as an observer.
+pub(super) const MANAGER: NodeId = NodeId(0);
 
 /// Timeout for a reply from a node or the manager: ample for a healthy process, and a short wait for a hung one.
 pub const REPLY_TIMEOUT_MS: u32 = 1000;
@@ -256,7 +255,7 @@ pub struct RollCall {
     pub present: Roster,
     /// Members at whose address another node replied, and that node's id (0 if it has not joined yet).
     pub replaced: BTreeMap<NodeId, NodeId>,
-    statuses: Replies<ClusterStatus>,
+    pub(super) statuses: Replies<ClusterStatus>,
 }
 
 impl RollCall {
@@ -305,14 +304,6 @@ pub struct Survey {
     pub prepared: Prepared,
 }
 
-/// When a survey lists the prepared transactions, which takes a scan of the cluster.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Listing {
-    Always,
-    /// Only if a node reports one that is a finding.
-    IfOverdue,
-}
-
 /// The prepared transactions; `None` if the cluster did not list them. By default there are none.
 #[derive(Debug)]
 pub struct Prepared(pub(crate) Option<Vec<InDoubt>>);
@@ -323,66 +314,12 @@ impl Default for Prepared {
     }
 }
 
-impl Survey {
-    /// Collects the replies of the nodes. The caller adds their reports, the manager's view and the transactions.
-    pub fn new(
-        status: ClusterStatus,
-        table: Option<Table>,
-        roll_call: RollCall,
-        hints: Replies<Vec<HintStatus>>,
-    ) -> Self {
-        let RollCall { statuses, replaced, .. } = roll_call;
-        let causes = |read: fn(&str) -> Option<String>| {
-            statuses.iter().filter_map(|(&node, reply)| Some((node, read(reply.as_ref().err()?)?))).collect()
-        };
-        Self {
-            shut_out: causes(refused_by_us),
-            denials: causes(denial),
-            status,
-            table,
-            views: successes(statuses),
-            replaced,
-            hints: successes(hints),
-            ..Self::default()
-        }
-    }
-
-    /// The nodes that have reported, and that the manager does not hear. They are asked for their [`process`].
-    pub fn unheard(&self) -> Roster {
-        let manager = self.manager.iter().flatten().flat_map(|status| &status.nodes);
-        let unheard = |node| manager.clone().any(|row| row.node == node && !row.health.is_up());
-        Roster::all(&self.status).only(|node| matches!(self.reports.get(&node), Some(Ok(_))) && unheard(node))
-    }
-
-    /// Reads their replies, which complete the evidence on who is shut out.
-    pub fn read_dials(&mut self, processes: Replies<Box<ProcessFigures>>) {
-        let dial = |(node, process): (NodeId, Box<ProcessFigures>)| {
-            (node, Dial { addr: process.manager, trouble: process.manager_trouble })
-        };
-        self.dials = successes(processes).into_iter().map(dial).collect();
-        certificates::find_shut_out(self);
-    }
-
-    /// The call that lists the prepared transactions, if the cluster can have any and they are wanted.
-    pub fn call_for_prepared(&self, listing: Listing) -> Option<Call> {
-        let has_strong = self.table.as_ref()?.keyspaces.keys().any(|id| id.is_strong());
-        let is_wanted = listing == Listing::Always
-            || answered(&self.reports)
-                .any(|(_, report)| report.condition.prepared_age_ms > PREPARED_OVERDUE_MS);
-        TransactionCall::List.call("").ok().filter(|_| has_strong && self.status.serving && is_wanted)
-    }
-
-    /// Reads the outcome of that call.
-    pub fn read_prepared(&mut self, outcome: Outcome) {
-        self.prepared = match outcome.and_then(|answer| answer.transaction()) {
-            Ok(TransactionReply::Listed(prepared)) => Prepared(Some(prepared)),
-            Ok(_) | Err(_) => Prepared(None),
-        };
-    }
-}
-
-fn successes<T>(replies: Replies<T>) -> BTreeMap<NodeId, T> {
-    replies.into_iter().filter_map(|(node, reply)| Some((node, reply.ok()?))).collect()
+/// Where a node looks for the manager.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Dial {
+    pub(super) addr: String,
+    /// Its last error there; empty while it is connected.
+    pub(super) trouble: String,
 }
 
 #[cfg(test)]

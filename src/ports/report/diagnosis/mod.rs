@@ -1,10 +1,10 @@
 //! Derives findings from a survey: first the keys that are refused, then the causes.
 
 use super::certificates;
-use super::finding::{Debt, Finding, Holdup, MANAGER, Sight, WaitsFor};
+use super::finding::{Debt, Finding, Holdup, Sight, WaitsFor};
 use super::service::{Side, sides};
 use super::standing::joined;
-use super::survey::{Replies, Survey, answered};
+use super::survey::{MANAGER, Replies, Survey, answered};
 use crate::limits::{CLOCK_OFFSET_MS_MAX, PREPARED_OVERDUE_MS};
 use crate::ring::{MemberState, Sector, Slot, Table};
 use crate::types::{Health, NodeId, Room};

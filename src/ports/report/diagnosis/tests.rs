@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::report::checkup::Checkup;
-use crate::report::finding::Dial;
+use crate::report::survey::Dial;
 use crate::ring::{Keyspace, KeyspaceSettings, Member};
 use crate::types::{ClusterId, DiskUuid, Epoch, Incarnation, KeyspaceId, SectorId};
 use crate::wire::client::HintStatus;

@@ -6,14 +6,12 @@ mod advice;
 mod text;
 
 use super::service::{Keys, Side};
+use super::survey::{Dial, MANAGER};
 use crate::access::certs::Concern;
 use crate::types::{Health, NodeId, Room};
 use crate::wire::client::InDoubt;
 use std::collections::{BTreeMap, BTreeSet};
 pub(super) use text::describe;
-
-/// The manager's id as an observer.
-pub(super) const MANAGER: NodeId = NodeId(0);
 
 /// One problem of the cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -82,14 +80,6 @@ pub enum Finding {
     Overloaded { node: NodeId, refused: u32 },
     /// Prepared transactions have waited too long for their decision.
     InDoubt { overdue: usize, oldest: InDoubt },
-}
-
-/// Where a node looks for the manager.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Dial {
-    pub(super) addr: String,
-    /// Its last error there; empty while it is connected.
-    pub(super) trouble: String,
 }
 
 /// Why dead keys are not reaped.

@@ -1,0 +1,133 @@
+//! The order of a health survey's questions. It says what to ask next; `cli` and `gateway` only ask.
+//!
+//! ```text
+//! roll call -> hints -> reports -> postures -> the manager -> where unheard nodes dial -> prepared transactions
+//! ```
+
+use super::certificates::{denial, find_shut_out, refused_by_us};
+use super::survey::{self, Dial, MANAGER, Prepared, Question, Replies, RollCall, Roster, Survey, answered};
+use crate::access::admin::Report;
+use crate::client::{Call, Outcome};
+use crate::limits::PREPARED_OVERDUE_MS;
+use crate::ring::Table;
+use crate::types::NodeId;
+use crate::wire::client::{ClusterStatus, ProcessFigures, TransactionCall, TransactionReply};
+use std::collections::BTreeMap;
+
+/// What to ask next, and how the survey continues with the answer.
+pub enum Step {
+    /// Calls to nodes, made concurrently. Their outcomes come in the same order.
+    Nodes(Vec<Call>, Then<Vec<Outcome>>),
+    /// The manager, which the caller has to find: a client may know only nodes.
+    Manager(Then<FromManager>),
+    /// The call that lists the prepared transactions. It has no outcome if the caller may not make it.
+    Prepared(Box<Call>, Then<Option<Outcome>>),
+    Done(Box<Survey>),
+}
+
+type Then<T> = Box<dyn FnOnce(T) -> Step + Send>;
+
+/// The manager's replies to [`survey::status`] and [`survey::posture`]; `None` for one that was not asked for.
+pub struct FromManager {
+    pub status: Option<Result<ClusterStatus, String>>,
+    pub posture: Option<Result<Report, String>>,
+}
+
+/// When a survey lists the prepared transactions, which takes a scan of the cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Listing {
+    Always,
+    /// Only if a node reports one that is a finding.
+    IfOverdue,
+}
+
+/// Begins a survey of the nodes that one server knows.
+pub fn begin(status: ClusterStatus, table: Option<Table>, listing: Listing) -> Step {
+    let all = Roster::all(&status);
+    ask(all.clone(), survey::status, move |_, statuses| {
+        let RollCall { present, replaced, statuses } = RollCall::new(all, statuses);
+        let causes = |read: fn(&str) -> Option<String>| {
+            statuses.iter().filter_map(|(&node, reply)| Some((node, read(reply.as_ref().err()?)?))).collect()
+        };
+        let (shut_out, denials, views) = (causes(refused_by_us), causes(denial), successes(statuses));
+        ask_present(
+            present,
+            Survey { status, table, views, replaced, shut_out, denials, ..Survey::default() },
+            listing,
+        )
+    })
+}
+
+fn ask_present(present: Roster, survey: Survey, listing: Listing) -> Step {
+    ask(present, survey::hints, move |present, hints| {
+        ask(present, survey::self_report, move |present, reports| {
+            ask(present, survey::posture, move |_, postures| {
+                ask_manager(Survey { hints: successes(hints), reports, postures, ..survey }, listing)
+            })
+        })
+    })
+}
+
+fn ask_manager(mut survey: Survey, listing: Listing) -> Step {
+    Step::Manager(Box::new(move |manager| {
+        survey.manager = manager.status;
+        survey.postures.extend(manager.posture.map(|posture| (MANAGER, posture)));
+        ask_dials(survey, listing)
+    }))
+}
+
+/// Asks the nodes that have reported, and that the manager does not hear, where they look for it. That completes the
+/// evidence on who is shut out.
+fn ask_dials(mut survey: Survey, listing: Listing) -> Step {
+    let rows = survey.manager.iter().flatten().flat_map(|status| &status.nodes);
+    let is_unheard = |node| rows.clone().any(|row| row.node == node && !row.health.is_up());
+    let has_reported = |node| matches!(survey.reports.get(&node), Some(Ok(_)));
+    let unheard = Roster::all(&survey.status).only(|node| has_reported(node) && is_unheard(node));
+    ask(unheard, survey::process, move |_, processes| {
+        let dial = |(node, process): (NodeId, Box<ProcessFigures>)| {
+            (node, Dial { addr: process.manager, trouble: process.manager_trouble })
+        };
+        survey.dials = successes(processes).into_iter().map(dial).collect();
+        find_shut_out(&mut survey);
+        ask_prepared(survey, listing)
+    })
+}
+
+/// Lists the prepared transactions, if the cluster can have any and they are wanted.
+fn ask_prepared(survey: Survey, listing: Listing) -> Step {
+    let has_strong =
+        survey.table.as_ref().is_some_and(|table| table.keyspaces.keys().any(|id| id.is_strong()));
+    let is_wanted = listing == Listing::Always
+        || answered(&survey.reports)
+            .any(|(_, report)| report.condition.prepared_age_ms > PREPARED_OVERDUE_MS);
+    let call =
+        TransactionCall::List.call("").ok().filter(|_| has_strong && survey.status.serving && is_wanted);
+    let Some(call) = call else { return Step::Done(Box::new(survey)) };
+    let read = |outcome: Option<Outcome>| {
+        let prepared = match outcome.map(|outcome| outcome?.transaction()) {
+            Some(Ok(TransactionReply::Listed(prepared))) => Prepared(Some(prepared)),
+            Some(_) | None => Prepared(None),
+        };
+        Step::Done(Box::new(Survey { prepared, ..survey }))
+    };
+    Step::Prepared(Box::new(call), Box::new(read))
+}
+
+/// One round. It continues with the nodes that have replied, and with the replies.
+fn ask<T: Send + 'static>(
+    mut roster: Roster,
+    question: fn() -> Question<T>,
+    then: impl FnOnce(Roster, Replies<T>) -> Step + Send + 'static,
+) -> Step {
+    let (calls, round) = roster.ask(|_| question());
+    let read = move |outcomes| {
+        let replies = round.finish(outcomes);
+        roster.skip_silent(&replies);
+        then(roster, replies)
+    };
+    Step::Nodes(calls, Box::new(read))
+}
+
+fn successes<T>(replies: Replies<T>) -> BTreeMap<NodeId, T> {
+    replies.into_iter().filter_map(|(node, reply)| Some((node, reply.ok()?))).collect()
+}
