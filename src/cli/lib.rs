@@ -5,10 +5,10 @@
 //!
 //! | module | owns |
 //! |---|---|
-//! | `commands` | the table of commands: names, options, argument parsers, help texts |
+//! | `commands` | the table of commands: names, options, help texts, and parsers that choose the handler |
 //! | `parse`, `arguments`, `options` | turning a command line into a `Command` |
 //! | `help`, `complete`, `suggest` | help and man pages; Tab; "did you mean" |
-//! | `execute` | dispatch of a `Command` |
+//! | `execute` | a `Command`, and running it |
 //! | `keys` | put, get, keys, del, siblings, trace, and the commands of strong keyspaces |
 //! | `files` | import, export, and their formats |
 //! | `transaction` | mput, mget --all, txn and its syntax, tx |
@@ -69,9 +69,9 @@ use crate::client::{ErrorKind, Store};
 use crate::secret::Secret;
 use crate::shell::config::{Choice, Config};
 use crate::shell::console;
-use execute::execute;
+use execute::{Command, Contact, Runs, execute};
 use exit::{CommandResult, Exit, Failure, exit_of, tell};
-use options::{Command, Globals};
+use options::{Globals, Program};
 use parse::{Parsed, parse};
 use screen::Screen;
 use std::ffi::{OsStr, OsString};
@@ -126,7 +126,7 @@ fn texts(args: &[OsString]) -> Result<Vec<String>, Failure> {
     let texts: Vec<String> = args.iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
     let Some(at) = args.iter().position(|arg| arg.to_str().is_none()) else { return Ok(texts) };
     if let Ok(Parsed::Run(_, command)) = parse(&texts, &Globals::default())
-        && matches!(*command, Command::Lock(locked) if args.len() - at <= locked.command.len())
+        && matches!(command.runs, Runs::Program(Program::Lock(locked)) if args.len() - at <= locked.command.len())
     {
         return Ok(texts);
     }
@@ -158,49 +158,46 @@ fn run(args: &[String], out: &mut dyn Write) -> CommandResult {
             console::show(help::text(Screen::stderr(), None)?);
             Err(Failure::new(Exit::Usage, ""))
         }
-        Parsed::Run(globals, command) => start(&config, &globals, &command, out),
+        Parsed::Run(globals, command) => start(&config, &globals, *command, out),
     }
 }
 
 /// Runs a command outside the interactive shell, where it may take over the terminal.
-fn start(config: &Config, globals: &Globals, command: &Command, out: &mut dyn Write) -> CommandResult {
-    match command {
-        Command::Dev(options) => return dev::run(globals, options, out),
-        Command::Completions(script) => return Ok(out.write_all(script.as_bytes())?),
-        Command::Manual(dir) => return help::man::run(out, dir.as_deref()),
-        Command::Ready(asked) => return cluster::ready::run(globals.format, out, asked),
-        Command::Import(asked) if asked.is_dry_run => {
-            return files::import::dry_run(out, globals.format, asked);
+fn start(config: &Config, globals: &Globals, command: Command, out: &mut dyn Write) -> CommandResult {
+    match command.runs {
+        Runs::OnStore(_) => {
+            let mut store = connect(config, globals, command.contact)?;
+            execute(&mut store, globals, out, command)?;
+            Ok(store.close()?)
         }
-        Command::Certs(action) if !certs::needs_login(action) => {
-            return certs::run(None, globals, out, action);
+        Runs::Alone(run) => run(globals, out),
+        Runs::Program(Program::Shell(vocabulary)) => {
+            repl::run(connect(config, globals, command.contact)?, globals, out, vocabulary, None)
         }
-        Command::Lock(locked) if !lock::is_holder() => return lock::supervise(locked),
-        Command::Lock(locked) => {
+        Runs::Program(Program::Dev(options)) => dev::run(globals, &options, out),
+        Runs::Program(Program::Completions(script)) => Ok(out.write_all(script.as_bytes())?),
+        Runs::Program(Program::Manual(dir)) => help::man::run(out, dir.as_deref()),
+        Runs::Program(Program::Lock(locked)) if !lock::is_holder() => lock::supervise(&locked),
+        Runs::Program(Program::Lock(locked)) => {
             let holder = lock::Holder::new()?;
-            log_in(config, &globals.login)?;
-            let mut store = interrupt::open_store(globals.store.clone())?;
-            meet(&mut store)?;
-            let held = holder.hold(&mut store, locked);
-            return held
-                .map_err(|failure| ask::name_keyspace(&mut store, &[&globals.store.keyspace], failure));
+            let mut store = connect(config, globals, command.contact)?;
+            let held = holder.hold(&mut store, &locked);
+            held.map_err(|failure| ask::name_keyspace(&mut store, &[&globals.store.keyspace], failure))
         }
-        _ => {}
     }
+}
+
+/// Logs in, and opens the store.
+fn connect(config: &Config, globals: &Globals, contact: Contact) -> Result<Store, Failure> {
     log_in(config, &globals.login)?;
     let mut store = interrupt::open_store(globals.store.clone())?;
-    if matches!(command, Command::Certs(options::CertsAction::Invite(_))) {
+    if contact == Contact::Patiently {
         wait_for_start(&mut store)?;
     }
-    // A watch outlasts a cluster that does not answer.
-    if *command != Command::HealthWatch {
+    if contact != Contact::Never {
         meet(&mut store)?;
     }
-    if let Command::Shell(vocabulary) = command {
-        return repl::run(store, globals, out, *vocabulary, None);
-    }
-    execute(&mut store, globals, out, command)?;
-    Ok(store.close()?)
+    Ok(store)
 }
 
 /// Chooses the credentials of this process, and asks for the password if it is configured nowhere.

@@ -1,23 +1,23 @@
 //! `whoami`, `user`, `token` and `security`: sends their requests, and waits until the nodes have confirmed a change.
 
 mod password;
-mod security;
-mod tokens;
+pub(super) mod security;
+pub(super) mod tokens;
 mod unready;
-mod users;
+pub(super) mod users;
 
 pub(super) use security::postures;
 
 use super::exit::{CommandResult, Exit, Failure};
 use super::interrupt;
-use super::options::{AccessAction, Format};
+use super::options::Format;
 use super::output::{object, print_json};
 use crate::client::{Store, Target};
 use crate::limits::access::{ACCESS_CONFIRM_MS, ACCESS_ROLL_CALL_MS};
 use crate::redis::run::Database;
 use crate::shell::console::say;
 use crate::types::NodeId;
-use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Change, Link, Refusal, Standing};
+use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Change, Link, Refusal, Standing, UserEdit};
 use gtstore_cluster::access::{Pattern, Version};
 use gtstore_net::random;
 use serde_json::{Map, Value};
@@ -28,45 +28,28 @@ use std::time::{Duration, Instant};
 /// Pause between two questions to a manager that waits for its nodes.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
 
-/// Runs a command about access.
-pub(super) fn run(
+/// Sends a change as it is. `done` has the words for its success.
+pub(super) fn apply(
     store: &mut Store,
     format: Format,
     out: &mut dyn Write,
-    action: &AccessAction,
+    asked: Change,
+    done: &str,
 ) -> CommandResult {
-    warn_of_missing_keyspaces(store, action);
-    match action {
-        AccessAction::WhoAmI => users::whoami(store, format, out),
-        AccessAction::AddUser { name, edit, password } => {
-            users::add(store, format, out, (name, edit), *password)
-        }
-        AccessAction::Password { name, password } => {
-            users::passwd(store, format, out, name.as_deref(), *password)
-        }
-        AccessAction::ListUsers => users::list(store, format, out),
-        AccessAction::CreateToken { user, note, lifetime_ms } => {
-            tokens::create(store, format, out, (user.as_deref(), note), *lifetime_ms)
-        }
-        AccessAction::ListTokens => tokens::list(store, format, out),
-        AccessAction::Status => security::status(store, format, out),
-        AccessAction::Close { allows_plain, is_forced, yes } => {
-            security::close(store, format, out, *allows_plain, (*is_forced, *yes))
-        }
-        AccessAction::Open { yes } => security::open(store, format, out, *yes),
-        AccessAction::Change(asked, done) => change(store, asked.clone())?.print(out, format, done),
+    match &asked {
+        Change::SetUser { edit, .. } => warn_of_missing_keyspaces(store, keyspaces_in(edit)),
+        Change::Audit(names) => warn_of_missing_keyspaces(store, names.iter().map(String::as_str).collect()),
+        _ => {}
     }
+    change(store, asked)?.print(out, format, done)
+}
+
+fn keyspaces_in(edit: &UserEdit) -> BTreeSet<&str> {
+    edit.read.iter().chain(&edit.write).flatten().filter_map(Pattern::keyspace).collect()
 }
 
 /// Rights and the audit may name a keyspace that is created later, but more often its name is misspelt.
-fn warn_of_missing_keyspaces(store: &mut Store, action: &AccessAction) {
-    let mut names: BTreeSet<&str> = match action {
-        AccessAction::AddUser { edit, .. } | AccessAction::Change(Change::SetUser { edit, .. }, _) => {
-            edit.read.iter().chain(&edit.write).flatten().filter_map(Pattern::keyspace).collect()
-        }
-        AccessAction::Change(Change::Audit(keyspaces), _) => keyspaces.iter().map(String::as_str).collect(),
-        _ => return,
-    };
+fn warn_of_missing_keyspaces(store: &mut Store, mut names: BTreeSet<&str>) {
     names.retain(|name| !matches!(Database::named(name), Database::Numbered(_)));
     let Some(Ok(table)) = (!names.is_empty()).then(|| store.table(Target::Manager)) else { return };
     for name in names.into_iter().filter(|name| table.keyspace(name).is_none()) {

@@ -30,7 +30,7 @@ struct Row {
 }
 
 /// `security status`.
-pub(super) fn status(store: &mut Store, format: Format, out: &mut dyn Write) -> CommandResult {
+pub(crate) fn status(store: &mut Store, format: Format, out: &mut dyn Write) -> CommandResult {
     let standing = standing(store)?;
     let rows = rows(&standing, &postures(store)?);
     let clients = Clients::ask(store)?;
@@ -57,7 +57,7 @@ pub(super) fn status(store: &mut Store, format: Format, out: &mut dyn Write) -> 
 }
 
 /// `security close`.
-pub(super) fn close(
+pub(crate) fn close(
     store: &mut Store,
     format: Format,
     out: &mut dyn Write,
@@ -95,7 +95,7 @@ pub(super) fn close(
 }
 
 /// `security open`.
-pub(super) fn open(store: &mut Store, format: Format, out: &mut dyn Write, yes: bool) -> CommandResult {
+pub(crate) fn open(store: &mut Store, format: Format, out: &mut dyn Write, yes: bool) -> CommandResult {
     terminal::confirm("Let anybody who reaches a port read, write and change the cluster?", yes)?;
     change(store, Change::Open)?.print(out, format, "the cluster is mixed: it lets anybody in")
 }

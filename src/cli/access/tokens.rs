@@ -14,7 +14,7 @@ use serde_json::Value;
 use std::io::Write;
 
 /// `token create [USER]`. Standard output has the token alone, so that a script can capture it.
-pub(super) fn create(
+pub(crate) fn create(
     store: &mut Store,
     format: Format,
     out: &mut dyn Write,
@@ -41,7 +41,7 @@ pub(super) fn create(
 }
 
 /// `token list`.
-pub(super) fn list(store: &mut Store, format: Format, out: &mut dyn Write) -> CommandResult {
+pub(crate) fn list(store: &mut Store, format: Format, out: &mut dyn Write) -> CommandResult {
     let reply = ask(store, &Target::Manager, &AccessRequest::Tokens)?;
     let AccessReply::Tokens(tokens) = reply else { return Err(unexpected()) };
     if format == Format::Json {

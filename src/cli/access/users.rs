@@ -15,13 +15,14 @@ use std::io::Write;
 const HEADINGS: [&str; 7] = ["User", "Password", "Roles", "Requests/s", "Bytes/s", "Read", "Write"];
 
 /// `user add NAME`.
-pub(super) fn add(
+pub(crate) fn add(
     store: &mut Store,
     format: Format,
     out: &mut dyn Write,
     (name, edit): (&str, &UserEdit),
     password: PasswordSource,
 ) -> CommandResult {
+    super::warn_of_missing_keyspaces(store, super::keyspaces_in(edit));
     let mut user = User::new(random_bits()?, name, Rights::default());
     edit.apply(&mut user);
     user.password = new_hash(password, &format!("Password for {name} (empty for none): "))?;
@@ -35,7 +36,7 @@ pub(super) fn add(
 }
 
 /// `user passwd [NAME]`.
-pub(super) fn passwd(
+pub(crate) fn passwd(
     store: &mut Store,
     format: Format,
     out: &mut dyn Write,
@@ -63,7 +64,7 @@ pub(super) fn passwd(
 }
 
 /// `user list`.
-pub(super) fn list(store: &mut Store, format: Format, out: &mut dyn Write) -> CommandResult {
+pub(crate) fn list(store: &mut Store, format: Format, out: &mut dyn Write) -> CommandResult {
     let reply = ask(store, &Target::Manager, &AccessRequest::Users)?;
     let AccessReply::Users(mut users) = reply else { return Err(unexpected()) };
     users.sort_by(|a, b| a.name.cmp(&b.name));
@@ -74,7 +75,7 @@ pub(super) fn list(store: &mut Store, format: Format, out: &mut dyn Write) -> Co
 }
 
 /// `whoami`.
-pub(super) fn whoami(store: &mut Store, format: Format, out: &mut dyn Write) -> CommandResult {
+pub(crate) fn whoami(store: &mut Store, format: Format, out: &mut dyn Write) -> CommandResult {
     let CallerInfo { user, proved_by, is_encrypted } = caller(store)?;
     let tls = if is_encrypted { "over TLS" } else { "without TLS" };
     match (format, user) {

@@ -18,7 +18,7 @@ use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 /// `certs init DIR`.
-pub(super) fn init(
+pub(crate) fn init(
     out: &mut dyn Write,
     format: Format,
     dir: &str,
@@ -55,7 +55,7 @@ pub(super) fn init(
 }
 
 /// `certs join [DIR]`.
-pub(super) fn join(
+pub(crate) fn join(
     out: &mut dyn Write,
     format: Format,
     dir: Option<&str>,
@@ -132,7 +132,7 @@ fn usual_folder(invitation: &Invitation) -> Result<PathBuf, Failure> {
 }
 
 /// `certs renew DIR`.
-pub(super) fn renew(out: &mut dyn Write, globals: &Globals, dir: &str) -> CommandResult {
+pub(crate) fn renew(out: &mut dyn Write, globals: &Globals, dir: &str) -> CommandResult {
     let authorities = || certs::read_certificates(&locate(Path::new(dir), CA_FILE)).map_err(failed);
     let before = authorities()?;
     let certificate = certs::renew(Path::new(dir), &globals.store.addrs).map_err(failed)?;
@@ -146,7 +146,7 @@ pub(super) fn renew(out: &mut dyn Write, globals: &Globals, dir: &str) -> Comman
 }
 
 /// `certs show DIR|FILE`.
-pub(super) fn show(out: &mut dyn Write, format: Format, path: &str) -> CommandResult {
+pub(crate) fn show(out: &mut dyn Write, format: Format, path: &str) -> CommandResult {
     let path = Path::new(path);
     let mut files = [CERT_FILE, CA_FILE].map(|file| locate(path, file)).to_vec();
     files.retain(|file| file.exists());

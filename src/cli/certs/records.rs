@@ -46,7 +46,7 @@ struct Record {
 }
 
 /// `certs invite`. Standard output has the invitation alone, so that a script can capture it.
-pub(super) fn invite(
+pub(crate) fn invite(
     store: &mut Store,
     out: &mut dyn Write,
     format: Format,
@@ -132,13 +132,13 @@ fn managers(store: &mut Store) -> Vec<String> {
 }
 
 /// `certs list`.
-pub(super) fn list(store: &mut Store, out: &mut dyn Write, format: Format) -> CommandResult {
+pub(crate) fn list(store: &mut Store, out: &mut dyn Write, format: Format) -> CommandResult {
     let records = records(ask(store, CertsRequest::List)?);
     print(out, format, &records, &ask_names(store, Target::Manager))
 }
 
 /// `certs renew`. A server has renewed once it is seen to use another certificate, not when the manager has signed one.
-pub(super) fn renew(store: &mut Store, out: &mut dyn Write, format: Format) -> CommandResult {
+pub(crate) fn renew(store: &mut Store, out: &mut dyn Write, format: Format) -> CommandResult {
     let mut old = in_use(store)?;
     let mut reply = ask(store, CertsRequest::Renew)?;
     let (mut fewest, mut progress) = (usize::MAX, Instant::now());
@@ -181,7 +181,7 @@ fn in_use(store: &mut Store) -> Result<BTreeMap<Holder, Fingerprint>, Failure> {
 }
 
 /// `certs revoke NAME|ID|PATH`.
-pub(super) fn revoke(store: &mut Store, out: &mut dyn Write, format: Format, which: &str) -> CommandResult {
+pub(crate) fn revoke(store: &mut Store, out: &mut dyn Write, format: Format, which: &str) -> CommandResult {
     let id = find(&records(ask(store, CertsRequest::List)?), which)?;
     let (reply, version) = change(store, CertsRequest::Revoke(id))?;
     let mut revoked = records(reply);

@@ -6,11 +6,10 @@
 use super::heat;
 use super::plan::{Outlook, print};
 use super::replace::{answering, certificate_note, confirm_loss, evicted_by, losses};
-use super::transfers;
 use crate::cli::ask::{ask_certain_names, ask_names, ask_table_of};
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::interrupt;
-use crate::cli::options::{Balance, ClusterAction, Format, Globals, Named, Typed};
+use crate::cli::options::{Balance, Format, Globals, Named, Typed};
 use crate::client::{ErrorKind, Store, Target};
 use crate::report::names::Names;
 use crate::report::survey::Replies;
@@ -28,36 +27,24 @@ use std::time::{Duration, Instant};
 const VERDICT_WITHIN: Duration = Duration::from_secs(6);
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
 
-/// `cluster ...`.
-pub(crate) fn run(
+/// `cluster plan`, which stages a rebalance first if one is asked for.
+pub(crate) fn plan(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
-    action: &ClusterAction,
+    bytes_per_second: Option<u64>,
+    balance: Option<Balance>,
 ) -> CommandResult {
-    match action {
-        ClusterAction::Stage { changes, applies, yes } => {
-            stage_all(store, globals, out, changes, (*applies, *yes))
+    match balance {
+        None => {}
+        Some(Balance::Count) => stage_one(store, Change::Balance { load: 0 })?,
+        Some(Balance::Load) => {
+            let loads = heat::measure(store)?;
+            command(store, ClusterCommand::Balance { loads })?;
         }
-        ClusterAction::Plan { bytes_per_second, balance } => {
-            match balance {
-                None => {}
-                Some(Balance::Count) => stage_one(store, Change::Balance { load: 0 })?,
-                Some(Balance::Load) => {
-                    let loads = heat::measure(store)?;
-                    command(store, ClusterCommand::Balance { loads })?;
-                }
-            }
-            let mut outlook = look(store)?;
-            outlook.bytes_per_second = *bytes_per_second;
-            print(out, globals.format, &outlook, |out, outlook| write!(out, "{}", outlook.text()))
-        }
-        ClusterAction::Apply { epoch, yes } => apply(store, globals, out, *epoch, *yes),
-        ClusterAction::Revert => revert(store, globals, out),
-        ClusterAction::Cancel => cancel(store, globals, out),
-        ClusterAction::Transfers { watches: false } => transfers::transfers(store, globals, out),
-        ClusterAction::Transfers { watches: true } => transfers::watch(store, globals, out),
     }
+    let outlook = Outlook { bytes_per_second, ..look(store)? };
+    print(out, globals.format, &outlook, |out, outlook| write!(out, "{}", outlook.text()))
 }
 
 /// Fetches the staged changes, their effect, and any obstacle to applying them.
@@ -174,7 +161,8 @@ fn stage_one(store: &mut Store, change: Change) -> Result<(), Failure> {
     command(store, ClusterCommand::Stage(change)).map(drop)
 }
 
-fn stage_all(
+/// Stages changes. With `applies` it also applies them, and with `yes` it does not ask before last copies are dropped.
+pub(crate) fn stage_all(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
@@ -256,7 +244,7 @@ fn is_of_one(staged: &[Change], before: &[Change], changes: &[Change]) -> bool {
     staged.iter().all(|change| changes.contains(change) && !before.contains(change))
 }
 
-fn apply(
+pub(crate) fn apply(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
@@ -284,7 +272,7 @@ fn print_applied(out: &mut dyn Write, format: Format, outlook: Outlook) -> Comma
     })
 }
 
-fn revert(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
+pub(crate) fn revert(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
     let staged = look(store)?.plan.staged.len();
     command(store, ClusterCommand::Revert)?;
     print(out, globals.format, &look(store)?, |out, _| match staged {
@@ -294,7 +282,7 @@ fn revert(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandR
     })
 }
 
-fn cancel(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
+pub(crate) fn cancel(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
     let before = ask_table_of(store, Target::Manager)?;
     command(store, ClusterCommand::Cancel)?;
     let after = ask_table_of(store, Target::Manager)?;

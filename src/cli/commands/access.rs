@@ -1,14 +1,18 @@
 //! Commands for users, tokens and the mode: table entries, argument parsers and help texts.
 
 use super::{Opt, Spec, YES, flag, value};
+use crate::cli::access::{self, security, tokens, users};
 use crate::cli::arguments::Arguments;
-use crate::cli::exit::Failure;
-use crate::cli::options::{AccessAction, Command, PasswordSource};
+use crate::cli::execute::Command;
+use crate::cli::exit::{CommandResult, Failure};
+use crate::cli::options::{Format, PasswordSource};
+use crate::client::Store;
 use crate::limits::access::{PATTERNS_MAX, TOKEN_NOTE_BYTES_MAX};
 use crate::limits::{KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX};
 use crate::shell::args;
 use gtstore_cluster::access::User;
 use gtstore_cluster::access::admin::{Change, UserEdit};
+use std::io::Write;
 use std::str::FromStr;
 
 const READ: Opt = value("read");
@@ -27,7 +31,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "",
         summary: "your user and its rights",
         options: &[],
-        parse: |given| bare(given, AccessAction::WhoAmI),
+        parse: |given| bare(given, users::whoami),
         help: WHOAMI_HELP,
     },
     Spec {
@@ -43,7 +47,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "",
         summary: "the users and their rights",
         options: &[],
-        parse: |given| bare(given, AccessAction::ListUsers),
+        parse: |given| bare(given, users::list),
         help: USER_HELP,
     },
     Spec {
@@ -85,7 +89,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "",
         summary: "the tokens and when they expire",
         options: &[],
-        parse: |given| bare(given, AccessAction::ListTokens),
+        parse: |given| bare(given, tokens::list),
         help: TOKEN_HELP,
     },
     Spec {
@@ -101,7 +105,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "",
         summary: "whether the cluster is secure, node by node",
         options: &[],
-        parse: |given| bare(given, AccessAction::Status),
+        parse: |given| bare(given, security::status),
         help: SECURITY_HELP,
     },
     Spec {
@@ -109,16 +113,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "",
         summary: "require TLS and a login from now on",
         options: &[flag("allow-plain"), flag("force"), YES],
-        parse: |given| {
-            bare(
-                given,
-                AccessAction::Close {
-                    allows_plain: given.has("allow-plain"),
-                    is_forced: given.has("force"),
-                    yes: given.has("yes"),
-                },
-            )
-        },
+        parse: close,
         help: SECURITY_HELP,
     },
     Spec {
@@ -126,7 +121,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "",
         summary: "let anybody in again, after a question",
         options: &[YES],
-        parse: |given| bare(given, AccessAction::Open { yes: given.has("yes") }),
+        parse: open,
         help: SECURITY_HELP,
     },
     Spec {
@@ -139,12 +134,31 @@ pub(super) const COMMANDS: &[Spec] = &[
     },
 ];
 
-fn bare(given: &Arguments<'_>, action: AccessAction) -> Result<Command, Failure> {
-    given.none().map(|()| Command::Access(Box::new(action)))
+/// A report without arguments.
+fn bare(
+    given: &Arguments<'_>,
+    run: fn(&mut Store, Format, &mut dyn Write) -> CommandResult,
+) -> Result<Command, Failure> {
+    given.none().map(|()| Command::report(move |store, globals, out| run(store, globals.format, out)))
 }
 
 fn change(change: Change, done: String) -> Command {
-    Command::Access(Box::new(AccessAction::Change(change, done)))
+    Command::change(move |store, globals, out| access::apply(store, globals.format, out, change, &done))
+}
+
+fn close(given: &Arguments<'_>) -> Result<Command, Failure> {
+    given.none()?;
+    let (allows_plain, is_forced, yes) = (given.has("allow-plain"), given.has("force"), given.has("yes"));
+    Ok(Command::change(move |store, globals, out| {
+        security::close(store, globals.format, out, allows_plain, (is_forced, yes))
+    }))
+}
+
+fn open(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let yes = given.has("yes");
+    given
+        .none()
+        .map(|()| Command::change(move |store, globals, out| security::open(store, globals.format, out, yes)))
 }
 
 /// Requires a user's name as the only positional argument.
@@ -160,7 +174,9 @@ fn optional_name(given: &Arguments<'_>) -> Result<Option<String>, Failure> {
 
 fn add(given: &Arguments<'_>) -> Result<Command, Failure> {
     let (name, edit, password) = (name(given)?, edit(given)?, password(given)?);
-    Ok(Command::Access(Box::new(AccessAction::AddUser { name, edit, password })))
+    Ok(Command::change(move |store, globals, out| {
+        users::add(store, globals.format, out, (&name, &edit), password)
+    }))
 }
 
 fn set(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -175,7 +191,9 @@ fn set(given: &Arguments<'_>) -> Result<Command, Failure> {
 
 fn passwd(given: &Arguments<'_>) -> Result<Command, Failure> {
     let (name, password) = (optional_name(given)?, password(given)?);
-    Ok(Command::Access(Box::new(AccessAction::Password { name, password })))
+    Ok(Command::change(move |store, globals, out| {
+        users::passwd(store, globals.format, out, name.as_deref(), password)
+    }))
 }
 
 fn password(given: &Arguments<'_>) -> Result<PasswordSource, Failure> {
@@ -244,7 +262,9 @@ fn create_token(given: &Arguments<'_>) -> Result<Command, Failure> {
         Some(_) => given.span_ms("expires")?,
         None => Some(TOKEN_LIFETIME_MS_DEFAULT),
     };
-    Ok(Command::Access(Box::new(AccessAction::CreateToken { user, note, lifetime_ms })))
+    Ok(Command::data(move |store, globals, out| {
+        tokens::create(store, globals.format, out, (user.as_deref(), &note), lifetime_ms)
+    }))
 }
 
 fn revoke_token(given: &Arguments<'_>) -> Result<Command, Failure> {

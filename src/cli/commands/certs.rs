@@ -2,8 +2,10 @@
 
 use super::{Spec, YES, flag, value};
 use crate::cli::arguments::Arguments;
+use crate::cli::certs::{folders, records};
+use crate::cli::execute::{Command, Contact, Prints, Stdin};
 use crate::cli::exit::Failure;
-use crate::cli::options::{CertsAction, Command, Invite};
+use crate::cli::options::Invite;
 use crate::limits::certs::{
     AUTHORITY_VALID_MS, COMMON_NAME_BYTES_MAX, HOSTS_MAX, INVITATION_MS, INVITED_NODES_MAX, MEMBER_VALID_MS,
     USER_VALID_MS, VALID_MS_MIN,
@@ -18,10 +20,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "DIR",
         summary: "make a CA for a new manager",
         options: &[value("host"), flag("admin")],
-        parse: |given| {
-            let [dir] = given.exactly()?;
-            Ok(Command::Certs(CertsAction::Init { dir, hosts: hosts(given)?, admin: given.has("admin") }))
-        },
+        parse: init,
         help: CERTS_HELP,
     },
     Spec {
@@ -37,13 +36,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "[DIR]",
         summary: "get a certificate with an invitation",
         options: &[value("at"), YES],
-        parse: |given| {
-            Ok(Command::Certs(CertsAction::Join {
-                dir: at_most_one(given)?,
-                at: at(given)?,
-                yes: given.has("yes"),
-            }))
-        },
+        parse: join,
         help: CERTS_HELP,
     },
     Spec {
@@ -51,7 +44,11 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "",
         summary: "certificates, invitations and revocations",
         options: &[],
-        parse: |given| given.none().map(|()| Command::Certs(CertsAction::List)),
+        parse: |given| {
+            given
+                .none()
+                .map(|()| Command::report(|store, globals, out| records::list(store, out, globals.format)))
+        },
         help: CERTS_HELP,
     },
     Spec {
@@ -59,9 +56,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "[DIR]",
         summary: "renew those of all servers, or that in DIR",
         options: &[],
-        parse: |given| {
-            Ok(Command::Certs(at_most_one(given)?.map_or(CertsAction::RenewAll, CertsAction::Renew)))
-        },
+        parse: renew,
         help: CERTS_HELP,
     },
     Spec {
@@ -69,7 +64,13 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "NAME|ID|PATH",
         summary: "shut a certificate out, at once and for good",
         options: &[],
-        parse: |given| given.exactly().map(|[which]| Command::Certs(CertsAction::Revoke(which))),
+        parse: |given| {
+            given.exactly().map(|[which]| {
+                Command::change(move |store, globals, out| {
+                    records::revoke(store, out, globals.format, &which)
+                })
+            })
+        },
         help: CERTS_HELP,
     },
     Spec {
@@ -77,10 +78,36 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "DIR|FILE",
         summary: "show certificates and when they expire",
         options: &[],
-        parse: |given| given.exactly().map(|[path]| Command::Certs(CertsAction::Show(path))),
+        parse: |given| {
+            given.exactly().map(|[path]| {
+                Command::alone(Prints::Data, move |globals, out| folders::show(out, globals.format, &path))
+            })
+        },
         help: CERTS_HELP,
     },
 ];
+
+fn init(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let ([dir], hosts, admin) = (given.exactly()?, hosts(given)?, given.has("admin"));
+    Ok(Command::alone(Prints::Report, move |globals, out| {
+        folders::init(out, globals.format, &dir, &hosts, admin)
+    }))
+}
+
+fn join(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let (dir, at, yes) = (at_most_one(given)?, at(given)?, given.has("yes"));
+    let command = Command::alone(Prints::Report, move |globals, out| {
+        folders::join(out, globals.format, dir.as_deref(), at.as_deref(), yes)
+    });
+    Ok(Command { stdin: Stdin::Data, ..command })
+}
+
+fn renew(given: &Arguments<'_>) -> Result<Command, Failure> {
+    Ok(match at_most_one(given)? {
+        Some(dir) => Command::alone(Prints::Report, move |globals, out| folders::renew(out, globals, &dir)),
+        None => Command::change(|store, globals, out| records::renew(store, out, globals.format)),
+    })
+}
 
 fn invite(given: &Arguments<'_>) -> Result<Command, Failure> {
     let [kind, name] = given.exactly()?;
@@ -109,7 +136,10 @@ fn invite(given: &Arguments<'_>) -> Result<Command, Failure> {
         return wrong("--host is for nodes: a user's certificate has no host names");
     }
     let within_ms = given.span_ms("expires")?.unwrap_or(INVITATION_MS);
-    Ok(Command::Certs(CertsAction::Invite(Invite { terms, nodes, within_ms, at: at(given)? })))
+    let asked = Invite { terms, nodes, within_ms, at: at(given)? };
+    let command =
+        Command::data(move |store, globals, out| records::invite(store, out, globals.format, &asked));
+    Ok(Command { contact: Contact::Patiently, ..command })
 }
 
 fn at_most_one(given: &Arguments<'_>) -> Result<Option<String>, Failure> {

@@ -2,9 +2,11 @@
 
 use super::{ESCAPED, KEYSPACE, Spec, flag, value};
 use crate::cli::arguments::Arguments;
-use crate::cli::cluster::ready::NODE_HTTP_PORT;
+use crate::cli::cluster::ready::{self, NODE_HTTP_PORT};
+use crate::cli::cluster::{dump, health, heat, hints, repair, ring, status};
+use crate::cli::execute::{Command, Contact, Prints};
 use crate::cli::exit::Failure;
-use crate::cli::options::{Command, Ready, Repair};
+use crate::cli::options::{Ready, Repair};
 use crate::limits::KEY_BYTES_MAX;
 use crate::shell::args::with_default_port;
 
@@ -14,7 +16,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "",
         summary: "one row per node: is it up, what does it hold",
         options: &[],
-        parse: |given| given.none().map(|()| Command::Status),
+        parse: |given| given.none().map(|()| Command::report(status::status)),
         help: STATUS_HELP,
     },
     Spec {
@@ -22,7 +24,9 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "[--heat]",
         summary: "each node's share of sectors and keys",
         options: &[flag("heat")],
-        parse: |given| given.none().map(|()| if given.has("heat") { Command::Heat } else { Command::Ring }),
+        parse: |given| {
+            given.none().map(|()| Command::report(if given.has("heat") { heat::heat } else { ring::ring }))
+        },
         help: RING_HELP,
     },
     Spec {
@@ -30,9 +34,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "[--watch]",
         summary: "check the cluster and list its problems",
         options: &[flag("watch")],
-        parse: |given| {
-            given.none().map(|()| if given.has("watch") { Command::HealthWatch } else { Command::Health })
-        },
+        parse: health,
         help: HEALTH_HELP,
     },
     Spec {
@@ -48,7 +50,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "",
         summary: "the hints for unreachable nodes, by holder",
         options: &[],
-        parse: |given| given.none().map(|()| Command::Hints),
+        parse: |given| given.none().map(|()| Command::report(hints::hints)),
         help: HINTS_HELP,
     },
     Spec {
@@ -77,6 +79,14 @@ pub(super) const COMMANDS: &[Spec] = &[
     },
 ];
 
+fn health(given: &Arguments<'_>) -> Result<Command, Failure> {
+    given.none()?;
+    Ok(match given.has("watch") {
+        true => Command { contact: Contact::Never, ..Command::report(health::watch) },
+        false => Command { prints: Prints::Verdict, ..Command::report(health::health) },
+    })
+}
+
 fn ready(given: &Arguments<'_>) -> Result<Command, Failure> {
     let addr = match given.words {
         [] => None,
@@ -88,13 +98,15 @@ fn ready(given: &Arguments<'_>) -> Result<Command, Failure> {
         }
         [..] => return Err(given.wrong()),
     };
-    Ok(Command::Ready(Ready { addr, wait_ms: given.span_ms("wait")?.unwrap_or(0) }))
+    let asked = Ready { addr, wait_ms: given.span_ms("wait")?.unwrap_or(0) };
+    Ok(Command::alone(Prints::Report, move |globals, out| ready::run(globals.format, out, &asked)))
 }
 
 fn repair(given: &Arguments<'_>) -> Result<Command, Failure> {
     given.none()?;
     let sector = given.value("sector", "a sector's number")?;
-    Ok(Command::Repair(Repair { sector, waits: !given.has("no-wait") }))
+    let asked = Repair { sector, waits: !given.has("no-wait") };
+    Ok(Command::change(move |store, globals, out| repair::repair(store, globals, out, asked)))
 }
 
 fn owners(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -103,12 +115,15 @@ fn owners(given: &Arguments<'_>) -> Result<Command, Failure> {
         let text = format!("a key has 1 to {KEY_BYTES_MAX} bytes, not {}", key.len());
         return Err(Failure::usage_of("owners", &text));
     }
-    Ok(Command::Owners { key })
+    Ok(Command::report(move |store, globals, out| ring::owners(store, globals, out, &key)))
 }
 
 fn dump(given: &Arguments<'_>) -> Result<Command, Failure> {
     given.none()?;
-    Ok(Command::Dump { node: given.value("node", "a node's number")? })
+    Ok(match given.value("node", "a node's number")? {
+        None => Command::report(dump::dump_table),
+        Some(node) => Command::data(move |store, globals, out| dump::dump_node(store, globals, out, node)),
+    })
 }
 
 const STATUS_HELP: &str = "\

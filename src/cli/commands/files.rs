@@ -2,8 +2,10 @@
 
 use super::{KEYSPACE, Opt, R, STRICT, Spec, TTL, W, flag, value};
 use crate::cli::arguments::Arguments;
+use crate::cli::execute::{Command, Prints, Stdin};
 use crate::cli::exit::Failure;
-use crate::cli::options::{Choices, Command, Export, FileFormat, Import};
+use crate::cli::files::{export, import};
+use crate::cli::options::{Choices, Export, FileFormat, Import};
 
 const FORMAT: Opt = value("format");
 const QUIET: Opt = flag("quiet").or("q");
@@ -61,12 +63,17 @@ fn import(given: &Arguments<'_>) -> Result<Command, Failure> {
     if choices.separator.is_some() && matches!(choices.format, Some(FileFormat::Tabs | FileFormat::RawTabs)) {
         return Err(Failure::usage_of("import", "--separator goes with --format csv, or with no --format"));
     }
-    Ok(Command::Import(Import {
-        files,
-        choices,
-        is_dry_run: given.has("dry-run"),
-        is_quiet: given.has("quiet"),
-    }))
+    let stdin = if files.iter().any(|file| file == "-") { Stdin::Data } else { Stdin::Nothing };
+    let asked = Import { files, choices, is_dry_run: given.has("dry-run"), is_quiet: given.has("quiet") };
+    let command = match asked.is_dry_run {
+        true => {
+            Command::alone(Prints::Data, move |globals, out| import::dry_run(out, globals.format, &asked))
+        }
+        false => {
+            Command::change(move |store, globals, out| import::import(store, out, globals.format, &asked))
+        }
+    };
+    Ok(Command { stdin, ..command })
 }
 
 fn separator(text: &str) -> Result<u8, Failure> {
@@ -81,13 +88,8 @@ fn export(given: &Arguments<'_>) -> Result<Command, Failure> {
     let [file] = given.exactly()?;
     let format = given.value("format", "jsonl, json-array, tsv or csv")?;
     let prefix = given.text("prefix").unwrap_or_default();
-    Ok(Command::Export(Export {
-        file,
-        format,
-        prefix,
-        is_raw: given.has("raw"),
-        is_quiet: given.has("quiet"),
-    }))
+    let asked = Export { file, format, prefix, is_raw: given.has("raw"), is_quiet: given.has("quiet") };
+    Ok(Command::data(move |store, globals, out| export::export(store, out, globals.format, &asked)))
 }
 
 const IMPORT_HELP: &str = "\

@@ -3,9 +3,12 @@
 use super::strong::{condition, when};
 use super::{ESCAPED, IF_VERSION, KEYSPACE, Opt, R, STRICT, Spec, TTL, W, YES, flag, value};
 use crate::cli::arguments::Arguments;
+use crate::cli::execute::{Command, Stdin};
 use crate::cli::exit::Failure;
-use crate::cli::options::{Choice, Command};
-use crate::client::{Action, Erasure, Key};
+use crate::cli::keys::{self, delete, erase, list, siblings, strong, trace};
+use crate::cli::options::Choice;
+use crate::cli::transaction;
+use crate::client::{self, Action, Erasure, Key};
 
 const CONTEXT: Opt = value("context");
 
@@ -74,7 +77,11 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "KEY",
         summary: "the concurrent versions of a key, and their context",
         options: &[KEYSPACE, ESCAPED, STRICT, R],
-        parse: |given| given.only_key().map(|key| Command::Siblings { key }),
+        parse: |given| {
+            given.only_key().map(|key| {
+                Command::report(move |store, globals, out| siblings::siblings(store, globals, out, &key))
+            })
+        },
         help: SIBLINGS_HELP,
     },
     Spec {
@@ -101,7 +108,11 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "KEY",
         summary: "read a key and show what each node did",
         options: &[KEYSPACE, ESCAPED, STRICT, R],
-        parse: |given| given.only_key().map(|key| Command::TraceGet { key }),
+        parse: |given| {
+            given
+                .only_key()
+                .map(|key| Command::report(move |store, globals, out| trace::get(store, globals, out, &key)))
+        },
         help: TRACE_HELP,
     },
     Spec {
@@ -109,7 +120,13 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "KEY VALUE",
         summary: "write a key and show what each node did",
         options: &[KEYSPACE, ESCAPED, STRICT, W, TTL, CONTEXT],
-        parse: |given| given.key_and().map(|(key, [value])| Command::TracePut { key, value }),
+        parse: |given| {
+            given.key_and().map(|(key, [value])| {
+                Command::write(key, move |store, globals, out, key| {
+                    trace::put(store, globals, out, key, &value)
+                })
+            })
+        },
         help: TRACE_HELP,
     },
 ];
@@ -128,7 +145,11 @@ pub(super) const SHORT_FORMS: &[Spec] = &[
         usage: "KEY",
         summary: "get, printing: KEY, VALUE, server3",
         options: &[KEYSPACE, ESCAPED, STRICT, R, value("get")],
-        parse: |given| given.only_key().map(|key| Command::ShortGet { key }),
+        parse: |given| {
+            given.only_key().map(|key| {
+                Command::data(move |store, globals, out| keys::short_get(store, globals, out, &key))
+            })
+        },
         help: GET_HELP,
     },
 ];
@@ -142,11 +163,19 @@ fn put(given: &Arguments<'_>) -> Result<Command, Failure> {
         }
         return given.key_and().map(|(key, [value])| match condition {
             Some(condition) => when(key, condition, Action::Put(value.into())),
-            None => Command::Put { key, value },
+            None => Command::write(key, move |store, globals, out, key| {
+                keys::put(store, globals, out, key, value.into_bytes())
+            }),
         });
     };
     let key = Arguments { usage: "KEY --file PATH", ..*given }.only_key()?;
-    Ok(Command::PutFile { key, path, condition })
+    let stdin = if path == "-" { Stdin::Data } else { Stdin::Nothing };
+    let command = Command::write(key, move |store, globals, out, key| {
+        let value = keys::read_value(&path)?;
+        let Some(condition) = condition else { return keys::put(store, globals, out, key, value) };
+        strong::run(store, globals, out, key, &client::Command::new(condition, Action::Put(value.into())))
+    });
+    Ok(Command { stdin, ..command })
 }
 
 fn get(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -154,36 +183,47 @@ fn get(given: &Arguments<'_>) -> Result<Command, Failure> {
         return Err(Failure::usage_of("get", "'get' takes one key; 'mget' takes several"));
     }
     given.at_most_one(&["local", "r"])?;
-    Ok(Command::Get { key: given.only_key()?, is_local: given.has("local"), file: given.text("file") })
+    let (key, is_local, file) = (given.only_key()?, given.has("local"), given.text("file"));
+    Ok(Command::data(move |store, globals, out| {
+        keys::get(store, globals, out, &key, is_local, file.as_deref())
+    }))
 }
 
 fn mget(given: &Arguments<'_>) -> Result<Command, Failure> {
     let keys = given.keys()?;
     given.at_most_one(&["all", "r"])?;
-    Ok(if given.has("all") { Command::GetAll { keys } } else { Command::GetMany { keys } })
+    let get = if given.has("all") { transaction::get_all } else { keys::get_many };
+    Ok(Command::data(move |store, globals, out| get(store, globals, out, &keys)))
 }
 
 fn keys(given: &Arguments<'_>) -> Result<Command, Failure> {
     let prefix = if given.words.is_empty() { Key::new() } else { given.only_key()? };
-    Ok(Command::Keys { prefix })
+    Ok(Command::data(move |store, globals, out| list::keys(store, globals, out, &prefix)))
 }
 
 fn del(given: &Arguments<'_>) -> Result<Command, Failure> {
     given.at_most_one(&["prefix", "all", "must-exist", "if-version", "context"])?;
     let wrong = |text| Err(Failure::usage_of("del", text));
     let yes = given.has("yes");
+    let by_prefix = |prefix: Key| {
+        Command::change(move |store, globals, out| delete::by_prefix(store, globals, out, &prefix, yes))
+    };
     match (given.words, given.text("prefix").as_deref(), given.has("all"), condition(given)?) {
         // An empty prefix is more likely an unset variable than meant.
         ([], Some(""), ..) => wrong("--prefix is empty; to delete every key of the keyspace, use --all"),
-        ([], Some(prefix), ..) => Ok(Command::DeletePrefix { prefix: given.key(prefix), yes }),
-        ([], None, true, _) => Ok(Command::DeletePrefix { prefix: Key::new(), yes }),
+        ([], Some(prefix), ..) => Ok(by_prefix(given.key(prefix))),
+        ([], None, true, _) => Ok(by_prefix(Key::new())),
         (_, Some(_), ..) | (_, _, true, _) => wrong("name keys, or use --prefix or --all, but not both"),
         ([key], _, _, Some(condition)) => Ok(when(given.key(key), condition, Action::Delete)),
-        ([key], _, _, None) => Ok(Command::Delete { key: given.key(key) }),
+        ([key], _, _, None) => Ok(Command::write(given.key(key), |store, globals, out, key| {
+            delete::one(store, globals, out, key)
+        })),
         ([_, _, ..], _, _, condition) if condition.is_some() || given.has("context") => {
             wrong("--context, --must-exist and --if-version are about one key")
         }
-        ([..], ..) => Ok(Command::DeleteMany { keys: given.keys()? }),
+        ([..], ..) => given
+            .keys()
+            .map(|keys| Command::change(move |store, globals, out| delete::many(store, globals, out, &keys))),
     }
 }
 
@@ -196,17 +236,22 @@ fn erase(given: &Arguments<'_>) -> Result<Command, Failure> {
         }
         None => Erasure::keys(given.keys()?),
     };
-    Ok(Command::Erase { erasure, yes: given.has("yes") })
+    let yes = given.has("yes");
+    Ok(Command::report(move |store, globals, out| erase::erase(store, globals, out, &erasure, yes)))
 }
 
 fn short_put(given: &Arguments<'_>) -> Result<Command, Failure> {
     let value = given.text("val").ok_or_else(|| Failure::usage("--put KEY goes with --val VALUE"))?;
-    given.only_key().map(|key| Command::ShortPut { key, value })
+    Ok(Command::write(given.only_key()?, move |store, globals, out, key| {
+        keys::short_put(store, globals, out, key, &value)
+    }))
 }
 
 fn resolve(given: &Arguments<'_>) -> Result<Command, Failure> {
-    let key = given.only_key()?;
-    Ok(Command::Resolve { key, choice: choice(given)? })
+    let (key, choice) = (given.only_key()?, choice(given)?);
+    Ok(Command::write(key, move |store, globals, out, key| {
+        siblings::resolve(store, globals, out, key, &choice)
+    }))
 }
 
 /// Requires exactly one of `--keep`, `--value`, `--latest` and `--delete`.
@@ -426,3 +471,21 @@ asker's clock, from its start), and the versions it holds or stored. A version i
 node.incarnation:write; it is never used twice. No such key: 3, as of get. When the request
 fails, the steps known are shown all the same; with nobody reached there are none.
 ";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::parse::tests::read;
+
+    #[test]
+    fn a_key_is_resolved_in_just_one_way() {
+        let choice = |line| read(line, choice);
+        assert_eq!(choice("resolve k --keep 2"), Choice::KeepNumber(2));
+        assert_eq!(choice("resolve --keep 2.1:7 k"), Choice::KeepDot("2.1:7".to_owned()));
+        assert_eq!(choice("resolve k --value v"), Choice::Value("v".to_owned()));
+        assert_eq!(
+            (choice("resolve k --latest"), choice("resolve k --delete")),
+            (Choice::Latest, Choice::Delete)
+        );
+    }
+}

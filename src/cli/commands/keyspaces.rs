@@ -1,12 +1,13 @@
 //! Commands for keyspaces: table entries, argument parsers and help texts.
 
-use super::{Opt, R, Spec, W, YES, flag, letter, value};
+use super::{N, Opt, R, Spec, W, YES, flag, value};
 use crate::cli::arguments::Arguments;
+use crate::cli::cluster::keyspace;
+use crate::cli::execute::Command;
 use crate::cli::exit::Failure;
-use crate::cli::options::Command;
 use crate::ring::{Durability, SettingsChoice};
 
-const SETTINGS: &[Opt] = &[letter("n"), R, W, value("conflict"), value("durability"), flag("strong")];
+const SETTINGS: &[Opt] = &[N, R, W, value("conflict"), value("durability"), flag("strong")];
 
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {
@@ -22,7 +23,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "",
         summary: "the keyspaces and their settings",
         options: &[],
-        parse: |given| given.none().map(|()| Command::KeyspaceList),
+        parse: |given| given.none().map(|()| Command::report(keyspace::list)),
         help: KEYSPACE_HELP,
     },
     Spec {
@@ -38,7 +39,11 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "NAME NEW",
         summary: "give it another name; its keys stay",
         options: &[],
-        parse: |given| given.exactly().map(|[name, new]| Command::KeyspaceRename { name, new }),
+        parse: |given| {
+            given.exactly().map(|[name, new]| {
+                Command::change(move |store, globals, out| keyspace::rename(store, globals, out, &name, &new))
+            })
+        },
         help: KEYSPACE_HELP,
     },
     Spec {
@@ -46,7 +51,10 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "NAME",
         summary: "delete it with all its keys, after a question",
         options: &[YES],
-        parse: |given| given.exactly().map(|[name]| Command::KeyspaceDelete { name, yes: given.has("yes") }),
+        parse: |given| {
+            let ([name], yes) = (given.exactly()?, given.has("yes"));
+            Ok(Command::change(move |store, globals, out| keyspace::delete(store, globals, out, &name, yes)))
+        },
         help: KEYSPACE_HELP,
     },
 ];
@@ -59,7 +67,7 @@ fn create(given: &Arguments<'_>) -> Result<Command, Failure> {
             "a strong keyspace needs the disk: --durability sync or os",
         ));
     }
-    Ok(Command::KeyspaceCreate { name, choice })
+    Ok(Command::change(move |store, globals, out| keyspace::create(store, globals, out, &name, choice)))
 }
 
 fn set(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -67,7 +75,7 @@ fn set(given: &Arguments<'_>) -> Result<Command, Failure> {
     if choice == SettingsChoice::default() {
         return Err(Failure::usage_of("keyspace", "say what to change: --r, --w or --durability"));
     }
-    Ok(Command::KeyspaceSet { name, choice })
+    Ok(Command::change(move |store, globals, out| keyspace::set(store, globals, out, &name, choice)))
 }
 
 /// R and W are checked against N later, since N comes from the cluster.
@@ -116,3 +124,17 @@ code 6.
 is free at once, and the nodes give the disk space back in the background: that of a strong
 keyspace once its transactions have ended. 'default' can be neither renamed nor deleted.
 ";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::parse::tests::read;
+    use crate::ring::Conflict;
+
+    #[test]
+    fn settings_are_read_with_one_dash_or_two() {
+        let new = read("keyspace create c --n 3 --r=2 -w 1 --conflict siblings --durability os", choice);
+        assert_eq!((new.n, new.r, new.w), (Some(3), Some(2), Some(1)));
+        assert_eq!((new.conflict, new.durability), (Some(Conflict::Siblings), Some(Durability::Os)));
+    }
+}

@@ -2,8 +2,10 @@
 
 use super::{Spec, YES, flag, value};
 use crate::cli::arguments::Arguments;
+use crate::cli::cluster::{membership, query, transfers};
+use crate::cli::execute::{Command, Prints};
 use crate::cli::exit::Failure;
-use crate::cli::options::{ClusterAction, Command, Named, Typed};
+use crate::cli::options::{Named, Typed};
 use crate::shell::args;
 use crate::types::{Epoch, SectorId};
 
@@ -13,7 +15,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "NODE...",
         summary: "give sectors to waiting nodes",
         options: &[flag("apply")],
-        parse: |given| for_each_node(given, Typed::Join),
+        parse: |given| stage(given, for_each_node(given, Typed::Join)?),
         help: JOIN_HELP,
     },
     Spec {
@@ -21,7 +23,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "NODE...",
         summary: "have nodes hand over their data and leave",
         options: &[flag("apply")],
-        parse: |given| for_each_node(given, Typed::Leave),
+        parse: |given| stage(given, for_each_node(given, Typed::Leave)?),
         help: LEAVE_HELP,
     },
     Spec {
@@ -29,7 +31,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "DEAD [NEW]",
         summary: "rebuild a dead node's copies elsewhere",
         options: &[flag("apply"), YES],
-        parse: replace,
+        parse: |given| stage(given, replace(given)?),
         help: REPLACE_HELP,
     },
     Spec {
@@ -37,7 +39,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "NODE FIRST LAST",
         summary: "give a range of sectors to a node",
         options: &[flag("apply")],
-        parse: move_sectors,
+        parse: |given| stage(given, move_sectors(given)?),
         help: MOVE_HELP,
     },
     Spec {
@@ -45,7 +47,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "NODE W",
         summary: "change a node's share of the data",
         options: &[flag("apply")],
-        parse: weight,
+        parse: |given| stage(given, weight(given)?),
         help: WEIGHT_HELP,
     },
     Spec {
@@ -69,7 +71,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "",
         summary: "discard the staged changes",
         options: &[],
-        parse: |given| given.none().map(|()| Command::Cluster(ClusterAction::Revert)),
+        parse: |given| given.none().map(|()| Command::change(membership::revert)),
         help: REVERT_HELP,
     },
     Spec {
@@ -77,7 +79,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "",
         summary: "cancel the moves in progress",
         options: &[],
-        parse: |given| given.none().map(|()| Command::Cluster(ClusterAction::Cancel)),
+        parse: |given| given.none().map(|()| Command::change(membership::cancel)),
         help: CANCEL_HELP,
     },
     Spec {
@@ -86,7 +88,10 @@ pub(super) const COMMANDS: &[Spec] = &[
         summary: "progress and speed of the moves",
         options: &[flag("watch")],
         parse: |given| {
-            given.none().map(|()| Command::Cluster(ClusterAction::Transfers { watches: given.has("watch") }))
+            given.none().map(|()| match given.has("watch") {
+                true => Command::change(transfers::watch),
+                false => Command::report(transfers::transfers),
+            })
         },
         help: TRANSFERS_HELP,
     },
@@ -95,43 +100,49 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "",
         summary: "the sectors that each node owns, and those that are moving",
         options: &[],
-        parse: |given| given.none().map(|()| Command::Query),
+        parse: |given| given.none().map(|()| Command::report(query::query)),
         help: QUERY_HELP,
     },
 ];
 
-fn stage(given: &Arguments<'_>, changes: Vec<Typed>) -> Command {
-    Command::Cluster(ClusterAction::Stage { changes, applies: given.has("apply"), yes: given.has("yes") })
+fn stage(given: &Arguments<'_>, changes: Vec<Typed>) -> Result<Command, Failure> {
+    let (applies, yes) = (given.has("apply"), given.has("yes"));
+    Ok(Command::change(move |store, globals, out| {
+        membership::stage_all(store, globals, out, &changes, (applies, yes))
+    }))
 }
 
-fn for_each_node(given: &Arguments<'_>, change: fn(Named) -> Typed) -> Result<Command, Failure> {
-    let changes = given.some()?.iter().map(|word| node(word).map(change));
-    Ok(stage(given, changes.collect::<Result<_, _>>()?))
+fn for_each_node(given: &Arguments<'_>, change: fn(Named) -> Typed) -> Result<Vec<Typed>, Failure> {
+    given.some()?.iter().map(|word| node(word).map(change)).collect()
 }
 
-fn replace(given: &Arguments<'_>) -> Result<Command, Failure> {
+fn replace(given: &Arguments<'_>) -> Result<Vec<Typed>, Failure> {
     let (dead, by) = match given.words {
         [dead] => (node(dead)?, None),
         [dead, by] => (node(dead)?, Some(node(by)?)),
         [..] => return Err(given.wrong()),
     };
-    Ok(stage(given, vec![Typed::Replace { dead, by }]))
+    Ok(vec![Typed::Replace { dead, by }])
 }
 
-fn move_sectors(given: &Arguments<'_>) -> Result<Command, Failure> {
+fn move_sectors(given: &Arguments<'_>) -> Result<Vec<Typed>, Failure> {
     let [to, first, last] = given.exactly()?;
-    Ok(stage(given, vec![Typed::Move { to: node(&to)?, first: sector(&first)?, last: sector(&last)? }]))
+    Ok(vec![Typed::Move { to: node(&to)?, first: sector(&first)?, last: sector(&last)? }])
 }
 
-fn weight(given: &Arguments<'_>) -> Result<Command, Failure> {
+fn weight(given: &Arguments<'_>) -> Result<Vec<Typed>, Failure> {
     let [of, weight] = given.exactly()?;
-    Ok(stage(given, vec![Typed::Weight { node: node(&of)?, weight: share(&weight)? }]))
+    Ok(vec![Typed::Weight { node: node(&of)?, weight: share(&weight)? }])
 }
 
 fn plan(given: &Arguments<'_>) -> Result<Command, Failure> {
     given.none()?;
     let balance = given.value("balance", "load or count")?;
-    Ok(Command::Cluster(ClusterAction::Plan { bytes_per_second: bytes_per_second(given)?, balance }))
+    let (rate, prints) =
+        (bytes_per_second(given)?, if balance.is_some() { Prints::Change } else { Prints::Report });
+    let command =
+        Command::report(move |store, globals, out| membership::plan(store, globals, out, rate, balance));
+    Ok(Command { prints, ..command })
 }
 
 fn apply(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -139,7 +150,8 @@ fn apply(given: &Arguments<'_>) -> Result<Command, Failure> {
     let [] = given.exactly()?;
     let epoch = given.value("epoch", "the number that 'gtstore cluster plan' shows")?;
     let epoch = Epoch(epoch.ok_or_else(|| given.wrong())?);
-    Ok(Command::Cluster(ClusterAction::Apply { epoch, yes: given.has("yes") }))
+    let yes = given.has("yes");
+    Ok(Command::change(move |store, globals, out| membership::apply(store, globals, out, epoch, yes)))
 }
 
 fn node(word: &str) -> Result<Named, Failure> {
@@ -347,3 +359,28 @@ cut short; the whole is in -o plain (node: number, address, state, sectors, rang
 from, to, sectors, ranges) and -o json (epoch, nodes[id, addr, state, sectors, ranges],
 moves[from, to, ranges]).
 ";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::parse::tests::read;
+    use crate::types::NodeId;
+
+    #[test]
+    fn changes_name_nodes_by_number_or_address() {
+        let (node, addr) = (Named::Id(NodeId(4)), Named::Addr("n5:7401".to_owned()));
+        let joins = [Typed::Join(node.clone()), Typed::Join(addr.clone())];
+        assert_eq!(read("cluster join 4 n5:7401", |given| for_each_node(given, Typed::Join)), joins);
+        let replaced = |by| [Typed::Replace { dead: node.clone(), by }];
+        assert_eq!(read("cluster replace 4", replace), replaced(None));
+        assert_eq!(read("cluster --apply replace 4 n5:7401", replace), replaced(Some(addr)));
+        let moved = Typed::Move { to: node.clone(), first: SectorId(0), last: SectorId(7) };
+        assert_eq!(read("cluster move 4 0 7", move_sectors), [moved]);
+        assert_eq!(read("cluster weight 4 0", weight), [Typed::Weight { node, weight: 0 }]);
+    }
+
+    #[test]
+    fn a_rate_has_a_unit() {
+        assert_eq!(read("cluster plan --bytes-per-second 50MiB", bytes_per_second), Some(50 << 20));
+    }
+}

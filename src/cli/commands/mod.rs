@@ -1,6 +1,6 @@
 //! The table of commands. Parsing, the check for misplaced options, help, man pages and completion read it.
 //!
-//! A new command needs a [`Spec`] in one of the sections, a variant of [`Command`], and an arm in `execute`.
+//! A new command is a [`Spec`] in one of the sections. Its parser returns a [`Command`] that calls its handler.
 
 mod access;
 mod certs;
@@ -13,14 +13,16 @@ mod strong;
 mod tools;
 mod transactions;
 mod trying;
+mod unknown;
 
 pub(super) use membership::CLUSTER_HELP;
 pub(super) use strong::lock_without_dashes;
 pub(super) use trying::{PROCESS_COMMANDS, PROCESSES};
+pub(super) use unknown::unknown;
 
 use super::arguments::Arguments;
+use super::execute::Command;
 use super::exit::Failure;
-use super::options::Command;
 
 /// All commands, under the headings of `gtstore help`.
 pub(super) const COMMANDS: [(&str, &[Spec]); 12] = [
@@ -56,6 +58,7 @@ const YES: Opt = flag("yes").or("y");
 const STRICT: Opt = flag("strict");
 const TTL: Opt = value("ttl");
 const IF_VERSION: Opt = value("if-version");
+pub(super) const N: Opt = letter("n");
 const R: Opt = letter("r");
 const W: Opt = letter("w");
 

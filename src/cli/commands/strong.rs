@@ -2,8 +2,10 @@
 
 use super::{ESCAPED, IF_VERSION, KEYSPACE, Spec, TTL, flag, value};
 use crate::cli::arguments::Arguments;
+use crate::cli::execute::Command;
 use crate::cli::exit::Failure;
-use crate::cli::options::{Command, Locked};
+use crate::cli::keys::strong;
+use crate::cli::options::{Locked, Program};
 use crate::client::{self, Action, Condition, Key};
 use crate::shell::args::span_ms;
 use std::time::Duration;
@@ -78,7 +80,8 @@ pub(super) fn condition(given: &Arguments<'_>) -> Result<Option<Condition>, Fail
 }
 
 pub(super) fn when(key: Key, condition: Condition, action: Action) -> Command {
-    Command::Strong { key, command: client::Command::new(condition, action) }
+    let command = client::Command::new(condition, action);
+    Command::write(key, move |store, globals, out, key| strong::run(store, globals, out, key, &command))
 }
 
 fn always(key: Key, action: Action) -> Command {
@@ -125,12 +128,12 @@ fn lock(given: &Arguments<'_>) -> Result<Command, Failure> {
     }
     given.at_most_one(&["wait", "no-wait"])?;
     let usual_wait = if given.has("no-wait") { Duration::ZERO } else { Duration::MAX };
-    Ok(Command::Lock(Locked {
+    Ok(Command::program(Program::Lock(Locked {
         name: name.clone(),
         lease: given.span_ms("lease")?.map_or(LEASE_DEFAULT, Duration::from_millis),
         wait: given.span_ms("wait")?.map_or(usual_wait, Duration::from_millis),
         command: command.to_vec(),
-    }))
+    })))
 }
 
 const CAS_HELP: &str = "\

@@ -5,8 +5,9 @@
 
 use super::Spec;
 use crate::cli::arguments::Arguments;
+use crate::cli::execute::Command;
 use crate::cli::exit::Failure;
-use crate::cli::options::Command;
+use crate::cli::options::Program;
 
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {
@@ -23,7 +24,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         summary: "print the man page, or write all pages to DIR",
         options: &[],
         parse: |given| match given.words {
-            [] | [_] => Ok(Command::Manual(given.words.first().cloned())),
+            [] | [_] => Ok(Command::program(Program::Manual(given.words.first().cloned()))),
             [..] => Err(given.wrong()),
         },
         help: MAN_HELP,
@@ -33,9 +34,9 @@ pub(super) const COMMANDS: &[Spec] = &[
 fn completions(given: &Arguments<'_>) -> Result<Command, Failure> {
     let [shell] = given.exactly()?;
     match shell.as_str() {
-        "bash" => Ok(Command::Completions(BASH)),
-        "zsh" => Ok(Command::Completions(ZSH)),
-        "fish" => Ok(Command::Completions(FISH)),
+        "bash" => Ok(Command::program(Program::Completions(BASH))),
+        "zsh" => Ok(Command::program(Program::Completions(ZSH))),
+        "fish" => Ok(Command::program(Program::Completions(FISH))),
         _ => Err(given.wrong()),
     }
 }

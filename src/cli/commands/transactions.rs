@@ -2,9 +2,11 @@
 
 use super::{ESCAPED, KEYSPACE, Spec, TTL, flag};
 use crate::cli::arguments::Arguments;
+use crate::cli::execute::{Command, Stdin};
 use crate::cli::exit::Failure;
-use crate::cli::options::{Command, Source};
+use crate::cli::options::Source;
 use crate::cli::transaction::syntax::is_transaction;
+use crate::cli::transaction::{self, prepared};
 
 /// The digits of an id that must be given. With fewer, a prefix might well fit another transaction than was meant.
 const ID_DIGITS: std::ops::RangeInclusive<usize> = 4..=32;
@@ -31,7 +33,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "",
         summary: "the prepared transactions that wait for a decision",
         options: &[],
-        parse: |given| given.none().map(|()| Command::ListPrepared),
+        parse: |given| given.none().map(|()| Command::report(prepared::list)),
         help: TX_HELP,
     },
     Spec {
@@ -59,7 +61,8 @@ fn mput(given: &Arguments<'_>) -> Result<Command, Failure> {
             "the last key has no value: mput takes KEY VALUE KEY VALUE ...",
         ));
     };
-    Ok(Command::PutAll { pairs: pairs.iter().map(|[key, value]| (given.key(key), value.clone())).collect() })
+    let pairs: Vec<_> = pairs.iter().map(|[key, value]| (given.key(key), value.clone())).collect();
+    Ok(Command::change(move |store, globals, out| transaction::put_all(store, globals, out, &pairs)))
 }
 
 fn txn(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -73,7 +76,11 @@ fn txn(given: &Arguments<'_>) -> Result<Command, Failure> {
             return Err(Failure::usage_of("txn", text));
         }
     };
-    Ok(Command::Transaction { source, prepares: given.has("prepare") })
+    let stdin = if source == Source::File("-".to_owned()) { Stdin::Transaction } else { Stdin::Nothing };
+    let prepares = given.has("prepare");
+    let command =
+        Command::change(move |store, globals, out| transaction::run(store, globals, out, &source, prepares));
+    Ok(Command { stdin, ..command })
 }
 
 fn decide(given: &Arguments<'_>, commits: bool) -> Result<Command, Failure> {
@@ -84,7 +91,8 @@ fn decide(given: &Arguments<'_>, commits: bool) -> Result<Command, Failure> {
             format!("ID is the first {fewest} to {all} digits of an id in 'gtstore tx list', not '{id}'");
         return Err(Failure::usage_of("tx", &text));
     }
-    Ok(Command::Decide { prefix: id.to_ascii_lowercase(), commits })
+    let prefix = id.to_ascii_lowercase();
+    Ok(Command::change(move |store, globals, out| prepared::decide(store, globals, out, &prefix, commits)))
 }
 
 const MPUT_HELP: &str = "\

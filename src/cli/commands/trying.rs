@@ -2,8 +2,9 @@
 
 use super::{KEYSPACE, R, STRICT, Spec, W, flag, value};
 use crate::cli::arguments::Arguments;
+use crate::cli::execute::Command;
 use crate::cli::exit::Failure;
-use crate::cli::options::{Command, DevOptions, Vocabulary};
+use crate::cli::options::{DevOptions, Program, Vocabulary};
 use crate::limits::REPLICAS_MAX;
 use crate::shell::args;
 
@@ -37,7 +38,9 @@ pub(super) const COMMANDS: &[Spec] = &[
         usage: "",
         summary: "a prompt for commands, with history and Tab",
         options: &[KEYSPACE, STRICT, R, W, value("words")],
-        parse: |given| given.none().and_then(|()| vocabulary(given)).map(Command::Shell),
+        parse: |given| {
+            given.none().and_then(|()| vocabulary(given)).map(Program::Shell).map(Command::program)
+        },
         help: SHELL_HELP,
     },
 ];
@@ -64,7 +67,7 @@ fn dev(given: &Arguments<'_>) -> Result<Command, Failure> {
         return Err(Failure::usage(format!("--cache-bytes: {error}")));
     }
     let as_typed = |option| Some(format!("--{option}={}", given.text(option)?));
-    Ok(Command::Dev(DevOptions {
+    Ok(Command::program(Program::Dev(DevOptions {
         nodes,
         nodes_given: given.has("nodes"),
         rep,
@@ -77,7 +80,7 @@ fn dev(given: &Arguments<'_>) -> Result<Command, Failure> {
         http_args: ["http-host", "http-origin"].into_iter().filter_map(as_typed).collect(),
         shell: !given.has("no-shell"),
         vocabulary: vocabulary(given)?,
-    }))
+    })))
 }
 
 fn vocabulary(given: &Arguments<'_>) -> Result<Vocabulary, Failure> {

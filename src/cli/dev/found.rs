@@ -128,7 +128,8 @@ fn node_numbers(dir: &Path, ending: &str) -> Vec<u16> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::options::{Command, Globals};
+    use crate::cli::execute::Runs;
+    use crate::cli::options::{Globals, Program};
     use crate::cli::parse::{Parsed, parse};
     use crate::ring::Member;
     use crate::types::{ClusterId, DiskUuid};
@@ -146,7 +147,7 @@ mod tests {
     fn options(nodes: &str) -> DevOptions {
         let args = format!("dev {nodes}").split_whitespace().map(str::to_owned).collect::<Vec<_>>();
         let Ok(Parsed::Run(_, command)) = parse(&args, &Globals::default()) else { panic!("{nodes}") };
-        let Command::Dev(options) = *command else { panic!("{nodes}") };
+        let Runs::Program(Program::Dev(options)) = command.runs else { panic!("{nodes}") };
         options
     }
 

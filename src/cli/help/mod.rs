@@ -10,7 +10,6 @@ use super::exit::{CommandResult, Failure};
 use super::options::Format;
 use super::output::{object, print_json};
 use super::screen::Screen;
-use super::suggest;
 use layout::{Block, blocks, render};
 use std::io::Write;
 
@@ -133,7 +132,7 @@ pub(super) fn text(screen: Screen, about: Option<&str>) -> Result<String, Failur
     }
     let first = if ["exit", "quit", "use"].contains(&first) { "shell" } else { first };
     let text = source(about).or_else(|| source(first)).or_else(|| source(&format!("cluster {first}")));
-    text.map(|text| render(screen, text)).ok_or_else(|| suggest::command(first, &[]))
+    text.map(|text| render(screen, text)).ok_or_else(|| commands::unknown(first, &[]))
 }
 
 /// What `help` alone prints at a prompt: the commands without the reference that follows them.

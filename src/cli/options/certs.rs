@@ -2,31 +2,6 @@
 
 use crate::wire::certs::Terms;
 
-/// `certs ...`. `at` is where the manager is, if that was given.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum CertsAction {
-    Init {
-        dir: String,
-        hosts: Vec<String>,
-        /// Whether a later run signs for the administrator too.
-        admin: bool,
-    },
-    Invite(Invite),
-    Join {
-        dir: Option<String>,
-        at: Option<Vec<String>>,
-        yes: bool,
-    },
-    List,
-    /// `certs renew DIR`.
-    Renew(String),
-    RenewAll,
-    /// A name, an id or a path.
-    Revoke(String),
-    /// A folder or a file.
-    Show(String),
-}
-
 /// `certs invite`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Invite {

@@ -5,37 +5,9 @@ use crate::limits::NODE_PORT;
 use crate::report::names::Names;
 use crate::ring::{Change, Table};
 use crate::shell::args;
-use crate::types::{Epoch, NodeId, SectorId};
+use crate::types::{NodeId, SectorId};
 use std::fmt;
 use std::str::FromStr;
-
-/// A `cluster` subcommand.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum ClusterAction {
-    /// Stage changes.
-    Stage {
-        changes: Vec<Typed>,
-        /// Also apply them at once.
-        applies: bool,
-        /// Do not ask before last copies are dropped.
-        yes: bool,
-    },
-    /// Show what is staged.
-    Plan {
-        bytes_per_second: Option<u64>,
-        /// Stage a rebalance first.
-        balance: Option<Balance>,
-    },
-    Apply {
-        epoch: Epoch,
-        yes: bool,
-    },
-    Revert,
-    Cancel,
-    Transfers {
-        watches: bool,
-    },
-}
 
 /// The quantity that a rebalance evens out.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,17 +1,17 @@
-//! The parsed form of a command line: the command and the options of its requests.
+//! The parsed form of a command line: the arguments of commands, and the options of their requests.
 
 mod access;
 mod certs;
 mod cluster;
 mod files;
 
-pub(crate) use access::{AccessAction, PasswordSource};
-pub(crate) use certs::{CertsAction, Invite};
-pub(crate) use cluster::{Balance, ClusterAction, Named, Typed};
+pub(crate) use access::PasswordSource;
+pub(crate) use certs::Invite;
+pub(crate) use cluster::{Balance, Named, Typed};
 pub(crate) use files::{Charset, Choices, Export, FileFormat, Import, Syntax};
 
-use crate::client::{self, Condition, Context, Key, StoreOptions};
-use crate::ring::{Profile, SettingsChoice};
+use crate::client::{Context, StoreOptions};
+use crate::ring::Profile;
 use crate::shell::config;
 use std::str::FromStr;
 use std::time::Duration;
@@ -40,141 +40,11 @@ pub(crate) struct Globals {
     pub(crate) context: Option<Context>,
 }
 
-/// A command with its arguments.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Command {
-    Put {
-        key: Key,
-        value: String,
-    },
-    /// `put KEY --file PATH`.
-    PutFile {
-        key: Key,
-        path: String,
-        condition: Option<Condition>,
-    },
-    /// An atomic operation on a key of a strong keyspace.
-    Strong {
-        key: Key,
-        command: client::Command,
-    },
-    Lock(Locked),
-    Get {
-        key: Key,
-        /// Whether one owner's copy is enough.
-        is_local: bool,
-        /// Where the value is written instead of being printed.
-        file: Option<String>,
-    },
-    Delete {
-        key: Key,
-    },
-    DeleteMany {
-        keys: Vec<Key>,
-    },
-    /// `del --prefix`, or `del --all` with an empty one.
-    DeletePrefix {
-        prefix: Key,
-        /// Whether the question is answered already.
-        yes: bool,
-    },
-    Erase {
-        erasure: client::Erasure,
-        /// Whether the question about a prefix is answered already.
-        yes: bool,
-    },
-    Keys {
-        prefix: Key,
-    },
-    GetMany {
-        keys: Vec<Key>,
-    },
-    /// `mget --all`.
-    GetAll {
-        keys: Vec<Key>,
-    },
-    /// `mput`.
-    PutAll {
-        pairs: Vec<(Key, String)>,
-    },
-    /// `txn`.
-    Transaction {
-        source: Source,
-        prepares: bool,
-    },
-    /// `tx list`.
-    ListPrepared,
-    /// `tx commit`, or else `tx abort`, of the transaction whose id begins with `prefix`.
-    Decide {
-        prefix: String,
-        commits: bool,
-    },
-    Siblings {
-        key: Key,
-    },
-    Resolve {
-        key: Key,
-        choice: Choice,
-    },
-    /// The short form `--put K --val V`.
-    ShortPut {
-        key: Key,
-        value: String,
-    },
-    /// The short form `--get K`.
-    ShortGet {
-        key: Key,
-    },
-    Import(Import),
-    Export(Export),
-    Owners {
-        key: Key,
-    },
-    Dump {
-        node: Option<u32>,
-    },
-    Status,
-    Ring,
-    Heat,
-    Hints,
-    Repair(Repair),
-    Health,
-    /// `health --watch`.
-    HealthWatch,
-    /// `cluster ...`.
-    Cluster(ClusterAction),
-    /// `whoami`, `user ...`, `token ...` and `security ...`.
-    Access(Box<AccessAction>),
-    /// `certs ...`.
-    Certs(CertsAction),
-    Query,
-    TraceGet {
-        key: Key,
-    },
-    TracePut {
-        key: Key,
-        value: String,
-    },
-    KeyspaceCreate {
-        name: String,
-        choice: SettingsChoice,
-    },
-    KeyspaceSet {
-        name: String,
-        choice: SettingsChoice,
-    },
-    KeyspaceRename {
-        name: String,
-        new: String,
-    },
-    KeyspaceDelete {
-        name: String,
-        yes: bool,
-    },
-    KeyspaceList,
+/// A command that takes over the terminal, or describes all commands.
+pub(crate) enum Program {
     Shell(Vocabulary),
     Dev(DevOptions),
-    Ready(Ready),
+    Lock(Locked),
     /// `completions SHELL`, with that shell's script.
     Completions(&'static str),
     /// `man [DIR]`.
@@ -261,30 +131,6 @@ pub(crate) struct DevOptions {
     pub(crate) secure: bool,
     pub(crate) shell: bool,
     pub(crate) vocabulary: Vocabulary,
-}
-
-impl Command {
-    /// The key that the command writes, if it is just one.
-    pub(crate) fn key(&self) -> Option<&Key> {
-        let (Command::Put { key, .. }
-        | Command::PutFile { key, .. }
-        | Command::ShortPut { key, .. }
-        | Command::TracePut { key, .. }
-        | Command::Delete { key }
-        | Command::Strong { key, .. }
-        | Command::Resolve { key, .. }) = self
-        else {
-            return None;
-        };
-        Some(key)
-    }
-
-    /// Whether the command takes its data from standard input.
-    pub(crate) fn reads_stdin(&self) -> bool {
-        matches!(self, Command::PutFile { path, .. } if path == "-")
-            || matches!(self, Command::Certs(CertsAction::Join { .. }))
-            || matches!(self, Command::Import(import) if import.files.iter().any(|file| file == "-"))
-    }
 }
 
 impl Default for Globals {

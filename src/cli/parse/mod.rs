@@ -2,9 +2,10 @@
 
 use super::arguments::{Arguments, dashes};
 use super::commands::{self, Opt, Spec};
+use super::execute::Command;
 use super::exit::Failure;
-use super::options::{Command, Format, Globals};
-use super::suggest::{self, clause, closest};
+use super::options::{Format, Globals};
+use super::suggest::{clause, closest};
 use crate::client::Routing;
 use crate::limits::{KEYSPACE_NAME_BYTES_MAX, REPLICAS_MAX, REQUEST_TTL_MS_MAX};
 use crate::shell::args;
@@ -13,7 +14,6 @@ use getopts::{Fail, HasArg, Matches, Occur, Options};
 use std::collections::BTreeSet;
 
 /// A valid command line.
-#[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Parsed {
     /// Run this command.
     Run(Box<Globals>, Box<Command>),
@@ -31,11 +31,7 @@ pub(crate) enum Parsed {
 /// A usage error.
 pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Failure> {
     let specific: BTreeSet<Opt> = commands::all().flat_map(|spec| spec.options).copied().collect();
-    let (options, args) = (getopts(&specific), lengthened(args));
-    let matches = options
-        .parse(&args)
-        .or_else(|fail| decrement(&options, args.clone()).ok_or(fail))
-        .map_err(|fail| not_understood(&fail, &args))?;
+    let matches = getopts(&specific, args)?;
     let mut words = matches.free.iter().cloned();
     let name = words.next();
     if matches.opt_present("help") || name.as_deref() == Some("help") {
@@ -54,7 +50,7 @@ pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Fail
     let given = Arguments { name: spec.name, usage: spec.usage, words, matches: &matches };
     let mut foreign = specific.iter().filter(|option| !spec.options.contains(option)).map(Opt::name);
     if let Some(option) = foreign.find(|option| given.has(option)) {
-        if lacks_dashes(spec.name, &args) {
+        if lacks_dashes(spec.name, args) {
             return Err(commands::lock_without_dashes());
         }
         let dashes = dashes(option);
@@ -64,8 +60,8 @@ pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Fail
     }
     let command = (spec.parse)(&given)?;
     let mut globals = globals(&given, inherited)?;
-    if !matches!(command, Command::KeyspaceCreate { .. } | Command::KeyspaceSet { .. }) {
-        // For these two, -r and -w are the keyspace's settings rather than this request's quorums.
+    if !spec.options.contains(&commands::N) {
+        // Beside -n, -r and -w are the keyspace's settings rather than this request's quorums.
         globals.store.r = replicas(&given, "r")?.unwrap_or(globals.store.r);
         globals.store.w = replicas(&given, "w")?.unwrap_or(globals.store.w);
     }
@@ -73,13 +69,17 @@ pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Fail
 }
 
 /// Options may precede the command, so `getopts` has to know those of all commands.
-fn getopts(specific: &BTreeSet<Opt>) -> Options {
+fn getopts(specific: &BTreeSet<Opt>, args: &[String]) -> Result<Matches, Failure> {
     let mut options = Options::new();
     for option in commands::GLOBAL_OPTIONS.iter().chain(specific) {
         let has_arg = if option.takes_value { HasArg::Yes } else { HasArg::No };
         options.opt(option.short, option.long, "", "", has_arg, Occur::Optional);
     }
+    let args = lengthened(args);
     options
+        .parse(&args)
+        .or_else(|fail| decrement(&options, args.clone()).ok_or(fail))
+        .map_err(|fail| not_understood(&fail, &args))
 }
 
 /// Parses `incr KEY -5`, whose number `getopts` takes for an option.
@@ -118,7 +118,7 @@ fn find<'a>(first: &str, rest: &'a [String]) -> Result<(&'static Spec, &'a [Stri
         }
     }
     if forms.is_empty() {
-        return Err(suggest::command(first, &[]));
+        return Err(commands::unknown(first, &[]));
     }
     let unknown = rest.first().map(|word| {
         let meant = closest(word, commands::second_words(first)).map(|second| format!("{first} {second}"));
@@ -236,4 +236,4 @@ fn globals(given: &Arguments<'_>, inherited: &Globals) -> Result<Globals, Failur
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -1,56 +1,71 @@
 //! Valid and invalid command lines.
 
 use super::*;
-use crate::cli::options::{Choice, ClusterAction, Named, Typed};
+use crate::cli::execute::Runs;
+use crate::cli::options::Program;
 use crate::client::Key;
 use crate::limits::KEY_BYTES_MAX;
-use crate::ring::{Conflict, Durability};
-use crate::types::{Epoch, NodeId, SectorId};
+
+fn args(line: &str) -> Vec<String> {
+    line.split_whitespace().map(str::to_owned).collect()
+}
 
 fn parsed(line: &str) -> Result<Parsed, Failure> {
-    let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-    parse(&args, &Globals::default())
+    parse(&args(line), &Globals::default())
+}
+
+fn refusal(line: &str) -> Failure {
+    parsed(line).err().unwrap_or_else(|| panic!("'{line}' is accepted"))
 }
 
 fn run(line: &str) -> (Globals, Command) {
-    match parsed(line).unwrap() {
-        Parsed::Run(globals, command) => (*globals, *command),
-        other => panic!("{other:?}"),
-    }
+    let Parsed::Run(globals, command) = parsed(line).unwrap() else { panic!("{line}") };
+    (*globals, *command)
+}
+
+/// What `parser` makes of the arguments of a valid line.
+pub(crate) fn read<T>(line: &str, parser: impl FnOnce(&Arguments<'_>) -> Result<T, Failure>) -> T {
+    run(line);
+    let specific = commands::all().flat_map(|spec| spec.options).copied().collect();
+    let matches = getopts(&specific, &args(line)).unwrap();
+    let words = command_words(&matches).unwrap();
+    let (spec, words) = find(&words[0], &words[1..]).unwrap();
+    parser(&Arguments { name: spec.name, usage: spec.usage, words, matches: &matches }).unwrap()
+}
+
+/// The command's name and its positional arguments.
+fn words(line: &str) -> String {
+    read(line, |given| Ok(format!("{}: {}", given.name, given.words.join(" "))))
 }
 
 #[test]
 fn globals_may_stand_before_or_after_the_command() {
     let before = run("-k carts -o json -r 1 --manager a:1,b:2 get k");
     let after = run("get k --manager a:1,b:2 -r 1 -o json -k carts");
-    assert_eq!(before, after);
+    assert_eq!(before.0, after.0);
     assert_eq!(before.0.store.addrs, ["a:1", "b:2"]);
     assert_eq!((before.0.store.r, before.0.store.keyspace.as_str()), (1, "carts"));
 }
 
 #[test]
 fn the_short_forms_are_commands() {
-    let (key, value) = (Key::from("K"), "V".to_owned());
-    assert_eq!(run("--put K --val V").1, Command::ShortPut { key: key.clone(), value });
-    assert_eq!(run("--get K").1, Command::ShortGet { key });
+    assert_eq!([words("--put K --val V"), words("--get K")], ["--put: K", "--get: K"]);
     assert!(parsed("--put K").is_err());
     assert!(parsed("--put K --val V --get K").is_err());
     assert!(parsed("--put K --val V extra").is_err());
 }
 
 #[test]
-fn a_keyspaces_quorums_are_its_own_with_one_dash_or_two() {
-    let (globals, command) = run("keyspace create c --n 3 --r=2 -w 1 --conflict siblings --durability os");
-    assert_eq!((globals.store.r, globals.store.w), (0, 0));
-    let Command::KeyspaceCreate { choice: new, .. } = command else { panic!("{command:?}") };
-    assert_eq!((new.n, new.r, new.w), (Some(3), Some(2), Some(1)));
-    assert_eq!((new.conflict, new.durability), (Some(Conflict::Siblings), Some(Durability::Os)));
+fn a_keyspaces_quorums_are_not_those_of_the_request() {
+    for line in ["keyspace create c --n 3 --r=2 -w 1", "keyspace set c --r=2 -w 1"] {
+        let store = run(line).0.store;
+        assert_eq!((store.r, store.w), (0, 0));
+    }
 }
 
 #[test]
 fn after_two_dashes_everything_is_taken_literally() {
-    let (key, value) = (Key::from("--r=1"), "-v".to_owned());
-    assert_eq!(run("put -- --r=1 -v").1, Command::Put { key, value });
+    assert_eq!(words("put -- --r=1 -v"), "put: --r=1 -v");
 }
 
 #[test]
@@ -145,7 +160,7 @@ fn what_makes_no_sense_is_a_usage_error() {
         "join 4",
         "--nonsense",
     ] {
-        let failure = parsed(line).unwrap_err();
+        let failure = refusal(line);
         assert_eq!(failure.exit, super::super::exit::Exit::Usage, "{line}");
         assert!(!failure.text.is_empty(), "{line}");
     }
@@ -161,7 +176,7 @@ fn a_slip_in_an_option_or_a_second_word_is_recognised() {
         ("get k -k", "-k needs a value"),
         ("put k two words", "put quotes around"),
     ] {
-        let failure = parsed(line).unwrap_err();
+        let failure = refusal(line);
         assert!(failure.text.contains(said), "{line}: {failure}");
     }
 }
@@ -171,8 +186,8 @@ fn every_command_that_takes_a_key_takes_it_escaped() {
     for spec in commands::all().filter(|spec| spec.usage.split([' ', '.']).next() == Some("KEY")) {
         assert!(spec.options.iter().any(|option| option.long == "escaped"), "{}", spec.name);
     }
-    assert_eq!(run(r"del --escaped a\xff\n").1, Command::Delete { key: Key::from(&b"a\xff\n"[..]) });
-    assert_eq!(run(r"del a\xff").1, Command::Delete { key: Key::from(r"a\xff") });
+    assert_eq!(run(r"del --escaped a\xff\n").1.key, Some(Key::from(&b"a\xff\n"[..])));
+    assert_eq!(run(r"del a\xff").1.key, Some(Key::from(r"a\xff")));
 }
 
 #[test]
@@ -202,84 +217,42 @@ fn a_number_or_name_beyond_its_limits_is_refused_with_the_limit() {
         ("get k --keyspace=", "1 to 64"),
         (&long, "1 to 1024 bytes"),
     ] {
-        let failure = parsed(line).unwrap_err();
+        let failure = refusal(line);
         assert_eq!(failure.exit, super::super::exit::Exit::Usage, "{line}");
         assert!(failure.text.contains(limit), "{line}: {failure}");
     }
-    let negative = parsed("put neg -5").unwrap_err();
+    let negative = refusal("put neg -5");
     assert!(
         negative.text.contains("no option '-5'") && negative.text.contains("put -- KEY -5"),
         "{negative}"
     );
     let owners = parse(&["owners".to_owned(), String::new()], &Globals::default());
-    assert!(owners.unwrap_err().text.contains("1 to 1024 bytes"));
+    assert!(owners.err().unwrap().text.contains("1 to 1024 bytes"));
     assert_eq!(run("get k -r 7 --timeout-ms 60000").0.store.timeout_ms, 60_000);
 }
 
 #[test]
-fn a_key_is_resolved_in_just_one_way() {
-    let choice = |line| match run(line).1 {
-        Command::Resolve { choice, .. } => choice,
-        other => panic!("{other:?}"),
-    };
-    assert_eq!(choice("resolve k --keep 2"), Choice::KeepNumber(2));
-    assert_eq!(choice("resolve --keep 2.1:7 k"), Choice::KeepDot("2.1:7".to_owned()));
-    assert_eq!(choice("resolve k --value v"), Choice::Value("v".to_owned()));
-    assert_eq!(
-        (choice("resolve k --latest"), choice("resolve k --delete")),
-        (Choice::Latest, Choice::Delete)
-    );
-}
-
-#[test]
 fn a_small_dev_cluster_has_no_more_copies_than_nodes() {
-    let rep = |line| match run(line).1 {
-        Command::Dev(options) => options.rep,
-        other => panic!("{other:?}"),
+    let rep = |line| {
+        let Runs::Program(Program::Dev(options)) = run(line).1.runs else { panic!("{line}") };
+        options.rep
     };
     assert_eq!((rep("dev"), rep("dev --nodes 1"), rep("dev --nodes 7 --rep 1")), (3, 1, 1));
 }
 
 #[test]
 fn help_is_found_wherever_it_is_asked_for() {
-    assert_eq!(parsed("--help"), Ok(Parsed::Help(None)));
-    assert_eq!(parsed("help put"), Ok(Parsed::Help(Some("put".to_owned()))));
-    assert_eq!(parsed("put -h"), Ok(Parsed::Help(Some("put".to_owned()))));
-    assert_eq!(parsed(""), Ok(Parsed::Nothing));
+    assert_eq!([about("help put"), about("put -h")], [Some("put".to_owned()), Some("put".to_owned())]);
+    assert!(matches!(parsed(""), Ok(Parsed::Nothing)));
 }
 
-#[test]
-fn changes_of_the_membership_name_nodes_by_number_or_address() {
-    let staged = |line| match run(line).1 {
-        Command::Cluster(ClusterAction::Stage { changes, applies, .. }) => (changes, applies),
-        other => panic!("{other:?}"),
-    };
-    let (node, addr) = (Named::Id(NodeId(4)), Named::Addr("n5:7401".to_owned()));
-    let joins = vec![Typed::Join(node.clone()), Typed::Join(addr.clone())];
-    assert_eq!(staged("cluster join 4 n5:7401"), (joins, false));
-    let replaced = |by| vec![Typed::Replace { dead: node.clone(), by }];
-    assert_eq!(staged("cluster replace 4"), (replaced(None), false));
-    assert_eq!(staged("cluster --apply replace 4 n5:7401"), (replaced(Some(addr)), true));
-    let moved = Typed::Move { to: node.clone(), first: SectorId(0), last: SectorId(7) };
-    assert_eq!(staged("cluster move 4 0 7"), (vec![moved], false));
-    assert_eq!(staged("cluster weight 4 0"), (vec![Typed::Weight { node, weight: 0 }], false));
-
-    let action = |line| match run(line).1 {
-        Command::Cluster(action) => action,
-        other => panic!("{other:?}"),
-    };
-    let plan = ClusterAction::Plan { bytes_per_second: Some(50 << 20), balance: None };
-    assert_eq!(action("cluster plan --bytes-per-second 50MiB"), plan);
-    assert_eq!(action("cluster apply --epoch 7 --yes"), ClusterAction::Apply { epoch: Epoch(7), yes: true });
-    assert_eq!(action("cluster transfers --watch"), ClusterAction::Transfers { watches: true });
+fn about(line: &str) -> Option<String> {
+    let Ok(Parsed::Help(about)) = parsed(line) else { panic!("{line}") };
+    about
 }
 
 #[test]
 fn help_is_had_of_a_second_word_too() {
-    let about = |line| match parsed(line) {
-        Ok(Parsed::Help(about)) => about,
-        other => panic!("{other:?}"),
-    };
     assert_eq!(about("help cluster join").as_deref(), Some("cluster join"));
     assert_eq!(about("cluster join 4 --help").as_deref(), Some("cluster join"));
     assert_eq!((about("help"), about("--help")), (None, None));
@@ -287,19 +260,22 @@ fn help_is_had_of_a_second_word_too() {
 
 #[test]
 fn a_negative_increment_is_not_an_option() {
-    assert_eq!(run("incr n -5 -k stock"), run("-k stock incr -- n -5"));
+    assert_eq!([words("incr n -5 -k stock"), words("-k stock incr -- n -5")], ["incr: n -5"; 2]);
+    assert_eq!(run("incr n -5 -k stock").0.store.keyspace, "stock");
 }
 
 #[test]
 fn a_command_under_a_lock_is_said_to_go_after_the_dashes() {
     for command in ["ls", "ls -l", "ls --all", "sort -k", "grep -r x", "cp --ttl 1", "ls -l -- file"] {
-        let failure = parsed(&format!("-k keys lock job {command}")).unwrap_err();
+        let failure = refusal(&format!("-k keys lock job {command}"));
         assert!(failure.text.contains("command to run go") && !failure.text.contains("put"), "{failure}");
     }
 }
 
 #[test]
 fn a_command_under_a_lock_keeps_its_options() {
-    let (_, Command::Lock(locked)) = run("lock job -- ls --help --r -- -k") else { panic!() };
+    let Runs::Program(Program::Lock(locked)) = run("lock job -- ls --help --r -- -k").1.runs else {
+        panic!()
+    };
     assert_eq!(locked.command, ["ls", "--help", "--r", "--", "-k"]);
 }

@@ -7,14 +7,14 @@ mod input;
 mod line;
 
 use super::ask::{ask_table, settings_in};
-use super::execute::execute;
+use super::execute::{Command, Stdin, execute};
 use super::exit::{CommandResult, Exit, Failure, tell, warn};
 use super::interrupt::{self, Muted};
-use super::options::{Command, Globals, Source, Vocabulary};
+use super::options::{Globals, Vocabulary};
 use super::parse::{Parsed, parse};
 use super::screen::Screen;
 use super::stdout::Messages;
-use super::{commands, help, sharded, suggest, terminal, words};
+use super::{commands, help, sharded, terminal, words};
 use crate::client::{Store, StoreOptions};
 use crate::ring::Keyspace;
 use crate::shell::console::say;
@@ -233,13 +233,13 @@ impl Shell<'_> {
         if let Some(first) = words.first().map(String::as_str)
             && !(first.starts_with('-') || first == "help" || commands::first_words().contains(&first))
         {
-            return Err(suggest::command(
+            return Err(commands::unknown(
                 first,
                 &input::first_words(self.vocabulary, self.cluster.is_some()),
             ));
         }
         let text = match parse(words, &self.globals)? {
-            Parsed::Run(own, command) => return self.execute(&own, &command),
+            Parsed::Run(own, command) => return self.execute(&own, *command),
             Parsed::Version(format) => return help::version(self.out, format),
             Parsed::Nothing => return Err(Failure::usage("options alone are no command")),
             Parsed::Help(None) => help::at_prompt(Screen::stdout(), self.cluster.is_some()),
@@ -248,22 +248,21 @@ impl Shell<'_> {
         Ok(self.out.write_all(text.as_bytes())?)
     }
 
-    fn execute(&mut self, own: &Globals, command: &Command) -> CommandResult {
+    fn execute(&mut self, own: &Globals, command: Command) -> CommandResult {
         if own.login != self.globals.login {
             return Err(Failure::usage("--tls and --user are given when the shell starts"));
         }
-        // Standard input has the shell's own lines. A script may end with the data of one command.
-        match command {
-            Command::Transaction { source: Source::File(path), .. } if path == "-" => {
+        match command.stdin {
+            Stdin::Transaction => {
                 return Err(Failure::usage_of(
                     "txn",
                     "in the shell, 'txn' is followed by the transaction or a file",
                 ));
             }
-            _ if self.is_interactive && command.reads_stdin() => {
+            Stdin::Data if self.is_interactive => {
                 return Err(Failure::new(Exit::Usage, "at the prompt, name a file instead of '-'"));
             }
-            _ => {}
+            Stdin::Data | Stdin::Nothing => {}
         }
         if own.store == *self.store.options() {
             return execute(&mut self.store, own, self.out, command);

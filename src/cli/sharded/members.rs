@@ -5,7 +5,7 @@ use crate::cli::ask::{ask_table, ask_table_of};
 use crate::cli::cluster::membership;
 use crate::cli::exit::{CommandResult, Failure};
 use crate::cli::interrupt;
-use crate::cli::options::{ClusterAction, Globals, Named, Typed};
+use crate::cli::options::{Globals, Named, Typed};
 use crate::client::{Store, Target};
 use crate::report::ranges::Owned;
 use crate::ring::{Member, MemberState, Table};
@@ -42,12 +42,7 @@ pub(super) fn change(store: &mut Store, globals: &Globals, changes: Vec<Typed>) 
         // A node joins by itself unless it is started with `--manual`.
         return Ok(());
     }
-    membership::run(
-        store,
-        globals,
-        &mut io::sink(),
-        &ClusterAction::Stage { changes, applies: true, yes: false },
-    )?;
+    membership::stage_all(store, globals, &mut io::sink(), &changes, (true, false))?;
     if !is_settled(&wait_settled(store)?) {
         say("The change is made, and shards are still moving: see 'gtstore cluster transfers'.");
     }
