@@ -1,16 +1,17 @@
 //! `dump`: the whole table, or the keys that one node holds.
 
-use crate::cli::ask::{ask_status, ask_table, dump_page, is_down, roll_call, settings_in};
+use crate::cli::ask::{ask_names, ask_status, ask_table, dump_page, is_down, roll_call, settings_in};
 use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::options::{Format, Globals};
+use crate::cli::options::{Format, Globals, Named};
 use crate::cli::output::{object, print_json, print_rows};
-use crate::client::Store;
+use crate::client::{Store, Target};
+use crate::report::names::Names;
 use crate::report::ranges::{range, shortened};
 use crate::report::standing::{self};
 use crate::report::survey::Roster;
 use crate::ring::{Slot, Table};
 use crate::text::{escaped, json_bytes};
-use crate::types::{NodeId, SectorId};
+use crate::types::SectorId;
 use crate::wire::client::DumpEntry;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -114,27 +115,32 @@ fn json_table(table: &Table) -> Map<String, Value> {
     ])
 }
 
-/// `dump --node N`: what a node holds in the keyspace, a page at a time.
+/// `dump --node NODE`: what a node holds in the keyspace, a page at a time.
 pub(crate) fn dump_node(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
-    node: u32,
+    named: &Named,
 ) -> CommandResult {
     let table = ask_table(store)?;
     settings_in(&table, store)?;
-    let Some(member) = table.members.get(&NodeId(node)) else {
-        return Err(Failure::new(Exit::Usage, format!("there is no node {node}; see `gtstore status`")));
+    let names = if let Named::Name(_) = named { ask_names(store, Target::Any) } else { Names::default() };
+    let found = named.members(&table, &names);
+    let [(&node, member)] =
+        table.members.iter().filter(|entry| found.contains(entry.0)).collect::<Vec<_>>()[..]
+    else {
+        let count = if found.is_empty() { "no" } else { "more than one" };
+        return Err(Failure::new(Exit::Usage, format!("there is {count} {named}; see `gtstore status`")));
     };
-    let seen = roll_call(store, Roster::of([(NodeId(node), member.addr.clone())]));
-    if let Some(other) = seen.replaced.get(&NodeId(node)) {
+    let seen = roll_call(store, Roster::of([(node, member.addr.clone())]));
+    if let Some(other) = seen.replaced.get(&node) {
         let text = format!("node {node} is not there: node {other} answers at its address");
         return Err(Failure::new(Exit::Unavailable, text));
     }
     let mut after = None;
     loop {
         let (entries, next) = dump_page(store, &member.addr, after).map_err(|failure| {
-            let is_down = ask_status(store).is_ok_and(|status| is_down(&status, NodeId(node)));
+            let is_down = ask_status(store).is_ok_and(|status| is_down(&status, node));
             if is_down { Failure::new(failure.exit, format!("node {node} is down")) } else { failure }
         })?;
         for entry in &entries {

@@ -71,7 +71,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     },
     Spec {
         name: "dump",
-        usage: "[--node N]",
+        usage: "[--node NODE]",
         summary: "the table, or the keys that one node holds",
         options: &[KEYSPACE, value("node")],
         parse: dump,
@@ -120,9 +120,9 @@ fn owners(given: &Arguments<'_>) -> Result<Command, Failure> {
 
 fn dump(given: &Arguments<'_>) -> Result<Command, Failure> {
     given.none()?;
-    Ok(match given.value("node", "a node's number")? {
+    Ok(match given.value("node", "a node's name, number or address")? {
         None => Command::report(dump::dump_table),
-        Some(node) => Command::data(move |store, globals, out| dump::dump_node(store, globals, out, node)),
+        Some(node) => Command::data(move |store, globals, out| dump::dump_node(store, globals, out, &node)),
     })
 }
 
@@ -272,14 +272,14 @@ first. Keys with the same {tag} are in the same sector.
 ";
 
 const DUMP_HELP: &str = "\
-gtstore dump [--node N]
+gtstore dump [--node NODE]
 
 The table: who owns which sectors ('2>4': moving from node 2 to 4). With --node, what that node
 itself holds of the keyspace: sector, key and versions, also of deleted keys that are not yet
 forgotten.
 
 In a strong keyspace it shows 0.0:BALLOT, which orders the copies of a key and is not the
-version that --if-version takes.
+version that --if-version takes. NODE is a name, a number or an address.
 
 -o json gives the table as one object, and a line per key with --node.
 ";

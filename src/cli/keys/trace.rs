@@ -1,12 +1,14 @@
 //! `trace get|put`: the protocol at work, node by node.
 
 use super::{stood_behind, traced_get, traced_put, version_clause};
+use crate::cli::ask::ask_labels;
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{json_provenance, object, print_json, print_rows};
 use crate::client::{Call, Context, Error, Provenance, Store};
 use crate::limits::{REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
 use crate::report::json::{json_steps, role};
+use crate::report::survey::REPLY_TIMEOUT_MS;
 use crate::text::quoted;
 use crate::wire::client::TraceStep;
 use std::io::Write;
@@ -24,7 +26,7 @@ pub(crate) fn get(store: &mut Store, globals: &Globals, out: &mut dyn Write, key
     let what = format!("get {}", quoted(key));
     let entry = match outcome {
         Ok(entry) => entry,
-        Err(error) => return Err(failed(out, globals.format, &what, &error, took)?),
+        Err(error) => return Err(failed(store, out, globals.format, &what, &error, took)?),
     };
     let said = match &entry.values[..] {
         [] => "not found".to_owned(),
@@ -34,7 +36,7 @@ pub(crate) fn get(store: &mut Store, globals: &Globals, out: &mut dyn Write, key
             format!("{} concurrent values: {}", many.len(), all.join(" | "))
         }
     };
-    print(out, globals.format, &what, &said, &entry.by, &entry.context, took)?;
+    print(store, out, globals.format, &what, &said, (&entry.by, &entry.context), took)?;
     if entry.values.is_empty() {
         let text = match globals.format {
             Format::Json => String::new(),
@@ -60,9 +62,9 @@ pub(crate) fn put(
     let what = format!("put {}", quoted(key));
     let written = match outcome {
         Ok(written) => written,
-        Err(error) => return Err(failed(out, globals.format, &what, &error, took)?),
+        Err(error) => return Err(failed(store, out, globals.format, &what, &error, took)?),
     };
-    print(out, globals.format, &what, "stored", &written.by, &written.context, took)
+    print(store, out, globals.format, &what, "stored", (&written.by, &written.context), took)
 }
 
 /// Connects first, so that the trace does not include finding the cluster. Returns the milliseconds of the
@@ -81,12 +83,12 @@ fn meet(store: &mut Store) -> u32 {
 }
 
 fn print(
+    store: &mut Store,
     out: &mut dyn Write,
     format: Format,
     what: &str,
     said: &str,
-    by: &Provenance,
-    context: &Context,
+    (by, context): (&Provenance, &Context),
     took: Duration,
 ) -> CommandResult {
     if format == Format::Json {
@@ -95,6 +97,7 @@ fn print(
         return Ok(print_json(out, line)?);
     }
     print_steps(
+        store,
         out,
         format,
         &format!("{what}: {said}{} ({})", version_clause(context), stood_behind(by)),
@@ -105,6 +108,7 @@ fn print(
 
 /// Prints the known steps of a failed request, which help to find the cause. There are none if no server replied.
 fn failed(
+    store: &mut Store,
     out: &mut dyn Write,
     format: Format,
     what: &str,
@@ -123,7 +127,7 @@ fn failed(
                 print_json(out, line)?;
             }
             Format::Table | Format::Plain => {
-                print_steps(out, format, &format!("{what}: {}", error.kind), &error.trace, took)?;
+                print_steps(store, out, format, &format!("{what}: {}", error.kind), &error.trace, took)?;
             }
         }
         // Flush, so that the result precedes any message on standard error.
@@ -133,6 +137,7 @@ fn failed(
 }
 
 fn print_steps(
+    store: &mut Store,
     out: &mut dyn Write,
     format: Format,
     head: &str,
@@ -145,7 +150,14 @@ fn print_steps(
     let is_strong = steps.iter().flat_map(|step| &step.dots).any(|dot| dot.actor == Default::default());
     let versions = if is_strong { "Version" } else { "Versions" };
     let headings = ["Role", "Node", "Asked at ms", "Answered at ms", "Took ms", versions];
-    Ok(print_rows(out, format, &headings, &[2, 3, 4], steps.iter().map(row).collect())?)
+    let names = store.within_ms(REPLY_TIMEOUT_MS, |store| ask_labels(store, format));
+    Ok(print_rows(
+        out,
+        format,
+        &headings,
+        &[2, 3, 4],
+        names.label_rows(steps.iter().map(row).collect(), &[1]),
+    )?)
 }
 
 fn ms(us: u32) -> String {

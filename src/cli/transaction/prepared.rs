@@ -1,5 +1,6 @@
 //! `tx list`, `tx commit` and `tx abort`: prepared transactions, decided by hand.
 
+use crate::cli::ask::ask_labels;
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{object, plain, print_json, table};
@@ -21,7 +22,8 @@ pub(crate) fn list(store: &mut Store, globals: &Globals, out: &mut dyn Write) ->
         }
         Format::Table if prepared.is_empty() => writeln!(out, "No transaction is prepared.")?,
         Format::Table => {
-            let rows = prepared.iter().map(text_row).collect();
+            let rows =
+                ask_labels(store, globals.format).label_rows(prepared.iter().map(text_row).collect(), &[2]);
             out.write_all(table(&["Id", "Age", "Node", "Keys"], &[1, 2], rows).as_bytes())?;
         }
     }

@@ -31,6 +31,17 @@ fn a_dead_node_is_shown_replaced_and_revoked_by_the_name_of_its_certificate() {
     assert_eq!(list.as_array().unwrap().iter().find(|record| record["name"] == "n3").unwrap()["node"], 1);
     assert!(cluster.ok(&["query"]).contains("1 (n3)"));
 
+    assert!(cluster.ok(&["trace", "put", "k", "v", "-w", "2"]).contains(" (n"));
+    assert!(!cluster.ok(&["trace", "get", "k", "-o", "plain"]).contains(" (n"));
+    for (number, name) in [("1", "n3"), ("2", "n1"), ("3", "n2")] {
+        assert_eq!(cluster.ok(&["dump", "--node", name]), cluster.ok(&["dump", "--node", number]));
+    }
+    assert!(complaint(cluster.run(&["dump", "--node", "n4"])).contains("no node named 'n4'"));
+    cluster.ok(&["keyspace", "create", "s", "--strong"]);
+    cluster.ok(&["-k", "s", "txn", "--prepare", "put a 1"]);
+    assert!(cluster.ok(&["tx", "list"]).contains(" (n"));
+    cluster.ok(&["tx", "abort", &cluster.ok(&["tx", "list", "-o", "plain"])[..32]]);
+
     cluster.nodes[0].kill();
     cluster.manager.kill();
     cluster.manager.start(None);
