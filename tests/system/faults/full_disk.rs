@@ -113,8 +113,8 @@ fn a_disk_that_is_really_full_costs_nothing_that_was_acknowledged() {
         let logged = &cluster.nodes[0].process().logged;
         logged.after("log records back");
         let was_in_place = !logged.with("is written anew in its place").is_empty();
-        // Recovery needs no room if the last segment was just sealed, and has room if it removes a draft. Further writes
-        // make the log end elsewhere.
+        // Recovery needs no room if the last segment was just sealed, and has room if it removes a draft. Further
+        // writes make the log end elsewhere.
         if !was_in_place {
             disk.give_back(SEGMENT_BYTES / 3);
             wait_until("a put that is taken", || (ledger.write(BATCH) > 0).then_some(()));
