@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the shape of a checkout: its size, its largest files and functions, and circles of imports.
+"""Measures the shape of a checkout: its crates, its largest files and functions, and circles of imports.
 
 The product is src/ and the Rust programs in tools/, without `#[cfg(test)]` items. Lines include comments and
 blank lines. Sources are read as text, so a method call on a type that a file never names is not an import.
@@ -10,7 +10,7 @@ blank lines. Sources are read as text, so a method call on a type that a file ne
     tools/shape.py --put target/debug/deps/node-HASH
 
 That bench runs a client, a coordinator and two replicas, and all four are counted. It has no sockets and no disk,
-so src/shell and the log writer are not. Nor are `#[inline(always)]` functions, which leave no calls.
+so src/net, src/server and the log writer are not. Nor are `#[inline(always)]` functions, which leave no calls.
 """
 
 import argparse
@@ -28,6 +28,7 @@ Function = namedtuple("Function", "lines path line name")
 COMMENT_OR_LITERAL = re.compile(r"""//[^\n]*|/\*.*?\*/|\bb?r(#*)".*?"\1|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])'""", re.S)
 USE = re.compile(r"\b(pub(?:\([^)]*\))? )?use ([^;]+);")
 PUTS = 2000
+ROOTS = ("src/lib.rs", "src/*/lib.rs", "src/bin/*.rs", "tools/*/lib.rs", "tools/*/main.rs", "tools/*/*/main.rs")
 
 
 def item_end(code, start):
@@ -65,8 +66,10 @@ def use_paths(tree):
 class Module:
     """One source file, with comments, literals and tests blanked out. Line numbers are preserved."""
 
-    def __init__(self, path, ancestors=()):
-        self.path, self.ancestors = path, ancestors
+    def __init__(self, path, crates, ancestors=()):
+        """`crates` maps the name of each library to its root module, once all are read."""
+        self.path, self.crates, self.ancestors = path, crates, ancestors
+        self.root = ancestors[0] if ancestors else self
         code = COMMENT_OR_LITERAL.sub(lambda found: "\n" * found[0].count("\n"), path.read_text(encoding="utf-8"))
         self.lines = code.count("\n")
         while test := re.search(r"#\[cfg\((all\()?test\b", code):
@@ -80,7 +83,7 @@ class Module:
         folder = path.with_suffix("") if ancestors and path.name != "mod.rs" else path.parent
         for name in re.findall(r"\bmod (\w+);", code):
             for child in filter(Path.exists, [folder / f"{name}.rs", folder / name / "mod.rs"]):
-                self.children[name] = Module(child, (*ancestors, self))
+                self.children[name] = Module(child, crates, (*ancestors, self))
 
     def with_descendants(self):
         return [self] + [module for child in self.children.values() for module in child.with_descendants()]
@@ -92,7 +95,7 @@ class Module:
                 yield Function(text.count("\n") + 1, self.path, self.code.count("\n", 0, found.start()) + 1, found[1])
 
     def resolve(self, path):
-        """Returns the module that defines `path`, following re-exports. Other crates resolve to their importer."""
+        """Returns the module that defines `path`, following re-exports. Foreign crates resolve to their importer."""
         if not path:
             return self
         first, *rest = path
@@ -100,6 +103,8 @@ class Module:
             return (self.ancestors or [self])[0 if first == "crate" else -1].resolve(rest)
         if first in self.children:
             return self.children[first].resolve(rest)
+        if first in self.crates:
+            return self.crates[first].resolve(rest)
         if first in self.uses and self.uses[first][0] != first:
             return self.resolve(self.uses[first] + rest)
         return self
@@ -128,30 +133,35 @@ def components(graph):
     return {frozenset(other for other in reach[one] if one in reach[other]) for one in graph if one in reach[one]}
 
 
-def print_circles(modules):
-    """A module and its descendants may use each other. Every other circle is listed, also one among siblings."""
-    imports = {module: module.imports() for module in modules}
-    sideways = {a: [b for b in imports[a] if a not in b.ancestors and b not in a.ancestors] for a in modules}
-    circles = components(sideways)
-    for circle in components(imports):
-        is_family = any(circle <= set(module.with_descendants()) for module in circle)
-        if not is_family and not any(listed <= circle for listed in circles):
-            circles.add(circle)
-    print(f"\ncircles of imports: {len(circles)}, of {sum(map(len, circles))} files")
-    for circle in sorted(circles, key=lambda circle: min(module.path for module in circle)):
-        print(f"  {len(circle)} files")
-        ties = [(a.path, b.path, sorted(imports[a][b])) for a in circle for b in sideways[a] if b in circle]
-        for source, target, names in sorted(ties):
+def print_circles(modules, imports):
+    """Lists the circles among sibling modules. Each counts as one with its descendants, which may use it in turn."""
+    circles = []
+    for parent in modules:
+        top = {module: child for child in parent.children.values() for module in child.with_descendants()}
+        ties = [(a, b) for a in top for b in imports[a] if b in top and top[a] != top[b]]
+        graph = {child: {top[b] for a, b in ties if top[a] == child} for child in parent.children.values()}
+        for circle in components(graph):
+            inside = [(a, b) for a, b in ties if top[a] in circle and top[b] in circle]
+            circles.append((sorted((a.path, b.path, sorted(imports[a][b])) for a, b in inside), len(circle)))
+    print(f"\ncircles of imports: {len(circles)}, of {sum(size for _, size in circles)} modules")
+    for ties, size in sorted(circles):
+        print(f"  {size} modules")
+        for source, target, names in ties:
             print(f"    {source} -> {target}: {', '.join(names)}")
 
 
-def print_sizes(modules, functions):
+def print_sizes(modules, functions, imports):
     print(f"product: {sum(module.lines for module in modules)} lines, {len(modules)} files, {len(functions)} functions")
-    folders = Counter()
+    lines, used = Counter(), {}
     for module in modules:
-        folders[Path(*module.path.parent.parts[:2])] += module.lines
-    for folder, lines in folders.most_common():
-        print(f"{lines:7}  {folder}")
+        folder = module.root.path.parent
+        lines[folder] += module.lines
+        others = {other.root.path.parent for other in imports[module]} - {folder}
+        used.setdefault(folder, Counter()).update(other.name for other in others)
+    print("\ncrates, and how many of their files use which other")
+    for folder, count in lines.most_common():
+        others = ", ".join(f"{name} {files}" for name, files in used[folder].most_common())
+        print(f"{count:7}  {folder!s:18} {others}".rstrip())
     print("\nlargest files")
     for module in sorted(modules, key=lambda module: -module.lines)[:5]:
         print(f"{module.lines:7}  {module.path}")
@@ -225,11 +235,14 @@ def main():
     if not (args.checkout / "src/lib.rs").exists():
         parser.error(f"{args.checkout} is not a checkout: it has no src/lib.rs")
     os.chdir(args.checkout)
-    roots = [path for pattern in ("src/lib.rs", "src/bin/*.rs", "tools/*/main.rs") for path in Path().glob(pattern)]
-    modules = [module for root in sorted(roots) for module in Module(root).with_descendants()]
+    crates = {}
+    roots = [Module(path, crates) for path in sorted(path for pattern in ROOTS for path in Path().glob(pattern))]
+    crates.update({f"gtstore_{root.path.parent.name}": root for root in roots if root.path.name == "lib.rs"})
+    modules = [module for root in roots for module in root.with_descendants()]
     functions = [function for module in modules for function in module.functions()]
-    print_sizes(modules, functions)
-    print_circles(modules)
+    imports = {module: module.imports() for module in modules}
+    print_sizes(modules, functions, imports)
+    print_circles(modules, imports)
     if args.put:
         print_put(args.put, functions)
     if args.time:
