@@ -1,9 +1,11 @@
 //! The engine's requests to the disk, and the disk's replies. The shell or the simulator carries them out.
 
-use super::log::record::SEGMENT_HEADER_BYTES;
 use super::storage::{FileName, ReadFault, Storage, is_lost};
 use bytes::Bytes;
 use std::io;
+
+/// Bytes before the first record of a segment.
+pub const SEGMENT_HEADER_BYTES: usize = 24;
 
 /// The sequence number of a disk request. Requests complete in ticket order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]

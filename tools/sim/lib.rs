@@ -12,6 +12,7 @@
 //! | `crash` | one engine alone, crashed after every operation of its disk |
 //! | `swarm` | the settings a seed draws, for nodes and workload |
 //! | `climate` | background latency, message loss and clock skew |
+//! | `legs` | message latencies as measured in production |
 //! | `weather` | the faults a seed draws, and when |
 //! | `clocks` | wall clocks that are hours off for a while |
 //! | `mishaps` | restored directories, failed syncs, orderly stops |
@@ -32,6 +33,7 @@ mod checks;
 mod climate;
 mod clocks;
 mod crash;
+mod legs;
 mod mishaps;
 mod operator;
 pub mod overload;

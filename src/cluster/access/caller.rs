@@ -265,7 +265,8 @@ impl Caller {
     }
 
     pub(super) fn source(&self) -> Source {
-        Source::of(self.line, self.is_anonymous())
+        let Line { peer, protocol, is_encrypted } = self.line;
+        Source::new(peer.ip(), protocol, self.is_anonymous(), !is_encrypted)
     }
 
     fn meter(&self) -> Option<MutexGuard<'_, Meter>> {

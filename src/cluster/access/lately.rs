@@ -1,6 +1,5 @@
 //! The clients that closing the cluster would cut off: those that read or write keys without a login, or without TLS.
 
-use super::caller::Line;
 use crate::limits::access::{CLIENT_SEEN_LATELY_MS, CLIENTS_LISTED_MAX};
 use crate::types::Instant;
 use crate::wire::field::Max;
@@ -46,9 +45,8 @@ structs! {
 pub(super) struct Lately(BTreeMap<Source, Instant>);
 
 impl Source {
-    pub(super) fn of(line: Line, is_anonymous: bool) -> Self {
-        let host = line.peer.ip().to_canonical();
-        Self { host, protocol: line.protocol, is_anonymous, is_plain: !line.is_encrypted }
+    pub(super) fn new(host: IpAddr, protocol: &'static str, is_anonymous: bool, is_plain: bool) -> Self {
+        Self { host: host.to_canonical(), protocol, is_anonymous, is_plain }
     }
 }
 
@@ -90,8 +88,7 @@ mod tests {
     use super::*;
 
     fn source(host: u16) -> Source {
-        let peer = (core::net::Ipv4Addr::from(u32::from(host)), 1).into();
-        Source::of(Line { peer, protocol: "http", is_encrypted: false }, true)
+        Source::new(core::net::Ipv4Addr::from(u32::from(host)).into(), "http", true, true)
     }
 
     #[test]

@@ -25,6 +25,7 @@
 
 use crate::engine::ReadFault;
 use crate::engine::index::outline::{Kind, Location};
+pub use crate::io::SEGMENT_HEADER_BYTES;
 use crate::limits::{ACTORS_MAX, RECORD_BYTES_MAX, SIBLINGS_DECODED_MAX, STORED_KEY_BYTES_MAX};
 use crate::types::{Ballot, Dot, Key, KeyspaceId, SectorId, Stamp, Term};
 use crate::version::{Sibling, SiblingRef, VersionVector};
@@ -36,8 +37,6 @@ use crate::wire::peer::Body;
 use crate::wire::{MERGE, decode_dot, decode_sibling, decode_vector, encode_merge, read_sibling};
 use bytes::{Buf, BufMut, Bytes};
 
-/// Bytes before the first record of a segment.
-pub const SEGMENT_HEADER_BYTES: usize = 24;
 /// Bytes before a record's body.
 pub const RECORD_HEADER_BYTES: usize = 24;
 /// The format this code reads and writes, of segments and of their index files.

@@ -3,13 +3,15 @@
 //! It is taken whole or not at all. No error quotes a secret.
 
 use super::row::{Kind, Setting, Value};
-use super::values::ReadFile;
 use super::{Server, table};
 use crate::limits::cli::CONFIG_BYTES_MAX;
 use crate::shell::config::toml::{self, Cause};
 use ::toml::de::DeValue;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+
+/// Reads a file. The second argument is its largest allowed size, in bytes.
+pub(super) type ReadFile = fn(&Path, usize) -> std::io::Result<Vec<u8>>;
 
 /// Edits within which an unknown key counts as a mistyped one.
 const EDITS_MAX: usize = 2;

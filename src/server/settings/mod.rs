@@ -11,9 +11,11 @@
 //! | `values` | one value for each row, with its source |
 //! | `described` | the rows in words, for man pages and completion |
 //! | `file` | the file of `--config` |
-//! | `ports` | addresses without a port, and what follows from `--host` |
+//! | `addr`, `ports` | addresses with an optional port; where a server listens, and what follows from `--host` |
+//! | `tls` | the settings of TLS |
 //! | `reload` | the thread that reads the file again at SIGHUP |
 
+mod addr;
 mod described;
 mod file;
 mod ports;
@@ -29,7 +31,8 @@ pub(crate) use tls::TlsSettings;
 
 pub use row::Setting;
 pub(super) use {
-    ports::{Addr, Port, listen},
+    addr::Addr,
+    ports::{Port, listen},
     reload::Reloads,
     values::Values,
 };

@@ -1,7 +1,7 @@
 //! A row of the table: what it says about a setting, and the syntax and range of each kind of value.
 
 use super::Server;
-use super::ports::Addr;
+use super::addr::Addr;
 use crate::secret::Secret;
 use crate::shell::args::size;
 

@@ -4,7 +4,7 @@
 //! `docs/reference/settings.md`.
 
 use super::Server;
-use super::ports::machine;
+use super::addr::machine;
 use super::row::Kind::{
     self, Advertised, Choice, List, Listen, ListenOrOff, Number, Path, Size, Switch, Text,
 };

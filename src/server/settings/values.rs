@@ -1,6 +1,6 @@
 //! The values that a server was given, each with its source.
 
-use super::ports::Addr;
+use super::addr::Addr;
 use super::row::{Kind, Place, Setting, Value};
 use super::{Server, file, table};
 use crate::secret::Secret;
@@ -8,11 +8,7 @@ use crate::shell::whole_file;
 use getopts::Matches;
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::io;
-use std::path::{Path, PathBuf};
-
-/// Reads a file. The second argument is its largest allowed size, in bytes.
-pub(super) type ReadFile = fn(&Path, usize) -> io::Result<Vec<u8>>;
+use std::path::PathBuf;
 
 /// The given settings of one server, by name. A setting that is not given reads as its default.
 #[derive(Clone, Debug)]
@@ -54,7 +50,7 @@ impl Values {
     }
 
     /// The same flags and variables, over what the file says now.
-    pub(super) fn with_file(&self, read: ReadFile) -> Result<Self, String> {
+    pub(super) fn with_file(&self, read: file::ReadFile) -> Result<Self, String> {
         let mut next = self.clone();
         next.given.retain(|_, (_, source)| !matches!(source, Source::File(_)));
         let Some(path) = self.path(&table::CONFIG) else { return Ok(next) };

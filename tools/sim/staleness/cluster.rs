@@ -9,9 +9,9 @@
 //! other's latency. These may affect a read's hedge delay and its first choice of owner, but
 //! are independent of which node wrote the key.
 
-use super::legs::Model;
 use super::{N, Share, Trial};
 use crate::client::{self, Answer, Call, CallId, Client, Item, Outcome, Routing, Target};
+use crate::legs::Model;
 use crate::limits::REQUEST_TTL_MS_MAX;
 use crate::mutant::Planted;
 use crate::ring::{Conflict, Durability, KeyspaceSettings};

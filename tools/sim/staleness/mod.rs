@@ -17,10 +17,9 @@
 //! - Nothing fails, no owner is down, and calls have a minute: no fallback, no hint, no retry.
 
 mod cluster;
-mod legs;
 mod monte_carlo;
 
-pub use legs::{Leg, Model};
+pub use crate::legs::{Leg, Model};
 pub use monte_carlo::{MonteCarlo, Pattern};
 
 use crate::mutant::Planted;

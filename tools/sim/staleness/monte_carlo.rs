@@ -4,8 +4,8 @@
 //! Times are whole microseconds from the start of the write, as in the simulator. `arrives[i]` is when replica i
 //! receives the write, and the read `begins` t after the Wth acknowledgement.
 
-use super::legs::{Leg, Model};
 use super::{Share, Trial};
+use crate::legs::{Leg, Model};
 use crate::limits::HEDGE_DELAY_US;
 use gtstore_engine::testing::Rng;
 

@@ -16,8 +16,8 @@ pub(super) use rot::Rot;
 pub(super) use seen::{Harm, Seen};
 
 use super::climate::Climate;
+use super::legs::Model;
 use super::process::{LinkKey, ProcId, Process, Running};
-use super::staleness::Model;
 use crate::client;
 use crate::engine::{DiskRequest, FileName, ReadRequest};
 use crate::machine::Machine;

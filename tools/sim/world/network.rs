@@ -2,10 +2,10 @@
 
 use super::{Conn, What, World};
 use crate::client;
+use crate::legs::Leg;
 use crate::manager;
 use crate::node;
 use crate::sim::process::{LaneKey, Link, LinkKey, ProcId, Running, Traffic};
-use crate::sim::staleness::Leg;
 use crate::types::{ClientId, ConnId, RequestId};
 use crate::wire::client::{ClientReply, ClientRequest, DATA_REQUEST};
 use crate::wire::codec::Writer;

@@ -1,7 +1,7 @@
 //! What the formats read from: a buffered input that counts lines and caps their length, and a sample of its start.
 
 use crate::cli::files::record::refusal_at;
-use crate::limits::cli::{IMPORT_GAP_BYTES_MAX, IMPORT_LINE_BYTES_MAX};
+use crate::limits::cli::{IMPORT_GAP_BYTES_MAX, IMPORT_LINE_BYTES_MAX, SETTINGS_DEPTH_MAX};
 use std::io::{self, ErrorKind};
 
 /// Windows programs start a file with this mark. Joined files have it at the start of later lines too.
@@ -188,4 +188,9 @@ impl<'a> Sample<'a> {
     pub(super) fn input(&self) -> Input {
         Input::new(Box::new(std::iter::once(Ok(self.text.to_vec()))), self.line_end)
     }
+}
+
+/// Refuses a file for its nesting.
+pub(super) fn too_deep(line: u64) -> io::Error {
+    refusal_at(line, format!("it is nested more than {SETTINGS_DEPTH_MAX} deep"))
 }

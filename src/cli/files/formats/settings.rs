@@ -6,7 +6,7 @@ use super::input::{Input, Sample};
 use super::{env, ini, properties, toml, yaml};
 use crate::cli::files::record::{Sink, refusal, refusal_at};
 use crate::cli::options::Syntax;
-use crate::limits::cli::{IMPORT_SETTINGS_BYTES_MAX, SETTINGS_DEPTH_MAX};
+use crate::limits::cli::IMPORT_SETTINGS_BYTES_MAX;
 use std::io;
 
 /// What a line outside any value looks like.
@@ -108,11 +108,6 @@ pub(super) fn read(syntax: Syntax, input: &mut Input, sink: &mut Sink<'_>) -> io
         Syntax::Toml => toml::read(&text, sink),
         Syntax::Yaml => yaml::read(&text, sink),
     }
-}
-
-/// Refuses a file for its nesting.
-pub(super) fn too_deep(line: u64) -> io::Error {
-    refusal_at(line, format!("it is nested more than {SETTINGS_DEPTH_MAX} deep"))
 }
 
 pub(super) fn describe(syntax: Syntax) -> &'static str {

@@ -1,6 +1,6 @@
 //! TOML. Tables give dotted keys, and arrays are stored as JSON text.
 
-use super::settings::too_deep;
+use super::input::too_deep;
 use crate::cli::files::record::{Record, Sink, refusal, refusal_at};
 use crate::limits::KEY_BYTES_MAX;
 use crate::shell::config::toml::{Cause, Fault, parse};

@@ -2,7 +2,7 @@
 //!
 //! Aliases are refused: a few lines of them can stand for gigabytes.
 
-use super::settings::too_deep;
+use super::input::too_deep;
 use crate::cli::files::record::{Record, Sink, refusal_at};
 use crate::limits::KEY_BYTES_MAX;
 use crate::limits::cli::SETTINGS_DEPTH_MAX;
