@@ -168,8 +168,11 @@ fn the_page_of_the_library_lists_every_method_of_the_blocking_client() {
     let page = include_str!("../docs/client.md");
     let mut broken = Vec::new();
     for source in sources().iter().filter(|source| source.path.starts_with("src/client/store")) {
-        let mut owner = "";
+        let (mut owner, mut before) = ("", "");
         for (number, line) in source.code() {
+            if std::mem::replace(&mut before, line).trim() == "#[doc(hidden)]" {
+                continue;
+            }
             if let Some(rest) = line.strip_prefix("impl ") {
                 owner = rest.split([' ', '<']).next().unwrap_or_default();
             }

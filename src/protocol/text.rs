@@ -27,7 +27,7 @@ pub fn quoted(key: &[u8]) -> String {
 }
 
 /// Escapes bytes as a single-line field. UTF-8 is kept; backslash, tab, newline and carriage return become `\\ \t
-/// \n \r`; other [controls](is_control), byte order marks and invalid UTF-8 become `\xNN`.
+/// \n \r`; other controls, byte order marks and invalid UTF-8 become `\xNN`.
 pub fn escaped(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
@@ -59,7 +59,7 @@ pub fn is_bidi_control(letter: char) -> bool {
     matches!(letter, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Bytes for a terminal to show. Tabs, line feeds and backslashes stay; other [controls](is_control) and invalid UTF-8
+/// Bytes for a terminal to show. Tabs, line feeds and backslashes stay; other controls and invalid UTF-8
 /// become `\xNN`. Unlike [`escaped`] it cannot be undone, and may be applied twice.
 pub fn printable(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
@@ -76,7 +76,7 @@ pub fn printable(bytes: &[u8]) -> String {
     text
 }
 
-/// The same JSON with `\uNNNN` for the [controls](is_control) that JSON itself allows in strings.
+/// The same JSON with `\uNNNN` for the controls that JSON itself allows in strings.
 pub fn printable_json(json: &str) -> Cow<'_, str> {
     let is_left = |letter: char| letter > ' ' && is_control(letter);
     if !json.contains(is_left) {
@@ -157,7 +157,7 @@ pub fn context_from_hex(text: &str) -> Option<Context> {
 /// Base64 with padding (RFC 4648, section 4). Unused bits of the last letter are not checked.
 const BASE64: GeneralPurpose = GeneralPurpose::new(&STANDARD, PAD.with_decode_allow_trailing_bits(true));
 
-/// Bytes as [`BASE64`].
+/// Bytes as `BASE64`.
 pub fn base64(bytes: &[u8]) -> String {
     BASE64.encode(bytes)
 }

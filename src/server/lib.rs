@@ -10,7 +10,7 @@
 //! | `server` | the base of both event loops: poll, disk, clock, signals |
 //! | `dialer` | a persistent outgoing connection |
 //! | `access` | the access list in both servers: its file, its messages, and the requests about it |
-//! | `web` | the HTTP port, and its link to the [gateway](crate::gateway) |
+//! | `web` | the HTTP port, and its link to the [gateway](gtstore_ports::gateway) |
 //! | [`certs`] | the cluster's authority: signing, joining, renewing |
 //! | `logging` | a server's log and status lines, written by threads of their own |
 //! | `door` | who is on each accepted connection: logins, and sessions that end |

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const SMALL_SHARE: u64 = 8;
 /// The number of segments, including the open one, that may lack an index file. When few keys are overwritten
 /// repeatedly, a segment then becomes garbage before it is indexed (see
-/// [`GARBAGE_SEGMENTS`](crate::limits::GARBAGE_SEGMENTS)).
+/// `GARBAGE_SEGMENTS`).
 const UNINDEXED_MAX: usize = 5;
 /// The number of small segments tolerated before they are compacted.
 const SMALL_MAX: usize = 8;

@@ -21,7 +21,7 @@ const KEYS_MAX: u32 = 1000;
 /// Rounds after which a request that has found some keys returns a short page and a cursor.
 const ROUNDS_MAX: u16 = 20;
 /// Limit on rounds while no key has been found; [`IN_VAIN_MS`] limits the time. Each round scans
-/// [`DUMP_LOOKED_MAX`](crate::limits::DUMP_LOOKED_MAX) keys per node.
+/// `DUMP_LOOKED_MAX` keys per node.
 const ROUNDS_IN_VAIN_MAX: u16 = 1000;
 const IN_VAIN_MS: u64 = 2000;
 

@@ -6,7 +6,7 @@
 //! ```
 //! A node that lost its directory rejoins under a new id at its old address, so two members can share an address.
 //! Only a status reply names its sender. A [`RollCall`] uses that to find out which member is really there;
-//! [`Roster::presumed`] guesses instead, and saves a round trip.
+//! `Roster::presumed` guesses instead, and saves a round trip.
 
 use crate::access::admin::{AccessReply, AccessRequest, Report};
 pub use crate::client::listing::Page;

@@ -1,4 +1,4 @@
-//! The calls that create, change and delete keyspaces, for [`Store`](super::Store) and the HTTP gateway.
+//! The calls that create, change and delete keyspaces, for `Store` and the HTTP gateway.
 //!
 //! Each is first tried on a copy of the manager's table. That finds the keyspace's id, and gives a refusal its kind:
 //! the manager's own is only a text.

@@ -1,8 +1,8 @@
 //! The HTTP/1.1 codec: requests in, responses out.
 //!
 //! It knows nothing of keys and clusters. It must never panic on input, nor allocate for a length it has not
-//! checked against a cap. `shell::net` feeds the [`Decoder`] and sends the output of [`Response::write`];
-//! [`Gateway`](super::Gateway) handles the requests.
+//! checked against a cap. `gtstore-net` feeds the [`Decoder`] and sends the output of [`Response::write`];
+//! `Gateway` handles the requests.
 //!
 //! A connection has one request in flight. The next waits in the decoder until the response is sent, which keeps
 //! responses in order and bounds memory.

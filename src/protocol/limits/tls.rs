@@ -1,7 +1,7 @@
 //! Caps and timeouts of encrypted connections, and of connections that have not logged in.
 
 /// How long a client that has sent a password waits for the Welcome, in milliseconds. A busy server checks passwords
-/// slowly. It is below [`HELLO_TIMEOUT`](super::HELLO_TIMEOUT), at which both sides give up.
+/// slowly. It is below `HELLO_TIMEOUT`, at which both sides give up.
 pub const PASSWORD_WELCOME_MS: u64 = 4500;
 /// Longest user name in a login, in bytes. With the secret it must fit into the frame of a Hello.
 pub const LOGIN_NAME_BYTES_MAX: usize = 256;

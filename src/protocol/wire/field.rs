@@ -7,12 +7,12 @@
 //! |---|---|---|
 //! | [`Plain`] (default) | integers, ids, `bool` | little-endian; 0 or 1 |
 //! | [`Max`] | `String`, `Bytes` | `u32` length, then the bytes |
-//! | [`Shared`] | `Bytes` | as `Max`; a large value is sent without a copy |
+//! | `Shared` | `Bytes` | as `Max`; a large value is sent without a copy |
 //! | [`Clipped`] | `String` | as `Max`; the writer truncates a longer text |
 //! | [`List`] | `Vec` | `u32` count, then the items |
 //! | [`Plain`], [`Optional`] | `Option` | a flag, then the value if the flag is 1 |
 //! | [`Trailing`] | an `Option` at the end of a message | the value, or nothing |
-//! | [`NoneIsZero`], [`NoneIsMax`] | `Option` of a number | the number, with one value reserved for `None` |
+//! | [`NoneIsZero`], `NoneIsMax` | `Option` of a number | the number, with one value reserved for `None` |
 //! | [`Plain`], or a tuple of forms | tuples | the parts in order |
 //!
 //! The macros in `layout` implement the trait for structs and enums.

@@ -20,7 +20,7 @@ use bytes::Bytes;
 pub enum NodeToManager {
     /// The first message on each connection: the node's identity and address.
     Join(Join),
-    /// The node's heartbeat, sent every [`REPORT_MS`](crate::limits::REPORT_MS).
+    /// The node's heartbeat, sent every `REPORT_MS`.
     Report {
         /// The node's vitals. The epoch is that of its *durable* table.
         vitals: Vitals,

@@ -1,7 +1,7 @@
 //! What a server prints: its log on standard error, and its status lines on standard output.
 //!
 //! A write to a pipe or a terminal waits for its reader, and the event loop must not. So each stream has a bounded
-//! [`queue`] and a thread that writes it. Lines that repeat are thinned out first, by [`repeats`].
+//! `queue` and a thread that writes it. Lines that repeat are thinned out first, by `repeats`.
 
 mod queue;
 mod repeats;

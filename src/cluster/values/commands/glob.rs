@@ -6,7 +6,7 @@ use crate::redis::reply::Reply;
 /// Passes a client's pattern if it may be given to [`matches`](fn@matches).
 ///
 /// # Errors
-/// It is longer than [`REDIS_PATTERN_BYTES_MAX`].
+/// It is longer than `REDIS_PATTERN_BYTES_MAX`.
 pub fn checked<P: AsRef<[u8]>>(pattern: P) -> Result<P, Reply> {
     match pattern.as_ref().len() <= REDIS_PATTERN_BYTES_MAX {
         true => Ok(pattern),

@@ -1,4 +1,4 @@
-//! Merges the nodes' lists of keys into one, for [`Store::keys`](super::Store::keys) and `GET /v1/keys`.
+//! Merges the nodes' lists of keys into one, for `Store::keys` and `GET /v1/keys`.
 //!
 //! Every node lists its keys page by page, ordered by sector, hash and key. A key leaves the merge once every node has
 //! been listed up to its position, so it comes once, with all its copies. The callers fetch the pages.
