@@ -14,7 +14,6 @@ use crate::wire::client::Rejection;
 use crate::wire::peer::PeerRequest;
 use std::sync::Arc;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Env {
     pub base: Base,

@@ -81,7 +81,6 @@ pub struct Wait {
     pub requests: usize,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Pending {
     slots: Vec<Slot>,

@@ -50,7 +50,6 @@ use strong::Strong;
 use transaction::Transactions;
 use write::{Member, Write};
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Requests {
     /// By [`RowId::index`].

@@ -10,7 +10,6 @@ use crate::wire::client::{
 };
 use std::collections::VecDeque;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Statistics {
     work: Work,

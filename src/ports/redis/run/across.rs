@@ -19,7 +19,6 @@ use crate::redis::reply::Reply;
 use crate::wire::client::Rejection;
 use std::collections::BTreeMap;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Across {
     work: Work,

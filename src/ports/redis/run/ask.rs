@@ -16,7 +16,6 @@ use bytes::Bytes;
 /// Stands for Redis' empty key, which the store does not have. It is not text in UTF-8.
 const EMPTY_KEY: &[u8] = b"\xff\xfe\0empty";
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Ask {
     pub(super) database: Database,

@@ -17,7 +17,6 @@ use crate::version::Content;
 use crate::wire::client::DataResult;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Eventual {
     database: Database,

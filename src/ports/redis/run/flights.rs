@@ -28,7 +28,6 @@ pub(super) enum Owner {
     Task(usize, usize),
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Flights {
     options: Options,

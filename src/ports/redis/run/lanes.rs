@@ -18,7 +18,6 @@ use crate::wire::client::{DataResult, KeyResult, Rejection};
 use slab::Slab;
 use smallvec::SmallVec;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Lanes {
     lanes: Slab<Lane>,

@@ -25,7 +25,6 @@ use bytes::Bytes;
 /// RANDOMKEY chooses among this many keys that follow a random position.
 const CANDIDATES: u16 = 16;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Listing {
     database: Database,

@@ -59,7 +59,6 @@ use task::{Next, Scene, Task};
 use watch::{Wait, Watch};
 use work::{Form, Work, only_key};
 
-/// See the module.
 #[derive(Debug)]
 pub struct Runner {
     flights: Flights,

@@ -22,7 +22,6 @@ use crate::wire::client::Rejection;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Multi {
     work: Work,

@@ -17,7 +17,6 @@ use crate::redis::table::{Flags, Keys};
 use crate::types::Key;
 use std::collections::BTreeSet;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Pop {
     database: Database,

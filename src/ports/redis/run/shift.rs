@@ -20,7 +20,6 @@ use crate::redis::reply::Reply;
 use crate::redis::table::Flags;
 use bytes::Bytes;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Shift {
     database: Database,

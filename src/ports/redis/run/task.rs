@@ -14,7 +14,6 @@ use crate::wire::client::Rejection;
 /// The answers in the order of their requests, or why one has none. Any of the requests may have been applied.
 pub(super) type Answers = Result<Vec<Answer>, Rejection>;
 
-/// See the module.
 pub(super) trait Task: std::fmt::Debug {
     /// Takes the next step. There are no answers at the start, after a pause and after a wait in a lane. `Err` is the
     /// job's error reply.

@@ -16,7 +16,6 @@ use std::collections::BTreeMap;
 /// A key in its database.
 pub(super) type Name = (Database, Key);
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Work {
     pub(super) calls: Vec<(Database, Call)>,

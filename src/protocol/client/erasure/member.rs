@@ -6,7 +6,7 @@ use crate::types::{Epoch, Incarnation, Instant, Key, NodeId};
 use crate::wire::client::Objection;
 use crate::wire::erasure::{Ask, Findings, Reply, Request, State};
 
-/// See the module.
+/// One node's progress in an erasure.
 #[derive(Debug)]
 pub(super) struct Member {
     pub(super) node: NodeId,

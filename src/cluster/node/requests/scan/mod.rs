@@ -23,7 +23,6 @@ use crate::wire::client::Rejection;
 use crate::wire::local::{KeyPage, ListedKey};
 use crate::wire::peer::{CopyPage, KeyCopy, PeerReply, PeerRequest, Position, Scan};
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Gather {
     request: RequestId,

@@ -34,7 +34,6 @@ impl Copies {
     }
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(in crate::node::requests) struct Call {
     pub(in crate::node::requests) to: ReplyTo,

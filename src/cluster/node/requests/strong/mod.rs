@@ -51,7 +51,6 @@ use std::collections::BTreeMap;
 use step::{StepAsker, StepCall, Watch};
 use sweep::Sweep;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Strong {
     queues: Slab<Queue>,

@@ -17,7 +17,6 @@ use bytes::Bytes;
 /// The replies of a phase in the order of its steps, or why one has none. Any of the steps may have been applied.
 pub(super) type Replies = Result<Vec<StepReply>, Rejection>;
 
-/// See the module.
 pub(super) trait Job: std::fmt::Debug {
     fn start(&mut self, env: &mut Env) -> Next;
 

@@ -11,7 +11,6 @@ use crate::types::KeyspaceId;
 use crate::wire::client::{InDoubt, TransactionReply};
 use crate::wire::peer::{Address, Run, Step, StepReply, Verdict};
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Listing {
     asker: Asker,

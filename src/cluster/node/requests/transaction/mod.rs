@@ -44,7 +44,6 @@ use run::Runner;
 use std::collections::{BTreeMap, BTreeSet};
 use twox_hash::XxHash3_64;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Transactions {
     /// By [`RowId::index`]. Each phase has a row of its own, so that late replies find nothing.

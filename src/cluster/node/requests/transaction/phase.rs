@@ -13,7 +13,6 @@ use crate::wire::client::Rejection;
 use crate::wire::peer::{Address, Step, StepId, StepReply, StepRequest};
 use smallvec::SmallVec;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Phase {
     row: RowId,

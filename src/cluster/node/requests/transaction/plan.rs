@@ -17,7 +17,6 @@ use std::sync::Arc;
 /// An encoded result without the bytes of its value. A reply has spare room for [`TRANSACTION_OPS_MAX`] of these.
 const RESULT_BYTES: usize = <OpResult as Field>::BYTES_MIN + 4;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Plan {
     /// In the order in which locks are waited for.

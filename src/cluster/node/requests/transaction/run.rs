@@ -25,7 +25,6 @@ use ring::digest::{SHA256, digest};
 use std::sync::Arc;
 use twox_hash::XxHash3_64;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Runner {
     client: Client,
