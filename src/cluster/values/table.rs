@@ -460,7 +460,7 @@ const SETS: &[Spec] = &[
 ];
 
 const SORTED_SETS: &[Spec] = &[
-    blocking("bzmpop", -5, counted(2), sorted::bzmpop),
+    blocking("bzmpop", -5, counted(2), sorted::bzmpop).with(Flags::SHRINKS),
     blocking("bzpopmax", -3, range(1, -2, 1), sorted::bzpopmax).with(Flags::SHRINKS),
     blocking("bzpopmin", -3, range(1, -2, 1), sorted::bzpopmin).with(Flags::SHRINKS),
     write("zadd", -4, ONE, sorted::zadd),
