@@ -109,7 +109,8 @@ fn print_applied(
         Action::Delete => "deleted",
         Action::Expire(_) => "set the TTL of",
         Action::Persist => "removed the TTL of",
-        _ => "stored",
+        Action::Put(_) | Action::Lease { .. } | Action::Redis { .. } => "stored",
+        _ => "changed",
     };
     print_written(out, format, verb, key, written)
 }

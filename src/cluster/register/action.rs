@@ -123,7 +123,8 @@ impl Register {
             Action::Redis { ref batch, writes, .. } => {
                 return self.run_batch(batch, writes, stamp, rules).map(Acted::Replies);
             }
-            _ => return Err(Status::Unmet),
+            // `Action` may grow. Not `Unmet`, which callers answer with another try.
+            _ => return Err(Status::WrongKind),
         }
         Ok(Acted::Number(0))
     }
