@@ -81,13 +81,13 @@ impl Erasure {
         self
     }
 
-    /// Checks the keys and prefixes, and divides them among requests. The parts name no keyspace yet.
     /// Its keys and its prefixes.
     #[doc(hidden)]
     pub fn names(&self) -> (&[Key], &[Key]) {
         (&self.keys, &self.prefixes)
     }
 
+    /// Checks the keys and prefixes, and divides them among requests. The parts name no keyspace yet.
     fn parts(&self) -> Result<Vec<Part>, Error> {
         let usage = |text: String| Err(Error::new(ErrorKind::Usage, text));
         let names = self.keys.iter().map(|key| (key, false)).chain(self.prefixes.iter().map(|it| (it, true)));
