@@ -122,8 +122,18 @@ const PURE: [&str; 5] = ["src/protocol", "src/engine", "src/cluster", "src/ports
 /// Their `clippy.toml` forbids those parts of `std`. This keeps out the libraries that offer the same.
 #[test]
 fn pure_crates_depend_on_nothing_that_reaches_outside() {
-    const OUTSIDE: [&str; 8] =
-        ["gtstore-client", "gtstore-net", "mio", "nix", "rustix", "rustls", "signal-hook", "socket2"];
+    const OUTSIDE: [&str; 10] = [
+        "fastrand",
+        "gtstore-client",
+        "gtstore-net",
+        "mio",
+        "nix",
+        "rand",
+        "rustix",
+        "rustls",
+        "signal-hook",
+        "socket2",
+    ];
     let mut broken = Vec::new();
     for folder in PURE {
         let tree = Command::new(env!("CARGO"))

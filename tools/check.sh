@@ -27,7 +27,7 @@ cargo fmt --all -- --check
 step "lints of scripts and manifests"
 tools/lint.sh
 step "lints"
-cargo clippy --locked -- -D warnings
+cargo clippy --locked --package gtstore -- -D warnings
 step "lints, of the client library alone"
 cargo clippy --locked --package gtstore --lib --no-default-features --features client -- -D warnings
 step "lints, with tests, benches and planted bugs"

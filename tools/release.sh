@@ -41,7 +41,7 @@ export CARGO_PROFILE_RELEASE_LTO=fat CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1
 build() {
   local wanted=("${@:3}")
   RUSTFLAGS="${RUSTFLAGS-} $2" CARGO_TARGET_DIR=target/$1 \
-    cargo build --release --locked --target "$host" "${wanted[@]/#/--bin=}"
+    cargo build --release --locked --package gtstore --target "$host" "${wanted[@]/#/--bin=}"
 }
 
 echo "1 of 3: programs that count what they do" >&2

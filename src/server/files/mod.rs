@@ -465,14 +465,15 @@ impl Storage for Files {
 mod tests {
     use super::*;
     use crate::engine::replace;
-    use std::io::Write;
     use std::os::unix::fs::PermissionsExt;
 
     const PAGE: usize = 4096;
 
-    /// Reports a skipped test on stderr: the harness hides the `println!` output of passing tests.
+    /// Says that the current test is left out, and why, and records that for CI.
     fn tell_left_out(why: &str) {
-        let _ = writeln!(io::stderr(), "left out: {why}");
+        let record = concat!(env!("CARGO_MANIFEST_DIR"), "/../../.ci/left-out");
+        let _ =
+            std::process::Command::new(record).args([std::thread::current().name().unwrap(), why]).status();
     }
 
     #[test]
