@@ -26,6 +26,7 @@ mod http;
 mod inspect;
 mod load;
 mod loopback;
+mod manual;
 mod network;
 mod processes;
 mod redis;

@@ -279,3 +279,33 @@ fn a_command_under_a_lock_keeps_its_options() {
     };
     assert_eq!(locked.command, ["ls", "--help", "--r", "--", "-k"]);
 }
+
+/// The arguments of `gtstore` in a line of a `console` block, if it runs that program.
+fn arguments_in(line: &str) -> Option<Vec<String>> {
+    let command = &line[line.find("$ ")?..];
+    let rest = command.split(" # ").next()?.split_once(" gtstore ")?.1;
+    // This is the image of that name, in `docker run`.
+    if rest == "\\" {
+        return None;
+    }
+    let words = crate::words::of_line(rest).unwrap();
+    let args = words.iter().take_while(|word| !word.typed.starts_with(['|', '&', '<', '>']));
+    Some(args.map(|word| word.text.trim_end_matches(')').to_owned()).collect())
+}
+
+#[test]
+fn every_example_of_the_manual_parses() {
+    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let dirs = ["", "docs", "docs/reference", "docs/design", "bench", "tools/example"];
+    let files =
+        dirs.iter().flat_map(|dir| root.join(dir).read_dir().unwrap()).map(|file| file.unwrap().path());
+    let mut count = 0;
+    for page in files.filter(|path| path.extension().is_some_and(|extension| extension == "md")) {
+        for args in std::fs::read_to_string(&page).unwrap().lines().filter_map(arguments_in) {
+            let failure = parse(&args, &Globals::default()).err();
+            assert!(failure.is_none(), "{}: {args:?}: {failure:?}", page.display());
+            count += 1;
+        }
+    }
+    assert!(count > 30, "the examples are not where this test looks for them");
+}

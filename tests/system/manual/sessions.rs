@@ -1,0 +1,161 @@
+//! The sessions that the manual shows are typed into `gtstore dev`, and must print what the page says.
+//!
+//! `...` on a page stands for any text. Ports, versions, ids and the choice of coordinator may differ.
+
+use super::{Example, Page};
+use crate::common::{STORAGE, installed, wait_until};
+use std::io::{BufRead, BufReader, Lines, PipeReader, Write};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+/// `gtstore dev`, with its standard output and error in one pipe.
+struct Dev {
+    child: Child,
+    said: Lines<BufReader<PipeReader>>,
+    /// What it printed at its start.
+    banner: String,
+}
+
+impl Dev {
+    fn start() -> Self {
+        let (reader, writer) = std::io::pipe().unwrap();
+        let child = Command::new(env!("CARGO_BIN_EXE_gtstore"))
+            .args(["dev", "--any-ports"])
+            .stdin(Stdio::piped())
+            .stdout(writer.try_clone().unwrap())
+            .stderr(writer)
+            .spawn()
+            .unwrap();
+        let mut dev = Self { child, said: BufReader::new(reader).lines(), banner: String::new() };
+        dev.banner = dev.type_in("");
+        dev
+    }
+
+    /// Types a line at the prompt, and returns what that prints.
+    fn type_in(&mut self, line: &str) -> String {
+        // The version marks the end of the output.
+        writeln!(self.child.stdin.as_mut().unwrap(), "{line}\n--version").unwrap();
+        let lines = self.said.by_ref().map(Result::unwrap);
+        lines.take_while(|line| !line.starts_with("gtstore 0.")).map(|line| line + "\n").collect()
+    }
+
+    /// The port that follows this text in the first line of the banner that has `row`.
+    fn port(&self, row: &str, before: &str) -> &str {
+        let line = self.banner.lines().find(|line| line.contains(row) && line.contains(before)).unwrap();
+        line.split_once(before).unwrap().1.split(|letter: char| !letter.is_ascii_digit()).next().unwrap()
+    }
+
+    /// Runs a command in another terminal, with this cluster's ports in place of the usual ones.
+    fn run(&self, command: &str) -> String {
+        let redis = format!("redis-cli --no-raw -p {}", self.port("For Redis", "127.0.0.1:"));
+        let mut script = command.replace("redis-cli -p 7379", &redis).replace("curl ", "curl -sS ");
+        for node in 1..=3 {
+            let own = format!("127.0.0.1:{}/", self.port(&format!("node {node} "), "http://127.0.0.1:"));
+            script = script.replace(&format!("localhost:840{node}/"), &own);
+        }
+        assert!(!script.contains("localhost"), "{command} would reach another cluster");
+        let programs = Path::new(STORAGE).parent().unwrap().display();
+        let output = Command::new("sh")
+            .args(["-c", &format!("exec 2>&1; PATH='{programs}':$PATH; {script}")])
+            .env("GTSTORE_MANAGER", format!("127.0.0.1:{}", self.port("manager ", "127.0.0.1:")))
+            .output()
+            .unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    /// What an example prints; `None` if it is no part of the session, or its program is not installed.
+    fn play(&mut self, Example { prompt, command, output }: &Example) -> Option<String> {
+        match (prompt.as_str(), command.split(' ').next().unwrap()) {
+            ("$", _) if output.is_empty() || command.starts_with("gtstore dev") => None,
+            ("$", "gtstore") => Some(self.run(command)),
+            ("$", program @ ("curl" | "redis-cli")) => installed(program).map(|_| self.run(command)),
+            ("127.0.0.1:7379>", _) => {
+                installed("redis-cli").map(|_| self.run(&format!("redis-cli -p 7379 {command}")))
+            }
+            // The first line is the greeting.
+            ("sharded>", _) => {
+                Some(self.run(&format!("echo \"{command}\" | gtstore shell --words sharded 2>&1 | sed 1d")))
+            }
+            _ if prompt.starts_with("gtstore") => Some(self.type_in(command)),
+            _ => panic!("this test cannot run {prompt} {command}"),
+        }
+    }
+}
+
+impl Drop for Dev {
+    fn drop(&mut self) {
+        // This closes its input, so it stops its servers.
+        let _ = self.child.wait();
+    }
+}
+
+/// A text without its layout, and with `#` for what differs from run to run.
+fn masked(text: &str) -> String {
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let mut masked = String::new();
+    for piece in text.split_inclusive(|letter: char| !letter.is_ascii_alphanumeric()) {
+        let word = piece.trim_end_matches(|letter: char| !letter.is_ascii_alphanumeric());
+        let is_number = word.chars().all(|letter| letter.is_ascii_hexdigit());
+        let is_port = masked.ends_with("127.0.0.1:");
+        let is_coordinator = masked.ends_with("by node ") || masked.ends_with("by node #, ");
+        let differs = is_number && (word.len() >= 8 || is_port || is_coordinator);
+        masked += &if differs { piece.replacen(word, "#", 1) } else { piece.to_owned() };
+    }
+    masked
+}
+
+/// Whether a page that shows `shown` is true of this output.
+fn fits(shown: &str, output: &str) -> bool {
+    let (shown, output) = (masked(shown), masked(output));
+    let Some((start, gaps)) = shown.split_once("...") else { return shown == output };
+    let (middle, end) = gaps.rsplit_once("...").unwrap_or(("", gaps));
+    let rest = output.strip_prefix(start.trim()).and_then(|rest| rest.strip_suffix(end.trim()));
+    middle.split("...").fold(rest, |rest, part| Some(rest?.split_once(part.trim())?.1)).is_some()
+}
+
+fn replay(path: &str) {
+    let (mut dev, mut count) = (Dev::start(), 0);
+    for example in Page::read(path).examples() {
+        let Some(mut output) = dev.play(&example) else { continue };
+        // A reader types slowly enough for the cluster to notice that a node has died or returned.
+        if example.command == "health" || example.output.contains("failed:") {
+            wait_until(&format!("{path}: {} prints {}", example.command, example.output), || {
+                output = dev.play(&example)?;
+                fits(&example.output, &output).then_some(())
+            });
+        }
+        assert!(fits(&example.output, &output), "{path}: {} prints\n{output}", example.command);
+        count += 1;
+    }
+    println!("{path}: {count} commands");
+}
+
+#[test]
+fn a_wrong_output_does_not_fit() {
+    assert!(fits(
+        "OK (by node 1, 2 of 3)\n...\nversion 123456789",
+        "OK (by node 3, 3 of 3) a version 987654321"
+    ));
+    assert!(
+        !fits("70", "71") && !fits("", "error") && !fits("a ... b ... c", "a c") && !fits("a ...", "b a")
+    );
+}
+
+#[test]
+fn the_sessions_of_the_readme_and_the_tour_run() {
+    replay("README.md");
+    replay("docs/tour.md");
+}
+
+#[test]
+fn the_sessions_about_keyspaces_run() {
+    replay("docs/keyspaces.md");
+    replay("docs/strong.md");
+}
+
+#[test]
+fn the_sessions_of_other_protocols_run() {
+    replay("docs/http.md");
+    replay("docs/redis.md");
+    replay("docs/reference/compatibility.md");
+}
