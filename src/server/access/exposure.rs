@@ -22,7 +22,7 @@ impl Exposure {
     /// Logs a change of the mode. Returns whether the two lists differ.
     pub(super) fn note_change(self, before: &Arc<AccessList>, after: &Arc<AccessList>) -> bool {
         if after.mode != before.mode || before.is_awaited() && !after.is_awaited() {
-            log::info!("the cluster is {}", after.mode);
+            log::info!("the security mode is {}", after.mode);
             self.warn(after.mode);
         }
         !Arc::ptr_eq(before, after)

@@ -64,7 +64,7 @@ impl ManagerAccess {
         if list.is_awaited() {
             log::warn!("{AWAITED}");
         } else if list.mode != Mode::Open {
-            log::info!("the cluster is {}", list.mode);
+            log::info!("the security mode is {}", list.mode);
             if stored.as_ref() != Some(&list) {
                 file.store_now(&list)?;
             }
