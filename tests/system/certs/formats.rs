@@ -142,7 +142,7 @@ fn the_recipe_passes_strict_verification() {
 fn an_authority_that_has_expired_is_named_at_the_start() {
     let Some(_) = installed("openssl") else { return };
     let made = Made::by("openssl x509 -in my-ca.pem -signkey my-ca.key -days 0 -out server/ca.pem");
-    assert!(made.manager().process().logged.after("the CA \"my-authority\" ").starts_with("has expired"));
+    assert!(made.manager().process().logged.after("the CA \"my-ca\" ").starts_with("has expired"));
 }
 
 #[test]
