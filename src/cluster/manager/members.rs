@@ -339,7 +339,7 @@ fn admit(next: &mut Table, join: &Join, planted: Planted) -> Result<Admitted, St
     }
     if matches!(member.state, MemberState::Lost | MemberState::Removed) {
         return Err(format!(
-            "node {node} was given up as dead, and its sectors are other nodes' now; its data is untouched; \
+            "node {node} was evicted as dead, and its sectors are other nodes' now; its data is untouched; \
              start it with an empty directory to join as a new node"
         ));
     }

@@ -92,7 +92,7 @@ impl Node {
     pub(super) fn end_if_evicted(&mut self) {
         if matches!(self.env.base.view.member_state(), Some(MemberState::Lost | MemberState::Removed)) {
             self.fail(format!(
-                "node {} was given up as dead, and its sectors are other nodes' now; its data is untouched; \
+                "node {} was evicted as dead, and its sectors are other nodes' now; its data is untouched; \
                  start it with an empty directory to join as a new node",
                 self.env.me()
             ));

@@ -104,7 +104,7 @@ impl fmt::Display for ChangeError {
             ChangeError::MostAway { up, away } => write!(
                 f,
                 "of the nodes that would be left {up} are up and {away} are away, and it would wait for these; start \
-                 them, or give up those that are dead (`gtstore cluster replace NODE`), first"
+                 them, or evict those that are dead (`gtstore cluster replace NODE`), first"
             ),
             ChangeError::NoSuchSectors { sectors } => {
                 write!(f, "there are {sectors} sectors, from 0 on, and the first must not be behind the last")

@@ -92,7 +92,7 @@ fn a_node_that_is_no_member_any_more_is_not_there_again_and_not_started_the_next
     shell.run(&format!("cluster leave {leaving} --apply"));
     shell.run("cluster transfers --watch");
     let said = shell.end();
-    assert!(said.contains("node-2 ended while starting") && said.contains("was given up as dead"), "{said}");
+    assert!(said.contains("node-2 ended while starting") && said.contains("was evicted as dead"), "{said}");
 
     let output = dev_script(dir.path(), &[], "get a\nhealth\n");
     let said = text(&output.stderr);
@@ -101,8 +101,7 @@ fn a_node_that_is_no_member_any_more_is_not_there_again_and_not_started_the_next
         (0, true),
         "{said}"
     );
-    let former =
-        format!("node-2 (node {dead} is given up as dead), node-4 (node {leaving} is gone for good)");
+    let former = format!("node-2 (node {dead} is evicted), node-4 (node {leaving} is gone for good)");
     assert!(said.contains(&former), "{said}");
 }
 

@@ -193,7 +193,7 @@ fn a_dead_node_is_replaced_and_told_so_when_it_comes_back() {
     back.launch(Some(&cluster.manager.addr()));
     back.process()
         .logged
-        .after("was given up as dead, and its sectors are other nodes' now; its data is untouched");
+        .after("was evicted as dead, and its sectors are other nodes' now; its data is untouched");
     assert!(!back.process().wait().success());
 }
 

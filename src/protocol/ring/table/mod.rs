@@ -497,7 +497,7 @@ impl fmt::Display for MemberState {
             MemberState::Leaving => "leaving",
             MemberState::Left => "gone for good",
             MemberState::Waiting => "waiting to join",
-            MemberState::Lost | MemberState::Removed => "given up as dead",
+            MemberState::Lost | MemberState::Removed => "evicted",
         })
     }
 }
