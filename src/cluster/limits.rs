@@ -358,6 +358,8 @@ pub(crate) const ACCESS_WAITING_MAX: usize = 1024;
 pub(crate) const ACCESS_RECOVERY_MS: u64 = 10 * 60 * 1000;
 /// Pause before a node tries again to store a list that its disk refused.
 pub(crate) const ACCESS_STORE_RETRY_MS: u64 = 1000;
+/// Pause before the manager tries again to store the names of nodes, so that a failing disk does not keep it busy.
+pub(crate) const NAME_AGAIN_MS: u64 = 5000;
 /// Most such clients that a server remembers and lists: more than anybody reads.
 pub(crate) const CLIENTS_LISTED_MAX: usize = 64;
 

@@ -9,7 +9,6 @@
 //! | `read_thread` | reads from the disk: inline from the page cache, else on threads |
 //! | `server` | the base of both event loops: poll, disk, clock, signals |
 //! | `dialer` | a persistent outgoing connection |
-//! | `access` | the access list in both servers: its file, its messages, and the requests about it |
 //! | `web` | the HTTP port, and its link to the [gateway](gtstore_ports::gateway) |
 //! | [`certs`] | the cluster's authority: signing, joining, renewing |
 //! | `logging` | a server's log and status lines, written by threads of their own |
@@ -23,7 +22,6 @@
 //! | [`storage`], [`manager`] | the two processes and their loops |
 //! | [`args`] | command lines |
 
-mod access;
 pub mod args;
 mod audit;
 pub mod certs;

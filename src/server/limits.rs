@@ -104,9 +104,6 @@ pub(crate) const READ_AT_ONCE_BYTES_MAX: usize = 256 << 10;
 /// incarnation, and contexts grow with incarnations.
 pub(crate) const LEFTOVERS_EVERY_MS: u64 = 30_000;
 
-/// Pause before the manager tries again to store the names of nodes, so that a failing disk does not keep it busy.
-pub(crate) const NAME_AGAIN_MS: u64 = 5000;
-
 /// Size at which an audit file is replaced by an empty one: some 40,000 lines. One older file is kept, so the four
 /// trails take at most 64 MiB.
 pub(crate) const AUDIT_FILE_BYTES_MAX: u64 = 8 << 20;

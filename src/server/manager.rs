@@ -1,9 +1,10 @@
 //! The manager's process: its settings and its loop around [`Manager`].
 
-use super::access::{Asked, Exposure, ManagerAccess};
-use super::certs::{self, Renewal};
+use super::audit;
+use super::certs::{self, Renewal, TlsIssuer};
+use super::clock;
 use super::door::Door;
-use super::files::Files;
+use super::files::{Files, ListFile};
 use super::logging::announce;
 use super::net::NetEvent;
 use super::notify;
@@ -19,13 +20,17 @@ use crate::ring::Profile;
 use crate::types::{ConnId, Now, RequestId};
 use crate::version::new_cluster_id;
 use crate::wire::Message;
+use crate::wire::certs::Applying;
 use crate::wire::client::{ClientReply, ClientRequest, Request, v1};
+use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Role};
-use crate::wire::manager::{ManagerToNode, NodeToManager};
+use crate::wire::manager::NodeToManager;
 use ahash::AHashMap;
+use gtstore_cluster::access::Exposure;
 use gtstore_cluster::access::admin::Reach;
-use gtstore_cluster::access::registry;
+use gtstore_cluster::access::sync::ToManager;
+use gtstore_cluster::manager::access;
 use gtstore_cluster::manager::io::{Input, Output};
 use gtstore_cluster::manager::{Manager, Options};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -135,7 +140,7 @@ struct Process {
     door: Door,
     renewal: Renewal,
     manager: Manager,
-    access: ManagerAccess,
+    list_file: ListFile,
     /// Connections of clients and nodes.
     conns: AHashMap<ConnId, Asker>,
     /// The HTTP gateway, which owns all other connections.
@@ -172,7 +177,7 @@ impl Process {
             ),
             planted: Planted::default(),
         };
-        let manager = Manager::open(&mut files, options)?;
+        let mut manager = Manager::open(&mut files, options)?;
         let identity = manager.identity();
         net.set_identity(identity);
         let web = Web::start(&settings.http, &mut net, addr, |id| gateway::Options {
@@ -187,8 +192,14 @@ impl Process {
         let door = Door::start(&net, &settings.data_dir, false)?;
         let exposure =
             Exposure::new(settings.is_open_meant, [addr].into_iter().chain(web.as_ref().map(Web::bound)));
-        let access =
-            ManagerAccess::start(&settings.data_dir, &net, manager.table(), exposure, settings.reach(addr))?;
+        let list_file = ListFile::new(&settings.data_dir, net.waker());
+        let setup = access::Setup {
+            author: random::id().map_err(|error| format!("no random numbers: {error}"))? as u64,
+            exposure,
+            reach: settings.reach(addr),
+            issuer: net.tls().map(|tls| Box::new(TlsIssuer(tls.clone())) as _),
+        };
+        manager.open_access(clock::mono(), list_file.read()?, setup, |bytes| list_file.store_now(bytes))?;
         let renewal = Renewal::start(&net, vec![reached_at(addr).to_string()])?;
         let server = Server::start(net, files, reloads)?;
         announce(&format_args!("{NAME}: cluster {} listening on {addr}", identity.cluster_id));
@@ -199,7 +210,7 @@ impl Process {
             door,
             renewal,
             manager,
-            access,
+            list_file,
             conns,
             web,
             outputs: Vec::new(),
@@ -237,8 +248,8 @@ impl Process {
             if self.manager.deadline().is_some_and(|due| due <= turn.now.mono) {
                 self.handle(turn.now, Input::Tick)?;
             }
-            if self.access.tick(&mut self.server.net, turn.now.mono, self.manager.table()) {
-                self.list_changed(turn.now);
+            if let Some(outcome) = self.list_file.outcome() {
+                self.handle(turn.now, Input::Access(access::Input::Stored(outcome)))?;
             }
             if let Some(web) = &mut self.web {
                 web.tick(&mut self.server.net, turn.now);
@@ -260,18 +271,18 @@ impl Process {
 
     /// Puts the access list in force: at the start, and after each change.
     fn list_changed(&mut self, now: Now) {
-        self.door.set_list(&mut self.server.net, now, Arc::clone(self.access.list()));
-        self.renewal.hear(&mut self.server.net, self.access.list());
+        self.door.set_list(&mut self.server.net, now, Arc::clone(self.manager.access_list()));
+        self.renewal.hear(&mut self.server.net, self.manager.access_list());
         if let Some(web) = &mut self.web {
-            web.set_exposed(self.access.is_exposed());
+            web.set_exposed(self.manager.is_exposed());
         }
     }
 
     /// Translates a network event into an input for the manager.
     fn input(&mut self, now: Now, event: NetEvent) -> Option<Input> {
         match event {
-            NetEvent::Opened { conn, hello } => self.opened(now, conn, hello),
-            NetEvent::Frame { conn, frame } if self.conns.contains_key(&conn) => self.frame(now, conn, frame),
+            NetEvent::Opened { conn, hello } => self.opened(conn, hello),
+            NetEvent::Frame { conn, frame } if self.conns.contains_key(&conn) => self.frame(conn, frame),
             NetEvent::Closed { conn, .. } if self.conns.contains_key(&conn) => {
                 self.conns.remove(&conn).map(|_| Input::Gone { conn })
             }
@@ -304,13 +315,14 @@ impl Process {
         }
     }
 
-    fn opened(&mut self, now: Now, conn: ConnId, hello: Hello) -> Option<Input> {
+    fn opened(&mut self, conn: ConnId, hello: Hello) -> Option<Input> {
         match hello.role {
             Role::Client(_) => self.conns.insert(conn, Asker::Client { is_inside: hello.is_inside() }),
             Role::Member(_) => {
-                self.access.opened(&mut self.server.net, now.mono, conn);
                 self.note_own_address(conn);
-                self.conns.insert(conn, Asker::Node)
+                self.conns.insert(conn, Asker::Node);
+                let proof = self.server.net.proof(conn)?;
+                return Some(Input::Access(access::Input::Member { conn, proof }));
             }
             Role::Applicant => self.conns.insert(conn, Asker::Applicant),
             Role::Peer(_) | Role::PeerBulk(_) => {
@@ -332,17 +344,20 @@ impl Process {
         }
     }
 
-    fn frame(&mut self, now: Now, conn: ConnId, frame: Frame) -> Option<Input> {
+    fn frame(&mut self, conn: ConnId, frame: Frame) -> Option<Input> {
         let request = frame.request;
         let input = match self.conns.get(&conn)? {
             Asker::Client { .. } => ClientRequest::decode(frame.kind, frame.body)
                 .map(|message| Input::Client { conn, request, message }),
-            Asker::Applicant => {
-                Err(self.access.hear_applicant(&mut self.server.net, now, conn, frame).err()?)
-            }
-            Asker::Node if ManagerAccess::takes(&frame) => {
-                Err(self.access.hear(&mut self.server.net, now.mono, conn, frame).err()?)
-            }
+            Asker::Applicant => match Applying::decode(frame.kind, frame.body) {
+                Ok(Applying::Apply(application)) => {
+                    let proof = self.server.net.proof(conn)?;
+                    Ok(Input::Access(access::Input::Applied { conn, request, proof, application }))
+                }
+                other => other.and(Err(DecodeError::Invalid("application"))),
+            },
+            Asker::Node if ToManager::rows_of(frame.kind) > 0 => ToManager::decode(frame.kind, frame.body)
+                .map(|message| Input::Access(access::Input::Node { conn, message })),
             Asker::Node => {
                 NodeToManager::decode(frame.kind, frame.body).map(|message| Input::Node { conn, message })
             }
@@ -370,15 +385,9 @@ impl Process {
                 self.reply(now, conn, request, v1::http_addr_reply(self.web.as_ref().map(Web::bound)));
                 return Ok(());
             } else if let Request::Access(encoded) = asked {
-                let asked = Asked::of(&self.door, &self.server.net, now, (conn, request), encoded);
-                if let Some(reply) = self.access.answer(&mut self.server.net, now, &asked) {
-                    self.reply(now, conn, request, reply.message());
-                }
-                return Ok(());
+                let asked = self.door.asked(&self.server.net, now, (conn, request), encoded);
+                return self.handle(now, Input::Access(access::Input::Asked(Box::new(asked))));
             }
-        }
-        if let Input::Gone { conn } = input {
-            self.access.handle(&mut self.server.net, now.mono, registry::Input::Gone(conn));
         }
         let mut outputs = std::mem::take(&mut self.outputs);
         self.manager.handle(now, input, &mut outputs);
@@ -386,22 +395,28 @@ impl Process {
             match output {
                 Output::Reply { conn, request, message } => self.reply(now, conn, request, message),
                 Output::Node { conn, message } => {
-                    if let ManagerToNode::Joined { node, .. } = message {
-                        self.access.handle(
-                            &mut self.server.net,
-                            now.mono,
-                            registry::Input::Joined(conn, node),
-                        );
-                    }
                     // A closed connection is not an error.
                     self.server.net.send(conn, RequestId(0), &message);
                 }
+                Output::Access(output) => self.carry_out_access(now, output),
                 Output::Disk(request) => self.server.submit(request)?,
                 Output::Stopped => self.is_stopped = true,
             }
         }
         self.outputs = outputs;
         Ok(())
+    }
+
+    fn carry_out_access(&mut self, now: Now, output: access::Output) {
+        let net = &mut self.server.net;
+        match output {
+            access::Output::Store(bytes) => self.list_file.store(bytes),
+            // A closed connection is not an error.
+            access::Output::Node { conn, message } => drop(net.send(conn, RequestId(0), &message)),
+            access::Output::Applicant { conn, request, message } => drop(net.send(conn, request, &message)),
+            access::Output::Audit(entry) => audit::record(entry),
+            access::Output::InForce => self.list_changed(now),
+        }
     }
 
     /// Replies to a client or to the in-process gateway.

@@ -3,6 +3,7 @@
 //! The answer depends on the access list alone, never on the keys that exist. A caller does not change: when the list
 //! does, [`Gate`](super::gate::Gate) makes a new one.
 
+use super::asked::Requester;
 use super::audit::Entry;
 use super::lately::Source;
 use super::list::AccessList;
@@ -177,11 +178,6 @@ impl Caller {
         Self { has_used_keys: earlier.has_used_keys.load(Ordering::Relaxed).into(), ..self }
     }
 
-    /// Audits its change of the access list.
-    pub fn changed(&self, action: &'static str, detail: impl Display) {
-        self.audit(Entry::changed(action).detail(detail));
-    }
-
     /// Audits a change of the cluster that it has asked for, and was allowed.
     pub fn changed_cluster(&self, action: &'static str, detail: impl Display) {
         self.audit(Entry::changed_cluster(action).detail(detail));
@@ -189,8 +185,13 @@ impl Caller {
 
     /// Audits an entry under its name and address.
     pub fn audit(&self, entry: Entry) {
-        let entry = entry.from(self.line.peer).protocol(self.line.protocol);
-        (self.reports.audit)(if self.refusal().is_some() { entry } else { entry.user(self.name()) });
+        (self.reports.audit)(self.principal.attribute(self.line, entry));
+    }
+
+    /// What the manager and the node need to know of it to answer a request about access.
+    #[must_use]
+    pub fn requester(&self) -> Requester {
+        Requester { principal: self.principal.clone(), proved_by: self.proved_by, line: self.line }
     }
 
     /// When it may ask again, if it is over its limits.
@@ -227,7 +228,7 @@ impl Caller {
     /// Its user, if it is one.
     #[must_use]
     pub fn user(&self) -> Option<&Arc<User>> {
-        if let Principal::User(user) = &self.principal { Some(user) } else { None }
+        self.principal.user()
     }
 
     /// Why it is a stranger, if it is one.
@@ -239,11 +240,7 @@ impl Caller {
     /// Its user's name, or a word in brackets, which no user's name can be.
     #[must_use]
     pub fn name(&self) -> &str {
-        match &self.principal {
-            Principal::Stranger(_) | Principal::Anonymous => "(anonymous)",
-            Principal::Member => "(member)",
-            Principal::User(user) => &user.name,
-        }
+        self.principal.name()
     }
 
     /// `password`, `token`, `certificate` or `nothing`.
@@ -271,6 +268,26 @@ impl Caller {
 
     fn meter(&self) -> Option<MutexGuard<'_, Meter>> {
         Some(self.meter.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+impl Principal {
+    pub(crate) fn user(&self) -> Option<&Arc<User>> {
+        if let Self::User(user) = self { Some(user) } else { None }
+    }
+
+    /// Puts its name and address on an entry. A stranger has no name.
+    pub(crate) fn attribute(&self, line: Line, entry: Entry) -> Entry {
+        let entry = entry.from(line.peer).protocol(line.protocol);
+        if matches!(self, Self::Stranger(_)) { entry } else { entry.user(self.name()) }
+    }
+
+    fn name(&self) -> &str {
+        match self {
+            Self::Stranger(_) | Self::Anonymous => "(anonymous)",
+            Self::Member => "(member)",
+            Self::User(user) => &user.name,
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Who may get in, and with which rights. Pure: `shell::access` gives it files and sockets.
+//! Who may get in, and with which rights. The manager owns the list, and each node a copy.
 //!
 //! | module | owns |
 //! |---|---|
@@ -6,6 +6,7 @@
 //! | [`admin`], `change` | requests about the list, and the rules for changing it |
 //! | [`registry`], [`copy`], [`sync`] | the manager's list, a node's copy, and the messages between them |
 //! | [`file`](mod@file) | the list on a disk, and which list a server starts with |
+//! | `asked`, `exposure` | the requests that every server answers; the warning about an open port |
 //! | [`certs`] | the record of certificates and invitations |
 //! | `need`, [`caller`], `meter` | the guard: what a request needs, whether its caller has it, and its limits |
 //! | `gate` | from a certificate or a login to a caller |
@@ -14,11 +15,13 @@
 //! | [`audit`] | the entries of the audit trail |
 
 pub mod admin;
+mod asked;
 pub mod audit;
 pub mod caller;
 pub mod certs;
 mod change;
 pub mod copy;
+mod exposure;
 pub mod file;
 mod gate;
 mod hashes;
@@ -35,7 +38,9 @@ pub mod sync;
 mod tests;
 mod user;
 
+pub use asked::{Asked, Requester};
 pub use caller::{Caller, Line, Principal, Refusal};
+pub use exposure::Exposure;
 pub use gate::{Evidence, Gate, Shown, login_of};
 pub use hashes::{Digest, HashMemory, PasswordHash};
 pub use list::{AccessList, Mode, Version};

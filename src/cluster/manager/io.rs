@@ -1,5 +1,6 @@
 //! The manager's inputs and outputs.
 
+use super::access;
 use crate::engine::{DiskEvent, DiskRequest};
 use crate::types::{ConnId, RequestId};
 use crate::wire::client::{ClientReply, ClientRequest};
@@ -29,6 +30,8 @@ pub enum Input {
         /// The connection.
         conn: ConnId,
     },
+    /// An event about the access list.
+    Access(access::Input),
     /// An event from the disk.
     Disk(DiskEvent),
     /// The deadline has passed.
@@ -56,6 +59,8 @@ pub enum Output {
         /// The message.
         message: ManagerToNode,
     },
+    /// An effect of the access list.
+    Access(access::Output),
     /// Submit a request to the disk.
     Disk(DiskRequest),
     /// No work is in flight, so the process may exit.

@@ -1,7 +1,7 @@
 //! The manager: it admits members, assigns their ids, and is the only author of the table.
 //!
-//! It is off the data path, so reads and writes continue while it is down. The table is its only durable state,
-//! and changes in one way:
+//! It is off the data path, so reads and writes continue while it is down. Its durable state is the table and the
+//! [`access`] list, and both are stored by `Manager::persist`. The table changes in one way:
 //!
 //! ```text
 //! queued changes, or "wishes" (joins, keyspaces, operator commands, finished moves, a plan that is due)
@@ -13,6 +13,7 @@
 //! `docs/design/replication.md`, "Tables and moves".
 
 mod absence;
+pub mod access;
 mod eviction;
 pub mod io;
 mod keyspaces;
@@ -26,6 +27,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
+use crate::access::AccessList;
 use crate::clock::HybridClock;
 use crate::engine::{DiskEvent, DiskRequest, FileName, Storage, Ticket, replace};
 use crate::limits::{
@@ -40,6 +42,7 @@ use crate::wire::client::ClusterCommand;
 use crate::wire::hello::{Identity, Server};
 use crate::wire::manager::{Join, ManagerToNode};
 use crate::wire::{decode_table, encode_table, table_sum};
+use access::Access;
 use bytes::Bytes;
 use eviction::Silences;
 use io::{Input, Output};
@@ -91,6 +94,7 @@ pub struct Manager {
     next_ticket: Ticket,
     /// Whether writes are waiting for disk space.
     is_disk_full: bool,
+    access: Access,
     members: Members,
     rivals: Vec<Rival>,
     evict_after_ms: Option<u64>,
@@ -122,6 +126,14 @@ pub struct Manager {
     /// Contact requests answered. Rotates the contact nodes, and numbers clients for display.
     contacts: u32,
     stopping: bool,
+}
+
+/// A part of the manager's durable state.
+#[derive(Clone, Copy)]
+enum State<'a> {
+    /// The current table.
+    Table,
+    Access(&'a AccessList),
 }
 
 /// Changes queued for the next table.
@@ -257,6 +269,7 @@ impl Manager {
             planted: options.planted,
             durable: (table.epoch, bytes.clone()),
             ages: Ages::new(&table),
+            access: Access::awaited(&table),
             table,
             bytes,
             storing: None,
@@ -385,17 +398,28 @@ impl Manager {
         self.table = next;
         self.epoch_at = now.mono.after_ms(EPOCH_GAP_MS);
         self.settle_soon();
-        let ticket = self.next_ticket;
-        self.next_ticket = Ticket(ticket.0 + 1);
-        self.storing = Some(ticket);
-        out.push(Output::Disk(DiskRequest::Replace {
-            ticket,
-            file: FileName::Table,
-            bytes: self.bytes.clone(),
-        }));
+        self.persist(State::Table, out);
         if self.planted.is(Mutant::TellBeforeDurable) {
             self.tell(out);
         }
+    }
+
+    /// Has a part of the state written. Nothing else writes while the manager runs, and no part is published before
+    /// its write has been confirmed.
+    fn persist(&mut self, state: State<'_>, out: &mut Vec<Output>) {
+        out.push(match state {
+            State::Table => {
+                let ticket = self.next_ticket;
+                self.next_ticket = Ticket(ticket.0 + 1);
+                self.storing = Some(ticket);
+                Output::Disk(DiskRequest::Replace {
+                    ticket,
+                    file: FileName::Table,
+                    bytes: self.bytes.clone(),
+                })
+            }
+            State::Access(list) => Output::Access(access::Output::Store(list.to_file().into())),
+        });
     }
 
     fn tell(&mut self, out: &mut Vec<Output>) {
@@ -479,12 +503,17 @@ impl Machine for Manager {
     type Output = Output;
 
     fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+        let first = out.len();
         self.stay_awake(now.mono);
         self.count_silence(now.mono);
         match input {
             Input::Client { conn, request, message } => self.on_client(now, conn, request, message, out),
             Input::Node { conn, message } => self.on_node(now, conn, message, out),
-            Input::Gone { conn } => self.gone(conn),
+            Input::Gone { conn } => {
+                self.access_gone(now.mono, conn, out);
+                self.gone(conn);
+            }
+            Input::Access(input) => self.on_access(now, input, out),
             Input::Disk(event) => self.on_disk(now, event, out),
             Input::Tick => {}
             Input::Stop => self.stopping = true,
@@ -494,6 +523,7 @@ impl Machine for Manager {
         // Again, because `work` may have admitted a node that has rivals.
         self.settle_rivals(now.mono, out);
         self.answer_granted(now, out);
+        self.follow_members(now.mono, first, out);
         if self.stopping && self.storing.is_none() {
             out.push(Output::Stopped);
         }

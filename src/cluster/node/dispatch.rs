@@ -47,6 +47,7 @@ impl Node {
             Input::ManagerUp => self.on_manager_up(),
             Input::ManagerDown => self.is_manager_up = false,
             Input::Manager(message) => self.on_manager(message),
+            Input::Access(input) => self.access.on(now, input, &mut env.base.out),
             Input::Disk(event) => self.on_disk(event),
             Input::Read(done) => {
                 if let Some(id) = env.base.disk_waits.on_read(done, &mut env.replica.engine) {
@@ -278,6 +279,7 @@ impl Node {
         self.upkeep.leftovers.tick(&mut self.env);
         self.upkeep.deleted.tick(&mut self.env);
         self.upkeep.erasures.tick(&mut self.env);
+        self.access.tick(self.env.now(), &mut self.env.base.out);
         self.drain();
         if self.env.now() >= self.report_at {
             self.report();

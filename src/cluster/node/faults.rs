@@ -44,6 +44,7 @@ impl Faults {
             | Input::ManagerUp
             | Input::ManagerDown
             | Input::Manager(_)
+            | Input::Access(_)
             | Input::Disk(_)
             | Input::Read(_)
             | Input::TurnEnd { .. }
@@ -79,6 +80,7 @@ impl Faults {
             | Output::Connect { .. }
             | Output::Disconnect { .. }
             | Output::Manager(_)
+            | Output::Access(_)
             | Output::Disk(_)
             | Output::Read(_)
             | Output::Left

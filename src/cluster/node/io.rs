@@ -1,5 +1,6 @@
 //! The inputs and outputs of a storage node.
 
+use super::access;
 use crate::engine::{DiskEvent, DiskRequest, ReadDone, ReadRequest};
 use crate::types::{ConnId, Dot, Key, NodeId, RequestId, Shard};
 use crate::version::VersionVector;
@@ -76,6 +77,8 @@ pub enum Input {
     ManagerDown,
     /// A message from the manager.
     Manager(ManagerToNode),
+    /// An event about the access list.
+    Access(access::Input),
     /// Progress of disk writes, or a change in free space.
     Disk(DiskEvent),
     /// A disk read has finished or failed.
@@ -153,6 +156,8 @@ pub enum Output {
     },
     /// Send a message to the manager. Emitted only while connected.
     Manager(NodeToManager),
+    /// An effect of the access list.
+    Access(access::Output),
     /// A key was reaped or its context trimmed. The simulator needs this to account for acknowledged writes.
     Reaped {
         /// Keyspace and sector.

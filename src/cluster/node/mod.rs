@@ -14,6 +14,7 @@
 //! Each room owns its state. Only the files of the top row see the whole node: they pass inputs on, and tell one room
 //! what has happened in another.
 
+pub mod access;
 mod base;
 mod disk_wait;
 mod dispatch;
@@ -57,6 +58,7 @@ use crate::ring::Table;
 use crate::types::{Epoch, Health, Instant, Key, KeyspaceId, NodeId, Now, Shard, WallMs};
 use crate::wire::hello;
 use crate::{ring::Durability, types::Fence};
+use access::Access;
 use base::Base;
 use drain::Drain;
 use env::Env;
@@ -80,6 +82,7 @@ pub struct Node {
     requests: Requests,
     upkeep: Upkeep,
     env: Env,
+    access: Access,
     faults: Faults,
     stage: Stage,
     departure: Departure,
@@ -116,6 +119,7 @@ impl Node {
             upkeep: Upkeep::default(),
             faults: Faults::new(options.allow_fault_injection),
             env: Env { traffic: Traffic::new(&options), base: Base::new(options, view), replica, peers },
+            access: Access::awaited(),
             stage: Stage::Opened,
             departure: Departure::default(),
             drain: Drain::default(),
@@ -297,6 +301,7 @@ impl Machine for Node {
             self.env.base.pending.next_wake(),
             self.engine().deadline(),
             self.drain.look_at,
+            self.access.deadline(),
             self.requests.strong.wake(&self.env),
         ];
         timers.into_iter().chain(optional.into_iter().flatten()).min()

@@ -1,13 +1,11 @@
 //! What [`Net`](super::Net) tells its caller: events, and metrics.
 
-use crate::certificate::Certificate;
 use crate::http::{Fault, Request};
 use crate::types::ConnId;
 use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Login, Welcome};
 use bytes::BytesMut;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 /// An event on the sockets.
 #[derive(Debug)]
@@ -93,17 +91,6 @@ pub enum DoorEvent {
         /// What is wrong with the certificate.
         why: String,
     },
-}
-
-/// What the transport knows about the other side of a connection.
-#[derive(Clone, Debug)]
-pub struct Proof {
-    /// Its address.
-    pub peer: SocketAddr,
-    /// The connection has TLS.
-    pub is_encrypted: bool,
-    /// Its certificate, verified against our authorities at the handshake. It may have been revoked.
-    pub certificate: Option<Arc<Certificate>>,
 }
 
 /// An event on a Redis client's connection. If it breaks, its last event is [`NetEvent::Closed`].

@@ -38,7 +38,8 @@ mod web_state;
 mod writing;
 
 pub use address::{MANAGER_PORT, check_addr, with_default_port};
-pub use event::{DoorEvent, NetEvent, Proof, RedisEvent, Traffic};
+pub use event::{DoorEvent, NetEvent, RedisEvent, Traffic};
+pub use gtstore_protocol::certificate::Proof;
 pub use redis_state::Flow;
 pub use socket::resolve;
 

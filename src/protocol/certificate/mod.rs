@@ -8,13 +8,33 @@ mod reading;
 use crate::types::WallMs;
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::field::Field;
-use core::net::IpAddr;
+use core::net::{IpAddr, SocketAddr};
 use std::fmt;
+use std::sync::Arc;
 
 /// The DNS name in the certificate of every server, unless `--member-name` gives another.
 pub const MEMBER_NAME: &str = "member.gtstore.internal";
 /// What precedes the holder's id in an organizational unit of the subject.
 const HOLDER_PREFIX: &str = "holder ";
+
+/// What the transport knows about the other side of a connection.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Proof {
+    /// Its address.
+    pub peer: SocketAddr,
+    /// The connection has TLS.
+    pub is_encrypted: bool,
+    /// Its certificate, verified against our authorities at the handshake. It may have been revoked.
+    pub certificate: Option<Arc<Certificate>>,
+}
+
+impl Proof {
+    /// Whether it has shown a member's certificate.
+    #[must_use]
+    pub fn is_member(&self) -> bool {
+        self.certificate.as_ref().is_some_and(|certificate| certificate.is_member)
+    }
+}
 
 /// The fields of an X.509 certificate that GTStore uses.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,18 +1,20 @@
 //! The authority's key, and the certificates that it signs. The key is read for each use, and never sent.
 
-use super::folder::{key_in, parse, read, write};
+use super::ADMIN_FOLDER;
+use super::folder::{certificate_in, key_in, parse, read, write};
 use crate::certificate::{Certificate, Fingerprint, MEMBER_NAME};
 use crate::limits::certs::{AUTHORITY_VALID_MS, BACKDATE_MS, PUBLIC_KEY_BYTES};
 use crate::shell::random;
-use crate::shell::tls::CA_FILE;
+use crate::shell::tls::{CA_FILE, Tls};
 use crate::text::hex;
 use crate::types::WallMs;
-use gtstore_cluster::access::certs::Grant;
+use gtstore_cluster::access::certs::{self, Ca, Grant};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SignatureAlgorithm,
 };
 use std::path::Path;
+use std::sync::Arc;
 use time::OffsetDateTime;
 
 /// The file with the authority's key. A manager whose folder has it signs certificates.
@@ -76,9 +78,18 @@ impl Authority {
         })?;
         Ok(Self { issuer: Issuer::new(params_of(&key), key), certificate, trusted })
     }
+}
 
-    /// Signs a certificate for a P-256 public key, and returns it as PEM.
-    pub(crate) fn sign(&self, grant: &Grant, public_key: &[u8], now: WallMs) -> Result<String, String> {
+impl Ca for Authority {
+    fn fingerprint(&self) -> Fingerprint {
+        self.certificate.fingerprint
+    }
+
+    fn trusted(&self) -> String {
+        self.trusted.clone()
+    }
+
+    fn sign(&self, grant: &Grant, public_key: &[u8], now: WallMs) -> Result<String, String> {
         const UNCOMPRESSED: u8 = 4;
         if public_key.len() != PUBLIC_KEY_BYTES || public_key.first() != Some(&UNCOMPRESSED) {
             return Err("the public key is not one of P-256".to_owned());
@@ -99,6 +110,24 @@ impl Authority {
         params.use_authority_key_identifier_extension = true;
         set_serial_and_dates(&mut params, now, grant.ends(now))?;
         Ok(params.signed_by(&PublicKey(public_key), &self.issuer).map_err(not_signed)?.pem())
+    }
+}
+
+/// A manager's `--tls` directory.
+#[derive(Debug)]
+pub(crate) struct TlsIssuer(pub(crate) Tls);
+
+impl certs::Issuer for TlsIssuer {
+    fn ca(&self) -> Result<Box<dyn Ca>, String> {
+        Ok(Box::new(Authority::load(self.0.dir())?))
+    }
+
+    fn own_certificate(&self) -> Arc<Certificate> {
+        self.0.certificate()
+    }
+
+    fn admin_certificate(&self) -> Option<Certificate> {
+        certificate_in(&self.0.dir().join(ADMIN_FOLDER)).unwrap_or_default()
     }
 }
 

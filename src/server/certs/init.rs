@@ -10,7 +10,7 @@ use crate::shell::random;
 use crate::shell::tls::{CA_FILE, CERT_FILE, KEY_FILE, locate};
 use crate::types::WallMs;
 use crate::wire::certs::Terms;
-use gtstore_cluster::access::certs::{Grant, is_near};
+use gtstore_cluster::access::certs::{Ca, Grant, is_near};
 use std::path::{Path, PathBuf};
 
 /// The first administrator's name, and that of its folder inside the manager's.

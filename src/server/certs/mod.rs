@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `authority` | the authority's key, and signing |
 //! | `init` | the folder of a new authority, with the certificates of its manager and first administrator |
-//! | `applicant` | joining and renewing; the manager's side is `access::issuer` |
+//! | `applicant` | joining and renewing; the manager's side is [`gtstore_cluster::manager::access`] |
 //! | `hosts` | the names that a server asks to have in its certificate |
 //! | `folder` | replacing a key and its certificate, so that a crash leaves a pair |
 //! | `renewal` | the thread by which a server renews |
@@ -22,7 +22,7 @@ pub use folder::{certificate_in, read_certificates};
 pub use init::{ADMIN_FOLDER, init};
 pub(super) use {
     applicant::{invitation_in, join_once},
-    authority::Authority,
+    authority::TlsIssuer,
     folder::mend,
     hosts::hosts_of,
     hosts::machine as machine_name,

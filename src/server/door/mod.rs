@@ -11,8 +11,10 @@
 //! |---|---|
 //! | `login` | from a Hello, a header or AUTH to a session's caller |
 //! | `frames` | the requests of native clients |
+//! | `asked` | the facts that go with a request about access |
 //! | `passwords` | the queue of passwords, and its threads |
 
+mod asked;
 mod frames;
 mod login;
 mod passwords;

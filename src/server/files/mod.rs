@@ -4,8 +4,11 @@
 //! the system drops when the process ends, however it ends. Within the process several threads may
 //! work on the directory, each through a [`Files`] of its own ([`Files::share`]).
 
+mod list;
 mod meter;
 mod spare;
+
+pub(crate) use list::ListFile;
 
 use super::log_thread::{Disk, Gauge, SyncJob};
 use super::trash::Trash;

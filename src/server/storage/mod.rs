@@ -14,10 +14,9 @@ mod redis;
 mod relays;
 mod settings;
 
-use super::access::{Asked, Exposure, NodeAccess};
 use super::certs::Renewal;
 use super::door::Door;
-use super::files::Files;
+use super::files::{Files, ListFile};
 use super::logging::announce;
 use super::net::NetEvent;
 use super::notify;
@@ -42,6 +41,9 @@ use crate::wire::pack::PACK;
 use crate::wire::peer::{PeerReply, PeerRequest};
 use ahash::AHashMap;
 use first::{Taken, look_for_first};
+use gtstore_cluster::access::Exposure;
+use gtstore_cluster::access::sync::ToNode;
+use gtstore_cluster::node::access::{self, Access};
 use links::{Line, Links, own_id};
 use managers::Managers;
 use redis::Redis;
@@ -114,7 +116,7 @@ struct Process {
     files: Files,
     readers: Readers,
     node: Node,
-    access: NodeAccess,
+    list_file: ListFile,
     /// The advertised address.
     addr: String,
     bound: SocketAddr,
@@ -165,11 +167,9 @@ impl Process {
             Redis::start(&settings.redis, &mut net, bound.port(), &settings.advertised_to_clients(bound))?;
         let mut files = if taken.is_some() { open_again(&dir)? } else { Files::open(&dir)? };
         let ports = [Some(bound), web.as_ref().map(Web::bound), redis.as_ref().map(|redis| redis.bound)];
-        let access = NodeAccess::start(
-            &dir,
-            &net,
-            Exposure::new(settings.is_open_meant, ports.into_iter().flatten()),
-        )?;
+        let exposure = Exposure::new(settings.is_open_meant, ports.into_iter().flatten());
+        let list_file = ListFile::new(&dir, net.waker());
+        let access = Access::open(list_file.read()?, net.tls().is_some(), exposure, Default::default())?;
         let first = match taken {
             None => look_for_first(&dir, &addr, net.tls())?,
             Some(taken) => taken.check(&dir).map(|()| Some(taken.first))?,
@@ -200,8 +200,8 @@ impl Process {
             managers,
             files: shared,
             readers,
-            node,
-            access,
+            node: node.with_access(access),
+            list_file,
             addr,
             bound,
             is_announced: false,
@@ -265,7 +265,9 @@ impl Process {
                 web.begin_turn(turn.now, turn.lag_us);
             }
             self.hear(turn.now, turn.net.drain(..))?;
-            self.access.tick(&mut self.server.net, turn.now.mono);
+            if let Some(outcome) = self.list_file.outcome() {
+                self.inputs.push_back(Input::Access(access::Input::Stored(outcome.is_ok())));
+            }
             self.inputs.extend(turn.disk.drain(..).map(Input::Disk));
             self.readers.take_done(|done| self.inputs.push_back(Input::Read(done)));
             self.inputs.extend(turn.stop.then_some(Input::Stop));
@@ -310,7 +312,7 @@ impl Process {
                     if !requests.is_empty() {
                         self.handle(now, Input::Requests(std::mem::take(&mut requests)))?;
                     }
-                    self.input(now, event).map_or(Ok(()), |input| self.handle(now, input))?;
+                    self.input(now, event)?.map_or(Ok(()), |input| self.handle(now, input))?;
                 }
             }
         }
@@ -324,10 +326,7 @@ impl Process {
     fn deadline(&self) -> Option<Instant> {
         let web = self.web.as_ref().and_then(Web::deadline);
         let redis = self.redis.as_ref().and_then(Redis::deadline);
-        [self.node.deadline(), self.links.due(), web, redis, self.door.deadline(), self.access.deadline()]
-            .into_iter()
-            .flatten()
-            .min()
+        [self.node.deadline(), self.links.due(), web, redis, self.door.deadline()].into_iter().flatten().min()
     }
 
     /// Passes all queued inputs to the node, then ends its turn. Deadlines are checked only after the inputs, so that a
@@ -386,8 +385,8 @@ impl Process {
             return Some(v1::http_addr_reply(self.web.as_ref().map(Web::bound)));
         }
         if let Request::Access(encoded) = request {
-            let asked = Asked::of(&self.door, &self.server.net, now, asker, encoded);
-            return Some(self.access.answer(&asked).message());
+            let asked = self.door.asked(&self.server.net, now, asker, encoded);
+            return Some(self.node.answer_access(&asked));
         }
         if matches!(request, Request::Erasure(Ok(request)) if request.first_part().is_some()) {
             match self.files.copies() {
@@ -459,6 +458,11 @@ impl Process {
             Output::Connect { peer, addr } => self.inputs.extend(links.connect(net, now.mono, *peer, addr)),
             Output::Disconnect { peer } => self.inputs.extend(links.disconnect(net, *peer)),
             Output::Manager(message) => self.inputs.extend(links.tell_manager(net, now.mono, message)),
+            Output::Access(access::Output::Store(bytes)) => self.list_file.store(bytes.clone()),
+            Output::Access(access::Output::Manager { conn, message }) => {
+                net.send(*conn, RequestId(0), message);
+            }
+            Output::Access(access::Output::InForce) => self.list_changed(now),
             Output::Disk(request) => self.submit(request.clone())?,
             Output::Read(request) => {
                 self.inputs.extend(self.readers.submit(request.clone()).map(Input::Read));
@@ -508,10 +512,10 @@ impl Process {
 
     /// Puts the access list in force: at the start, and after each change.
     fn list_changed(&mut self, now: Now) {
-        self.door.set_list(&mut self.server.net, now, Arc::clone(self.access.list()));
-        self.renewal.hear(&mut self.server.net, self.access.list());
+        self.door.set_list(&mut self.server.net, now, Arc::clone(self.node.access_list()));
+        self.renewal.hear(&mut self.server.net, self.node.access_list());
         if let Some(web) = &mut self.web {
-            web.set_exposed(self.access.is_exposed());
+            web.set_exposed(self.node.is_exposed());
         }
         self.introduce();
     }
@@ -520,7 +524,7 @@ impl Process {
     fn introduce(&mut self) {
         let us = self.node.identity();
         let node = own_id(us);
-        if node == NodeId(0) || self.access.list().is_awaited() {
+        if node == NodeId(0) || self.node.access_list().is_awaited() {
             return;
         }
         self.server.net.set_identity(us);
@@ -533,14 +537,15 @@ impl Process {
     }
 
     /// Translates a network event into an input for the node.
-    fn input(&mut self, now: Now, event: NetEvent) -> Option<Input> {
+    fn input(&mut self, now: Now, event: NetEvent) -> Result<Option<Input>, String> {
         let net = &mut self.server.net;
-        match event {
+        Ok(match event {
             NetEvent::Opened { conn, hello } => self.opened(conn, hello),
             NetEvent::Welcomed { conn, welcome } if self.links.line(conn).is_some() => {
                 let input = self.links.welcomed(net, now.mono, self.node.identity(), (conn, welcome));
                 if matches!(input, Some(Input::ManagerUp)) {
-                    self.access.linked(net, now.mono, conn, welcome.cluster_id);
+                    let (cluster_id, proof) = (welcome.cluster_id, net.proof(conn));
+                    self.handle(now, Input::Access(access::Input::Linked { conn, cluster_id, proof }))?;
                 }
                 input
             }
@@ -550,7 +555,9 @@ impl Process {
             }
             NetEvent::Closed { conn, .. } if self.askers.remove(&conn).is_some() => None,
             NetEvent::Redis { conn, event } => {
-                self.redis.as_mut()?.hear(now, &self.door, conn, event);
+                if let Some(redis) = &mut self.redis {
+                    redis.hear(now, &self.door, conn, event);
+                }
                 None
             }
             // The door has taken its events. The disk and the signals are checked in every turn.
@@ -559,7 +566,7 @@ impl Process {
             | NetEvent::Welcomed { .. }
             | NetEvent::Closed { .. }
             | NetEvent::Asked { .. }) => self.others_hear(now, event),
-        }
+        })
     }
 
     /// Passes on an event for a connection of the gateway or of a Redis client, or one closed earlier in this turn.
@@ -592,16 +599,9 @@ impl Process {
     /// Decodes a frame according to its connection's role. An invalid frame closes the connection.
     fn frame(&mut self, now: Now, conn: ConnId, frame: Frame) -> Option<Input> {
         let input = match (self.links.line(conn), self.askers.get(&conn)) {
-            (Some(Line::Manager), _) if self.access.takes(conn, &frame) => {
-                match self.access.hear(&mut self.server.net, now.mono, frame) {
-                    Ok(is_new) => {
-                        if is_new {
-                            self.list_changed(now);
-                        }
-                        return None;
-                    }
-                    Err(error) => Err(error),
-                }
+            (Some(Line::Manager), _) if self.node.takes_access(conn, frame.kind) => {
+                ToNode::decode(frame.kind, frame.body)
+                    .map(|message| Input::Access(access::Input::Manager { conn, message }))
             }
             (Some(line), _) => answer(line, frame),
             (None, Some(asker)) => question(conn, *asker, frame),

@@ -65,7 +65,7 @@ impl World {
                 self.notice_reaping(proc);
                 self.seen.note_reaped(self.now_us, (at.0, key), context, left);
             }
-            Output::IdentityChanged => {}
+            Output::IdentityChanged | Output::Access(_) => {}
             Output::Left => self.let_go(proc),
             Output::Stopped => self.stopped_in_order(proc),
             Output::Taken(_) => self.turned_away(proc),
@@ -95,6 +95,7 @@ impl World {
             Output::Reply { conn, request, message } => self.send(conn.0, true, request, &message),
             Output::Node { conn, message } => self.send(conn.0, true, RequestId(0), &message),
             Output::Disk(request) => self.queue_disk(proc, request),
+            Output::Access(_) => {}
             Output::Stopped => self.crash(proc, false),
         }
     }

@@ -1,11 +1,13 @@
-//! The rules about certificates: who gets one, and which are no longer valid. Signing is in `shell::certs`.
+//! The rules about certificates: who gets one, and which are no longer valid. An [`Issuer`] has the keys.
 
 mod expiry;
 mod invitation;
+mod issuer;
 mod ledger;
 #[cfg(test)]
 mod tests;
 
 pub use expiry::{Concern, Expiry, is_near};
 pub use invitation::Invitation;
+pub use issuer::{Ca, Issuer};
 pub use ledger::{Grant, Ledger, check_host};

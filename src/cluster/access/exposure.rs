@@ -1,26 +1,27 @@
 //! Whether a server lets anybody in beyond loopback. `--open` says that this is meant.
 
-use gtstore_cluster::access::{AccessList, Mode};
-use std::net::SocketAddr;
+use super::list::{AccessList, Mode};
+use core::net::SocketAddr;
 use std::sync::Arc;
 
 /// The address at which other machines can reach a server, unless `--open` was given.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Exposure(Option<SocketAddr>);
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Exposure(Option<SocketAddr>);
 
 impl Exposure {
     /// The exposure of a server that listens on these addresses.
-    pub(crate) fn new(is_meant: bool, bound: impl IntoIterator<Item = SocketAddr>) -> Self {
+    #[must_use]
+    pub fn new(is_meant: bool, bound: impl IntoIterator<Item = SocketAddr>) -> Self {
         Self(bound.into_iter().find(|addr| !is_meant && !addr.ip().to_canonical().is_loopback()))
     }
 
     /// Whether it deserves a warning in this mode.
-    pub(super) fn is_exposed(self, mode: Mode) -> bool {
+    pub(crate) fn is_exposed(self, mode: Mode) -> bool {
         self.0.is_some() && !mode.is_closed()
     }
 
     /// Logs a change of the mode. Returns whether the two lists differ.
-    pub(super) fn note_change(self, before: &Arc<AccessList>, after: &Arc<AccessList>) -> bool {
+    pub(crate) fn note_change(self, before: &Arc<AccessList>, after: &Arc<AccessList>) -> bool {
         if after.mode != before.mode || before.is_awaited() && !after.is_awaited() {
             log::info!("the security mode is {}", after.mode);
             self.warn(after.mode);
@@ -28,7 +29,7 @@ impl Exposure {
         !Arc::ptr_eq(before, after)
     }
 
-    pub(super) fn warn(self, mode: Mode) {
+    pub(crate) fn warn(self, mode: Mode) {
         let Some(addr) = self.0.filter(|_| self.is_exposed(mode)) else { return };
         let remedy =
             if mode == Mode::Mixed { "run `gtstore security close`" } else { "see `gtstore help security`" };

@@ -3,64 +3,40 @@
 //! Nothing is answered before the access list records it durably. Anybody may apply, so the door has checked nothing of
 //! an application. It has checked the right of every other request.
 
-use super::manager::{ManagerAccess, Then};
-use crate::certificate::{Certificate, Holder};
-use crate::shell::audit;
-use crate::shell::certs::{ADMIN_FOLDER, Authority, certificate_in};
-use crate::shell::net::{Net, Proof};
-use crate::shell::tls::Tls;
-use crate::text::utc;
-use crate::types::{ConnId, Now, RequestId, WallMs};
-use crate::wire::Message;
-use crate::wire::certs::{Application, Applying, CertsRequest};
-use crate::wire::codec::DecodeError;
-use crate::wire::frame::Frame;
-use gtstore_cluster::access::admin::{AccessReply, Refusal};
-use gtstore_cluster::access::audit::Entry;
-use gtstore_cluster::access::caller::Caller;
-use gtstore_cluster::access::certs::Grant;
-use gtstore_cluster::access::registry::{AWAITED, NO_USERS};
-use gtstore_cluster::access::{AccessList, Version};
-use std::sync::Arc;
+use super::{Access, Answer, Effect, Output, ReplyTo, Waiter};
+use crate::access::admin::Refusal;
+use crate::access::audit::Entry;
+use crate::access::certs::Grant;
+use crate::access::registry::{AWAITED, NO_USERS};
+use crate::access::{AccessList, Asked, Requester};
+use gtstore_protocol::certificate::{Certificate, Holder, Proof};
+use gtstore_protocol::text::utc;
+use gtstore_protocol::types::{Now, WallMs};
+use gtstore_protocol::wire::certs::{Application, Applying, CertsRequest};
 
-impl ManagerAccess {
-    /// Answers the frame of an applicant.
-    ///
-    /// # Errors
-    /// The frame is no application.
-    pub(crate) fn hear_applicant(
-        &mut self,
-        net: &mut Net,
-        now: Now,
-        conn: ConnId,
-        frame: Frame,
-    ) -> Result<(), DecodeError> {
-        let Applying::Apply(application) = Applying::decode(frame.kind, frame.body)? else {
-            return Err(DecodeError::Invalid("application"));
-        };
-        let Some(proof) = net.proof(conn) else { return Ok(()) };
-        let (action, request) = (action_of(&application), frame.request);
-        let Err(refusal) = self.issue(net, now, (conn, request, &proof), &application) else { return Ok(()) };
-        if !matches!(refusal, Refusal::NotYet(_)) {
-            let entry = Entry::refused(action, refusal.text()).from(proof.peer).protocol("native");
-            audit::record(match &proof.certificate {
-                Some(shown) => entry.user(&shown.name),
-                None => entry,
-            });
-        }
-        net.send(conn, request, &refused(&refusal));
-        Ok(())
-    }
+/// The audit's entry for a refused application, unless a later attempt may pass.
+pub(super) fn audit_refusal(application: &Application, proof: &Proof, refusal: &Refusal) -> Option<Output> {
+    let entry = Entry::refused(action_of(application), refusal.text()).from(proof.peer).protocol("native");
+    let entry = match &proof.certificate {
+        Some(shown) => entry.user(&shown.name),
+        None => entry,
+    };
+    (!matches!(refusal, Refusal::NotYet(_))).then_some(Output::Audit(entry))
+}
 
-    fn issue(
+impl Access {
+    /// Signs a certificate for an applicant, who gets it once its record is durable.
+    pub(super) fn issue(
         &mut self,
-        net: &mut Net,
         now: Now,
-        (conn, request, proof): (ConnId, RequestId, &Proof),
+        to: ReplyTo,
+        proof: &Proof,
         application: &Application,
+        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
-        let tls = net.tls().filter(|_| proof.is_encrypted).cloned();
-        let tls = tls.ok_or_else(|| Refusal::Invalid("certificates are given only over TLS".to_owned()))?;
+        let issuer = self.issuer.as_ref().filter(|_| proof.is_encrypted);
+        let issuer =
+            issuer.ok_or_else(|| Refusal::Invalid("certificates are given only over TLS".to_owned()))?;
         if self.list().is_awaited() {
             return Err(Refusal::NotYet(AWAITED.to_owned()));
         }
@@ -68,10 +44,10 @@ impl ManagerAccess {
         // A stranger must not cost a look at the disk, or a copy of the list.
         self.list().certs.decide(application, shown, now.wall).map_err(Refusal::Conflict)?;
         if application.invitation.is_none() {
-            self.check_heard()?;
+            self.registry.check_heard()?;
         }
-        let authority = Authority::load(tls.dir()).map_err(Refusal::Failed)?;
-        self.change(net, now.mono, |list| {
+        let authority = issuer.ca().map_err(Refusal::Failed)?;
+        let edit = |list: &mut AccessList| {
             let grant = list.certs.grant(application, shown, now.wall).map_err(Refusal::Conflict)?;
             let Grant { holder, terms, own_hosts, invitation } = &grant;
             if !terms.is_member {
@@ -92,14 +68,10 @@ impl ManagerAccess {
                 .from(proof.peer)
                 .protocol("native")
                 .detail(detail);
-            let issued = Applying::Issued { certificate, authorities: authority.trusted };
-            Ok(Box::new(move |net: &mut Net, outcome: Result<Version, Refusal>| {
-                let reply = outcome
-                    .map(|_| audit::record(entry))
-                    .map_or_else(|refusal| refused(&refusal), |()| issued);
-                net.send(conn, request, &reply);
-            }) as Then)
-        })
+            let issued = Applying::Issued { certificate, authorities: authority.trusted() };
+            Ok(Waiter { entry: Some(entry), answer: Answer::Issued(to, issued) })
+        };
+        self.registry.change(now.mono, edit, out)
     }
 
     /// Carries out the request of an administrator, and answers it once that is durable.
@@ -108,50 +80,39 @@ impl ManagerAccess {
     /// The refusal, which the caller sends.
     pub(super) fn administer(
         &mut self,
-        net: &mut Net,
         now: Now,
-        (conn, request): (ConnId, RequestId),
-        caller: &Arc<Caller>,
-        asked: &CertsRequest,
+        asked: &Asked,
+        caller: &Requester,
+        request: &CertsRequest,
+        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
-        let tls = net.tls().cloned().ok_or_else(|| Refusal::Conflict(NO_USERS.to_owned()))?;
-        let shown = net.proof(conn).and_then(|proof| proof.certificate);
-        let authority = Authority::load(tls.dir()).map(|authority| authority.certificate.fingerprint);
+        let issuer = self.issuer.as_ref().ok_or_else(|| Refusal::Conflict(NO_USERS.to_owned()))?;
+        let authority = issuer.ca().map(|authority| authority.fingerprint());
         if let (
             CertsRequest::Invite { .. } | CertsRequest::InviteNodes { .. } | CertsRequest::Renew,
             Err(why),
-        ) = (asked, &authority)
+        ) = (request, &authority)
         {
             return Err(Refusal::Conflict(why.clone()));
         }
-        let of_init = certificate_in(&tls.dir().join(ADMIN_FOLDER)).unwrap_or_default();
-        self.change(net, now.mono, |list| {
-            for certificate in
-                [&*tls.certificate()].into_iter().chain(of_init.as_ref()).chain(shown.as_deref())
-            {
+        let (own, of_init) = (issuer.own_certificate(), issuer.admin_certificate());
+        let to = ReplyTo { conn: asked.conn, request: asked.id };
+        let edit = |list: &mut AccessList| {
+            for certificate in [&*own].into_iter().chain(of_init.as_ref()).chain(asked.shown.as_deref()) {
                 list.certs.adopt(certificate, now.wall);
             }
-            let entry = carry_out(list, &tls, asked, now.wall)?;
-            let caller = Arc::clone(caller);
-            let reply = list.certs.reply(authority.ok(), now.wall);
-            Ok(Box::new(move |net: &mut Net, outcome: Result<Version, Refusal>| {
-                entry.into_iter().filter(|_| outcome.is_ok()).for_each(|entry| caller.audit(entry));
-                net.send(
-                    conn,
-                    request,
-                    &outcome
-                        .map_or_else(AccessReply::Refused, |version| AccessReply::Certs { reply, version })
-                        .message(),
-                );
-            }) as Then)
-        })
+            let entry = carry_out(list, &own, request, now.wall)?;
+            let entry = entry.map(|entry| caller.principal.attribute(caller.line, entry));
+            Ok(Waiter { entry, answer: Answer::Certs(to, list.certs.reply(authority.ok(), now.wall)) })
+        };
+        self.registry.change(now.mono, edit, out)
     }
 }
 
 /// Makes the change that a request asks for, if any, and returns its line for the audit.
 fn carry_out(
     list: &mut AccessList,
-    tls: &Tls,
+    own: &Certificate,
     asked: &CertsRequest,
     now: WallMs,
 ) -> Result<Option<Entry>, Refusal> {
@@ -178,7 +139,7 @@ fn carry_out(
             Some(Entry::changed("certs renew").detail("all servers"))
         }
         CertsRequest::Revoke(id) => {
-            check_not_own(&tls.certificate(), *id)?;
+            check_not_own(own, *id)?;
             list.certs.revoke(*id, now).map_err(Refusal::Conflict)?;
             Some(Entry::changed("certs revoke").detail(id))
         }
@@ -200,7 +161,7 @@ fn check_user(list: &AccessList, name: &str) -> Result<(), Refusal> {
     list.user(name).map(drop).ok_or_else(missing)
 }
 
-fn refused(refusal: &Refusal) -> Applying {
+pub(super) fn refused(refusal: &Refusal) -> Applying {
     Applying::Refused { text: refusal.text().to_owned(), may_pass: matches!(refusal, Refusal::NotYet(_)) }
 }
 

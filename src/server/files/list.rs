@@ -1,9 +1,11 @@
 //! The file `access` in a server's data directory. Only its owner may read it, since it holds hashes of passwords.
 //!
-//! It is replaced whole: written beside the old one, synced, and renamed. A running server does that on a thread.
+//! It is replaced whole: written beside the old one, synced, and renamed. A running server does that on a thread of
+//! its own: the log thread waits out a full disk, whereas a change of the list must then be refused.
 
 use crate::limits::MANAGER_BODY_BYTES_MAX;
 use crate::shell::whole_file;
+use bytes::Bytes;
 use gtstore_cluster::access::AccessList;
 use mio::Waker;
 use std::io::{self, ErrorKind};
@@ -19,7 +21,7 @@ const FILE_MODE: u32 = 0o600;
 
 /// The file, and the write in progress.
 #[derive(Debug)]
-pub(super) struct ListFile {
+pub(crate) struct ListFile {
     dir: PathBuf,
     waker: Arc<Waker>,
     writer: Option<JoinHandle<()>>,
@@ -28,15 +30,15 @@ pub(super) struct ListFile {
 
 impl ListFile {
     /// The file in a data directory that this process has locked.
-    pub(super) fn new(dir: &Path, waker: Arc<Waker>) -> Self {
+    pub(crate) fn new(dir: &Path, waker: Arc<Waker>) -> Self {
         Self { dir: dir.to_owned(), waker, writer: None, outcomes: channel() }
     }
 
     /// Starts a write. [`outcome`](Self::outcome) reports its end, after the loop has been woken.
-    pub(super) fn store(&mut self, list: Arc<AccessList>) {
+    pub(crate) fn store(&mut self, bytes: Bytes) {
         let (dir, waker, done) = (self.dir.clone(), Arc::clone(&self.waker), self.outcomes.0.clone());
         let write = move || {
-            let _ = done.send(replace(&dir, &list));
+            let _ = done.send(replace(&dir, &bytes));
             let _ = waker.wake();
         };
         match Builder::new().name("access".to_owned()).spawn(write) {
@@ -49,7 +51,7 @@ impl ListFile {
     }
 
     /// The outcome of the last write, once. A failure is logged.
-    pub(super) fn outcome(&self) -> Option<Result<(), String>> {
+    pub(crate) fn outcome(&self) -> Option<Result<(), String>> {
         let outcome = self.outcomes.1.try_recv().ok()?.map_err(|error| error.to_string());
         Some(outcome.inspect_err(|error| {
             log::error!("cannot store the access list in {}: {error}", self.dir.display());
@@ -57,8 +59,8 @@ impl ListFile {
     }
 
     /// Writes the file on this thread, before the loop runs.
-    pub(super) fn store_now(&self, list: &AccessList) -> Result<(), String> {
-        replace(&self.dir, list)
+    pub(crate) fn store_now(&self, bytes: &[u8]) -> Result<(), String> {
+        replace(&self.dir, bytes)
             .map_err(|error| format!("cannot write {}: {error}", self.dir.join(NAME).display()))
     }
 
@@ -66,7 +68,7 @@ impl ListFile {
     ///
     /// # Errors
     /// The file is unreadable or damaged. The server must not start then, since its cluster may be closed.
-    pub(super) fn read(&self) -> Result<Option<AccessList>, String> {
+    pub(crate) fn read(&self) -> Result<Option<AccessList>, String> {
         let path = self.dir.join(NAME);
         let bytes = match whole_file::read(&path, FILE_BYTES_MAX) {
             Ok(bytes) => bytes,
@@ -90,6 +92,6 @@ impl Drop for ListFile {
     }
 }
 
-fn replace(dir: &Path, list: &AccessList) -> io::Result<()> {
-    whole_file::replace(&dir.join(NAME), &list.to_file(), FILE_MODE)
+fn replace(dir: &Path, bytes: &[u8]) -> io::Result<()> {
+    whole_file::replace(&dir.join(NAME), bytes, FILE_MODE)
 }

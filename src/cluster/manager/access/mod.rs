@@ -1,0 +1,342 @@
+//! The manager's access list: it feeds the [`Registry`], and turns its effects into the manager's outputs.
+//!
+//! A change is audited, answered and sent to the nodes only once it is durable. `requests` has the clients' requests,
+//! and `issuer` those about certificates.
+
+mod issuer;
+mod requests;
+
+use super::{Manager, State, io};
+use crate::access::admin::{AccessReply, Reach, Refusal};
+use crate::access::audit::Entry;
+use crate::access::certs::Issuer;
+use crate::access::file::Start;
+use crate::access::names::{self, NodeName};
+use crate::access::registry::{self, AWAITED, Origin, Registry};
+use crate::access::sync::{ToManager, ToNode};
+use crate::access::{AccessList, Asked, Exposure, Mode, Version};
+use crate::limits::NAME_AGAIN_MS;
+use bytes::Bytes;
+use gtstore_protocol::certificate::Proof;
+use gtstore_protocol::limits::certs::COMMON_NAME_BYTES_MAX;
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::{MemberState, Table};
+use gtstore_protocol::types::{ConnId, Epoch, Instant, NodeId, Now, RequestId};
+use gtstore_protocol::wire::certs::{Application, Applying, CertsReply};
+use gtstore_protocol::wire::manager::ManagerToNode;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// An event about the access list.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Input {
+    /// A node has connected.
+    Member { conn: ConnId, proof: Proof },
+    /// A node's message about its copy.
+    Node { conn: ConnId, message: ToManager },
+    /// A client's request. The reply is an [`io::Output::Reply`].
+    Asked(Box<Asked>),
+    /// An application for a certificate. Nobody has checked it.
+    Applied { conn: ConnId, request: RequestId, proof: Proof, application: Application },
+    /// The outcome of [`Output::Store`].
+    Stored(Result<(), String>),
+}
+
+/// An effect of the access list.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Output {
+    /// Replace the list's file durably. One such write is outstanding at most. Unlike the table's it may fail, so that
+    /// an administrator is told of a full disk.
+    Store(Bytes),
+    /// Send this to a node.
+    Node { conn: ConnId, message: ToNode },
+    /// Reply to an applicant.
+    Applicant { conn: ConnId, request: RequestId, message: Applying },
+    /// Add this to the audit trail.
+    Audit(Entry),
+    /// [`Manager::access_list`] has changed: judge all sessions again.
+    InForce,
+}
+
+/// What the list needs to know of the manager's process.
+#[derive(Debug)]
+pub struct Setup {
+    /// A random number for this start.
+    pub author: u64,
+    pub exposure: Exposure,
+    /// Where applicants reach the manager.
+    pub reach: Reach,
+    /// `None` without `--tls`.
+    pub issuer: Option<Box<dyn Issuer>>,
+}
+
+/// The access list of the manager.
+#[derive(Debug)]
+pub(super) struct Access {
+    registry: Registry<Waiter>,
+    exposure: Exposure,
+    reach: Reach,
+    issuer: Option<Box<dyn Issuer>>,
+    /// What each connected node has shown.
+    proofs: BTreeMap<ConnId, Proof>,
+    /// The epoch of the table whose members the registry knows.
+    epoch: Epoch,
+    /// The names of that table's hosts. Clients cannot work them out if they are given other addresses.
+    hosts: Vec<NodeName>,
+    /// Nodes whose certificates the list may not have yet, and when to try next to add them.
+    unnamed: Vec<NodeName>,
+    name_at: Instant,
+}
+
+type Effect = registry::Output<Waiter>;
+
+/// What is left to do once a change is durable, or has failed.
+#[derive(Debug)]
+struct Waiter {
+    /// Audited only if the change is durable.
+    entry: Option<Entry>,
+    answer: Answer,
+}
+
+#[derive(Debug)]
+enum Answer {
+    Nobody,
+    Changed(ReplyTo),
+    Certs(ReplyTo, CertsReply),
+    Issued(ReplyTo, Applying),
+}
+
+#[derive(Clone, Copy, Debug)]
+struct ReplyTo {
+    conn: ConnId,
+    request: RequestId,
+}
+
+impl ReplyTo {
+    fn client(self, reply: &AccessReply) -> io::Output {
+        io::Output::Reply { conn: self.conn, request: self.request, message: reply.message() }
+    }
+
+    fn applicant(self, message: Applying) -> io::Output {
+        io::Output::Access(Output::Applicant { conn: self.conn, request: self.request, message })
+    }
+}
+
+impl Waiter {
+    fn finish(self, outcome: Result<Version, Refusal>, out: &mut Vec<io::Output>) {
+        out.extend(self.entry.filter(|_| outcome.is_ok()).map(Output::Audit).map(io::Output::Access));
+        out.push(match (self.answer, outcome) {
+            (Answer::Nobody, _) => return,
+            (Answer::Changed(to), Ok(version)) => to.client(&AccessReply::Changed(version)),
+            (Answer::Certs(to, reply), Ok(version)) => to.client(&AccessReply::Certs { reply, version }),
+            (Answer::Changed(to) | Answer::Certs(to, _), Err(why)) => to.client(&AccessReply::Refused(why)),
+            (Answer::Issued(to, issued), Ok(_)) => to.applicant(issued),
+            (Answer::Issued(to, _), Err(why)) => to.applicant(issuer::refused(&why)),
+        });
+    }
+}
+
+impl Manager {
+    /// Starts with the list that the data directory has, or makes the first one. `store` replaces its file durably.
+    /// Call this before the first input; without it the manager has a list that lets nobody in.
+    ///
+    /// # Errors
+    /// The list does not fit the table or the flags, or cannot be stored.
+    pub fn open_access(
+        &mut self,
+        now: Instant,
+        stored: Option<AccessList>,
+        setup: Setup,
+        store: impl FnOnce(&[u8]) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let (cluster_id, has_members) = (self.table.cluster_id, !self.table.members.is_empty());
+        let start = Start { cluster_id, has_members, has_tls: setup.issuer.is_some(), author: setup.author };
+        let list = AccessList::for_manager(stored.clone(), start)?;
+        if list.is_awaited() {
+            log::warn!("{AWAITED}");
+        } else if list.mode != Mode::Open {
+            log::info!("the security mode is {}", list.mode);
+            if stored.as_ref() != Some(&list) {
+                store(&list.to_file())?;
+            }
+        } else if stored.is_none_or(|stored| stored.cluster_id != cluster_id) {
+            // The note that the cluster is open matters only to a later start, so a full disk must not stop this one.
+            store(&list.to_file()).unwrap_or_else(|error| log::warn!("{error}"));
+        }
+        setup.exposure.warn(list.mode);
+        self.access = Access::new(now, list, setup, &self.table, self.planted);
+        Ok(())
+    }
+
+    /// The access list in force.
+    #[must_use]
+    pub fn access_list(&self) -> &Arc<AccessList> {
+        self.access.list()
+    }
+
+    /// Whether anybody beyond loopback gets in, and that is not known to be meant.
+    #[must_use]
+    pub fn is_exposed(&self) -> bool {
+        self.access.is_exposed()
+    }
+
+    pub(super) fn on_access(&mut self, now: Now, input: Input, out: &mut Vec<io::Output>) {
+        let (before, access, mut effects) = (Arc::clone(self.access_list()), &mut self.access, Vec::new());
+        let mut feed = |input| access.registry.handle(now.mono, input, &mut effects);
+        match input {
+            Input::Member { conn, proof } => {
+                feed(registry::Input::Opened { conn, is_certified: proof.is_member() });
+                access.proofs.insert(conn, proof);
+            }
+            Input::Node { conn, message } => feed(registry::Input::Node(conn, message)),
+            Input::Stored(outcome) => feed(registry::Input::Stored(outcome)),
+            Input::Asked(asked) => {
+                let to = ReplyTo { conn: asked.conn, request: asked.id };
+                out.extend(access.answer(now, &asked, &mut effects).map(|reply| to.client(&reply)));
+            }
+            Input::Applied { conn, request, proof, application } => {
+                let to = ReplyTo { conn, request };
+                if let Err(refusal) = access.issue(now, to, &proof, &application, &mut effects) {
+                    out.extend(issuer::audit_refusal(&application, &proof, &refusal).map(io::Output::Access));
+                    out.push(to.applicant(issuer::refused(&refusal)));
+                }
+            }
+        }
+        self.carry_out_access(effects, out);
+        // Last, so that a node is sent the list that revokes it before its link is closed.
+        if self.access.exposure.note_change(&before, self.access_list()) {
+            out.push(io::Output::Access(Output::InForce));
+        }
+    }
+
+    pub(super) fn access_gone(&mut self, now: Instant, conn: ConnId, out: &mut Vec<io::Output>) {
+        let mut effects = Vec::new();
+        self.access.proofs.remove(&conn);
+        self.access.registry.handle(now, registry::Input::Gone(conn), &mut effects);
+        self.carry_out_access(effects, out);
+    }
+
+    /// Tells the list of a new table, and of the nodes that `out[first..]` admits.
+    pub(super) fn follow_members(&mut self, now: Instant, first: usize, out: &mut Vec<io::Output>) {
+        let (access, table, mut effects) = (&mut self.access, &self.table, Vec::new());
+        if std::mem::replace(&mut access.epoch, table.epoch) != table.epoch {
+            access.hosts = hosts(table);
+            access.registry.handle(now, registry::Input::Members(members(table)), &mut effects);
+        }
+        for output in out.iter().skip(first) {
+            if let io::Output::Node { conn, message: ManagerToNode::Joined { node, .. } } = *output {
+                access.note_name(now, conn, node);
+                access.registry.handle(now, registry::Input::Joined(conn, node), &mut effects);
+            }
+        }
+        access.name_nodes(now, table, &mut effects);
+        self.carry_out_access(effects, out);
+    }
+
+    fn carry_out_access(&mut self, effects: Vec<Effect>, out: &mut Vec<io::Output>) {
+        for effect in effects {
+            let peer = |conn| self.access.proofs.get(&conn).map(|proof| proof.peer);
+            match effect {
+                Effect::Store(list) => self.persist(State::Access(&list), out),
+                Effect::Node(conn, message) => out.push(io::Output::Access(Output::Node { conn, message })),
+                Effect::Done(waiter, outcome) => waiter.finish(outcome, out),
+                Effect::Diverged(conn) => log::error!(
+                    "the node at {} has a newer access list than the manager, and keeps it. Restart the manager to \
+                     take that list, or remove the node's file `access` to discard it",
+                    peer(conn).map_or_else(String::new, |addr| addr.ip().to_string())
+                ),
+                Effect::Recovered(conn, version) => {
+                    let detail =
+                        format!("version {} of the access list was taken from a node", version.number);
+                    log::warn!("{detail}: the manager's own was older, or missing");
+                    let entry = Entry::changed("recover the access list").detail(detail);
+                    out.push(io::Output::Access(Output::Audit(match peer(conn) {
+                        Some(addr) => entry.from(addr),
+                        None => entry,
+                    })));
+                }
+            }
+        }
+    }
+}
+
+impl Access {
+    /// The placeholder until [`Manager::open_access`].
+    pub(super) fn awaited(table: &Table) -> Self {
+        let setup = Setup { author: 0, exposure: Exposure::default(), reach: Reach::Unnamed, issuer: None };
+        Self::new(Instant(0), AccessList::awaited(), setup, table, Planted::NONE)
+    }
+
+    fn new(now: Instant, list: AccessList, setup: Setup, table: &Table, planted: Planted) -> Self {
+        let Setup { author, exposure, reach, issuer } = setup;
+        let origin = Origin { cluster_id: table.cluster_id, author };
+        Self {
+            registry: Registry::new(now, list, origin, members(table), planted),
+            exposure,
+            reach,
+            issuer,
+            proofs: BTreeMap::new(),
+            epoch: table.epoch,
+            hosts: hosts(table),
+            unnamed: Vec::new(),
+            name_at: Instant(0),
+        }
+    }
+
+    /// A node has been admitted. If the cluster's CA has made its certificate, that gives it its name.
+    fn note_name(&mut self, now: Instant, conn: ConnId, node: NodeId) {
+        self.unnamed.retain(|named| named.node != node);
+        if let Some(shown) = self.proofs.get(&conn).and_then(|proof| proof.certificate.as_ref())
+            && shown.is_member
+            && shown.holder.is_some()
+            && (1..=COMMON_NAME_BYTES_MAX).contains(&shown.name.len())
+        {
+            self.unnamed.push(NodeName { node, name: shown.name.clone(), holder: shown.holder });
+            self.name_at = now;
+        }
+    }
+
+    /// Adds the names that the list lacks, and forgets them once they are durable.
+    fn name_nodes(&mut self, now: Instant, table: &Table, out: &mut Vec<Effect>) {
+        self.unnamed.retain(|named| !self.registry.list().names().contains(named));
+        if self.unnamed.is_empty() || now < self.name_at || !self.registry.has_heard_all(now) {
+            return;
+        }
+        self.name_at = now.after_ms(NAME_AGAIN_MS);
+        let members = members(table);
+        let edit = |list: &mut AccessList| {
+            list.name_nodes(&self.unnamed, |node| members.contains(&node));
+            Ok(Waiter { entry: None, answer: Answer::Nobody })
+        };
+        // A refused or failed change is tried again.
+        let _ = self.registry.change(now, edit, out);
+    }
+
+    fn list(&self) -> &Arc<AccessList> {
+        self.registry.list()
+    }
+
+    fn is_exposed(&self) -> bool {
+        self.exposure.is_exposed(self.list().mode)
+    }
+
+    /// The names of all nodes that have one.
+    fn names(&self) -> Vec<NodeName> {
+        let certified = self.list().names();
+        let by_host = self.hosts.iter().filter(|host| certified.iter().all(|named| named.node != host.node));
+        certified.iter().chain(by_host).cloned().collect()
+    }
+}
+
+fn hosts(table: &Table) -> Vec<NodeName> {
+    names::all(&[], table.present().map(|(node, member)| (node, member.addr.as_str())))
+}
+
+/// The members that are expected to connect.
+fn members(table: &Table) -> BTreeSet<NodeId> {
+    let is_expected = |state| match state {
+        MemberState::Waiting | MemberState::Joining | MemberState::Normal | MemberState::Leaving => true,
+        MemberState::Lost | MemberState::Left | MemberState::Removed => false,
+    };
+    table.members.iter().filter(|(_, member)| is_expected(member.state)).map(|(&node, _)| node).collect()
+}

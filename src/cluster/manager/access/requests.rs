@@ -1,0 +1,96 @@
+//! Answers an [`AccessRequest`]. The door has checked its right; a server without `--tls` has no door, and no users.
+
+use super::{Access, Answer, Effect, ReplyTo, Waiter};
+use crate::access::admin::{AccessReply, AccessRequest, Change, Refusal, UserEdit};
+use crate::access::audit::Entry;
+use crate::access::registry::NO_USERS;
+use crate::access::{AccessList, Asked, PasswordHash, Requester};
+use gtstore_protocol::types::Now;
+use gtstore_protocol::wire::certs::CertsRequest;
+use std::sync::Arc;
+
+impl Access {
+    /// The reply to a request; `None` if it is sent later, once a change is durable.
+    pub(super) fn answer(&mut self, now: Now, asked: &Asked, out: &mut Vec<Effect>) -> Option<AccessReply> {
+        let list = Arc::clone(self.list());
+        let request = match asked.common(list.mode, self.is_exposed(), || self.names()) {
+            Ok(reply) => return Some(reply),
+            Err(request) => request,
+        };
+        let to = ReplyTo { conn: asked.conn, request: asked.id };
+        let changed = match (request, &asked.caller) {
+            (
+                AccessRequest::WhoAmI
+                | AccessRequest::Posture
+                | AccessRequest::Report
+                | AccessRequest::Clients
+                | AccessRequest::Standing,
+                _,
+            ) => {
+                return Some(AccessReply::Standing(self.registry.standing()));
+            }
+            (AccessRequest::Certs(CertsRequest::Reach), _) => {
+                return Some(AccessReply::Reach(self.reach.clone()));
+            }
+            (_, None) => Err(Refusal::Conflict(NO_USERS.to_owned())),
+            (AccessRequest::Users, Some(_)) => {
+                return Some(AccessReply::Users(
+                    list.users.iter().map(|user| user.as_ref().into()).collect(),
+                ));
+            }
+            (AccessRequest::Tokens, Some(_)) => {
+                return Some(AccessReply::Tokens(list.tokens.iter().map(Into::into).collect()));
+            }
+            (AccessRequest::OwnPassword(hash), Some(caller)) => self
+                .registry
+                .check_heard()
+                .and_then(|()| own_password(caller, *hash))
+                .and_then(|change| self.change_for(now, to, caller, &change, out)),
+            (AccessRequest::Change(change), Some(caller)) => self.change_for(now, to, caller, change, out),
+            (AccessRequest::Certs(request), Some(caller)) => {
+                self.administer(now, asked, caller, request, out)
+            }
+        };
+        changed.err().map(AccessReply::Refused)
+    }
+
+    /// Makes a caller's change. Once it is durable, it is audited and answered.
+    fn change_for(
+        &mut self,
+        now: Now,
+        to: ReplyTo,
+        caller: &Requester,
+        change: &Change,
+        out: &mut Vec<Effect>,
+    ) -> Result<(), Refusal> {
+        let by = caller
+            .principal
+            .user()
+            .ok_or_else(|| Refusal::Failed("only a user may change the access list".to_owned()))?;
+        let (command, detail) = change.words();
+        let entry = caller.principal.attribute(caller.line, Entry::changed(command).detail(detail));
+        let nodes = self.registry.standing().nodes;
+        let edit = |list: &mut AccessList| {
+            change.apply(list, by, &nodes, now.wall)?;
+            Ok(Waiter { entry: Some(entry), answer: Answer::Changed(to) })
+        };
+        self.registry.change(now.mono, edit, out)
+    }
+}
+
+/// The change of a caller's own password. It must have shown the old one: a token must not yield a login that outlasts
+/// the token.
+fn own_password(caller: &Requester, hash: PasswordHash) -> Result<Change, Refusal> {
+    let Some(user) = caller.principal.user().filter(|_| caller.proved_by == "password") else {
+        return Err(Refusal::Failed(
+            "log in with the old password to change it, or ask an administrator".to_owned(),
+        ));
+    };
+    if !hash.has_usual_cost() {
+        return Err(Refusal::Invalid(
+            "only an administrator may choose the cost of a password's hash".to_owned(),
+        ));
+    }
+    let edit = UserEdit { password: Some(Some(hash)), ..UserEdit::default() };
+    Ok(Change::SetUser { name: user.name.clone(), edit })
+}
