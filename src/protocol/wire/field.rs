@@ -27,6 +27,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 /// A value that can be part of a message, encoded in the given form.
+#[doc(hidden)] // Or the pages of `gtstore::client` would list its implementations.
 pub trait Field<Form = Plain>: Sized {
     /// A lower bound on the encoded size. Lists check their count against it before they allocate.
     const BYTES_MIN: usize;

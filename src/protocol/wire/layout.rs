@@ -116,6 +116,7 @@ macro_rules! messages {
             use $crate::wire::field::Field;
             use $crate::wire::layout::variant;
 
+            #[doc(hidden)]
             impl $type {
                 /// How many rows have this kind, those of included families too.
                 #[inline]

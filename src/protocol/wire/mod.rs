@@ -36,6 +36,7 @@ use bytes::Bytes;
 use codec::{DecodeError, Writer};
 
 /// A message family: an enum whose variants each have a kind number and a body.
+#[doc(hidden)] // Or the pages of `gtstore::client` would list its implementations.
 pub trait Message: Sized + std::fmt::Debug {
     /// The frame kind: unique over all families, never reused.
     fn kind(&self) -> u8;

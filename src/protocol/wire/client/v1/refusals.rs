@@ -43,6 +43,7 @@ macro_rules! reasons {
             }
         }
 
+        #[doc(hidden)]
         impl From<Rejection> for Reason {
             fn from(it: Rejection) -> Self {
                 match it {
