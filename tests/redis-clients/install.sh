@@ -11,4 +11,4 @@ wanted=" ${*:-python3 npm cargo} "
 has() { [[ $wanted == *" $1 "* ]] && { command -v "$1" >/dev/null || { echo "left out: no $1 is installed" >&2; false; }; }; }
 if has python3; then python3 -m pip install --quiet --upgrade --target "$into/python" redis; fi
 if has npm; then npm install --silent --prefix "$into" ioredis@latest redis@latest; fi
-if has cargo; then cargo build --quiet --manifest-path tests/redis-clients/rust/Cargo.toml --target-dir "$into/rust"; fi
+if has cargo; then cargo build --quiet --examples --manifest-path tests/redis-clients/rust/Cargo.toml --target-dir "$into/rust"; fi

@@ -47,7 +47,7 @@ fn scripts() -> impl Iterator<Item = (&'static str, Command)> {
 }
 
 fn rust(program: &str) -> Option<Command> {
-    let path = std::fs::canonicalize(format!("{INSTALLED}/rust/debug/{program}"));
+    let path = std::fs::canonicalize(format!("{INSTALLED}/rust/debug/examples/{program}"));
     path.map(Command::new).map_err(|_| tell_left_out(&format!("{SOURCES}/install.sh has not been run"))).ok()
 }
 
