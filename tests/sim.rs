@@ -8,7 +8,7 @@ use gtstore::sim::overload::{Yield, overload};
 use gtstore::sim::scale::{ScaleSettings, measure};
 use gtstore::sim::{
     LeftOut, Report, Settings, StrongReport, TROUBLE_COUNT, TransactionReport, run, run_erasure, run_redis,
-    run_trouble,
+    run_trouble, run_users,
 };
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,6 +27,9 @@ const TROUBLE_ROUNDS: u64 = 4;
 
 /// Seeds of erasures that every change must pass.
 const ERASURE_SEEDS: u64 = 24;
+
+/// Seeds with changes of users that every change must pass.
+const USER_SEEDS: u64 = 24;
 
 /// Seeds in which a planted bug must be caught. Most are within ten; those that need a rare
 /// meeting of faults take over a thousand.
@@ -314,6 +317,22 @@ fn bugs_in_erasures_are_caught() {
         let catches =
             |seed| run_erasure(seed, Planted::one(mutant)).is_err_and(|broken| broken.starts_with(sign));
         assert!((0..ERASURE_SEEDS).any(catches), "{mutant:?} was planted and nothing noticed");
+    }
+}
+
+#[test]
+fn no_crash_undoes_an_acknowledged_change_of_users() {
+    for seed in 0..USER_SEEDS {
+        assert_eq!(run_users(seed, Planted::NONE), Ok(()), "replay: gtstore-sim --users --seed {seed}");
+    }
+}
+
+#[test]
+fn bugs_in_the_access_list_are_caught() {
+    use Mutant::{AnswerUnstoredList, ChangeListAtOnce, ConfirmUnstoredList, NeverFetchList};
+    for mutant in [AnswerUnstoredList, ConfirmUnstoredList, ChangeListAtOnce, NeverFetchList] {
+        let catches = |seed| run_users(seed, Planted::one(mutant)).is_err();
+        assert!((0..USER_SEEDS).any(catches), "{mutant:?} was planted and nothing noticed");
     }
 }
 

@@ -25,6 +25,7 @@
 //! | `staleness` | how soon reads see a write, measured and computed |
 //! | `overload` | goodput under overload |
 //! | `trouble` | slowness, contention and steps of all clocks, through which requests must succeed |
+//! | `users` | changes of the access list while its servers crash |
 //! | `scale` | traffic of large clusters, idle and during membership changes |
 //! | `run` | one seed from start to verdict |
 
@@ -46,6 +47,7 @@ mod strong;
 mod swarm;
 mod transactions;
 mod trouble;
+mod users;
 mod weather;
 mod workload;
 mod world;
@@ -64,4 +66,5 @@ pub use run::{Report, Settings, Shape, run};
 pub use strong::{Excuse, StrongReport};
 pub use transactions::TransactionReport;
 pub use trouble::{TROUBLE_COUNT, run_erasure, run_trouble, trouble_journal};
+pub use users::run_users;
 pub use weather::{Fault, LeftOut};

@@ -6,6 +6,7 @@ use crate::manager::Manager;
 use crate::node::Node;
 use crate::node::io::Lane;
 use crate::types::{Instant, NodeId, Now, WallMs};
+use crate::world::ListFile;
 use gtstore_engine::testing::SimDisk;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -85,6 +86,7 @@ pub(super) struct Process {
     pub(super) tick_at: Option<u64>,
     pub(super) turn_open: bool,
     pub(super) disk: SimDisk,
+    pub(super) list: ListFile,
     pub(super) disk_queue: VecDeque<DiskRequest>,
     pub(super) disk_busy: bool,
     /// The disk is full and the log thread is retrying.
@@ -132,6 +134,7 @@ impl Process {
             tick_at: None,
             turn_open: false,
             disk: empty_disk(),
+            list: ListFile::default(),
             disk_queue: VecDeque::new(),
             disk_busy: false,
             disk_full: false,

@@ -3,11 +3,11 @@
 #![allow(clippy::print_stdout, reason = "a command line speaks to its user")]
 
 mod crash;
-mod erasure;
 mod journal;
 mod mutants;
 mod redis;
 mod scale;
+mod scenarios;
 mod shrink;
 mod staleness;
 mod strong;
@@ -21,7 +21,7 @@ use gtstore::mutant::Mutant;
 use gtstore::mutant::Planted;
 use gtstore::shell::args::{self, Program};
 use gtstore::shell::console::say;
-use gtstore::sim::{LeftOut, Report, Settings, StrongReport, TransactionReport, run};
+use gtstore::sim::{LeftOut, Report, Settings, StrongReport, TransactionReport, run, run_erasure, run_users};
 use signal_hook::consts::SIGPIPE;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -93,7 +93,8 @@ fn main() -> ExitCode {
         Ok(asked) if matches.opt_present("crash") => crash::sweep(&asked),
         Ok(asked) if matches.opt_present("redis") => redis::sweep(&asked),
         Ok(asked) if matches.opt_present("troubles") => troubles::sweep(&asked),
-        Ok(asked) if matches.opt_present("erase") => erasure::sweep(&asked),
+        Ok(asked) if matches.opt_present("erase") => scenarios::sweep(&asked, "erase", run_erasure),
+        Ok(asked) if matches.opt_present("users") => scenarios::sweep(&asked, "users", run_users),
         Ok(asked) if matches.opt_present("staleness") => staleness::sweep(&asked),
         Ok(asked) if matches.opt_present("scale") => match scale::sizes(&matches) {
             Ok(sizes) => scale::run(&asked, &sizes),
@@ -123,6 +124,7 @@ fn program() -> Program {
         "run slow disks, far nodes, hot keys and clock steps, and demand answers",
     );
     options.optflag("", "erase", "erase keys under faults, and search the disks for them");
+    options.optflag("", "users", "add and drop users while the manager and the nodes crash");
     options.optflag("", "crash", "crash one storage engine, at every operation of its disk");
     options.optflag("", "staleness", "measure how soon reads see a write (default seeds 0..40)");
     options.optopt(

@@ -5,7 +5,7 @@ use super::{Asked, planted};
 use gtstore::mutant::Mutant;
 use gtstore::sim::overload::overload;
 use gtstore::sim::{
-    CrashSettings, Settings, crash_sweep, flip_sweep, run, run_erasure, run_redis, run_trouble,
+    CrashSettings, Settings, crash_sweep, flip_sweep, run, run_erasure, run_redis, run_trouble, run_users,
 };
 use std::process::ExitCode;
 
@@ -24,6 +24,8 @@ enum Hunt {
     Troubles,
     /// An erasure under faults, after which the disks are searched.
     Erasure,
+    /// Changes of users while servers crash.
+    Users,
     /// A scenario in `src/cluster/node/tests`, which `cargo test` runs. Seeds seldom meet the bug.
     Scenario,
     /// One engine, crashed at every operation of its disk.
@@ -120,6 +122,10 @@ impl Hunt {
             | Mutant::EraseOwnersOnly
             | Mutant::ReceiptNamesKey
             | Mutant::ReceiptWithoutMember => Hunt::Erasure,
+            Mutant::AnswerUnstoredList
+            | Mutant::ConfirmUnstoredList
+            | Mutant::ChangeListAtOnce
+            | Mutant::NeverFetchList => Hunt::Users,
             Mutant::AdmitAll => Hunt::Overload,
             Mutant::KeepLeftovers => Hunt::None,
             _ => Hunt::Cluster,
@@ -132,6 +138,7 @@ impl Hunt {
             Hunt::Strong => "strong keys",
             Hunt::Transactions => "transactions",
             Hunt::Redis => "redis",
+            Hunt::Users => "users",
             Hunt::Troubles => "troubles",
             Hunt::Erasure => "erasure",
             Hunt::Scenario => "scenario",
@@ -154,6 +161,7 @@ impl Hunt {
             Hunt::Redis => !run_redis(seed, asked.ops, asked.planted).broken.is_empty(),
             Hunt::Troubles => run_trouble(seed, asked.planted).is_err(),
             Hunt::Erasure => run_erasure(seed, asked.planted).is_err(),
+            Hunt::Users => run_users(seed, asked.planted).is_err(),
             Hunt::Crashes => crash_sweep(engine(400)).broken.is_some(),
             Hunt::FlippedBits => flip_sweep(engine(60)).broken.is_some(),
             Hunt::Overload => overload(seed, asked.planted).is_ok_and(|(peak, over)| !over.holds(peak)),

@@ -4,6 +4,7 @@
 //! broken connection gets no reply. Otherwise they are worse, and may lose, duplicate and reorder messages.
 
 mod absences;
+mod access;
 mod audit;
 mod disks;
 mod network;
@@ -12,6 +13,7 @@ mod reads;
 mod rot;
 mod seen;
 
+pub(super) use access::ListFile;
 pub(super) use rot::Rot;
 pub(super) use seen::{Harm, Seen};
 
@@ -30,6 +32,8 @@ use crate::wire::hello::{Hello, Welcome};
 use crate::wire::manager::ManagerToNode;
 use crate::wire::peer::{ClusterReply, Introduction, PeerReply, PeerRequest};
 use bytes::Bytes;
+use gtstore_cluster::access::admin::AccessReply;
+use gtstore_cluster::access::audit::Entry;
 use gtstore_engine::testing::Rng;
 use gtstore_engine::testing::SimDisk;
 use std::cmp::Reverse;
@@ -63,6 +67,8 @@ enum What {
     DiskWrite { proc: ProcId, life: u64 },
     /// The disk has synced what was written.
     DiskDone { proc: ProcId, life: u64 },
+    /// A write of the access list ends.
+    ListWritten { proc: ProcId, life: u64 },
     /// A disk read completes.
     Read { proc: ProcId, life: u64, request: ReadRequest },
     /// Something outside the cluster: a fault, a client's next step.
@@ -161,6 +167,12 @@ pub(super) struct World {
     pub(super) done: Vec<(ProcId, client::CallId, client::Outcome)>,
     /// Nodes' replies to their Redis ports that the run has not passed on yet.
     pub(super) local: Vec<(ProcId, node::io::Output)>,
+    /// Whether the servers show certificates, so that the access list passes between them.
+    is_secure: bool,
+    /// The manager's replies about access that the run has not processed yet.
+    pub(super) told_admin: Vec<(RequestId, AccessReply)>,
+    /// The manager's audit trail.
+    pub(super) audited: Vec<Entry>,
     /// Processes that ended by themselves, and why.
     pub(super) fatal: Vec<String>,
     /// Nodes that are never started again: they have left, or are dead with their disks.
@@ -196,6 +208,9 @@ impl World {
             blocked: BTreeSet::new(),
             done: Vec::new(),
             local: Vec::new(),
+            is_secure: false,
+            told_admin: Vec::new(),
+            audited: Vec::new(),
             fatal: Vec::new(),
             gone: BTreeMap::new(),
             snapshot: None,
@@ -297,6 +312,7 @@ impl World {
             What::TurnEnd { proc, life } => self.turn_end(proc, life),
             What::DiskWrite { proc, life } => self.disk_write(proc, life),
             What::DiskDone { proc, life } => self.disk_done(proc, life),
+            What::ListWritten { proc, life } => self.list_written(proc, life),
             What::Read { proc, life, request } => self.read(proc, life, &request),
         }
         None
@@ -312,6 +328,7 @@ impl World {
             | What::Broken { .. }
             | What::DiskWrite { .. }
             | What::DiskDone { .. }
+            | What::ListWritten { .. }
             | What::Read { .. } => None,
             What::Dialed { conn } => end(conn, false),
             What::Answered { conn, .. } => end(conn, true),

@@ -1,6 +1,7 @@
 //! Simulated connections: dialing, handshakes, message delivery and failures.
 
-use super::{Conn, What, World};
+use super::access::proof;
+use super::{Conn, MANAGER, What, World};
 use crate::client;
 use crate::legs::Leg;
 use crate::manager;
@@ -15,6 +16,7 @@ use crate::wire::manager::{ManagerToNode, NodeToManager};
 use crate::wire::peer::{FORWARD_REQUEST, PeerReply, PeerRequest};
 use crate::wire::{Message, tells_table};
 use bytes::Bytes;
+use gtstore_cluster::access::sync::{ToManager, ToNode};
 
 /// Extra delay of a very late duplicate.
 const LATE_US: (u64, u64) = (100_000, 12_000_000);
@@ -120,6 +122,10 @@ impl World {
         let (listener, sent_us) = (conn.listener, conn.hello.sent_us);
         let answer = self.identity(listener).map(|identity| identity.answer(&conn.hello));
         let welcome = answer.and_then(Result::ok);
+        if self.is_secure && conn.link == LinkKey::Manager && welcome.is_some() {
+            let member = manager::access::Input::Member { conn: ConnId(id), proof: proof(conn.dialer) };
+            self.tell_manager(listener, manager::io::Input::Access(member));
+        }
         if welcome.is_some_and(|welcome| welcome.server != Server::Manager) {
             self.tell_node(listener, node::io::Input::Opened { conn: ConnId(id), sent_us });
         }
@@ -145,7 +151,16 @@ impl World {
             LinkKey::Peer(peer, lane) => {
                 self.tell_node(proc, node::io::Input::LinkUp { peer, lane: lane.into() });
             }
-            LinkKey::Manager => self.tell_node(proc, node::io::Input::ManagerUp),
+            LinkKey::Manager => {
+                if self.is_secure {
+                    let (conn, cluster_id, proof) = (ConnId(id), welcome.cluster_id, Some(proof(MANAGER)));
+                    self.tell_node(
+                        proc,
+                        node::io::Input::Access(node::access::Input::Linked { conn, cluster_id, proof }),
+                    );
+                }
+                self.tell_node(proc, node::io::Input::ManagerUp);
+            }
             LinkKey::Server(server) => {
                 let server = client::ServerId(server);
                 let (by, cluster_id) = (welcome.server, welcome.cluster_id);
@@ -259,7 +274,7 @@ impl World {
         let Some(conn) = self.conns.get(&id).filter(may_arrive) else { return };
         let (link, hello, dialer, listener) = (conn.link, conn.hello, conn.dialer, conn.listener);
         let decoded = if to_dialer {
-            self.deliver_reply(dialer, link, kind, request, body)
+            self.deliver_reply(dialer, ConnId(id), link, kind, request, body)
         } else {
             self.deliver_request(listener, ConnId(id), hello.role, kind, request, body)
         };
@@ -271,6 +286,7 @@ impl World {
     fn deliver_reply(
         &mut self,
         proc: ProcId,
+        conn: ConnId,
         link: LinkKey,
         kind: u8,
         request: RequestId,
@@ -280,6 +296,10 @@ impl World {
             LinkKey::Peer(from, _) => {
                 let message = PeerReply::decode(kind, body)?;
                 self.tell_node(proc, node::io::Input::PeerReply { from, request, message });
+            }
+            LinkKey::Manager if ToNode::rows_of(kind) > 0 => {
+                let message = ToNode::decode(kind, body)?;
+                self.tell_node(proc, node::io::Input::Access(node::access::Input::Manager { conn, message }));
             }
             LinkKey::Manager => {
                 let message = ManagerToNode::decode(kind, body)?;
@@ -320,6 +340,13 @@ impl World {
                 self.tell_node(proc, node::io::Input::Peer { conn, from, request, message });
             }
             Role::Applicant => return Err(crate::wire::codec::DecodeError::Invalid("role")),
+            Role::Member(_) if ToManager::rows_of(kind) > 0 => {
+                let message = ToManager::decode(kind, body)?;
+                self.tell_manager(
+                    proc,
+                    manager::io::Input::Access(manager::access::Input::Node { conn, message }),
+                );
+            }
             Role::Member(_) => {
                 let message = NodeToManager::decode(kind, body)?;
                 self.tell_manager(proc, manager::io::Input::Node { conn, message });

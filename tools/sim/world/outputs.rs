@@ -1,5 +1,6 @@
 //! Executes the state machines' outputs: messages, dials and disk requests.
 
+use super::access::ADMINISTRATOR;
 use super::{OPERATOR, World};
 use crate::client;
 use crate::manager;
@@ -9,6 +10,7 @@ use crate::types::RequestId;
 use crate::wire::client::{ClientReply, ClientRequest};
 use crate::wire::local;
 use crate::wire::peer::PeerReply;
+use gtstore_cluster::access::admin::AccessReply;
 
 impl World {
     pub(super) fn carry_out_node(&mut self, proc: ProcId, output: node::io::Output) {
@@ -65,7 +67,8 @@ impl World {
                 self.notice_reaping(proc);
                 self.seen.note_reaped(self.now_us, (at.0, key), context, left);
             }
-            Output::IdentityChanged | Output::Access(_) => {}
+            Output::Access(output) => self.carry_out_node_access(proc, output),
+            Output::IdentityChanged => {}
             Output::Left => self.let_go(proc),
             Output::Stopped => self.stopped_in_order(proc),
             Output::Taken(_) => self.turned_away(proc),
@@ -89,13 +92,16 @@ impl World {
     pub(super) fn carry_out_manager(&mut self, proc: ProcId, output: manager::io::Output) {
         use manager::io::Output;
         match output {
+            Output::Reply { conn: ADMINISTRATOR, request, message } => {
+                self.told_admin.extend(AccessReply::of(&message).map(|reply| (request, reply)));
+            }
             Output::Reply { conn, message, .. } if conn == OPERATOR => {
                 self.note(|| format!("operator is told {message:?}"));
             }
             Output::Reply { conn, request, message } => self.send(conn.0, true, request, &message),
             Output::Node { conn, message } => self.send(conn.0, true, RequestId(0), &message),
             Output::Disk(request) => self.queue_disk(proc, request),
-            Output::Access(_) => {}
+            Output::Access(output) => self.carry_out_manager_access(proc, output),
             Output::Stopped => self.crash(proc, false),
         }
     }

@@ -1,0 +1,187 @@
+//! What a secure cluster adds to the world: the servers' certificates, and the file of each one's access list.
+
+use super::{MANAGER, What, World};
+use crate::process::{ProcId, Running};
+use bytes::Bytes;
+use gtstore_cluster::access::admin::{AccessRequest, Reach};
+use gtstore_cluster::access::certs::{Ca, Issuer};
+use gtstore_cluster::access::{ADMIN, AccessList, Asked, Exposure, Line, Principal, Requester};
+use gtstore_cluster::{manager, node};
+use gtstore_protocol::certificate::{Certificate, Fingerprint, Holder, Proof, Signer};
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::types::{ConnId, RequestId, WallMs};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+/// The connection on which the administrator speaks to the manager.
+pub(super) const ADMINISTRATOR: ConnId = ConnId(u64::MAX - 1);
+const PEER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
+const WRITE_US: (u64, u64) = (200, 80_000);
+
+/// The file `access` of a server.
+#[derive(Debug, Default)]
+pub(crate) struct ListFile {
+    pub(crate) durable: Option<Bytes>,
+    /// The write in progress. A crash may leave either.
+    pub(crate) draft: Option<Bytes>,
+    /// Writes fail until this time.
+    pub(crate) full_until_us: u64,
+}
+
+impl ListFile {
+    pub(crate) fn read(&self) -> Result<Option<AccessList>, String> {
+        self.durable.as_deref().map(AccessList::from_file).transpose()
+    }
+}
+
+/// A manager that has a certificate, and no CA.
+#[derive(Debug)]
+struct NoCa;
+
+impl Issuer for NoCa {
+    fn ca(&self) -> Result<Box<dyn Ca>, String> {
+        Err("the simulator signs nothing".to_owned())
+    }
+
+    fn own_certificate(&self) -> Arc<Certificate> {
+        certificate(MANAGER)
+    }
+
+    fn admin_certificate(&self) -> Option<Certificate> {
+        None
+    }
+}
+
+fn certificate(proc: ProcId) -> Arc<Certificate> {
+    Arc::new(Certificate {
+        name: format!("server{}", proc.0),
+        holder: Some(Holder(proc.0 as u128)),
+        is_member: true,
+        hosts: Vec::new(),
+        own_hosts: Vec::new(),
+        begins: WallMs(0),
+        ends: WallMs(u64::MAX),
+        fingerprint: Fingerprint::default(),
+        key: Fingerprint::default(),
+        subject: Signer::default(),
+        issuer: Signer::default(),
+    })
+}
+
+/// What a server shows in a handshake.
+pub(super) fn proof(proc: ProcId) -> Proof {
+    Proof { peer: PEER, is_encrypted: true, certificate: Some(certificate(proc)) }
+}
+
+impl World {
+    /// Starts a server as with `--tls`.
+    pub(crate) fn begin_secure(
+        &mut self,
+        proc: ProcId,
+        running: Running,
+        planted: Planted,
+    ) -> Result<(), String> {
+        let process = &mut self.procs[proc.0];
+        let (now, stored, exposure) = (process.now(self.now_us), process.list.read()?, Exposure::default());
+        let running = match running {
+            Running::Manager(mut machine) => {
+                let (author, reach) = (self.rng.any(), Reach::Loopback);
+                let setup = manager::access::Setup { author, exposure, reach, issuer: Some(Box::new(NoCa)) };
+                machine.open_access(now.mono, stored, setup, |bytes| {
+                    process.list.durable = Some(Bytes::copy_from_slice(bytes));
+                    Ok(())
+                })?;
+                Running::Manager(machine)
+            }
+            Running::Node(machine) => {
+                let access = node::access::Access::open(stored, true, exposure, planted)?;
+                Running::Node(Box::new(machine.with_access(access)))
+            }
+            Running::Client(_) | Running::Down => running,
+        };
+        self.is_secure = true;
+        self.begin(proc, running);
+        Ok(())
+    }
+
+    /// The list in force at a server that is up.
+    pub(crate) fn list_of(&self, proc: ProcId) -> Option<&Arc<AccessList>> {
+        match &self.procs[proc.0].running {
+            Running::Manager(machine) => Some(machine.access_list()),
+            Running::Node(machine) => Some(machine.access_list()),
+            Running::Client(_) | Running::Down => None,
+        }
+    }
+
+    /// Sends the manager a request, if the administrator can log in. The reply is added to `told_admin`.
+    pub(crate) fn administer(&mut self, id: RequestId, request: AccessRequest) {
+        let Some(admin) = self.list_of(MANAGER).and_then(|list| list.user(ADMIN)) else { return };
+        let line = Line { peer: PEER, protocol: "native", is_encrypted: true };
+        let asked = Asked {
+            conn: ADMINISTRATOR,
+            id,
+            request: Ok(request),
+            caller: Some(Requester {
+                principal: Principal::User(Arc::clone(admin)),
+                proved_by: "certificate",
+                line,
+            }),
+            shown: None,
+            saw_anonymous: false,
+            saw_plain: false,
+            clients: Vec::new(),
+            expiry: None,
+            concern: None,
+            renewal_failure: None,
+            revoked: Vec::new(),
+        };
+        self.tell_manager(
+            MANAGER,
+            manager::io::Input::Access(manager::access::Input::Asked(Box::new(asked))),
+        );
+    }
+
+    pub(super) fn carry_out_manager_access(&mut self, proc: ProcId, output: manager::access::Output) {
+        use manager::access::Output;
+        match output {
+            Output::Store(bytes) => self.write_list(proc, bytes),
+            Output::Node { conn, message } => self.send(conn.0, true, RequestId(0), &message),
+            Output::Audit(entry) => self.audited.push(entry),
+            Output::Applicant { .. } | Output::InForce => {}
+        }
+    }
+
+    pub(super) fn carry_out_node_access(&mut self, proc: ProcId, output: node::access::Output) {
+        use node::access::Output;
+        match output {
+            Output::Store(bytes) => self.write_list(proc, bytes),
+            Output::Manager { conn, message } => self.send(conn.0, false, RequestId(0), &message),
+            Output::InForce => {}
+        }
+    }
+
+    fn write_list(&mut self, proc: ProcId, bytes: Bytes) {
+        let process = &mut self.procs[proc.0];
+        if process.list.draft.replace(bytes).is_some() {
+            self.fatal.push(format!("{} writes two access lists at once", process.name));
+        }
+        let (life, write_us) = (process.life, self.rng.range(WRITE_US.0, WRITE_US.1));
+        self.at(self.now_us + write_us, What::ListWritten { proc, life });
+    }
+
+    pub(super) fn list_written(&mut self, proc: ProcId, life: u64) {
+        let process = &mut self.procs[proc.0];
+        let Some(bytes) = process.list.draft.take_if(|_| process.life == life) else { return };
+        let is_durable = process.list.full_until_us <= self.now_us;
+        // A write can also fail after its rename.
+        if is_durable || self.rng.once_in(4) {
+            process.list.durable = Some(bytes);
+        }
+        if proc == MANAGER {
+            let outcome = if is_durable { Ok(()) } else { Err("the disk is full".to_owned()) };
+            self.tell_manager(proc, manager::io::Input::Access(manager::access::Input::Stored(outcome)));
+        } else {
+            self.tell_node(proc, node::io::Input::Access(node::access::Input::Stored(is_durable)));
+        }
+    }
+}
