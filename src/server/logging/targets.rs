@@ -7,13 +7,17 @@ use log::{Log, Metadata, Record};
 use std::borrow::Cow;
 
 /// The starts of module paths, and what replaces them. The first that fits counts.
-const PREFIXES: [(&str, &str); 7] = [
+const PREFIXES: [(&str, &str); 11] = [
     ("gtstore_cli", "gtstore::cli"),
+    ("gtstore_cluster::access::exposure", "gtstore::shell::access::exposure"),
+    ("gtstore_cluster::manager::access", "gtstore::shell::access::manager"),
+    ("gtstore_cluster::node::access", "gtstore::shell::access::node"),
     ("gtstore_cluster", "gtstore"),
     ("gtstore_engine", "gtstore::engine"),
     ("gtstore_net::sockets", "gtstore::shell::net"),
     ("gtstore_net", "gtstore::shell"),
     ("gtstore_ports", "gtstore"),
+    ("gtstore_server::files::list", "gtstore::shell::access::file"),
     ("gtstore_server", "gtstore::shell"),
 ];
 
