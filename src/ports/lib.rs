@@ -2,10 +2,12 @@
 //!
 //! | module | owns |
 //! |---|---|
+//! | [`door`] | who is on each accepted connection: logins, sessions that end, and the rights of native clients |
 //! | [`gateway`] | the HTTP API, the metrics and the web console |
 //! | [`redis`] | Redis sessions, and carrying their commands out on the cluster |
 //! | [`report`] | health and status reports, which the command line prints too |
 
+pub mod door;
 pub mod gateway;
 pub mod limits;
 pub mod redis;

@@ -88,3 +88,20 @@ pub(crate) const SCAN_PAGES_MAX: usize = 8;
 
 /// Erasures that an HTTP gateway runs or remembers. The oldest finished one makes room.
 pub(crate) const HTTP_ERASURES_MAX: usize = 64;
+
+/// How long a client's connection stays open after its login has ended, in milliseconds. New requests are refused at
+/// once. The time is for replies, such as that to a user who has changed its own password.
+pub(crate) const ENDED_SESSION_MS: u64 = 500;
+/// Longest pause between two looks at the wall clock, for tokens and certificates that end. With [`ENDED_SESSION_MS`]
+/// it stays below a second.
+pub(crate) const SESSION_LOOK_MS: u64 = 250;
+/// How long a node that was turned away for a revoked certificate is reported, in milliseconds. It redials within one
+/// second.
+pub(crate) const REVOKED_SHOWN_MS: u64 = 5000;
+/// Most different passwords that wait to be checked. More would wait longer than their clients do.
+pub(crate) const PASSWORD_CHECKS_MAX: usize = 64;
+/// Most of them from one host, so that a host which guesses leaves room for the others.
+pub(crate) const PASSWORD_CHECKS_PER_HOST_MAX: usize = 8;
+/// Most hosts that are remembered for a wrong password. Each login searches them. A forgotten one is checked at the
+/// usual priority once more.
+pub(crate) const GUESSERS_MAX: usize = 256;

@@ -6,6 +6,7 @@
 //! | [`version`], [`clock`] | the versions of a key, and how they merge; the stamps of writes |
 //! | [`ring`] | the table: which nodes own a key, and plans that change it |
 //! | [`wire`], [`http`] | messages as bytes; the HTTP/1.1 codec |
+//! | [`transport`] | the events of sockets |
 //! | [`machine`], [`client`] | the trait of all state machines; the client as one |
 //! | [`certificate`], [`secret`] | what a certificate says; passwords and tokens |
 //! | [`histogram`], `text` | latencies; bytes, sizes and times as text |
@@ -25,6 +26,7 @@ pub mod ring;
 pub mod secret;
 #[cfg(feature = "programs")]
 pub mod text;
+pub mod transport;
 pub mod types;
 pub mod version;
 pub mod wire;

@@ -1,5 +1,5 @@
 //! The two server processes: their loops, files, threads and signals. They turn events of the operating system into
-//! inputs of the state machines, and their outputs into system calls. Logins and sessions are decided here too.
+//! inputs of the state machines, and their outputs into system calls.
 //!
 //! | module | owns |
 //! |---|---|
@@ -12,7 +12,7 @@
 //! | `web` | the HTTP port, and its link to the [gateway](gtstore_ports::gateway) |
 //! | [`certs`] | the cluster's authority: signing, joining, renewing |
 //! | `logging` | a server's log and status lines, written by threads of their own |
-//! | `door` | who is on each accepted connection: logins, and sessions that end |
+//! | `door` | the door's effects on the sockets, and the threads that check passwords |
 //! | `audit` | the audit trail's files, written by a thread of their own |
 //! | [`config`] | the user's configuration file and environment |
 //! | [`console`] | messages on standard error, which never fail |

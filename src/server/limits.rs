@@ -27,10 +27,6 @@ pub(crate) mod cli {
     pub(crate) use gtstore_protocol::limits::cli::*;
 }
 #[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod door {
-    pub(crate) use super::*;
-}
-#[allow(unused_imports, hidden_glob_reexports)]
 pub(crate) mod tls {
     pub(crate) use super::*;
     pub(crate) use gtstore_protocol::limits::tls::*;
@@ -131,19 +127,6 @@ pub(crate) const PROBE_REPLY_BYTES_MAX: usize = 64 << 10;
 /// Largest `config.toml` in bytes: far more than its seven keys need.
 pub(crate) const CONFIG_BYTES_MAX: usize = 64 << 10;
 
-/// How long a client's connection stays open after its login has ended, in milliseconds. New requests are refused at
-/// once. The time is for replies, such as that to a user who has changed its own password.
-pub(crate) const ENDED_SESSION_MS: u64 = 500;
-/// Longest pause between two looks at the wall clock, for tokens and certificates that end. With [`ENDED_SESSION_MS`]
-/// it stays below a second.
-pub(crate) const SESSION_LOOK_MS: u64 = 250;
-/// How long a node that was turned away for a revoked certificate is reported, in milliseconds. It redials within one
-/// second.
-pub(crate) const REVOKED_SHOWN_MS: u64 = 5000;
-/// Most different passwords that wait to be checked. More would wait longer than their clients do.
-pub(crate) const PASSWORD_CHECKS_MAX: usize = 64;
-/// Most of them from one host, so that a host which guesses leaves room for the others.
-pub(crate) const PASSWORD_CHECKS_PER_HOST_MAX: usize = 8;
 /// After a wrong password a thread rests this many times as long as the check took. So guesses get at most a
 /// tenth of its time.
 pub(crate) const WRONG_PASSWORD_REST_TIMES: u32 = 9;
@@ -151,6 +134,3 @@ pub(crate) const WRONG_PASSWORD_REST_TIMES: u32 = 9;
 pub(crate) const WRONG_PASSWORD_REST_MS_MAX: u64 = 300;
 /// How much the thread for the hosts that guess yields: on a busy processor it gets a tenth of the loop's share.
 pub(crate) const GUESSES_NICE: i32 = 10;
-/// Most hosts that are remembered for a wrong password. Each login searches them. A forgotten one is checked at the
-/// usual priority once more.
-pub(crate) const GUESSERS_MAX: usize = 256;

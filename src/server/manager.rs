@@ -229,7 +229,7 @@ impl Process {
             if let Some(fresh) = reloads.take() {
                 self.reload(turn.now, fresh);
             }
-            self.door.screen(&mut self.server.net, turn.now, Some(self.manager.table()), &mut turn.net);
+            self.door.screen(&mut self.server.net, turn.now, None, Some(self.manager.table()), &mut turn.net);
             if let Some(web) = &mut self.web {
                 web.begin_turn(turn.now, turn.lag_us);
             }
@@ -271,7 +271,7 @@ impl Process {
 
     /// Puts the access list in force: at the start, and after each change.
     fn list_changed(&mut self, now: Now) {
-        self.door.set_list(&mut self.server.net, now, Arc::clone(self.manager.access_list()));
+        self.door.set_list(&mut self.server.net, now, None, Arc::clone(self.manager.access_list()));
         self.renewal.hear(&mut self.server.net, self.manager.access_list());
         if let Some(web) = &mut self.web {
             web.set_exposed(self.manager.is_exposed());

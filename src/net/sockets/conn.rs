@@ -9,8 +9,9 @@
 //! ```
 //! It moves bytes and splits them into frames, which [`Net`](super::Net) interprets.
 
+use super::Flow;
 use super::lobby::Quota;
-use super::redis_state::{Flow, Redis};
+use super::redis_state::Redis;
 use super::stream::{Reading, Stream};
 use super::web_state::{State, Web};
 use crate::certificate::Certificate;

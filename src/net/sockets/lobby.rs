@@ -5,6 +5,7 @@
 
 use crate::limits::tls::{HANDSHAKE_SHARE, HANDSHAKE_TIME_PER_TURN};
 use crate::types::ConnId;
+use gtstore_protocol::transport::host;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::ops::Bound;
@@ -105,14 +106,6 @@ impl Lobby {
     /// When to check deadlines, if there are strangers.
     pub(super) fn due(&self) -> Option<Instant> {
         self.strangers.iter().any(|hosts| !hosts.is_empty()).then_some(self.sweep_at)
-    }
-}
-
-/// The host of an address. One that has IPv6 may use a whole /64.
-pub fn host(peer: SocketAddr) -> IpAddr {
-    match peer.ip().to_canonical() {
-        IpAddr::V6(ip) => Ipv6Addr::from_bits(ip.to_bits() & (u128::MAX << 64)).into(),
-        ip @ IpAddr::V4(_) => ip,
     }
 }
 

@@ -16,7 +16,6 @@ mod address;
 mod conn;
 mod dialing;
 mod door;
-mod event;
 mod listener;
 mod lobby;
 mod names;
@@ -38,9 +37,8 @@ mod web_state;
 mod writing;
 
 pub use address::{MANAGER_PORT, check_addr, with_default_port};
-pub use event::{DoorEvent, NetEvent, RedisEvent, Traffic};
 pub use gtstore_protocol::certificate::Proof;
-pub use redis_state::Flow;
+pub use gtstore_protocol::transport::{DoorEvent, Flow, NetEvent, RedisEvent};
 pub use socket::resolve;
 
 use super::log_limit::LogLimit;
@@ -53,7 +51,6 @@ use conn::{Budget, Conn, Phase};
 use dialing::Race;
 use listener::{Listener, Speaks};
 use lobby::Lobby;
-pub use lobby::host;
 use mio::event::Source;
 use mio::{Events, Interest, Poll, Token};
 use names::Names;
@@ -79,6 +76,21 @@ const WATCHED: Token = Token(usize::MAX - 1);
 /// Listener tokens count down from here.
 const FIRST_LISTENER: usize = usize::MAX - 2;
 const LISTENERS_MAX: usize = 16;
+
+/// Socket metrics of a process.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Traffic {
+    /// Accepted connections of the native protocol.
+    pub native_connections: usize,
+    /// Connections that speak HTTP.
+    pub http_connections: usize,
+    /// Bytes read since the start.
+    pub received_bytes: u64,
+    /// Bytes written since the start.
+    pub sent_bytes: u64,
+    /// Bytes that wait to be written.
+    pub queued_bytes: usize,
+}
 
 /// All sockets of a process and the `mio` poll around them.
 #[derive(Debug)]

@@ -8,10 +8,9 @@
 //! the last reply, which often says why the connection ends.
 
 use super::conn::{Budget, Conn, Phase, Received};
-use super::event::RedisEvent;
 use super::lobby::Quota;
-use super::redis_state::{Flow, Redis};
-use super::{Net, NetEvent, lookup};
+use super::redis_state::Redis;
+use super::{Flow, Net, NetEvent, RedisEvent, lookup};
 use crate::limits::{REDIS_LINGER, REDIS_UNSENT_BYTES_MAX};
 use crate::types::ConnId;
 use crate::wire::codec::Writer;

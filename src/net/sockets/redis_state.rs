@@ -1,17 +1,7 @@
 //! The state of one Redis connection. It does no I/O: `redis` drives it, and has the state diagram.
 
+use gtstore_protocol::transport::Flow;
 use std::net::SocketAddr;
-
-/// What to do with a Redis client's further bytes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Flow {
-    /// Pass them on.
-    Reads,
-    /// Leave them in the socket.
-    Waits,
-    /// Discard them, and close the connection once its replies are sent. It raises no more events.
-    Ends,
-}
 
 /// The state of a Redis client's connection.
 #[derive(Debug)]

@@ -3,12 +3,10 @@
 //! An accepted handshake costs as much as a hundred requests, and anybody may ask for one. So they wait in the
 //! [lobby](super::lobby) for their share of the loop's time. Our own dials are few, and do not wait.
 
-use super::Proof;
 use super::conn::{Conn, Phase};
-use super::event::DoorEvent;
 use super::stream::Failure;
 use super::trust::Trust;
-use super::{Net, NetEvent, lookup};
+use super::{DoorEvent, Net, NetEvent, Proof, lookup};
 use crate::certificate::Certificate;
 use crate::shell::tls::{Credentials, Tls};
 use crate::types::ConnId;

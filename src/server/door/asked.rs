@@ -25,7 +25,7 @@ impl Door {
         let (anonymous, plain) = self.lately();
         Asked {
             clients: if request == Ok(AccessRequest::Clients) {
-                self.unready(net, now.mono)
+                self.unready(now.mono, |conn| net.proof(conn).is_some())
             } else {
                 Vec::new()
             },

@@ -259,7 +259,8 @@ impl Process {
             if let Some(fresh) = reloads.take() {
                 self.reload(settings, fresh);
             }
-            self.door.screen(&mut self.server.net, turn.now, None, &mut turn.net);
+            let sessions = self.redis.as_mut().map(|redis| &mut redis.sessions);
+            self.door.screen(&mut self.server.net, turn.now, sessions, None, &mut turn.net);
             self.relays.release(&mut self.server.net);
             if let Some(web) = &mut self.web {
                 web.begin_turn(turn.now, turn.lag_us);
@@ -276,7 +277,7 @@ impl Process {
             }
             self.tell_node(turn.now)?;
             if let Some(redis) = &mut self.redis {
-                redis.consult(&mut self.server.net, turn.now, &mut self.door);
+                self.door.log_in(&mut self.server.net, turn.now, &mut redis.sessions);
                 redis.flush(&mut self.server.net);
             }
             if self.node.is_stopping() {
@@ -512,7 +513,8 @@ impl Process {
 
     /// Puts the access list in force: at the start, and after each change.
     fn list_changed(&mut self, now: Now) {
-        self.door.set_list(&mut self.server.net, now, Arc::clone(self.node.access_list()));
+        let sessions = self.redis.as_mut().map(|redis| &mut redis.sessions);
+        self.door.set_list(&mut self.server.net, now, sessions, Arc::clone(self.node.access_list()));
         self.renewal.hear(&mut self.server.net, self.node.access_list());
         if let Some(web) = &mut self.web {
             web.set_exposed(self.node.is_exposed());

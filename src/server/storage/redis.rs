@@ -6,7 +6,7 @@ use crate::node::Node;
 use crate::redis::run::{self, Local, Runner};
 use crate::redis::session::{self, Host, Order, Sessions, Wish};
 use crate::ring::{Durability, Table};
-use crate::shell::door::{Door, RedisNews};
+use crate::shell::door::Door;
 use crate::shell::net::{Flow, Net, RedisEvent};
 use crate::shell::settings::{Addr, Port, Values, table};
 use crate::shell::{clock, process, random};
@@ -138,16 +138,6 @@ impl Redis {
             self.sessions.finish(done);
             count + 1
         })
-    }
-
-    /// Passes the sessions' logins to the door, and its news to them.
-    pub(super) fn consult(&mut self, net: &mut Net, now: Now, door: &mut Door) {
-        self.sessions.take_logins().for_each(|(conn, login)| door.log_in(net, now, conn, login));
-        let RedisNews { answers, has_new_callers } = door.take_redis_news();
-        answers.into_iter().for_each(|(conn, answer)| self.sessions.answer_login(conn, answer));
-        if has_new_callers {
-            self.sessions.renew_callers(|conn| door.caller(conn));
-        }
     }
 
     /// Queues the turn's replies on their connections.

@@ -1,9 +1,9 @@
 //! The requests of native clients. Each is permitted or answered here, before the event loop sees it.
 
-use super::{Door, Kind};
+use super::{Context, Door, Kind, Output};
+use crate::access::{Caller, native};
 use crate::ring::Table;
-use crate::shell::net::{Net, NetEvent};
-use crate::types::{ConnId, Instant, Now};
+use crate::types::{ConnId, Now};
 use crate::wire::Message;
 use crate::wire::client::cursor::veil_page;
 use crate::wire::client::{
@@ -12,14 +12,13 @@ use crate::wire::client::{
 use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
 use crate::wire::pack::PACK;
-use gtstore_cluster::access::{Caller, native};
+use gtstore_protocol::transport::NetEvent;
 
 impl Door {
     /// Adds what may pass of a frame to `passed`. A frame that cannot be decoded closes its connection.
     pub(super) fn screen_frame(
         &mut self,
-        net: &mut Net,
-        now: Now,
+        cx: &mut Context<'_>,
         table: Option<&Table>,
         (conn, frame): (ConnId, Frame),
         passed: &mut Vec<NetEvent>,
@@ -30,25 +29,28 @@ impl Door {
             // A member's link, an applicant, or a connection that this server has dialed.
             Some(_) | None => return passed.push(NetEvent::Frame { conn, frame }),
         };
-        let screened = match self.holds_keys && matches!(frame.kind, DATA_REQUEST | PACK) {
-            true => screen_data(net, now.mono, caller, (conn, frame), passed),
-            false => screen_other(net, now.mono, (caller, table), (conn, frame), passed),
+        let screened = match self.options.holds_keys && matches!(frame.kind, DATA_REQUEST | PACK) {
+            true => screen_data(cx, caller, (conn, frame), passed),
+            false => screen_other(cx, (caller, table), (conn, frame), passed),
         };
         if let Err(error) = screened {
-            net.end(conn, &error);
+            cx.end(conn, error);
         }
     }
 
     /// Counts the bytes of an answer against the limits of a native client.
-    pub(crate) fn charge(&self, now: Now, conn: ConnId, bytes: usize) {
+    pub fn charge(&self, now: Now, conn: ConnId, bytes: usize) {
         if let Some(session) = self.sessions.get(&conn) {
             session.caller.charge(now.mono, 0, bytes);
         }
     }
 
     /// Counts a reply to a native client, and returns what a user gets in its place.
-    pub(crate) fn screen_reply(&self, now: Now, conn: ConnId, reply: &ClientReply) -> Option<ClientReply> {
-        self.passwords.as_ref()?;
+    #[must_use]
+    pub fn screen_reply(&self, now: Now, conn: ConnId, reply: &ClientReply) -> Option<ClientReply> {
+        if !self.options.has_tls {
+            return None;
+        }
         if let ClientReply::Data(DataReply { result: DataResult::Found { values, .. }, .. }) = reply {
             self.charge(now, conn, values.iter().map(|version| version.value.len()).sum());
         }
@@ -63,8 +65,7 @@ impl Door {
 
 /// Screens the reads and writes of one frame. A pack of which some are refused is taken apart.
 fn screen_data(
-    net: &mut Net,
-    now: Instant,
+    cx: &mut Context<'_>,
     caller: &Caller,
     (conn, frame): (ConnId, Frame),
     passed: &mut Vec<NetEvent>,
@@ -72,15 +73,15 @@ fn screen_data(
     let mut refused = Vec::new();
     for (at, (id, body)) in frame.messages().enumerate() {
         let (_, request) = RequestRef::read(body)?;
-        let reply = if caller.wait(now).is_some() {
+        let message = if caller.wait(cx.now.mono).is_some() {
             ClientReply::Data(DataReply::refused(Rejection::OverLimit.into()))
         } else if let Err(why) = native::permit_data(caller, &request) {
             ClientReply::Error(why.to_string())
         } else {
-            caller.charge(now, 1, body.len());
+            caller.charge(cx.now.mono, 1, body.len());
             continue;
         };
-        net.send(conn, id, &reply);
+        cx.out.push(Output::Refuse { conn, request: id, message });
         refused.push(at);
     }
     if refused.is_empty() {
@@ -99,27 +100,27 @@ fn screen_data(
 /// Screens any other request. It counts against the limits, but only a listing is refused for them: clients need the
 /// table and the status to route at all.
 fn screen_other(
-    net: &mut Net,
-    now: Instant,
+    cx: &mut Context<'_>,
     (caller, table): (&Caller, Option<&Table>),
     (conn, frame): (ConnId, Frame),
     passed: &mut Vec<NetEvent>,
 ) -> Result<(), DecodeError> {
     let message = ClientRequest::decode(frame.kind, frame.body.clone())?;
     let request = Request::at_manager(&message);
-    if matches!(request, Request::Dump { .. }) && caller.wait(now).is_some() {
-        net.send(conn, frame.request, &ClientReply::Error(Rejection::OverLimit.to_string()));
+    let refuse = |text| Output::Refuse { conn, request: frame.request, message: ClientReply::Error(text) };
+    if matches!(request, Request::Dump { .. }) && caller.wait(cx.now.mono).is_some() {
+        cx.out.push(refuse(Rejection::OverLimit.to_string()));
         return Ok(());
     }
     match native::permit(caller, &request) {
         Ok(()) => {
-            caller.charge(now, 1, frame.body.len());
+            caller.charge(cx.now.mono, 1, frame.body.len());
             native::change(&request, table)
                 .into_iter()
                 .for_each(|(action, detail)| caller.changed_cluster(action, detail));
             passed.push(NetEvent::Frame { conn, frame });
         }
-        Err(why) => drop(net.send(conn, frame.request, &ClientReply::Error(why.to_string()))),
+        Err(why) => cx.out.push(refuse(why.to_string())),
     }
     Ok(())
 }

@@ -1,59 +1,59 @@
 //! From a Hello, an `Authorization` header or AUTH to a session's caller.
 //!
 //! ```text
-//! hello, http, redis --> log_in --a password--> its thread --> take_checked --> settle
-//!                          '-------------anything else---------------------------^
+//! hello, http, redis --> prove ---a password--> a checker --> take_checked --> settle
+//!                          '-------------anything else--------------------------^
 //! ```
 
 use super::passwords::Check;
-use super::{Door, Kind, Waiting};
+use super::{Checker, Context, Door, Kind, Output, Session, Waiting};
+use crate::access::audit::Entry;
+use crate::access::{Digest, Evidence, Principal, Refusal, Shown, login_of};
 use crate::gateway::http::Header;
 use crate::limits::MEMBERS_MAX;
-use crate::secret::Secret;
-use crate::shell::net::{Net, NetEvent, host};
 use crate::text::from_base64;
-use crate::types::{ConnId, NodeId, Now};
+use crate::types::{ConnId, NodeId};
 use crate::wire::hello::{Login, Role};
-use gtstore_cluster::access::audit::Entry;
-use gtstore_cluster::access::{Digest, Evidence, Principal, Refusal, Shown, login_of};
+use gtstore_protocol::secret::Secret;
+use gtstore_protocol::transport::{NetEvent, host};
 use std::sync::Arc;
 
 impl Door {
     /// Answers a Hello, now or after its password is checked.
-    pub(super) fn hello(&mut self, net: &mut Net, now: Now, conn: ConnId, role: Role, login: Option<Login>) {
+    pub(super) fn hello(&mut self, cx: &mut Context<'_>, conn: ConnId, role: Role, login: Option<Login>) {
         let kind = match role {
             // It can only apply for a certificate, and the manager checks its invitation.
-            Role::Applicant => return net.admit(conn),
+            Role::Applicant => return cx.out.push(Output::Admit(conn)),
             Role::Client(_) => Kind::Client,
             Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) => Kind::Link,
         };
         if let Role::Peer(node) = role {
-            self.note_if_revoked(net, now, conn, node);
+            self.note_if_revoked(cx, conn, node);
         }
         let is_no_member = matches!(kind, Kind::Link) && login.is_some();
-        match self.open(net, now, conn, kind) {
-            true if is_no_member => self.settle(net, now, conn, Shown::Refused(Refusal::NO_MEMBER), None),
-            true => self.log_in(net, now, conn, login),
+        match self.open(cx, conn, kind) {
+            true if is_no_member => self.settle(cx, conn, Shown::Refused(Refusal::NO_MEMBER), None),
+            true => self.prove(cx, conn, login),
             false => {}
         }
     }
 
-    fn note_if_revoked(&mut self, net: &Net, now: Now, conn: ConnId, node: NodeId) {
-        let certificate = net.proof(conn).and_then(|proof| proof.certificate);
+    fn note_if_revoked(&mut self, cx: &Context<'_>, conn: ConnId, node: NodeId) {
+        let certificate = (cx.proof)(conn).and_then(|proof| proof.certificate);
         if certificate.is_some_and(|it| it.is_member && self.gate.list().certs.is_revoked(it.id())) {
             // The id is only its claim.
             if self.revoked.len() >= MEMBERS_MAX {
                 self.revoked.pop_last();
             }
-            self.revoked.insert(node, now.mono);
+            self.revoked.insert(node, cx.now.mono);
         }
     }
 
     /// Passes an HTTP request on once its caller is known. A proxy sends the requests of many users on one connection,
     /// so each has only the login of its own header.
-    pub(super) fn http(&mut self, net: &mut Net, now: Now, conn: ConnId, asked: Waiting) {
+    pub(super) fn http(&mut self, cx: &mut Context<'_>, conn: ConnId, asked: Waiting) {
         if !self.sessions.contains_key(&conn) {
-            self.open(net, now, conn, Kind::Http { header: None, waiting: None });
+            self.open(cx, conn, Kind::Http { header: None, waiting: None });
         }
         let Some(session) = self.sessions.get_mut(&conn) else { return };
         let Kind::Http { header, waiting } = &mut session.kind else { return };
@@ -63,70 +63,71 @@ impl Door {
         let is_known = std::mem::replace(header, digest) == digest && session.caller.refusal().is_none();
         *waiting = Some(asked);
         match text.as_ref().map(login_in_header) {
-            _ if is_known => self.go_on(net, conn, None),
-            Some(None) => self.settle(net, now, conn, Shown::Refused(Refusal::WrongLogin), None),
-            login => self.log_in(net, now, conn, login.flatten()),
+            _ if is_known => self.go_on(cx, conn, None),
+            Some(None) => self.settle(cx, conn, Shown::Refused(Refusal::WrongLogin), None),
+            login => self.prove(cx, conn, login.flatten()),
         }
     }
 
     /// Begins a Redis session with what its certificate proves.
-    pub(super) fn redis(&mut self, net: &mut Net, now: Now, conn: ConnId) {
-        if self.open(net, now, conn, Kind::Redis) {
-            self.log_in(net, now, conn, None);
-            // No command has asked for this login.
-            self.news.answers.pop();
+    pub(super) fn redis(&mut self, cx: &mut Context<'_>, conn: ConnId) {
+        if self.open(cx, conn, Kind::Redis { has_asked: false }) {
+            self.prove(cx, conn, None);
         }
     }
 
-    /// Logs a session in, or with `None` out. A Redis session's answer comes with the
-    /// [news](Self::take_redis_news).
-    pub(crate) fn log_in(&mut self, net: &mut Net, now: Now, conn: ConnId, login: Option<Login>) {
-        let (Some(session), Some(passwords)) = (self.sessions.get(&conn), &mut self.passwords) else {
-            return self.news.answers.push((conn, Err(Refusal::NoLogin)));
+    /// Logs a Redis session in, or with `None` out. [`Output::LoggedIn`] answers.
+    pub fn log_in(&mut self, cx: &mut Context<'_>, conn: ConnId, login: Option<Login>) {
+        let Some(Session { kind: Kind::Redis { has_asked }, .. }) = self.sessions.get_mut(&conn) else {
+            return cx.out.push(Output::LoggedIn { conn, answer: Err(Refusal::NoLogin) });
         };
+        *has_asked = true;
+        self.prove(cx, conn, login);
+    }
+
+    /// Settles a login, or queues its password.
+    fn prove(&mut self, cx: &mut Context<'_>, conn: ConnId, login: Option<Login>) {
+        let Some(session) = self.sessions.get(&conn) else { return };
         let shown = match login {
             None => Shown::Nothing,
             Some(Login::Token(token)) => Shown::Token(Digest::of(&token)),
-            Some(Login::Password { .. }) if !self.gate.takes_password(&session.evidence, now.wall) => {
+            Some(Login::Password { .. }) if !self.gate.takes_password(&session.evidence, cx.now.wall) => {
                 Shown::Refused(Refusal::WrongLogin)
             }
             Some(Login::Password { user: name, password }) => {
                 let (host, user) = (host(session.evidence.line.peer), self.gate.list().user(&name).cloned());
                 let check = Check { host, name, user, password, conns: vec![conn] };
-                for conn in passwords.submit(check, |conn| net.proof(conn).is_some()) {
-                    self.settle(net, now, conn, Shown::Refused(Refusal::Busy), None);
+                for conn in self.passwords.submit(cx, check) {
+                    self.settle(cx, conn, Shown::Refused(Refusal::Busy), None);
                 }
                 return;
             }
         };
-        self.settle(net, now, conn, shown, None);
+        self.settle(cx, conn, shown, None);
     }
 
-    /// Settles the logins whose passwords are checked.
-    pub(super) fn take_checked(&mut self, net: &mut Net, now: Now) {
-        while let Some((Check { conns, user, .. }, is_right)) =
-            self.passwords.as_mut().and_then(|it| it.take_checked(|conn| net.proof(conn).is_some()))
-        {
-            let proved = user.as_ref().filter(|_| is_right).and_then(|user| Some((user.id, user.password?)));
-            let shown = proved
-                .map_or(Shown::Refused(Refusal::WrongLogin), |(user, hash)| Shown::Password { user, hash });
-            // An unknown name is not audited: it may be a password in the wrong field.
-            let name = user.as_ref().map(|user| user.name.as_str());
-            conns.into_iter().for_each(|conn| self.settle(net, now, conn, shown.clone(), name));
-        }
+    /// Settles the logins whose password a checker has finished.
+    pub(super) fn take_checked(&mut self, cx: &mut Context<'_>, by: Checker, is_right: bool) {
+        let Some(Check { conns, user, .. }) = self.passwords.finish(cx, by, is_right) else { return };
+        let proved = user.as_ref().filter(|_| is_right).and_then(|user| Some((user.id, user.password?)));
+        let shown =
+            proved.map_or(Shown::Refused(Refusal::WrongLogin), |(user, hash)| Shown::Password { user, hash });
+        // An unknown name is not audited: it may be a password in the wrong field.
+        let name = user.as_ref().map(|user| user.name.as_str());
+        conns.into_iter().for_each(|conn| self.settle(cx, conn, shown.clone(), name));
     }
 
     /// Judges a login, and tells its connection. `name` is the user that it has claimed.
-    fn settle(&mut self, net: &mut Net, now: Now, conn: ConnId, login: Shown, name: Option<&str>) {
+    fn settle(&mut self, cx: &mut Context<'_>, conn: ConnId, login: Shown, name: Option<&str>) {
         let Some(session) = self.sessions.get_mut(&conn) else { return };
         let is_unasked = login == Shown::Nothing;
         let evidence = Evidence { login, ..session.evidence.clone() };
-        let (caller, ends) = self.gate.judge(&evidence, now.wall);
+        let (caller, ends) = self.gate.judge(&evidence, cx.now.wall);
         let refusal = session.kind.refusal(&caller);
         // HTTP and Redis clients connect first, and are refused only when they ask.
         let is_told = |why: &&Refusal| match session.kind {
             Kind::Client | Kind::Link => **why != Refusal::NotReady,
-            Kind::Http { .. } | Kind::Redis => !is_unasked || matches!(why, Refusal::Certificate(_)),
+            Kind::Http { .. } | Kind::Redis { .. } => !is_unasked || matches!(why, Refusal::Certificate(_)),
         };
         if let Some(why) = refusal.as_ref().filter(is_told) {
             let mut entry =
@@ -139,49 +140,42 @@ impl Door {
             caller.audit(entry);
         }
         // As in Redis, a wrong AUTH leaves the session as it was.
-        let is_kept = matches!(session.kind, Kind::Redis) && !is_unasked && refusal.is_some();
+        let is_kept = matches!(session.kind, Kind::Redis { .. }) && !is_unasked && refusal.is_some();
         if !is_kept {
             (session.evidence, session.caller, session.ends) = (evidence, Arc::new(caller), ends);
             session.is_ended &= refusal.is_some();
             self.first_end = self.first_end.into_iter().chain(ends).min();
         }
-        let is_logout = is_unasked && matches!(session.kind, Kind::Redis);
-        self.go_on(net, conn, refusal.filter(|_| !is_logout));
+        let is_logout = is_unasked && matches!(session.kind, Kind::Redis { .. });
+        self.go_on(cx, conn, refusal.filter(|_| !is_logout));
     }
 
     /// Lets what has waited for a login go on.
-    fn go_on(&mut self, net: &mut Net, conn: ConnId, refusal: Option<Refusal>) {
+    fn go_on(&mut self, cx: &mut Context<'_>, conn: ConnId, refusal: Option<Refusal>) {
         let Some(session) = self.sessions.get_mut(&conn) else { return };
         let is_logged_in = matches!(session.caller.principal(), Principal::Member | Principal::User(_));
         match (&mut session.kind, refusal) {
-            (Kind::Client | Kind::Link, None) => net.admit(conn),
+            (Kind::Client | Kind::Link, None) => cx.out.push(Output::Admit(conn)),
             (Kind::Client | Kind::Link, Some(why)) => {
-                match why.may_pass() {
-                    true => net.turn_away_busy(conn, why.to_string()),
-                    false => net.turn_away(conn, why.to_string()),
-                }
+                cx.out.push(Output::TurnAway { conn, why });
                 session.is_ended = true;
             }
             (Kind::Http { waiting, .. }, refusal) => {
                 let Some(Waiting { mut request, is_head }) = waiting.take() else { return };
-                if is_logged_in || (is_head && refusal.is_none()) {
-                    net.admit(conn);
-                } else {
-                    net.dismiss(conn);
-                }
+                let is_admitted = is_logged_in || (is_head && refusal.is_none());
+                cx.out.push(if is_admitted { Output::Admit(conn) } else { Output::Dismiss(conn) });
                 // After an admitted head the whole request follows. The body of a refused one is never read.
                 if !is_head || refusal.is_some() {
                     request.keeps &= !is_head;
                     self.passed.push(NetEvent::Asked { conn, request: Ok(request) });
                 }
             }
-            (Kind::Redis, refusal) => {
-                if is_logged_in {
-                    net.admit(conn);
-                } else {
-                    net.dismiss(conn);
+            (Kind::Redis { has_asked }, refusal) => {
+                cx.out.push(if is_logged_in { Output::Admit(conn) } else { Output::Dismiss(conn) });
+                if std::mem::take(has_asked) {
+                    let answer = refusal.map_or_else(|| Ok(Arc::clone(&session.caller)), Err);
+                    cx.out.push(Output::LoggedIn { conn, answer });
                 }
-                self.news.answers.push((conn, refusal.map_or_else(|| Ok(Arc::clone(&session.caller)), Err)));
             }
         }
     }

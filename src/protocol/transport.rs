@@ -1,11 +1,12 @@
-//! What [`Net`](super::Net) tells its caller: events, and metrics.
+//! What the sockets of a process report to the machines behind them. `Net` raises these events, and so does the
+//! simulator.
 
 use crate::http::{Fault, Request};
 use crate::types::ConnId;
 use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Login, Welcome};
 use bytes::BytesMut;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 /// An event on the sockets.
 #[derive(Debug)]
@@ -37,7 +38,7 @@ pub enum NetEvent {
         frame: Frame,
     },
     /// A complete or invalid HTTP request arrived. The connection is not read again until
-    /// [`respond`](super::Net::respond) is called.
+    /// `Net::respond` is called.
     Asked {
         /// The connection.
         conn: ConnId,
@@ -67,7 +68,7 @@ pub enum NetEvent {
 /// An event about a connection that has not logged in. If one breaks while it waits, [`NetEvent::Closed`] follows.
 #[derive(Debug)]
 pub enum DoorEvent {
-    /// A Hello waits for [`admit`](super::Net::admit) or [`turn_away`](super::Net::turn_away).
+    /// A Hello waits for `Net::admit` or `Net::turn_away`.
     Hello {
         /// The connection.
         conn: ConnId,
@@ -77,7 +78,7 @@ pub enum DoorEvent {
         login: Option<Login>,
     },
     /// In a closed cluster, the head of an HTTP request has arrived without its body. It waits for
-    /// [`admit`](super::Net::admit), or for [`respond`](super::Net::respond), which ends the connection.
+    /// `Net::admit`, or for `Net::respond`, which ends the connection.
     Head {
         /// The connection.
         conn: ConnId,
@@ -111,8 +112,20 @@ pub enum RedisEvent {
     Drained,
 }
 
+/// What to do with a Redis client's further bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Flow {
+    /// Pass them on.
+    Reads,
+    /// Leave them in the socket.
+    Waits,
+    /// Discard them, and close the connection once its replies are sent. It raises no more events.
+    Ends,
+}
+
 impl NetEvent {
     /// How many events it stands for in metrics.
+    #[must_use]
     pub fn weight(&self) -> usize {
         if let NetEvent::Frame { frame, .. } = self { frame.messages().len() } else { 1 }
     }
@@ -134,17 +147,11 @@ impl NetEvent {
     }
 }
 
-/// Socket metrics of a process.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Traffic {
-    /// Accepted connections of the native protocol.
-    pub native_connections: usize,
-    /// Connections that speak HTTP.
-    pub http_connections: usize,
-    /// Bytes read since the start.
-    pub received_bytes: u64,
-    /// Bytes written since the start.
-    pub sent_bytes: u64,
-    /// Bytes that wait to be written.
-    pub queued_bytes: usize,
+/// The host of an address. One that has IPv6 may use a whole /64.
+#[must_use]
+pub fn host(peer: SocketAddr) -> IpAddr {
+    match peer.ip().to_canonical() {
+        IpAddr::V6(ip) => Ipv6Addr::from_bits(ip.to_bits() & (u128::MAX << 64)).into(),
+        ip @ IpAddr::V4(_) => ip,
+    }
 }

@@ -1,0 +1,290 @@
+//! The door of a server with `--tls`: it knows who is on each accepted connection, and ends the sessions whose login
+//! has ended. Without `--tls` it does nothing.
+//!
+//! ```text
+//! poll --> Door::screen --> the event loop      native requests that pass are permitted already
+//!            |      ^                           HTTP and Redis take a Caller, and ask it themselves
+//!            v      |
+//!          Output: admit, refuse, end; check a password
+//! ```
+//! | file | owns |
+//! |---|---|
+//! | `io` | what the door is told, and what it asks of the shell |
+//! | `login` | from a Hello, a header or AUTH to a session's caller |
+//! | `frames` | the requests of native clients |
+//! | `passwords` | the queue of passwords |
+
+mod frames;
+mod io;
+mod login;
+mod passwords;
+#[cfg(test)]
+mod tests;
+
+pub use io::{Checker, Context, Options, Output};
+
+use crate::access::audit::Entry;
+use crate::access::lately::Unready;
+use crate::access::{AccessList, Caller, Digest, Evidence, Gate, Line, Principal, Refusal, Shown};
+use crate::certificate::Proof;
+use crate::gateway::http::Request;
+use crate::limits::{ENDED_SESSION_MS, REVOKED_SHOWN_MS, SESSION_LOOK_MS};
+use crate::ring::Table;
+use crate::types::{ConnId, Instant, NodeId, WallMs};
+use ahash::AHashMap;
+use gtstore_protocol::transport::{DoorEvent, NetEvent, RedisEvent};
+use passwords::Passwords;
+use std::collections::{BTreeMap, VecDeque};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+/// The sessions of a server's accepted connections.
+pub struct Door {
+    options: Options,
+    passwords: Passwords,
+    gate: Gate,
+    /// Read for each request. No output may depend on its order.
+    sessions: AHashMap<ConnId, Session>,
+    /// The number of sessions at which those of closed connections are dropped. Not every close raises an event.
+    tidy_at: usize,
+    /// When the first token or certificate of a session ends.
+    first_end: Option<WallMs>,
+    /// The sessions whose login has ended, and when each is closed.
+    closing: VecDeque<(Instant, ConnId)>,
+    look_at: Instant,
+    /// When each node was last turned away for a revoked certificate.
+    revoked: BTreeMap<NodeId, Instant>,
+    /// HTTP requests that may go on.
+    passed: Vec<NetEvent>,
+}
+
+/// An accepted connection.
+struct Session {
+    kind: Kind,
+    evidence: Evidence,
+    caller: Arc<Caller>,
+    /// When its token or certificate ends.
+    ends: Option<WallMs>,
+    /// Its login has ended, and it is about to be closed.
+    is_ended: bool,
+}
+
+enum Kind {
+    Client,
+    /// A connection of another server, in a server's role.
+    Link,
+    Http {
+        /// The digest of the `Authorization` header that has proved the caller.
+        header: Option<Digest>,
+        /// What waits for a login.
+        waiting: Option<Waiting>,
+    },
+    Redis {
+        /// A command waits for the answer to its login.
+        has_asked: bool,
+    },
+}
+
+/// An HTTP request, and whether its body is still to come.
+struct Waiting {
+    request: Request,
+    is_head: bool,
+}
+
+impl Door {
+    /// A door without sessions. No client gets in before [`set_list`](Self::set_list).
+    #[must_use]
+    pub fn new(options: Options) -> Self {
+        Self {
+            options,
+            passwords: Passwords::default(),
+            gate: Gate::new(options.audit),
+            sessions: AHashMap::new(),
+            tidy_at: 0,
+            first_end: None,
+            closing: VecDeque::new(),
+            look_at: Instant(0),
+            revoked: BTreeMap::new(),
+            passed: Vec::new(),
+        }
+    }
+
+    /// Takes a new access list. From now on every session has the rights of that list, or none.
+    pub fn set_list(&mut self, cx: &mut Context<'_>, list: Arc<AccessList>) {
+        cx.out.push(Output::SetClosed(list.mode.is_closed()));
+        self.gate.set_list(list);
+        self.review(cx, |_| true);
+    }
+
+    /// Handles the door's own events of a turn, and takes out the requests that are refused or must wait. `table` names
+    /// keyspaces for the audit. `checked` answers [`Output::Check`]: whether the password was right.
+    pub fn screen(
+        &mut self,
+        cx: &mut Context<'_>,
+        table: Option<&Table>,
+        checked: impl IntoIterator<Item = (Checker, bool)>,
+        events: &mut Vec<NetEvent>,
+    ) {
+        if !self.options.has_tls {
+            return;
+        }
+        self.keep_time(cx);
+        checked.into_iter().for_each(|(by, is_right)| self.take_checked(cx, by, is_right));
+        let mut passed = Vec::with_capacity(events.len());
+        for event in events.drain(..) {
+            match event {
+                NetEvent::Frame { conn, frame } => {
+                    self.screen_frame(cx, table, (conn, frame), &mut passed);
+                }
+                NetEvent::Door(DoorEvent::Hello { conn, hello, login }) => {
+                    self.hello(cx, conn, hello.role, login);
+                }
+                NetEvent::Door(DoorEvent::Head { conn, request }) => {
+                    self.http(cx, conn, Waiting { request, is_head: true });
+                }
+                NetEvent::Asked { conn, request: Ok(request) } => {
+                    self.http(cx, conn, Waiting { request, is_head: false });
+                }
+                NetEvent::Door(DoorEvent::Untrusted { peer, why }) => {
+                    (self.options.audit)(Entry::refused("handshake", why).from(peer));
+                }
+                NetEvent::Redis { conn, event: RedisEvent::Accepted { .. } } => {
+                    self.redis(cx, conn);
+                    passed.push(event);
+                }
+                NetEvent::Closed { conn, .. } => {
+                    self.sessions.remove(&conn);
+                    passed.push(event);
+                }
+                NetEvent::Opened { .. }
+                | NetEvent::Connected { .. }
+                | NetEvent::Welcomed { .. }
+                | NetEvent::Asked { request: Err(_), .. }
+                | NetEvent::Redis { .. }
+                | NetEvent::Woken => passed.push(event),
+            }
+        }
+        // These come first, since the same turn may have closed their connections.
+        events.append(&mut self.passed);
+        events.append(&mut passed);
+        if self.sessions.len() >= self.tidy_at {
+            self.sessions.retain(|&conn, _| cx.is_open(conn));
+            self.tidy_at = 2 * self.sessions.len() + 64;
+        }
+    }
+
+    /// Who is on an accepted connection; `None` without `--tls`. On one that has closed it is a stranger.
+    pub fn caller(&self, conn: ConnId) -> Option<Arc<Caller>> {
+        let caller = || self.sessions.get(&conn).map_or_else(|| self.nobody(), |it| Arc::clone(&it.caller));
+        self.options.has_tls.then(caller)
+    }
+
+    /// When a request was last served without a login, and when without TLS.
+    pub fn lately(&self) -> (Option<Instant>, Option<Instant>) {
+        self.gate.lately()
+    }
+
+    /// The clients that have read or written keys without a login or without TLS.
+    pub fn unready(&self, now: Instant, is_open: impl Fn(ConnId) -> bool) -> Vec<Unready> {
+        let open = self.sessions.iter().filter(|&(&conn, _)| is_open(conn));
+        self.gate.unready(open.map(|(_, session)| &*session.caller), now)
+    }
+
+    /// The nodes that keep dialing this server with a revoked certificate.
+    pub fn revoked(&self, now: Instant) -> Vec<NodeId> {
+        let recent = self.revoked.iter().filter(|(_, at)| now < at.after_ms(REVOKED_SHOWN_MS));
+        recent.map(|(&node, _)| node).collect()
+    }
+
+    /// When [`screen`](Self::screen) must next be called.
+    pub fn deadline(&self) -> Option<Instant> {
+        self.closing
+            .front()
+            .map(|first| first.0)
+            .into_iter()
+            .chain(self.first_end.map(|_| self.look_at))
+            .min()
+    }
+
+    /// Begins the session of an accepted connection, as a stranger. Returns false if the connection has closed.
+    fn open(&mut self, cx: &Context<'_>, conn: ConnId, kind: Kind) -> bool {
+        let Some(Proof { peer, is_encrypted, certificate }) = (cx.proof)(conn) else { return false };
+        let protocol = match kind {
+            Kind::Client | Kind::Link => "native",
+            Kind::Http { .. } => "http",
+            Kind::Redis { .. } => "redis",
+        };
+        let line = Line { peer, protocol, is_encrypted };
+        let lapse = certificate.as_ref().and_then(|certificate| certificate.lapse(cx.now.wall));
+        let evidence = Evidence { line, certificate, lapse, login: Shown::Refused(Refusal::NoLogin) };
+        let caller = Arc::new(self.gate.stranger(line, Refusal::NoLogin));
+        self.sessions.insert(conn, Session { kind, evidence, caller, ends: None, is_ended: false });
+        true
+    }
+
+    fn nobody(&self) -> Arc<Caller> {
+        let peer = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
+        Arc::new(self.gate.stranger(Line { peer, protocol: "closed", is_encrypted: false }, Refusal::NoLogin))
+    }
+
+    fn keep_time(&mut self, cx: &mut Context<'_>) {
+        self.gate.note_time(cx.now.mono);
+        self.look_at = cx.now.mono.after_ms(SESSION_LOOK_MS);
+        let wall = cx.now.wall;
+        if self.first_end.is_some_and(|end| end <= wall) {
+            self.review(cx, |session| session.ends.is_some_and(|end| end <= wall));
+        }
+        while let Some((_, conn)) = self.closing.pop_front_if(|first| first.0 <= cx.now.mono) {
+            if self.sessions.get(&conn).is_some_and(|session| session.is_ended) {
+                cx.end(conn, "its login has ended");
+            }
+        }
+    }
+
+    /// Judges sessions again. One that was in and no longer is, ends.
+    fn review(&mut self, cx: &mut Context<'_>, is_meant: impl Fn(&Session) -> bool) {
+        let mut meant: Vec<_> =
+            self.sessions.iter_mut().filter(|(_, it)| !it.is_ended && is_meant(it)).collect();
+        meant.sort_unstable_by_key(|&(&conn, _)| conn);
+        for (&conn, session) in meant {
+            let (caller, ends) = self.gate.judge(&session.evidence, cx.now.wall);
+            let (was_in, refusal) = (session.caller.refusal().is_none(), session.kind.refusal(&caller));
+            match refusal {
+                Some(why) if was_in => {
+                    if cx.is_open(conn) {
+                        session.caller.audit(Entry::refused("session", why));
+                    }
+                    session.is_ended = true;
+                    match session.kind {
+                        Kind::Link => cx.end(conn, "it is no longer a member"),
+                        Kind::Client | Kind::Http { .. } | Kind::Redis { .. } => {
+                            self.closing.push_back((cx.now.mono.after_ms(ENDED_SESSION_MS), conn));
+                        }
+                    }
+                }
+                // Its certificate has waited for the first list.
+                None if !was_in && matches!(session.kind, Kind::Redis { .. }) => {
+                    cx.out.push(Output::Admit(conn));
+                }
+                Some(_) | None => {}
+            }
+            (session.caller, session.ends) =
+                (Arc::new(caller.after(&session.caller)), ends.filter(|_| !session.is_ended));
+        }
+        self.first_end = self.sessions.values().filter_map(|session| session.ends).min();
+        cx.out.push(Output::NewCallers);
+    }
+}
+
+impl Kind {
+    /// Why a caller may not have a session of this kind.
+    fn refusal(&self, caller: &Caller) -> Option<Refusal> {
+        match (caller.principal(), self) {
+            (Principal::Stranger(Refusal::NoLogin | Refusal::NeedsTls) | Principal::User(_), Kind::Link) => {
+                Some(Refusal::NO_MEMBER)
+            }
+            (Principal::Stranger(why), _) => Some(why.clone()),
+            (Principal::Anonymous | Principal::Member | Principal::User(_), _) => None,
+        }
+    }
+}

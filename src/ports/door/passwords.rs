@@ -1,0 +1,188 @@
+//! The queue of passwords that wait for their slow hash. The shell computes it, on one thread for each
+//! [`Checker`].
+//!
+//! A host whose last password was wrong is a *guesser*. Guessers share a thread of low priority, so that they slow
+//! neither the loop nor the logins of other hosts. The other thread has the usual priority, so that an honest login
+//! does not starve on a busy machine.
+//!
+//! Hosts take turns. Equal logins from one host, as from a pool that connects, share a check. An unknown user takes as
+//! long as a known one.
+
+use super::{Checker, Context, Output};
+use crate::access::{PasswordHash, User};
+use crate::limits::{GUESSERS_MAX, PASSWORD_CHECKS_MAX, PASSWORD_CHECKS_PER_HOST_MAX};
+use crate::types::ConnId;
+use gtstore_protocol::secret::Secret;
+use std::collections::VecDeque;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// The checks that wait, and those that run.
+#[derive(Default)]
+pub(super) struct Passwords {
+    /// The checks that have not begun.
+    queue: Vec<Check>,
+    /// What each [`Checker`] is working on.
+    running: [Option<Check>; Checker::ALL.len()],
+    /// The latest last.
+    guessers: VecDeque<IpAddr>,
+}
+
+/// A password to check.
+pub(super) struct Check {
+    pub(super) host: IpAddr,
+    /// The name that was given, and its user at that time.
+    pub(super) name: String,
+    pub(super) user: Option<Arc<User>>,
+    pub(super) password: Secret,
+    /// The connections that wait for it.
+    pub(super) conns: Vec<ConnId>,
+}
+
+impl Passwords {
+    /// Queues a check. Returns the connections for which there is no room: its own, or those of a check that it
+    /// displaces.
+    pub(super) fn submit(&mut self, cx: &mut Context<'_>, check: Check) -> Vec<ConnId> {
+        self.drop_unwanted(cx);
+        // Room is tested first. Otherwise a full queue would tell at once whether a guess equals a waiting password.
+        let (is_guesser, own) = self.rank(check.host);
+        if own >= PASSWORD_CHECKS_PER_HOST_MAX {
+            return check.conns;
+        }
+        let mut displaced = Vec::new();
+        if self.queue.len() >= PASSWORD_CHECKS_MAX {
+            let last = self.queue.iter().enumerate().map(|(at, other)| (self.rank(other.host), at)).max();
+            match last.filter(|&(rank, _)| rank > (is_guesser, own + 1)) {
+                Some((_, at)) => displaced = self.queue.remove(at).conns,
+                None => return check.conns,
+            }
+        }
+        let running = self.running.iter_mut().flatten();
+        match running.chain(&mut self.queue).find(|other| other.equals(&check)) {
+            Some(equal) => equal.conns.extend(check.conns),
+            None => self.queue.push(check),
+        }
+        self.begin(cx);
+        displaced
+    }
+
+    /// Takes the check that a checker has finished, and begins the next.
+    pub(super) fn finish(&mut self, cx: &mut Context<'_>, by: Checker, is_right: bool) -> Option<Check> {
+        let check = self.running[by as usize].take()?;
+        self.guessers.retain(|&host| host != check.host);
+        self.guessers.extend((!is_right).then_some(check.host));
+        if self.guessers.len() > GUESSERS_MAX {
+            self.guessers.pop_front();
+        }
+        // The sort is stable: the host that was served goes to the end.
+        self.queue.sort_by_key(|other| other.host == check.host);
+        self.drop_unwanted(cx);
+        self.begin(cx);
+        Some(check)
+    }
+
+    /// Whether a host is a guesser, and how many of its checks wait. The highest gives way first.
+    fn rank(&self, host: IpAddr) -> (bool, usize) {
+        (self.guessers.contains(&host), self.queue.iter().filter(|check| check.host == host).count())
+    }
+
+    fn drop_unwanted(&mut self, cx: &Context<'_>) {
+        self.queue.retain(|check| check.conns.iter().any(|&conn| cx.is_open(conn)));
+    }
+
+    /// Gives each idle checker the first check of its kind.
+    fn begin(&mut self, cx: &mut Context<'_>) {
+        for (running, by) in self.running.iter_mut().zip(Checker::ALL) {
+            let is_its = |check: &Check| self.guessers.contains(&check.host) == (by == Checker::Guesses);
+            if running.is_none()
+                && let Some(at) = self.queue.iter().position(is_its)
+            {
+                let Check { user, password, .. } = running.insert(self.queue.remove(at));
+                let hash = user.as_ref().and_then(|user| user.password).unwrap_or(PasswordHash::NOBODY);
+                cx.out.push(Output::Check { by, hash, password: password.clone() });
+            }
+        }
+    }
+}
+
+impl Check {
+    fn equals(&self, other: &Self) -> bool {
+        (self.host, &self.name, &self.user) == (other.host, &other.name, &other.user)
+            && self.password == other.password
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Checker::{Guesses, Usual};
+    use super::*;
+    use crate::certificate::Proof;
+    use crate::types::Now;
+
+    /// The queue, with the test in the place of both checkers.
+    #[derive(Default)]
+    struct Bench {
+        passwords: Passwords,
+        out: Vec<Output>,
+        /// Connections below this have closed.
+        first_open: u64,
+    }
+
+    impl Bench {
+        fn with<T>(&mut self, act: impl FnOnce(&mut Passwords, &mut Context<'_>) -> T) -> T {
+            let proof = Proof { peer: ([192, 0, 2, 1], 1).into(), is_encrypted: true, certificate: None };
+            let proof = |conn: ConnId| (conn.0 >= self.first_open).then(|| proof.clone());
+            act(&mut self.passwords, &mut Context { now: Now::default(), proof: &proof, out: &mut self.out })
+        }
+
+        /// Returns the connections that are turned away.
+        fn submit(&mut self, conn: u64, host: u8, password: &str) -> Vec<ConnId> {
+            let (host, password, conns) =
+                ([192, 0, 2, host].into(), Secret::new(password), vec![ConnId(conn)]);
+            let check = Check { host, name: "nobody".to_owned(), user: None, password, conns };
+            self.with(|passwords, cx| passwords.submit(cx, check))
+        }
+
+        /// Lets a checker finish. Returns the password, and how many connections have waited for it.
+        fn finish(&mut self, checker: Checker, is_right: bool) -> (String, usize) {
+            let at = self.out.iter().position(|it| matches!(it, Output::Check { by, .. } if *by == checker));
+            let Output::Check { hash, password, .. } = self.out.remove(at.unwrap()) else { panic!() };
+            assert_eq!(hash, PasswordHash::NOBODY, "an unknown user is checked too");
+            let check = self.with(|passwords, cx| passwords.finish(cx, checker, is_right)).unwrap();
+            (password.expose().to_owned(), check.conns.len())
+        }
+    }
+
+    #[test]
+    fn a_guesser_moves_to_its_own_thread_and_a_pool_shares_one_check() {
+        let mut bench = Bench::default();
+        let taken =
+            (0..100).filter(|&conn| bench.submit(conn, 1, &format!("guess {conn}")).is_empty()).count();
+        assert_eq!(taken, 1 + PASSWORD_CHECKS_PER_HOST_MAX);
+        assert!((100..600).all(|conn| bench.submit(conn, 2, "pool").is_empty()));
+        assert_eq!(bench.finish(Usual, false), ("guess 0".to_owned(), 1));
+        assert_eq!(bench.finish(Usual, true), ("pool".to_owned(), 500), "while the guesses stand still");
+        assert!(bench.passwords.running[0].is_none());
+        assert_eq!(bench.finish(Guesses, true).0, "guess 1");
+        assert_eq!(bench.finish(Usual, true).0, "guess 2", "a right password ends it");
+    }
+
+    #[test]
+    fn a_few_hosts_that_fill_the_queue_do_not_keep_another_out() {
+        let mut bench = Bench::default();
+        (0..200).for_each(|conn| drop(bench.submit(conn, (conn % 10) as u8, &format!("guess {conn}"))));
+        assert_eq!(bench.passwords.queue.len(), PASSWORD_CHECKS_MAX);
+        let displaced = bench.submit(200, 99, "honest");
+        assert!(displaced.len() == 1 && displaced != [ConnId(200)], "{displaced:?}");
+        let turn = (0..=10).position(|_| bench.finish(Usual, false).0 == "honest");
+        assert!(turn.is_some(), "it waits for one guess of each host");
+    }
+
+    #[test]
+    fn the_passwords_of_closed_connections_are_not_checked() {
+        let mut bench = Bench::default();
+        (0..5).for_each(|conn| drop(bench.submit(conn, 1, &format!("password {conn}"))));
+        bench.first_open = 4;
+        assert_eq!([bench.finish(Usual, true).0, bench.finish(Usual, true).0], ["password 0", "password 4"]);
+    }
+}

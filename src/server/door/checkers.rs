@@ -1,0 +1,69 @@
+//! The threads that compute the slow hashes of passwords. The door decides which password each checks next.
+
+use crate::limits::{GUESSES_NICE, WRONG_PASSWORD_REST_MS_MAX, WRONG_PASSWORD_REST_TIMES};
+use crate::secret::Secret;
+use gtstore_cluster::access::{HashMemory, PasswordHash};
+use gtstore_ports::door::Checker;
+use mio::Waker;
+use std::io;
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::time::{Duration, Instant};
+
+/// The loop's side of one thread for each [`Checker`]. Dropping it ends them.
+pub(super) struct Checkers([Thread; Checker::ALL.len()]);
+
+struct Thread {
+    questions: Sender<(PasswordHash, Secret)>,
+    answers: Receiver<bool>,
+}
+
+impl Checkers {
+    /// Starts the threads, which wake the loop after each check.
+    pub(super) fn start(waker: &Arc<Waker>) -> io::Result<Self> {
+        let [usual, guesses] = Checker::ALL.map(|checker| Thread::start(Arc::clone(waker), checker));
+        Ok(Self([usual?, guesses?]))
+    }
+
+    pub(super) fn begin(&self, by: Checker, hash: PasswordHash, password: Secret) {
+        // The thread ends only when this sender is dropped.
+        let _ = self.0[by as usize].questions.send((hash, password));
+    }
+
+    /// The checks that have finished, each with whether its password was right.
+    pub(super) fn finished(&self) -> impl Iterator<Item = (Checker, bool)> {
+        Checker::ALL.into_iter().zip(&self.0).filter_map(|(by, it)| Some((by, it.answers.try_recv().ok()?)))
+    }
+}
+
+impl Thread {
+    fn start(waker: Arc<Waker>, checker: Checker) -> io::Result<Self> {
+        let ((questions, asked), (answer, answers)) = (mpsc::channel(), mpsc::channel());
+        let name = if checker == Checker::Guesses { "guesses" } else { "passwords" };
+        std::thread::Builder::new().name(name.to_owned()).spawn(move || {
+            // Only on Linux is the priority that of one thread.
+            if checker == Checker::Guesses && cfg!(target_os = "linux") {
+                let _ = rustix::process::nice(GUESSES_NICE);
+            }
+            verify(&asked, &answer, &waker);
+        })?;
+        Ok(Self { questions, answers })
+    }
+}
+
+fn verify(questions: &Receiver<(PasswordHash, Secret)>, answers: &Sender<bool>, waker: &Waker) {
+    let mut memory = HashMemory::default();
+    for (hash, password) in questions {
+        let began = Instant::now();
+        let is_right = hash.verify_in(&password, &mut memory);
+        let rest = began.elapsed() * WRONG_PASSWORD_REST_TIMES;
+        if answers.send(is_right).is_err() {
+            return;
+        }
+        // The loop also looks for answers whenever anything else wakes it.
+        let _ = waker.wake();
+        if !is_right {
+            std::thread::sleep(rest.min(Duration::from_millis(WRONG_PASSWORD_REST_MS_MAX)));
+        }
+    }
+}
