@@ -2,6 +2,7 @@
 //!
 //! | module | owns |
 //! |---|---|
+//! | [`service`] | all that stands between the sockets and the machine of a server: door, gateway and Redis port |
 //! | [`door`] | who is on each accepted connection: logins, sessions that end, and the rights of native clients |
 //! | [`gateway`] | the HTTP API, the metrics and the web console |
 //! | [`redis`] | Redis sessions, and carrying their commands out on the cluster |
@@ -12,6 +13,7 @@ pub mod gateway;
 pub mod limits;
 pub mod redis;
 pub mod report;
+pub mod service;
 
 // Former paths, from when this was one crate.
 

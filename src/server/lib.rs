@@ -9,10 +9,9 @@
 //! | `read_thread` | reads from the disk: inline from the page cache, else on threads |
 //! | `server` | the base of both event loops: poll, disk, clock, signals |
 //! | `dialer` | a persistent outgoing connection |
-//! | `web` | the HTTP port, and its link to the [gateway](gtstore_ports::gateway) |
 //! | [`certs`] | the cluster's authority: signing, joining, renewing |
 //! | `logging` | a server's log and status lines, written by threads of their own |
-//! | `door` | the door's effects on the sockets, and the threads that check passwords |
+//! | `ports` | runs the [service](gtstore_ports::service) of either server: door, HTTP and Redis |
 //! | `audit` | the audit trail's files, written by a thread of their own |
 //! | [`config`] | the user's configuration file and environment |
 //! | [`console`] | messages on standard error, which never fail |
@@ -28,7 +27,6 @@ pub mod certs;
 pub mod config;
 pub mod console;
 mod dialer;
-mod door;
 pub mod files;
 mod limits;
 mod log_thread;
@@ -36,6 +34,7 @@ pub mod logging;
 pub mod manager;
 mod memory;
 mod notify;
+mod ports;
 pub mod probe;
 pub mod process;
 mod read_thread;
@@ -44,7 +43,6 @@ pub mod settings;
 mod signals;
 pub mod storage;
 mod trash;
-mod web;
 
 // Former paths, from when this was one crate.
 

@@ -3,16 +3,16 @@
 use super::audit;
 use super::certs::{self, Renewal, TlsIssuer};
 use super::clock;
-use super::door::Door;
 use super::files::{Files, ListFile};
-use super::logging::announce;
+use super::logging::{self, announce};
 use super::net::NetEvent;
 use super::notify;
+use super::ports::Ports;
+use super::ports::web::{self, Web};
 use super::random;
 use super::server::{self, Server, Turn, listen};
 use super::settings::{self, Addr, Configured, Reloads, Setting, Values, table};
 use super::tls;
-use super::web::{self, Web};
 use crate::gateway::{self, Hosts};
 use crate::machine::Machine;
 use crate::mutant::Planted;
@@ -36,7 +36,6 @@ use gtstore_cluster::manager::{Manager, Options};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::Arc;
 
 /// The program's name, as in its messages and ready lines.
 pub const NAME: &str = settings::Server::Manager.name();
@@ -137,14 +136,13 @@ fn reached_at(bound: SocketAddr) -> SocketAddr {
 /// The running process.
 struct Process {
     server: Server,
-    door: Door,
+    ports: Ports,
     renewal: Renewal,
     manager: Manager,
     list_file: ListFile,
-    /// Connections of clients and nodes.
+    /// Connections of clients and nodes. All others belong to the ports.
     conns: AHashMap<ConnId, Asker>,
-    /// The HTTP gateway, which owns all other connections.
-    web: Option<Web>,
+
     outputs: Vec<Output>,
     is_stopped: bool,
 }
@@ -189,9 +187,8 @@ impl Process {
             compat: settings.http.compat.clone(),
             id,
         })?;
-        let door = Door::start(&net, &settings.data_dir, false)?;
-        let exposure =
-            Exposure::new(settings.is_open_meant, [addr].into_iter().chain(web.as_ref().map(Web::bound)));
+        let ports = Ports::start(&net, &settings.data_dir, false, web, None)?;
+        let exposure = Exposure::new(settings.is_open_meant, [addr].into_iter().chain(ports.http));
         let list_file = ListFile::new(&settings.data_dir, net.waker());
         let setup = access::Setup {
             author: random::id().map_err(|error| format!("no random numbers: {error}"))? as u64,
@@ -205,17 +202,7 @@ impl Process {
         announce(&format_args!("{NAME}: cluster {} listening on {addr}", identity.cluster_id));
         notify::started();
         let conns = AHashMap::new();
-        Ok(Self {
-            server,
-            door,
-            renewal,
-            manager,
-            list_file,
-            conns,
-            web,
-            outputs: Vec::new(),
-            is_stopped: false,
-        })
+        Ok(Self { server, ports, renewal, manager, list_file, conns, outputs: Vec::new(), is_stopped: false })
     }
 
     fn run(mut self, reloads: &Reloads<Settings>) -> Result<(), String> {
@@ -223,16 +210,12 @@ impl Process {
         let started = self.server.now();
         self.list_changed(started);
         while !self.is_stopped && !turn.is_overdue {
-            let web = self.web.as_ref().and_then(Web::deadline);
-            let deadline = self.manager.deadline().into_iter().chain(web).chain(self.door.deadline()).min();
+            let deadline = self.manager.deadline().into_iter().chain(self.ports.service.deadline()).min();
             self.server.wait(&mut turn, now, deadline)?;
             if let Some(fresh) = reloads.take() {
                 self.reload(turn.now, fresh);
             }
-            self.door.screen(&mut self.server.net, turn.now, None, Some(self.manager.table()), &mut turn.net);
-            if let Some(web) = &mut self.web {
-                web.begin_turn(turn.now, turn.lag_us);
-            }
+            self.ports.begin_turn(&mut self.server.net, Some(self.manager.table()), &mut turn);
             for event in turn.net.drain(..) {
                 if let Some(input) = self.input(turn.now, event) {
                     self.handle(turn.now, input)?;
@@ -251,9 +234,7 @@ impl Process {
             if let Some(outcome) = self.list_file.outcome() {
                 self.handle(turn.now, Input::Access(access::Input::Stored(outcome)))?;
             }
-            if let Some(web) = &mut self.web {
-                web.tick(&mut self.server.net, turn.now);
-            }
+            self.ports.tick(&mut self.server.net, turn.now);
             self.ask_for_web(turn.now)?;
             now = self.server.end_turn();
         }
@@ -264,18 +245,14 @@ impl Process {
     fn reload(&mut self, now: Now, fresh: Settings) {
         self.manager.set_eviction(now.mono, fresh.evict_after_ms, fresh.evicts_single_copies);
         self.server.net.tls().into_iter().for_each(|tls| fresh.tls.want_hosts(tls));
-        if let Some(web) = &mut self.web {
-            web.set_hosts(Hosts::new(fresh.http.names));
-        }
+        self.ports.service.set_hosts(Hosts::new(fresh.http.names));
     }
 
     /// Puts the access list in force: at the start, and after each change.
     fn list_changed(&mut self, now: Now) {
-        self.door.set_list(&mut self.server.net, now, None, Arc::clone(self.manager.access_list()));
-        self.renewal.hear(&mut self.server.net, self.manager.access_list());
-        if let Some(web) = &mut self.web {
-            web.set_exposed(self.manager.is_exposed());
-        }
+        let list = self.manager.access_list();
+        self.ports.set_list(&mut self.server.net, now, list, self.manager.is_exposed());
+        self.renewal.hear(&mut self.server.net, list);
     }
 
     /// Translates a network event into an input for the manager.
@@ -292,9 +269,7 @@ impl Process {
             | NetEvent::Connected { .. }
             | NetEvent::Welcomed { .. }
             | NetEvent::Asked { .. }) => {
-                if let Some(web) = &mut self.web {
-                    web.hear(&mut self.server.net, now, &self.door, event);
-                }
+                self.ports.hear(&mut self.server.net, now, event);
                 None
             }
             // The door has taken its events. Wakeups come from the disk and signals, which are handled separately.
@@ -305,7 +280,7 @@ impl Process {
     /// Passes the gateway's requests to the manager as client requests.
     fn ask_for_web(&mut self, now: Now) -> Result<(), String> {
         loop {
-            let questions: Vec<_> = self.web.iter_mut().flat_map(Web::questions).collect();
+            let questions: Vec<_> = self.ports.service.questions().collect();
             if questions.is_empty() {
                 return Ok(());
             }
@@ -337,7 +312,7 @@ impl Process {
     fn note_own_address(&self, conn: ConnId) {
         let net = &self.server.net;
         if let Some(tls) = net.tls()
-            && self.web.as_ref().is_some_and(|web| web.bound().ip().is_unspecified())
+            && self.ports.http.is_some_and(|http| http.ip().is_unspecified())
         {
             let addr = net.local_addr(conn).map(|addr| addr.to_string());
             certs::hosts_of(addr).into_iter().for_each(|host| tls.want_host(host));
@@ -371,21 +346,24 @@ impl Process {
     /// Feeds the manager one input and executes its outputs in order.
     fn handle(&mut self, now: Now, input: Input) -> Result<(), String> {
         if let Input::Node { conn, message: NodeToManager::WantKeyspace { name, .. } } = &input
-            && let Some(caller) = self.door.caller(*conn)
+            && let Some(caller) = self.ports.service.door().caller(*conn)
         {
             caller.changed_cluster("keyspace", format_args!("create {name}, which a Redis client uses"));
         }
         if let Input::Client { conn, request, ref message } = input {
             let asked = Request::at_manager(message);
             if asked == Request::Process {
+                if conn == gateway::OWN {
+                    self.ports.service.set_metrics(logging::dropped_lines(), None);
+                }
                 let figures = Box::new(self.server.figures());
                 self.reply(now, conn, request, ClientReply::Process(figures));
                 return Ok(());
             } else if asked == Request::HttpAddr {
-                self.reply(now, conn, request, v1::http_addr_reply(self.web.as_ref().map(Web::bound)));
+                self.reply(now, conn, request, v1::http_addr_reply(self.ports.http));
                 return Ok(());
             } else if let Request::Access(encoded) = asked {
-                let asked = self.door.asked(&self.server.net, now, (conn, request), encoded);
+                let asked = self.ports.asked(&self.server.net, now, (conn, request), encoded);
                 return self.handle(now, Input::Access(access::Input::Asked(Box::new(asked))));
             }
         }
@@ -422,14 +400,12 @@ impl Process {
     /// Replies to a client or to the in-process gateway.
     fn reply(&mut self, now: Now, conn: ConnId, request: RequestId, message: ClientReply) {
         let net = &mut self.server.net;
-        match &mut self.web {
-            Some(web) if conn == gateway::OWN => web.told(net, now, request, message),
-            Some(_) | None => {
-                let is_inside = matches!(self.conns.get(&conn), Some(Asker::Client { is_inside: true }));
-                let outer = message.for_clients(self.manager.table()).filter(|_| !is_inside);
-                // A closed connection is not an error.
-                net.send(conn, request, &outer.unwrap_or(message));
-            }
+        if conn == gateway::OWN {
+            return self.ports.told(net, now, conn, request, &message);
         }
+        let is_inside = matches!(self.conns.get(&conn), Some(Asker::Client { is_inside: true }));
+        let outer = message.for_clients(self.manager.table()).filter(|_| !is_inside);
+        // A closed connection is not an error.
+        net.send(conn, request, &outer.unwrap_or(message));
     }
 }

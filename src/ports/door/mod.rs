@@ -40,7 +40,7 @@ use std::sync::Arc;
 
 /// The sessions of a server's accepted connections.
 pub struct Door {
-    options: Options,
+    pub(crate) options: Options,
     passwords: Passwords,
     gate: Gate,
     /// Read for each request. No output may depend on its order.

@@ -290,14 +290,15 @@ impl Gateway {
         }
     }
 
-    /// Sets the node's part of `/metrics`. A node's shell calls this when it is asked for the process's figures.
-    pub fn set_node_metrics(&mut self, metrics: NodeMetrics, redis: Option<session::Metrics>) {
-        (self.node_metrics, self.redis_metrics) = (Some(metrics), redis);
-    }
-
-    /// Sets the number of lost log lines that `/metrics` reports.
-    pub fn set_log_lines_dropped(&mut self, lines: u64) {
-        self.log_lines_dropped = lines;
+    /// Sets the parts of `/metrics` that no request returns. The shell has them ready when it is asked for the
+    /// process's figures.
+    pub fn set_metrics(
+        &mut self,
+        log_lines_dropped: u64,
+        node: Option<NodeMetrics>,
+        redis: Option<session::Metrics>,
+    ) {
+        (self.log_lines_dropped, self.node_metrics, self.redis_metrics) = (log_lines_dropped, node, redis);
     }
 
     /// Replaces the names that it answers to.

@@ -8,13 +8,17 @@
 //!
 //! | module | owns |
 //! |---|---|
+//! | `port` | passing jobs and replies between sessions and runner |
 //! | [`resp`] | requests and replies as bytes |
 //! | [`session`] | connections: pipelining, MULTI's queue, and the commands that need no cluster |
 //! | [`run`] | carrying commands out on the cluster |
 
+mod port;
 pub mod resp;
 pub mod run;
 pub mod session;
+
+pub use port::{Port, Usage};
 
 // Former paths, from when this was one crate.
 

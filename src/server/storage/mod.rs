@@ -15,15 +15,15 @@ mod relays;
 mod settings;
 
 use super::certs::Renewal;
-use super::door::Door;
 use super::files::{Files, ListFile};
-use super::logging::announce;
+use super::logging::{self, announce};
 use super::net::NetEvent;
 use super::notify;
+use super::ports::Ports;
+use super::ports::web::Web;
 use super::read_thread::Readers;
 use super::server::{self, Server, Turn, listen};
 use super::settings::{self as shared, Reloads};
-use super::web::Web;
 use crate::engine::DiskRequest;
 use crate::gateway;
 use crate::machine::Machine;
@@ -35,7 +35,6 @@ use crate::wire::client::{ClientReply, ClientRequest, DATA_REQUEST, ProcessFigur
 use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Role};
-use crate::wire::local;
 use crate::wire::manager::ManagerToNode;
 use crate::wire::pack::PACK;
 use crate::wire::peer::{PeerReply, PeerRequest};
@@ -44,6 +43,7 @@ use first::{Taken, look_for_first};
 use gtstore_cluster::access::Exposure;
 use gtstore_cluster::access::sync::ToNode;
 use gtstore_cluster::node::access::{self, Access};
+use gtstore_ports::service::Service;
 use links::{Line, Links, own_id};
 use managers::Managers;
 use redis::Redis;
@@ -53,7 +53,6 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// A turn shorter than this has not delayed any request noticeably.
@@ -87,8 +86,7 @@ fn run(mut settings: Settings, reloads: &Reloads<Settings>) -> Result<(), String
     let mut taken = None;
     loop {
         let process = Process::start(&settings, reloads, taken.take())?;
-        let (listen, http) = (process.bound, process.web.as_ref().map(Web::bound));
-        let redis = process.redis.as_ref().map(|redis| redis.bound);
+        let (listen, http, redis) = (process.bound, process.ports.http, process.redis);
         notify::started_when_ready(http)?;
         match process.run(&mut settings, reloads)? {
             End::Stopped => return Ok(()),
@@ -109,7 +107,7 @@ enum End {
 /// The running process.
 struct Process {
     server: Server,
-    door: Door,
+    ports: Ports,
     renewal: Renewal,
     managers: Managers,
     /// The data directory, to record how the process ends: in order, or with a failed disk.
@@ -127,9 +125,8 @@ struct Process {
     /// Connections that we dial.
     links: Links,
     relays: Relays,
-    redis: Option<Redis>,
-    /// The HTTP gateway, which owns all other connections.
-    web: Option<Web>,
+    /// Where the Redis port listens.
+    redis: Option<SocketAddr>,
     /// Inputs not yet passed to the node, other than those from sockets.
     inputs: VecDeque<Input>,
     outputs: Vec<Output>,
@@ -166,7 +163,7 @@ impl Process {
         let redis =
             Redis::start(&settings.redis, &mut net, bound.port(), &settings.advertised_to_clients(bound))?;
         let mut files = if taken.is_some() { open_again(&dir)? } else { Files::open(&dir)? };
-        let ports = [Some(bound), web.as_ref().map(Web::bound), redis.as_ref().map(|redis| redis.bound)];
+        let ports = [Some(bound), web.as_ref().map(|web| web.bound), redis.as_ref().map(|redis| redis.bound)];
         let exposure = Exposure::new(settings.is_open_meant, ports.into_iter().flatten());
         let list_file = ListFile::new(&dir, net.waker());
         let access = Access::open(list_file.read()?, net.tls().is_some(), exposure, Default::default())?;
@@ -185,17 +182,18 @@ impl Process {
         let readers = Readers::start(&files, &net.waker())
             .map_err(|error| format!("cannot start the threads that read: {error}"))?;
         let shared = files.share();
-        let door = Door::start(&net, &dir, true)?;
+        let (port, redis) = redis.map(|redis| (redis.port, redis.bound)).unzip();
+        let ports = Ports::start(&net, &dir, true, web, port)?;
         let renewal = Renewal::start(&net, managers.addrs.clone())?;
         let mut server = Server::start(net, files, reloads)?;
         // Scripts take the first line that ends in an address for the node's. Others wait for that line and then look
         // for the Redis port, so both go in one write.
-        let redis_line = redis.as_ref().map(|redis| format!("\n{NAME}: Redis protocol at {}", redis.bound));
+        let redis_line = redis.map(|addr| format!("\n{NAME}: Redis protocol at {addr}"));
         announce(&format_args!("{NAME}: listening on {bound}{}", redis_line.unwrap_or_default()));
         let links = Links::new(managers.addrs.clone(), server.now().mono);
         let mut process = Self {
             server,
-            door,
+            ports,
             renewal,
             managers,
             files: shared,
@@ -209,7 +207,6 @@ impl Process {
             links,
             relays: Relays::default(),
             redis,
-            web,
             inputs: VecDeque::new(),
             outputs: Vec::new(),
             kept,
@@ -259,12 +256,8 @@ impl Process {
             if let Some(fresh) = reloads.take() {
                 self.reload(settings, fresh);
             }
-            let sessions = self.redis.as_mut().map(|redis| &mut redis.sessions);
-            self.door.screen(&mut self.server.net, turn.now, sessions, None, &mut turn.net);
+            self.ports.begin_turn(&mut self.server.net, None, &mut turn);
             self.relays.release(&mut self.server.net);
-            if let Some(web) = &mut self.web {
-                web.begin_turn(turn.now, turn.lag_us);
-            }
             self.hear(turn.now, turn.net.drain(..))?;
             if let Some(outcome) = self.list_file.outcome() {
                 self.inputs.push_back(Input::Access(access::Input::Stored(outcome.is_ok())));
@@ -272,14 +265,9 @@ impl Process {
             self.inputs.extend(turn.disk.drain(..).map(Input::Disk));
             self.readers.take_done(|done| self.inputs.push_back(Input::Read(done)));
             self.inputs.extend(turn.stop.then_some(Input::Stop));
-            if let Some(web) = &mut self.web {
-                web.tick(&mut self.server.net, turn.now);
-            }
+            self.ports.tick(&mut self.server.net, turn.now);
             self.tell_node(turn.now)?;
-            if let Some(redis) = &mut self.redis {
-                self.door.log_in(&mut self.server.net, turn.now, &mut redis.sessions);
-                redis.flush(&mut self.server.net);
-            }
+            self.ports.end_turn(&mut self.server.net, turn.now);
             if self.node.is_stopping() {
                 self.server.end_soon(turn.now.mono);
             }
@@ -293,9 +281,7 @@ impl Process {
         settings.take_reloadable(fresh);
         self.node.retune(&settings.node);
         self.server.net.tls().into_iter().for_each(|tls| settings.tls.want_hosts(tls));
-        if let Some(web) = &mut self.web {
-            web.set_hosts(settings.http_hosts(self.bound));
-        }
+        self.ports.service.set_hosts(settings.http_hosts(self.bound));
     }
 
     /// Passes network events to the node, in order. Consecutive reads and writes of clients become one input.
@@ -325,9 +311,7 @@ impl Process {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let web = self.web.as_ref().and_then(Web::deadline);
-        let redis = self.redis.as_ref().and_then(Redis::deadline);
-        [self.node.deadline(), self.links.due(), web, redis, self.door.deadline()].into_iter().flatten().min()
+        [self.node.deadline(), self.links.due(), self.ports.service.deadline()].into_iter().flatten().min()
     }
 
     /// Passes all queued inputs to the node, then ends its turn. Deadlines are checked only after the inputs, so that a
@@ -355,10 +339,10 @@ impl Process {
 
     /// Queues the requests of the Redis port, and those of the gateway as client requests.
     fn take_questions(&mut self, now: Now) {
-        while let Some(request) = self.redis.as_mut().and_then(|redis| redis.advance(now, &self.node)) {
+        while let Some(request) = self.ports.service.advance(now, &self.node) {
             self.inputs.push_back(Input::Local(request));
         }
-        let questions = self.web.iter_mut().flat_map(Web::questions);
+        let questions = self.ports.service.questions();
         let input = |(request, message)| Input::Client { conn: gateway::OWN, request, message };
         self.inputs.extend(questions.map(input));
     }
@@ -372,21 +356,18 @@ impl Process {
     ) -> Option<ClientReply> {
         if let Request::Process = request {
             // `/metrics` begins with this request. The client protocol has no place for these counts.
-            if let Some(web) = self.web.as_mut().filter(|_| asker.0 == gateway::OWN) {
-                web.set_node_metrics(
-                    self.node.metrics(),
-                    self.redis.as_ref().map(|redis| redis.sessions.metrics()),
-                );
+            if asker.0 == gateway::OWN {
+                self.ports.service.set_metrics(logging::dropped_lines(), Some(self.node.metrics()));
             }
             let (manager, manager_trouble) = self.links.manager();
             let figures = ProcessFigures { manager, manager_trouble, ..self.server.figures() };
             return Some(ClientReply::Process(Box::new(figures)));
         }
         if let Request::HttpAddr = request {
-            return Some(v1::http_addr_reply(self.web.as_ref().map(Web::bound)));
+            return Some(v1::http_addr_reply(self.ports.http));
         }
         if let Request::Access(encoded) = request {
-            let asked = self.door.asked(&self.server.net, now, asker, encoded);
+            let asked = self.ports.asked(&self.server.net, now, asker, encoded);
             return Some(self.node.answer_access(&asked));
         }
         if matches!(request, Request::Erasure(Ok(request)) if request.first_part().is_some()) {
@@ -425,21 +406,16 @@ impl Process {
 
     /// Replies to a client, or to the gateway or the Redis port in this process.
     fn reply(&mut self, now: Now, conn: ConnId, request: RequestId, message: &ClientReply) {
-        if let (local::CONN, Some(redis), ClientReply::Data(reply)) = (conn, &mut self.redis, message) {
-            return redis.runner.on_reply(request, reply);
-        }
         let net = &mut self.server.net;
-        match &mut self.web {
-            Some(web) if conn == gateway::OWN => web.told(net, now, request, message.clone()),
-            Some(_) | None => {
-                let outer = self.node.table().and_then(|table| message.for_clients(table));
-                let outer = outer
-                    .filter(|_| !matches!(self.askers.get(&conn), Some(Asker::Client { is_inside: true })));
-                let outer = outer.or(self.door.screen_reply(now, conn, message));
-                // A closed connection is not an error.
-                net.send(conn, request, outer.as_ref().unwrap_or(message));
-            }
+        if Service::is_own(conn) {
+            return self.ports.told(net, now, conn, request, message);
         }
+        let outer = self.node.table().and_then(|table| message.for_clients(table));
+        let outer =
+            outer.filter(|_| !matches!(self.askers.get(&conn), Some(Asker::Client { is_inside: true })));
+        let outer = outer.or(self.ports.service.door().screen_reply(now, conn, message));
+        // A closed connection is not an error.
+        net.send(conn, request, outer.as_ref().unwrap_or(message));
     }
 
     /// Executes an output. Takes a reference, because outputs are large and most are only encoded.
@@ -469,9 +445,7 @@ impl Process {
                 self.inputs.extend(self.readers.submit(request.clone()).map(Input::Read));
             }
             Output::Left => announce(&format_args!("{NAME}: has left the cluster: safe to stop")),
-            Output::Page { request, page } => {
-                self.redis.iter_mut().for_each(|redis| redis.runner.on_page(*request, page.clone()));
-            }
+            Output::Page { request, page } => self.ports.service.listed(*request, page.clone()),
             Output::Reaped { .. } => {}
             Output::IdentityChanged => self.introduce(),
             Output::Stopped => self.end = Some(End::Stopped),
@@ -486,11 +460,11 @@ impl Process {
 
     fn answer(&mut self, now: Now, answers: &Answers) -> Result<(), String> {
         for answer in &answers.to {
-            if answer.conn == gateway::OWN || answer.conn == local::CONN {
+            if Service::is_own(answer.conn) {
                 self.carry_out(now, &answers.decoded(answer))?;
             } else {
                 let [by, result] = answers.body(answer);
-                self.door.charge(now, answer.conn, result.len());
+                self.ports.service.door().charge(now, answer.conn, result.len());
                 self.server.net.send_with(answer.conn, (answer.kind, answer.request), |out| {
                     out.raw(by);
                     out.raw(result);
@@ -513,12 +487,9 @@ impl Process {
 
     /// Puts the access list in force: at the start, and after each change.
     fn list_changed(&mut self, now: Now) {
-        let sessions = self.redis.as_mut().map(|redis| &mut redis.sessions);
-        self.door.set_list(&mut self.server.net, now, sessions, Arc::clone(self.node.access_list()));
-        self.renewal.hear(&mut self.server.net, self.node.access_list());
-        if let Some(web) = &mut self.web {
-            web.set_exposed(self.node.is_exposed());
-        }
+        let list = self.node.access_list();
+        self.ports.set_list(&mut self.server.net, now, list, self.node.is_exposed());
+        self.renewal.hear(&mut self.server.net, list);
         self.introduce();
     }
 
@@ -556,29 +527,19 @@ impl Process {
                 self.links.lost(conn, now.mono, &why)
             }
             NetEvent::Closed { conn, .. } if self.askers.remove(&conn).is_some() => None,
-            NetEvent::Redis { conn, event } => {
-                if let Some(redis) = &mut self.redis {
-                    redis.hear(now, &self.door, conn, event);
-                }
-                None
-            }
             // The door has taken its events. The disk and the signals are checked in every turn.
             NetEvent::Door(_) | NetEvent::Woken => None,
             event @ (NetEvent::Connected { .. }
             | NetEvent::Welcomed { .. }
             | NetEvent::Closed { .. }
-            | NetEvent::Asked { .. }) => self.others_hear(now, event),
+            | NetEvent::Asked { .. }
+            | NetEvent::Redis { .. }) => self.pass_to_ports(now, event),
         })
     }
 
     /// Passes on an event for a connection of the gateway or of a Redis client, or one closed earlier in this turn.
-    fn others_hear(&mut self, now: Now, event: NetEvent) -> Option<Input> {
-        if let (Some(redis), NetEvent::Closed { conn, .. }) = (&mut self.redis, &event) {
-            redis.sessions.close(*conn);
-        }
-        if let Some(web) = &mut self.web {
-            web.hear(&mut self.server.net, now, &self.door, event);
-        }
+    fn pass_to_ports(&mut self, now: Now, event: NetEvent) -> Option<Input> {
+        self.ports.hear(&mut self.server.net, now, event);
         None
     }
 
@@ -607,7 +568,7 @@ impl Process {
             }
             (Some(line), _) => answer(line, frame),
             (None, Some(asker)) => question(conn, *asker, frame),
-            (None, None) => return self.others_hear(now, NetEvent::Frame { conn, frame }),
+            (None, None) => return self.pass_to_ports(now, NetEvent::Frame { conn, frame }),
         };
         match input {
             Ok(input) => Some(input),

@@ -1,18 +1,15 @@
-//! A node's Redis port: its settings, and the link between the event loop, the [`Sessions`] and the [`Runner`].
+//! A node's Redis port: its settings and its listener.
 
 use crate::console::CANNOT_LISTEN;
 use crate::limits::NODE_PORT;
-use crate::node::Node;
-use crate::redis::run::{self, Local, Runner};
-use crate::redis::session::{self, Host, Order, Sessions, Wish};
-use crate::ring::{Durability, Table};
-use crate::shell::door::Door;
-use crate::shell::net::{Flow, Net, RedisEvent};
+use crate::redis::session::{self, Order, Sessions};
+use crate::redis::{self, Usage, run};
+use crate::ring::Durability;
+use crate::shell::net::Net;
 use crate::shell::settings::{Addr, Port, Values, table};
 use crate::shell::{clock, process, random};
 use crate::text::host_of;
-use crate::types::{ClientId, ConnId, Instant, Key, KeyspaceId, NodeId, Now, Shard};
-use crate::wire::local::LocalRequest;
+use crate::types::ClientId;
 use std::net::SocketAddr;
 use std::ops::Range;
 
@@ -69,10 +66,9 @@ impl Settings {
     }
 }
 
-/// The sessions of the port, and the runner of their jobs.
+/// A port that listens.
 pub(super) struct Redis {
-    pub(super) sessions: Sessions,
-    pub(super) runner: Runner,
+    pub(super) port: redis::Port,
     pub(super) bound: SocketAddr,
     /// Where clients reach it.
     pub(super) addr: String,
@@ -99,105 +95,16 @@ impl Redis {
         let (durability, order, pid) = (settings.durability, settings.order, std::process::id());
         let options =
             session::Options { bound, addr: addr.clone(), durability, order, pid, run_id: chance()? };
-        let runner = Runner::new(run::Options { id: ClientId(chance()?), durability });
-        Ok(Some(Self { sessions: Sessions::new(options, clock::mono()), runner, bound, addr }))
-    }
-
-    pub(super) fn hear(&mut self, now: Now, door: &Door, conn: ConnId, event: RedisEvent) {
-        match event {
-            RedisEvent::Accepted { peer, local } => {
-                self.sessions.open(now.mono, conn, (peer, local), door.caller(conn));
-            }
-            RedisEvent::Bytes(bytes) => self.sessions.receive(conn, bytes),
-            RedisEvent::Ended => self.sessions.end_input(conn),
-            RedisEvent::Drained => self.sessions.drained(conn),
-        }
-    }
-
-    /// Lets sessions and runner go on until they have a request for the node, or nothing is left to do.
-    pub(super) fn advance(&mut self, now: Now, node: &Node) -> Option<LocalRequest> {
-        self.pass_replies();
-        loop {
-            self.sessions.run(now, &NodeHost(node)).for_each(|(ticket, job)| self.runner.submit(ticket, job));
-            if self.runner.is_due() || self.runner.deadline().is_some_and(|due| due <= now.mono) {
-                let local =
-                    Local { now, table: node.table().map(AsRef::as_ref), time: node.cluster_time(now) };
-                if let Some(request) = self.runner.advance(&local) {
-                    return Some(request);
-                }
-            }
-            if self.pass_replies() == 0 {
-                return None;
-            }
-        }
-    }
-
-    /// Gives the finished jobs to their sessions, and returns their number.
-    fn pass_replies(&mut self) -> usize {
-        self.runner.take_done().fold(0, |count, done| {
-            self.sessions.finish(done);
-            count + 1
-        })
-    }
-
-    /// Queues the turn's replies on their connections.
-    pub(super) fn flush(&mut self, net: &mut Net) {
-        self.sessions.flush(|conn, replies, wish| match wish {
-            Wish::Read => net.send_redis(conn, replies, Flow::Reads),
-            Wish::Wait => net.send_redis(conn, replies, Flow::Waits),
-            Wish::End => net.send_redis(conn, replies, Flow::Ends),
-            Wish::Close => {
-                net.close(conn);
-                false
-            }
-        });
-    }
-
-    pub(super) fn deadline(&self) -> Option<Instant> {
-        self.sessions.deadline().into_iter().chain(self.runner.deadline()).min()
+        let runner = run::Runner::new(run::Options { id: ClientId(chance()?), durability });
+        let usage = Usage { cpu_us: process::cpu_us, resident_bytes: process::resident_bytes };
+        let port = redis::Port::new(Sessions::new(options, clock::mono()), runner, usage);
+        Ok(Some(Self { port, bound, addr }))
     }
 }
 
 /// The default port for a node with this native port; 0 for a free one.
 fn usual_port(native: u16) -> u16 {
     native.checked_sub(NODE_PORT).and_then(|at| USUAL_PORTS.clone().nth(at.into())).unwrap_or(0)
-}
-
-/// The node and its process, as sessions see them.
-struct NodeHost<'a>(&'a Node);
-
-impl Host for NodeHost<'_> {
-    fn id(&self) -> NodeId {
-        super::own_id(self.0.identity())
-    }
-
-    fn table(&self) -> Option<&Table> {
-        self.0.table().map(AsRef::as_ref)
-    }
-
-    fn leader(&self, shard: Shard) -> Option<NodeId> {
-        self.0.leader_of(shard)
-    }
-
-    fn redis_addr(&self, peer: NodeId) -> Option<&str> {
-        self.0.redis_addr_of(peer)
-    }
-
-    fn estimate_keys(&self, keyspace: KeyspaceId) -> (u64, u64) {
-        self.0.estimate_keys(keyspace)
-    }
-
-    fn keys_in_slot(&self, keyspace: KeyspaceId, slot: u16) -> Option<Vec<Key>> {
-        self.0.keys_in_slot(keyspace, slot)
-    }
-
-    fn cpu_us(&self) -> u64 {
-        process::cpu_us()
-    }
-
-    fn resident_bytes(&self) -> u64 {
-        process::resident_bytes()
-    }
 }
 
 #[cfg(test)]

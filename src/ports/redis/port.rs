@@ -1,0 +1,106 @@
+//! A node's Redis port: passes jobs and replies between the [`Sessions`] and the [`Runner`].
+
+use super::run::{Local, Runner};
+use super::session::{Host, Sessions};
+use crate::node::Node;
+use crate::ring::Table;
+use crate::types::{Instant, Key, KeyspaceId, NodeId, Now, Shard};
+use crate::wire::hello::Server;
+use crate::wire::local::LocalRequest;
+
+/// The sessions of the port, and the runner of their jobs.
+#[derive(Debug)]
+pub struct Port {
+    pub(crate) sessions: Sessions,
+    pub(crate) runner: Runner,
+    usage: Usage,
+}
+
+/// How INFO reads the figures of the process.
+#[derive(Clone, Copy, Debug)]
+pub struct Usage {
+    /// CPU time, in microseconds.
+    pub cpu_us: fn() -> u64,
+    /// Resident memory.
+    pub resident_bytes: fn() -> u64,
+}
+
+impl Port {
+    /// A port of these parts.
+    #[must_use]
+    pub fn new(sessions: Sessions, runner: Runner, usage: Usage) -> Self {
+        Self { sessions, runner, usage }
+    }
+
+    /// Lets sessions and runner go on until they have a request for the node, or nothing is left to do.
+    pub(crate) fn advance(&mut self, now: Now, node: &Node) -> Option<LocalRequest> {
+        self.pass_replies();
+        loop {
+            self.sessions
+                .run(now, &NodeHost(node, self.usage))
+                .for_each(|(ticket, job)| self.runner.submit(ticket, job));
+            if self.runner.is_due() || self.runner.deadline().is_some_and(|due| due <= now.mono) {
+                let local =
+                    Local { now, table: node.table().map(AsRef::as_ref), time: node.cluster_time(now) };
+                if let Some(request) = self.runner.advance(&local) {
+                    return Some(request);
+                }
+            }
+            if self.pass_replies() == 0 {
+                return None;
+            }
+        }
+    }
+
+    /// Gives the finished jobs to their sessions, and returns their number.
+    fn pass_replies(&mut self) -> usize {
+        self.runner.take_done().fold(0, |count, done| {
+            self.sessions.finish(done);
+            count + 1
+        })
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.sessions.deadline().into_iter().chain(self.runner.deadline()).min()
+    }
+}
+
+/// The node and its process, as sessions see them.
+struct NodeHost<'a>(&'a Node, Usage);
+
+impl Host for NodeHost<'_> {
+    fn id(&self) -> NodeId {
+        match self.0.identity().server {
+            Server::Node(node) => node,
+            Server::Manager => NodeId(0),
+        }
+    }
+
+    fn table(&self) -> Option<&Table> {
+        self.0.table().map(AsRef::as_ref)
+    }
+
+    fn leader(&self, shard: Shard) -> Option<NodeId> {
+        self.0.leader_of(shard)
+    }
+
+    fn redis_addr(&self, peer: NodeId) -> Option<&str> {
+        self.0.redis_addr_of(peer)
+    }
+
+    fn estimate_keys(&self, keyspace: KeyspaceId) -> (u64, u64) {
+        self.0.estimate_keys(keyspace)
+    }
+
+    fn keys_in_slot(&self, keyspace: KeyspaceId, slot: u16) -> Option<Vec<Key>> {
+        self.0.keys_in_slot(keyspace, slot)
+    }
+
+    fn cpu_us(&self) -> u64 {
+        (self.1.cpu_us)()
+    }
+
+    fn resident_bytes(&self) -> u64 {
+        (self.1.resident_bytes)()
+    }
+}
