@@ -8,7 +8,7 @@ use gtstore::sim::overload::{Yield, overload};
 use gtstore::sim::scale::{ScaleSettings, measure};
 use gtstore::sim::{
     LeftOut, Report, Settings, StrongReport, TROUBLE_COUNT, TransactionReport, run, run_erasure, run_redis,
-    run_trouble, run_users,
+    run_rights, run_trouble, run_users,
 };
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,6 +21,9 @@ const OPS: usize = 1000;
 /// The same for Redis commands.
 const REDIS_SEEDS: u64 = 30;
 const REDIS_OPS: usize = 400;
+
+/// Seeds of users with changing rights that every change must pass.
+const RIGHTS_SEEDS: u64 = 8;
 
 /// Seeds of each trouble that every change must pass.
 const TROUBLE_ROUNDS: u64 = 4;
@@ -264,6 +267,34 @@ fn bugs_under_redis_commands_are_caught() {
     {
         let catches = |seed| !run_redis(seed, REDIS_OPS, Planted::one(mutant)).broken.is_empty();
         assert!((0..REDIS_SEEDS).any(catches), "{mutant:?} was planted and nothing noticed");
+    }
+}
+
+#[test]
+fn every_port_serves_each_user_just_what_its_rights_allow() {
+    for seed in 0..RIGHTS_SEEDS {
+        assert_eq!(run_rights(seed, Planted::NONE), Ok(()), "replay: gtstore-sim --rights --seed {seed}");
+    }
+}
+
+#[test]
+fn bugs_in_the_guard_of_rights_are_caught() {
+    let bugs = [
+        (Mutant::TrustAnyPassword, "LogIn(Password("),
+        (Mutant::ServeBeforeLogin, "with Nothing"),
+        (Mutant::SkipNativeRights, "Native: "),
+        (Mutant::SkipHttpRights, "Http: "),
+        (Mutant::KeepHttpLogin, "Http: "),
+        (Mutant::OutliveUser, "with Password("),
+        (Mutant::OutliveToken, "with Token("),
+        (Mutant::KeepRedisCallers, "Redis: "),
+    ];
+    for (mutant, sign) in bugs {
+        let is_let_in =
+            |text: &str| text.contains(sign) && (text.ends_with("Done") || text.ends_with("Missing"));
+        let catches =
+            |seed| run_rights(seed, Planted::one(mutant)).is_err_and(|broken| broken.lines().any(is_let_in));
+        assert!((0..RIGHTS_SEEDS).any(catches), "{mutant:?} was planted and nothing noticed");
     }
 }
 

@@ -17,6 +17,7 @@ use crate::door::{self, Checker, Door};
 use crate::gateway::http::{Fault, Request, Response};
 use crate::gateway::{self, Gateway};
 use crate::machine::Machine;
+use crate::mutant::Mutant;
 use crate::node::{Node, NodeMetrics};
 use crate::redis::session::Wish;
 use crate::ring::Table;
@@ -126,7 +127,7 @@ impl Service {
 
     /// An HTTP request has passed the door.
     pub fn asked(&mut self, cx: &mut Context<'_>, conn: ConnId, request: Result<Request, Fault>) {
-        let caller = self.door.caller(conn);
+        let caller = self.door.caller(conn).filter(|_| !self.door.options.planted.is(Mutant::SkipHttpRights));
         self.at_gateway(cx, gateway::Input::Asked { conn, caller, request, waited_us: self.lag_us });
     }
 
@@ -135,7 +136,10 @@ impl Service {
         let Some(redis::Port { sessions, .. }) = &mut self.redis else { return };
         match event {
             RedisEvent::Accepted { peer, local } => {
-                let caller = self.door.caller(conn);
+                let caller = self
+                    .door
+                    .caller(conn)
+                    .filter(|_| !self.door.options.planted.is(Mutant::ServeBeforeLogin));
                 sessions.open(now.mono, conn, (peer, local), caller);
             }
             RedisEvent::Bytes(bytes) => sessions.receive(conn, bytes),
@@ -240,6 +244,7 @@ impl Service {
                 (door::Output::LoggedIn { conn, answer }, Some(sessions)) => {
                     sessions.answer_login(conn, answer);
                 }
+                (door::Output::NewCallers, _) if self.door.options.planted.is(Mutant::KeepRedisCallers) => {}
                 (door::Output::NewCallers, Some(sessions)) => {
                     sessions.renew_callers(|conn| self.door.caller(conn));
                 }

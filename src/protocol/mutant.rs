@@ -131,6 +131,22 @@ pub enum Mutant {
     TrustPlainLink,
     /// Access lists are ranked by their count of changes alone, so that an open one can replace a closed one.
     RankListsByNumber,
+    /// A login passes whatever the check of its password has found.
+    TrustAnyPassword,
+    /// A Redis session begins without a caller, and so is served before its login.
+    ServeBeforeLogin,
+    /// The door passes every read and write of a native client that has logged in.
+    SkipNativeRights,
+    /// The gateway is not told who asks.
+    SkipHttpRights,
+    /// An HTTP request has the login of the one before it on its connection.
+    KeepHttpLogin,
+    /// Sessions are not judged again under a new access list, and so outlive their users.
+    OutliveUser,
+    /// Sessions are not judged again when their tokens expire.
+    OutliveToken,
+    /// Redis sessions keep their callers when the door replaces them.
+    KeepRedisCallers,
     /// Owners never compare their copies.
     SkipAntiEntropy,
     /// A copy in quarantine is served, and coordinated from.
@@ -449,6 +465,14 @@ impl Mutant {
         ("confirm-unstored-list", Mutant::ConfirmUnstoredList),
         ("change-list-at-once", Mutant::ChangeListAtOnce),
         ("never-fetch-list", Mutant::NeverFetchList),
+        ("trust-any-password", Mutant::TrustAnyPassword),
+        ("serve-before-login", Mutant::ServeBeforeLogin),
+        ("skip-native-rights", Mutant::SkipNativeRights),
+        ("skip-http-rights", Mutant::SkipHttpRights),
+        ("keep-http-login", Mutant::KeepHttpLogin),
+        ("outlive-user", Mutant::OutliveUser),
+        ("outlive-token", Mutant::OutliveToken),
+        ("keep-redis-callers", Mutant::KeepRedisCallers),
         ("list-one-copy", Mutant::ListOneCopy),
         ("trust-listing", Mutant::TrustListing),
         ("trust-tombstones", Mutant::TrustTombstones),

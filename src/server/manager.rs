@@ -142,7 +142,6 @@ struct Process {
     list_file: ListFile,
     /// Connections of clients and nodes. All others belong to the ports.
     conns: AHashMap<ConnId, Asker>,
-
     outputs: Vec<Output>,
     is_stopped: bool,
 }

@@ -22,6 +22,7 @@
 //! | `strong` | the clients of a strong keyspace, and the check that each key is linearizable |
 //! | `transactions` | the clients that run transactions, and the checks of their lists, bank and decisions |
 //! | `redis` | Redis commands under the same weather, and the checks of their replies |
+//! | `rights` | users who log in and ask over all three protocols, while the access list changes |
 //! | `staleness` | how soon reads see a write, measured and computed |
 //! | `overload` | goodput under overload |
 //! | `trouble` | slowness, contention and steps of all clocks, through which requests must succeed |
@@ -40,6 +41,7 @@ mod operator;
 pub mod overload;
 mod process;
 mod redis;
+mod rights;
 mod run;
 pub mod scale;
 pub mod staleness;
@@ -62,6 +64,7 @@ use gtstore_protocol::{client, machine, mutant, ring, types, version, wire};
 
 pub use crash::{CrashReport, CrashSettings, FlipReport, crash_sweep, flip_sweep};
 pub use redis::{RedisReport, run_redis};
+pub use rights::run_rights;
 pub use run::{Report, Settings, Shape, run};
 pub use strong::{Excuse, StrongReport};
 pub use transactions::TransactionReport;

@@ -2,6 +2,7 @@
 
 use super::{Context, Door, Kind, Output};
 use crate::access::{Caller, native};
+use crate::mutant::Mutant;
 use crate::ring::Table;
 use crate::types::{ConnId, Now};
 use crate::wire::Message;
@@ -30,6 +31,9 @@ impl Door {
             Some(_) | None => return passed.push(NetEvent::Frame { conn, frame }),
         };
         let screened = match self.options.holds_keys && matches!(frame.kind, DATA_REQUEST | PACK) {
+            true if self.options.planted.is(Mutant::SkipNativeRights) => {
+                return passed.push(NetEvent::Frame { conn, frame });
+            }
             true => screen_data(cx, caller, (conn, frame), passed),
             false => screen_other(cx, (caller, table), (conn, frame), passed),
         };

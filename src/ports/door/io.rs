@@ -3,6 +3,7 @@
 use crate::access::audit::Entry;
 use crate::access::{Caller, PasswordHash, Refusal};
 use crate::certificate::Proof;
+use crate::mutant::Planted;
 use crate::types::{ConnId, Now, RequestId};
 use crate::wire::client::ClientReply;
 use gtstore_protocol::secret::Secret;
@@ -17,6 +18,8 @@ pub struct Options {
     pub holds_keys: bool,
     /// Takes the entries of the audit trail.
     pub audit: fn(Entry),
+    /// A bug for the simulator to catch.
+    pub planted: Planted,
 }
 
 /// What one call of the door can read, and where its outputs go.

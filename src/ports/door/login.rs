@@ -11,6 +11,7 @@ use crate::access::audit::Entry;
 use crate::access::{Digest, Evidence, Principal, Refusal, Shown, login_of};
 use crate::gateway::http::Header;
 use crate::limits::MEMBERS_MAX;
+use crate::mutant::Mutant;
 use crate::text::from_base64;
 use crate::types::{ConnId, NodeId};
 use crate::wire::hello::{Login, Role};
@@ -60,7 +61,9 @@ impl Door {
         let text = asked.request.header(Header::Authorization);
         let text = text.map(|text| Secret::new(String::from_utf8_lossy(&text)));
         let digest = text.as_ref().map(Digest::of);
-        let is_known = std::mem::replace(header, digest) == digest && session.caller.refusal().is_none();
+        let is_same =
+            std::mem::replace(header, digest) == digest || self.options.planted.is(Mutant::KeepHttpLogin);
+        let is_known = is_same && session.caller.refusal().is_none();
         *waiting = Some(asked);
         match text.as_ref().map(login_in_header) {
             _ if is_known => self.go_on(cx, conn, None),
@@ -109,6 +112,7 @@ impl Door {
     /// Settles the logins whose password a checker has finished.
     pub(super) fn take_checked(&mut self, cx: &mut Context<'_>, by: Checker, is_right: bool) {
         let Some(Check { conns, user, .. }) = self.passwords.finish(cx, by, is_right) else { return };
+        let is_right = is_right || self.options.planted.is(Mutant::TrustAnyPassword);
         let proved = user.as_ref().filter(|_| is_right).and_then(|user| Some((user.id, user.password?)));
         let shown =
             proved.map_or(Shown::Refused(Refusal::WrongLogin), |(user, hash)| Shown::Password { user, hash });

@@ -29,6 +29,7 @@ use crate::access::{AccessList, Caller, Digest, Evidence, Gate, Line, Principal,
 use crate::certificate::Proof;
 use crate::gateway::http::Request;
 use crate::limits::{ENDED_SESSION_MS, REVOKED_SHOWN_MS, SESSION_LOOK_MS};
+use crate::mutant::Mutant;
 use crate::ring::Table;
 use crate::types::{ConnId, Instant, NodeId, WallMs};
 use ahash::AHashMap;
@@ -113,7 +114,8 @@ impl Door {
     pub fn set_list(&mut self, cx: &mut Context<'_>, list: Arc<AccessList>) {
         cx.out.push(Output::SetClosed(list.mode.is_closed()));
         self.gate.set_list(list);
-        self.review(cx, |_| true);
+        let is_meant = !self.options.planted.is(Mutant::OutliveUser);
+        self.review(cx, |_| is_meant);
     }
 
     /// Handles the door's own events of a turn, and takes out the requests that are refused or must wait. `table` names
@@ -231,7 +233,7 @@ impl Door {
         self.gate.note_time(cx.now.mono);
         self.look_at = cx.now.mono.after_ms(SESSION_LOOK_MS);
         let wall = cx.now.wall;
-        if self.first_end.is_some_and(|end| end <= wall) {
+        if self.first_end.is_some_and(|end| end <= wall) && !self.options.planted.is(Mutant::OutliveToken) {
             self.review(cx, |session| session.ends.is_some_and(|end| end <= wall));
         }
         while let Some((_, conn)) = self.closing.pop_front_if(|first| first.0 <= cx.now.mono) {

@@ -3,6 +3,7 @@
 use super::*;
 use crate::access::{Mode, PasswordHash, Rights, Token, User};
 use crate::gateway::http::{Decoder, Part};
+use crate::mutant::Planted;
 use crate::types::{ClientId, ClusterId, Incarnation, Now, RequestId};
 use crate::wire::Message;
 use crate::wire::client::{ClientRequest, DataRequest, Terms};
@@ -38,7 +39,8 @@ impl Bench {
             created: WallMs(0),
             expires: Some(WallMs(TOKEN_ENDS_MS)),
         });
-        let door = Door::new(Options { has_tls: true, holds_keys: true, audit: drop });
+        let door =
+            Door::new(Options { has_tls: true, holds_keys: true, audit: drop, planted: Planted::NONE });
         let mut bench = Self { door, now: Now::default(), out: Vec::new() };
         bench.with(|door, cx| door.set_list(cx, Arc::new(list)));
         bench

@@ -13,6 +13,7 @@ pub(crate) mod web;
 use crate::audit;
 use crate::certificate::Fingerprint;
 use crate::client_conns::ClientConns;
+use crate::mutant::Planted;
 use crate::net::{Flow, Net, NetEvent};
 use crate::redis::{self, session::Wish};
 use crate::ring::Table;
@@ -57,7 +58,12 @@ impl Ports {
             Checkers::start(&net.waker())
                 .map_err(|error| format!("cannot start the threads for passwords: {error}"))
         };
-        let options = door::Options { has_tls: net.tls().is_some(), holds_keys, audit: audit::record };
+        let options = door::Options {
+            has_tls: net.tls().is_some(),
+            holds_keys,
+            audit: audit::record,
+            planted: Planted::NONE,
+        };
         let (gateway, http) = web.map(|web| (web.gateway, web.bound)).unzip();
         let mut conns = gateway.as_ref().map(|gateway| ClientConns::new(gateway.client_id()));
         conns.iter_mut().for_each(|conns| conns.capabilities = hello::INSIDE);

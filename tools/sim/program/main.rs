@@ -21,7 +21,9 @@ use gtstore::mutant::Mutant;
 use gtstore::mutant::Planted;
 use gtstore::shell::args::{self, Program};
 use gtstore::shell::console::say;
-use gtstore::sim::{LeftOut, Report, Settings, StrongReport, TransactionReport, run, run_erasure, run_users};
+use gtstore::sim::{
+    LeftOut, Report, Settings, StrongReport, TransactionReport, run, run_erasure, run_rights, run_users,
+};
 use signal_hook::consts::SIGPIPE;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -95,6 +97,7 @@ fn main() -> ExitCode {
         Ok(asked) if matches.opt_present("troubles") => troubles::sweep(&asked),
         Ok(asked) if matches.opt_present("erase") => scenarios::sweep(&asked, "erase", run_erasure),
         Ok(asked) if matches.opt_present("users") => scenarios::sweep(&asked, "users", run_users),
+        Ok(asked) if matches.opt_present("rights") => scenarios::sweep(&asked, "rights", run_rights),
         Ok(asked) if matches.opt_present("staleness") => staleness::sweep(&asked),
         Ok(asked) if matches.opt_present("scale") => match scale::sizes(&matches) {
             Ok(sizes) => scale::run(&asked, &sizes),
@@ -125,6 +128,7 @@ fn program() -> Program {
     );
     options.optflag("", "erase", "erase keys under faults, and search the disks for them");
     options.optflag("", "users", "add and drop users while the manager and the nodes crash");
+    options.optflag("", "rights", "let users ask over all three protocols while their rights change");
     options.optflag("", "crash", "crash one storage engine, at every operation of its disk");
     options.optflag("", "staleness", "measure how soon reads see a write (default seeds 0..40)");
     options.optopt(

@@ -5,7 +5,8 @@ use super::{Asked, planted};
 use gtstore::mutant::Mutant;
 use gtstore::sim::overload::overload;
 use gtstore::sim::{
-    CrashSettings, Settings, crash_sweep, flip_sweep, run, run_erasure, run_redis, run_trouble, run_users,
+    CrashSettings, Settings, crash_sweep, flip_sweep, run, run_erasure, run_redis, run_rights, run_trouble,
+    run_users,
 };
 use std::process::ExitCode;
 
@@ -26,6 +27,8 @@ enum Hunt {
     Erasure,
     /// Changes of users while servers crash.
     Users,
+    /// Requests of users whose rights change.
+    Rights,
     /// A scenario in `src/cluster/node/tests`, which `cargo test` runs. Seeds seldom meet the bug.
     Scenario,
     /// One engine, crashed at every operation of its disk.
@@ -126,6 +129,14 @@ impl Hunt {
             | Mutant::ConfirmUnstoredList
             | Mutant::ChangeListAtOnce
             | Mutant::NeverFetchList => Hunt::Users,
+            Mutant::TrustAnyPassword
+            | Mutant::ServeBeforeLogin
+            | Mutant::SkipNativeRights
+            | Mutant::SkipHttpRights
+            | Mutant::KeepHttpLogin
+            | Mutant::OutliveUser
+            | Mutant::OutliveToken
+            | Mutant::KeepRedisCallers => Hunt::Rights,
             Mutant::AdmitAll => Hunt::Overload,
             Mutant::KeepLeftovers => Hunt::None,
             _ => Hunt::Cluster,
@@ -139,6 +150,7 @@ impl Hunt {
             Hunt::Transactions => "transactions",
             Hunt::Redis => "redis",
             Hunt::Users => "users",
+            Hunt::Rights => "rights",
             Hunt::Troubles => "troubles",
             Hunt::Erasure => "erasure",
             Hunt::Scenario => "scenario",
@@ -162,6 +174,7 @@ impl Hunt {
             Hunt::Troubles => run_trouble(seed, asked.planted).is_err(),
             Hunt::Erasure => run_erasure(seed, asked.planted).is_err(),
             Hunt::Users => run_users(seed, asked.planted).is_err(),
+            Hunt::Rights => run_rights(seed, asked.planted).is_err(),
             Hunt::Crashes => crash_sweep(engine(400)).broken.is_some(),
             Hunt::FlippedBits => flip_sweep(engine(60)).broken.is_some(),
             Hunt::Overload => overload(seed, asked.planted).is_ok_and(|(peak, over)| !over.holds(peak)),

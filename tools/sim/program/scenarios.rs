@@ -1,4 +1,4 @@
-//! `gtstore-sim --erase` and `--users`: scenarios with seeds of their own.
+//! `gtstore-sim --erase`, `--users` and `--rights`: scenarios with seeds of their own.
 
 use super::Asked;
 use super::sweep::over_seeds;

@@ -167,6 +167,8 @@ pub(super) struct World {
     pub(super) done: Vec<(ProcId, client::CallId, client::Outcome)>,
     /// Nodes' replies to their Redis ports that the run has not passed on yet.
     pub(super) local: Vec<(ProcId, node::io::Output)>,
+    /// Connections that the run serves itself. Replies on them go to `local` too.
+    pub(super) served: BTreeSet<ConnId>,
     /// Whether the servers show certificates, so that the access list passes between them.
     is_secure: bool,
     /// The manager's replies about access that the run has not processed yet.
@@ -208,6 +210,7 @@ impl World {
             blocked: BTreeSet::new(),
             done: Vec::new(),
             local: Vec::new(),
+            served: BTreeSet::new(),
             is_secure: false,
             told_admin: Vec::new(),
             audited: Vec::new(),

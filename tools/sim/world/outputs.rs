@@ -17,6 +17,7 @@ impl World {
         use node::io::Output;
         match output {
             Output::Reply { conn: local::CONN, .. } | Output::Page { .. } => self.local.push((proc, output)),
+            Output::Reply { conn, .. } if self.served.contains(&conn) => self.local.push((proc, output)),
             Output::Reply { conn, request, message } => {
                 if let ClientReply::Data(reply) = &message {
                     self.audit(proc, reply);
