@@ -387,7 +387,7 @@ impl Process {
     fn carry_out_access(&mut self, now: Now, output: access::Output) {
         let net = &mut self.server.net;
         match output {
-            access::Output::Store(bytes) => self.list_file.store(bytes),
+            access::Output::Store(list) => self.list_file.store(list),
             // A closed connection is not an error.
             access::Output::Node { conn, message } => drop(net.send(conn, RequestId(0), &message)),
             access::Output::Applicant { conn, request, message } => drop(net.send(conn, request, &message)),

@@ -53,6 +53,7 @@ use rivals::Rival;
 use roll_call::RollCall;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::sync::Arc;
 
 /// The error for a request that expired while waiting for the disk.
 const TOO_LATE: &str = "the manager could store nothing for a minute, and has not done this: ask again";
@@ -129,11 +130,10 @@ pub struct Manager {
 }
 
 /// A part of the manager's durable state.
-#[derive(Clone, Copy)]
-enum State<'a> {
+enum State {
     /// The current table.
     Table,
-    Access(&'a AccessList),
+    Access(Arc<AccessList>),
 }
 
 /// Changes queued for the next table.
@@ -405,8 +405,8 @@ impl Manager {
     }
 
     /// Has a part of the state written. Nothing else writes while the manager runs, and no part is published before
-    /// its write has been confirmed.
-    fn persist(&mut self, state: State<'_>, out: &mut Vec<Output>) {
+    /// its write has been confirmed, except an access list recovered from a node, which is durable there.
+    fn persist(&mut self, state: State, out: &mut Vec<Output>) {
         out.push(match state {
             State::Table => {
                 let ticket = self.next_ticket;
@@ -418,7 +418,7 @@ impl Manager {
                     bytes: self.bytes.clone(),
                 })
             }
-            State::Access(list) => Output::Access(access::Output::Store(list.to_file().into())),
+            State::Access(list) => Output::Access(access::Output::Store(list)),
         });
     }
 

@@ -5,7 +5,6 @@ use crate::access::admin::{AccessReply, Refusal};
 use crate::access::copy::{self, NodeCopy};
 use crate::access::sync::{ToManager, ToNode};
 use crate::access::{AccessList, Asked, Exposure};
-use bytes::Bytes;
 use gtstore_protocol::certificate::Proof;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::types::{ClusterId, ConnId, Instant};
@@ -27,7 +26,7 @@ pub enum Input {
 #[derive(Clone, PartialEq, Debug)]
 pub enum Output {
     /// Replace the list's file durably. One such write is outstanding at most. It may fail, and is then repeated.
-    Store(Bytes),
+    Store(Arc<AccessList>),
     /// Send this to the manager.
     Manager { conn: ConnId, message: ToManager },
     /// [`Node::access_list`] has changed: judge all sessions again.
@@ -107,7 +106,7 @@ impl Access {
         let (before, mut effects) = (Arc::clone(self.list()), Vec::new());
         self.copy.handle(now, input, &mut effects);
         let outputs = effects.into_iter().filter_map(|effect| match effect {
-            copy::Output::Store(list) => Some(Output::Store(list.to_file().into())),
+            copy::Output::Store(list) => Some(Output::Store(list)),
             copy::Output::Manager(message) => self.link.map(|conn| Output::Manager { conn, message }),
         });
         let in_force = self.exposure.note_change(&before, self.list()).then_some(Output::InForce);

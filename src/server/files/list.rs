@@ -5,7 +5,6 @@
 
 use crate::limits::MANAGER_BODY_BYTES_MAX;
 use crate::shell::whole_file;
-use bytes::Bytes;
 use gtstore_cluster::access::AccessList;
 use mio::Waker;
 use std::io::{self, ErrorKind};
@@ -35,10 +34,10 @@ impl ListFile {
     }
 
     /// Starts a write. [`outcome`](Self::outcome) reports its end, after the loop has been woken.
-    pub(crate) fn store(&mut self, bytes: Bytes) {
+    pub(crate) fn store(&mut self, list: Arc<AccessList>) {
         let (dir, waker, done) = (self.dir.clone(), Arc::clone(&self.waker), self.outcomes.0.clone());
         let write = move || {
-            let _ = done.send(replace(&dir, &bytes));
+            let _ = done.send(replace(&dir, &list.to_file()));
             let _ = waker.wake();
         };
         match Builder::new().name("access".to_owned()).spawn(write) {

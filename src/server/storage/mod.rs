@@ -435,7 +435,7 @@ impl Process {
             Output::Connect { peer, addr } => self.inputs.extend(links.connect(net, now.mono, *peer, addr)),
             Output::Disconnect { peer } => self.inputs.extend(links.disconnect(net, *peer)),
             Output::Manager(message) => self.inputs.extend(links.tell_manager(net, now.mono, message)),
-            Output::Access(access::Output::Store(bytes)) => self.list_file.store(bytes.clone()),
+            Output::Access(access::Output::Store(list)) => self.list_file.store(list.clone()),
             Output::Access(access::Output::Manager { conn, message }) => {
                 net.send(*conn, RequestId(0), message);
             }

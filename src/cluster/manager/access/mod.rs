@@ -16,7 +16,6 @@ use crate::access::registry::{self, AWAITED, Origin, Registry};
 use crate::access::sync::{ToManager, ToNode};
 use crate::access::{AccessList, Asked, Exposure, Mode, Version};
 use crate::limits::NAME_AGAIN_MS;
-use bytes::Bytes;
 use gtstore_protocol::certificate::Proof;
 use gtstore_protocol::limits::certs::COMMON_NAME_BYTES_MAX;
 use gtstore_protocol::mutant::Planted;
@@ -47,7 +46,7 @@ pub enum Input {
 pub enum Output {
     /// Replace the list's file durably. One such write is outstanding at most. Unlike the table's it may fail, so that
     /// an administrator is told of a full disk.
-    Store(Bytes),
+    Store(Arc<AccessList>),
     /// Send this to a node.
     Node { conn: ConnId, message: ToNode },
     /// Reply to an applicant.
@@ -237,7 +236,7 @@ impl Manager {
         for effect in effects {
             let peer = |conn| self.access.proofs.get(&conn).map(|proof| proof.peer);
             match effect {
-                Effect::Store(list) => self.persist(State::Access(&list), out),
+                Effect::Store(list) => self.persist(State::Access(list), out),
                 Effect::Node(conn, message) => out.push(io::Output::Access(Output::Node { conn, message })),
                 Effect::Done(waiter, outcome) => waiter.finish(outcome, out),
                 Effect::Diverged(conn) => log::error!(
