@@ -1,8 +1,9 @@
 //! An administrator adds and drops users while the manager and the nodes crash, disks fill and links break.
 //!
 //! The promises: an acknowledged change is audited and never lost, a dropped user does not come back on a node that has
-//! confirmed the drop, and in the end all servers have one list, in force and on disk. Between two storms the manager
-//! loses its list, or gets an old one back, and must recover it from the nodes.
+//! confirmed the drop, a server's door is told of every new list, and in the end one list is in force on all servers and
+//! on the nodes' disks. Between two storms the manager loses its list, or gets an old one back, and must recover it
+//! from the nodes.
 
 use crate::boot::{open_manager, open_node};
 use crate::climate::Climate;
@@ -212,6 +213,11 @@ impl Run {
     fn check(&self) -> Result<(), String> {
         if let Some(fatal) = self.world.fatal.first() {
             return Err(fatal.clone());
+        }
+        for proc in servers().filter(|proc| self.world.procs[proc.0].is_up()) {
+            if self.world.list_of(proc) != self.world.procs[proc.0].list.at_door.as_ref() {
+                return Err(format!("the door of {} judges by an old list", self.world.name_of(proc)));
+            }
         }
         if let Some(list) = self.world.list_of(MANAGER).filter(|_| !self.is_recovering) {
             self.check_list("the manager", list, |_| true)?;

@@ -26,6 +26,8 @@ pub(crate) struct ListFile {
     pub(crate) draft: Option<Bytes>,
     /// Writes fail until this time.
     pub(crate) full_until_us: u64,
+    /// The list that the door judges by. It takes the machine's at the start, and at each `InForce`.
+    pub(crate) at_door: Option<Arc<AccessList>>,
 }
 
 impl ListFile {
@@ -101,6 +103,7 @@ impl World {
         };
         self.is_secure = true;
         self.begin(proc, running);
+        self.tell_door(proc);
         Ok(())
     }
 
@@ -144,20 +147,25 @@ impl World {
     pub(super) fn carry_out_manager_access(&mut self, proc: ProcId, output: manager::access::Output) {
         use manager::access::Output;
         match output {
-            Output::Store(bytes) => self.write_list(proc, bytes),
+            Output::Store(list) => self.write_list(proc, list.to_file().into()),
+            Output::InForce => self.tell_door(proc),
             Output::Node { conn, message } => self.send(conn.0, true, RequestId(0), &message),
             Output::Audit(entry) => self.audited.push(entry),
-            Output::Applicant { .. } | Output::InForce => {}
+            Output::Applicant { .. } => {}
         }
     }
 
     pub(super) fn carry_out_node_access(&mut self, proc: ProcId, output: node::access::Output) {
         use node::access::Output;
         match output {
-            Output::Store(bytes) => self.write_list(proc, bytes),
+            Output::Store(list) => self.write_list(proc, list.to_file().into()),
+            Output::InForce => self.tell_door(proc),
             Output::Manager { conn, message } => self.send(conn.0, false, RequestId(0), &message),
-            Output::InForce => {}
         }
+    }
+
+    fn tell_door(&mut self, proc: ProcId) {
+        self.procs[proc.0].list.at_door = self.list_of(proc).cloned();
     }
 
     fn write_list(&mut self, proc: ProcId, bytes: Bytes) {
