@@ -14,22 +14,22 @@
 )]
 
 use bytes::Bytes;
-use gtstore::engine::{DiskEvent, LogWriter};
-use gtstore::machine::Machine;
-use gtstore::mutant::Planted;
-use gtstore::node::io::{Input, Output};
-use gtstore::node::{Node, Options};
-use gtstore::ring::{Durability, KeyspaceSettings, Member, MemberState, Slot, Table, sector_of};
-use gtstore::sim::SimDisk;
-use gtstore::types::{
+use gtstore_cluster::node::io::{Input, Output};
+use gtstore_cluster::node::{Node, Options};
+use gtstore_engine::testing::SimDisk;
+use gtstore_engine::{DiskEvent, LogWriter};
+use gtstore_protocol::machine::Machine;
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::{Durability, KeyspaceSettings, Member, MemberState, Slot, Table, sector_of};
+use gtstore_protocol::types::{
     Actor, ClusterId, ConnId, DiskUuid, Dot, Epoch, Fence, Incarnation, Instant, Key, KeyspaceId, NodeId,
     Now, RequestId, SectorId, Stamp, WallMs,
 };
-use gtstore::version::{Content, Object, Replaces, Sibling, VersionVector};
-use gtstore::wire::codec::Writer;
-use gtstore::wire::manager::ManagerToNode;
-use gtstore::wire::peer::{PeerReply, PeerRequest, Place, TransferRole};
-use gtstore::wire::{Message, encode_table};
+use gtstore_protocol::version::{Content, Object, Replaces, Sibling, VersionVector};
+use gtstore_protocol::wire::codec::Writer;
+use gtstore_protocol::wire::manager::ManagerToNode;
+use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, Place, TransferRole};
+use gtstore_protocol::wire::{Message, encode_table};
 use std::collections::{BTreeMap, VecDeque};
 
 const SECTORS: usize = 1024;
@@ -160,7 +160,7 @@ impl Pair {
             pair.tell(at, Input::Manager(joined));
             let bytes = encode_table(&pair.table);
             pair.tell(at, Input::Manager(ManagerToNode::Table(bytes)));
-            for lane in [gtstore::node::io::Lane::Foreground, gtstore::node::io::Lane::Bulk] {
+            for lane in [gtstore_cluster::node::io::Lane::Foreground, gtstore_cluster::node::io::Lane::Bulk] {
                 pair.tell(at, Input::LinkUp { peer: NodeId(2 - at as u32), lane });
             }
         }

@@ -16,17 +16,17 @@
 
 use ahash::AHashMap;
 use bytes::Bytes;
-use gtstore::engine::{
+use gtstore_engine::{
     DiskEvent, DiskRequest, Engine, EngineSettings, Fetched, FileName, Loaded, LogWriter, ReadDone,
     ReadRequest, Storage, Stretch, index_file, read_stretch,
 };
-use gtstore::mutant::Planted;
-use gtstore::ring::{Durability, sector_of};
-use gtstore::shell::files::Files;
-use gtstore::types::{
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::{Durability, sector_of};
+use gtstore_protocol::types::{
     Actor, Dot, Incarnation, Instant, Key, KeyspaceId, NodeId, Now, SectorId, Stamp, WallMs,
 };
-use gtstore::version::{Content, Context, Object, Replaces, Sibling, VersionVector};
+use gtstore_protocol::version::{Content, Context, Object, Replaces, Sibling, VersionVector};
+use gtstore_server::files::Files;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write;

@@ -8,11 +8,11 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr)]
 
 use gtstore::client::Store;
-use gtstore::gateway::http::{Decoder, Part};
-use gtstore::gateway::{Compat, Gateway, Hosts, Input, Options, Output};
-use gtstore::machine::Machine;
-use gtstore::types::{ClientId, ConnId, Instant, Now, WallMs};
-use gtstore::wire::client::ClientReply;
+use gtstore_ports::gateway::{Compat, Gateway, Hosts, Input, Options, Output};
+use gtstore_protocol::http::{Decoder, Part};
+use gtstore_protocol::machine::Machine;
+use gtstore_protocol::types::{ClientId, ConnId, Instant, Now, WallMs};
+use gtstore_protocol::wire::client::ClientReply;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -18,24 +18,24 @@
 )]
 
 use bytes::Bytes;
-use gtstore::engine::{DiskEvent, DiskRequest, ReadDone, ReadFault, ReadRequest};
-use gtstore::machine::Machine;
-use gtstore::mutant::Planted;
-use gtstore::node::io::{Input, Lane, Output};
-use gtstore::node::{Node, Options};
-use gtstore::ring::{Durability, Member, MemberState, Slot, Table};
-use gtstore::sim::SimDisk;
-use gtstore::types::{
+use gtstore_cluster::node::io::{Input, Lane, Output};
+use gtstore_cluster::node::{Node, Options};
+use gtstore_engine::testing::SimDisk;
+use gtstore_engine::{DiskEvent, DiskRequest, ReadDone, ReadFault, ReadRequest};
+use gtstore_protocol::machine::Machine;
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::{Durability, Member, MemberState, Slot, Table};
+use gtstore_protocol::types::{
     ClientId, ClusterId, ConnId, DiskUuid, Epoch, Instant, Key, NodeId, Now, OpId, RequestId, Stamp, WallMs,
 };
-use gtstore::version::Content;
-use gtstore::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult, Terms, Write};
-use gtstore::wire::codec::Writer;
-use gtstore::wire::frame::{Decoder, Frame};
-use gtstore::wire::manager::ManagerToNode;
-use gtstore::wire::pack::Packer;
-use gtstore::wire::peer::TimeLeft;
-use gtstore::wire::{Message, encode_table};
+use gtstore_protocol::version::Content;
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult, Terms, Write};
+use gtstore_protocol::wire::codec::Writer;
+use gtstore_protocol::wire::frame::{Decoder, Frame};
+use gtstore_protocol::wire::manager::ManagerToNode;
+use gtstore_protocol::wire::pack::Packer;
+use gtstore_protocol::wire::peer::TimeLeft;
+use gtstore_protocol::wire::{Message, encode_table};
 use std::array::from_fn;
 use std::time::Duration;
 

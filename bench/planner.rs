@@ -5,8 +5,8 @@
 
 #![allow(clippy::print_stdout, clippy::expect_used, reason = "a bench reports and may give up")]
 
-use gtstore::ring::{Member, MemberState, Slot, Table, move_sectors, plan, plan_by_load, validate};
-use gtstore::types::{ClusterId, DiskUuid, Epoch, NodeId, SectorId};
+use gtstore_protocol::ring::{Member, MemberState, Slot, Table, move_sectors, plan, plan_by_load, validate};
+use gtstore_protocol::types::{ClusterId, DiskUuid, Epoch, NodeId, SectorId};
 use std::collections::BTreeSet;
 use std::time::Instant;
 
@@ -87,7 +87,7 @@ fn leave(table: &mut Table, id: u32) {
 }
 
 /// The table that a plan leads to.
-fn next(table: &Table, plan: &gtstore::ring::Plan) -> Table {
+fn next(table: &Table, plan: &gtstore_protocol::ring::Plan) -> Table {
     let mut next = table.clone();
     next.epoch = Epoch(table.epoch.0 + 1);
     for (id, slots) in &plan.changes {
@@ -109,9 +109,9 @@ fn settled(table: &Table) -> Table {
     next
 }
 
-fn report(table: &Table, zones: usize, what: &str, plan: impl Fn(&Table) -> gtstore::ring::Plan) {
+fn report(table: &Table, zones: usize, what: &str, plan: impl Fn(&Table) -> gtstore_protocol::ring::Plan) {
     let mut best = f64::MAX;
-    let mut made = gtstore::ring::Plan::default();
+    let mut made = gtstore_protocol::ring::Plan::default();
     for _ in 0..option("--runs", 5) {
         let start = Instant::now();
         made = plan(table);

@@ -45,36 +45,6 @@
 #[doc(inline)]
 pub use gtstore_client as client;
 
-// Former paths, from when this was one crate.
-
-#[doc(hidden)]
-pub use gtstore_protocol::{
-    certificate, clock, histogram, machine, mutant, ring, secret, types, version, wire,
-};
-#[cfg(feature = "tools")]
-#[doc(hidden)]
-pub use gtstore_sim as sim;
-#[cfg(feature = "programs")]
-#[doc(hidden)]
-pub use {
-    gtstore_cli as cli,
-    gtstore_cluster::{access, manager, node, quorum, register},
-    gtstore_engine as engine,
-    gtstore_ports::{gateway, redis},
-};
-#[cfg(feature = "programs")]
-#[doc(hidden)]
-pub mod limits {
-    pub use gtstore_cluster::limits::*;
-    pub use gtstore_ports::limits::*;
-}
-#[cfg(feature = "programs")]
-#[doc(hidden)]
-pub mod shell {
-    pub use gtstore_net::{clock, random, sockets as net, tls};
-    pub use gtstore_server::*;
-}
-
 /// The examples of the pages under `docs/`, compiled with the tests.
 #[cfg(doctest)]
 #[doc = include_str!("../docs/client.md")]

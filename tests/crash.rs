@@ -1,7 +1,7 @@
 //! The engine through crashes at every operation of its disk, and through flipped bits.
 
-use gtstore::mutant::{Mutant, Planted};
-use gtstore::sim::{CrashSettings, crash_sweep, flip_sweep};
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_sim::{CrashSettings, crash_sweep, flip_sweep};
 
 fn settings(seed: u64, planted: Planted) -> CrashSettings {
     CrashSettings { seed, turns: 400, points_max: 400, planted }

@@ -3,10 +3,10 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test says what failed by panicking")]
 
-use gtstore::mutant::{Mutant, Planted};
-use gtstore::sim::overload::{Yield, overload};
-use gtstore::sim::scale::{ScaleSettings, measure};
-use gtstore::sim::{
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_sim::overload::{Yield, overload};
+use gtstore_sim::scale::{ScaleSettings, measure};
+use gtstore_sim::{
     LeftOut, Report, Settings, StrongReport, TROUBLE_COUNT, TransactionReport, run, run_erasure, run_redis,
     run_rights, run_trouble, run_users,
 };

@@ -1,9 +1,9 @@
 //! How soon reads see an acknowledged write: the simulated cluster and the Monte Carlo agree with
 //! each other, with what can be computed by hand, and with the paper they are after.
 
-use gtstore::mutant::{Mutant, Planted};
-use gtstore::sim::Rng;
-use gtstore::sim::staleness::{Model, MonteCarlo, Pattern, Staleness, StalenessSettings, TIMES_MS, Trial};
+use gtstore_engine::testing::Rng;
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_sim::staleness::{Model, MonteCarlo, Pattern, Staleness, StalenessSettings, TIMES_MS, Trial};
 
 /// Seeds, and trials of each kind by each: 1000 in all.
 const SEEDS: u64 = 4;

@@ -16,7 +16,7 @@ use chart::{Bar, bars, grouped};
 use cluster::{Cluster, Run};
 use comfy_table::{CellAlignment, Table, presets};
 use getopts::{Matches, Options};
-use gtstore::shell::args::{self, Program, value};
+use gtstore_server::args::{self, Program, value};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 

@@ -26,7 +26,7 @@ mod stores;
 mod strong;
 
 use getopts::Options;
-use gtstore::shell::args::{Program, of_process, value};
+use gtstore_server::args::{Program, of_process, value};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;

@@ -1,12 +1,15 @@
 //! GTStore's client protocol 1, as cheaply as the other stores' protocols are spoken.
 //!
-//! It sends a Hello, then requests in packs, in the layouts of `gtstore::wire`. Unlike the client library it does not
+//! It sends a Hello, then requests in packs, in the layouts of `gtstore_protocol::wire`. Unlike the client library it
+//! does not
 //! route, retry, or verify the checksums of replies.
 
 use super::driver::{Protocol, key, key_number};
 use bytes::{Buf, BufMut, Bytes};
-use gtstore::wire::Message;
-use gtstore::wire::client::{ClientReply, KeyResult, Op, Transaction, TransactionCall, TransactionReply};
+use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::client::{
+    ClientReply, KeyResult, Op, Transaction, TransactionCall, TransactionReply,
+};
 use slab::Slab;
 use std::cell::RefCell;
 use std::hash::{BuildHasher, RandomState};
@@ -174,7 +177,7 @@ impl Protocol for Native {
         hello.put_u8(1); // The role: a client.
         hello.put_u128_le(self.client);
         hello.put_u32_le(0); // No incarnation.
-        hello.put_u64_le(gtstore::wire::hello::PACKS);
+        hello.put_u64_le(gtstore_protocol::wire::hello::PACKS);
         hello.put_bytes(0, 17); // No authentication.
         hello.put_u64_le(self.opened.elapsed().as_micros() as u64);
         frame(out, HELLO, 0, &hello);

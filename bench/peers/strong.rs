@@ -11,7 +11,7 @@ use super::rounds::{Turn, alternate, print_table};
 use super::servers::{Servers, is_installed, metric, new_dir};
 use super::stores::{Client, Work};
 use gtstore::client::{Action, ClientReply, ClientRequest, Command, Condition, Epoch, Target};
-use gtstore::wire::decode_table;
+use gtstore_protocol::wire::decode_table;
 use std::path::Path;
 use std::rc::Rc;
 

@@ -1,10 +1,10 @@
 //! Reads a command's positional arguments and option values, with a usage error for each way they can be wrong.
 
 use super::exit::Failure;
-use crate::client::Key;
-use crate::shell::args;
-use crate::text::unescaped;
 use getopts::Matches;
+use gtstore_client::Key;
+use gtstore_protocol::text::unescaped;
+use gtstore_server::args;
 use std::fmt::Display;
 use std::str::FromStr;
 

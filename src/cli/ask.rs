@@ -5,13 +5,13 @@
 use super::exit::{Failure, warn};
 use super::options::Format;
 use super::suggest;
-use crate::client::{Call, CallId, Error, ErrorKind, Outcome, Reason, Store, Target};
-use crate::report::names::Names;
-use crate::report::survey::{self, Page, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster};
-use crate::ring::{Keyspace, KeyspaceSettings, Table};
-use crate::types::{Health, NodeId, SectorId};
-use crate::wire::client::{ClientReply, ClientRequest, ClusterStatus};
 use gtstore_client::store::unexpected;
+use gtstore_client::{Call, CallId, Error, ErrorKind, Outcome, Reason, Store, Target};
+use gtstore_ports::report::names::Names;
+use gtstore_ports::report::survey::{self, Page, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster};
+use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Table};
+use gtstore_protocol::types::{Health, NodeId, SectorId};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ClusterStatus};
 use std::collections::BTreeMap;
 
 /// Asks for the cluster's status.

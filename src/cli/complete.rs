@@ -7,10 +7,10 @@ use super::credentials;
 use super::exit::CommandResult;
 use super::options::Globals;
 use super::{arguments, help, words};
-use crate::client::{Store, StoreOptions};
-use crate::limits::cli::HINT_TIMEOUT_MS;
-use crate::shell::args;
-use crate::shell::settings::Server;
+use crate::limits::HINT_TIMEOUT_MS;
+use gtstore_client::{Store, StoreOptions};
+use gtstore_server::args;
+use gtstore_server::settings::Server;
 use std::io::Write;
 
 /// The argument with which a shell's script asks. It is followed by the line up to the cursor.

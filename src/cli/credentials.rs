@@ -1,7 +1,7 @@
 //! The credentials with which every store of this process connects. They are chosen once, so that a password is asked
 //! for once.
 
-use crate::client::Credentials;
+use gtstore_client::Credentials;
 use std::sync::{Mutex, PoisonError};
 
 static CURRENT: Mutex<Option<Credentials>> = Mutex::new(None);

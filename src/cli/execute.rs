@@ -7,7 +7,7 @@ use super::keys::print_conflict;
 use super::options::{Format, Globals, Program};
 use super::screen::Wrapped;
 use super::stdout::Messages;
-use crate::client::{Key, Store};
+use gtstore_client::{Key, Store};
 use std::io::Write;
 
 /// A command with its arguments, ready to run.

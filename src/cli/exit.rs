@@ -1,10 +1,10 @@
 //! Exit codes, and the failures that map to them.
 
 use super::screen::{Screen, Style};
-use crate::client::{Error, ErrorKind};
-use crate::shell::console::{say, show};
-use crate::text::printable;
-use crate::wire::client::Fault;
+use gtstore_client::{Error, ErrorKind};
+use gtstore_protocol::text::printable;
+use gtstore_protocol::wire::client::Fault;
+use gtstore_server::console::{say, show};
 use std::fmt;
 use std::io;
 use std::process::ExitCode;
@@ -164,8 +164,8 @@ pub(crate) fn warn(problem: impl fmt::Display) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::Reason;
-    use crate::types::NodeId;
+    use gtstore_client::Reason;
+    use gtstore_protocol::types::NodeId;
 
     #[test]
     fn each_outcome_has_its_own_code() {

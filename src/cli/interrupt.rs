@@ -5,9 +5,9 @@
 
 use super::credentials;
 use super::exit::{CommandResult, Exit, Failure};
-use crate::client::{Store, StoreOptions};
-use crate::limits::cli::INTERRUPT_POLL;
-use crate::shell::process::heeded;
+use gtstore_client::{Store, StoreOptions};
+use gtstore_protocol::limits::cli::INTERRUPT_POLL;
+use gtstore_server::process::heeded;
 use signal_hook::consts::SIGINT;
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};

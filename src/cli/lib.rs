@@ -1,4 +1,4 @@
-//! The `gtstore` command line. Like [`crate::shell`] it is impure: it uses sockets, files, clocks and processes.
+//! The `gtstore` command line. Like [`gtstore_server`] it is impure: it uses sockets, files, clocks and processes.
 //!
 //! Owns arguments, output formats and exit codes. Every command is a few calls of the [`Store`]. Called by
 //! `src/bin/gtstore.rs`. Reports that HTTP serves too are built in `report`.
@@ -55,22 +55,12 @@ mod terminal;
 mod transaction;
 mod words;
 
-// Former paths, from when this was one crate.
-
-use crate as cli;
-use gtstore_client as client;
-use gtstore_cluster::node;
-use gtstore_engine as engine;
-use gtstore_ports::{redis, report};
-use gtstore_protocol::{certificate, ring, secret, text, types, wire};
-use gtstore_server as shell;
-
-use crate::client::{ErrorKind, Store};
-use crate::secret::Secret;
-use crate::shell::config::{Choice, Config};
-use crate::shell::console;
 use execute::{Command, Contact, Runs, execute};
 use exit::{CommandResult, Exit, Failure, exit_of, tell};
+use gtstore_client::{ErrorKind, Store};
+use gtstore_protocol::secret::Secret;
+use gtstore_server::config::{Choice, Config};
+use gtstore_server::console;
 use options::{Globals, Program};
 use parse::{Parsed, parse};
 use screen::Screen;
@@ -98,8 +88,8 @@ pub fn main(args: &[OsString]) -> ExitCode {
         }
     };
     match name {
-        Some("gtstore-manager") => return crate::shell::manager::main(rest),
-        Some("gtstore-storage") => return crate::shell::storage::main(rest),
+        Some("gtstore-manager") => return gtstore_server::manager::main(rest),
+        Some("gtstore-storage") => return gtstore_server::storage::main(rest),
         Some(dev::WATCH_NAME) => return dev::watch(),
         Some(_) | None => {}
     }

@@ -1,27 +1,6 @@
 //! The limits and intervals of the command line and of the files that it reads, each with its reason.
 
-pub use gtstore_protocol::limits::KEY_BYTES_MAX;
-pub use gtstore_protocol::limits::VALUE_BYTES_MAX;
-
-// Former paths, from when this was one crate.
-
-#[allow(unused_imports, hidden_glob_reexports)]
-pub use gtstore_protocol::limits::*;
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod access {
-    pub(crate) use super::*;
-    pub(crate) use gtstore_protocol::limits::access::*;
-}
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod certs {
-    pub(crate) use super::*;
-    pub(crate) use gtstore_protocol::limits::certs::*;
-}
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod cli {
-    pub(crate) use super::*;
-    pub(crate) use gtstore_protocol::limits::cli::*;
-}
+use gtstore_protocol::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
 /// How long a command waits for all nodes to confirm a change before it names those that have not.
 pub(crate) const ACCESS_CONFIRM_MS: u64 = 2000;

@@ -2,9 +2,9 @@
 
 use super::options::Format;
 use super::screen::{Screen, Style, width, wrap};
-pub(crate) use crate::report::json::{json_provenance, json_version, object};
-use crate::text::{escaped, printable, printable_json};
 use comfy_table::{CellAlignment, Table};
+pub(crate) use gtstore_ports::report::json::{json_provenance, json_version, object};
+use gtstore_protocol::text::{escaped, printable, printable_json};
 use serde_json::Value;
 use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};

@@ -1,7 +1,7 @@
 //! Progress of a long command: a bar on a terminal that can redraw it, otherwise a periodic line.
 
 use super::screen::{Screen, width};
-use crate::shell::console;
+use gtstore_server::console;
 use std::time::{Duration, Instant};
 
 const BAR_CELLS: usize = 30;

@@ -3,7 +3,7 @@
 //! The output of `get` or `export -` is the command's result, so the command fails without it. The output of `put` or
 //! `cluster apply` only tells what was done: the command goes on, and its exit code says whether the change was made.
 
-use crate::shell::console::{self, say};
+use gtstore_server::console::{self, say};
 use std::io::{self, ErrorKind, Write};
 use std::sync::Once;
 

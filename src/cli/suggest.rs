@@ -1,9 +1,9 @@
 //! "Did you mean": the known command, option or keyspace that is closest to a wrong one.
 
 use super::exit::{Exit, Failure};
-use crate::limits::KEYSPACE_NAME_BYTES_MAX;
-use crate::redis::run::Database;
-use crate::ring::{Keyspace, Table};
+use gtstore_ports::redis::run::Database;
+use gtstore_protocol::limits::KEYSPACE_NAME_BYTES_MAX;
+use gtstore_protocol::ring::{Keyspace, Table};
 
 /// The known word that `typed` begins, or else the one that takes the fewest edits, if they are few for its length.
 pub(crate) fn closest<'a>(typed: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {

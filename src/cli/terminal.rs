@@ -3,8 +3,9 @@
 use super::exit::{CommandResult, Exit, Failure};
 use super::interrupt;
 use super::screen::Screen;
-use crate::limits::cli::{INTERRUPT_POLL, TYPED_LINE_BYTES_MAX};
-use crate::shell::console::{say, show};
+use crate::limits::TYPED_LINE_BYTES_MAX;
+use gtstore_protocol::limits::cli::INTERRUPT_POLL;
+use gtstore_server::console::{say, show};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, OFlags, fcntl_getfl, fstat, stat};
 use rustix::io::Errno;

@@ -1,7 +1,7 @@
 //! Splits typed text into words as sh does: blanks, single and double quotes, backslashes (POSIX, XCU 2.2). Nothing
 //! is expanded. Used by the interactive shell and by the syntax of transactions.
 
-use crate::limits::cli::SCRIPT_WORDS_MAX;
+use crate::limits::SCRIPT_WORDS_MAX;
 use std::iter::Peekable;
 use std::str::CharIndices;
 

@@ -36,12 +36,6 @@ mod limits;
 #[doc(hidden)]
 pub mod store;
 
-// Former paths, from when this was one crate.
-
-use crate as client;
-use gtstore_net::{client_conns, clock, random, sockets as net, tls};
-use gtstore_protocol::{machine, mutant, ring, types, wire};
-
 #[doc(inline)]
 pub use gtstore_net::tls::Credentials;
 #[doc(inline)]

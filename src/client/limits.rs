@@ -1,20 +1,5 @@
 //! The limits and intervals of the blocking client, each with its reason.
 
-// Former paths, from when this was one crate.
-
-#[allow(unused_imports, hidden_glob_reexports)]
-pub use gtstore_protocol::limits::*;
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod cli {
-    pub(crate) use super::*;
-    pub(crate) use gtstore_protocol::limits::cli::*;
-}
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod erasure {
-    pub(crate) use super::*;
-    pub(crate) use gtstore_protocol::limits::erasure::*;
-}
-
 /// Most unused stores that a `SharedStore` keeps. Each holds connections, which a burst of threads must give back.
 pub(crate) const IDLE_STORES_MAX: usize = 64;
 /// The lease of a lock, in milliseconds. A shorter one would not outlast a change of leader.

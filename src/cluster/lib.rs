@@ -17,12 +17,3 @@ pub mod node;
 pub mod quorum;
 pub mod register;
 pub mod values;
-
-// Former paths, from when this was one crate.
-
-use gtstore_engine as engine;
-use gtstore_engine::{lookup, shard_map};
-use gtstore_protocol::{
-    certificate, clock, histogram, machine, mutant, ring, secret, text, types, version, wire,
-};
-use values as redis;

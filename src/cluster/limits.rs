@@ -1,48 +1,11 @@
 //! The limits and intervals of nodes and the manager, each with its reason.
 
-pub use gtstore_protocol::limits::ACTORS_MAX;
-pub use gtstore_protocol::limits::CLIENT_REQUESTS_PER_TURN;
-pub use gtstore_protocol::limits::KEY_BYTES_MAX;
-pub use gtstore_protocol::limits::LINK_BYTES_MAX;
-pub use gtstore_protocol::limits::PEER_BODY_BYTES_MAX;
-pub use gtstore_protocol::limits::PENDING_ROWS_MAX;
-pub use gtstore_protocol::limits::REAPED_AT_ONCE;
-pub use gtstore_protocol::limits::REPLICAS_MAX;
-pub use gtstore_protocol::limits::VALUE_BYTES_MAX;
-pub(crate) use gtstore_protocol::limits::certs::DAY_MS;
-pub(crate) use gtstore_protocol::limits::erasure::REST_MS;
-
-// Former paths, from when this was one crate.
-
-#[allow(unused_imports, hidden_glob_reexports)]
-pub use gtstore_protocol::limits::*;
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod access {
-    pub(crate) use super::*;
-    pub(crate) use gtstore_protocol::limits::access::*;
-}
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod audit {
-    pub(crate) use super::*;
-}
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod certs {
-    pub(crate) use super::*;
-    pub(crate) use gtstore_protocol::limits::certs::*;
-}
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod door {
-    pub(crate) use super::*;
-}
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod erasure {
-    pub(crate) use super::*;
-    pub(crate) use gtstore_protocol::limits::erasure::*;
-}
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod timeouts {
-    pub(crate) use super::*;
-}
+use gtstore_protocol::limits::certs::DAY_MS;
+use gtstore_protocol::limits::erasure::REST_MS;
+use gtstore_protocol::limits::{
+    ACTORS_MAX, CLIENT_REQUESTS_PER_TURN, KEY_BYTES_MAX, LINK_BYTES_MAX, PEER_BODY_BYTES_MAX,
+    PENDING_ROWS_MAX, REAPED_AT_ONCE, REPLICAS_MAX, VALUE_BYTES_MAX,
+};
 
 /// Most actors in a key's context after a put. An actor is one incarnation of a node; trimming keeps their number low.
 pub(crate) const HISTORY_ACTORS_MAX: usize = 512;

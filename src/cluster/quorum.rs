@@ -5,9 +5,9 @@
 //! owner; a *strict* one counts only owners. The tally knows nothing of messages. It gives its verdict once, so
 //! late or duplicate replies change nothing.
 
-use crate::mutant::{Mutant, Planted};
-use crate::ring::Slot;
-use crate::types::NodeId;
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::ring::Slot;
+use gtstore_protocol::types::NodeId;
 use smallvec::SmallVec;
 
 /// The outcome of a tally.
@@ -255,7 +255,7 @@ fn entries(slots: &[Slot], answer: impl Fn(NodeId) -> Answer) -> SmallVec<[Entry
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::Epoch;
+    use gtstore_protocol::types::Epoch;
     use proptest::prelude::*;
     use std::collections::BTreeSet;
 

@@ -7,9 +7,9 @@ use super::log::appender::Appended;
 use super::log::record::Record;
 use super::storage::FileName;
 use super::{DiskRequest, Engine, Intent, Ticket};
-use crate::mutant::Mutant;
-use crate::ring::Durability;
 use bytes::Bytes;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Durability;
 
 impl Engine {
     /// Adds a record to the turn's batch and updates the segment table.

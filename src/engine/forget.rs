@@ -9,9 +9,9 @@ use super::Engine;
 use super::index::outline::Outline;
 use super::log::record::{MergeRecord, Record};
 use super::write::Merged;
-use crate::ring::Durability;
-use crate::types::{Dot, Key, Shard};
-use crate::version::VersionVector;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{Dot, Key, Shard};
+use gtstore_protocol::version::VersionVector;
 
 impl Engine {
     /// Removes a key if `seen` covers its whole context, meaning that no write has arrived since.

@@ -48,11 +48,6 @@ mod upkeep;
 mod usage;
 mod write;
 
-// Former paths, from when this was one crate.
-
-use crate as engine;
-use gtstore_protocol::{mutant, ring, types, version, wire};
-
 pub use index::HashedKey;
 pub use index::census::FIRST_UNCOUNTED;
 pub use index::outline::{CacheSlot, Kind, Location, Outline, Stored, StoredSibling};
@@ -74,9 +69,9 @@ pub use upkeep::purge::{PurgeObstacle, Tapped};
 pub use usage::Figures;
 pub use write::Merged;
 
-use crate::mutant::Mutant;
 use crate::shard_map::ShardMap;
-use crate::types::WallMs;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::WallMs;
 use index::Index;
 use log::appender::Appender;
 use log::reads::Reads;

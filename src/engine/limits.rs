@@ -1,12 +1,6 @@
 //! The limits and intervals of the storage engine, each with its reason.
 
-pub use gtstore_protocol::limits::KEY_BYTES_MAX;
-pub use gtstore_protocol::limits::PEER_BODY_BYTES_MAX;
-
-// Former paths, from when this was one crate.
-
-#[allow(unused_imports, hidden_glob_reexports)]
-pub use gtstore_protocol::limits::*;
+use gtstore_protocol::limits::{KEY_BYTES_MAX, PEER_BODY_BYTES_MAX};
 
 /// Longest key that the engine stores: a hint's key also contains the id of its target node.
 pub(crate) const STORED_KEY_BYTES_MAX: usize = KEY_BYTES_MAX + 4;

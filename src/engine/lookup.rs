@@ -3,8 +3,8 @@
 //! The pure core must not depend on hash order: it differs between builds and machines, so simulator runs would not
 //! be reproducible. Use a `BTreeMap` where iteration is needed.
 
-use crate::limits::PREFETCHED_KEYS;
 use ahash::RandomState;
+use gtstore_protocol::limits::PREFETCHED_KEYS;
 use smallvec::SmallVec;
 use std::hash::Hash;
 

@@ -7,9 +7,9 @@ use super::index::prefetch::Prefetch;
 use super::index::{HashedKey, Spot};
 use super::storage::FileName;
 use super::{Engine, ReadFault, ReadId};
-use crate::types::{Dot, Key, Shard};
-use crate::version::{Content, Few, Object, Sibling};
 use bytes::Bytes;
+use gtstore_protocol::types::{Dot, Key, Shard};
+use gtstore_protocol::version::{Content, Few, Object, Sibling};
 use std::collections::BTreeMap;
 
 /// Identifies a value on disk by its record's log position and its dot. The dot alone is not enough: if a context

@@ -1,6 +1,6 @@
 //! The engine's settings, fixed when it is opened.
 
-use crate::mutant::Planted;
+use gtstore_protocol::mutant::Planted;
 
 /// How an engine is set up.
 #[derive(Clone, Copy, Debug)]

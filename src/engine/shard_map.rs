@@ -1,6 +1,6 @@
 //! A map from shards, for state that every request looks up. Sectors are dense, so they index a vector.
 
-use crate::types::{KeyspaceId, Shard};
+use gtstore_protocol::types::{KeyspaceId, Shard};
 use std::collections::BTreeMap;
 
 /// A map with shards as keys, which iterates in their order.

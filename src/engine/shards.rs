@@ -4,8 +4,8 @@ use super::index::outline::Outline;
 use super::index::tree::LEAVES;
 use super::log::record::{Record, ShelfRecord, Votes};
 use super::{Engine, Ticket};
-use crate::ring::Durability;
-use crate::types::{Ballot, Key, KeyspaceId, SectorId, Shard};
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{Ballot, Key, KeyspaceId, SectorId, Shard};
 
 impl Engine {
     /// The keys of a shard after `after`, with their outlines, in index order.
@@ -23,7 +23,8 @@ impl Engine {
         self.index.names_after(shard, after)
     }
 
-    /// The keys of a shard whose [tag](crate::ring::tag_of) is at least `tag`, each with its tag and its outline.
+    /// The keys of a shard whose [tag](gtstore_protocol::ring::tag_of) is at least `tag`, each with its tag and its
+    /// outline.
     pub fn walk_from(&self, shard: Shard, tag: u32) -> impl Iterator<Item = (u32, &[u8], Outline)> {
         self.index.walk_from(shard, tag)
     }

@@ -9,8 +9,8 @@ use super::read::ValueName;
 use super::storage::FileName;
 use super::{DiskEvent, Engine, ReadDone, ReadFault, ReadRequest};
 use crate::limits::{CACHE_CHUNKS_PER_TURN, SWEEP_EVERY_MS, SWEEP_KEYS_PER_TURN};
-use crate::types::{Instant, Now};
 use bytes::Bytes;
+use gtstore_protocol::types::{Instant, Now};
 
 impl Engine {
     /// Does one slice of background work. Call once per turn.

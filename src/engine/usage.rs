@@ -1,7 +1,7 @@
 //! How much memory and disk the engine uses, and whether it can accept more writes.
 
 use super::Engine;
-use crate::ring::Durability;
+use gtstore_protocol::ring::Durability;
 
 /// Statistics of an engine.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

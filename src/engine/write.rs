@@ -6,10 +6,10 @@ use super::index::outline::{Kind, Outline, Stored, find};
 use super::log::record::write_merge;
 use super::overwrite::overwriting_sibling;
 use super::{Engine, Found, HashedKey, Ticket};
-use crate::ring::Durability;
-use crate::types::{Dot, Shard, WallMs};
-use crate::version::{Few, Object, ObjectRef, Sibling, SiblingRef};
-use crate::wire::peer::Body;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{Dot, Shard, WallMs};
+use gtstore_protocol::version::{Few, Object, ObjectRef, Sibling, SiblingRef};
+use gtstore_protocol::wire::peer::Body;
 
 /// The result of a merge.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

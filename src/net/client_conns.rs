@@ -1,14 +1,14 @@
-//! Maps the servers of a [`Client`](crate::client::Client) to socket connections.
+//! Maps the servers of a [`Client`](gtstore_protocol::client::Client) to socket connections.
 //!
 //! Decides nothing. Called by the blocking client, which has the sockets to itself, and by `web`, which
 //! shares those of its process.
 
-use super::net::{Net, NetEvent};
-use crate::client::{CallId, Input, Outcome, Output, ServerId};
-use crate::types::{ClientId, ConnId, Incarnation};
-use crate::wire::Message;
-use crate::wire::client::ClientReply;
-use crate::wire::hello::{Hello, Role};
+use crate::sockets::{Net, NetEvent};
+use gtstore_protocol::client::{CallId, Input, Outcome, Output, ServerId};
+use gtstore_protocol::types::{ClientId, ConnId, Incarnation};
+use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::client::ClientReply;
+use gtstore_protocol::wire::hello::{Hello, Role};
 use std::collections::BTreeMap;
 
 /// One client's connections, indexed by server and by connection.
@@ -107,8 +107,8 @@ impl ClientConns {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::ClusterId;
-    use crate::wire::hello::{EXPIRY_TIMES, PACKS, Server, Welcome};
+    use gtstore_protocol::types::ClusterId;
+    use gtstore_protocol::wire::hello::{EXPIRY_TIMES, PACKS, Server, Welcome};
 
     #[test]
     fn a_capability_counts_only_if_every_server_has_had_it() {

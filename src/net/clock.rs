@@ -1,6 +1,6 @@
 //! The monotonic clock and the wall clock.
 
-use crate::types::{Instant, Now, WallMs};
+use gtstore_protocol::types::{Instant, Now, WallMs};
 use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 

@@ -16,9 +16,3 @@ pub mod random;
 pub mod sockets;
 pub mod tls;
 pub mod whole_file;
-
-// Former paths, from when this was one crate.
-
-use crate as shell;
-use gtstore_protocol::{certificate, client, http, secret, types, wire};
-use sockets as net;

@@ -1,28 +1,10 @@
 //! The limits and intervals of connections, each with its reason.
 
-pub use gtstore_protocol::limits::CLIENT_REQUESTS_PER_TURN;
-pub use gtstore_protocol::limits::HTTP_BYTES_MAX;
-pub use gtstore_protocol::limits::MEMBERS_MAX;
-pub use gtstore_protocol::limits::OPEN_SEGMENTS_MAX;
-pub use gtstore_protocol::limits::PEER_BODY_BYTES_MAX;
-pub use gtstore_protocol::limits::READ_BYTES_PER_TURN;
-pub use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::limits::{
+    CLIENT_REQUESTS_PER_TURN, HTTP_BYTES_MAX, MEMBERS_MAX, OPEN_SEGMENTS_MAX, PEER_BODY_BYTES_MAX,
+    READ_BYTES_PER_TURN, VALUE_BYTES_MAX,
+};
 use std::time::Duration;
-
-// Former paths, from when this was one crate.
-
-#[allow(unused_imports, hidden_glob_reexports)]
-pub use gtstore_protocol::limits::*;
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod certs {
-    pub(crate) use super::*;
-    pub(crate) use gtstore_protocol::limits::certs::*;
-}
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod tls {
-    pub(crate) use super::*;
-    pub(crate) use gtstore_protocol::limits::tls::*;
-}
 
 /// Body cap of a frame before the Hello is answered. Small, because the sender is still unknown.
 pub(crate) const HELLO_BODY_BYTES_MAX: usize = 1024;

@@ -14,11 +14,3 @@ pub mod limits;
 pub mod redis;
 pub mod report;
 pub mod service;
-
-// Former paths, from when this was one crate.
-
-use gtstore_cluster::{access, node, register};
-use gtstore_engine::lookup;
-use gtstore_protocol::{
-    certificate, client, clock, histogram, machine, mutant, ring, text, types, version, wire,
-};

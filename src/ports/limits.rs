@@ -1,16 +1,6 @@
 //! The limits and intervals of the HTTP and Redis ports, each with its reason.
 
-pub use gtstore_protocol::limits::VALUE_BYTES_MAX;
-
-// Former paths, from when this was one crate.
-
-#[allow(unused_imports, hidden_glob_reexports)]
-pub use gtstore_protocol::limits::*;
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod erasure {
-    pub(crate) use super::*;
-    pub(crate) use gtstore_protocol::limits::erasure::*;
-}
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
 
 /// Most open event streams.
 pub(crate) const HTTP_STREAMS_MAX: usize = 64;

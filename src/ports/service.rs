@@ -11,23 +11,24 @@
 //! ```
 //! Native requests and their replies do not pass through it: the door only looks at them.
 
-use crate::access::AccessList;
-use crate::certificate::Proof;
 use crate::door::{self, Checker, Door};
-use crate::gateway::http::{Fault, Request, Response};
 use crate::gateway::{self, Gateway};
-use crate::machine::Machine;
-use crate::mutant::Mutant;
-use crate::node::{Node, NodeMetrics};
+use crate::redis;
 use crate::redis::session::Wish;
-use crate::ring::Table;
-use crate::types::{ConnId, Instant, Now, RequestId};
-use crate::wire::client::{ClientReply, ClientRequest, Rejection};
-use crate::wire::codec::Writer;
-use crate::wire::local::{self, KeyPage, LocalRequest};
-use crate::{client, redis};
 use bytes::Bytes;
+use gtstore_cluster::access::AccessList;
+use gtstore_cluster::node::{Node, NodeMetrics};
+use gtstore_protocol::certificate::Proof;
+use gtstore_protocol::client;
+use gtstore_protocol::http::{Fault, Request, Response};
+use gtstore_protocol::machine::Machine;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Table;
 use gtstore_protocol::transport::{NetEvent, RedisEvent};
+use gtstore_protocol::types::{ConnId, Instant, Now, RequestId};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection};
+use gtstore_protocol::wire::codec::Writer;
+use gtstore_protocol::wire::local::{self, KeyPage, LocalRequest};
 use std::sync::Arc;
 
 /// Maximum interval between turns in milliseconds, and so roughly the longest stall that HTTP can fail to notice.

@@ -1,7 +1,7 @@
 //! Bytes as text and back: escapes, hex contexts, base64 in JSON.
 
-use crate::client::Context;
 use crate::types::WallMs;
+use crate::version::Context;
 use crate::wire::codec::{Reader, Writer};
 use crate::wire::{decode_context, encode_context};
 use base64::Engine;

@@ -2,8 +2,8 @@
 //! values such as addresses and sizes.
 
 use super::console::say;
-pub use super::net::{MANAGER_PORT, check_addr, with_default_port};
 use getopts::{Matches, Options};
+pub use gtstore_net::sockets::{MANAGER_PORT, check_addr, with_default_port};
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::process::ExitCode;

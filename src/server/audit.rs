@@ -5,11 +5,10 @@
 //! ```
 //! The process has one audit, as it has one log. Until [`start`], and so in an open cluster, entries are dropped.
 
-use super::clock::wall;
-use crate::limits::LOG_DRAIN_WITHIN;
-use crate::limits::audit::{AUDIT_BATCH, AUDIT_FILE_BYTES_MAX, AUDIT_PERIOD, AUDIT_QUEUE_MAX};
-use crate::types::WallMs;
+use crate::limits::{AUDIT_BATCH, AUDIT_FILE_BYTES_MAX, AUDIT_PERIOD, AUDIT_QUEUE_MAX, LOG_DRAIN_WITHIN};
 use gtstore_cluster::access::audit::{Entry, Repeats, Trail};
+use gtstore_net::clock::wall;
+use gtstore_protocol::types::WallMs;
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};

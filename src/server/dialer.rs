@@ -6,11 +6,11 @@
 //!    +---- failed ----+------ broken -----+
 //! ```
 
-use super::net::Net;
-use super::random::jittered;
-use crate::limits::REDIAL_MS;
-use crate::types::{ConnId, Instant};
-use crate::wire::hello::Hello;
+use gtstore_net::random::jittered;
+use gtstore_net::sockets::Net;
+use gtstore_protocol::limits::REDIAL_MS;
+use gtstore_protocol::types::{ConnId, Instant};
+use gtstore_protocol::wire::hello::Hello;
 use std::fmt::Display;
 
 /// Keeps one connection up.
@@ -118,8 +118,8 @@ impl Dialer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{ClusterId, Incarnation, NodeId};
-    use crate::wire::hello::Role;
+    use gtstore_protocol::types::{ClusterId, Incarnation, NodeId};
+    use gtstore_protocol::wire::hello::Role;
 
     fn hello() -> Hello {
         Hello::new(Role::Member(NodeId(0)), ClusterId(0), Incarnation(0))

@@ -43,12 +43,3 @@ pub mod settings;
 mod signals;
 pub mod storage;
 mod trash;
-
-// Former paths, from when this was one crate.
-
-use crate as shell;
-use gtstore_cluster::{node, register};
-use gtstore_engine as engine;
-use gtstore_net::{client_conns, clock, random, sockets as net, tls, whole_file};
-use gtstore_ports::{gateway, redis, report};
-use gtstore_protocol::{certificate, histogram, machine, mutant, ring, secret, text, types, version, wire};

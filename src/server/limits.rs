@@ -1,36 +1,7 @@
 //! The limits and intervals of the server processes, each with its reason.
 
-pub use gtstore_protocol::limits::PENDING_ROWS_MAX;
+use gtstore_protocol::limits::PENDING_ROWS_MAX;
 use std::time::Duration;
-
-// Former paths, from when this was one crate.
-
-#[allow(unused_imports, hidden_glob_reexports)]
-pub use gtstore_protocol::limits::*;
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod access {
-    pub(crate) use super::*;
-    pub(crate) use gtstore_protocol::limits::access::*;
-}
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod audit {
-    pub(crate) use super::*;
-}
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod certs {
-    pub(crate) use super::*;
-    pub(crate) use gtstore_protocol::limits::certs::*;
-}
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod cli {
-    pub(crate) use super::*;
-    pub(crate) use gtstore_protocol::limits::cli::*;
-}
-#[allow(unused_imports, hidden_glob_reexports)]
-pub(crate) mod tls {
-    pub(crate) use super::*;
-    pub(crate) use gtstore_protocol::limits::tls::*;
-}
 
 /// Most bytes of large values that wait for their turn on the links to forwarders. Most are shared with the cache.
 pub(crate) const HELD_RELAY_BYTES_MAX: usize = 256 << 20;

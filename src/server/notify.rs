@@ -4,7 +4,7 @@
 //! once its `/readyz` answers 200, so `systemctl restart` on one machine after another is a safe rolling restart.
 
 use super::probe;
-use crate::limits::cli::{PROBE_EVERY, PROBE_TIMEOUT};
+use gtstore_protocol::limits::cli::{PROBE_EVERY, PROBE_TIMEOUT};
 use std::ffi::OsStr;
 use std::io;
 use std::net::SocketAddr;

@@ -2,10 +2,10 @@
 //!
 //! It blocks, so the event loops never call it. `gtstore ready` and the thread that notifies systemd do.
 
-use super::net::resolve;
-use crate::limits::cli::PROBE_REPLY_BYTES_MAX;
-use crate::report::readiness::Verdict;
-use crate::text::printable;
+use crate::limits::PROBE_REPLY_BYTES_MAX;
+use gtstore_net::sockets::resolve;
+use gtstore_ports::report::readiness::Verdict;
+use gtstore_protocol::text::printable;
 use serde_json::Value;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;

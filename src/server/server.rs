@@ -11,19 +11,19 @@
 //! their sync was reported.
 
 use super::audit;
-use super::clock::Clock;
 use super::files::Files;
 use super::log_thread::LogThread;
 use super::logging;
-use super::net::{Net, NetEvent};
 use super::process;
 use super::settings::{Configured, Reloads, Values, table};
 use super::signals::StopSignals;
 use crate::console::CANNOT_LISTEN;
-use crate::engine::{DiskEvent, DiskRequest};
-use crate::histogram::Histogram;
-use crate::types::{Instant, Now, WallMs};
-use crate::wire::client::ProcessFigures;
+use gtstore_engine::{DiskEvent, DiskRequest};
+use gtstore_net::clock::Clock;
+use gtstore_net::sockets::{Net, NetEvent};
+use gtstore_protocol::histogram::Histogram;
+use gtstore_protocol::types::{Instant, Now, WallMs};
+use gtstore_protocol::wire::client::ProcessFigures;
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::Duration;

@@ -3,8 +3,8 @@
 //! SIGHUP means that the terminal has closed, unless the server has a file of settings to reload. A stop signal that
 //! was ignored at the start stays ignored: SIGHUP under `nohup`, SIGINT behind `&` in a script.
 
-use super::net::Net;
 use super::process;
+use gtstore_net::sockets::Net;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::flag;
 use signal_hook_mio::v1_0::Signals;

@@ -1,10 +1,10 @@
 //! Damaged requests, through the decoder, the sessions and the commands. `GTSTORE_DAMAGED` says how many.
 
 use crate::stage::Stage;
-use gtstore::redis::session::{Order, Wish};
-use gtstore::redis::table;
-use gtstore::sim::Rng;
-use gtstore::types::ConnId;
+use gtstore_cluster::values::table;
+use gtstore_engine::testing::Rng;
+use gtstore_ports::redis::session::{Order, Wish};
+use gtstore_protocol::types::ConnId;
 
 /// Words that commands take, at the edges of what they take. Keys are among them.
 const WORDS: &str = "a b c {a}x a b c a b c  0 1 2 3 -1 -2 0 1 2 10 100 4096 1.5 -0 01 +1 1e400 nan inf -inf +inf \

@@ -5,10 +5,11 @@
 mod damage;
 mod stage;
 
-use gtstore::limits::{FRAME_TIMEOUT, REDIS_CORK_MS, REDIS_WINDOW_KEYS};
-use gtstore::redis::run::Job;
-use gtstore::redis::session::{Order, Wish};
-use gtstore::types::ConnId;
+use gtstore_ports::limits::{REDIS_CORK_MS, REDIS_WINDOW_KEYS};
+use gtstore_ports::redis::run::Job;
+use gtstore_ports::redis::session::{Order, Wish};
+use gtstore_protocol::limits::FRAME_TIMEOUT;
+use gtstore_protocol::types::ConnId;
 use stage::{ONE, Stage, TWO};
 
 #[test]

@@ -1,14 +1,16 @@
 //! Sessions in front of a cluster that is a map, and finishes its jobs when and in the order in which a test says.
 
 use bytes::Bytes;
-use gtstore::limits::VALUE_BYTES_MAX;
-use gtstore::redis::call::Call;
-use gtstore::redis::commands::{Stored, View};
-use gtstore::redis::reply::Reply;
-use gtstore::redis::run::{Done, Job, Ticket};
-use gtstore::redis::session::{Host, Options, Order, Sessions, Wish};
-use gtstore::ring::{Durability, Member, MemberState, Slot, Table};
-use gtstore::types::{ClusterId, ConnId, DiskUuid, Instant, Key, KeyspaceId, NodeId, Now, Shard, WallMs};
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::commands::{Stored, View};
+use gtstore_cluster::values::reply::Reply;
+use gtstore_ports::redis::run::{Done, Job, Ticket};
+use gtstore_ports::redis::session::{Host, Options, Order, Sessions, Wish};
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::ring::{Durability, Member, MemberState, Slot, Table};
+use gtstore_protocol::types::{
+    ClusterId, ConnId, DiskUuid, Instant, Key, KeyspaceId, NodeId, Now, Shard, WallMs,
+};
 use std::collections::BTreeMap;
 
 pub const ONE: ConnId = ConnId(1);

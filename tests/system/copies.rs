@@ -7,7 +7,7 @@ use crate::common::preload::Preload;
 use crate::common::process::{Port, Server};
 use crate::common::wait_until;
 use gtstore::client::Store;
-use gtstore::wire::client::{ClientReply, ClientRequest};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
 use rustix::fs::{CWD, Mode, mkfifoat};
 use std::io;
 use std::net::{TcpListener, TcpStream};

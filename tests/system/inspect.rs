@@ -4,7 +4,7 @@ use crate::common::client::Client;
 use crate::common::cluster::Cluster;
 use crate::common::preload::Preload;
 use crate::common::{STORAGE, wait_until};
-use gtstore::ring::{Conflict, Durability};
+use gtstore_protocol::ring::{Conflict, Durability};
 use std::fs::File;
 use std::path::Path;
 use std::process::{Command, Output};

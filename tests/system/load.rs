@@ -6,7 +6,7 @@ use crate::common::client::Client;
 use crate::common::cluster::Cluster;
 use crate::common::process::{Port, Process};
 use crate::common::wait_until;
-use gtstore::ring::Durability;
+use gtstore_protocol::ring::Durability;
 use serde_json::Value;
 use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};

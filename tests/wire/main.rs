@@ -5,16 +5,16 @@ mod packs;
 mod samples;
 
 use bytes::Bytes;
-use gtstore::limits::PEER_BODY_BYTES_MAX;
-use gtstore::ring::{MemberState, Profile, Slot, Table};
-use gtstore::types::{DiskUuid, Epoch, Health, Incarnation, NodeId, RequestId};
-use gtstore::wire::client::{ClientReply, ClientRequest, ClusterStatus, NodeStatus};
-use gtstore::wire::codec::{DecodeError, Reader, SHARED_BYTES_MIN, Writer};
-use gtstore::wire::frame::{Decoder, Frame, FrameError, HEADER_BYTES, write_frame};
-use gtstore::wire::hello::{Opening, RefusalCause, Refused};
-use gtstore::wire::manager::{Join, ManagerToNode, NodeToManager};
-use gtstore::wire::peer::{PeerReply, PeerRequest};
-use gtstore::wire::{
+use gtstore_protocol::limits::PEER_BODY_BYTES_MAX;
+use gtstore_protocol::ring::{MemberState, Profile, Slot, Table};
+use gtstore_protocol::types::{DiskUuid, Epoch, Health, Incarnation, NodeId, RequestId};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ClusterStatus, NodeStatus};
+use gtstore_protocol::wire::codec::{DecodeError, Reader, SHARED_BYTES_MIN, Writer};
+use gtstore_protocol::wire::frame::{Decoder, Frame, FrameError, HEADER_BYTES, write_frame};
+use gtstore_protocol::wire::hello::{Opening, RefusalCause, Refused};
+use gtstore_protocol::wire::manager::{Join, ManagerToNode, NodeToManager};
+use gtstore_protocol::wire::peer::{PeerReply, PeerRequest};
+use gtstore_protocol::wire::{
     Message, Vitals, decode_context, decode_object, decode_table, encode_object, encode_table,
 };
 use proptest::prelude::*;
@@ -310,7 +310,7 @@ fn a_list_of_four_milliards_is_refused() {
     too_long(ClientReply::decode(0x25, over(|out| out.raw(&[0; 35]))).map(drop), "status rows");
     too_long(ClientReply::decode(0x26, nothing.clone()).map(drop), "dump entries");
     let table = |skip: usize| {
-        let whole = encode_table(&Table::new(gtstore::types::ClusterId(1), 1, 1));
+        let whole = encode_table(&Table::new(gtstore_protocol::types::ClusterId(1), 1, 1));
         // Of format 2, which has no checksum.
         decode_table(over(|out| {
             out.u16(2);

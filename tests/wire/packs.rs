@@ -3,10 +3,10 @@
 use crate::samples::{self, REQUEST, Sample};
 use crate::{CAP, framed, frames};
 use bytes::Bytes;
-use gtstore::types::RequestId;
-use gtstore::wire::codec::Writer;
-use gtstore::wire::frame::{Decoder, Frame, FrameError, HEADER_BYTES};
-use gtstore::wire::pack::{PACK, Packer};
+use gtstore_protocol::types::RequestId;
+use gtstore_protocol::wire::codec::Writer;
+use gtstore_protocol::wire::frame::{Decoder, Frame, FrameError, HEADER_BYTES};
+use gtstore_protocol::wire::pack::{PACK, Packer};
 use proptest::prelude::*;
 
 /// Of a connection to somebody who knows packs.

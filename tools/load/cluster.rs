@@ -2,15 +2,14 @@
 
 use crate::Failure;
 use crate::options::{Routing, Settings};
-use gtstore::ring::{KeyspaceSettings, Table};
-use gtstore::shell::net::{Net, NetEvent};
-use gtstore::shell::random;
-use gtstore::types::{ClientId, ClusterId, ConnId, Epoch, Incarnation, NodeId, RequestId};
-use gtstore::wire::Message;
-use gtstore::wire::client::{ClientReply, ClientRequest, v1};
-use gtstore::wire::decode_table;
-use gtstore::wire::frame::Frame;
-use gtstore::wire::hello::{Hello, Role};
+use gtstore_net::random;
+use gtstore_net::sockets::{Net, NetEvent};
+use gtstore_protocol::ring::{KeyspaceSettings, Table};
+use gtstore_protocol::types::{ClientId, ClusterId, ConnId, Epoch, Incarnation, NodeId, RequestId};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, v1};
+use gtstore_protocol::wire::frame::Frame;
+use gtstore_protocol::wire::hello::{Hello, Role};
+use gtstore_protocol::wire::{Message, decode_table};
 use std::time::{Duration, Instant};
 
 /// How long each address may take to answer.

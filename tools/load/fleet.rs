@@ -7,11 +7,11 @@
 //! ```
 
 use crate::options::Routing;
-use gtstore::limits::REDIAL_MS;
-use gtstore::shell::net::Net;
-use gtstore::shell::random;
-use gtstore::types::{ClientId, ClusterId, ConnId, Incarnation, Instant, NodeId};
-use gtstore::wire::hello::{Hello, Role};
+use gtstore_net::random;
+use gtstore_net::sockets::Net;
+use gtstore_protocol::limits::REDIAL_MS;
+use gtstore_protocol::types::{ClientId, ClusterId, ConnId, Incarnation, Instant, NodeId};
+use gtstore_protocol::wire::hello::{Hello, Role};
 use std::io;
 
 /// All connections.

@@ -18,9 +18,9 @@ mod report;
 mod stats;
 mod workload;
 
-use gtstore::shell::console::say;
-use gtstore::shell::net::Net;
-use gtstore::shell::{args, process};
+use gtstore_net::sockets::Net;
+use gtstore_server::console::say;
+use gtstore_server::{args, process};
 use load::{Ending, Load, Stretch};
 use options::{Output, Settings, Until};
 use report::Outcome;

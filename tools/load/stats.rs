@@ -1,8 +1,8 @@
 //! Statistics of a load: operation counts, latencies and errors.
 
 use crate::workload::OpKind;
-use gtstore::types::Instant;
-use gtstore::wire::client::Rejection;
+use gtstore_protocol::types::Instant;
+use gtstore_protocol::wire::client::Rejection;
 use hdrhistogram::Histogram;
 
 /// The histograms' upper bound in microseconds, above the longest timeout.

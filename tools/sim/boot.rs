@@ -3,16 +3,17 @@
 use super::process::{ProcId, Process, Running};
 use super::swarm::Tuning;
 use super::world::{MANAGER, World};
-use crate::client::{self, Client, Routing};
-use crate::engine::LogWriter;
-use crate::limits::{COMPARE_EVERY_MS, REPLICAS_DEFAULT};
-use crate::manager::{self, Manager};
-use crate::mutant::Planted;
-use crate::node::{self, Node};
-use crate::ring::MemberState;
-use crate::types::{ClientId, NodeId};
-use crate::version::new_cluster_id;
+use gtstore_cluster::limits::REPLICAS_DEFAULT;
+use gtstore_cluster::manager::{self, Manager};
+use gtstore_cluster::node::{self, Node};
+use gtstore_engine::LogWriter;
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::client::{self, Client, Routing};
+use gtstore_protocol::limits::COMPARE_EVERY_MS;
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::MemberState;
+use gtstore_protocol::types::{ClientId, NodeId};
+use gtstore_protocol::version::new_cluster_id;
 
 /// Time limit for a cluster to form.
 const FORM_US: u64 = 60_000_000;

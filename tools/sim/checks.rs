@@ -4,7 +4,7 @@ use super::clocks::Clocks;
 use super::swarm::Space;
 use super::workload::{Asked, History, Op, Told, key_bytes};
 use super::world::Seen;
-use crate::types::{Dot, Key, KeyspaceId};
+use gtstore_protocol::types::{Dot, Key, KeyspaceId};
 use std::collections::BTreeMap;
 
 /// Upper bound on the lifetime of a write attempt, however it is delayed.

@@ -11,17 +11,19 @@
 //!
 //! Each snapshot is also opened with its newest segment deleted. Either these properties hold or the loss is detected.
 
-use crate::engine::{
-    DiskEvent, DiskRequest, Engine, EngineSettings, Fetched, FileName, Loaded, LogWriter, ReadDone,
-    ReadFault, ReadRequest, Storage, Ticket, index_file,
-};
-use crate::mutant::Planted;
-use crate::ring::Durability;
-use crate::types::{Actor, Dot, Incarnation, Instant, Key, KeyspaceId, NodeId, Now, SectorId, Stamp, WallMs};
-use crate::version::{Content, Context, Object, Replaces, Sibling, VersionVector};
 use bytes::Bytes;
 use gtstore_engine::testing::Rng;
 use gtstore_engine::testing::SimDisk;
+use gtstore_engine::{
+    DiskEvent, DiskRequest, Engine, EngineSettings, Fetched, FileName, Loaded, LogWriter, ReadDone,
+    ReadFault, ReadRequest, Storage, Ticket, index_file,
+};
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{
+    Actor, Dot, Incarnation, Instant, Key, KeyspaceId, NodeId, Now, SectorId, Stamp, WallMs,
+};
+use gtstore_protocol::version::{Content, Context, Object, Replaces, Sibling, VersionVector};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
@@ -630,7 +632,7 @@ fn read_whole(
 fn carry_out(disk: &mut impl Storage, request: &ReadRequest) -> ReadDone {
     match request {
         ReadRequest::Value(stretch) | ReadRequest::Scan(stretch) | ReadRequest::Scrub(stretch) => {
-            let found = crate::engine::read_stretch(disk, stretch);
+            let found = gtstore_engine::read_stretch(disk, stretch);
             ReadDone { id: stretch.id, result: found }
         }
         ReadRequest::Index { id, segment, end } => {

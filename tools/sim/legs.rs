@@ -5,8 +5,8 @@
 //! anew for every message. A message of the cluster is one of the four *legs* of the paper, by its
 //! kind.
 
-use crate::wire::peer::{ABSENT, CONFIRM, CONFIRMED, HELD, READ, SAME, STORE, STORED};
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::wire::peer::{ABSENT, CONFIRM, CONFIRMED, HELD, READ, SAME, STORE, STORED};
 
 /// One hop of a request between two nodes: W, A, R or S in the paper.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -54,14 +54,6 @@ mod weather;
 mod workload;
 mod world;
 
-// Former paths, from when this was one crate.
-
-use crate as sim;
-use gtstore_cluster::{limits, manager, node, register};
-use gtstore_engine as engine;
-pub use gtstore_engine::testing::{DiskCall, Replay, Rng, SimDisk};
-use gtstore_protocol::{client, machine, mutant, ring, types, version, wire};
-
 pub use crash::{CrashReport, CrashSettings, FlipReport, crash_sweep, flip_sweep};
 pub use redis::{RedisReport, run_redis};
 pub use rights::run_rights;

@@ -2,7 +2,7 @@
 
 use super::process::{ProcId, Running};
 use super::world::{Harm, Outside, Snapshot, World};
-use crate::node::io::Input;
+use gtstore_cluster::node::io::Input;
 use gtstore_engine::testing::Rng;
 
 /// How long a process is down, in microseconds.
@@ -75,7 +75,7 @@ impl World {
             let _ = node.doubt_unsynced(&mut process.disk);
         }
         process.has_dropped = process.disk.drop_unwritten();
-        self.seen.note_loss(self.now_us, proc, crate::ring::Durability::Os);
+        self.seen.note_loss(self.now_us, proc, gtstore_protocol::ring::Durability::Os);
         let mut rng = Rng::new(self.rng.any());
         self.away(&mut rng, proc);
     }

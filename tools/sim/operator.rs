@@ -8,11 +8,11 @@
 
 use super::process::{ProcId, Running};
 use super::world::{Deed, MANAGER, Outside, World};
-use crate::limits::REPORT_STALE_MS;
-use crate::ring::{Change, MemberState, Slot, Table};
-use crate::types::{NodeId, SectorId};
-use crate::wire::client::ClusterCommand;
+use gtstore_cluster::limits::REPORT_STALE_MS;
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::ring::{Change, MemberState, Slot, Table};
+use gtstore_protocol::types::{NodeId, SectorId};
+use gtstore_protocol::wire::client::ClusterCommand;
 
 /// Delay between staging and applying a plan.
 const LOOK_US: (u64, u64) = (100_000, 1_500_000);

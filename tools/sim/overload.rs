@@ -11,10 +11,10 @@ use super::climate::Climate;
 use super::process::ProcId;
 use super::swarm::Tuning;
 use super::world::{MANAGER, Outside, World};
-use crate::client::{self, Call, CallId, Item};
-use crate::mutant::Planted;
 use bytes::Bytes;
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::client::{self, Call, CallId, Item};
+use gtstore_protocol::mutant::Planted;
 use std::collections::BTreeMap;
 
 const NODES: u8 = 3;

@@ -1,13 +1,13 @@
 //! One simulated process: its machine, its disk and log thread, its links and its clocks.
 
-use crate::client::Client;
-use crate::engine::{DiskRequest, LogWriter};
-use crate::manager::Manager;
-use crate::node::Node;
-use crate::node::io::Lane;
-use crate::types::{Instant, NodeId, Now, WallMs};
 use crate::world::ListFile;
+use gtstore_cluster::manager::Manager;
+use gtstore_cluster::node::Node;
+use gtstore_cluster::node::io::Lane;
 use gtstore_engine::testing::SimDisk;
+use gtstore_engine::{DiskRequest, LogWriter};
+use gtstore_protocol::client::Client;
+use gtstore_protocol::types::{Instant, NodeId, Now, WallMs};
 use std::collections::{BTreeMap, VecDeque};
 
 /// A process, by its index.

@@ -13,14 +13,14 @@ use super::climate::Climate;
 use super::process::{ProcId, Running, Traffic};
 use super::swarm::Tuning;
 use super::world::{MANAGER, Outside, World};
-use crate::client::{self, Call, CallId, Client, Item, Routing};
-use crate::limits::REPORT_STALE_MS;
-use crate::mutant::Planted;
-use crate::ring::{Change, Slot, Table};
-use crate::types::{ClientId, Health, KeyspaceId, NodeId, SectorId};
-use crate::wire::client::ClusterCommand;
 use bytes::Bytes;
+use gtstore_cluster::limits::REPORT_STALE_MS;
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::client::{self, Call, CallId, Client, Item, Routing};
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::{Change, Slot, Table};
+use gtstore_protocol::types::{ClientId, Health, KeyspaceId, NodeId, SectorId};
+use gtstore_protocol::wire::client::ClusterCommand;
 
 /// Copies of each key.
 const N: u8 = 3;
@@ -286,7 +286,7 @@ impl Scale {
     /// Whether every node sees every member as up and on the current table.
     fn know_each_other(&self, table: &Table) -> bool {
         let members: Vec<NodeId> = table.present().map(|(node, _)| node).collect();
-        let is_known = |(_, node): (ProcId, &crate::node::Node)| {
+        let is_known = |(_, node): (ProcId, &gtstore_cluster::node::Node)| {
             members.iter().all(|&other| node.hears_of(other) == (Health::Up, table.epoch))
         };
         self.world.nodes().all(is_known)

@@ -1,7 +1,7 @@
 //! Swarm testing: each seed draws its own node and workload settings, which finds bugs that fixed settings hide.
 
-use crate::ring::{Conflict, Durability, KeyspaceSettings};
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::ring::{Conflict, Durability, KeyspaceSettings};
 
 /// The nodes' size limits and maintenance intervals.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

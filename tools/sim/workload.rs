@@ -2,11 +2,11 @@
 
 use super::process::ProcId;
 use super::swarm::{Mix, Space};
-use crate::client::{Answer, Call, CallId, ErrorKind, Input, Item, Outcome};
-use crate::types::{Dot, KeyspaceId, OpId};
-use crate::version::{Context, VersionVector, key_mark, new_cluster_id};
 use bytes::Bytes;
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::client::{Answer, Call, CallId, ErrorKind, Input, Item, Outcome};
+use gtstore_protocol::types::{Dot, KeyspaceId, OpId};
+use gtstore_protocol::version::{Context, VersionVector, key_mark, new_cluster_id};
 use std::collections::BTreeMap;
 
 /// A call's request.

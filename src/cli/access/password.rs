@@ -1,13 +1,14 @@
 //! Reads a new password and hashes it. Only the hash leaves this process.
 
 use super::random_bits;
-use crate::cli::exit::{Exit, Failure};
-use crate::cli::options::PasswordSource;
-use crate::cli::terminal;
-use crate::limits::access::{PASSWORD_BYTES_MAX, PASSWORD_CHARS_MIN, PASSWORD_COST};
-use crate::secret::Secret;
-use crate::shell::console::say;
+use crate::exit::{Exit, Failure};
+use crate::limits::PASSWORD_CHARS_MIN;
+use crate::options::PasswordSource;
+use crate::terminal;
 use gtstore_cluster::access::PasswordHash;
+use gtstore_protocol::limits::access::{PASSWORD_BYTES_MAX, PASSWORD_COST};
+use gtstore_protocol::secret::Secret;
+use gtstore_server::console::say;
 use std::io::{self, IsTerminal};
 
 /// The hash of a new password; `None` if there is no terminal to ask at, or nothing was typed after `prompt`.

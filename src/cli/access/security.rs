@@ -2,20 +2,20 @@
 
 use super::unready::Clients;
 use super::{change, standing};
-use crate::cli::ask::{ask_members, ask_one, ask_status};
-use crate::cli::exit::{CommandResult, Failure};
-use crate::cli::options::Format;
-use crate::cli::output::{cell, object, print_json, print_rows};
-use crate::cli::terminal;
-use crate::client::{Store, Target};
-use crate::limits::access::CLIENT_SEEN_LATELY_MS;
-use crate::report::survey::{self, Replies, answered};
-use crate::shell::console::say;
-use crate::text::human_span;
-use crate::types::NodeId;
+use crate::ask::{ask_members, ask_one, ask_status};
+use crate::exit::{CommandResult, Failure};
+use crate::options::Format;
+use crate::output::{cell, object, print_json, print_rows};
+use crate::terminal;
+use gtstore_client::{Store, Target};
 use gtstore_cluster::access::Mode;
 use gtstore_cluster::access::admin::{Change, Link, Posture, Standing};
 use gtstore_cluster::access::lately::Unready;
+use gtstore_ports::report::survey::{self, Replies, answered};
+use gtstore_protocol::limits::access::CLIENT_SEEN_LATELY_MS;
+use gtstore_protocol::text::human_span;
+use gtstore_protocol::types::NodeId;
+use gtstore_server::console::say;
 use serde_json::Value;
 use std::io::Write;
 

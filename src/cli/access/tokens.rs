@@ -2,14 +2,14 @@
 
 use super::users::{caller, own_name};
 use super::{ask, change, random_bits, unexpected};
-use crate::cli::exit::CommandResult;
-use crate::cli::options::Format;
-use crate::cli::output::{object, print_json, print_rows};
-use crate::client::{Store, Target};
-use crate::shell::console::say;
-use crate::text::{human_span, utc};
+use crate::exit::CommandResult;
+use crate::options::Format;
+use crate::output::{object, print_json, print_rows};
+use gtstore_client::{Store, Target};
 use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Change, TokenInfo};
 use gtstore_cluster::access::{Digest, Token};
+use gtstore_protocol::text::{human_span, utc};
+use gtstore_server::console::say;
 use serde_json::Value;
 use std::io::Write;
 

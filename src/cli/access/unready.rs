@@ -1,16 +1,17 @@
 //! The clients that `security close` would cut off: asks the servers for them, and puts them into words.
 
-use crate::cli::ask::ask_status;
-use crate::cli::exit::Failure;
-use crate::cli::interrupt;
-use crate::cli::output::object;
-use crate::client::{Answer, Call, Store, Target};
-use crate::limits::access::{CLIENT_QUIET_MS, CLIENT_SEEN_LATELY_MS};
-use crate::shell::console::say;
-use crate::text::{escaped, human_span};
-use crate::types::NodeId;
+use crate::ask::ask_status;
+use crate::exit::Failure;
+use crate::interrupt;
+use crate::limits::CLIENT_QUIET_MS;
+use crate::output::object;
+use gtstore_client::{Answer, Call, Store, Target};
 use gtstore_cluster::access::admin::{AccessReply, AccessRequest};
 use gtstore_cluster::access::lately::Unready;
+use gtstore_protocol::limits::access::CLIENT_SEEN_LATELY_MS;
+use gtstore_protocol::text::{escaped, human_span};
+use gtstore_protocol::types::NodeId;
+use gtstore_server::console::say;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

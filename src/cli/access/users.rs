@@ -2,13 +2,13 @@
 
 use super::password::new_hash;
 use super::{ask, change, random_bits, unexpected};
-use crate::cli::exit::{CommandResult, Failure};
-use crate::cli::options::{Format, PasswordSource};
-use crate::cli::output::{cell, object, plain, print_json, print_rows};
-use crate::client::{Store, Target};
-use crate::text::human_bytes;
+use crate::exit::{CommandResult, Failure};
+use crate::options::{Format, PasswordSource};
+use crate::output::{cell, object, plain, print_json, print_rows};
+use gtstore_client::{Store, Target};
 use gtstore_cluster::access::admin::{AccessReply, AccessRequest, CallerInfo, Change, UserEdit, UserInfo};
 use gtstore_cluster::access::{Rights, User};
+use gtstore_protocol::text::human_bytes;
 use serde_json::{Map, Value};
 use std::io::Write;
 

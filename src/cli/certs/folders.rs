@@ -1,18 +1,18 @@
 //! `certs init`, `join`, `renew DIR` and `show`: the commands about a folder on this machine.
 
 use super::{date, failed, kind};
-use crate::certificate::Certificate;
-use crate::cli::exit::{CommandResult, Failure, warn};
-use crate::cli::options::{Format, Globals};
-use crate::cli::output::{object, plain, print_json};
-use crate::cli::terminal;
-use crate::shell::certs::{self, ADMIN_FOLDER, AUTHORITY_KEY_FILE, INVITATION_VARIABLE};
-use crate::shell::config;
-use crate::shell::console::say;
-use crate::text::escaped;
+use crate::exit::{CommandResult, Failure, warn};
+use crate::options::{Format, Globals};
+use crate::output::{object, plain, print_json};
+use crate::terminal;
 use gtstore_cluster::access::certs::Invitation;
 use gtstore_cluster::access::names::is_loopback;
 use gtstore_net::tls::{CA_FILE, CERT_FILE, locate};
+use gtstore_protocol::certificate::Certificate;
+use gtstore_protocol::text::escaped;
+use gtstore_server::certs::{self, ADMIN_FOLDER, AUTHORITY_KEY_FILE, INVITATION_VARIABLE};
+use gtstore_server::config;
+use gtstore_server::console::say;
 use serde_json::Value;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};

@@ -6,8 +6,8 @@ pub(super) mod records;
 pub(super) use records::new_invitation;
 
 use super::exit::{Exit, Failure};
-use crate::text::utc;
-use crate::types::WallMs;
+use gtstore_protocol::text::utc;
+use gtstore_protocol::types::WallMs;
 
 fn failed(text: impl Into<String>) -> Failure {
     Failure::new(Exit::Error, text)

@@ -1,18 +1,18 @@
 //! `dump`: the whole table, or the keys that one node holds.
 
-use crate::cli::ask::{ask_names, ask_status, ask_table, dump_page, is_down, roll_call, settings_in};
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::options::{Format, Globals, Named};
-use crate::cli::output::{object, print_json, print_rows};
-use crate::client::{Store, Target};
-use crate::report::names::Names;
-use crate::report::ranges::{range, shortened};
-use crate::report::standing::{self};
-use crate::report::survey::Roster;
-use crate::ring::{Slot, Table};
-use crate::text::{escaped, json_bytes};
-use crate::types::SectorId;
-use crate::wire::client::DumpEntry;
+use crate::ask::{ask_names, ask_status, ask_table, dump_page, is_down, roll_call, settings_in};
+use crate::exit::{CommandResult, Exit, Failure};
+use crate::options::{Format, Globals, Named};
+use crate::output::{object, print_json, print_rows};
+use gtstore_client::{Store, Target};
+use gtstore_ports::report::names::Names;
+use gtstore_ports::report::ranges::{range, shortened};
+use gtstore_ports::report::standing;
+use gtstore_ports::report::survey::Roster;
+use gtstore_protocol::ring::{Slot, Table};
+use gtstore_protocol::text::{escaped, json_bytes};
+use gtstore_protocol::types::SectorId;
+use gtstore_protocol::wire::client::DumpEntry;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -161,8 +161,11 @@ fn print_dump_entry(out: &mut dyn Write, format: Format, entry: &DumpEntry) -> C
     match format {
         Format::Json => {
             let sibling = |(dot, stamp, length): &_| -> Value {
-                let (dot, stamp, length): (&crate::types::Dot, &crate::types::Stamp, &Option<u32>) =
-                    (dot, stamp, length);
+                let (dot, stamp, length): (
+                    &gtstore_protocol::types::Dot,
+                    &gtstore_protocol::types::Stamp,
+                    &Option<u32>,
+                ) = (dot, stamp, length);
                 object([
                     ("dot", dot.to_string().into()),
                     ("wall_ms", stamp.wall().0.into()),

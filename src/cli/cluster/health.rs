@@ -1,18 +1,19 @@
 //! `health`: lists the cluster's problems.
 //!
-//! Asks every node, since their views may differ. [`diagnosis`](crate::report::diagnosis) interprets the replies.
+//! Asks every node, since their views may differ. [`diagnosis`](gtstore_ports::report::diagnosis) interprets the
+//! replies.
 
-use crate::cli::ask::{ask_one, ask_status, ask_table, call_nodes};
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::interrupt;
-use crate::cli::options::{Format, Globals};
-use crate::cli::output::{object, plain, print_json};
-use crate::cli::screen::{CLEAR, Screen, Style};
-use crate::client::{Store, Target};
-use crate::report::checkup::{Checkup, State};
-use crate::report::rounds::{self, FromManager, Listing, Step};
-use crate::report::survey::{self, REPLY_TIMEOUT_MS, Survey};
-use crate::wire::client::{ClusterStatus, ProcessFigures};
+use crate::ask::{ask_one, ask_status, ask_table, call_nodes};
+use crate::exit::{CommandResult, Exit, Failure};
+use crate::interrupt;
+use crate::options::{Format, Globals};
+use crate::output::{object, plain, print_json};
+use crate::screen::{CLEAR, Screen, Style};
+use gtstore_client::{Store, Target};
+use gtstore_ports::report::checkup::{Checkup, State};
+use gtstore_ports::report::rounds::{self, FromManager, Listing, Step};
+use gtstore_ports::report::survey::{self, REPLY_TIMEOUT_MS, Survey};
+use gtstore_protocol::wire::client::{ClusterStatus, ProcessFigures};
 use serde_json::Value;
 use std::io::Write;
 use std::time::{Duration, Instant};

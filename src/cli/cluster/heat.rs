@@ -1,15 +1,15 @@
 //! `ring --heat`: the load and the owners of each sector. Also measures the load for `cluster plan --balance load`.
 
-use crate::cli::ask::{ask_members, ask_status, ask_table};
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::options::{Format, Globals};
-use crate::cli::output::{object, plain, print_json, table};
-use crate::client::Store;
-use crate::report::heat::{Heat, per_second};
-use crate::report::survey::{self, all_silent};
-use crate::ring::{Slot, Table};
-use crate::types::{NodeId, SectorId};
-use crate::wire::client::SectorLoad;
+use crate::ask::{ask_members, ask_status, ask_table};
+use crate::exit::{CommandResult, Exit, Failure};
+use crate::options::{Format, Globals};
+use crate::output::{object, plain, print_json, table};
+use gtstore_client::Store;
+use gtstore_ports::report::heat::{Heat, per_second};
+use gtstore_ports::report::survey::{self, all_silent};
+use gtstore_protocol::ring::{Slot, Table};
+use gtstore_protocol::types::{NodeId, SectorId};
+use gtstore_protocol::wire::client::SectorLoad;
 use serde_json::Value;
 use std::io::Write;
 
@@ -107,8 +107,8 @@ fn json(heat: &Heat, table: &Table) -> serde_json::Map<String, Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ring::Sector;
-    use crate::types::{ClusterId, Epoch};
+    use gtstore_protocol::ring::Sector;
+    use gtstore_protocol::types::{ClusterId, Epoch};
 
     fn heat() -> Heat {
         let load = |sector, operations| SectorLoad { sector: SectorId(sector), operations };

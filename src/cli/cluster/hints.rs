@@ -1,16 +1,16 @@
 //! `hints`: the writes that nodes hold for unreachable owners.
 
-use crate::cli::ask::{ask_labels, ask_members, ask_status, warn_silent};
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::interrupt;
-use crate::cli::options::{Format, Globals};
-use crate::cli::output::{print_json, print_rows};
-use crate::client::Store;
-use crate::report::json::json_hints;
-use crate::report::survey::{self, all_silent};
-use crate::text::human_bytes;
-use crate::types::NodeId;
-use crate::wire::client::HintStatus;
+use crate::ask::{ask_labels, ask_members, ask_status, warn_silent};
+use crate::exit::{CommandResult, Exit, Failure};
+use crate::interrupt;
+use crate::options::{Format, Globals};
+use crate::output::{print_json, print_rows};
+use gtstore_client::Store;
+use gtstore_ports::report::json::json_hints;
+use gtstore_ports::report::survey::{self, all_silent};
+use gtstore_protocol::text::human_bytes;
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::client::HintStatus;
 use std::io::Write;
 
 /// `hints`.

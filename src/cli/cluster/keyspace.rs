@@ -3,16 +3,16 @@
 //! A change begins with the manager's table. So a missing manager is noticed before anything is requested, and the
 //! refusals here can name options.
 
-use crate::cli::ask::{ask_table, ask_table_of};
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::options::{Format, Globals};
-use crate::cli::output::{print_json, print_rows};
-use crate::cli::{suggest, terminal};
-use crate::client::{KeyspaceInfo, Store, Target};
-use crate::report::json::json_keyspace;
-use crate::ring::{Edit, Keyspace, KeyspaceSettings, NameError, SettingsChoice, Table};
-use crate::types::KeyspaceId;
+use crate::ask::{ask_table, ask_table_of};
+use crate::exit::{CommandResult, Exit, Failure};
+use crate::options::{Format, Globals};
+use crate::output::{print_json, print_rows};
+use crate::{suggest, terminal};
+use gtstore_client::{KeyspaceInfo, Store, Target};
+use gtstore_ports::report::json::json_keyspace;
 use gtstore_protocol::client::keyspaces::KeyspaceCall;
+use gtstore_protocol::ring::{Edit, Keyspace, KeyspaceSettings, NameError, SettingsChoice, Table};
+use gtstore_protocol::types::KeyspaceId;
 use serde_json::Value;
 use std::io::Write;
 

@@ -6,19 +6,19 @@
 use super::heat;
 use super::plan::{Outlook, print};
 use super::replace::{answering, certificate_note, confirm_loss, evicted_by, losses};
-use crate::cli::ask::{ask_certain_names, ask_names, ask_table_of};
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::interrupt;
-use crate::cli::options::{Balance, Format, Globals, Named, Typed};
-use crate::client::{ErrorKind, Store, Target};
-use crate::report::names::Names;
-use crate::report::survey::Replies;
-use crate::ring::change::{enact, stage};
-use crate::ring::{Change, ChangeError, Slot, Table};
-use crate::shell::console::say;
-use crate::types::{Epoch, NodeId};
-use crate::wire::client::{ClientReply, ClientRequest, ClusterCommand, ClusterPlan, Objection};
+use crate::ask::{ask_certain_names, ask_names, ask_table_of};
+use crate::exit::{CommandResult, Exit, Failure};
+use crate::interrupt;
+use crate::options::{Balance, Format, Globals, Named, Typed};
 use gtstore_client::store::unexpected;
+use gtstore_client::{ErrorKind, Store, Target};
+use gtstore_ports::report::names::Names;
+use gtstore_ports::report::survey::Replies;
+use gtstore_protocol::ring::change::{enact, stage};
+use gtstore_protocol::ring::{Change, ChangeError, Slot, Table};
+use gtstore_protocol::types::{Epoch, NodeId};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ClusterCommand, ClusterPlan, Objection};
+use gtstore_server::console::say;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::time::{Duration, Instant};
@@ -325,8 +325,8 @@ fn called_off(before: &Table, after: &Table) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ring::{Member, MemberState};
-    use crate::types::{ClusterId, DiskUuid, SectorId};
+    use gtstore_protocol::ring::{Member, MemberState};
+    use gtstore_protocol::types::{ClusterId, DiskUuid, SectorId};
 
     fn table(nodes: &[(u32, &str, MemberState)]) -> Table {
         let mut table = Table::new(ClusterId(1), 2, 8);
@@ -334,7 +334,7 @@ mod tests {
             let (addr, zone, disk_uuid) = (addr.to_owned(), String::new(), DiskUuid(u128::from(id)));
             table.members.insert(NodeId(id), Member { addr, disk_uuid, zone, weight: 100, state });
         }
-        for (id, slots) in crate::ring::plan(&table).changes {
+        for (id, slots) in gtstore_protocol::ring::plan(&table).changes {
             table.sectors[usize::from(id.0)].slots = slots;
         }
         table

@@ -1,14 +1,14 @@
 //! Prints the staged membership changes and their effect.
 
-use crate::cli::exit::CommandResult;
-use crate::cli::options::Format;
-use crate::cli::output::{object, plain, print_json, table};
-use crate::report::names::Names;
-use crate::report::standing::word;
-use crate::ring::{Change, ChangeError, MemberState};
-use crate::text::{human_bytes, human_span};
-use crate::types::NodeId;
-use crate::wire::client::{ClusterPlan, PlanRow};
+use crate::exit::CommandResult;
+use crate::options::Format;
+use crate::output::{object, plain, print_json, table};
+use gtstore_ports::report::names::Names;
+use gtstore_ports::report::standing::word;
+use gtstore_protocol::ring::{Change, ChangeError, MemberState};
+use gtstore_protocol::text::{human_bytes, human_span};
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::client::{ClusterPlan, PlanRow};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -250,7 +250,7 @@ fn copies_move(moves: u32) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{Epoch, SectorId};
+    use gtstore_protocol::types::{Epoch, SectorId};
 
     fn outlook() -> Outlook {
         let states =

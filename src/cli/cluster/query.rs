@@ -1,15 +1,15 @@
 //! `query`: the sectors that each node owns, and those that are moving.
 
-use crate::cli::ask::{ask_labels, ask_table};
-use crate::cli::exit::CommandResult;
-use crate::cli::options::{Format, Globals};
-use crate::cli::output::{object, plain, print_json, table};
-use crate::client::Store;
-use crate::report::names::Names;
-use crate::report::ranges::{Owned, Range, json_ranges, range, shortened};
-use crate::report::standing::word;
-use crate::ring::Table;
-use crate::types::NodeId;
+use crate::ask::{ask_labels, ask_table};
+use crate::exit::CommandResult;
+use crate::options::{Format, Globals};
+use crate::output::{object, plain, print_json, table};
+use gtstore_client::Store;
+use gtstore_ports::report::names::Names;
+use gtstore_ports::report::ranges::{Owned, Range, json_ranges, range, shortened};
+use gtstore_ports::report::standing::word;
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::NodeId;
 use serde_json::{Map, Value};
 use std::io::Write;
 
@@ -92,8 +92,8 @@ fn json(table: &Table, owned: &Owned) -> Map<String, Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ring::{Member, MemberState, Sector, Slot};
-    use crate::types::{ClusterId, DiskUuid, Epoch};
+    use gtstore_protocol::ring::{Member, MemberState, Sector, Slot};
+    use gtstore_protocol::types::{ClusterId, DiskUuid, Epoch};
 
     #[test]
     fn a_node_owns_ranges_until_what_moves_has_arrived() {

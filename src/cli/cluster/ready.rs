@@ -1,13 +1,13 @@
 //! `ready`: whether one server should be sent requests. It is the health check of the container image.
 
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::interrupt;
-use crate::cli::options::{Format, Ready};
-use crate::cli::output::print_json;
-use crate::limits::cli::{PROBE_EVERY, PROBE_TIMEOUT};
-use crate::report::json::object;
-use crate::report::readiness::Verdict;
-use crate::shell::probe;
+use crate::exit::{CommandResult, Exit, Failure};
+use crate::interrupt;
+use crate::options::{Format, Ready};
+use crate::output::print_json;
+use gtstore_ports::report::json::object;
+use gtstore_ports::report::readiness::Verdict;
+use gtstore_protocol::limits::cli::{PROBE_EVERY, PROBE_TIMEOUT};
+use gtstore_server::probe;
 use std::io::{ErrorKind, Write};
 use std::time::{Duration, Instant};
 

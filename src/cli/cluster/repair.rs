@@ -1,16 +1,16 @@
 //! `repair`: has every node compare its copies with the other owners now, and waits for that.
 
-use crate::cli::ask::{ask_each, ask_labels, ask_status, roll_call, warn_silent};
-use crate::cli::exit::{CommandResult, Exit, Failure, warn};
-use crate::cli::interrupt;
-use crate::cli::options::{Format, Globals, Repair};
-use crate::cli::output::{object, print_json, print_rows};
-use crate::cli::progress::Progress;
-use crate::client::Store;
-use crate::report::json::json_silent;
-use crate::report::survey::{self, Replies, Roster, all_silent};
-use crate::types::{NodeId, SectorId};
-use crate::wire::client::{ClusterStatus, RepairStatus};
+use crate::ask::{ask_each, ask_labels, ask_status, roll_call, warn_silent};
+use crate::exit::{CommandResult, Exit, Failure, warn};
+use crate::interrupt;
+use crate::options::{Format, Globals, Repair};
+use crate::output::{object, print_json, print_rows};
+use crate::progress::Progress;
+use gtstore_client::Store;
+use gtstore_ports::report::json::json_silent;
+use gtstore_ports::report::survey::{self, Replies, Roster, all_silent};
+use gtstore_protocol::types::{NodeId, SectorId};
+use gtstore_protocol::wire::client::{ClusterStatus, RepairStatus};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::io::Write;

@@ -1,14 +1,14 @@
 //! What the command line does around an eviction: it checks that the node is silent, asks before last copies are lost,
 //! and names the certificate that is left.
 
-use crate::cli::ask::{ask_each, ask_names, ask_one};
-use crate::cli::exit::CommandResult;
-use crate::cli::terminal;
-use crate::client::{Store, Target};
-use crate::report::survey::{self, Replies, Roster, answered};
-use crate::ring::{Change, Table};
-use crate::types::{NodeId, SectorId};
-use crate::wire::SelfReport;
+use crate::ask::{ask_each, ask_names, ask_one};
+use crate::exit::CommandResult;
+use crate::terminal;
+use gtstore_client::{Store, Target};
+use gtstore_ports::report::survey::{self, Replies, Roster, answered};
+use gtstore_protocol::ring::{Change, Table};
+use gtstore_protocol::types::{NodeId, SectorId};
+use gtstore_protocol::wire::SelfReport;
 use std::collections::BTreeSet;
 
 /// The nodes that these changes evict.
@@ -102,9 +102,9 @@ pub(super) fn losses(table: &Table, dead: &BTreeSet<NodeId>, reports: &Replies<S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ring::{Keyspace, KeyspaceSettings, Slot};
-    use crate::types::{ClusterId, KeyspaceId};
-    use crate::wire::Condition;
+    use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Slot};
+    use gtstore_protocol::types::{ClusterId, KeyspaceId};
+    use gtstore_protocol::wire::Condition;
 
     #[test]
     fn keys_are_lost_where_the_other_copies_are_none_or_damaged() {

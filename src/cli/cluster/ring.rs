@@ -1,23 +1,23 @@
 //! `ring` and `owners`: how sectors and keys are spread over the nodes.
 
 use super::plan::WEIGHT_USUAL;
-use crate::cli::ask::{ask_labels, ask_status, ask_table};
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::options::{Format, Globals};
-use crate::cli::output::{cell, object, print_json, print_rows};
-use crate::cli::progress::bar;
-use crate::cli::screen::Screen;
-use crate::cli::suggest;
-use crate::client::Store;
-use crate::report::diagnosis::diagnose_damage;
-use crate::report::finding::explain;
-use crate::report::json::{json_owners, json_shares, share};
-use crate::report::standing::state_letters;
-use crate::report::status::Known;
-use crate::ring::{Slot, hash_slot};
-use crate::text::quoted;
-use crate::types::NodeId;
-use crate::wire::client::NodeStatus;
+use crate::ask::{ask_labels, ask_status, ask_table};
+use crate::exit::{CommandResult, Exit, Failure};
+use crate::options::{Format, Globals};
+use crate::output::{cell, object, print_json, print_rows};
+use crate::progress::bar;
+use crate::screen::Screen;
+use crate::suggest;
+use gtstore_client::Store;
+use gtstore_ports::report::diagnosis::diagnose_damage;
+use gtstore_ports::report::finding::explain;
+use gtstore_ports::report::json::{json_owners, json_shares, share};
+use gtstore_ports::report::standing::state_letters;
+use gtstore_ports::report::status::Known;
+use gtstore_protocol::ring::{Slot, hash_slot};
+use gtstore_protocol::text::quoted;
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::client::NodeStatus;
 use std::collections::BTreeMap;
 use std::io::Write;
 

@@ -1,23 +1,23 @@
 //! `status`: the verdict of `health`, and one row per node.
 
 use super::health::{ask, coloured};
-use crate::cli::ask::{ask_each, ask_one};
-use crate::cli::exit::CommandResult;
-use crate::cli::options::{Format, Globals};
-use crate::cli::output::{cell, print_json, print_rows, table_sparing};
-use crate::client::{Store, Target};
-use crate::report::checkup::Checkup;
-use crate::report::diagnosis::manager_clock_offset_ms;
-use crate::report::json::{json_process, json_status};
-use crate::report::names::Names;
-use crate::report::rounds::Listing;
-use crate::report::standing::{self, state_letters};
-use crate::report::status::Known;
-use crate::report::survey::{self, Replies, Roster};
-use crate::text::{escaped, human_bytes};
-use crate::types::{NodeId, Room};
-use crate::wire::client::{ClusterStatus, NodeStatus};
-use crate::wire::{SelfReport, Vitals};
+use crate::ask::{ask_each, ask_one};
+use crate::exit::CommandResult;
+use crate::options::{Format, Globals};
+use crate::output::{cell, print_json, print_rows, table_sparing};
+use gtstore_client::{Store, Target};
+use gtstore_ports::report::checkup::Checkup;
+use gtstore_ports::report::diagnosis::manager_clock_offset_ms;
+use gtstore_ports::report::json::{json_process, json_status};
+use gtstore_ports::report::names::Names;
+use gtstore_ports::report::rounds::Listing;
+use gtstore_ports::report::standing::{self, state_letters};
+use gtstore_ports::report::status::Known;
+use gtstore_ports::report::survey::{self, Replies, Roster};
+use gtstore_protocol::text::{escaped, human_bytes};
+use gtstore_protocol::types::{NodeId, Room};
+use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
+use gtstore_protocol::wire::{SelfReport, Vitals};
 use serde_json::{Map, Value};
 use std::io::Write;
 
@@ -227,8 +227,8 @@ fn sectors(count: u16) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ring::MemberState;
-    use crate::types::{Epoch, Health, Incarnation};
+    use gtstore_protocol::ring::MemberState;
+    use gtstore_protocol::types::{Epoch, Health, Incarnation};
 
     fn node(up: bool, epoch: u64) -> NodeStatus {
         NodeStatus {

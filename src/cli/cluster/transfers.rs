@@ -2,21 +2,21 @@
 //!
 //! The table lists the moves, the source nodes report progress, and [`Tally`] adds it up.
 
-use crate::cli::ask::{ask_members, ask_names, ask_status, ask_table, warn_silent};
-use crate::cli::exit::{CommandResult, Failure};
-use crate::cli::interrupt;
-use crate::cli::options::{Format, Globals};
-use crate::cli::output::{plain, print_json, table};
-use crate::cli::progress::bar;
-use crate::cli::screen::{CLEAR, Screen};
-use crate::client::{Store, Target};
-use crate::report::names::Names;
-use crate::report::survey::{self, answered};
-use crate::report::tally::{Sums, Tally};
-use crate::ring::MemberState;
-use crate::text::{human_bytes, human_span};
-use crate::types::{self, Health, NodeId};
-use crate::wire::client::{ClusterStatus, NodeStatus};
+use crate::ask::{ask_members, ask_names, ask_status, ask_table, warn_silent};
+use crate::exit::{CommandResult, Failure};
+use crate::interrupt;
+use crate::options::{Format, Globals};
+use crate::output::{plain, print_json, table};
+use crate::progress::bar;
+use crate::screen::{CLEAR, Screen};
+use gtstore_client::{Store, Target};
+use gtstore_ports::report::names::Names;
+use gtstore_ports::report::survey::{self, answered};
+use gtstore_ports::report::tally::{Sums, Tally};
+use gtstore_protocol::ring::MemberState;
+use gtstore_protocol::text::{human_bytes, human_span};
+use gtstore_protocol::types::{self, Health, NodeId};
+use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::io::Write;

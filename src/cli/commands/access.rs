@@ -1,17 +1,17 @@
 //! Commands for users, tokens and the mode: table entries, argument parsers and help texts.
 
 use super::{Opt, Spec, YES, flag, value};
-use crate::cli::access::{self, security, tokens, users};
-use crate::cli::arguments::Arguments;
-use crate::cli::execute::Command;
-use crate::cli::exit::{CommandResult, Failure};
-use crate::cli::options::{Format, PasswordSource};
-use crate::client::Store;
-use crate::limits::access::{PATTERNS_MAX, TOKEN_NOTE_BYTES_MAX};
-use crate::limits::{KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX};
-use crate::shell::args;
+use crate::access::{self, security, tokens, users};
+use crate::arguments::Arguments;
+use crate::execute::Command;
+use crate::exit::{CommandResult, Failure};
+use crate::options::{Format, PasswordSource};
+use gtstore_client::Store;
 use gtstore_cluster::access::User;
 use gtstore_cluster::access::admin::{Change, UserEdit};
+use gtstore_protocol::limits::access::{PATTERNS_MAX, TOKEN_NOTE_BYTES_MAX};
+use gtstore_protocol::limits::{KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX};
+use gtstore_server::args;
 use std::io::Write;
 use std::str::FromStr;
 

@@ -1,18 +1,19 @@
 //! Commands for certificates: table entries, argument parsers and help texts.
 
 use super::{Spec, YES, flag, value};
-use crate::cli::arguments::Arguments;
-use crate::cli::certs::{folders, records};
-use crate::cli::execute::{Command, Contact, Prints, Stdin};
-use crate::cli::exit::Failure;
-use crate::cli::options::Invite;
-use crate::limits::certs::{
-    AUTHORITY_VALID_MS, COMMON_NAME_BYTES_MAX, HOSTS_MAX, INVITATION_MS, INVITED_NODES_MAX, MEMBER_VALID_MS,
-    USER_VALID_MS, VALID_MS_MIN,
-};
-use crate::shell::args;
-use crate::wire::certs::{SHARED_NAME, Terms};
+use crate::arguments::Arguments;
+use crate::certs::{folders, records};
+use crate::execute::{Command, Contact, Prints, Stdin};
+use crate::exit::Failure;
+use crate::limits::INVITATION_MS;
+use crate::options::Invite;
 use gtstore_cluster::access::certs::check_host;
+use gtstore_protocol::limits::certs::{
+    AUTHORITY_VALID_MS, COMMON_NAME_BYTES_MAX, HOSTS_MAX, INVITED_NODES_MAX, MEMBER_VALID_MS, USER_VALID_MS,
+    VALID_MS_MIN,
+};
+use gtstore_protocol::wire::certs::{SHARED_NAME, Terms};
+use gtstore_server::args;
 
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {

@@ -1,14 +1,14 @@
 //! Commands that inspect the cluster: table entries, argument parsers and help texts.
 
 use super::{ESCAPED, KEYSPACE, Spec, flag, value};
-use crate::cli::arguments::Arguments;
-use crate::cli::cluster::ready::{self, NODE_HTTP_PORT};
-use crate::cli::cluster::{dump, health, heat, hints, repair, ring, status};
-use crate::cli::execute::{Command, Contact, Prints};
-use crate::cli::exit::Failure;
-use crate::cli::options::{Ready, Repair};
-use crate::limits::KEY_BYTES_MAX;
-use crate::shell::args::with_default_port;
+use crate::arguments::Arguments;
+use crate::cluster::ready::{self, NODE_HTTP_PORT};
+use crate::cluster::{dump, health, heat, hints, repair, ring, status};
+use crate::execute::{Command, Contact, Prints};
+use crate::exit::Failure;
+use crate::options::{Ready, Repair};
+use gtstore_protocol::limits::KEY_BYTES_MAX;
+use gtstore_server::args::with_default_port;
 
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {

@@ -1,11 +1,11 @@
 //! `import` and `export`: table entries, argument parsers and help texts.
 
 use super::{KEYSPACE, Opt, R, STRICT, Spec, TTL, W, flag, value};
-use crate::cli::arguments::Arguments;
-use crate::cli::execute::{Command, Prints, Stdin};
-use crate::cli::exit::Failure;
-use crate::cli::files::{export, import};
-use crate::cli::options::{Choices, Export, FileFormat, Import};
+use crate::arguments::Arguments;
+use crate::execute::{Command, Prints, Stdin};
+use crate::exit::Failure;
+use crate::files::{export, import};
+use crate::options::{Choices, Export, FileFormat, Import};
 
 const FORMAT: Opt = value("format");
 const QUIET: Opt = flag("quiet").or("q");

@@ -2,13 +2,13 @@
 
 use super::strong::{condition, when};
 use super::{ESCAPED, IF_VERSION, KEYSPACE, Opt, R, STRICT, Spec, TTL, W, YES, flag, value};
-use crate::cli::arguments::Arguments;
-use crate::cli::execute::{Command, Stdin};
-use crate::cli::exit::Failure;
-use crate::cli::keys::{self, delete, erase, list, siblings, strong, trace};
-use crate::cli::options::Choice;
-use crate::cli::transaction;
-use crate::client::{self, Action, Erasure, Key};
+use crate::arguments::Arguments;
+use crate::execute::{Command, Stdin};
+use crate::exit::Failure;
+use crate::keys::{self, delete, erase, list, siblings, strong, trace};
+use crate::options::Choice;
+use crate::transaction;
+use gtstore_client::{Action, Erasure, Key};
 
 const CONTEXT: Opt = value("context");
 
@@ -173,7 +173,13 @@ fn put(given: &Arguments<'_>) -> Result<Command, Failure> {
     let command = Command::write(key, move |store, globals, out, key| {
         let value = keys::read_value(&path)?;
         let Some(condition) = condition else { return keys::put(store, globals, out, key, value) };
-        strong::run(store, globals, out, key, &client::Command::new(condition, Action::Put(value.into())))
+        strong::run(
+            store,
+            globals,
+            out,
+            key,
+            &gtstore_client::Command::new(condition, Action::Put(value.into())),
+        )
     });
     Ok(Command { stdin, ..command })
 }
@@ -475,7 +481,7 @@ fails, the steps known are shown all the same; with nobody reached there are non
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::parse::tests::read;
+    use crate::parse::tests::read;
 
     #[test]
     fn a_key_is_resolved_in_just_one_way() {

@@ -1,11 +1,11 @@
 //! Commands for keyspaces: table entries, argument parsers and help texts.
 
 use super::{N, Opt, R, Spec, W, YES, flag, value};
-use crate::cli::arguments::Arguments;
-use crate::cli::cluster::keyspace;
-use crate::cli::execute::Command;
-use crate::cli::exit::Failure;
-use crate::ring::{Durability, SettingsChoice};
+use crate::arguments::Arguments;
+use crate::cluster::keyspace;
+use crate::execute::Command;
+use crate::exit::Failure;
+use gtstore_protocol::ring::{Durability, SettingsChoice};
 
 const SETTINGS: &[Opt] = &[N, R, W, value("conflict"), value("durability"), flag("strong")];
 
@@ -128,8 +128,8 @@ keyspace once its transactions have ended. 'default' can be neither renamed nor 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::parse::tests::read;
-    use crate::ring::Conflict;
+    use crate::parse::tests::read;
+    use gtstore_protocol::ring::Conflict;
 
     #[test]
     fn settings_are_read_with_one_dash_or_two() {

@@ -1,13 +1,13 @@
 //! Commands about members and the sectors they own: table entries, argument parsers and help texts.
 
 use super::{Spec, YES, flag, value};
-use crate::cli::arguments::Arguments;
-use crate::cli::cluster::{membership, query, transfers};
-use crate::cli::execute::{Command, Prints};
-use crate::cli::exit::Failure;
-use crate::cli::options::{Named, Typed};
-use crate::shell::args;
-use crate::types::{Epoch, SectorId};
+use crate::arguments::Arguments;
+use crate::cluster::{membership, query, transfers};
+use crate::execute::{Command, Prints};
+use crate::exit::Failure;
+use crate::options::{Named, Typed};
+use gtstore_protocol::types::{Epoch, SectorId};
+use gtstore_server::args;
 
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {
@@ -363,8 +363,8 @@ moves[from, to, ranges]).
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::parse::tests::read;
-    use crate::types::NodeId;
+    use crate::parse::tests::read;
+    use gtstore_protocol::types::NodeId;
 
     #[test]
     fn changes_name_nodes_by_number_or_address() {

@@ -1,13 +1,13 @@
 //! Commands of strong keyspaces: table entries, argument parsers and help texts.
 
 use super::{ESCAPED, IF_VERSION, KEYSPACE, Spec, TTL, flag, value};
-use crate::cli::arguments::Arguments;
-use crate::cli::execute::Command;
-use crate::cli::exit::Failure;
-use crate::cli::keys::strong;
-use crate::cli::options::{Locked, Program};
-use crate::client::{self, Action, Condition, Key};
-use crate::shell::args::span_ms;
+use crate::arguments::Arguments;
+use crate::execute::Command;
+use crate::exit::Failure;
+use crate::keys::strong;
+use crate::options::{Locked, Program};
+use gtstore_client::{Action, Condition, Key};
+use gtstore_server::args::span_ms;
 use std::time::Duration;
 
 const LEASE_DEFAULT: Duration = Duration::from_secs(10);
@@ -80,7 +80,7 @@ pub(super) fn condition(given: &Arguments<'_>) -> Result<Option<Condition>, Fail
 }
 
 pub(super) fn when(key: Key, condition: Condition, action: Action) -> Command {
-    let command = client::Command::new(condition, action);
+    let command = gtstore_client::Command::new(condition, action);
     Command::write(key, move |store, globals, out, key| strong::run(store, globals, out, key, &command))
 }
 

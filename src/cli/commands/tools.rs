@@ -4,10 +4,10 @@
 //! it asks the `gtstore` beside it.
 
 use super::Spec;
-use crate::cli::arguments::Arguments;
-use crate::cli::execute::Command;
-use crate::cli::exit::Failure;
-use crate::cli::options::Program;
+use crate::arguments::Arguments;
+use crate::execute::Command;
+use crate::exit::Failure;
+use crate::options::Program;
 
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {

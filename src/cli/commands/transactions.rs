@@ -1,12 +1,12 @@
 //! Commands about transactions: table entries, argument parsers and help texts.
 
 use super::{ESCAPED, KEYSPACE, Spec, TTL, flag};
-use crate::cli::arguments::Arguments;
-use crate::cli::execute::{Command, Stdin};
-use crate::cli::exit::Failure;
-use crate::cli::options::Source;
-use crate::cli::transaction::syntax::is_transaction;
-use crate::cli::transaction::{self, prepared};
+use crate::arguments::Arguments;
+use crate::execute::{Command, Stdin};
+use crate::exit::Failure;
+use crate::options::Source;
+use crate::transaction::syntax::is_transaction;
+use crate::transaction::{self, prepared};
 
 /// The digits of an id that must be given. With fewer, a prefix might well fit another transaction than was meant.
 const ID_DIGITS: std::ops::RangeInclusive<usize> = 4..=32;

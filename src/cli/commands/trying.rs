@@ -1,12 +1,12 @@
 //! `dev` and `shell`: table entries, argument parsers and help texts.
 
 use super::{KEYSPACE, R, STRICT, Spec, W, flag, value};
-use crate::cli::arguments::Arguments;
-use crate::cli::execute::Command;
-use crate::cli::exit::Failure;
-use crate::cli::options::{DevOptions, Program, Vocabulary};
-use crate::limits::REPLICAS_MAX;
-use crate::shell::args;
+use crate::arguments::Arguments;
+use crate::execute::Command;
+use crate::exit::Failure;
+use crate::options::{DevOptions, Program, Vocabulary};
+use gtstore_protocol::limits::REPLICAS_MAX;
+use gtstore_server::args;
 
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {

@@ -1,7 +1,7 @@
 //! The error for a word that is no command.
 
-use crate::cli::exit::Failure;
-use crate::cli::suggest::{clause, closest};
+use crate::exit::Failure;
+use crate::suggest::{clause, closest};
 
 /// Bytes of an unknown command that its message repeats.
 const SHOWN_BYTES_MAX: usize = 60;

@@ -2,14 +2,14 @@
 //!
 //! Read-only. Called once, before anything is started.
 
-use crate::cli::options::DevOptions;
-use crate::engine::FileName;
-use crate::limits::MANAGER_BODY_BYTES_MAX;
-use crate::node::identity::Identity;
-use crate::ring::{MemberState, Table};
-use crate::types::NodeId;
-use crate::wire::decode_table;
+use crate::options::DevOptions;
+use gtstore_cluster::node::identity::Identity;
+use gtstore_engine::FileName;
 use gtstore_net::whole_file;
+use gtstore_protocol::limits::MANAGER_BODY_BYTES_MAX;
+use gtstore_protocol::ring::{MemberState, Table};
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::decode_table;
 use std::path::Path;
 
 /// A table travels in one message from the manager, and an identity is far smaller.
@@ -128,11 +128,11 @@ fn node_numbers(dir: &Path, ending: &str) -> Vec<u16> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::execute::Runs;
-    use crate::cli::options::{Globals, Program};
-    use crate::cli::parse::{Parsed, parse};
-    use crate::ring::Member;
-    use crate::types::{ClusterId, DiskUuid};
+    use crate::execute::Runs;
+    use crate::options::{Globals, Program};
+    use crate::parse::{Parsed, parse};
+    use gtstore_protocol::ring::Member;
+    use gtstore_protocol::types::{ClusterId, DiskUuid};
 
     #[test]
     fn nodes_are_found_again_by_their_directories() {
@@ -186,7 +186,7 @@ mod tests {
             std::fs::write(place.join(FileName::Identity.to_text()), identity.encode()).unwrap();
         }
         let file = dir.path().join("table");
-        std::fs::write(&file, crate::wire::encode_table(&table)).unwrap();
+        std::fs::write(&file, gtstore_protocol::wire::encode_table(&table)).unwrap();
         let found = Found::look(dir.path(), &file, &options(""));
         assert_eq!((found.numbers, found.last_number), (vec![1, 2], 3));
         assert_eq!(found.former, [Former { number: 3, node: NodeId(3), state: MemberState::Left }]);

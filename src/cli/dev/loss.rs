@@ -1,11 +1,11 @@
 //! What would be lost if a dev cluster stopped now, for the question before its prompt is left.
 
-use crate::cli::ask::ask_table;
-use crate::cli::exit::Failure;
-use crate::cli::interrupt;
-use crate::client::StoreOptions;
-use crate::limits::cli::HINT_TIMEOUT_MS;
-use crate::ring::Durability;
+use crate::ask::ask_table;
+use crate::exit::Failure;
+use crate::interrupt;
+use crate::limits::HINT_TIMEOUT_MS;
+use gtstore_client::StoreOptions;
+use gtstore_protocol::ring::Durability;
 
 /// The warning, or `None` if nothing would be lost.
 pub(super) fn warning(options: &StoreOptions, is_temporary: bool) -> Option<String> {

@@ -3,10 +3,10 @@
 //! They go to standard error, since standard output lists the running processes. Called once the cluster is ready.
 
 use super::found::Former;
-use crate::cli::exit::{Failure, warn};
-use crate::report::diagnosis::diagnose_damage;
-use crate::report::finding::explain;
-use crate::wire::client::{ClusterStatus, NodeStatus};
+use crate::exit::{Failure, warn};
+use gtstore_ports::report::diagnosis::diagnose_damage;
+use gtstore_ports::report::finding::explain;
+use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
 
 /// Members that are not up.
 pub(super) fn members(status: &ClusterStatus) -> impl Iterator<Item = &NodeStatus> {
@@ -66,9 +66,9 @@ fn lost(status: &ClusterStatus, all_started: bool) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ring::MemberState;
-    use crate::types::{Epoch, Health, Incarnation, NodeId};
-    use crate::wire::Vitals;
+    use gtstore_protocol::ring::MemberState;
+    use gtstore_protocol::types::{Epoch, Health, Incarnation, NodeId};
+    use gtstore_protocol::wire::Vitals;
 
     fn node(id: u32, up: bool) -> NodeStatus {
         NodeStatus {

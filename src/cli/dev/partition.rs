@@ -4,12 +4,12 @@
 //! nodes); clients and the manager go on reaching all of them.
 
 use super::{SharedCluster, lock};
-use crate::cli::ask::ask_each;
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::interrupt;
-use crate::client::StoreOptions;
-use crate::report::survey::{self, Roster};
-use crate::types::NodeId;
+use crate::ask::ask_each;
+use crate::exit::{CommandResult, Exit, Failure};
+use crate::interrupt;
+use gtstore_client::StoreOptions;
+use gtstore_ports::report::survey::{self, Roster};
+use gtstore_protocol::types::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 

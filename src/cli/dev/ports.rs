@@ -1,10 +1,10 @@
 //! The ports of a dev cluster, and what is said when the usual ones are taken.
 
-use crate::cli::ask::ask_status;
-use crate::cli::screen::Screen;
-use crate::client::{Store, StoreOptions};
-use crate::limits::cli::HINT_TIMEOUT_MS;
-use crate::shell::console::say;
+use crate::ask::ask_status;
+use crate::limits::HINT_TIMEOUT_MS;
+use crate::screen::Screen;
+use gtstore_client::{Store, StoreOptions};
+use gtstore_server::console::say;
 use std::net::TcpListener;
 
 pub(super) const ANY_PORT: &str = "127.0.0.1:0";

@@ -1,8 +1,8 @@
 //! One server process of a dev cluster.
 
-use crate::cli::exit::{Exit, Failure};
-use crate::shell::certs::{INVITATION_FILE_VARIABLE, INVITATION_VARIABLE};
-use crate::shell::settings::Server;
+use crate::exit::{Exit, Failure};
+use gtstore_server::certs::{INVITATION_FILE_VARIABLE, INVITATION_VARIABLE};
+use gtstore_server::settings::Server;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};

@@ -6,15 +6,16 @@
 //! DIR/tls/node-N/   from an invitation
 //! ```
 
-use crate::cli::certs::new_invitation;
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::options::Invite;
-use crate::client::{Credentials, Store, StoreOptions};
-use crate::limits::certs::{INVITATION_MS, MEMBER_VALID_MS};
-use crate::shell::certs::{self, ADMIN_FOLDER};
-use crate::wire::certs::Terms;
+use crate::certs::new_invitation;
+use crate::exit::{CommandResult, Exit, Failure};
+use crate::limits::INVITATION_MS;
+use crate::options::Invite;
+use gtstore_client::{Credentials, Store, StoreOptions};
 use gtstore_net::clock::Clock;
 use gtstore_net::tls::{CA_FILE, CERT_FILE};
+use gtstore_protocol::limits::certs::MEMBER_VALID_MS;
+use gtstore_protocol::wire::certs::Terms;
+use gtstore_server::certs::{self, ADMIN_FOLDER};
 use std::path::{Path, PathBuf};
 
 /// The folder of a closed dev cluster's certificates.

@@ -1,10 +1,10 @@
 //! gzip and zstd, both ways. Import goes by a file's first bytes, export by its name.
 
 use super::record::refusal;
-use crate::limits::cli::{IMPORT_GAP_BYTES_MAX, IMPORT_ZSTD_WINDOW_BYTES_MAX};
-use crate::text::human_bytes;
+use crate::limits::{IMPORT_GAP_BYTES_MAX, IMPORT_ZSTD_WINDOW_BYTES_MAX};
 use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
+use gtstore_protocol::text::human_bytes;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};

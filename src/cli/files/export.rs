@@ -3,17 +3,17 @@
 use super::FAILURES_TOLD;
 use super::target::Target;
 use super::writer::{self, Form, Writer};
-use crate::cli::ask::{ask_status, ask_table, settings_in};
-use crate::cli::exit::{CommandResult, Exit, Failure, exit_of};
-use crate::cli::options::{Export, Format};
-use crate::cli::output::{object, print_json};
-use crate::cli::progress::Progress;
-use crate::cli::{interrupt, terminal};
-use crate::client::{Error, ListedKey, Listing, Store};
-use crate::shell::console::say;
-use crate::text::{counted, quoted};
-use crate::wire::client::{Objection, Rejection};
+use crate::ask::{ask_status, ask_table, settings_in};
+use crate::exit::{CommandResult, Exit, Failure, exit_of};
+use crate::options::{Export, Format};
+use crate::output::{object, print_json};
+use crate::progress::Progress;
+use crate::{interrupt, terminal};
 use gtstore_client::store::{IN_FLIGHT, IN_FLIGHT_BYTES};
+use gtstore_client::{Error, ListedKey, Listing, Store};
+use gtstore_protocol::text::{counted, quoted};
+use gtstore_protocol::wire::client::{Objection, Rejection};
+use gtstore_server::console::say;
 use std::io::{self, IsTerminal, Write};
 
 /// Keys an export reads at once.
@@ -256,8 +256,7 @@ impl Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::ErrorKind;
-    use crate::client::Reason;
+    use gtstore_client::{ErrorKind, Reason};
 
     #[test]
     fn of_large_values_few_are_read_at_a_time() {

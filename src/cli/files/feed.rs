@@ -4,8 +4,8 @@
 
 use super::read::{Listener, Origin, read};
 use super::record::{Parsed, Place};
-use crate::cli::options::Choices;
-use crate::limits::cli::IMPORT_QUEUE_BYTES;
+use crate::limits::IMPORT_QUEUE_BYTES;
+use crate::options::Choices;
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};

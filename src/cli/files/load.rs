@@ -2,17 +2,17 @@
 
 use super::FAILURES_TOLD;
 use super::record::{Lifetime, Place, Record};
-use crate::cli::exit::{CommandResult, Exit, Failure, exit_of};
-use crate::client::{Call, CallId, Context, Error, ErrorKind, Item, Outcome, Store};
-use crate::limits::cli::IMPORT_IN_FLIGHT;
-use crate::ring::Conflict;
-use crate::shell::console::say;
-use crate::text::quoted;
-use crate::wire::hello::EXPIRY_TIMES;
+use crate::exit::{CommandResult, Exit, Failure, exit_of};
+use crate::limits::IMPORT_IN_FLIGHT;
 use ahash::AHashMap;
 use bytes::Bytes;
 use gtstore_client::store::{IN_FLIGHT_BYTES, entry, written};
+use gtstore_client::{Call, CallId, Context, Error, ErrorKind, Item, Outcome, Store};
 use gtstore_net::clock::Clock;
+use gtstore_protocol::ring::Conflict;
+use gtstore_protocol::text::quoted;
+use gtstore_protocol::wire::hello::EXPIRY_TIMES;
+use gtstore_server::console::say;
 use std::collections::hash_map::Entry;
 
 /// The import stops after this many consecutive keys without a reply from any server. One of them must have been sent
@@ -288,7 +288,7 @@ impl Silence {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::Reason;
+    use gtstore_client::Reason;
 
     #[test]
     fn an_import_stops_for_a_silence_and_for_no_refusals() {

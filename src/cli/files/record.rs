@@ -1,8 +1,8 @@
 //! What a format's reader produces, and the sink that it puts it into.
 
-use crate::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
-use crate::text::{EXPIRY, quoted};
-use crate::types::WallMs;
+use gtstore_protocol::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::text::{EXPIRY, quoted};
+use gtstore_protocol::types::WallMs;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::io::{self, ErrorKind};

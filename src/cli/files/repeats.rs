@@ -1,9 +1,9 @@
 //! Counts the records of an import whose key an earlier record had, in bounded memory.
 
 use super::record::Place;
-use crate::limits::cli::IMPORT_KEYS_REMEMBERED_MAX;
-use crate::text::quoted;
+use crate::limits::IMPORT_KEYS_REMEMBERED_MAX;
 use ahash::{AHashSet, RandomState};
+use gtstore_protocol::text::quoted;
 
 /// The keys so far.
 #[derive(Default)]

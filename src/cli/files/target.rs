@@ -2,9 +2,9 @@
 //! file is either untouched or fully replaced. A file that cannot be renamed over, such as one mounted into a
 //! container, is overwritten with the complete export instead.
 
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::text::printable;
+use crate::exit::{CommandResult, Exit, Failure};
 use gtstore_net::random;
+use gtstore_protocol::text::printable;
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, BufWriter, IsTerminal, Write};

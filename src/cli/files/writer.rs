@@ -2,10 +2,10 @@
 
 use super::compression::{Compression, Packer};
 use super::formats::{csv, tsv};
-use crate::cli::exit::Failure;
-use crate::cli::options::{Export, FileFormat};
-use crate::text::write_json_line;
-use crate::types::WallMs;
+use crate::exit::Failure;
+use crate::options::{Export, FileFormat};
+use gtstore_protocol::text::write_json_line;
+use gtstore_protocol::types::WallMs;
 use std::io::{self, Write};
 use std::path::Path;
 

@@ -11,7 +11,7 @@
 //! | indented further than the line above | more of that description |
 //! | indented otherwise | example, kept as it is |
 
-use crate::cli::screen::{COLUMNS_USUAL, Screen, Style, wrap};
+use crate::screen::{COLUMNS_USUAL, Screen, Style, wrap};
 
 /// Longer lines are hard to read, however wide the terminal is.
 const COLUMNS_MAX: usize = 100;

@@ -2,11 +2,11 @@
 
 use super::layout::{Block, blocks};
 use super::{ABOUT, USAGE, overview, source, summary};
-use crate::cli::commands;
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::screen::Screen;
-use crate::shell::console::say;
-use crate::shell::settings::Server;
+use crate::commands;
+use crate::exit::{CommandResult, Exit, Failure};
+use crate::screen::Screen;
+use gtstore_server::console::say;
+use gtstore_server::settings::Server;
 use std::io::Write;
 use std::path::Path;
 

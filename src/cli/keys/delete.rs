@@ -2,14 +2,13 @@
 
 use super::list::{in_keyspace, none_found, walk};
 use super::{not_found, print_conflict, print_written};
-use crate::cli::exit::{CommandResult, Exit, Failure, tell};
-use crate::cli::options::{Format, Globals};
-use crate::cli::output::{object, print_json};
-use crate::cli::progress::Progress;
-use crate::cli::{interrupt, terminal};
-use crate::client::{Call, Entry, Error, Key, Reason, Store, Written};
-use crate::text::{counted, quoted};
-use gtstore_client::store as blocking;
+use crate::exit::{CommandResult, Exit, Failure, tell};
+use crate::options::{Format, Globals};
+use crate::output::{object, print_json};
+use crate::progress::Progress;
+use crate::{interrupt, terminal};
+use gtstore_client::{Call, Entry, Error, Key, Reason, Store, Written, store as blocking};
+use gtstore_protocol::text::{counted, quoted};
 use std::collections::BTreeSet;
 use std::io::Write;
 

@@ -1,14 +1,14 @@
 //! `erase`: shows the progress of an erasure, and prints its receipt.
 
 use super::delete;
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::interrupt;
-use crate::cli::options::{Format, Globals};
-use crate::cli::output::{plain, print_json, table};
-use crate::cli::progress::Progress;
-use crate::client::{ErasedNode, Erasure, Receipt, Store};
-use crate::report::json::json_receipt;
-use crate::text::{counted, utc};
+use crate::exit::{CommandResult, Exit, Failure};
+use crate::interrupt;
+use crate::options::{Format, Globals};
+use crate::output::{plain, print_json, table};
+use crate::progress::Progress;
+use gtstore_client::{ErasedNode, Erasure, Receipt, Store};
+use gtstore_ports::report::json::json_receipt;
+use gtstore_protocol::text::{counted, utc};
 use std::io::{self, Write};
 use std::ops::ControlFlow;
 

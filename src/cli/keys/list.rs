@@ -1,16 +1,16 @@
 //! `keys [PREFIX]`.
 
-use crate::cli::ask::{ask_table, settings_in};
-use crate::cli::exit::{CommandResult, Failure};
-use crate::cli::interrupt;
-use crate::cli::options::{Format, Globals};
-use crate::cli::output::{object, print_json};
-use crate::cli::screen::Screen;
-use crate::client::{Key, Store};
-use crate::limits::cli::KEYS_SORTED_MAX;
-use crate::ring::Keyspace;
-use crate::shell::console::say;
-use crate::text::{escaped, json_bytes, quoted};
+use crate::ask::{ask_table, settings_in};
+use crate::exit::{CommandResult, Failure};
+use crate::interrupt;
+use crate::limits::KEYS_SORTED_MAX;
+use crate::options::{Format, Globals};
+use crate::output::{object, print_json};
+use crate::screen::Screen;
+use gtstore_client::{Key, Store};
+use gtstore_protocol::ring::Keyspace;
+use gtstore_protocol::text::{escaped, json_bytes, quoted};
+use gtstore_server::console::say;
 use std::io::{self, Write};
 
 /// Prints the keys that begin with `prefix`: sorted, unless they are too many to hold.

@@ -9,17 +9,18 @@ pub(super) mod siblings;
 pub(super) mod strong;
 pub(super) mod trace;
 
-use crate::cli::exit::{CommandResult, Exit, Failure, warn};
-use crate::cli::files::target::Target;
-use crate::cli::options::{Format, Globals};
-use crate::cli::output::{bare, json_provenance, json_version, object, print_json};
-use crate::cli::stdout::Messages;
-use crate::cli::{interrupt, terminal};
-use crate::client::{Call, Context, Entry, Key, Provenance, Reason, Store, TransactionId, Written};
-use crate::limits::VALUE_BYTES_MAX;
-use crate::shell::console::say;
-use crate::text::{context_hex, escaped, human_bytes, json_bytes, quoted};
-use gtstore_client::store as blocking;
+use crate::exit::{CommandResult, Exit, Failure, warn};
+use crate::files::target::Target;
+use crate::options::{Format, Globals};
+use crate::output::{bare, json_provenance, json_version, object, print_json};
+use crate::stdout::Messages;
+use crate::{interrupt, terminal};
+use gtstore_client::{
+    Call, Context, Entry, Key, Provenance, Reason, Store, TransactionId, Written, store as blocking,
+};
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::text::{context_hex, escaped, human_bytes, json_bytes, quoted};
+use gtstore_server::console::say;
 use serde_json::{Map, Value};
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
@@ -371,7 +372,7 @@ pub(crate) fn traced_put(
     globals: &Globals,
     key: &[u8],
     value: &str,
-) -> Result<Written, crate::client::Error> {
+) -> Result<Written, gtstore_client::Error> {
     let mut item = store.item(key, store.options().w);
     item.trace = true;
     let value = value.as_bytes().to_vec().into();
@@ -379,7 +380,7 @@ pub(crate) fn traced_put(
 }
 
 /// A get with tracing enabled.
-pub(crate) fn traced_get(store: &mut Store, key: &[u8]) -> Result<Entry, crate::client::Error> {
+pub(crate) fn traced_get(store: &mut Store, key: &[u8]) -> Result<Entry, gtstore_client::Error> {
     let mut item = store.item(key, store.options().r);
     item.trace = true;
     store.call(Call::Get { item }).and_then(blocking::entry)

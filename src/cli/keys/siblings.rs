@@ -4,15 +4,14 @@
 //! the context of the preceding read, and replaces only the versions that this read returned.
 
 use super::{not_found, stood_behind};
-use crate::cli::exit::{CommandResult, Exit, Failure, warn};
-use crate::cli::options::{Choice, Format, Globals};
-use crate::cli::output::{json_provenance, object, print_json, print_rows};
-use crate::client::{Call, Context, Entry, Error, Store, Version, Written};
-use crate::report::json::json_siblings;
-use crate::text::{context_hex, escaped, json_bytes, quoted, utc};
-use crate::types::WallMs;
-use gtstore_client::store as blocking;
+use crate::exit::{CommandResult, Exit, Failure, warn};
+use crate::options::{Choice, Format, Globals};
+use crate::output::{json_provenance, object, print_json, print_rows};
+use gtstore_client::{Call, Context, Entry, Error, Store, Version, Written, store as blocking};
 use gtstore_net::clock::Clock;
+use gtstore_ports::report::json::json_siblings;
+use gtstore_protocol::text::{context_hex, escaped, json_bytes, quoted, utc};
+use gtstore_protocol::types::WallMs;
 use std::io::Write;
 
 /// Characters of a value shown in table output.
@@ -231,8 +230,8 @@ fn print_settled(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{Actor, Dot, Incarnation, NodeId, Stamp};
     use bytes::Bytes;
+    use gtstore_protocol::types::{Actor, Dot, Incarnation, NodeId, Stamp};
 
     fn version(node: u32, seq: u64, stamp: u64) -> Version {
         let actor = Actor { node: NodeId(node), incarnation: Incarnation(1) };

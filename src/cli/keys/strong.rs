@@ -1,14 +1,14 @@
 //! The commands of strong keyspaces: conditional `put` and `del`, `cas`, `incr`, `append`, `ttl`, `expire`, `persist`.
 
 use super::print_written;
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::options::{Format, Globals};
-use crate::cli::output::print_json;
-use crate::client::{Action, Command, Condition, Effect, Entry, Error, Reason, Status, Store, Written};
-use crate::report::json::json_effect;
-use crate::text::{human_span, quoted};
+use crate::exit::{CommandResult, Exit, Failure};
+use crate::options::{Format, Globals};
+use crate::output::print_json;
 use gtstore_client::store::{applied, executed};
+use gtstore_client::{Action, Command, Condition, Effect, Entry, Error, Reason, Status, Store, Written};
 use gtstore_net::clock::Clock;
+use gtstore_ports::report::json::json_effect;
+use gtstore_protocol::text::{human_span, quoted};
 use std::io::Write;
 
 /// Runs a command and prints its effect.

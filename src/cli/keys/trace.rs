@@ -1,16 +1,16 @@
 //! `trace get|put`: the protocol at work, node by node.
 
 use super::{stood_behind, traced_get, traced_put, version_clause};
-use crate::cli::ask::ask_labels;
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::options::{Format, Globals};
-use crate::cli::output::{json_provenance, object, print_json, print_rows};
-use crate::client::{Call, Context, Error, Provenance, Store};
-use crate::limits::{REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
-use crate::report::json::{json_steps, role};
-use crate::report::survey::REPLY_TIMEOUT_MS;
-use crate::text::quoted;
-use crate::wire::client::TraceStep;
+use crate::ask::ask_labels;
+use crate::exit::{CommandResult, Exit, Failure};
+use crate::options::{Format, Globals};
+use crate::output::{json_provenance, object, print_json, print_rows};
+use gtstore_client::{Call, Context, Error, Provenance, Store};
+use gtstore_ports::report::json::{json_steps, role};
+use gtstore_ports::report::survey::REPLY_TIMEOUT_MS;
+use gtstore_protocol::limits::{REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
+use gtstore_protocol::text::quoted;
+use gtstore_protocol::wire::client::TraceStep;
 use std::io::Write;
 use std::time::{Duration, Instant};
 

@@ -5,12 +5,12 @@
 use super::descriptors::Inherited;
 use super::tree::{self, Tree};
 use super::{ENDING, PIPES_VARIABLE, STARTER_NAME, ended_as, forked, words_of};
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::options::Locked;
-use crate::client::{Lock, Store};
-use crate::shell::console::say;
-use crate::shell::process::ignores;
-use crate::text::{escaped, quoted};
+use crate::exit::{CommandResult, Exit, Failure};
+use crate::options::Locked;
+use gtstore_client::{Lock, Store};
+use gtstore_protocol::text::{escaped, quoted};
+use gtstore_server::console::say;
+use gtstore_server::process::ignores;
 use rustix::process::{Pid, Signal, getpid, getppid, kill_process, setsid};
 use signal_hook::consts::{FORBIDDEN, SIGBUS, SIGCHLD, SIGINT};
 use std::fs::File;

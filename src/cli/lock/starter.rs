@@ -1,9 +1,9 @@
 //! The starter: waits until supervisor and holder are ready, and turns into the command.
 
 use super::{descriptors, tree};
-use crate::cli::exit::Exit;
-use crate::shell::console::say;
-use crate::text::escaped;
+use crate::exit::Exit;
+use gtstore_protocol::text::escaped;
+use gtstore_server::console::say;
 use rustix::process::Signal;
 use std::ffi::OsString;
 use std::fs::File;

@@ -1,6 +1,6 @@
 //! The parsed form of the `certs` commands.
 
-use crate::wire::certs::Terms;
+use gtstore_protocol::wire::certs::Terms;
 
 /// `certs invite`.
 #[derive(Clone, PartialEq, Eq, Debug)]

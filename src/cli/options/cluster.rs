@@ -1,11 +1,11 @@
 //! The parsed form of the `cluster` subcommands.
 
-use crate::cli::exit::Failure;
-use crate::limits::NODE_PORT;
-use crate::report::names::Names;
-use crate::ring::{Change, Table};
-use crate::shell::args;
-use crate::types::{NodeId, SectorId};
+use crate::exit::Failure;
+use gtstore_ports::report::names::Names;
+use gtstore_protocol::limits::NODE_PORT;
+use gtstore_protocol::ring::{Change, Table};
+use gtstore_protocol::types::{NodeId, SectorId};
+use gtstore_server::args;
 use std::fmt;
 use std::str::FromStr;
 

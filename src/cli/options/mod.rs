@@ -10,9 +10,9 @@ pub(crate) use certs::Invite;
 pub(crate) use cluster::{Balance, Named, Typed};
 pub(crate) use files::{Charset, Choices, Export, FileFormat, Import, Syntax};
 
-use crate::client::{Context, StoreOptions};
-use crate::ring::Profile;
-use crate::shell::config;
+use gtstore_client::{Context, StoreOptions};
+use gtstore_protocol::ring::Profile;
+use gtstore_server::config;
 use std::str::FromStr;
 use std::time::Duration;
 

@@ -6,11 +6,11 @@ use super::execute::Command;
 use super::exit::Failure;
 use super::options::{Format, Globals};
 use super::suggest::{clause, closest};
-use crate::client::Routing;
-use crate::limits::{KEYSPACE_NAME_BYTES_MAX, REPLICAS_MAX, REQUEST_TTL_MS_MAX};
-use crate::shell::args;
-use crate::text::context_from_hex;
 use getopts::{Fail, HasArg, Matches, Occur, Options};
+use gtstore_client::Routing;
+use gtstore_protocol::limits::{KEYSPACE_NAME_BYTES_MAX, REPLICAS_MAX, REQUEST_TTL_MS_MAX};
+use gtstore_protocol::text::context_from_hex;
+use gtstore_server::args;
 use std::collections::BTreeSet;
 
 /// A valid command line.

@@ -1,10 +1,10 @@
 //! Valid and invalid command lines.
 
 use super::*;
-use crate::cli::execute::Runs;
-use crate::cli::options::Program;
-use crate::client::Key;
-use crate::limits::KEY_BYTES_MAX;
+use crate::execute::Runs;
+use crate::options::Program;
+use gtstore_client::Key;
+use gtstore_protocol::limits::KEY_BYTES_MAX;
 
 fn args(line: &str) -> Vec<String> {
     line.split_whitespace().map(str::to_owned).collect()

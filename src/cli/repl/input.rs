@@ -1,15 +1,13 @@
 //! Reads the shell's lines: with editing, history and Tab on a terminal that allows it, and plainly elsewhere.
 
 use super::line::SHORT;
-use crate::cli::complete::{self, Offer};
-use crate::cli::exit::{Exit, Failure, warn};
-use crate::cli::options::Vocabulary;
-use crate::cli::{commands, screen, sharded, terminal};
-use crate::client::StoreOptions;
-use crate::limits::cli::{
-    HISTORY_FILE_BYTES_MAX, HISTORY_LINE_BYTES_MAX, HISTORY_LINES_MAX, SCRIPT_BYTES_MAX,
-};
-use crate::shell::console::show;
+use crate::complete::{self, Offer};
+use crate::exit::{Exit, Failure, warn};
+use crate::limits::{HISTORY_FILE_BYTES_MAX, HISTORY_LINE_BYTES_MAX, HISTORY_LINES_MAX, SCRIPT_BYTES_MAX};
+use crate::options::Vocabulary;
+use crate::{commands, screen, sharded, terminal};
+use gtstore_client::StoreOptions;
+use gtstore_server::console::show;
 use rustyline::completion::{Completer, FilenameCompleter, Pair};
 use rustyline::error::ReadlineError;
 use rustyline::highlight::Highlighter;

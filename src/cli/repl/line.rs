@@ -1,6 +1,6 @@
 //! Turns what is typed at the prompt into the arguments of a command line.
 
-use crate::cli::{commands, words};
+use crate::{commands, words};
 
 /// Short forms of membership changes, which are applied at once.
 pub(super) const SHORT: &[&str] = &["join", "leave", "move"];

@@ -15,10 +15,10 @@ use super::parse::{Parsed, parse};
 use super::screen::Screen;
 use super::stdout::Messages;
 use super::{commands, help, sharded, terminal, words};
-use crate::client::{Store, StoreOptions};
-use crate::ring::Keyspace;
-use crate::shell::console::say;
-use crate::text::escaped;
+use gtstore_client::{Store, StoreOptions};
+use gtstore_protocol::ring::Keyspace;
+use gtstore_protocol::text::escaped;
+use gtstore_server::console::say;
 use input::{Input, Typed, Words};
 use std::io::{self, IsTerminal, Write};
 

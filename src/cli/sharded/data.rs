@@ -8,8 +8,8 @@
 //! | `post_N_author` | `user_13`. It spares searching all lists for a deleted post |
 //! | `user_N_follows`, `user_N_followers` | `user_14,`. The example in `tools/example/` writes them |
 
-use crate::client::{Bytes, Draft, Error, Store};
-use crate::limits::TRANSACTION_KEYS_MAX;
+use gtstore_client::{Bytes, Draft, Error, Store};
+use gtstore_protocol::limits::TRANSACTION_KEYS_MAX;
 use std::ops::ControlFlow::{self, Break, Continue};
 
 const ALL_USERS: &str = "all_users";

@@ -1,15 +1,15 @@
 //! `query`, `join`, `leave` and `move` of the sharded store, as the cluster's own commands.
 //! A shard is a range of sectors.
 
-use crate::cli::ask::{ask_table, ask_table_of};
-use crate::cli::cluster::membership;
-use crate::cli::exit::{CommandResult, Failure};
-use crate::cli::interrupt;
-use crate::cli::options::{Globals, Named, Typed};
-use crate::client::{Store, Target};
-use crate::report::ranges::Owned;
-use crate::ring::{Member, MemberState, Table};
-use crate::shell::console::say;
+use crate::ask::{ask_table, ask_table_of};
+use crate::cluster::membership;
+use crate::exit::{CommandResult, Failure};
+use crate::interrupt;
+use crate::options::{Globals, Named, Typed};
+use gtstore_client::{Store, Target};
+use gtstore_ports::report::ranges::Owned;
+use gtstore_protocol::ring::{Member, MemberState, Table};
+use gtstore_server::console::say;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 

@@ -12,9 +12,9 @@ use super::interrupt;
 use super::options::{Globals, Named, Typed};
 use super::output::bare;
 use super::stdout::Messages;
-use crate::client::{Bytes, Durability, Store, StoreOptions, Target};
-use crate::shell::console::say;
-use crate::types::SectorId;
+use gtstore_client::{Bytes, Durability, Store, StoreOptions, Target};
+use gtstore_protocol::types::SectorId;
+use gtstore_server::console::say;
 use std::io::Write;
 
 /// The keyspace that is used, and made if need be, unless `-k` names another.

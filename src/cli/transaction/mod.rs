@@ -11,13 +11,13 @@ use super::keys::read_input;
 use super::keys::strong::lifetime;
 use super::options::{Format, Globals, Source};
 use super::output::{object, plain, print_json, table};
-use crate::client::{
+use crate::limits::SCRIPT_BYTES_MAX;
+use gtstore_client::{
     Action, Key, Op, OpResult, Results, Store, Transaction, TransactionCall, TransactionReply,
 };
-use crate::limits::cli::SCRIPT_BYTES_MAX;
-use crate::report;
-use crate::shell::console::say;
-use crate::text::{escaped, json_bytes, quoted};
+use gtstore_ports::report;
+use gtstore_protocol::text::{escaped, json_bytes, quoted};
+use gtstore_server::console::say;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal, Write};

@@ -1,12 +1,12 @@
 //! `tx list`, `tx commit` and `tx abort`: prepared transactions, decided by hand.
 
-use crate::cli::ask::ask_labels;
-use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::options::{Format, Globals};
-use crate::cli::output::{object, plain, print_json, table};
-use crate::client::{InDoubt, Store, TransactionCall, TransactionId, TransactionReply};
-use crate::report::transaction::in_doubt;
-use crate::text::{escaped, human_span, quoted};
+use crate::ask::ask_labels;
+use crate::exit::{CommandResult, Exit, Failure};
+use crate::options::{Format, Globals};
+use crate::output::{object, plain, print_json, table};
+use gtstore_client::{InDoubt, Store, TransactionCall, TransactionId, TransactionReply};
+use gtstore_ports::report::transaction::in_doubt;
+use gtstore_protocol::text::{escaped, human_span, quoted};
 use std::io::Write;
 
 /// Keys of one transaction in the table for people.

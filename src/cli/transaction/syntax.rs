@@ -9,11 +9,11 @@
 //!
 //! Without `if`, the word `then` may be left out. A word in quotes is never part of the syntax.
 
-use crate::cli::words::{self, Word};
-use crate::client::{Action, Comparison, Op, Relation, Test, Transaction};
-use crate::report;
-use crate::shell::args::span_ms;
-use crate::types::Key;
+use crate::words::{self, Word};
+use gtstore_client::{Action, Comparison, Op, Relation, Test, Transaction};
+use gtstore_ports::report;
+use gtstore_protocol::types::Key;
+use gtstore_server::args::span_ms;
 
 /// The words that end a part of a transaction, and so are no key or value unless they are quoted.
 const RESERVED: [&str; 6] = ["if", "and", "then", "else", ";", "\n"];
@@ -204,7 +204,7 @@ impl<'a> Parser<'a> {
         let found = match self.peek() {
             None => "the end".to_owned(),
             Some("\n") => "the end of the line".to_owned(),
-            Some(typed) => crate::text::quoted(typed.as_bytes()),
+            Some(typed) => gtstore_protocol::text::quoted(typed.as_bytes()),
         };
         format!("{}expected {what}, but found {found}", self.place())
     }
@@ -280,7 +280,7 @@ mod tests {
 
     #[test]
     fn a_text_of_countless_words_or_any_depth_is_refused() {
-        let many = crate::limits::cli::SCRIPT_WORDS_MAX + 1;
+        let many = crate::limits::SCRIPT_WORDS_MAX + 1;
         for text in [";".repeat(many), format!("{{\"then\":[{}0]}}", "0,".repeat(many))] {
             assert!(parse(&text).unwrap_err().contains("over the limit"));
         }

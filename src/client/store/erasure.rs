@@ -1,11 +1,11 @@
 //! The methods of [`Store`] that erase keys. They carry out the steps of `client::erasure`.
 
 use super::Store;
-use crate::client::{Erasure, ErasureProgress, Error, ErrorKind, Receipt, Target};
-use crate::limits::erasure::POLL_MS;
-use crate::mutant::Planted;
-use crate::random;
+use crate::{Erasure, ErasureProgress, Error, ErrorKind, Receipt, Target};
+use gtstore_net::random;
 use gtstore_protocol::client::erasure::{Eraser, Step};
+use gtstore_protocol::limits::erasure::POLL_MS;
+use gtstore_protocol::mutant::Planted;
 use std::ops::ControlFlow;
 use std::time::Duration;
 

@@ -1,15 +1,15 @@
 //! The methods of [`Store`] that list keys. They fetch the nodes' pages, which `client::listing` merges.
 
 use super::{Store, told, unexpected};
-use crate::client::{
+use crate::{
     Call, ClientReply, ClientRequest, Epoch, Error, ErrorKind, Key, KeyspaceId, KeyspaceSettings, ListedKey,
     NodeId, Provenance, Target,
 };
-use crate::limits::KEY_BYTES_MAX;
-use crate::ring::Table;
-use crate::wire::client::{Objection, Rejection};
 use gtstore_protocol::client::Intent;
 use gtstore_protocol::client::listing::{Merge, Page};
+use gtstore_protocol::limits::KEY_BYTES_MAX;
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::wire::client::{Objection, Rejection};
 use std::collections::BTreeMap;
 
 /// The iterator of [`Store::keys`]. It ends after an error.

@@ -1,13 +1,13 @@
 //! The methods of [`Store`] that list, create, change and delete keyspaces.
 
 use super::Store;
-use crate::client::{Error, KeyspaceInfo, KeyspaceSettings, Target};
-use crate::ring::Edit;
+use crate::{Error, KeyspaceInfo, KeyspaceSettings, Target};
 use gtstore_protocol::client::keyspaces::KeyspaceCall;
+use gtstore_protocol::ring::Edit;
 
 /// # Keyspaces
 /// Changes need the manager among the store's addresses. They return once the nodes that are up know of them. After
-/// [`ErrorKind::Unknown`](crate::client::ErrorKind::Unknown), [`keyspaces`](Self::keyspaces) shows what happened.
+/// [`ErrorKind::Unknown`](crate::ErrorKind::Unknown), [`keyspaces`](Self::keyspaces) shows what happened.
 impl Store {
     /// All keyspaces.
     ///

@@ -4,12 +4,13 @@
 //! it *sent* the last successful request, on a monotonic clock, and gives up a tenth early.
 
 use super::{Store, StoreOptions};
-use crate::client::{Action, Bytes, Condition, Error, ErrorKind, Provenance};
-use crate::limits::{LOCK_LEASE_MS, LOCK_POLL_MS, REQUEST_TTL_MS};
-use crate::types::Instant;
-use crate::wire::client::Rejection;
-use crate::{clock, random};
+use crate::limits::{LOCK_LEASE_MS, LOCK_POLL_MS};
+use crate::{Action, Bytes, Condition, Error, ErrorKind, Provenance};
+use gtstore_net::{clock, random};
 use gtstore_protocol::client::Intent;
+use gtstore_protocol::limits::REQUEST_TTL_MS;
+use gtstore_protocol::types::Instant;
+use gtstore_protocol::wire::client::Rejection;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};

@@ -21,24 +21,24 @@ pub use shared::SharedStore;
 pub use strong::{applied, executed};
 pub use transaction::Draft;
 
-use super::client_conns::ClientConns;
-use super::clock::Clock;
-use super::net::{MANAGER_PORT, Net, NetEvent, with_default_port};
-use super::random;
-use super::tls::Credentials;
-use crate::client::{
+use crate::{
     Answer, Call, CallId, Client, Context, Entry, Error, ErrorKind, Input, IntoValue, Item, Options, Outcome,
     Output, Routing, Target, Written,
 };
-use crate::limits::REQUEST_TTL_MS;
-use crate::limits::cli::INTERRUPT_POLL;
-use crate::machine::Machine;
-use crate::ring::Table;
-use crate::types::{ClientId, Epoch, Key};
-use crate::wire::client::{ClientReply, ClientRequest, ContactInfo, v1};
-use crate::wire::decode_table;
-use crate::wire::hello::Login;
 use bytes::Bytes;
+use gtstore_net::client_conns::ClientConns;
+use gtstore_net::clock::Clock;
+use gtstore_net::random;
+use gtstore_net::sockets::{MANAGER_PORT, Net, NetEvent, with_default_port};
+use gtstore_net::tls::Credentials;
+use gtstore_protocol::limits::REQUEST_TTL_MS;
+use gtstore_protocol::limits::cli::INTERRUPT_POLL;
+use gtstore_protocol::machine::Machine;
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::{ClientId, Epoch, Key};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ContactInfo, v1};
+use gtstore_protocol::wire::decode_table;
+use gtstore_protocol::wire::hello::Login;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -422,7 +422,8 @@ impl Store {
         Ok(self.done.pop_front())
     }
 
-    /// Whether a server has been reached, and each so far has had this capability of [`hello`](crate::wire::hello).
+    /// Whether a server has been reached, and each so far has had this capability of
+    /// [`hello`](gtstore_protocol::wire::hello).
     #[doc(hidden)]
     pub fn servers_have(&self, capability: u64) -> bool {
         self.conns.servers_have(capability)

@@ -1,7 +1,7 @@
 //! The method of [`Store`] that says where keys are stored.
 
 use super::Store;
-use crate::client::{Error, NodeId, SectorId, Target};
+use crate::{Error, NodeId, SectorId, Target};
 
 /// Where a key is stored, from [`Store::owners`].
 #[derive(Clone, PartialEq, Eq, Debug)]

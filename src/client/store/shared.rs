@@ -4,8 +4,8 @@
 //! only to take a store and to put it back.
 
 use super::{Credentials, Store, StoreOptions};
-use crate::client::{Context, Entry, Error, IntoValue, Receipt, Stamp, Written};
 use crate::limits::IDLE_STORES_MAX;
+use crate::{Context, Entry, Error, IntoValue, Receipt, Stamp, Written};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A client that any number of threads can use at once. Its clones share its connections.
@@ -153,7 +153,7 @@ impl SharedStore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::Call;
+    use crate::Call;
 
     fn shared() -> SharedStore {
         // No call is sent, so the address is never dialed.

@@ -1,7 +1,7 @@
 //! The methods of [`Store`] for strong keyspaces: conditional writes, counters and lifetimes.
 
 use super::{Store, entry};
-use crate::client::{
+use crate::{
     Action, Answer, Call, Command, Condition, Durability, Effect, Entry, Error, ErrorKind, IntoValue,
     KeyspaceSettings, Lifetime, Status, Written,
 };

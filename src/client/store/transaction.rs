@@ -1,12 +1,12 @@
 //! The methods of [`Store`] for transactions, and the closure that is run again after a conflict.
 
 use super::Store;
-use crate::client::{
+use crate::limits::{CLOSURE_PAUSE_MS, CLOSURE_RUNS_MAX};
+use crate::{
     Bytes, Call, Comparison, Error, ErrorKind, InDoubt, IntoValue, Key, Op, Relation, Results, Transaction,
     TransactionCall, TransactionId, TransactionReply,
 };
-use crate::limits::{CLOSURE_PAUSE_MS, CLOSURE_RUNS_MAX};
-use crate::random;
+use gtstore_net::random;
 use gtstore_protocol::client::mismatch;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -7,17 +7,18 @@ use super::list::{Mode, Version};
 use super::names::NodeName;
 use super::rights::{Limits, Pattern, Rights, Role};
 use super::user::{Token, User};
-use crate::limits::access::{
-    CLIENTS_LISTED_MAX, PATTERNS_MAX, TOKEN_NOTE_BYTES_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX, USERS_MAX,
-};
-use crate::limits::{ADDR_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX, TEXT_BYTES_MAX};
-use crate::types::{NodeId, WallMs};
-use crate::wire::certs::{CertsReply, CertsRequest};
-use crate::wire::client::{ClientReply, ClientRequest, v1};
-use crate::wire::codec::DecodeError;
-use crate::wire::field::{Clipped, List, Max, NoneIsZero, Optional, decode, encode};
-use crate::wire::layout::{enums, structs};
+use crate::limits::{CLIENTS_LISTED_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX, USERS_MAX};
 use bytes::Bytes;
+use gtstore_protocol::limits::access::{PATTERNS_MAX, TOKEN_NOTE_BYTES_MAX};
+use gtstore_protocol::limits::{
+    ADDR_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX, TEXT_BYTES_MAX,
+};
+use gtstore_protocol::types::{NodeId, WallMs};
+use gtstore_protocol::wire::certs::{CertsReply, CertsRequest};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, v1};
+use gtstore_protocol::wire::codec::DecodeError;
+use gtstore_protocol::wire::field::{Clipped, List, Max, NoneIsZero, Optional, decode, encode};
+use gtstore_protocol::wire::layout::{enums, structs};
 
 /// A request about access. All but the first four go to the manager.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -314,7 +315,7 @@ impl AccessRequest {
         v1::access_request(encode(self))
     }
 
-    /// Decodes the bytes of a [`Request::Access`](crate::wire::client::Request::Access).
+    /// Decodes the bytes of a [`Request::Access`](gtstore_protocol::wire::client::Request::Access).
     ///
     /// # Errors
     /// They are malformed, or ask for something that this version does not know.

@@ -2,10 +2,10 @@
 //!
 //! An entry never holds a secret or a value. `shell::audit` writes the lines.
 
-use crate::limits::audit::{AUDIT_DETAIL_BYTES_MAX, AUDIT_REFUSALS_MAX};
-use crate::text::utc;
-use crate::types::WallMs;
+use crate::limits::{AUDIT_DETAIL_BYTES_MAX, AUDIT_REFUSALS_MAX};
 use core::net::{IpAddr, SocketAddr};
+use gtstore_protocol::text::utc;
+use gtstore_protocol::types::WallMs;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::fmt::Display;

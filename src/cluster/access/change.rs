@@ -5,10 +5,10 @@ use super::hashes::Digest;
 use super::list::{AccessList, Mode};
 use super::rights::{Role, is_keyspace_name};
 use super::user::{ADMIN, Token, User};
-use crate::limits::access::{ACCESS_LIST_BYTES_MAX, TOKENS_MAX, USERS_MAX};
-use crate::text::{human_bytes, human_span};
-use crate::types::{NodeId, WallMs};
-use crate::wire::field::encode;
+use crate::limits::{ACCESS_LIST_BYTES_MAX, TOKENS_MAX, USERS_MAX};
+use gtstore_protocol::text::{human_bytes, human_span};
+use gtstore_protocol::types::{NodeId, WallMs};
+use gtstore_protocol::wire::field::encode;
 use std::fmt::Display;
 use std::sync::Arc;
 

@@ -5,9 +5,9 @@
 
 use super::list::{AccessList, Mode, Version};
 use super::sync::{ToManager, ToNode};
-use crate::limits::access::ACCESS_STORE_RETRY_MS;
-use crate::mutant::{Mutant, Planted};
-use crate::types::{ClusterId, Instant};
+use crate::limits::ACCESS_STORE_RETRY_MS;
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::types::{ClusterId, Instant};
 use std::sync::Arc;
 
 /// An event for a [`NodeCopy`].

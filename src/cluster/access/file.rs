@@ -5,9 +5,9 @@
 //! ```
 
 use super::list::{AccessList, Mode};
-use crate::types::ClusterId;
-use crate::wire::field::{decode, encode};
 use bytes::Bytes;
+use gtstore_protocol::types::ClusterId;
+use gtstore_protocol::wire::field::{decode, encode};
 
 const MAGIC: &[u8] = b"GTSACC01";
 

@@ -11,11 +11,12 @@ use super::list::AccessList;
 use super::meter::Meter;
 use super::rights::Limits;
 use super::user::Token;
-use crate::certificate::{Certificate, Lapse};
-use crate::limits::access::{PASSWORD_BYTES_MAX, USER_NAME_BYTES_MAX};
-use crate::secret::Secret;
-use crate::types::{Instant, WallMs};
-use crate::wire::hello::Login;
+use crate::limits::USER_NAME_BYTES_MAX;
+use gtstore_protocol::certificate::{Certificate, Lapse};
+use gtstore_protocol::limits::access::PASSWORD_BYTES_MAX;
+use gtstore_protocol::secret::Secret;
+use gtstore_protocol::types::{Instant, WallMs};
+use gtstore_protocol::wire::hello::Login;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
@@ -248,8 +249,8 @@ fn lapsed(certificate: &Certificate, lapse: Lapse) -> &'static str {
 mod tests {
     use super::*;
     use crate::access::{ADMIN, Keys, Mode, Need, Role};
-    use crate::certificate::{Fingerprint, Signer};
-    use crate::types::ClusterId;
+    use gtstore_protocol::certificate::{Fingerprint, Signer};
+    use gtstore_protocol::types::ClusterId;
 
     const NOW: WallMs = WallMs(1000);
 

@@ -1,12 +1,13 @@
 //! What is stored in place of a secret: a slow salted hash of a password, and a digest of a random secret.
 
-use crate::limits::access::{PASSWORD_COST, PASSWORD_COST_MAX};
-use crate::secret::Secret;
-use crate::text::hex;
-use crate::wire::codec::{DecodeError, Reader, Writer};
-use crate::wire::field::Field;
-use crate::wire::layout::structs;
+use crate::limits::PASSWORD_COST_MAX;
 use argon2::{Algorithm, Argon2, Block, Params, Version};
+use gtstore_protocol::limits::access::PASSWORD_COST;
+use gtstore_protocol::secret::Secret;
+use gtstore_protocol::text::hex;
+use gtstore_protocol::wire::codec::{DecodeError, Reader, Writer};
+use gtstore_protocol::wire::field::Field;
+use gtstore_protocol::wire::layout::structs;
 use std::fmt;
 use subtle::ConstantTimeEq;
 

@@ -1,10 +1,11 @@
 //! The clients that closing the cluster would cut off: those that read or write keys without a login, or without TLS.
 
-use crate::limits::access::{CLIENT_SEEN_LATELY_MS, CLIENTS_LISTED_MAX};
-use crate::types::Instant;
-use crate::wire::field::Max;
-use crate::wire::layout::structs;
+use crate::limits::CLIENTS_LISTED_MAX;
 use core::net::IpAddr;
+use gtstore_protocol::limits::access::CLIENT_SEEN_LATELY_MS;
+use gtstore_protocol::types::Instant;
+use gtstore_protocol::wire::field::Max;
+use gtstore_protocol::wire::layout::structs;
 use std::collections::BTreeMap;
 
 /// A kind of client on one host. The port is left out, since many clients connect anew for each request.

@@ -7,12 +7,12 @@ use super::hashes::Digest;
 use super::names::NodeName;
 use super::rights::Rights;
 use super::user::{ADMIN, Token, User};
-use crate::limits::access::{TOKENS_MAX, USERS_MAX};
-use crate::limits::{KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX};
-use crate::secret::Secret;
-use crate::types::{ClusterId, NodeId, WallMs};
-use crate::wire::field::{List, Max, Trailing};
-use crate::wire::layout::{enums, structs};
+use crate::limits::{TOKENS_MAX, USERS_MAX};
+use gtstore_protocol::limits::{KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX};
+use gtstore_protocol::secret::Secret;
+use gtstore_protocol::types::{ClusterId, NodeId, WallMs};
+use gtstore_protocol::wire::field::{List, Max, Trailing};
+use gtstore_protocol::wire::layout::{enums, structs};
 use std::fmt;
 use std::sync::Arc;
 

@@ -5,8 +5,8 @@
 //! allowance still passes, and the next ones wait for it.
 
 use super::rights::Limits;
-use crate::limits::door::LIMIT_BURST_MS;
-use crate::types::Instant;
+use crate::limits::LIMIT_BURST_MS;
+use gtstore_protocol::types::Instant;
 
 const NS_PER_US: u64 = 1000;
 const NS_PER_S: u64 = 1_000_000_000;

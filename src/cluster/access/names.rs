@@ -3,14 +3,14 @@
 //! The manager notes in the access list which certificate each node has shown. So every server knows the names, also of
 //! nodes that are down, and the table needs no place for them. A node with neither kind of name has only its number.
 
-use crate::certificate::Holder;
-use crate::limits::NODE_PORT;
-use crate::limits::certs::COMMON_NAME_BYTES_MAX;
-use crate::text::host_of;
-use crate::types::NodeId;
-use crate::wire::certs::Name;
-use crate::wire::layout::structs;
 use core::net::IpAddr;
+use gtstore_protocol::certificate::Holder;
+use gtstore_protocol::limits::NODE_PORT;
+use gtstore_protocol::limits::certs::COMMON_NAME_BYTES_MAX;
+use gtstore_protocol::text::host_of;
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::certs::Name;
+use gtstore_protocol::wire::layout::structs;
 
 /// A node and its name.
 #[derive(Clone, PartialEq, Eq, Debug)]

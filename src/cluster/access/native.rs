@@ -7,14 +7,14 @@ use super::admin::AccessRequest;
 use super::caller::{Caller, Refusal};
 use super::need::{Keys, Need};
 use super::rights::Role;
-use crate::ring::{Edit, Table};
-use crate::types::Key;
-use crate::version::Context;
-use crate::wire::client::{
+use bytes::Bytes;
+use gtstore_protocol::ring::{Edit, Table};
+use gtstore_protocol::types::Key;
+use gtstore_protocol::version::Context;
+use gtstore_protocol::wire::client::{
     Action, ClusterCommand, Command, Condition, Payload, Request, RequestRef, Transaction, TransactionCall,
 };
-use crate::wire::erasure;
-use bytes::Bytes;
+use gtstore_protocol::wire::erasure;
 
 const EVERYTHING: [Need<'_>; 2] = [Need::Read(Keys::All), Need::Write(Keys::All)];
 

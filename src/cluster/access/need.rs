@@ -1,8 +1,8 @@
 //! What a request needs of its caller. The three protocols translate their requests into these, and the guard answers.
 
 use super::rights::Role;
-use crate::ring::Keyspace;
-use crate::text::escaped;
+use gtstore_protocol::ring::Keyspace;
+use gtstore_protocol::text::escaped;
 use std::fmt;
 
 /// One thing that a request needs. A request may have several.
@@ -46,7 +46,7 @@ impl<'a> Keys<'a> {
 /// As the pattern that would grant them.
 impl fmt::Display for Keys<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const SHOWN_BYTES_MAX: usize = crate::limits::KEY_BYTES_MAX;
+        const SHOWN_BYTES_MAX: usize = gtstore_protocol::limits::KEY_BYTES_MAX;
         let (key, star) = match *self {
             Self::One(_, key) => (key, ""),
             Self::Prefix(_, prefix) => (prefix, "*"),

@@ -11,9 +11,10 @@
 use super::admin::{Link, Refusal, Standing};
 use super::list::{AccessList, Mode, Version};
 use super::sync::{ToManager, ToNode};
-use crate::limits::access::{ACCESS_RECOVERY_MS, ACCESS_ROLL_CALL_MS, ACCESS_WAITING_MAX};
-use crate::mutant::{Mutant, Planted};
-use crate::types::{ClusterId, ConnId, Instant, NodeId};
+use crate::limits::{ACCESS_RECOVERY_MS, ACCESS_WAITING_MAX};
+use gtstore_protocol::limits::access::ACCESS_ROLL_CALL_MS;
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::types::{ClusterId, ConnId, Instant, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

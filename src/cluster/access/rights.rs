@@ -8,12 +8,12 @@
 //! | `*/tmp:*` | the keys that begin with `tmp:`, in every keyspace |
 //! | `*` | everything |
 
-use crate::limits::access::PATTERNS_MAX;
-use crate::limits::{KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX};
-use crate::text::{escaped, unescaped};
-use crate::wire::field::{List, Max, NoneIsZero, Optional};
-use crate::wire::layout::{enums, structs};
 use bytes::Bytes;
+use gtstore_protocol::limits::access::PATTERNS_MAX;
+use gtstore_protocol::limits::{KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX};
+use gtstore_protocol::text::{escaped, unescaped};
+use gtstore_protocol::wire::field::{List, Max, NoneIsZero, Optional};
+use gtstore_protocol::wire::layout::{enums, structs};
 use std::fmt;
 use std::str::FromStr;
 

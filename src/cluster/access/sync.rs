@@ -10,7 +10,7 @@
 //! They pass only between two members' certificates. Nothing is repeated, since a lost message ends the connection.
 
 use super::list::{AccessList, Version};
-use crate::wire::layout::messages;
+use gtstore_protocol::wire::layout::messages;
 use std::sync::Arc;
 
 /// From a node to the manager.

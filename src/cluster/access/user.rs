@@ -2,11 +2,12 @@
 
 use super::hashes::{Digest, PasswordHash};
 use super::rights::{Limits, Rights};
-use crate::limits::access::{TOKEN_NOTE_BYTES_MAX, USER_NAME_BYTES_MAX};
-use crate::secret::Secret;
-use crate::types::WallMs;
-use crate::wire::field::{Max, NoneIsZero};
-use crate::wire::layout::structs;
+use crate::limits::USER_NAME_BYTES_MAX;
+use gtstore_protocol::limits::access::TOKEN_NOTE_BYTES_MAX;
+use gtstore_protocol::secret::Secret;
+use gtstore_protocol::types::WallMs;
+use gtstore_protocol::wire::field::{Max, NoneIsZero};
+use gtstore_protocol::wire::layout::structs;
 
 /// The name of a cluster's first user.
 pub const ADMIN: &str = "admin";

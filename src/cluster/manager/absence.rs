@@ -5,8 +5,8 @@
 
 use super::Manager;
 use crate::limits::REPORT_STALE_MS;
-use crate::ring::{ChangeError, MemberState, Slot, Table, validate};
-use crate::types::{Instant, NodeId};
+use gtstore_protocol::ring::{ChangeError, MemberState, Slot, Table, validate};
+use gtstore_protocol::types::{Instant, NodeId};
 use std::collections::BTreeSet;
 
 impl Manager {

@@ -12,10 +12,10 @@
 
 use super::Manager;
 use crate::limits::{PLAN_SETTLE_MS, REPORT_MS};
-use crate::mutant::Mutant;
-use crate::ring::change::give_up;
-use crate::ring::{Durability, MemberState, Table};
-use crate::types::{Instant, NodeId, Now};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::change::give_up;
+use gtstore_protocol::ring::{Durability, MemberState, Table};
+use gtstore_protocol::types::{Instant, NodeId, Now};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long members get to reconnect after the manager was cut off, in milliseconds. A connection across a

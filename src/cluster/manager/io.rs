@@ -1,10 +1,10 @@
 //! The manager's inputs and outputs.
 
 use super::access;
-use crate::engine::{DiskEvent, DiskRequest};
-use crate::types::{ConnId, RequestId};
-use crate::wire::client::{ClientReply, ClientRequest};
-use crate::wire::manager::{ManagerToNode, NodeToManager};
+use gtstore_engine::{DiskEvent, DiskRequest};
+use gtstore_protocol::types::{ConnId, RequestId};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
+use gtstore_protocol::wire::manager::{ManagerToNode, NodeToManager};
 
 /// An event that the manager handles.
 #[derive(Clone, PartialEq, Debug)]

@@ -6,9 +6,9 @@
 use super::io::Output;
 use super::{Asker, Manager, TOO_LATE};
 use crate::limits::WISHES_MAX;
-use crate::ring::{Durability, Edit, KeyspaceSettings, Table};
-use crate::types::{ConnId, Epoch, Instant, KeyspaceId, Now, RequestId};
-use crate::wire::client::ClientReply;
+use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings, Table};
+use gtstore_protocol::types::{ConnId, Epoch, Instant, KeyspaceId, Now, RequestId};
+use gtstore_protocol::wire::client::ClientReply;
 
 /// How long a reply waits for nodes to get the new table, in milliseconds.
 pub(super) const KEYSPACE_WAIT_MS: u64 = 1000;

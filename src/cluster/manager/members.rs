@@ -2,13 +2,14 @@
 
 use super::Manager;
 use super::io::Output;
-use crate::limits::{MEMBERS_MAX, PLAN_SETTLE_MS, REPORT_STALE_MS};
-use crate::mutant::{Mutant, Planted};
-use crate::ring::{Member, MemberState, Table, check_descent};
-use crate::types::{ConnId, DiskUuid, Epoch, Incarnation, Instant, NodeId, Now};
-use crate::wire::manager::{DiskSpace, Join, ManagerToNode, NodeToManager};
-use crate::wire::{Vitals, decode_table};
+use crate::limits::{PLAN_SETTLE_MS, REPORT_STALE_MS};
 use bytes::Bytes;
+use gtstore_protocol::limits::MEMBERS_MAX;
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::ring::{Member, MemberState, Table, check_descent};
+use gtstore_protocol::types::{ConnId, DiskUuid, Epoch, Incarnation, Instant, NodeId, Now};
+use gtstore_protocol::wire::manager::{DiskSpace, Join, ManagerToNode, NodeToManager};
+use gtstore_protocol::wire::{Vitals, decode_table};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Time after which a node's report shows whether a peer has fallen silent, in milliseconds: the failure detector's

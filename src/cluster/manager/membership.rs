@@ -12,12 +12,12 @@
 use super::io::Output;
 use super::{Asker, Manager, TOO_LATE};
 use crate::limits::{ARRIVALS_GAP_MS, EPOCH_GAP_MS, PLAN_SETTLE_MS};
-use crate::mutant::Mutant;
-use crate::ring::change::{enact, stage};
-use crate::ring::{Change, ChangeError, Member, MemberState, Sector, Slot, Table, validate};
-use crate::types::{ConnId, Epoch, Instant, NodeId, Now, RequestId, SectorId};
-use crate::wire::client::{ClientReply, ClusterCommand, SectorLoad};
-use crate::wire::manager::{Arrived, ManagerToNode};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::change::{enact, stage};
+use gtstore_protocol::ring::{Change, ChangeError, Member, MemberState, Sector, Slot, Table, validate};
+use gtstore_protocol::types::{ConnId, Epoch, Instant, NodeId, Now, RequestId, SectorId};
+use gtstore_protocol::wire::client::{ClientReply, ClusterCommand, SectorLoad};
+use gtstore_protocol::wire::manager::{Arrived, ManagerToNode};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// For each moving copy, the sources that have reported its arrival.

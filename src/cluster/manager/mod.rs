@@ -28,23 +28,23 @@ mod status;
 mod tests;
 
 use crate::access::AccessList;
-use crate::clock::HybridClock;
-use crate::engine::{DiskEvent, DiskRequest, FileName, Storage, Ticket, replace};
-use crate::limits::{
-    EPOCH_GAP_MS, PLAN_SETTLE_MS, REPLICAS_DEFAULT, REQUEST_TTL_MS_MAX, SECTORS_DEFAULT, WISHES_MAX,
-};
-use crate::machine::Machine;
-use crate::mutant::{Mutant, Planted};
-use crate::ring::{Ages, Fault, MemberState, Profile, Table, validate};
-use crate::types::{ClusterId, ConnId, Epoch, Incarnation, Instant, KeyspaceId, NodeId, Now, RequestId};
-use crate::wire::client::ClientReply;
-use crate::wire::client::ClusterCommand;
-use crate::wire::hello::{Identity, Server};
-use crate::wire::manager::{Join, ManagerToNode};
-use crate::wire::{decode_table, encode_table, table_sum};
+use crate::limits::{EPOCH_GAP_MS, PLAN_SETTLE_MS, REPLICAS_DEFAULT, WISHES_MAX};
 use access::Access;
 use bytes::Bytes;
 use eviction::Silences;
+use gtstore_engine::{DiskEvent, DiskRequest, FileName, Storage, Ticket, replace};
+use gtstore_protocol::clock::HybridClock;
+use gtstore_protocol::limits::{REQUEST_TTL_MS_MAX, SECTORS_DEFAULT};
+use gtstore_protocol::machine::Machine;
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::ring::{Ages, Fault, MemberState, Profile, Table, validate};
+use gtstore_protocol::types::{
+    ClusterId, ConnId, Epoch, Incarnation, Instant, KeyspaceId, NodeId, Now, RequestId,
+};
+use gtstore_protocol::wire::client::{ClientReply, ClusterCommand};
+use gtstore_protocol::wire::hello::{Identity, Server};
+use gtstore_protocol::wire::manager::{Join, ManagerToNode};
+use gtstore_protocol::wire::{decode_table, encode_table, table_sum};
 use io::{Input, Output};
 use keyspaces::{Granted, KeyspaceWish};
 use members::Members;

@@ -4,9 +4,9 @@
 
 use super::Manager;
 use super::membership::small;
-use crate::ring::{Member, Sector, Slot, Table, plan_around};
-use crate::types::{Epoch, Instant, NodeId, SectorId};
-use crate::wire::client::{ClusterPlan, PlanRow};
+use gtstore_protocol::ring::{Member, Sector, Slot, Table, plan_around};
+use gtstore_protocol::types::{Epoch, Instant, NodeId, SectorId};
+use gtstore_protocol::wire::client::{ClusterPlan, PlanRow};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Per node, the number of copies it receives and their bytes.

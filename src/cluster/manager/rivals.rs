@@ -20,8 +20,8 @@
 use super::Manager;
 use super::io::Output;
 use crate::limits::REPORT_STALE_MS;
-use crate::types::{ConnId, Incarnation, Instant, NodeId};
-use crate::wire::manager::{Join, ManagerToNode};
+use gtstore_protocol::types::{ConnId, Incarnation, Instant, NodeId};
+use gtstore_protocol::wire::manager::{Join, ManagerToNode};
 
 /// A deferred join.
 #[derive(Debug)]

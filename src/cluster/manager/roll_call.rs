@@ -10,9 +10,10 @@
 //! ```
 
 use super::Manager;
-use crate::limits::{MEMBERS_AWAITED_MS, MEMBERS_MAX, REDIAL_MS, REPORT_STALE_MS};
-use crate::ring::Table;
-use crate::types::{DiskUuid, Instant};
+use crate::limits::{MEMBERS_AWAITED_MS, REPORT_STALE_MS};
+use gtstore_protocol::limits::{MEMBERS_MAX, REDIAL_MS};
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::{DiskUuid, Instant};
 use std::collections::BTreeSet;
 
 /// The error for a change requested during the roll call.

@@ -5,10 +5,10 @@
 
 use super::Manager;
 use super::outlook::{placed, settled};
-use crate::ring::{ChangeError, MemberState, Table};
-use crate::text::human_bytes;
-use crate::types::{Instant, NodeId};
-use crate::wire::manager::DiskSpace;
+use gtstore_protocol::ring::{ChangeError, MemberState, Table};
+use gtstore_protocol::text::human_bytes;
+use gtstore_protocol::types::{Instant, NodeId};
+use gtstore_protocol::wire::manager::DiskSpace;
 use std::collections::BTreeMap;
 use std::fmt;
 

@@ -5,12 +5,12 @@ use super::keyspaces::KeyspaceWish;
 use super::roll_call::TOO_EARLY;
 use super::{Asker, Manager};
 use crate::limits::WISHES_MAX;
-use crate::types::{ConnId, Health, Incarnation, Instant, NodeId, Now, RequestId};
-use crate::wire::client::{
+use gtstore_protocol::types::{ConnId, Health, Incarnation, Instant, NodeId, Now, RequestId};
+use gtstore_protocol::wire::client::{
     ClientReply, ClientRequest, ClusterCommand, ClusterStatus, ContactInfo, DataReply, NodeStatus, Reason,
     Request,
 };
-use crate::wire::client_table;
+use gtstore_protocol::wire::client_table;
 
 /// A table that is not durable after this time means that the disk is stalled, in milliseconds.
 const STALL_MS: u64 = 5000;
@@ -112,7 +112,7 @@ impl Manager {
         let table = &self.table;
         let small = |count: usize| u16::try_from(count).unwrap_or(u16::MAX);
         let loads = table.loads();
-        let row = |(id, member): (NodeId, &crate::ring::Member)| {
+        let row = |(id, member): (NodeId, &gtstore_protocol::ring::Member)| {
             let (held, first) = loads.get(&id).copied().unwrap_or_default();
             let seen = self.members.seen(id);
             NodeStatus {

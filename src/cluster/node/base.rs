@@ -5,10 +5,11 @@ use super::io::{Lane, Output};
 use super::options::Options;
 use super::pending::{Owner, Pending, RowId, Wait};
 use super::view::{Renames, View};
-use crate::limits::{PENDING_ROWS_MAX, REPAIR_STEP_MS_MAX, REQUESTS_BEFORE_REPAIR, UNOWED_ROWS_MAX};
-use crate::mutant::Mutant;
-use crate::types::{ConnId, Instant, KeyspaceId, NodeId, Now, RequestId};
-use crate::wire::peer::{PeerReply, PeerRequest, TimeLeft};
+use crate::limits::{REPAIR_STEP_MS_MAX, REQUESTS_BEFORE_REPAIR, UNOWED_ROWS_MAX};
+use gtstore_protocol::limits::PENDING_ROWS_MAX;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{ConnId, Instant, KeyspaceId, NodeId, Now, RequestId};
+use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, TimeLeft};
 
 /// The request id of messages whose reply needs no row.
 pub const NO_ROW: RequestId = RequestId(0);

@@ -8,9 +8,9 @@
 //! waits.
 
 use super::pending::{Owner, RowId};
-use crate::engine::{Engine, Loaded, ReadDone, ReadFault, ReadId, Wanted};
-use crate::types::Instant;
-use crate::wire::client::Rejection;
+use gtstore_engine::{Engine, Loaded, ReadDone, ReadFault, ReadId, Wanted};
+use gtstore_protocol::types::Instant;
+use gtstore_protocol::wire::client::Rejection;
 use std::collections::BTreeMap;
 
 /// All waits, by their rows.

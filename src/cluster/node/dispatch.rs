@@ -8,15 +8,15 @@ use super::replica::PeerRead;
 use super::requests::ReplyTo;
 use super::upkeep::{compare_lists, compare_roots};
 use super::{Node, Stage};
-use crate::engine::{DiskEvent, Loaded};
-use crate::machine::Machine;
-use crate::mutant::Mutant;
-use crate::ring::Durability;
-use crate::types::NodeId;
-use crate::wire::client::{ClientReply, ClientRequest, Rejection, Request};
-use crate::wire::local::LocalRequest;
-use crate::wire::manager::NodeToManager;
-use crate::wire::peer::{ClusterReply, PeerReply, PeerRequest, ReapReply, Refusal, TimeLeft};
+use gtstore_engine::{DiskEvent, Loaded};
+use gtstore_protocol::machine::Machine;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection, Request};
+use gtstore_protocol::wire::local::LocalRequest;
+use gtstore_protocol::wire::manager::NodeToManager;
+use gtstore_protocol::wire::peer::{ClusterReply, PeerReply, PeerRequest, ReapReply, Refusal, TimeLeft};
 
 impl Node {
     pub(super) fn dispatch(&mut self, input: Input) {

@@ -6,10 +6,10 @@
 
 use super::Node;
 use crate::limits::{DELETED_LOOK_MS, DRAINED_KEYS_PER_TURN};
-use crate::mutant::Mutant;
 use crate::register::{is_pinned, is_reserved};
-use crate::types::{Epoch, Instant, Key, KeyspaceId, SectorId, Shard};
-use crate::wire::manager::NodeToManager;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Epoch, Instant, Key, KeyspaceId, SectorId, Shard};
+use gtstore_protocol::wire::manager::NodeToManager;
 
 /// The search under one table. It begins again with the next, which may bring other shards.
 #[derive(Debug, Default)]

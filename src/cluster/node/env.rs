@@ -6,12 +6,14 @@ use super::io::Lane;
 use super::peers::Peers;
 use super::replica::Replica;
 use super::traffic::Traffic;
-use crate::mutant::Mutant;
 use crate::register::ClusterTime;
-use crate::ring::{Slot, Table};
-use crate::types::{Health, Instant, KeyspaceId, NodeId, Now, Room, SectorId, Shard, Stamp, WallMs};
-use crate::wire::client::Rejection;
-use crate::wire::peer::PeerRequest;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::{Slot, Table};
+use gtstore_protocol::types::{
+    Health, Instant, KeyspaceId, NodeId, Now, Room, SectorId, Shard, Stamp, WallMs,
+};
+use gtstore_protocol::wire::client::Rejection;
+use gtstore_protocol::wire::peer::PeerRequest;
 use std::sync::Arc;
 
 #[derive(Debug)]

@@ -4,10 +4,10 @@
 //! the operator allows it. The set of peers lasts until a client changes it or the process ends.
 
 use super::io::{Input, Output};
-use crate::limits::CONNECTIONS_MAX;
-use crate::lookup::Lookup;
-use crate::types::{ConnId, NodeId};
-use crate::wire::client::ClientReply;
+use gtstore_engine::lookup::Lookup;
+use gtstore_protocol::limits::CONNECTIONS_MAX;
+use gtstore_protocol::types::{ConnId, NodeId};
+use gtstore_protocol::wire::client::ClientReply;
 use std::collections::BTreeSet;
 
 /// The peers whose messages are dropped.

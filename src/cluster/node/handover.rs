@@ -6,9 +6,9 @@
 
 use super::Node;
 use super::io::Lane;
-use crate::ring::{Slot, Table};
-use crate::types::{Instant, SectorId};
-use crate::wire::manager::{Arrived, NodeToManager};
+use gtstore_protocol::ring::{Slot, Table};
+use gtstore_protocol::types::{Instant, SectorId};
+use gtstore_protocol::wire::manager::{Arrived, NodeToManager};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]

@@ -8,13 +8,13 @@ use super::base::Asker;
 use super::io::Output;
 use super::replica::WriteName;
 use super::requests::{Checked, ReplyTo};
-use crate::engine::{Loaded, Prefetch};
-use crate::limits::{PREFETCHED_KEYS, REQUEST_TTL_MS};
-use crate::types::{ConnId, Instant, RequestId};
-use crate::wire::client::{DataRequest, Rejection, RequestRef};
-use crate::wire::frame::Frame;
-use crate::wire::local;
-use crate::wire::peer::TimeLeft;
+use gtstore_engine::{Loaded, Prefetch};
+use gtstore_protocol::limits::{PREFETCHED_KEYS, REQUEST_TTL_MS};
+use gtstore_protocol::types::{ConnId, Instant, RequestId};
+use gtstore_protocol::wire::client::{DataRequest, Rejection, RequestRef};
+use gtstore_protocol::wire::frame::Frame;
+use gtstore_protocol::wire::local;
+use gtstore_protocol::wire::peer::TimeLeft;
 
 /// Valid requests that are about to be begun.
 type Group<'a> = Vec<(ReplyTo, RequestRef<'a>, Checked)>;

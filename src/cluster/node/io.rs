@@ -1,17 +1,17 @@
 //! The inputs and outputs of a storage node.
 
 use super::access;
-use crate::engine::{DiskEvent, DiskRequest, ReadDone, ReadRequest};
-use crate::types::{ConnId, Dot, Key, NodeId, RequestId, Shard};
-use crate::version::VersionVector;
-use crate::wire::Message;
-use crate::wire::client::{ClientReply, ClientRequest, Rejection};
-use crate::wire::codec::DecodeError;
-use crate::wire::frame::Frame;
-use crate::wire::local::{KeyPage, LocalRequest};
-use crate::wire::manager::{ManagerToNode, NodeToManager};
-use crate::wire::peer::{FORWARDED, PeerReply, PeerRequest};
 use bytes::Bytes;
+use gtstore_engine::{DiskEvent, DiskRequest, ReadDone, ReadRequest};
+use gtstore_protocol::types::{ConnId, Dot, Key, NodeId, RequestId, Shard};
+use gtstore_protocol::version::VersionVector;
+use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection};
+use gtstore_protocol::wire::codec::DecodeError;
+use gtstore_protocol::wire::frame::Frame;
+use gtstore_protocol::wire::local::{KeyPage, LocalRequest};
+use gtstore_protocol::wire::manager::{ManagerToNode, NodeToManager};
+use gtstore_protocol::wire::peer::{FORWARDED, PeerReply, PeerRequest};
 use std::ops::Range;
 
 /// An event that the shell passes to a storage node.

@@ -3,9 +3,9 @@
 //! Both are sampled with each report to the manager. They go into the node's report on itself, and decide nothing.
 
 use super::Node;
-use crate::engine::Ticket;
 use crate::limits::REPORT_MS;
-use crate::types::{Instant, Room};
+use gtstore_engine::Ticket;
+use gtstore_protocol::types::{Instant, Room};
 
 /// A write that is unsynced for this long is a stall, in milliseconds. One that awaits no sync gets it within a second.
 const DISK_STALL_MS: u64 = 5000;

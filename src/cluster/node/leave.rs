@@ -7,9 +7,9 @@
 use super::Node;
 use super::identity::Identity;
 use super::io::Output;
-use crate::engine::Storage;
-use crate::ring::MemberState;
-use crate::wire::manager::NodeToManager;
+use gtstore_engine::Storage;
+use gtstore_protocol::ring::MemberState;
+use gtstore_protocol::wire::manager::NodeToManager;
 
 /// How far the node is in leaving.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -1,6 +1,6 @@
 //! The settings that a storage node is started with.
 
-use crate::mutant::Planted;
+use gtstore_protocol::mutant::Planted;
 
 /// How a node is started.
 #[derive(Clone, Debug)]

@@ -5,10 +5,10 @@
 //! duplicate reply to a row that has ended finds nothing.
 
 use super::io::Lane;
-use crate::engine::Loaded;
-use crate::types::{Fence, Instant, NodeId, RequestId};
-use crate::wire::client::Rejection;
-use crate::wire::peer::PeerReply;
+use gtstore_engine::Loaded;
+use gtstore_protocol::types::{Fence, Instant, NodeId, RequestId};
+use gtstore_protocol::wire::client::Rejection;
+use gtstore_protocol::wire::peer::PeerReply;
 use std::collections::BTreeSet;
 
 /// A row of the table: slot and generation. It is also the request id of the row's messages to peers. The default

@@ -3,9 +3,9 @@
 //! Sectors with the same owners get the same number, whatever the order of their slots. Their requests go to the same
 //! peers and count the same replies, so they can share a batch.
 
-use crate::limits::REPLICAS_MAX;
-use crate::ring::{Slot, Table};
-use crate::types::{Epoch, NodeId, SectorId};
+use gtstore_protocol::limits::REPLICAS_MAX;
+use gtstore_protocol::ring::{Slot, Table};
+use gtstore_protocol::types::{Epoch, NodeId, SectorId};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 

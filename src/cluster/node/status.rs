@@ -6,17 +6,17 @@ use super::peers::RedisPort;
 use super::replica::{FIRST_SHELF, Owed};
 use super::view::Shared;
 use super::{DiskFigures, Node, StrongCounts};
-use crate::engine::{FIRST_UNCOUNTED, Kind, Outline};
-use crate::limits::{DUMP_BYTES_MAX, DUMP_ENTRIES_MAX, DUMP_LOOKED_MAX};
+use crate::limits::{DUMP_BYTES_MAX, DUMP_LOOKED_MAX};
 use crate::register;
-use crate::ring::Slot;
-use crate::types::{Epoch, Health, Incarnation, Key, Lived, NodeId, SectorId, Shard, WallMs};
-use crate::wire::client::{
+use gtstore_engine::{FIRST_UNCOUNTED, Kind, Outline};
+use gtstore_protocol::limits::DUMP_ENTRIES_MAX;
+use gtstore_protocol::ring::Slot;
+use gtstore_protocol::types::{Epoch, Health, Incarnation, Key, Lived, NodeId, SectorId, Shard, WallMs};
+use gtstore_protocol::wire::client::{
     ClientReply, ClusterStatus, ContactInfo, DumpEntry, Figures, HintStatus, NodeStatus, cursor,
 };
-use crate::wire::client_table;
-use crate::wire::peer::Heartbeat;
-use crate::wire::{Backlog, Condition, SelfReport, Vitals};
+use gtstore_protocol::wire::peer::Heartbeat;
+use gtstore_protocol::wire::{Backlog, Condition, SelfReport, Vitals, client_table};
 
 const _: () = assert!(FIRST_SHELF.0.0 == FIRST_UNCOUNTED.0, "the engine must not count hints as keys");
 
@@ -197,7 +197,7 @@ impl Node {
         let Some(table) = self.table() else { return ClusterStatus::default() };
         let small = |count: usize| u16::try_from(count).unwrap_or(u16::MAX);
         let loads = table.loads();
-        let row = |(id, member): (NodeId, &crate::ring::Member)| {
+        let row = |(id, member): (NodeId, &gtstore_protocol::ring::Member)| {
             let (health, heartbeat) = self.state_of(id);
             let (held, first) = loads.get(&id).copied().unwrap_or_default();
             NodeStatus {

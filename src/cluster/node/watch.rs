@@ -12,12 +12,12 @@ use super::base::Asker;
 use super::env::Env;
 use super::io::{Lane, Output};
 use super::peers::{Next, RedisPort};
-use crate::engine::FileName;
 use crate::limits::{CLOCK_ASK_MS, CLOCK_WATCH_MS, STALL_MS};
-use crate::mutant::Mutant;
-use crate::types::{Epoch, Health, Lived, NodeId};
-use crate::wire::manager::NodeToManager;
-use crate::wire::peer::{ClusterReply, Heartbeat, Introduction, PeerRequest};
+use gtstore_engine::FileName;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Epoch, Health, Lived, NodeId};
+use gtstore_protocol::wire::manager::NodeToManager;
+use gtstore_protocol::wire::peer::{ClusterReply, Heartbeat, Introduction, PeerRequest};
 
 impl Node {
     /// Probes, gossips and delivers hints, as far as these are due.

@@ -1,11 +1,11 @@
 //! What each command does to a register's value, version and lifetime. Retries are not its concern.
 
 use super::{Operation, Register, Rules};
-use crate::redis::batch::{self, Held, Replies};
-use crate::redis::commands::{Kind, Stored};
-use crate::types::{Stamp, WallMs};
-use crate::wire::client::{Action, Condition, Effect, Status};
+use crate::values::batch::{self, Held, Replies};
+use crate::values::commands::{Kind, Stored};
 use bytes::{Bytes, BytesMut};
+use gtstore_protocol::types::{Stamp, WallMs};
+use gtstore_protocol::wire::client::{Action, Condition, Effect, Status};
 
 /// The result of an operation.
 pub(super) enum Applied {

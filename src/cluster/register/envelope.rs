@@ -23,14 +23,15 @@
 
 use super::lease::Lease;
 use super::{Kept, Receipt, Register};
-use crate::limits::{RECEIPTS_MAX, REDIS_RECEIPT_BYTES_MAX, STORED_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
-use crate::redis::commands::Kind;
-use crate::types::{Stamp, WallMs};
-use crate::version::{Content, Object, Sibling};
-use crate::wire::client::{Command, Effect, Status};
-use crate::wire::codec::{DecodeError, Reader, Writer};
-use crate::wire::field::{Field, NoneIsZero};
-use crate::wire::peer::{Envelope, is_pinned};
+use crate::limits::{RECEIPTS_MAX, REDIS_RECEIPT_BYTES_MAX};
+use crate::values::commands::Kind;
+use gtstore_protocol::limits::{STORED_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::types::{Stamp, WallMs};
+use gtstore_protocol::version::{Content, Object, Sibling};
+use gtstore_protocol::wire::client::{Command, Effect, Status};
+use gtstore_protocol::wire::codec::{DecodeError, Reader, Writer};
+use gtstore_protocol::wire::field::{Field, NoneIsZero};
+use gtstore_protocol::wire::peer::{Envelope, is_pinned};
 
 const HEAD_BYTES: usize = 24;
 const RECEIPT_BYTES_MIN: usize = 25;

@@ -5,11 +5,11 @@
 
 use super::{Register, Rules};
 use crate::limits::ABORTED_RUNS_MAX;
-use crate::types::{Stamp, WallMs};
-use crate::wire::client::TransactionId;
-use crate::wire::field::List;
-use crate::wire::layout::{enums, structs};
-use crate::wire::peer::{Address, Part, Run, Runs, Step, StepReply, Verdict};
+use gtstore_protocol::types::{Stamp, WallMs};
+use gtstore_protocol::wire::client::TransactionId;
+use gtstore_protocol::wire::field::List;
+use gtstore_protocol::wire::layout::{enums, structs};
+use gtstore_protocol::wire::peer::{Address, Part, Run, Runs, Step, StepReply, Verdict};
 use std::sync::Arc;
 
 /// A register's part in transactions.

@@ -7,10 +7,10 @@
 
 use super::{Register, Rules};
 use crate::limits::LEASE_COUNTED_MS;
-use crate::mutant::Mutant;
-use crate::types::{Actor, Incarnation, Instant, NodeId, WallMs};
-use crate::wire::codec::{DecodeError, Reader, Writer};
-use crate::wire::field::Field;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Actor, Incarnation, Instant, NodeId, WallMs};
+use gtstore_protocol::wire::codec::{DecodeError, Reader, Writer};
+use gtstore_protocol::wire::field::Field;
 
 /// A reading of one process's monotonic clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -3,12 +3,12 @@
 use super::action::{Acted, integer};
 use super::hold::{Hold, Holder, Lock};
 use super::{ClusterTime, Register, Rules};
-use crate::limits::VALUE_BYTES_MAX;
-use crate::mutant::Mutant;
-use crate::types::Stamp;
-use crate::wire::client::{Action, OpResult, Status, Test};
-use crate::wire::peer::{Branch, End, Part, PartOp, Run, StepReply, Trial};
 use bytes::Bytes;
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::Stamp;
+use gtstore_protocol::wire::client::{Action, OpResult, Status, Test};
+use gtstore_protocol::wire::peer::{Branch, End, Part, PartOp, Run, StepReply, Trial};
 
 impl Register {
     /// Whether its value is known to be the current one.

@@ -4,9 +4,9 @@
 //! evicted node or of a learner does not count. If half of the slots are like that, no majority is left. All remaining
 //! owners together then decide: nothing newer than their copies exists.
 
-use crate::mutant::{Mutant, Planted};
-use crate::ring::Slot;
-use crate::types::NodeId;
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::ring::Slot;
+use gtstore_protocol::types::NodeId;
 use smallvec::SmallVec;
 
 /// A set of a shard's owners, with one bit for each.

@@ -21,19 +21,20 @@ mod record;
 #[cfg(test)]
 mod tests;
 
-pub use crate::wire::peer::is_pinned;
 pub use envelope::{last_change, value_bytes};
+pub use gtstore_protocol::wire::peer::is_pinned;
 pub use hold::{Holder, Lock, is_reserved, transaction_of};
 pub use lease::LeaderClock;
 pub use majority::{Majority, Owners};
 
-use crate::limits::{RECEIPT_MS, RECEIPTS_MAX, REDIS_RECEIPT_BYTES_MAX, STRONG_STAMP_AHEAD_MS};
-use crate::mutant::{Mutant, Planted};
-use crate::redis::commands::Kind;
-use crate::types::{OpId, Stamp, WallMs};
-use crate::wire::client::{Command, Effect, Status};
+use crate::limits::{RECEIPTS_MAX, REDIS_RECEIPT_BYTES_MAX, STRONG_STAMP_AHEAD_MS};
+use crate::values::commands::Kind;
 use action::Applied;
 use bytes::Bytes;
+use gtstore_protocol::limits::RECEIPT_MS;
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::types::{OpId, Stamp, WallMs};
+use gtstore_protocol::wire::client::{Command, Effect, Status};
 use hold::Hold;
 use lease::Lease;
 use twox_hash::XxHash3_64;

@@ -9,12 +9,13 @@
 
 use super::hold::Hold;
 use super::{Register, Rules};
-use crate::limits::{ABORTED_RUNS_MAX, PREPARED_MAX};
-use crate::mutant::Mutant;
-use crate::types::{NodeId, Stamp, WallMs};
-use crate::wire::client::InDoubt;
-use crate::wire::peer::{Run, StepReply, Verdict};
+use crate::limits::ABORTED_RUNS_MAX;
 use bytes::Bytes;
+use gtstore_protocol::limits::PREPARED_MAX;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{NodeId, Stamp, WallMs};
+use gtstore_protocol::wire::client::InDoubt;
+use gtstore_protocol::wire::peer::{Run, StepReply, Verdict};
 use std::sync::Arc;
 
 impl Register {

@@ -1,10 +1,10 @@
 //! What commands do to a register, and that none is applied twice.
 
 use super::*;
-use crate::ring::Slot;
-use crate::types::{Ballot, ClientId, Epoch, NodeId};
-use crate::version::{Content, Sibling};
-use crate::wire::client::{Action, Condition};
+use gtstore_protocol::ring::Slot;
+use gtstore_protocol::types::{Ballot, ClientId, Epoch, NodeId};
+use gtstore_protocol::version::{Content, Sibling};
+use gtstore_protocol::wire::client::{Action, Condition};
 use proptest::prelude::*;
 
 const NOON: u64 = 1_800_000_000_000;
@@ -157,8 +157,8 @@ proptest! {
 
 /// Rules at a leader whose monotonic clock shows `mono_ms`, while the wall clocks show `wall_ms` after noon.
 fn led_by(node: u32, mono_ms: u64, wall_ms: u64) -> Rules {
-    let id = crate::types::Actor { node: NodeId(node), ..Default::default() };
-    Rules { clock: LeaderClock { id, now: crate::types::Instant(mono_ms * 1000) }, ..at(wall_ms) }
+    let id = gtstore_protocol::types::Actor { node: NodeId(node), ..Default::default() };
+    Rules { clock: LeaderClock { id, now: gtstore_protocol::types::Instant(mono_ms * 1000) }, ..at(wall_ms) }
 }
 
 fn leased() -> Register {

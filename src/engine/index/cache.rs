@@ -20,9 +20,10 @@
 //! ```
 
 use super::arena::{Arena, Handle};
-use crate::engine::CacheSlot;
-use crate::limits::{PINNED_BYTES_OVER, PINNED_SMALL_BYTES_MAX, PINNED_SMALL_BYTES_OVER};
+use crate::CacheSlot;
+use crate::limits::{PINNED_SMALL_BYTES_MAX, PINNED_SMALL_BYTES_OVER};
 use bytes::Bytes;
+use gtstore_protocol::limits::PINNED_BYTES_OVER;
 use std::collections::BTreeMap;
 use std::mem;
 

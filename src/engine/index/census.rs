@@ -5,8 +5,8 @@
 
 use super::outline::{Kind, Stored};
 use crate::limits::SWEEP_KEYS_PER_TURN;
-use crate::types::{KeyspaceId, WallMs};
-use crate::version::Sibling;
+use gtstore_protocol::types::{KeyspaceId, WallMs};
+use gtstore_protocol::version::Sibling;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Bound::{Excluded, Included};

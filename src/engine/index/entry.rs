@@ -20,9 +20,9 @@
 //! Every request decodes an entry. Inlining is forced so that the cursor stays in registers.
 #![warn(clippy::indexing_slicing)]
 
-use crate::engine::{CacheSlot, Kind, Location, Outline, Stored};
-use crate::types::{Actor, Dot, Stamp, WallMs};
-use crate::version::{Few, Parts, Sibling, VersionVector};
+use crate::{CacheSlot, Kind, Location, Outline, Stored};
+use gtstore_protocol::types::{Actor, Dot, Stamp, WallMs};
+use gtstore_protocol::version::{Few, Parts, Sibling, VersionVector};
 
 /// The context is the one sibling's dot; the head carries the sibling's flags.
 const SOLE: u8 = 1;
@@ -452,7 +452,7 @@ fn slot_bytes(slot: Option<CacheSlot>) -> [u8; SLOT_BYTES] {
 #[allow(clippy::indexing_slicing)]
 mod tests {
     use super::*;
-    use crate::types::{Incarnation, NodeId};
+    use gtstore_protocol::types::{Incarnation, NodeId};
     use proptest::option;
     use proptest::prelude::*;
 

@@ -4,11 +4,11 @@ use super::arena::{Arena, Handle};
 use super::cache::Cache;
 use super::entry::{Actors, Entry, encode, set_slot};
 use super::shelf::Shelf;
-use crate::engine::{Kind, Location, Outline, Stored};
-use crate::ring::tag_of;
-use crate::types::{Actor, Dot, Incarnation, NodeId, Stamp};
-use crate::version::{Sibling, VersionVector};
+use crate::{Kind, Location, Outline, Stored};
 use bytes::Bytes;
+use gtstore_protocol::ring::tag_of;
+use gtstore_protocol::types::{Actor, Dot, Incarnation, NodeId, Stamp};
+use gtstore_protocol::version::{Sibling, VersionVector};
 
 const SHELVES: u64 = 1024;
 

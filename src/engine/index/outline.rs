@@ -1,7 +1,7 @@
 //! The outline of an object: its versions, with the locations of its values instead of the values.
 
-use crate::types::{Dot, WallMs};
-use crate::version::{Object, Sibling, SiblingRef};
+use gtstore_protocol::types::{Dot, WallMs};
+use gtstore_protocol::version::{Object, Sibling, SiblingRef};
 
 /// An object whose siblings carry, instead of values, where they are stored.
 pub type Outline = Object<Stored>;

@@ -6,7 +6,7 @@
 
 use super::entry::Entry;
 use super::{HashedKey, Index};
-use crate::limits::PREFETCHED_KEYS;
+use gtstore_protocol::limits::PREFETCHED_KEYS;
 use std::cmp::Ordering;
 use std::hint::black_box;
 

@@ -220,7 +220,7 @@ fn handle_of(slot: u64) -> Handle {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ring::tag_of;
+    use gtstore_protocol::ring::tag_of;
     use proptest::prelude::*;
     use std::collections::BTreeMap;
     use twox_hash::XxHash3_64;

@@ -9,9 +9,9 @@
 //! expired values. A damaged copy hashes differently from an intact one, so anti-entropy repairs it.
 
 use super::outline::{Outline, Stored};
-use crate::version::{Digest, Parts};
+use gtstore_protocol::version::{Digest, Parts};
 
-pub use crate::wire::peer::LEAVES;
+pub use gtstore_protocol::wire::peer::LEAVES;
 
 /// A root and its leaves. The leaves are allocated with the first key.
 #[derive(Debug, Default)]
@@ -83,9 +83,9 @@ pub fn hash_of_parts(tag: u32, parts: Parts<'_, Stored>) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::Kind;
-    use crate::types::{Actor, Dot, Incarnation, NodeId, Stamp};
-    use crate::version::{Sibling, VersionVector};
+    use crate::Kind;
+    use gtstore_protocol::types::{Actor, Dot, Incarnation, NodeId, Stamp};
+    use gtstore_protocol::version::{Sibling, VersionVector};
 
     fn dot(node: u32, seq: u64) -> Dot {
         Dot { actor: Actor { node: NodeId(node), incarnation: Incarnation(1) }, seq }

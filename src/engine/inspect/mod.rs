@@ -12,9 +12,9 @@ use super::log::record::{OutlineRecord, Record, SEGMENT_HEADER_BYTES, SegmentHea
 use super::log::scan::Scan;
 use super::recovery::{Damage, Recovered, RecoveryError, survey};
 use super::storage::{FileName, Storage};
-use crate::mutant::Planted;
-use crate::types::{Dot, Key, KeyspaceId, SectorId};
 use bytes::Bytes;
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::types::{Dot, Key, KeyspaceId, SectorId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
@@ -282,10 +282,10 @@ impl<S: Storage> Storage for DryRun<'_, S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::log::record::ShelfRecord;
-    use crate::engine::log::testing::{Log, shard};
+    use crate::log::record::ShelfRecord;
+    use crate::log::testing::{Log, shard};
     use crate::testing::SimDisk;
-    use crate::types::{Actor, Incarnation, NodeId};
+    use gtstore_protocol::types::{Actor, Incarnation, NodeId};
 
     /// A log of 10 records, whose first segment has an index file.
     fn log() -> Log {
@@ -380,7 +380,7 @@ mod tests {
             kept: kept.iter().map(|&seq| dot(seq)).collect(),
             added: added
                 .iter()
-                .map(|&(seq, content)| crate::version::Sibling {
+                .map(|&(seq, content)| gtstore_protocol::version::Sibling {
                     dot: dot(seq),
                     stamp: Default::default(),
                     expiry: None,

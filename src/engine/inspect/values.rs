@@ -1,14 +1,14 @@
 //! Extracts a keyspace's current values from a log, to rescue them from a damaged directory.
 
 use super::dump;
-use crate::engine::index::outline::{Kind, Location};
-use crate::engine::log::record::{OutlineRecord, Record};
-use crate::engine::recovery::{Recovered, RecoveryError};
-use crate::engine::storage::Storage;
-use crate::ring::Conflict;
-use crate::types::{Dot, Key, KeyspaceId, SectorId};
-use crate::version::{Object, Sibling};
+use crate::index::outline::{Kind, Location};
+use crate::log::record::{OutlineRecord, Record};
+use crate::recovery::{Recovered, RecoveryError};
+use crate::storage::Storage;
 use bytes::Bytes;
+use gtstore_protocol::ring::Conflict;
+use gtstore_protocol::types::{Dot, Key, KeyspaceId, SectorId};
+use gtstore_protocol::version::{Object, Sibling};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Calls `each` for every value that a read of this replica would return. Values dropped from quarantined shards
@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The log is read twice, so that only outlines are kept in memory.
 ///
 /// # Errors
-/// As for [`recover`](crate::engine::recover).
+/// As for [`recover`](crate::recover).
 pub fn values(
     storage: &mut impl Storage,
     (keyspace, conflict): (KeyspaceId, Conflict),
@@ -91,10 +91,10 @@ impl Latest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::log::record::{MergeRecord, ShelfRecord};
-    use crate::engine::log::testing::{Log, merge};
-    use crate::types::Stamp;
-    use crate::version::Content;
+    use crate::log::record::{MergeRecord, ShelfRecord};
+    use crate::log::testing::{Log, merge};
+    use gtstore_protocol::types::Stamp;
+    use gtstore_protocol::version::Content;
 
     /// The next record, for this key and with this stamp.
     fn write(log: &mut Log, key: &'static str, kept: &[u64], stamp: u64) -> MergeRecord {

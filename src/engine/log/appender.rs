@@ -1,12 +1,13 @@
 //! The end of the log: this turn's batch, log positions, tickets and the disk's progress.
 
 use super::record::{Record, write_record};
-use crate::engine::settings::Settings;
-use crate::engine::{DiskEvent, DiskRequest, FileName, Location, Ticket};
-use crate::limits::{LOOP_WRITE_BYTES_MAX, WAITING_BYTES_MAX, WAITING_REQUESTS_MAX};
-use crate::ring::Durability;
-use crate::wire::codec::Writer;
+use crate::limits::WAITING_BYTES_MAX;
+use crate::settings::Settings;
+use crate::{DiskEvent, DiskRequest, FileName, Location, Ticket};
 use bytes::Bytes;
+use gtstore_protocol::limits::{LOOP_WRITE_BYTES_MAX, WAITING_REQUESTS_MAX};
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::wire::codec::Writer;
 use std::collections::VecDeque;
 
 /// This turn's records, and the disk requests in flight.

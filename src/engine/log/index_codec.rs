@@ -14,11 +14,14 @@
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
 use super::record::{BadStretch, OutlineRecord, RecordOutline, ShelfRecord, Votes};
-use crate::engine::index::outline::{Kind, Location};
-use crate::limits::{ACTORS_MAX, SIBLINGS_DECODED_MAX, STORED_KEY_BYTES_MAX};
-use crate::types::{Actor, Ballot, Dot, Incarnation, KeyspaceId, NodeId, SectorId, Stamp, Term, WallMs};
-use crate::version::{Sibling, VersionVector};
+use crate::index::outline::{Kind, Location};
+use crate::limits::STORED_KEY_BYTES_MAX;
 use bytes::Bytes;
+use gtstore_protocol::limits::{ACTORS_MAX, SIBLINGS_DECODED_MAX};
+use gtstore_protocol::types::{
+    Actor, Ballot, Dot, Incarnation, KeyspaceId, NodeId, SectorId, Stamp, Term, WallMs,
+};
+use gtstore_protocol::version::{Sibling, VersionVector};
 
 const MERGE: u8 = 1;
 const BATCH: u8 = 2;

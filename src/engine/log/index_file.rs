@@ -12,10 +12,10 @@
 use super::index_codec::{Outlines, encode};
 use super::record::{FORMAT_VERSION, RecordOutline};
 use super::scan::{Found, PIECE_BYTES, Scan};
-use crate::engine::ReadFault;
-use crate::engine::storage::{FileName, Storage, read_what_is_left};
-use crate::mutant::{Mutant, Planted};
+use crate::ReadFault;
+use crate::storage::{FileName, Storage, read_what_is_left};
 use bytes::{Buf, BufMut, Bytes};
+use gtstore_protocol::mutant::{Mutant, Planted};
 use std::io;
 
 const MAGIC: [u8; 8] = *b"GTSTIDX\0";
@@ -188,7 +188,7 @@ impl IndexFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::log::testing::Log;
+    use crate::log::testing::Log;
     use crate::testing::DiskCall;
 
     /// A log with one sealed segment.

@@ -13,7 +13,7 @@
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
-use crate::engine::storage::{FileName, Storage};
+use crate::storage::{FileName, Storage};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::io;
 

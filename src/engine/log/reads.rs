@@ -1,8 +1,8 @@
 //! Disk reads in flight: their purpose, and the segments that must be kept for them.
 
-use crate::engine::index::outline::Location;
-use crate::engine::{ReadId, ReadRequest, Stretch};
-use crate::types::{Dot, Key, Shard};
+use crate::index::outline::Location;
+use crate::{ReadId, ReadRequest, Stretch};
+use gtstore_protocol::types::{Dot, Key, Shard};
 use std::collections::BTreeMap;
 
 /// Reads that are queued or in flight.

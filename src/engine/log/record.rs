@@ -23,19 +23,20 @@
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
-use crate::engine::ReadFault;
-use crate::engine::index::outline::{Kind, Location};
+use crate::ReadFault;
+use crate::index::outline::{Kind, Location};
 pub use crate::io::SEGMENT_HEADER_BYTES;
-use crate::limits::{ACTORS_MAX, RECORD_BYTES_MAX, SIBLINGS_DECODED_MAX, STORED_KEY_BYTES_MAX};
-use crate::types::{Ballot, Dot, Key, KeyspaceId, SectorId, Stamp, Term};
-use crate::version::{Sibling, SiblingRef, VersionVector};
-use crate::wire::codec::{Cursor, DecodeError, Reader, Writer};
-use crate::wire::field::Field;
-use crate::wire::frame::sum_of_header;
-use crate::wire::layout::structs;
-use crate::wire::peer::Body;
-use crate::wire::{MERGE, decode_dot, decode_sibling, decode_vector, encode_merge, read_sibling};
+use crate::limits::{RECORD_BYTES_MAX, STORED_KEY_BYTES_MAX};
 use bytes::{Buf, BufMut, Bytes};
+use gtstore_protocol::limits::{ACTORS_MAX, SIBLINGS_DECODED_MAX};
+use gtstore_protocol::types::{Ballot, Dot, Key, KeyspaceId, SectorId, Stamp, Term};
+use gtstore_protocol::version::{Sibling, SiblingRef, VersionVector};
+use gtstore_protocol::wire::codec::{Cursor, DecodeError, Reader, Writer};
+use gtstore_protocol::wire::field::Field;
+use gtstore_protocol::wire::frame::sum_of_header;
+use gtstore_protocol::wire::layout::structs;
+use gtstore_protocol::wire::peer::Body;
+use gtstore_protocol::wire::{MERGE, decode_dot, decode_sibling, decode_vector, encode_merge, read_sibling};
 
 /// Bytes before a record's body.
 pub const RECORD_HEADER_BYTES: usize = 24;
@@ -466,8 +467,8 @@ fn decode_body(shard: (KeyspaceId, SectorId), body: Bytes) -> Result<Record, Dec
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{Actor, Incarnation, NodeId, Stamp};
-    use crate::version::{Content, Context, Object, Replaces};
+    use gtstore_protocol::types::{Actor, Incarnation, NodeId, Stamp};
+    use gtstore_protocol::version::{Content, Context, Object, Replaces};
 
     fn object(seqs: &[u64]) -> Object {
         let mut object = Object::default();

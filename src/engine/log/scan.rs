@@ -11,11 +11,11 @@ use super::record::{
     NO_SECTOR, RECORD_HEADER_BYTES, Record, RecordError, SEGMENT_HEADER_BYTES, SegmentHead, read_record,
     read_record_head, read_segment_header,
 };
-use crate::engine::index::outline::Location;
-use crate::engine::storage::{FileName, Storage, read_what_is_left};
-use crate::engine::{ReadFault, Stretch};
-use crate::types::{KeyspaceId, SectorId};
+use crate::index::outline::Location;
+use crate::storage::{FileName, Storage, read_what_is_left};
+use crate::{ReadFault, Stretch};
 use bytes::Bytes;
+use gtstore_protocol::types::{KeyspaceId, SectorId};
 use std::io;
 
 /// Bytes read at once.

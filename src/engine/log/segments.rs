@@ -6,8 +6,8 @@
 use super::blocks::Blocks;
 use super::manifest::Manifest;
 use super::shrinking::Shrinking;
-use crate::engine::index::outline::Location;
-use crate::types::Instant;
+use crate::index::outline::Location;
+use gtstore_protocol::types::Instant;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Sealed segments below this share of the usual size are small: restarts leave them behind.

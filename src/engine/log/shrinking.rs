@@ -3,7 +3,7 @@
 //! The records of forgotten keys can be dropped only from the oldest segment. If keys are short-lived, that segment
 //! also holds the next ones to go.
 
-use crate::types::Instant;
+use gtstore_protocol::types::Instant;
 
 /// Each time a segment has lost this share of a segment's size, it counts as shrinking for [`PATIENCE_MS`].
 const SHRINK_SHARE: u64 = 64;

@@ -1,13 +1,13 @@
 //! For tests: a log written as the engine writes it, without the engine.
 
 use super::record::{MergeRecord, Record, RecordOutline, write_record};
-use crate::engine::{DiskRequest, FileName, LogWriter, Manifest, Recovered, RecoveryError, Ticket, recover};
-use crate::mutant::Planted;
 use crate::testing::SimDisk;
-use crate::types::{Actor, Dot, Incarnation, Key, KeyspaceId, NodeId, SectorId, Stamp};
-use crate::version::{Content, Sibling, VersionVector};
-use crate::wire::codec::Writer;
+use crate::{DiskRequest, FileName, LogWriter, Manifest, Recovered, RecoveryError, Ticket, recover};
 use bytes::Bytes;
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::types::{Actor, Dot, Incarnation, Key, KeyspaceId, NodeId, SectorId, Stamp};
+use gtstore_protocol::version::{Content, Sibling, VersionVector};
+use gtstore_protocol::wire::codec::Writer;
 use std::io;
 
 /// A log being written on a simulated disk.
@@ -108,8 +108,7 @@ impl Log {
         let mark = Record::Batch { watermark: self.watermark };
         for record in [mark].into_iter().chain(merges.into_iter().map(Record::Merge)) {
             let bytes = write_record(&mut out, self.position, &record);
-            let location =
-                crate::engine::Location { position: self.position, bytes: u32::try_from(bytes).unwrap() };
+            let location = crate::Location { position: self.position, bytes: u32::try_from(bytes).unwrap() };
             self.told.push(RecordOutline { location, record: record.into_outline() });
             self.position += bytes;
         }
@@ -159,9 +158,9 @@ impl Log {
 /// The sequence number of a merge record; `None` for other kinds.
 pub(crate) fn seq_of(outline: &RecordOutline) -> Option<u64> {
     match &outline.record {
-        crate::engine::OutlineRecord::Merge { added, .. } => added.first().map(|sibling| sibling.dot.seq),
-        crate::engine::OutlineRecord::Batch { .. }
-        | crate::engine::OutlineRecord::Shelf(_)
-        | crate::engine::OutlineRecord::Settled(_) => None,
+        crate::OutlineRecord::Merge { added, .. } => added.first().map(|sibling| sibling.dot.seq),
+        crate::OutlineRecord::Batch { .. }
+        | crate::OutlineRecord::Shelf(_)
+        | crate::OutlineRecord::Settled(_) => None,
     }
 }

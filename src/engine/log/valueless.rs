@@ -7,10 +7,10 @@
 //! A stored key has at most one, which goes away with the key. Those of forgotten keys accumulate: each is needed
 //! while an older record of its key may be in the log. They are counted, and too many of them trigger compaction.
 
-use crate::engine::Engine;
-use crate::engine::index::outline::{Location, Outline};
+use crate::Engine;
+use crate::index::outline::{Location, Outline};
 use crate::limits::{KEYS_PER_STATEMENT, STATEMENTS_MAX};
-use crate::types::Shard;
+use gtstore_protocol::types::Shard;
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
 
@@ -130,8 +130,7 @@ impl Engine {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::Key;
-    use crate::types::{KeyspaceId, SectorId};
+    use gtstore_protocol::types::{Key, KeyspaceId, SectorId};
 
     const SHARD: Shard = (KeyspaceId(0), SectorId(0));
 

@@ -6,10 +6,10 @@
 use super::index::outline::{Outline, Stored, last_hour, records_of};
 use super::log::record::{write_body, write_merge};
 use super::{Engine, Found, Ticket};
-use crate::ring::Durability;
-use crate::types::Shard;
-use crate::version::{ObjectRef, SiblingRef, VersionVector};
-use crate::wire::peer::Body;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::Shard;
+use gtstore_protocol::version::{ObjectRef, SiblingRef, VersionVector};
+use gtstore_protocol::wire::peer::Body;
 use std::{iter, slice};
 
 /// The only sibling of `object`, if it is a new write and the object's context covers everything in `held`.

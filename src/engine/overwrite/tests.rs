@@ -1,11 +1,13 @@
 //! The same merges, in any order, through an engine that takes the fast path and one that never does.
 
 use super::*;
-use crate::engine::{DiskEvent, EngineSettings, Figures, HashedKey, Kind, Loaded};
 use crate::testing::SimDisk;
-use crate::types::{Actor, Dot, Epoch, Incarnation, Key, KeyspaceId, NodeId, SectorId, Stamp, WallMs};
-use crate::version::{Content, Object, Replaces, Sibling};
-use crate::wire::peer::{Place, Records};
+use crate::{DiskEvent, EngineSettings, Figures, HashedKey, Kind, Loaded};
+use gtstore_protocol::types::{
+    Actor, Dot, Epoch, Incarnation, Key, KeyspaceId, NodeId, SectorId, Stamp, WallMs,
+};
+use gtstore_protocol::version::{Content, Object, Replaces, Sibling};
+use gtstore_protocol::wire::peer::{Place, Records};
 use proptest::prelude::*;
 use proptest::{collection, option, sample};
 
@@ -31,7 +33,7 @@ fn sibling() -> impl Strategy<Value = Sibling> {
 /// values are.
 fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability, reuses_slots: bool) {
     let cache_bytes = if reuses_slots { 1 << 20 } else { 0 };
-    let settings = EngineSettings { cache_bytes, ..crate::engine::tests::settings() };
+    let settings = EngineSettings { cache_bytes, ..crate::tests::settings() };
     let open = || Engine::open(&mut SimDisk::default(), settings).unwrap().0;
     let (mut fast, mut general) = (open(), open());
     for (key, mut siblings, has_read) in steps {

@@ -4,25 +4,25 @@
 
 use super::quarantine::Quarantine;
 use super::recover;
-use crate::engine::index::Index;
-use crate::engine::index::outline::{Kind, Location, Outline, Stored, records_of};
-use crate::engine::log::appender::Appender;
-use crate::engine::log::reads::Reads;
-use crate::engine::log::record::{OutlineRecord, RecordOutline};
-use crate::engine::log::segments::Segments;
-use crate::engine::log::valueless::ValuelessRecords;
-use crate::engine::settings::Settings;
-use crate::engine::upkeep::compaction::Compaction;
-use crate::engine::upkeep::emptied::Emptied;
-use crate::engine::upkeep::past::Past;
-use crate::engine::upkeep::purge::Purge;
-use crate::engine::upkeep::reclaim::Reclaim;
-use crate::engine::upkeep::salvage::Salvage;
-use crate::engine::upkeep::scrub::Scrub;
-use crate::engine::{Engine, Recovered, RecoveryError, Storage};
+use crate::index::Index;
+use crate::index::outline::{Kind, Location, Outline, Stored, records_of};
+use crate::log::appender::Appender;
+use crate::log::reads::Reads;
+use crate::log::record::{OutlineRecord, RecordOutline};
+use crate::log::segments::Segments;
+use crate::log::valueless::ValuelessRecords;
+use crate::settings::Settings;
 use crate::shard_map::ShardMap;
-use crate::types::{Dot, Key, Stamp};
-use crate::version::Sibling;
+use crate::upkeep::compaction::Compaction;
+use crate::upkeep::emptied::Emptied;
+use crate::upkeep::past::Past;
+use crate::upkeep::purge::Purge;
+use crate::upkeep::reclaim::Reclaim;
+use crate::upkeep::salvage::Salvage;
+use crate::upkeep::scrub::Scrub;
+use crate::{Engine, Recovered, RecoveryError, Storage};
+use gtstore_protocol::types::{Dot, Key, Stamp};
+use gtstore_protocol::version::Sibling;
 
 impl Engine {
     /// Recovers a data directory's log and rebuilds the index.

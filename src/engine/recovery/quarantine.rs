@@ -21,11 +21,11 @@
 //! damage is handled, compaction resumes and a restart does not handle it again.
 
 use super::Damage;
-use crate::engine::index::outline::Location;
-use crate::engine::log::record::{BadStretch, Record, ShelfRecord};
-use crate::engine::{Engine, Ticket};
-use crate::ring::Durability;
-use crate::types::{SectorId, Shard};
+use crate::index::outline::Location;
+use crate::log::record::{BadStretch, Record, ShelfRecord};
+use crate::{Engine, Ticket};
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{SectorId, Shard};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Quarantined shards and known damage.

@@ -1,12 +1,12 @@
 //! Recovering sealed segments: through their index files, or by reading them.
 
 use super::{Recovery, RecoveryError, Replayed, known_version, unknown};
-use crate::engine::log::index_file;
-use crate::engine::log::record::{NO_SECTOR, OutlineRecord, SEGMENT_HEADER_BYTES};
-use crate::engine::log::scan::{Bad, Found, Lost, Scan};
-use crate::engine::storage::{FileName, Storage, read_what_is_left};
-use crate::mutant::Planted;
-use crate::types::{KeyspaceId, SectorId};
+use crate::log::index_file;
+use crate::log::record::{NO_SECTOR, OutlineRecord, SEGMENT_HEADER_BYTES};
+use crate::log::scan::{Bad, Found, Lost, Scan};
+use crate::storage::{FileName, Storage, read_what_is_left};
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::types::{KeyspaceId, SectorId};
 use std::collections::BTreeMap;
 use std::io;
 

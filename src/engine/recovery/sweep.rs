@@ -5,11 +5,10 @@
 //! crashes, with or without a failed sync.
 
 use super::*;
-use crate::engine::DiskRequest;
-use crate::engine::inspect;
-use crate::engine::log::index_file::build;
-use crate::engine::log::testing::{Log, merge, recovered, seq_of};
+use crate::log::index_file::build;
+use crate::log::testing::{Log, merge, recovered, seq_of};
 use crate::testing::{DiskCall, Rng, SimDisk};
+use crate::{DiskRequest, inspect};
 
 const SEGMENT_BYTES: u64 = 500;
 

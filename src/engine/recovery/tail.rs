@@ -1,11 +1,11 @@
 //! Recovers the tail: the contiguous segments that no manifest lists yet, whose end may be torn.
 
 use super::{Recovery, RecoveryError, Replayed, known_version, unknown};
-use crate::engine::log::record::{Record, SEGMENT_HEADER_BYTES, segment_header};
-use crate::engine::log::scan::{Found, Lost, PIECE_BYTES, Scan};
-use crate::engine::log::writer::is_full;
-use crate::engine::storage::{FileName, Storage};
-use crate::mutant::Mutant;
+use crate::log::record::{Record, SEGMENT_HEADER_BYTES, segment_header};
+use crate::log::scan::{Found, Lost, PIECE_BYTES, Scan};
+use crate::log::writer::is_full;
+use crate::storage::{FileName, Storage};
+use gtstore_protocol::mutant::Mutant;
 use std::io;
 
 /// How a segment of the tail ended.

@@ -1,9 +1,9 @@
 //! Tests of each recovery rule: which records are replayed, truncated or reported as lost.
 
 use super::*;
-use crate::engine::log::index_file::build;
-use crate::engine::log::record::SEGMENT_HEADER_BYTES;
-use crate::engine::log::testing::{Log, recovered, shard};
+use crate::log::index_file::build;
+use crate::log::record::SEGMENT_HEADER_BYTES;
+use crate::log::testing::{Log, recovered, shard};
 use crate::testing::{DiskCall, Rng, SimDisk};
 
 const BYTES: u64 = 600;
@@ -28,7 +28,7 @@ fn planted(disk: &SimDisk, mutant: Mutant) -> (Recovered, Vec<u64>) {
 
 /// Byte offset of the `seq`-th record's header in its segment's file, and that segment.
 fn offset_of(log: &Log, seq: u64) -> (u64, u64) {
-    let told = log.told.iter().find(|told| crate::engine::log::testing::seq_of(told) == Some(seq)).unwrap();
+    let told = log.told.iter().find(|told| crate::log::testing::seq_of(told) == Some(seq)).unwrap();
     let position = told.location.position;
     let starts = log.sealed.iter().map(|entry| entry.0).chain([log.segment]);
     let start = starts.filter(|start| *start <= position).max().unwrap();
@@ -119,7 +119,7 @@ fn what_was_cut_never_comes_back_behind_what_takes_its_place() {
     assert_eq!(Log::seqs(&next.told), all(3));
     // The same length as the torn record, so that the fifth would line up after it.
     next.seq = 5;
-    let request = next.batch_of(vec![crate::engine::log::testing::merge(6, 47)]);
+    let request = next.batch_of(vec![crate::log::testing::merge(6, 47)]);
     next.writer.write(&mut next.disk, &request).unwrap();
     for seed in 0..300 {
         let mut disk = next.disk.clone();
@@ -206,7 +206,7 @@ fn a_newest_segment_that_is_missing_or_emptied_is_a_loss_once_a_manifest_knows_o
         } else {
             log.disk.truncate(newest, 0).unwrap();
         }
-        let report = crate::engine::inspect::check(&mut log.disk).unwrap();
+        let report = crate::inspect::check(&mut log.disk).unwrap();
         assert_eq!((report.damage.len(), report.is_clean()), (1, false), "{report:?}");
         for _ in 0..2 {
             let (found, told) = plain(&mut log.disk);

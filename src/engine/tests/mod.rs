@@ -4,14 +4,14 @@ mod purge;
 
 use super::*;
 use crate::limits::{SCAN_BYTES, SPACE_PERCENT_MAX, STATEMENTS_MAX};
-use crate::mutant::Planted;
-use crate::ring::Durability;
 use crate::testing::SimDisk;
-use crate::types::{
+use bytes::Bytes;
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{
     Actor, Dot, Incarnation, Instant, Key, KeyspaceId, NodeId, Now, SectorId, Shard, Stamp, WallMs,
 };
-use crate::version::{Content, Few, Object, Replaces, Sibling, VersionVector};
-use bytes::Bytes;
+use gtstore_protocol::version::{Content, Few, Object, Replaces, Sibling, VersionVector};
 
 /// An engine and its disk, turn by turn.
 struct Bench {

@@ -17,20 +17,21 @@
 //!
 //! [`salvage`](super::salvage) handles damaged segments. No file changes while damage found by recovery is
 //! unhandled. Segments that may hold the last copy of a shard in
-//! [`quarantine`](crate::engine::recovery::quarantine) are kept until it is lifted.
+//! [`quarantine`](crate::recovery::quarantine) are kept until it is lifted.
 
-use crate::engine::index::outline::{Kind, Location, MS_PER_HOUR, Outline, Stored, find};
-use crate::engine::log::reads::Purpose;
-use crate::engine::log::record::{MergeRecord, Record};
-use crate::engine::log::scan::records_in;
-use crate::engine::log::segments::SizeLimit;
-use crate::engine::{DiskEvent, Engine, FileName, Intent, ReadFault, Stretch, Ticket};
-use crate::limits::{KEYS_PER_STATEMENT, SCAN_BYTES, SPACE_PERCENT_MAX, SPACE_PERCENT_TIGHT};
-use crate::mutant::Mutant;
-use crate::ring::Durability;
-use crate::types::{Dot, Instant, Key, Now, Shard, WallMs};
-use crate::version::{Content, Sibling};
+use crate::index::outline::{Kind, Location, MS_PER_HOUR, Outline, Stored, find};
+use crate::limits::{KEYS_PER_STATEMENT, SCAN_BYTES, SPACE_PERCENT_MAX};
+use crate::log::reads::Purpose;
+use crate::log::record::{MergeRecord, Record};
+use crate::log::scan::records_in;
+use crate::log::segments::SizeLimit;
+use crate::{DiskEvent, Engine, FileName, Intent, ReadFault, Stretch, Ticket};
 use bytes::Bytes;
+use gtstore_protocol::limits::SPACE_PERCENT_TIGHT;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{Dot, Instant, Key, Now, Shard, WallMs};
+use gtstore_protocol::version::{Content, Sibling};
 use std::collections::VecDeque;
 
 /// The interval between searches for a victim while idle.

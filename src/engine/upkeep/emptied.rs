@@ -10,13 +10,12 @@
 //!   --> search all keys, a slice per turn, and mark such siblings as damaged
 //! ```
 
-use crate::StoredSibling;
-use crate::engine::Engine;
-use crate::engine::index::outline::{Kind, Outline, Stored};
-use crate::engine::shards::next_shard;
+use crate::index::outline::{Kind, Outline, Stored};
 use crate::limits::SWEEP_KEYS_PER_TURN;
-use crate::types::{Key, Shard, WallMs};
-use crate::version::Sibling;
+use crate::shards::next_shard;
+use crate::{Engine, StoredSibling};
+use gtstore_protocol::types::{Key, Shard, WallMs};
+use gtstore_protocol::version::Sibling;
 
 /// The progress of the search for values emptied too early.
 #[derive(Debug, Default)]

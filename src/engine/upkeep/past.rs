@@ -7,7 +7,7 @@
 //!
 //! Compaction uses the horizon to empty values, and the node to reap keys.
 
-use crate::types::{Instant, Now, WallMs};
+use gtstore_protocol::types::{Instant, Now, WallMs};
 use std::collections::VecDeque;
 
 /// Clock samples per grace period.

@@ -9,11 +9,11 @@
 //! The *tap* lists the keys that reach the log meanwhile, so that an erasure can tell whether its position still
 //! covers all records of its keys.
 
-use crate::engine::log::record::Record;
-use crate::engine::{Engine, FileName, Intent, Ticket};
-use crate::mutant::Mutant;
-use crate::ring::Durability;
-use crate::types::{Shard, Stamp};
+use crate::log::record::Record;
+use crate::{Engine, FileName, Intent, Ticket};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{Shard, Stamp};
 use smallvec::SmallVec;
 
 #[derive(Debug, Default)]

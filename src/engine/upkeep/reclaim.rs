@@ -6,13 +6,13 @@
 //! Compaction usually tolerates much garbage. After a deletion it goes on until the log has no more than it had before,
 //! so the work is in proportion to what was deleted.
 
-use crate::engine::index::outline::Location;
-use crate::engine::log::record::{Record, ShelfRecord};
-use crate::engine::log::segments::SizeLimit;
-use crate::engine::{Engine, Ticket};
-use crate::limits::SPACE_PERCENT_TIGHT;
-use crate::ring::Durability;
-use crate::types::{KeyspaceId, SectorId};
+use crate::index::outline::Location;
+use crate::log::record::{Record, ShelfRecord};
+use crate::log::segments::SizeLimit;
+use crate::{Engine, Ticket};
+use gtstore_protocol::limits::SPACE_PERCENT_TIGHT;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{KeyspaceId, SectorId};
 use std::collections::BTreeSet;
 
 #[derive(Debug, Default)]

@@ -14,16 +14,16 @@
 //! Each damaged segment gets one pass, and another after every scrub round, in case a read error or lack of space
 //! was temporary.
 
-use crate::engine::index::outline::{Location, Outline, Stored, records_of};
-use crate::engine::log::reads::Purpose;
-use crate::engine::log::record::{BadStretch, MergeRecord, Record, ShelfRecord, read_record};
-use crate::engine::read::{Loaded, Source};
-use crate::engine::shards::next_shard;
-use crate::engine::{Engine, ReadFault, Stretch};
+use crate::index::outline::{Location, Outline, Stored, records_of};
 use crate::limits::{SCAN_BYTES, SWEEP_KEYS_PER_TURN};
-use crate::types::{Key, KeyspaceId, SectorId, Shard};
-use crate::version::{Content, VersionVector};
+use crate::log::reads::Purpose;
+use crate::log::record::{BadStretch, MergeRecord, Record, ShelfRecord, read_record};
+use crate::read::{Loaded, Source};
+use crate::shards::next_shard;
+use crate::{Engine, ReadFault, Stretch};
 use bytes::Bytes;
+use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard};
+use gtstore_protocol::version::{Content, VersionVector};
 
 /// Records read concurrently: well below the read queue's limit.
 const RECORDS_AT_ONCE: usize = 64;

@@ -2,12 +2,12 @@
 //!
 //! It tracks its position and pace. [`salvage`](super::salvage) handles the damage it finds.
 
-use crate::engine::log::reads::Purpose;
-use crate::engine::log::scan::records_in;
-use crate::engine::{Engine, FileName, ReadFault, Stretch};
 use crate::limits::{RECORD_BYTES_MAX, SCAN_BYTES, SCRUB_EVERY_MS};
-use crate::types::Instant;
+use crate::log::reads::Purpose;
+use crate::log::scan::records_in;
+use crate::{Engine, FileName, ReadFault, Stretch};
 use bytes::Bytes;
+use gtstore_protocol::types::Instant;
 
 /// The scrub's progress.
 #[derive(Debug, Default)]

@@ -1,6 +1,6 @@
 //! The syntax of `HOST:PORT`, with a message for each common mistake, and the default port.
 
-use crate::limits::ADDR_BYTES_MAX;
+use gtstore_protocol::limits::ADDR_BYTES_MAX;
 use std::net::Ipv6Addr;
 
 /// The port of a manager, unless another is named. A client takes it for a host without a port.

@@ -14,21 +14,22 @@ use super::lobby::Quota;
 use super::redis_state::Redis;
 use super::stream::{Reading, Stream};
 use super::web_state::{State, Web};
-use crate::certificate::Certificate;
-use crate::limits::certs::APPLICATION_BYTES_MAX;
-use crate::limits::tls::{STRANGER_BYTES_MAX, STRANGER_TIMEOUT};
 use crate::limits::{
-    CLIENT_BODY_BYTES_MAX, CLIENT_BYTES_PER_TURN, FRAME_BYTES_FREE, HELLO_BODY_BYTES_MAX,
-    LARGE_WRITE_BYTES_MIN, MANAGER_BODY_BYTES_MAX, MESSAGES_PER_LINK_PER_TURN, PEER_BODY_BYTES_MAX,
-    READ_BYTES_PER_TURN, REPLY_BODY_BYTES_MAX, REPLY_BYTES_HIGH, REQUESTS_PER_CONNECTION_PER_TURN,
+    APPLICATION_BYTES_MAX, CLIENT_BYTES_PER_TURN, HELLO_BODY_BYTES_MAX, MESSAGES_PER_LINK_PER_TURN,
+    REPLY_BODY_BYTES_MAX, STRANGER_BYTES_MAX, STRANGER_TIMEOUT,
 };
-use crate::types::RequestId;
-use crate::wire::Message;
-use crate::wire::codec::Writer;
-use crate::wire::frame::{Decoder, Frame, FrameError};
-use crate::wire::hello::{self, Hello, Role};
-use crate::wire::pack::Packer;
 use bytes::{Buf, Bytes};
+use gtstore_protocol::certificate::Certificate;
+use gtstore_protocol::limits::{
+    CLIENT_BODY_BYTES_MAX, FRAME_BYTES_FREE, LARGE_WRITE_BYTES_MIN, MANAGER_BODY_BYTES_MAX,
+    PEER_BODY_BYTES_MAX, READ_BYTES_PER_TURN, REPLY_BYTES_HIGH, REQUESTS_PER_CONNECTION_PER_TURN,
+};
+use gtstore_protocol::types::RequestId;
+use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::codec::Writer;
+use gtstore_protocol::wire::frame::{Decoder, Frame, FrameError};
+use gtstore_protocol::wire::hello::{self, Hello, Role};
+use gtstore_protocol::wire::pack::Packer;
 use mio::Interest;
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice};

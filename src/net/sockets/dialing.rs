@@ -7,9 +7,10 @@
 use super::conn::{Conn, Phase};
 use super::stream::Stream;
 use super::{Net, NetEvent, slot, socket, token};
-use crate::limits::{CLIENT_HOP_MS, NEXT_ADDRESS_MS};
-use crate::types::ConnId;
-use crate::wire::hello::Hello;
+use crate::limits::NEXT_ADDRESS_MS;
+use gtstore_protocol::limits::CLIENT_HOP_MS;
+use gtstore_protocol::types::ConnId;
+use gtstore_protocol::wire::hello::Hello;
 use mio::net::TcpStream;
 use std::collections::VecDeque;
 use std::net::SocketAddr;

@@ -6,9 +6,9 @@
 use super::conn::{Conn, Phase, Stranger};
 use super::lobby::Quota;
 use super::{Net, lookup};
-use crate::limits::tls::STRANGER_TIMEOUT;
-use crate::types::ConnId;
-use crate::wire::hello::{RefusalCause, Refused, Role};
+use crate::limits::STRANGER_TIMEOUT;
+use gtstore_protocol::types::ConnId;
+use gtstore_protocol::wire::hello::{RefusalCause, Refused, Role};
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 

@@ -3,9 +3,9 @@
 //! Strangers cannot keep others out. When places run short, the host with the most strangers loses its oldest. Their
 //! handshakes are served host by host in turn, and the newest of a host first: in a flood the old ones have given up.
 
-use crate::limits::tls::{HANDSHAKE_SHARE, HANDSHAKE_TIME_PER_TURN};
-use crate::types::ConnId;
+use crate::limits::{HANDSHAKE_SHARE, HANDSHAKE_TIME_PER_TURN};
 use gtstore_protocol::transport::host;
+use gtstore_protocol::types::ConnId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::ops::Bound;

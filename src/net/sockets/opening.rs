@@ -3,12 +3,12 @@
 use super::conn::{Conn, Phase, reply_cap};
 use super::lobby::Quota;
 use super::{DoorEvent, Net, NetEvent, lookup};
-use crate::http::Response;
-use crate::shell::clock;
-use crate::types::{ConnId, RequestId};
-use crate::wire::Message;
-use crate::wire::frame::{Frame, FrameError};
-use crate::wire::hello::{
+use crate::clock;
+use gtstore_protocol::http::Response;
+use gtstore_protocol::types::{ConnId, RequestId};
+use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::frame::{Frame, FrameError};
+use gtstore_protocol::wire::hello::{
     Hello, Identity, Login, Opening, RefusalCause, Refused, Role, Welcome, clusters_meet,
 };
 use mio::net::TcpStream;

@@ -5,9 +5,9 @@
 //!
 //! Anybody may be an applicant, so those take from neither quota. The [lobby](super::lobby) counts them.
 
-use crate::limits::tls::APPLICANT_SHARE;
-use crate::limits::{CONNECTIONS_MAX, NODE_CONNECTIONS_MAX};
-use crate::wire::hello::{RefusalCause, Refused, Role};
+use crate::limits::{APPLICANT_SHARE, NODE_CONNECTIONS_MAX};
+use gtstore_protocol::limits::CONNECTIONS_MAX;
+use gtstore_protocol::wire::hello::{RefusalCause, Refused, Role};
 
 /// Minimum quota of each kind, however low the open-file limit.
 pub(super) const LEAST: usize = 64;

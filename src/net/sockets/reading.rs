@@ -2,7 +2,7 @@
 
 use super::conn::{Budget, Phase, Step};
 use super::{Net, NetEvent, lookup};
-use crate::types::ConnId;
+use gtstore_protocol::types::ConnId;
 
 impl Net {
     /// Reads clients round-robin until their shared budget is spent. The next turn resumes where this one stops.

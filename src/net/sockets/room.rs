@@ -15,8 +15,9 @@
 
 use super::conn::{Arriving, Conn};
 use super::{Net, lookup};
-use crate::limits::{ARRIVING_BYTES_MAX, FRAME_TIMEOUT, UNREAD_BYTES_MAX, UNREAD_BYTES_MIN, UNREAD_TIMEOUT};
-use crate::types::ConnId;
+use crate::limits::{ARRIVING_BYTES_MAX, UNREAD_BYTES_MAX, UNREAD_BYTES_MIN, UNREAD_TIMEOUT};
+use gtstore_protocol::limits::FRAME_TIMEOUT;
+use gtstore_protocol::types::ConnId;
 use std::time::{Duration, Instant};
 
 /// Interval between timeout checks of incoming frames and unread replies.

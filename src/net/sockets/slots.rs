@@ -6,7 +6,7 @@
 use super::conn::{Conn, Phase};
 use super::stream::Stream;
 use super::{Net, socket};
-use crate::types::ConnId;
+use gtstore_protocol::types::ConnId;
 use mio::Token;
 use mio::net::TcpStream;
 use slab::Slab;

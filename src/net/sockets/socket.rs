@@ -1,6 +1,6 @@
 //! Socket options and address resolution.
 
-use crate::wire::hello::Role;
+use gtstore_protocol::wire::hello::Role;
 use mio::net::TcpStream;
 use socket2::{SockRef, TcpKeepalive};
 use std::collections::VecDeque;

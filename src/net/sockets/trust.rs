@@ -7,11 +7,11 @@
 
 use super::conn::Conn;
 use super::{DoorEvent, Net, NetEvent, lookup};
-use crate::certificate::Certificate;
-use crate::limits::tls::{HANDSHAKE_SHARE, HANDSHAKE_TIME_PER_TURN, TRUST_SWEEP_EVERY};
-use crate::shell::clock;
-use crate::shell::tls::{Side, Tls};
-use crate::types::{ConnId, WallMs};
+use crate::clock;
+use crate::limits::{HANDSHAKE_SHARE, HANDSHAKE_TIME_PER_TURN, TRUST_SWEEP_EVERY};
+use crate::tls::{Side, Tls};
+use gtstore_protocol::certificate::Certificate;
+use gtstore_protocol::types::{ConnId, WallMs};
 use std::time::Instant;
 
 const REVOKED: &str = "its certificate is revoked";

@@ -16,12 +16,12 @@ use super::conn::{Budget, Phase, Received, Stranger};
 use super::lobby::Quota;
 use super::web_state::{State, Web};
 use super::{DoorEvent, Net, NetEvent, lookup};
-use crate::http::{Decoder, Fault, Part, Request, Response};
-use crate::limits::tls::{HTTP_STRANGER_BYTES_MAX, HTTP_STRANGER_SHARE};
 use crate::limits::{
-    HTTP_BYTES_MAX, HTTP_HEAD_BYTES_MAX, HTTP_LINGER, HTTP_REQUEST_TIMEOUT, HTTP_STREAM_BYTES_MAX,
+    HTTP_LINGER, HTTP_REQUEST_TIMEOUT, HTTP_STRANGER_BYTES_MAX, HTTP_STRANGER_SHARE, HTTP_STREAM_BYTES_MAX,
 };
-use crate::types::ConnId;
+use gtstore_protocol::http::{Decoder, Fault, Part, Request, Response};
+use gtstore_protocol::limits::{HTTP_BYTES_MAX, HTTP_HEAD_BYTES_MAX};
+use gtstore_protocol::types::ConnId;
 use mio::net::TcpStream;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

@@ -1,9 +1,8 @@
 //! The state and deadlines of one HTTP connection. It does no I/O: `web` drives it, and has the state diagram.
 
-use crate::http::Decoder;
-use crate::limits::{
-    HTTP_IDLE_TIMEOUT, HTTP_LEAVING_BYTES_MIN, HTTP_REQUEST_TIMEOUT, HTTP_RESPONSE_TIMEOUT, REPLY_BYTES_HIGH,
-};
+use crate::limits::{HTTP_LEAVING_BYTES_MIN, HTTP_REQUEST_TIMEOUT, HTTP_RESPONSE_TIMEOUT};
+use gtstore_protocol::http::Decoder;
+use gtstore_protocol::limits::{HTTP_IDLE_TIMEOUT, REPLY_BYTES_HIGH};
 use std::time::Instant;
 
 /// The HTTP state of a connection.

@@ -5,8 +5,9 @@
 
 use super::conn::{Conn, Phase};
 use super::{Net, lookup, token};
-use crate::limits::{LARGE_WRITE_BYTES_PER_TURN, READ_BYTES_PER_TURN};
-use crate::types::ConnId;
+use crate::limits::LARGE_WRITE_BYTES_PER_TURN;
+use gtstore_protocol::limits::READ_BYTES_PER_TURN;
+use gtstore_protocol::types::ConnId;
 use std::io;
 
 impl Net {

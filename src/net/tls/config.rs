@@ -2,7 +2,7 @@
 
 use super::fault;
 use super::pem::Pem;
-use crate::limits::tls::{AUTHORITY_NAMES_BYTES_MAX, CHAIN_BYTES_MAX};
+use crate::limits::{AUTHORITY_NAMES_BYTES_MAX, CHAIN_BYTES_MAX};
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::CryptoProvider;

@@ -1,8 +1,9 @@
 //! Finds and reads the files of a TLS directory, under their own names or those of a Kubernetes secret.
 
 use super::pem::Pem;
-use crate::limits::tls::{PEM_BYTES_MAX, PEM_SETTLE};
-use crate::shell::whole_file;
+use crate::limits::PEM_SETTLE;
+use crate::whole_file;
+use gtstore_protocol::limits::tls::PEM_BYTES_MAX;
 use std::path::{Path, PathBuf};
 
 /// The certificates of the authorities that are trusted.

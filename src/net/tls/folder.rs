@@ -5,8 +5,8 @@
 use super::credentials::Credentials;
 use super::files::{Files, KEY_FILE, locate};
 use super::keys::{Dates, Keys, Side};
-use crate::certificate::Certificate;
-use crate::limits::tls::TLS_RELOAD_EVERY;
+use crate::limits::TLS_RELOAD_EVERY;
+use gtstore_protocol::certificate::Certificate;
 use rustls::ServerConnection;
 use rustls::pki_types::CertificateDer;
 use std::fmt;

@@ -3,7 +3,7 @@
 //! A certificate that was signed under a wrong clock can thus be renewed, and its holder be told why it is refused. It
 //! opens nothing else: the gate checks the dates of every login, and the ledger those of every application.
 
-use crate::certificate::{Certificate, MEMBER_NAME};
+use gtstore_protocol::certificate::{Certificate, MEMBER_NAME};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};

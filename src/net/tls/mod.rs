@@ -1,4 +1,4 @@
-//! The keys of TLS: a server's folder, and a client's credentials. [`net`](super::net) makes connections with them.
+//! The keys of TLS: a server's folder, and a client's credentials. [`net`](crate::sockets) makes connections with them.
 //!
 //! A folder has the same three files on servers and clients. Every server's certificate has the member name, which
 //! dialers verify in place of an address. So a server may move without a new certificate.

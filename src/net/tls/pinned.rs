@@ -5,7 +5,7 @@
 
 use super::config;
 use super::files::CA_FILE;
-use crate::certificate::Fingerprint;
+use gtstore_protocol::certificate::Fingerprint;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};

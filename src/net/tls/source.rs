@@ -5,7 +5,7 @@
 
 use super::files::Files;
 use super::{config, fault};
-use crate::limits::tls::TLS_RELOAD_EVERY;
+use crate::limits::TLS_RELOAD_EVERY;
 use rustls::pki_types::UnixTime;
 use rustls::{CertificateError, ClientConfig, Error};
 use std::path::{Path, PathBuf};

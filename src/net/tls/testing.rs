@@ -1,7 +1,7 @@
 //! An authority for tests, which signs whatever it is asked to.
 
 use super::{CA_FILE, CERT_FILE, Credentials, KEY_FILE, Tls};
-use crate::certificate::{Fingerprint, MEMBER_NAME};
+use gtstore_protocol::certificate::{Fingerprint, MEMBER_NAME};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use std::path::Path;
 use tempfile::TempDir;

@@ -2,8 +2,8 @@
 
 use super::testing::{Authority, subject};
 use super::*;
-use crate::certificate::{Certificate, Fingerprint, Holder, MEMBER_NAME};
-use crate::types::WallMs;
+use gtstore_protocol::certificate::{Certificate, Fingerprint, Holder, MEMBER_NAME};
+use gtstore_protocol::types::WallMs;
 use rcgen::{DnType, ExtendedKeyUsagePurpose, date_time_ymd};
 use std::time::{Duration, Instant};
 

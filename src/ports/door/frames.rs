@@ -1,19 +1,19 @@
 //! The requests of native clients. Each is permitted or answered here, before the event loop sees it.
 
 use super::{Context, Door, Kind, Output};
-use crate::access::{Caller, native};
-use crate::mutant::Mutant;
-use crate::ring::Table;
-use crate::types::{ConnId, Now};
-use crate::wire::Message;
-use crate::wire::client::cursor::veil_page;
-use crate::wire::client::{
+use gtstore_cluster::access::{Caller, native};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::transport::NetEvent;
+use gtstore_protocol::types::{ConnId, Now};
+use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::client::cursor::veil_page;
+use gtstore_protocol::wire::client::{
     ClientReply, ClientRequest, DATA_REQUEST, DataReply, DataResult, Rejection, Request, RequestRef,
 };
-use crate::wire::codec::DecodeError;
-use crate::wire::frame::Frame;
-use crate::wire::pack::PACK;
-use gtstore_protocol::transport::NetEvent;
+use gtstore_protocol::wire::codec::DecodeError;
+use gtstore_protocol::wire::frame::Frame;
+use gtstore_protocol::wire::pack::PACK;
 
 impl Door {
     /// Adds what may pass of a frame to `passed`. A frame that cannot be decoded closes its connection.

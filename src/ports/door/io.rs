@@ -1,12 +1,12 @@
 //! What the door is told, and what it asks of the shell.
 
-use crate::access::audit::Entry;
-use crate::access::{Caller, PasswordHash, Refusal};
-use crate::certificate::Proof;
-use crate::mutant::Planted;
-use crate::types::{ConnId, Now, RequestId};
-use crate::wire::client::ClientReply;
+use gtstore_cluster::access::audit::Entry;
+use gtstore_cluster::access::{Caller, PasswordHash, Refusal};
+use gtstore_protocol::certificate::Proof;
+use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::secret::Secret;
+use gtstore_protocol::types::{ConnId, Now, RequestId};
+use gtstore_protocol::wire::client::ClientReply;
 use std::sync::Arc;
 
 /// The door's configuration.

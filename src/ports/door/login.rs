@@ -7,16 +7,16 @@
 
 use super::passwords::Check;
 use super::{Checker, Context, Door, Kind, Output, Session, Waiting};
-use crate::access::audit::Entry;
-use crate::access::{Digest, Evidence, Principal, Refusal, Shown, login_of};
-use crate::gateway::http::Header;
-use crate::limits::MEMBERS_MAX;
-use crate::mutant::Mutant;
-use crate::text::from_base64;
-use crate::types::{ConnId, NodeId};
-use crate::wire::hello::{Login, Role};
+use gtstore_cluster::access::audit::Entry;
+use gtstore_cluster::access::{Digest, Evidence, Principal, Refusal, Shown, login_of};
+use gtstore_protocol::http::Header;
+use gtstore_protocol::limits::MEMBERS_MAX;
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::secret::Secret;
+use gtstore_protocol::text::from_base64;
 use gtstore_protocol::transport::{NetEvent, host};
+use gtstore_protocol::types::{ConnId, NodeId};
+use gtstore_protocol::wire::hello::{Login, Role};
 use std::sync::Arc;
 
 impl Door {

@@ -23,17 +23,17 @@ mod tests;
 
 pub use io::{Checker, Context, Options, Output};
 
-use crate::access::audit::Entry;
-use crate::access::lately::Unready;
-use crate::access::{AccessList, Caller, Digest, Evidence, Gate, Line, Principal, Refusal, Shown};
-use crate::certificate::Proof;
-use crate::gateway::http::Request;
 use crate::limits::{ENDED_SESSION_MS, REVOKED_SHOWN_MS, SESSION_LOOK_MS};
-use crate::mutant::Mutant;
-use crate::ring::Table;
-use crate::types::{ConnId, Instant, NodeId, WallMs};
 use ahash::AHashMap;
+use gtstore_cluster::access::audit::Entry;
+use gtstore_cluster::access::lately::Unready;
+use gtstore_cluster::access::{AccessList, Caller, Digest, Evidence, Gate, Line, Principal, Refusal, Shown};
+use gtstore_protocol::certificate::Proof;
+use gtstore_protocol::http::Request;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Table;
 use gtstore_protocol::transport::{DoorEvent, NetEvent, RedisEvent};
+use gtstore_protocol::types::{ConnId, Instant, NodeId, WallMs};
 use passwords::Passwords;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};

@@ -9,10 +9,10 @@
 //! long as a known one.
 
 use super::{Checker, Context, Output};
-use crate::access::{PasswordHash, User};
 use crate::limits::{GUESSERS_MAX, PASSWORD_CHECKS_MAX, PASSWORD_CHECKS_PER_HOST_MAX};
-use crate::types::ConnId;
+use gtstore_cluster::access::{PasswordHash, User};
 use gtstore_protocol::secret::Secret;
+use gtstore_protocol::types::ConnId;
 use std::collections::VecDeque;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -116,8 +116,8 @@ impl Check {
 mod tests {
     use super::Checker::{Guesses, Usual};
     use super::*;
-    use crate::certificate::Proof;
-    use crate::types::Now;
+    use gtstore_protocol::certificate::Proof;
+    use gtstore_protocol::types::Now;
 
     /// The queue, with the test in the place of both checkers.
     #[derive(Default)]

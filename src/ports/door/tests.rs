@@ -1,17 +1,17 @@
 //! Logins by each protocol, without sockets or threads.
 
 use super::*;
-use crate::access::{Mode, PasswordHash, Rights, Token, User};
-use crate::gateway::http::{Decoder, Part};
-use crate::mutant::Planted;
-use crate::types::{ClientId, ClusterId, Incarnation, Now, RequestId};
-use crate::wire::Message;
-use crate::wire::client::{ClientRequest, DataRequest, Terms};
-use crate::wire::codec::Writer;
-use crate::wire::frame::Frame;
-use crate::wire::hello::{Hello, Login, Role};
-use crate::wire::peer::TimeLeft;
+use gtstore_cluster::access::{Mode, PasswordHash, Rights, Token, User};
+use gtstore_protocol::http::{Decoder, Part};
+use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::secret::Secret;
+use gtstore_protocol::types::{ClientId, ClusterId, Incarnation, Now, RequestId};
+use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::client::{ClientRequest, DataRequest, Terms};
+use gtstore_protocol::wire::codec::Writer;
+use gtstore_protocol::wire::frame::Frame;
+use gtstore_protocol::wire::hello::{Hello, Login, Role};
+use gtstore_protocol::wire::peer::TimeLeft;
 
 const CONN: ConnId = ConnId(1);
 /// `ann:right` and `ann:wrong`.

@@ -4,15 +4,15 @@
 //! as if a native client had sent it, so no route can do more than the native protocol allows. That second check is
 //! the one for keys.
 
-use super::http::{Header, Request, Response};
 use super::problem::{json_problem, no_route, problem};
 use super::{Answered, Next};
-use crate::access::{Caller, Keys, Need, Refusal, Role, native};
-use crate::client::{Call, Erasure, Item};
-use crate::ring::Table;
-use crate::text::host_of;
-use crate::types::Instant;
-use crate::wire::client::{self, Payload};
+use gtstore_cluster::access::{Caller, Keys, Need, Refusal, Role, native};
+use gtstore_protocol::client::{Call, Erasure, Item};
+use gtstore_protocol::http::{Header, Request, Response};
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::text::host_of;
+use gtstore_protocol::types::Instant;
+use gtstore_protocol::wire::client::{self, Payload};
 
 /// Checks the right to a route, and the caller's limits. `right` is the route's name and what the method needs there,
 /// or `None` for an unknown path.

@@ -4,13 +4,13 @@
 
 use super::problem::{failed, problem};
 use super::{Answered, Gateway, Next};
-use crate::client::{Answer, Call, Target};
 use crate::report::json::json_status;
 use crate::report::names::Names;
 use crate::report::survey::{self, Question, REPLY_TIMEOUT_MS, Replies, Roster};
-use crate::types::{Epoch, NodeId, Now};
-use crate::wire::client::{ClientReply, ClientRequest, ClusterStatus};
-use crate::wire::decode_table;
+use gtstore_protocol::client::{Answer, Call, Target};
+use gtstore_protocol::types::{Epoch, NodeId, Now};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ClusterStatus};
+use gtstore_protocol::wire::decode_table;
 use serde_json::{Map, Value};
 
 /// Asks the local machine for its view of the cluster.
@@ -42,7 +42,7 @@ pub(super) fn ask_json_status(
 
 /// Asks the local machine for its table.
 pub(super) fn ask_table(
-    then: impl FnOnce(&mut Gateway, Now, crate::ring::Table) -> Answered + Send + 'static,
+    then: impl FnOnce(&mut Gateway, Now, gtstore_protocol::ring::Table) -> Answered + Send + 'static,
 ) -> Answered {
     ask_table_of(Target::Any, then)
 }
@@ -50,7 +50,7 @@ pub(super) fn ask_table(
 /// Asks a server for its table.
 pub(super) fn ask_table_of(
     to: Target,
-    then: impl FnOnce(&mut Gateway, Now, crate::ring::Table) -> Answered + Send + 'static,
+    then: impl FnOnce(&mut Gateway, Now, gtstore_protocol::ring::Table) -> Answered + Send + 'static,
 ) -> Answered {
     let call = Call::Ask { to, request: ClientRequest::Table { known: Epoch(0) } };
     Next::ask(call, 0, move |gateway, now, outcome| {

@@ -1,19 +1,20 @@
 //! `/v1/batch`: many independent operations in one request. It is not a transaction: each has its own result.
 
-use super::http::Response;
 use super::keys::{Deleted, delete_after, entry, json, not_deleted, written};
 use super::params::{Params, Terms, Use};
 use super::problem::{status_of, wrong};
 use super::strong::{self, Executed};
 use super::{Answered, Next, access};
-use crate::client::{Call, Context, Entry, Error, Item, Outcome, Written};
 use crate::limits::BATCH_OPERATIONS_MAX;
 use crate::report::json::{json_provenance, json_version, object};
 use crate::report::transaction::ttl_ms;
-use crate::text::{bytes_of_json, context_from_hex, json_bytes};
-use crate::types::Key;
-use crate::wire::client::{Action, Command, Condition};
 use bytes::Bytes;
+use gtstore_protocol::client::{Call, Entry, Error, Item, Outcome, Written};
+use gtstore_protocol::http::Response;
+use gtstore_protocol::text::{bytes_of_json, context_from_hex, json_bytes};
+use gtstore_protocol::types::Key;
+use gtstore_protocol::version::Context;
+use gtstore_protocol::wire::client::{Action, Command, Condition};
 use serde_json::{Map, Value};
 
 /// The kind of one operation.

@@ -2,9 +2,9 @@
 //!
 //! Two bytes of input such as `0,` become a [`Value`] of about a hundred, so values are counted before parsing.
 
-use super::http::Response;
 use super::problem::wrong;
 use crate::limits::HTTP_JSON_VALUES_MAX;
+use gtstore_protocol::http::Response;
 use serde_json::Value;
 
 /// Parses a body.
@@ -44,7 +44,7 @@ fn values_at_most(text: &[u8]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::HTTP_BODY_BYTES_MAX;
+    use gtstore_protocol::limits::HTTP_BODY_BYTES_MAX;
 
     #[test]
     fn no_body_becomes_much_more_than_its_bytes() {

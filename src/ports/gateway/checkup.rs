@@ -1,20 +1,20 @@
 //! `/v1/cluster/health`, `/healthz`, `/readyz`: cluster health, liveness and readiness.
 
 use super::ask::{ask_status, ask_table};
-use super::http::{Method, Request, Response};
 use super::keys::json;
 use super::params::Params;
 use super::{Answered, Gateway, Next};
-use crate::access::{Need, Role};
-use crate::client::{Outcome, Target};
 use crate::limits::READY_MANAGER_WAIT_MS;
 use crate::report::checkup::Checkup;
 use crate::report::json::object;
 use crate::report::readiness::{Facts, Verdict};
 use crate::report::rounds::{self, FromManager, Listing, Step};
 use crate::report::survey::{self, REPLY_TIMEOUT_MS, Survey};
-use crate::types::Now;
-use crate::wire::client::ClusterStatus;
+use gtstore_cluster::access::{Need, Role};
+use gtstore_protocol::client::{Outcome, Target};
+use gtstore_protocol::http::{Method, Request, Response};
+use gtstore_protocol::types::Now;
+use gtstore_protocol::wire::client::ClusterStatus;
 
 /// `GET /v1/cluster/health`: what `gtstore health` says.
 pub(super) fn health(params: Params) -> Answered {

@@ -2,7 +2,6 @@
 
 use super::ask::{ask_each, ask_json_status, ask_members, ask_status, ask_table};
 use super::compat::dynamo::KILLED;
-use super::http::{Method, Request};
 use super::keys::json;
 use super::params::Params;
 use super::problem::{problem, wrong};
@@ -12,9 +11,10 @@ use crate::report::heat::{Heat, per_second};
 use crate::report::json::{json_hints, json_keyspace, json_shares, object};
 use crate::report::ranges::Owned;
 use crate::report::survey::{self, Replies, Roster, answered};
-use crate::ring::Table;
-use crate::types::{NodeId, SectorId};
-use crate::wire::client::{ClusterStatus, SectorLoad};
+use gtstore_protocol::http::{Method, Request};
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::{NodeId, SectorId};
+use gtstore_protocol::wire::client::{ClusterStatus, SectorLoad};
 use serde_json::Value;
 use std::collections::BTreeSet;
 

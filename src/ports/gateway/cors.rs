@@ -3,7 +3,7 @@
 //! An origin is allowed by exact match. There is no wildcard: in an open cluster it would give the data to
 //! every site that a user opens.
 
-use super::http::{Header, Method, Request, Response};
+use gtstore_protocol::http::{Header, Method, Request, Response};
 
 /// How long a browser may reuse a preflight, in seconds. Each request is checked again anyway.
 const PREFLIGHT_SECONDS: &str = "600";

@@ -5,18 +5,18 @@
 //! process's memory. One that is over keeps only its result, which names no key.
 
 use super::ask::ask_table;
-use super::http::{Request, Response};
 use super::keys::json;
 use super::params::Params;
 use super::problem::{failed, problem, status_of, wrong};
 use super::{Answered, Gateway, Next, Output, access, body, upload};
-use crate::client::erasure::{Eraser, Step};
-use crate::client::{Erasure, Error, Outcome, Receipt};
-use crate::limits::erasure::HTTP_ERASURES_MAX;
-use crate::mutant::Planted;
+use crate::limits::HTTP_ERASURES_MAX;
 use crate::report::json::{json_receipt, object};
-use crate::text::from_base64;
-use crate::types::{ClientId, Instant, Key, Now};
+use gtstore_protocol::client::erasure::{Eraser, Step};
+use gtstore_protocol::client::{Erasure, Error, Outcome, Receipt};
+use gtstore_protocol::http::{Request, Response};
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::text::from_base64;
+use gtstore_protocol::types::{ClientId, Instant, Key, Now};
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
 use std::collections::VecDeque;

@@ -4,7 +4,6 @@
 //! late subscribers. Clients may poll instead of streaming, because a browser allows few connections per server
 //! and each window would hold one.
 
-use super::http::{Header, Request, Response};
 use super::keys::json;
 use super::params::Params;
 use super::problem::problem;
@@ -12,9 +11,10 @@ use super::troubles::Troubles;
 use super::{Answered, Next};
 use crate::limits::{EVENTS_MAX, HTTP_STREAMS_MAX};
 use crate::report::json::object;
-use crate::ring::MemberState;
-use crate::types::{ConnId, Health, Instant, NodeId, Room, WallMs};
-use crate::wire::client::{ClusterStatus, NodeStatus};
+use gtstore_protocol::http::{Header, Request, Response};
+use gtstore_protocol::ring::MemberState;
+use gtstore_protocol::types::{ConnId, Health, Instant, NodeId, Room, WallMs};
+use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -241,8 +241,8 @@ fn node_changes(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{Epoch, Incarnation};
-    use crate::wire::Vitals;
+    use gtstore_protocol::types::{Epoch, Incarnation};
+    use gtstore_protocol::wire::Vitals;
 
     fn status(epoch: u64, nodes: &[(u32, Health)]) -> ClusterStatus {
         let node = |&(id, health): &(u32, Health)| NodeStatus {

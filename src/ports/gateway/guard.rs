@@ -11,10 +11,10 @@
 //!   after a CORS preflight, which is granted only to the allowed origins.
 
 use super::cors::Origins;
-use super::http::{Header, Method, Request, Response};
 use super::problem::problem;
-use crate::text::{host_of, quoted};
 use core::net::IpAddr;
+use gtstore_protocol::http::{Header, Method, Request, Response};
+use gtstore_protocol::text::{host_of, quoted};
 
 /// The names accepted in `Host`, in addition to IP addresses.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -88,7 +88,7 @@ pub(super) fn check(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::gateway::http::{Decoder, Part};
+    use gtstore_protocol::http::{Decoder, Part};
 
     fn status(head: &str, is_page: bool) -> u16 {
         let mut decoder = Decoder::default();

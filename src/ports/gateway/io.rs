@@ -1,11 +1,11 @@
 //! The gateway's inputs and outputs.
 
-use super::http::{Fault, Request, Response};
-use crate::access::Caller;
-use crate::client;
-use crate::types::{ConnId, RequestId};
-use crate::wire::client::{ClientReply, ClientRequest};
 use bytes::Bytes;
+use gtstore_cluster::access::Caller;
+use gtstore_protocol::client;
+use gtstore_protocol::http::{Fault, Request, Response};
+use gtstore_protocol::types::{ConnId, RequestId};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
 use std::sync::Arc;
 
 /// An event for the gateway.

@@ -1,16 +1,17 @@
 //! `/v1/kv`, `/v1/siblings`, `/v1/owners`, `/v1/trace`: one key.
 
 use super::ask::ask_table;
-use super::http::{Header, Request, Response};
 use super::params::{Params, Terms, Use};
 use super::problem::{failed, not_found, problem, wrong};
 use super::tags::{self, Conditions};
 use super::{Answered, Next, access};
-use crate::client::{Answer, Call, Context, Entry, Error, ErrorKind, Item, Outcome, Provenance, Written};
 use crate::report::json::{json_owners, json_provenance, json_siblings, json_steps, object};
-use crate::text::{context_from_hex, context_hex, json_bytes, quoted};
-use crate::types::{Key, Now};
-use crate::wire::client::{Action, Command, Condition, Status};
+use gtstore_protocol::client::{Answer, Call, Entry, Error, ErrorKind, Item, Outcome, Written};
+use gtstore_protocol::http::{Header, Request, Response};
+use gtstore_protocol::text::{context_from_hex, context_hex, json_bytes, quoted};
+use gtstore_protocol::types::{Key, Now};
+use gtstore_protocol::version::Context;
+use gtstore_protocol::wire::client::{Action, Command, Condition, Provenance, Status};
 use serde_json::Value;
 use std::time::Duration;
 

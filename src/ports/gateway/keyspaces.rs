@@ -1,16 +1,16 @@
 //! `/v1/keyspaces/NAME`: shows, creates, changes, renames and deletes a keyspace.
 
 use super::ask::{ask_table, ask_table_of};
-use super::http::{Method, Request, Response};
 use super::keys::json;
 use super::params::Params;
 use super::problem::{failed, problem, wrong};
 use super::{Answered, Next, access};
-use crate::client::keyspaces::KeyspaceCall;
-use crate::client::{Conflict, Durability, Error, KeyspaceInfo, KeyspaceSettings, Target};
-use crate::limits::REPLICAS_MAX;
 use crate::report::json::json_keyspace;
-use crate::ring::{Edit, SettingsChoice, Table};
+use gtstore_protocol::client::keyspaces::KeyspaceCall;
+use gtstore_protocol::client::{Error, KeyspaceInfo, Target};
+use gtstore_protocol::http::{Method, Request, Response};
+use gtstore_protocol::limits::REPLICAS_MAX;
+use gtstore_protocol::ring::{Conflict, Durability, Edit, KeyspaceSettings, SettingsChoice, Table};
 
 /// Answers a request for the path after `/v1/keyspaces/`.
 pub(super) fn keyspace(request: &Request, path: &[u8], mut params: Params) -> Answered {

@@ -1,14 +1,15 @@
 //! `/v1/kv/KEY`: turns a method, its parameters and its conditions into a read, a write or a command.
 
-use super::http::{Method, Request, Response};
 use super::keys::{context, delete, read, told_deleted, told_written, ttl_ms, written};
 use super::late::Expected;
 use super::params::{Params, Terms, Use};
 use super::problem::{failed, problem, wrong};
 use super::{Answered, Next, strong, upload};
-use crate::client::{Call, Context, Item};
-use crate::types::{Key, WallMs};
-use crate::wire::client::{Action, Command, Condition};
+use gtstore_protocol::client::{Call, Item};
+use gtstore_protocol::http::{Method, Request, Response};
+use gtstore_protocol::types::{Key, WallMs};
+use gtstore_protocol::version::Context;
+use gtstore_protocol::wire::client::{Action, Command, Condition};
 
 /// `GET`, `PUT`, `POST` or `DELETE` of `/v1/kv/KEY`.
 pub(super) fn kv(request: &Request, key: Key, mut params: Params, now: WallMs) -> Answered {

@@ -4,15 +4,17 @@
 //! The key is read first, and the write is refused if the key has changed. The two steps are not atomic, so writes that
 //! are in flight together still have no order. Atomic conditions need a strong keyspace: see `strong`.
 
-use super::http::{Header, Method, Request, Response};
 use super::keys::entry;
 use super::params::Terms;
 use super::problem::{UNMET, failed, problem, wrong};
 use super::{Answered, Next, tags};
-use crate::client::{Call, Context, Entry, Error};
-use crate::limits::{CLOCK_OFFSET_MS_MAX, REQUEST_TTL_MS};
-use crate::types::{Key, WallMs};
+use crate::limits::CLOCK_OFFSET_MS_MAX;
 use bytes::Bytes;
+use gtstore_protocol::client::{Call, Entry, Error};
+use gtstore_protocol::http::{Header, Method, Request, Response};
+use gtstore_protocol::limits::REQUEST_TTL_MS;
+use gtstore_protocol::types::{Key, WallMs};
+use gtstore_protocol::version::Context;
 
 /// What a write says about the state of the key that it is meant for.
 pub(super) struct Expected {

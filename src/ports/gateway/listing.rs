@@ -3,17 +3,17 @@
 //! A key is listed if its newest copy has a value. This is not a quorum read: to be sure of a key, read it.
 
 use super::ask::{ask_each, ask_status, ask_table};
-use super::http::Response;
 use super::keys::json;
 use super::params::Params;
 use super::problem::{problem, wrong};
 use super::{Answered, Next};
-use crate::client::listing::{Cursor, Merge};
 use crate::report::json::object;
 use crate::report::survey::{self, Roster};
-use crate::text::{from_hex, hex, json_bytes};
-use crate::types::{Instant, Key, Now, SectorId};
-use crate::wire::client::DumpEntry;
+use gtstore_protocol::client::listing::{Cursor, Merge};
+use gtstore_protocol::http::Response;
+use gtstore_protocol::text::{from_hex, hex, json_bytes};
+use gtstore_protocol::types::{Instant, Key, Now, SectorId};
+use gtstore_protocol::wire::client::DumpEntry;
 use serde_json::{Map, Value};
 
 const KEYS_DEFAULT: u32 = 100;

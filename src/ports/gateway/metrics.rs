@@ -3,24 +3,24 @@
 //! Metrics have base units, a common prefix and a help text. Process metrics use the standard `process_` names.
 
 use super::checkup::{ask_checkup, ask_readiness};
-use super::http::Response;
 use super::params::Params;
 use super::troubles::Troubles;
 use super::{Answered, Gateway, Next};
-use crate::access::admin::Report;
-use crate::client::{Answer, Call, Outcome, Target};
-use crate::histogram::{Histogram, end_us};
-use crate::node::{DiskFigures, NodeMetrics, StrongCounts};
 use crate::redis::session;
 use crate::report::checkup::{Checkup, State};
 use crate::report::readiness::{Facts, Verdict};
 use crate::report::rounds::Listing;
 use crate::report::survey::{self};
-use crate::types::{ClusterId, NodeId, Room, WallMs};
-use crate::wire::client::{
+use gtstore_cluster::access::admin::Report;
+use gtstore_cluster::node::{DiskFigures, NodeMetrics, StrongCounts};
+use gtstore_protocol::client::{Answer, Call, Outcome, Target};
+use gtstore_protocol::histogram::{Histogram, end_us};
+use gtstore_protocol::http::Response;
+use gtstore_protocol::types::{ClusterId, NodeId, Room, WallMs};
+use gtstore_protocol::wire::client::{
     ClientReply, ClientRequest, ClusterStatus, Figures, HintStatus, ProcessFigures, TransferStatus,
 };
-use crate::wire::{Backlog, Condition};
+use gtstore_protocol::wire::{Backlog, Condition};
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write as _};
 

@@ -67,30 +67,26 @@ mod troubles;
 mod ui;
 mod upload;
 
-// Former paths, from when this was one crate.
-
-pub use gtstore_protocol::http;
-
 pub use checkup::answer_while_recovering;
 pub use compat::{Compat, Role};
 pub use cors::Origins;
 pub use guard::Hosts;
 pub use io::{Input, Output};
 
-use crate::access::Caller;
-use crate::client::{self, Call, CallId, Client, Intent, Outcome, Routing, Target};
-use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BYTES_MAX, REQUEST_TTL_MS};
-use crate::machine::Machine;
-use crate::node::{NodeMetrics, is_late};
 use crate::redis::session;
 use crate::report::readiness::Readiness;
 use crate::report::tally::Tally;
-use crate::types::{ClientId, ConnId, Instant, Now, RequestId};
-use crate::wire::client::ClientReply;
 use bytes::Bytes;
 use compat::two_phase::follower::Follower;
 use events::Events;
-use http::{Fault, Method, Request, Response};
+use gtstore_cluster::access::Caller;
+use gtstore_cluster::node::{NodeMetrics, is_late};
+use gtstore_protocol::client::{self, Call, CallId, Client, Intent, Outcome, Routing, Target};
+use gtstore_protocol::http::{Fault, Method, Request, Response};
+use gtstore_protocol::limits::{HTTP_BODY_BYTES_MAX, HTTP_BYTES_MAX, REQUEST_TTL_MS};
+use gtstore_protocol::machine::Machine;
+use gtstore_protocol::types::{ClientId, ConnId, Instant, Now, RequestId};
+use gtstore_protocol::wire::client::ClientReply;
 use own::Own;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -474,7 +470,7 @@ impl Gateway {
     fn date(&mut self, now: Now) -> &str {
         let second = now.wall.0 / 1000;
         if self.date.0 != second {
-            self.date = (second, crate::text::http_date(now.wall.0));
+            self.date = (second, gtstore_protocol::text::http_date(now.wall.0));
         }
         &self.date.1
     }

@@ -1,14 +1,14 @@
 //! Calls to the local node or manager: client requests without a socket.
 
-use crate::client::{Answer, Call, Error, ErrorKind, Intent, Item, Outcome};
-use crate::clock::HybridClock;
-use crate::limits::{REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
-use crate::types::{ClientId, Now, OpId, Stamp};
-use crate::version::{Content, Context};
-use crate::wire::client::{
+use gtstore_protocol::client::{Answer, Call, Error, ErrorKind, Intent, Item, Outcome};
+use gtstore_protocol::clock::HybridClock;
+use gtstore_protocol::limits::{REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
+use gtstore_protocol::types::{ClientId, Now, OpId, Stamp};
+use gtstore_protocol::version::{Content, Context};
+use gtstore_protocol::wire::client::{
     ClientReply, ClientRequest, DataReply, DataRequest, DataResult, Payload, Terms, Write,
 };
-use crate::wire::peer::TimeLeft;
+use gtstore_protocol::wire::peer::TimeLeft;
 use slab::Slab;
 
 /// The gateway's client identity toward the local machine. It assigns ids and stamps to writes.

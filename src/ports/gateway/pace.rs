@@ -5,12 +5,11 @@ use super::keys::json;
 use super::params::Params;
 use super::targets::ask_status_and_addrs;
 use super::{Answered, Next};
-use crate::limits::FIGURE_STEP_MS;
 use crate::report::json::{json_silent, object};
 use crate::report::survey::{self, answered};
-use crate::types::{NodeId, Now, WallMs};
-use crate::wire::client::ClusterStatus;
-use crate::wire::client::Work;
+use gtstore_protocol::limits::FIGURE_STEP_MS;
+use gtstore_protocol::types::{NodeId, Now, WallMs};
+use gtstore_protocol::wire::client::{ClusterStatus, Work};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 

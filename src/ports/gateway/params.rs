@@ -1,11 +1,11 @@
 //! Query parameters. Duplicate and unknown names are errors, so that a misspelt `quorum` cannot silently weaken a
 //! guarantee.
 
-use super::http::{Response, decoded, pairs};
 use super::problem::wrong;
-use crate::client::Item;
-use crate::types::Key;
 use bytes::Bytes;
+use gtstore_protocol::client::Item;
+use gtstore_protocol::http::{Response, decoded, pairs};
+use gtstore_protocol::types::Key;
 use std::str::FromStr;
 
 /// More parameters than any route takes. Bounds the quadratic check for duplicates.
@@ -87,7 +87,7 @@ impl Params {
         if self.pairs.is_empty() {
             return Ok(Terms::default());
         }
-        let most = u32::try_from(crate::limits::REPLICAS_MAX).unwrap_or(u32::MAX);
+        let most = u32::try_from(gtstore_protocol::limits::REPLICAS_MAX).unwrap_or(u32::MAX);
         let mut quorum = |name: &str, other: Use| -> Result<u8, Response> {
             // An unused quorum stays in the list, and `finish` rejects it.
             let number = if of == other { None } else { self.number(name, 1, most)? };
@@ -109,7 +109,7 @@ impl Params {
 
     /// Takes `timeout_ms`; 0 for the default.
     pub(super) fn timeout_ms(&mut self) -> Result<u32, Response> {
-        Ok(self.number("timeout_ms", 1, crate::limits::REQUEST_TTL_MS_MAX)?.unwrap_or(0))
+        Ok(self.number("timeout_ms", 1, gtstore_protocol::limits::REQUEST_TTL_MS_MAX)?.unwrap_or(0))
     }
 
     /// Rejects any parameter that was not taken.
@@ -145,5 +145,5 @@ impl Terms {
 
 /// Quotes and shortens client input for an error message.
 fn shown(bytes: &[u8]) -> String {
-    crate::text::quoted(bytes)
+    gtstore_protocol::text::quoted(bytes)
 }

@@ -1,9 +1,9 @@
 //! Error responses: `application/problem+json` (RFC 9457) with a machine-readable code.
 
-use super::http::{Fault, Response};
-use crate::client::{Error, ErrorKind};
 use crate::report::json::object;
-use crate::wire::client::{Provenance, Rejection};
+use gtstore_protocol::client::{Error, ErrorKind};
+use gtstore_protocol::http::{Fault, Response};
+use gtstore_protocol::wire::client::{Provenance, Rejection};
 use serde_json::Value;
 
 /// The message for a read whose values do not fit in memory.

@@ -3,15 +3,16 @@
 //! A read that does not fit gets 429. A write's result is small and is always sent, however much other clients
 //! leave unread. So are the results of a transaction, which starts only while there is memory.
 
-use super::http::Response;
 use super::problem::{NO_ROOM, no_room};
 use super::{Asker, Gateway, Output};
-use crate::client::{Answer, Error, ErrorKind, Outcome, Reason};
-use crate::limits::{HTTP_HEAD_BYTES_MAX, HTTP_VALUE_BYTES_MAX};
-use crate::text::json_bytes_len_max;
-use crate::types::Now;
-use crate::wire::client::KeyResult;
+use crate::limits::HTTP_VALUE_BYTES_MAX;
 use bytes::Bytes;
+use gtstore_protocol::client::{Answer, Error, ErrorKind, Outcome};
+use gtstore_protocol::http::Response;
+use gtstore_protocol::limits::HTTP_HEAD_BYTES_MAX;
+use gtstore_protocol::text::json_bytes_len_max;
+use gtstore_protocol::types::Now;
+use gtstore_protocol::wire::client::{KeyResult, Reason};
 
 impl Gateway {
     /// Sets how many more bytes the connections may buffer. The shell calls this before every step.

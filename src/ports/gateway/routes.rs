@@ -1,17 +1,17 @@
 //! The table of routes: path, methods, right and handler. A new route is a row here, and a path in `openapi.json`.
 
 use super::compat::{dynamo, two_phase, two_phase::follower};
-use super::http::{Method, Request, Response, decoded};
 use super::params::Params;
 use super::problem::{no_route, problem, wrong};
 use super::{
     Answered, Gateway, Next, access, batch, checkup, cluster, erasures, guard, keys, keyspaces, kv, late,
     listing, metrics, moves, pace, targets, transactions, ui, upload,
 };
-use crate::access::{Caller, Need, Role};
-use crate::types::{Key, Now};
 use Methods::{Own, Post, Probe, Read};
 use bytes::Bytes;
+use gtstore_cluster::access::{Caller, Need, Role};
+use gtstore_protocol::http::{Method, Request, Response, decoded};
+use gtstore_protocol::types::{Key, Now};
 use std::sync::Arc;
 
 /// The API description. `gateway::tests` checks it against the routes.

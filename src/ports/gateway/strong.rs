@@ -2,17 +2,18 @@
 //!
 //! The gateway does not look up a keyspace's kind. It sends the command, and an eventual keyspace refuses it.
 
-use super::http::{Header, Request, Response};
 use super::keys::{json, known_by, other_answer, ttl_ms};
 use super::params::{Params, Terms};
 use super::problem::{UNMET, failed, json_problem, problem, wrong};
 use super::{Answered, Next, upload};
-use crate::client::{Answer, Call, Context, Error, Intent, Item, Provenance};
-use crate::limits::VALUE_BYTES_MAX;
 use crate::report::json::{json_effect, object};
-use crate::text::json_bytes;
-use crate::types::Key;
-use crate::wire::client::{Action, Command, Condition, Effect, Rejection, Status};
+use gtstore_protocol::client::{Answer, Call, Error, Intent, Item};
+use gtstore_protocol::http::{Header, Request, Response};
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::text::json_bytes;
+use gtstore_protocol::types::Key;
+use gtstore_protocol::version::Context;
+use gtstore_protocol::wire::client::{Action, Command, Condition, Effect, Provenance, Rejection, Status};
 use serde_json::{Map, Value};
 
 /// The answer to a command.

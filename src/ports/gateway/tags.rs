@@ -1,9 +1,9 @@
 //! Entity tags: how they are made, and what `If-Match` and `If-None-Match` mean for a read (RFC 9110, section 13).
 
-use super::http::{Header, Request, Response};
 use super::problem::{UNMET, problem};
-use crate::client::Entry;
 use bytes::Bytes;
+use gtstore_protocol::client::Entry;
+use gtstore_protocol::http::{Header, Request, Response};
 
 /// The conditions of a `GET` or `HEAD`.
 pub(super) struct Conditions {

@@ -4,17 +4,17 @@
 //! vanished with its process would never be reported as down.
 
 use super::ask::{ask_each, ask_status};
-use super::http::{Header, Request};
 use super::keys::json;
 use super::params::Params;
 use super::problem::problem;
 use super::{Answered, Gateway, Next};
-use crate::client::Target;
 use crate::report::json::object;
 use crate::report::survey::{self, REPLY_TIMEOUT_MS, Roster, http_at};
-use crate::types::{ClusterId, Incarnation, NodeId, Now};
-use crate::wire::client::{ClusterStatus, NodeStatus};
 use core::net::SocketAddr;
+use gtstore_protocol::client::Target;
+use gtstore_protocol::http::{Header, Request};
+use gtstore_protocol::types::{ClusterId, Incarnation, NodeId, Now};
+use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 

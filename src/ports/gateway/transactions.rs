@@ -1,14 +1,14 @@
 //! `/v1/txn` runs or prepares a transaction. `/v1/transactions` lists the prepared ones and decides them.
 
-use super::http::{Method, Request, Response};
 use super::keys::{json, other_answer};
 use super::params::Params;
 use super::problem::{failed, json_problem, problem, wrong};
 use super::{Answered, Gateway, Next, body, strong, upload};
-use crate::client::Error;
 use crate::report::json::object;
 use crate::report::transaction::{in_doubt, parse, results};
-use crate::wire::client::{Transaction, TransactionCall, TransactionId, TransactionReply};
+use gtstore_protocol::client::Error;
+use gtstore_protocol::http::{Method, Request, Response};
+use gtstore_protocol::wire::client::{Transaction, TransactionCall, TransactionId, TransactionReply};
 use serde_json::Value;
 
 /// The header that names a prepared transaction.

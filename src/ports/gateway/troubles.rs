@@ -2,8 +2,8 @@
 //!
 //! [`events`](super::events) passes on each status that it polls. `/metrics` reports the counts.
 
-use crate::types::{NodeId, Room};
-use crate::wire::client::ClusterStatus;
+use gtstore_protocol::types::{NodeId, Room};
+use gtstore_protocol::wire::client::ClusterStatus;
 use std::collections::BTreeSet;
 
 /// How often each trouble has begun since the process started.

@@ -1,10 +1,10 @@
 //! Serves the page's files, which are embedded in the program.
 
-use super::http::{Request, Response};
 use super::problem::problem;
 use super::tags::Conditions;
 use super::{Answered, Next};
 use bytes::Bytes;
+use gtstore_protocol::http::{Request, Response};
 
 /// The content security policy: same-origin resources only, and no inline scripts, styles or handlers, so that a
 /// value rendered as HTML by mistake is harmless.

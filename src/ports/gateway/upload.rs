@@ -2,9 +2,9 @@
 //!
 //! Taken literally, such a body would replace a value with nothing, with a fragment or with its envelope.
 
-use super::http::{Header, Request, Response};
 use super::problem::{problem, wrong};
 use bytes::Bytes;
+use gtstore_protocol::http::{Header, Request, Response};
 
 /// The encodings in which a `PUT` may send its value. A reader can undo each with common tools.
 const COMPRESSIONS: [&str; 6] = ["gzip", "x-gzip", "deflate", "br", "zstd", "compress"];

@@ -19,7 +19,3 @@ pub mod run;
 pub mod session;
 
 pub use port::{Port, Usage};
-
-// Former paths, from when this was one crate.
-
-pub use gtstore_cluster::values::{batch, call, commands, reply, table};

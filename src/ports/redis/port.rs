@@ -2,11 +2,11 @@
 
 use super::run::{Local, Runner};
 use super::session::{Host, Sessions};
-use crate::node::Node;
-use crate::ring::Table;
-use crate::types::{Instant, Key, KeyspaceId, NodeId, Now, Shard};
-use crate::wire::hello::Server;
-use crate::wire::local::LocalRequest;
+use gtstore_cluster::node::Node;
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, Now, Shard};
+use gtstore_protocol::wire::hello::Server;
+use gtstore_protocol::wire::local::LocalRequest;
 
 /// The sessions of the port, and the runner of their jobs.
 #[derive(Debug)]

@@ -5,8 +5,8 @@
 
 use super::finding::Finding;
 use super::survey::{Survey, answered};
-use crate::types::NodeId;
-use crate::wire::client::v1;
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::client::v1;
 
 /// What is wrong with the certificate of a server that could not be asked, if the error is about that.
 pub(super) fn refused_by_us(error: &str) -> Option<String> {

@@ -7,9 +7,9 @@ use super::names::Names;
 use super::service::Side;
 use super::survey::{MANAGER, Survey, answered};
 use super::transaction::in_doubt;
-use crate::ring::MemberState;
-use crate::types::{Health, NodeId};
-use crate::wire::client::{ClusterStatus, InDoubt};
+use gtstore_protocol::ring::MemberState;
+use gtstore_protocol::types::{Health, NodeId};
+use gtstore_protocol::wire::client::{ClusterStatus, InDoubt};
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 

@@ -1,8 +1,8 @@
 //! The recent load on each sector. Each node reports the operations it coordinated; their sum is the client load.
 
 use super::survey::{Replies, answered, silent};
-use crate::types::{NodeId, SectorId};
-use crate::wire::client::SectorLoad;
+use gtstore_protocol::types::{NodeId, SectorId};
+use gtstore_protocol::wire::client::SectorLoad;
 use std::collections::BTreeMap;
 
 /// The cluster's recent load.

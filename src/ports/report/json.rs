@@ -7,11 +7,15 @@ use super::service::{Keys, Side};
 use super::standing::state_letters;
 use super::status::Known;
 use super::survey::{Replies, answered, silent};
-use crate::client::{Action, Context, Effect, Entry, ErasedNode, Provenance, Receipt, Status, Version};
-use crate::ring::{KeyspaceSettings, Slot, Table, hash_slot};
-use crate::text::{context_hex, json_bytes, utc};
-use crate::types::{KeyspaceId, NodeId};
-use crate::wire::client::{ClusterStatus, HintStatus, NodeStatus, ProcessFigures, TraceRole, TraceStep};
+use gtstore_protocol::client::{Entry, ErasedNode, Receipt};
+use gtstore_protocol::ring::{KeyspaceSettings, Slot, Table, hash_slot};
+use gtstore_protocol::text::{context_hex, json_bytes, utc};
+use gtstore_protocol::types::{KeyspaceId, NodeId};
+use gtstore_protocol::version::Context;
+use gtstore_protocol::wire::client::{
+    Action, ClusterStatus, Effect, HintStatus, NodeStatus, ProcessFigures, Provenance, Status, TraceRole,
+    TraceStep, Version,
+};
 use serde_json::{Map, Value};
 use std::time::Duration;
 

@@ -1,10 +1,10 @@
-//! Shows the [names of nodes](crate::access::names) beside their numbers.
+//! Shows the [names of nodes](gtstore_cluster::access::names) beside their numbers.
 
-use crate::access::names::{self, NodeName};
-use crate::certificate::Holder;
-use crate::text::escaped;
-use crate::types::NodeId;
-use crate::wire::client::ClusterStatus;
+use gtstore_cluster::access::names::{self, NodeName};
+use gtstore_protocol::certificate::Holder;
+use gtstore_protocol::text::escaped;
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::client::ClusterStatus;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,8 @@
 //! Whether enough nodes are up for a quorum, as one process sees them. Readiness goes by this.
 
-use crate::ring::Table;
-use crate::types::Health;
-use crate::wire::client::ClusterStatus;
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::Health;
+use gtstore_protocol::wire::client::ClusterStatus;
 
 /// Whether enough nodes are up for a quorum of the default keyspace, counting fallbacks. If not, every request that
 /// needs more than one copy is refused.

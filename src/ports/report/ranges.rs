@@ -1,8 +1,8 @@
 //! The table as ranges of sectors: those that each node owns, and those that are moving.
 
 use super::json::object;
-use crate::ring::{Slot, Table};
-use crate::types::NodeId;
+use gtstore_protocol::ring::{Slot, Table};
+use gtstore_protocol::types::NodeId;
 use serde_json::Value;
 use std::collections::BTreeMap;
 

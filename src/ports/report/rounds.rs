@@ -6,12 +6,12 @@
 
 use super::certificates::{denial, find_shut_out, refused_by_us};
 use super::survey::{self, Dial, MANAGER, Prepared, Question, Replies, RollCall, Roster, Survey, answered};
-use crate::access::admin::Report;
-use crate::client::{Call, Outcome};
 use crate::limits::PREPARED_OVERDUE_MS;
-use crate::ring::Table;
-use crate::types::NodeId;
-use crate::wire::client::{ClusterStatus, ProcessFigures, TransactionCall, TransactionReply};
+use gtstore_cluster::access::admin::Report;
+use gtstore_protocol::client::{Call, Outcome};
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::client::{ClusterStatus, ProcessFigures, TransactionCall, TransactionReply};
 use std::collections::BTreeMap;
 
 /// What to ask next, and how the survey continues with the answer.

@@ -5,11 +5,11 @@
 
 use super::sides::Hearing;
 use super::survey::{Survey, answered};
-use crate::mutant::Planted;
-use crate::register::Majority;
-use crate::ring::{Durability, KeyspaceSettings, Slot, Table};
-use crate::types::{KeyspaceId, NodeId, Room, SectorId, Shard};
-use crate::wire::Condition;
+use gtstore_cluster::register::Majority;
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::{Durability, KeyspaceSettings, Slot, Table};
+use gtstore_protocol::types::{KeyspaceId, NodeId, Room, SectorId, Shard};
+use gtstore_protocol::wire::Condition;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Nodes that hear each other, and the requests that they refuse.

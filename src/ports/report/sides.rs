@@ -1,9 +1,9 @@
 //! Groups the nodes into the sides of a partition, by who hears whom. A cluster without a partition has one side.
 
 use super::survey::{MANAGER, Survey};
-use crate::ring::MemberState;
-use crate::types::{Health, NodeId};
-use crate::wire::client::ClusterStatus;
+use gtstore_protocol::ring::MemberState;
+use gtstore_protocol::types::{Health, NodeId};
+use gtstore_protocol::wire::client::ClusterStatus;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Which nodes run, and which of them each one hears. The manager is not on the data path, so its view counts only if

@@ -1,8 +1,8 @@
 //! Member states as letters and words, and notes on waiting, leaving and evicted members.
 
-use crate::ring::MemberState;
-use crate::types::Health;
-use crate::wire::client::{ClusterStatus, NodeStatus};
+use gtstore_protocol::ring::MemberState;
+use gtstore_protocol::types::Health;
+use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
 
 /// The legend for [`state_letters`].
 pub const LETTERS: &str = "State: U up, S suspected, C cut off, D down; \
@@ -84,8 +84,8 @@ pub fn advice(status: &ClusterStatus) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{Incarnation, NodeId};
-    use crate::wire::Vitals;
+    use gtstore_protocol::types::{Incarnation, NodeId};
+    use gtstore_protocol::wire::Vitals;
 
     fn node(id: u32, state: MemberState) -> NodeStatus {
         NodeStatus {

@@ -1,7 +1,7 @@
 //! Separates the known values in a status row from zeros that mean "unknown".
 
-use crate::types::{Epoch, NodeId, Room};
-use crate::wire::client::NodeStatus;
+use gtstore_protocol::types::{Epoch, NodeId, Room};
+use gtstore_protocol::wire::client::NodeStatus;
 
 /// A node's vitals; `None` where the observer does not know them.
 pub struct Known {

@@ -8,18 +8,18 @@
 //! Only a status reply names its sender. A [`RollCall`] uses that to find out which member is really there;
 //! `Roster::presumed` guesses instead, and saves a round trip.
 
-use crate::access::admin::{AccessReply, AccessRequest, Report};
-pub use crate::client::listing::Page;
-use crate::client::{Answer, Call, Outcome, Target};
-use crate::ring::Table;
-use crate::text::host_of;
-use crate::types::{Epoch, Key, NodeId, SectorId, WallMs};
-use crate::wire::client::{
+use core::net::SocketAddr;
+use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Report};
+pub use gtstore_protocol::client::listing::Page;
+use gtstore_protocol::client::{Answer, Call, Outcome, Target};
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::text::host_of;
+use gtstore_protocol::types::{Epoch, Key, NodeId, SectorId, WallMs};
+use gtstore_protocol::wire::client::{
     ClientReply, ClientRequest, ClusterStatus, DataReply, DataResult, Figures, HintStatus, InDoubt,
     NodeStatus, ProcessFigures, RepairStatus, SectorLoad, TransferStatus, v1,
 };
-use crate::wire::{SelfReport, decode_table};
-use core::net::SocketAddr;
+use gtstore_protocol::wire::{SelfReport, decode_table};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The manager's id as an observer.

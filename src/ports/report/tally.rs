@@ -4,9 +4,9 @@
 //! table names its target as an owner.
 
 use super::json::object;
-use crate::ring::{Slot, Table};
-use crate::types::{Instant, NodeId, SectorId};
-use crate::wire::client::TransferStatus;
+use gtstore_protocol::ring::{Slot, Table};
+use gtstore_protocol::types::{Instant, NodeId, SectorId};
+use gtstore_protocol::wire::client::TransferStatus;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -259,8 +259,8 @@ impl Sums {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ring::Sector;
-    use crate::types::{ClusterId, Epoch};
+    use gtstore_protocol::ring::Sector;
+    use gtstore_protocol::types::{ClusterId, Epoch};
 
     /// A table of two sectors, of which `moving` move from node 1 to node 2.
     fn table(moving: usize) -> Table {

@@ -6,9 +6,11 @@
 //! ```
 
 use super::json::{applied, object};
-use crate::text::{bytes_of_json, json_bytes};
-use crate::wire::client::{Action, Comparison, InDoubt, Op, OpResult, Relation, Results, Test, Transaction};
 use bytes::Bytes;
+use gtstore_protocol::text::{bytes_of_json, json_bytes};
+use gtstore_protocol::wire::client::{
+    Action, Comparison, InDoubt, Op, OpResult, Relation, Results, Test, Transaction,
+};
 use serde_json::{Map, Value};
 use std::str::FromStr;
 

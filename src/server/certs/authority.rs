@@ -2,13 +2,13 @@
 
 use super::ADMIN_FOLDER;
 use super::folder::{certificate_in, key_in, parse, read, write};
-use crate::certificate::{Certificate, Fingerprint, MEMBER_NAME};
-use crate::limits::certs::{AUTHORITY_VALID_MS, BACKDATE_MS, PUBLIC_KEY_BYTES};
-use crate::shell::random;
-use crate::shell::tls::{CA_FILE, Tls};
-use crate::text::hex;
-use crate::types::WallMs;
 use gtstore_cluster::access::certs::{self, Ca, Grant};
+use gtstore_net::random;
+use gtstore_net::tls::{CA_FILE, Tls};
+use gtstore_protocol::certificate::{Certificate, Fingerprint, MEMBER_NAME};
+use gtstore_protocol::limits::certs::{AUTHORITY_VALID_MS, BACKDATE_MS, PUBLIC_KEY_BYTES};
+use gtstore_protocol::text::hex;
+use gtstore_protocol::types::WallMs;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SignatureAlgorithm,

@@ -6,10 +6,9 @@
 //! 3  both are renamed; after a crash the next `Folder::open` does that
 //! ```
 
-use crate::certificate::{Certificate, MEMBER_NAME};
-use crate::limits::{certs, tls};
-use crate::shell::tls::{CA_FILE, CERT_FILE, Credentials, KEY_FILE, Pem, locate};
-use crate::shell::whole_file;
+use gtstore_net::tls::{CA_FILE, CERT_FILE, Credentials, KEY_FILE, Pem, locate};
+use gtstore_net::whole_file;
+use gtstore_protocol::certificate::{Certificate, MEMBER_NAME};
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 use std::fs::{DirBuilder, File};
 use std::io;
@@ -84,7 +83,8 @@ pub fn certificate_in(dir: &Path) -> Result<Option<Certificate>, String> {
     if !path.exists() {
         return Ok(None);
     }
-    let bytes = whole_file::read(&path, tls::PEM_BYTES_MAX).map_err(|error| unreadable(&path, &error))?;
+    let bytes = whole_file::read(&path, gtstore_protocol::limits::tls::PEM_BYTES_MAX)
+        .map_err(|error| unreadable(&path, &error))?;
     Ok(parse(&path.display().to_string(), &bytes)?.into_iter().next())
 }
 
@@ -109,7 +109,8 @@ pub(crate) fn mend(dir: &Path) -> Result<(), String> {
 /// # Errors
 /// The file cannot be read, or holds none.
 pub fn read_certificates(path: &Path) -> Result<Vec<Certificate>, String> {
-    let bytes = whole_file::read_any(path, tls::PEM_BYTES_MAX).map_err(|error| unreadable(path, &error))?;
+    let bytes = whole_file::read_any(path, gtstore_protocol::limits::tls::PEM_BYTES_MAX)
+        .map_err(|error| unreadable(path, &error))?;
     parse(&path.display().to_string(), &bytes)
 }
 
@@ -123,7 +124,8 @@ pub(super) fn parse(name: &str, pem: &[u8]) -> Result<Vec<Certificate>, String> 
 
 /// Reads a file that this module has written. Its limit is that of the manager's reply, which carries `ca.pem`.
 pub(super) fn read(path: &Path) -> Result<String, String> {
-    let bytes = whole_file::read(path, certs::PEM_BYTES_MAX).map_err(|error| unreadable(path, &error))?;
+    let bytes = whole_file::read(path, gtstore_protocol::limits::certs::PEM_BYTES_MAX)
+        .map_err(|error| unreadable(path, &error))?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
@@ -139,7 +141,7 @@ fn unreadable(path: &Path, error: &io::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shell::tls::Tls;
+    use gtstore_net::tls::Tls;
     use std::fs;
 
     #[test]
@@ -147,7 +149,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let [old, new] = ["old", "new"].map(|name| root.path().join(name));
         for dir in [&old, &new] {
-            crate::shell::certs::init(dir, &[], false).unwrap();
+            crate::certs::init(dir, &[], false).unwrap();
         }
         fs::write(old.join(CA_FILE), read(&old.join(CA_FILE)).unwrap() + &read(&new.join(CA_FILE)).unwrap())
             .unwrap();
@@ -176,7 +178,7 @@ mod tests {
     #[test]
     fn a_certificate_for_another_key_replaces_nothing() {
         let dir = tempfile::tempdir().unwrap();
-        crate::shell::certs::init(dir.path(), &[], false).unwrap();
+        crate::certs::init(dir.path(), &[], false).unwrap();
         let [ca, other] = [CA_FILE, "admin/cert.pem"].map(|file| read(&dir.path().join(file)).unwrap());
         let folder = Folder::open(dir.path()).unwrap();
         folder.next_key().unwrap();

@@ -1,8 +1,8 @@
 //! The names and addresses that a server asks to have in its certificate.
 
-use crate::limits::certs::HOSTS_MAX;
-use crate::text::host_of;
 use gtstore_cluster::access::certs::check_host;
+use gtstore_protocol::limits::certs::HOSTS_MAX;
+use gtstore_protocol::text::host_of;
 use std::net::IpAddr;
 
 /// The hosts of the addresses that a server hands out, each `HOST[:PORT]`, as a certificate spells them.

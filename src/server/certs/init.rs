@@ -3,14 +3,13 @@
 use super::authority::{AUTHORITY_KEY_FILE, Authority};
 use super::folder::{Folder, certificate_in, mend};
 use super::hosts::own_hosts;
-use crate::certificate::{Certificate, Holder};
-use crate::limits::certs::{HOSTS_MAX, MEMBER_VALID_MS, USER_VALID_MS};
-use crate::shell::clock;
-use crate::shell::random;
-use crate::shell::tls::{CA_FILE, CERT_FILE, KEY_FILE, locate};
-use crate::types::WallMs;
-use crate::wire::certs::Terms;
 use gtstore_cluster::access::certs::{Ca, Grant, is_near};
+use gtstore_net::tls::{CA_FILE, CERT_FILE, KEY_FILE, locate};
+use gtstore_net::{clock, random};
+use gtstore_protocol::certificate::{Certificate, Holder};
+use gtstore_protocol::limits::certs::{HOSTS_MAX, MEMBER_VALID_MS, USER_VALID_MS};
+use gtstore_protocol::types::WallMs;
+use gtstore_protocol::wire::certs::Terms;
 use std::path::{Path, PathBuf};
 
 /// The first administrator's name, and that of its folder inside the manager's.

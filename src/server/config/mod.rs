@@ -9,11 +9,11 @@ pub mod toml;
 pub use saving::save_manager;
 
 use super::args::addr_list;
-use super::tls::{CA_FILE, Credentials, locate};
-use super::whole_file;
-use crate::limits::cli::CONFIG_BYTES_MAX;
-use crate::secret::Secret;
+use crate::limits::CONFIG_BYTES_MAX;
 use ::toml::de::DeValue;
+use gtstore_net::tls::{CA_FILE, Credentials, locate};
+use gtstore_net::whole_file;
+use gtstore_protocol::secret::Secret;
 use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -205,7 +205,7 @@ impl Source {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::hello::Login;
+    use gtstore_protocol::wire::hello::Login;
 
     /// The login that results from a file, an environment and the options, as `user:password` or the token.
     fn login(file: &str, environment: &[(&str, &str)], choice: &Choice) -> Result<String, String> {

@@ -1,7 +1,7 @@
 //! Adds the cluster's address to `config.toml`. The file is its user's: a line is appended, and nothing else changes.
 
 use super::{FILE, Source, TLS_DIR};
-use crate::limits::cli::CONFIG_BYTES_MAX;
+use crate::limits::CONFIG_BYTES_MAX;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;

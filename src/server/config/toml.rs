@@ -3,8 +3,8 @@
 //! The `toml` crate limits nested values and the parts of a dotted name each by itself. The two multiply, and even
 //! dropping the parsed tree recurses. So the depth is measured first, on the events of the same parser.
 
-use crate::limits::cli::SETTINGS_DEPTH_MAX;
 use ::toml::de::DeTable;
+use gtstore_protocol::limits::cli::SETTINGS_DEPTH_MAX;
 use toml_parser::Source;
 use toml_parser::parser::{Event, EventKind, RecursionGuard, parse_document};
 

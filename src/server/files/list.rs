@@ -3,9 +3,9 @@
 //! It is replaced whole: written beside the old one, synced, and renamed. A running server does that on a thread of
 //! its own: the log thread waits out a full disk, whereas a change of the list must then be refused.
 
-use crate::limits::MANAGER_BODY_BYTES_MAX;
-use crate::shell::whole_file;
 use gtstore_cluster::access::AccessList;
+use gtstore_net::whole_file;
+use gtstore_protocol::limits::MANAGER_BODY_BYTES_MAX;
 use mio::Waker;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};

@@ -10,9 +10,9 @@
 //! hidden quota is below its reserve at once: it refuses puts, and has the spare's space for deletes and compaction.
 
 use super::spare::Spare;
-use crate::engine::FileName;
 use crate::limits::{SPARE_BYTES, START_SPARE_BYTES};
-use crate::shell::log_thread::{Gauge, Reading};
+use crate::log_thread::{Gauge, Reading};
+use gtstore_engine::FileName;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};

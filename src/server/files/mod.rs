@@ -13,9 +13,9 @@ pub(crate) use list::ListFile;
 use super::log_thread::{Disk, Gauge, SyncJob};
 use super::trash::Trash;
 use crate::console::IN_USE;
-use crate::engine::{FileName, Storage, SyncPlan};
 use crate::limits::SEGMENT_ROOM_BYTES;
 use bytes::Bytes;
+use gtstore_engine::{FileName, Storage, SyncPlan};
 use meter::Meter;
 use rustix::fs::{Advice, FallocateFlags};
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
@@ -467,7 +467,7 @@ impl Storage for Files {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::replace;
+    use gtstore_engine::replace;
     use std::os::unix::fs::PermissionsExt;
 
     const PAGE: usize = 4096;

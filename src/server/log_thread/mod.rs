@@ -17,9 +17,10 @@ mod state;
 mod tests;
 mod worker;
 
-use crate::engine::{DiskEvent, DiskRequest, Storage, SyncPlan};
-use crate::histogram::Histogram;
-use crate::limits::{LOOP_WRITE_BYTES_MAX, REQUESTS_QUEUED_HIGH, REQUESTS_QUEUED_MAX};
+use crate::limits::REQUESTS_QUEUED_HIGH;
+use gtstore_engine::{DiskEvent, DiskRequest, Storage, SyncPlan};
+use gtstore_protocol::histogram::Histogram;
+use gtstore_protocol::limits::{LOOP_WRITE_BYTES_MAX, REQUESTS_QUEUED_MAX};
 use state::{LogState, Shared};
 use std::cell::Cell;
 use std::io;

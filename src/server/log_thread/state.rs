@@ -1,9 +1,9 @@
 //! State shared by the log thread and the event loop. The holder of the [`LogState`] lock writes, in queue order.
 
 use super::Disk;
-use crate::engine::{DiskEvent, DiskRequest, LogWriter, SyncPlan, Ticket, is_full};
-use crate::histogram::Histogram;
 use crate::limits::UNSYNCED_BYTES_MAX;
+use gtstore_engine::{DiskEvent, DiskRequest, LogWriter, SyncPlan, Ticket, is_full};
+use gtstore_protocol::histogram::Histogram;
 use std::collections::VecDeque;
 use std::fmt;
 use std::io;

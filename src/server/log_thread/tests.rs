@@ -1,9 +1,9 @@
 //! The log thread over a disk that can be full, fail, and hang in a sync.
 
 use super::*;
-use crate::engine::{FileName, Ticket};
-use crate::shell::net::Net;
 use bytes::Bytes;
+use gtstore_engine::{FileName, Ticket};
+use gtstore_net::sockets::Net;
 use std::io::ErrorKind;
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};

@@ -2,7 +2,7 @@
 
 use super::state::{DiskState, LogState, Shared};
 use super::{Disk, Gauge, Reading, SyncJob};
-use crate::engine::{DiskEvent, SyncPlan};
+use gtstore_engine::{DiskEvent, SyncPlan};
 use std::io;
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, MutexGuard};

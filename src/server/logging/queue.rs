@@ -1,6 +1,6 @@
 //! A bounded queue of lines, and the thread that writes them. Adding a line never waits for the reader.
 
-use crate::shell::console;
+use crate::console;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};

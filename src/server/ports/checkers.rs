@@ -1,9 +1,9 @@
 //! The threads that compute the slow hashes of passwords. The door decides which password each checks next.
 
 use crate::limits::{GUESSES_NICE, WRONG_PASSWORD_REST_MS_MAX, WRONG_PASSWORD_REST_TIMES};
-use crate::secret::Secret;
 use gtstore_cluster::access::{HashMemory, PasswordHash};
 use gtstore_ports::door::Checker;
+use gtstore_protocol::secret::Secret;
 use mio::Waker;
 use std::io;
 use std::sync::Arc;

@@ -1,14 +1,14 @@
 //! A server's HTTP port: its settings and its listener.
 
 use crate::console::CANNOT_LISTEN;
-use crate::gateway::http::{Header, Request};
-use crate::gateway::{Compat, Gateway, Options, Origins, Role};
 use crate::logging::announce;
-use crate::net::Net;
-use crate::random;
 use crate::settings::{Port, Values, table};
-use crate::text::host_of;
-use crate::types::{ClientId, ConnId};
+use gtstore_net::random;
+use gtstore_net::sockets::Net;
+use gtstore_ports::gateway::{Compat, Gateway, Options, Origins, Role};
+use gtstore_protocol::http::{Header, Request};
+use gtstore_protocol::text::host_of;
+use gtstore_protocol::types::{ClientId, ConnId};
 use std::net::SocketAddr;
 
 /// Default offset of the HTTP port from the native port.

@@ -14,9 +14,9 @@ mod open_files;
 mod tests;
 
 use super::files::{Files, forget_cached, read};
-use crate::engine::{FileName, ReadDone, ReadFault, ReadRequest, Stretch, index_file};
 use crate::limits::{BACKGROUND_READS_MAX, READ_AT_ONCE_BYTES_MAX, VALUE_READS_MAX};
 use bytes::Bytes;
+use gtstore_engine::{FileName, ReadDone, ReadFault, ReadRequest, Stretch, index_file};
 use open_files::OpenFiles;
 use rustix::io::{Errno, ReadWriteFlags};
 use std::collections::VecDeque;
@@ -152,7 +152,7 @@ fn stand_back() {
     }
 }
 
-fn id_of(request: &ReadRequest) -> crate::engine::ReadId {
+fn id_of(request: &ReadRequest) -> gtstore_engine::ReadId {
     match request {
         ReadRequest::Value(stretch) | ReadRequest::Scan(stretch) | ReadRequest::Scrub(stretch) => stretch.id,
         ReadRequest::Index { id, .. } => *id,

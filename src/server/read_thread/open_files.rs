@@ -1,8 +1,8 @@
 //! Segments kept open for reading, shared by the loop and the readers.
 
-use crate::engine::FileName;
-use crate::limits::OPEN_SEGMENTS_MAX;
-use crate::shell::files::Files;
+use crate::files::Files;
+use gtstore_engine::FileName;
+use gtstore_protocol::limits::OPEN_SEGMENTS_MAX;
 use std::fs::File;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,8 +1,8 @@
 //! Readers over real files. A FIFO named as a segment simulates a hanging disk.
 
 use super::*;
-use crate::engine::{ReadId, Storage};
-use crate::shell::net::Net;
+use gtstore_engine::{ReadId, Storage};
+use gtstore_net::sockets::Net;
 use rustix::fs::{CWD, Mode, mkfifoat};
 use std::fs::OpenOptions;
 use std::time::{Duration, Instant};
@@ -148,4 +148,4 @@ fn few_segments_are_kept_open_and_a_removed_one_is_not() {
     assert!(!is_open(2));
 }
 
-const OPEN_MAX: u64 = crate::limits::OPEN_SEGMENTS_MAX as u64;
+const OPEN_MAX: u64 = gtstore_protocol::limits::OPEN_SEGMENTS_MAX as u64;

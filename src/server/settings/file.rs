@@ -4,8 +4,8 @@
 
 use super::row::{Kind, Setting, Value};
 use super::{Server, table};
-use crate::limits::cli::CONFIG_BYTES_MAX;
-use crate::shell::config::toml::{self, Cause};
+use crate::config::toml::{self, Cause};
+use crate::limits::CONFIG_BYTES_MAX;
 use ::toml::de::DeValue;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;

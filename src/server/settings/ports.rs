@@ -7,8 +7,8 @@
 use super::addr::{Addr, ip_of};
 use super::row::{Setting, Value};
 use super::{Server, Values, table};
-use crate::limits::NODE_PORT;
-use crate::shell::args::MANAGER_PORT;
+use crate::args::MANAGER_PORT;
+use gtstore_protocol::limits::NODE_PORT;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 

@@ -4,8 +4,9 @@
 
 use super::row::Value;
 use super::{Configured, Values, table};
-use crate::shell::net::Net;
-use crate::shell::{logging, whole_file};
+use crate::logging;
+use gtstore_net::sockets::Net;
+use gtstore_net::whole_file;
 use signal_hook::consts::SIGHUP;
 use signal_hook::iterator::Signals;
 use std::sync::mpsc::{Receiver, channel};

@@ -2,8 +2,8 @@
 
 use super::Server;
 use super::addr::Addr;
-use crate::secret::Secret;
-use crate::shell::args::size;
+use crate::args::size;
+use gtstore_protocol::secret::Secret;
 
 /// One setting.
 #[derive(Debug)]

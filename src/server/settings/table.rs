@@ -9,17 +9,15 @@ use super::row::Kind::{
     self, Advertised, Choice, List, Listen, ListenOrOff, Number, Path, Size, Switch, Text,
 };
 use super::row::{Place, Setting, Usual};
-use crate::certificate::MEMBER_NAME as USUAL_MEMBER_NAME;
-use crate::gateway::Origins;
-use crate::limits::{
-    self, COMPARE_EVERY_MS, HINT_BYTES_MAX, REAP_AFTER_MS, REPLICAS_MAX, SECTORS_MAX, SEGMENT_BYTES_MAX,
-    SEGMENT_BYTES_MIN, ZONE_BYTES_MAX,
-};
-use crate::ring::{Keyspace, KeyspaceSettings};
-use crate::shell::args::{addr_list, check_addr};
-use crate::shell::certs::{INVITATION_FILE_VARIABLE, INVITATION_VARIABLE};
-use crate::shell::tls;
+use crate::args::{addr_list, check_addr};
+use crate::certs::{INVITATION_FILE_VARIABLE, INVITATION_VARIABLE};
+use crate::limits::{self, HINT_BYTES_MAX, REAP_AFTER_MS, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 use gtstore_cluster::access::certs::Invitation;
+use gtstore_net::tls;
+use gtstore_ports::gateway::Origins;
+use gtstore_protocol::certificate::MEMBER_NAME as USUAL_MEMBER_NAME;
+use gtstore_protocol::limits::{COMPARE_EVERY_MS, REPLICAS_MAX, SECTORS_MAX, ZONE_BYTES_MAX};
+use gtstore_protocol::ring::{Keyspace, KeyspaceSettings};
 
 /// Lower bound on the eviction delay, which leaves a machine time to restart.
 const EVICT_AFTER_SECONDS_MIN: u64 = 10;

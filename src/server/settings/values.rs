@@ -3,9 +3,9 @@
 use super::addr::Addr;
 use super::row::{Kind, Place, Setting, Value};
 use super::{Server, file, table};
-use crate::secret::Secret;
-use crate::shell::whole_file;
 use getopts::Matches;
+use gtstore_net::whole_file;
+use gtstore_protocol::secret::Secret;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::PathBuf;

@@ -3,7 +3,7 @@
 use crate::limits::{
     DISK_RESERVE_BYTES, DISK_RESERVE_PART, DISK_SEGMENT_PART, SEGMENT_BYTES, SEGMENT_BYTES_MIN,
 };
-use crate::shell::settings::{Values, table};
+use crate::settings::{Values, table};
 
 /// The options as given; `None` for the default.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

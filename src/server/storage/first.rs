@@ -4,14 +4,14 @@
 //! nor for a copy on a cloned machine. So before changing the directory, the process probes the node's registered
 //! address.
 
-use crate::engine::FileName;
-use crate::node::identity::Identity;
-use crate::shell::net::{Net, NetEvent};
-use crate::shell::random;
-use crate::shell::tls::Tls;
-use crate::types::{ClientId, ClusterId, Incarnation};
-use crate::wire::decode_table;
-use crate::wire::hello::{Hello, Role, Server, Welcome};
+use gtstore_cluster::node::identity::Identity;
+use gtstore_engine::FileName;
+use gtstore_net::random;
+use gtstore_net::sockets::{Net, NetEvent};
+use gtstore_net::tls::Tls;
+use gtstore_protocol::types::{ClientId, ClusterId, Incarnation};
+use gtstore_protocol::wire::decode_table;
+use gtstore_protocol::wire::hello::{Hello, Role, Server, Welcome};
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};

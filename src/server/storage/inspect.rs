@@ -1,19 +1,17 @@
 //! `--check` and `--dump`: offline inspection of a data directory.
 
 use super::NAME;
-use crate::engine::inspect::{Report, check, dump, values};
-use crate::engine::{FileName, Location, MergeRecord, Record, Recovered, Storage};
-use crate::node::fence_fault;
-use crate::node::identity::Identity;
-use crate::node::lives_fault;
-use crate::register::Register;
-use crate::shell::console::say;
-use crate::shell::files::Files;
-use crate::text::write_json_line;
-use crate::text::{human_bytes, json_bytes};
-use crate::types::{Dot, KeyspaceId, SectorId};
-use crate::version::{Content, Sibling};
-use crate::wire::decode_table;
+use crate::console::say;
+use crate::files::Files;
+use gtstore_cluster::node::identity::Identity;
+use gtstore_cluster::node::{fence_fault, lives_fault};
+use gtstore_cluster::register::Register;
+use gtstore_engine::inspect::{Report, check, dump, values};
+use gtstore_engine::{FileName, Location, MergeRecord, Record, Recovered, Storage};
+use gtstore_protocol::text::{human_bytes, json_bytes, write_json_line};
+use gtstore_protocol::types::{Dot, KeyspaceId, SectorId};
+use gtstore_protocol::version::{Content, Sibling};
+use gtstore_protocol::wire::decode_table;
 use serde_json::{Map, Value, json};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};

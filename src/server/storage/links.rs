@@ -1,15 +1,15 @@
 //! The connections a node dials: two links to each peer it is told to keep, and the manager.
 
-use crate::limits::LINK_BYTES_MAX;
-use crate::node::io::{Input, Lane};
-use crate::shell::dialer::Dialer;
-use crate::shell::net::Net;
-use crate::types::{ConnId, Instant, NodeId, RequestId};
-use crate::wire::Message;
-use crate::wire::hello::{Hello, Identity, Role, Server, Welcome};
-use crate::wire::manager::NodeToManager;
-use crate::wire::peer::PeerRequest;
+use crate::dialer::Dialer;
 use ahash::AHashMap;
+use gtstore_cluster::node::io::{Input, Lane};
+use gtstore_net::sockets::Net;
+use gtstore_protocol::limits::LINK_BYTES_MAX;
+use gtstore_protocol::types::{ConnId, Instant, NodeId, RequestId};
+use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::hello::{Hello, Identity, Role, Server, Welcome};
+use gtstore_protocol::wire::manager::NodeToManager;
+use gtstore_protocol::wire::peer::PeerRequest;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 

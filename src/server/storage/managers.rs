@@ -2,8 +2,8 @@
 //!
 //! They are stored once a manager has admitted the node, so that a mistyped address does not replace a good one.
 
-use crate::shell::args::check_addr;
-use crate::shell::whole_file;
+use crate::args::check_addr;
+use gtstore_net::whole_file;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;

@@ -3,9 +3,9 @@
 //! A thread borrows the sockets for that time. Every other HTTP request is kept for the first turn of the event loop,
 //! which checks its login. Native and Redis connections wait in their accept queues.
 
-use crate::gateway::answer_while_recovering;
-use crate::shell::net::{DoorEvent, Net, NetEvent};
-use crate::types::ConnId;
+use gtstore_net::sockets::{DoorEvent, Net, NetEvent};
+use gtstore_ports::gateway::answer_while_recovering;
+use gtstore_protocol::types::ConnId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

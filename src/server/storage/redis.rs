@@ -1,15 +1,16 @@
 //! A node's Redis port: its settings and its listener.
 
 use crate::console::CANNOT_LISTEN;
-use crate::limits::NODE_PORT;
-use crate::redis::session::{self, Order, Sessions};
-use crate::redis::{self, Usage, run};
-use crate::ring::Durability;
-use crate::shell::net::Net;
-use crate::shell::settings::{Addr, Port, Values, table};
-use crate::shell::{clock, process, random};
-use crate::text::host_of;
-use crate::types::ClientId;
+use crate::process;
+use crate::settings::{Addr, Port, Values, table};
+use gtstore_net::sockets::Net;
+use gtstore_net::{clock, random};
+use gtstore_ports::redis::session::{self, Order, Sessions};
+use gtstore_ports::redis::{self, Usage, run};
+use gtstore_protocol::limits::NODE_PORT;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::text::host_of;
+use gtstore_protocol::types::ClientId;
 use std::net::SocketAddr;
 use std::ops::Range;
 

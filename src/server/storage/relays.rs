@@ -3,11 +3,12 @@
 //! A link is one stream. If hundreds of clients read large values through one node, every write and probe of that node
 //! would wait until all those values have passed. Forwarded requests are answered in any order anyway.
 
-use crate::limits::{HELD_RELAY_BYTES_MAX, LARGE_WRITE_BYTES_MIN, READ_BYTES_PER_TURN};
-use crate::shell::net::Net;
-use crate::types::{ConnId, RequestId};
-use crate::wire::client::{DataReply, DataResult};
-use crate::wire::peer::PeerReply;
+use crate::limits::HELD_RELAY_BYTES_MAX;
+use gtstore_net::sockets::Net;
+use gtstore_protocol::limits::{LARGE_WRITE_BYTES_MIN, READ_BYTES_PER_TURN};
+use gtstore_protocol::types::{ConnId, RequestId};
+use gtstore_protocol::wire::client::{DataReply, DataResult};
+use gtstore_protocol::wire::peer::PeerReply;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The large replies that wait for their links.

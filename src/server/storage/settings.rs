@@ -4,17 +4,18 @@ use super::disk::DiskOptions;
 use super::inspect::Inspection;
 use super::managers::Managers;
 use super::redis;
-use crate::gateway::Hosts;
+use crate::certs;
+use crate::files::Files;
 use crate::limits::{GARBAGE_SEGMENTS, LEFTOVERS_EVERY_MS};
-use crate::mutant::Planted;
-use crate::node;
-use crate::shell::files::Files;
-use crate::shell::memory::memory_bytes;
-use crate::shell::ports::web;
-use crate::shell::settings::{self, Addr, Configured, Server, Setting, Values, table};
-use crate::shell::{certs, random, tls};
-use crate::text::human_bytes;
+use crate::memory::memory_bytes;
+use crate::ports::web;
+use crate::settings::{self, Addr, Configured, Server, Setting, Values, table};
 use gtstore_cluster::access::certs::Invitation;
+use gtstore_cluster::node;
+use gtstore_net::{random, tls};
+use gtstore_ports::gateway::Hosts;
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::text::human_bytes;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -249,7 +250,7 @@ fn inspection(values: &Values) -> Result<Option<Inspection>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shell::settings::tests::values;
+    use crate::settings::tests::values;
 
     fn settings(args: &str) -> Result<Settings, String> {
         Settings::of(&values(Server::Node, args, &[])?)

@@ -2,7 +2,7 @@
 
 use super::browser;
 use crate::rights::Closed;
-use gtstore::access::admin::Change;
+use gtstore_cluster::access::admin::Change;
 use std::path::Path;
 
 #[test]

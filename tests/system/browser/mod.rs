@@ -12,7 +12,7 @@ use crate::common::cluster::Cluster;
 use crate::common::process::{Port, Server};
 use crate::common::{tell_left_out, wait_until};
 use driver::Browser;
-use gtstore::ring::{Conflict, Durability};
+use gtstore_protocol::ring::{Conflict, Durability};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;

@@ -4,7 +4,7 @@ use super::{SCREENS, browser, open_cluster};
 use crate::common::cluster::Cluster;
 use crate::common::process::Port;
 use gtstore::client::{Op, Transaction, TransactionCall, TransactionId};
-use gtstore::ring::Durability;
+use gtstore_protocol::ring::Durability;
 use std::path::Path;
 
 /// Prepares a transaction that puts "new" under these keys of the keyspace `accounts`.

@@ -7,7 +7,7 @@ use crate::common::process::Server;
 use crate::common::secure::{complaint, gtstore, printed, text};
 use crate::common::{Stop, wait_until};
 use gtstore::client::{Credentials, Store, StoreOptions};
-use gtstore::ring::Durability;
+use gtstore_protocol::ring::Durability;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 

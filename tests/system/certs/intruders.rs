@@ -7,9 +7,9 @@ use crate::common::process::Server;
 use crate::common::secure::{complaint, gtstore, printed, text};
 use crate::common::wait_until;
 use gtstore::client::Credentials;
-use gtstore::types::{Incarnation, NodeId};
-use gtstore::wire::client::ClientRequest;
-use gtstore::wire::hello::{Hello, Role};
+use gtstore_protocol::types::{Incarnation, NodeId};
+use gtstore_protocol::wire::client::ClientRequest;
+use gtstore_protocol::wire::hello::{Hello, Role};
 
 /// A node that is no part of the cluster, and is not started yet.
 fn stranger(cluster: &Cluster, name: &str) -> Server {

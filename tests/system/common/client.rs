@@ -3,16 +3,17 @@
 use super::{PATIENCE, wait_until};
 use bytes::Bytes;
 use gtstore::client::Credentials;
-use gtstore::limits::REQUEST_TTL_MS;
-use gtstore::shell::clock;
-use gtstore::shell::net::{Net, NetEvent};
-use gtstore::shell::random;
-use gtstore::types::{ClientId, ClusterId, ConnId, Incarnation, OpId, RequestId, Stamp};
-use gtstore::version::{Content, Context};
-use gtstore::wire::Message;
-use gtstore::wire::client::{ClientReply, ClientRequest, DataReply, DataRequest, DataResult, Terms, Write};
-use gtstore::wire::hello::{Hello, Role};
-use gtstore::wire::peer::TimeLeft;
+use gtstore_net::sockets::{Net, NetEvent};
+use gtstore_net::{clock, random};
+use gtstore_protocol::limits::REQUEST_TTL_MS;
+use gtstore_protocol::types::{ClientId, ClusterId, ConnId, Incarnation, OpId, RequestId, Stamp};
+use gtstore_protocol::version::{Content, Context};
+use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::client::{
+    ClientReply, ClientRequest, DataReply, DataRequest, DataResult, Terms, Write,
+};
+use gtstore_protocol::wire::hello::{Hello, Role};
+use gtstore_protocol::wire::peer::TimeLeft;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 

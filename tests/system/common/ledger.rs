@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use gtstore::client::{Answer, Call, Error, ErrorKind, Item, Outcome, Store};
-use gtstore::sim::Rng;
+use gtstore_engine::testing::Rng;
 use std::collections::BTreeMap;
 
 /// Longest value that is written.

@@ -122,7 +122,7 @@ impl Process {
 fn restore_sigint() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        if gtstore::shell::process::heeded(&[SIGINT]).is_empty() {
+        if gtstore_server::process::heeded(&[SIGINT]).is_empty() {
             signal_hook::flag::register(SIGINT, Arc::default()).unwrap();
         }
     });

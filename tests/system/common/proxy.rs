@@ -4,10 +4,10 @@
 //! routing therefore never learns a server's address.
 
 use bytes::Bytes;
-use gtstore::wire::Message;
-use gtstore::wire::client::{ClientReply, ClientRequest, DataReply, DataResult};
-use gtstore::wire::codec::Writer;
-use gtstore::wire::frame::{Decoder, Frame, HEADER_BYTES, write_frame};
+use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DataReply, DataResult};
+use gtstore_protocol::wire::codec::Writer;
+use gtstore_protocol::wire::frame::{Decoder, Frame, HEADER_BYTES, write_frame};
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};

@@ -10,9 +10,9 @@ use crate::common::ledger::Ledger;
 use crate::common::process::Process;
 use crate::common::{STORAGE, Stop, from_env, wait_until};
 use gtstore::client::{Store, StoreOptions};
-use gtstore::ring::{Conflict, Durability};
-use gtstore::shell::random;
-use gtstore::sim::Rng;
+use gtstore_engine::testing::Rng;
+use gtstore_net::random;
+use gtstore_protocol::ring::{Conflict, Durability};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -6,7 +6,7 @@ use crate::common::preload::Preload;
 use crate::common::process::{Port, Server};
 use crate::common::wait_until;
 use crate::http::{http, metric};
-use gtstore::ring::Durability;
+use gtstore_protocol::ring::Durability;
 use serde_json::{Value, json};
 use std::time::Duration;
 

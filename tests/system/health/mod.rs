@@ -10,7 +10,7 @@ use crate::common::cluster::{Cluster, status_of};
 use crate::common::process::Server;
 use crate::common::wait_until;
 use gtstore::client::{Op, Transaction, TransactionCall};
-use gtstore::ring::{Conflict, Durability};
+use gtstore_protocol::ring::{Conflict, Durability};
 use serde_json::Value;
 use std::process::{Command, Output};
 

@@ -5,8 +5,8 @@ use crate::common::cluster::Cluster;
 use crate::common::process::Server;
 use crate::common::wait_until;
 use crate::http::metric;
-use gtstore::node::identity::Identity;
-use gtstore::ring::{Conflict, Durability};
+use gtstore_cluster::node::identity::Identity;
+use gtstore_protocol::ring::{Conflict, Durability};
 use std::process::Command;
 
 impl Server {

@@ -3,7 +3,7 @@
 use super::http;
 use crate::common::cluster::Cluster;
 use crate::common::wait_until;
-use gtstore::wire::client::ClusterStatus;
+use gtstore_protocol::wire::client::ClusterStatus;
 
 #[test]
 fn keys_in_the_query_of_the_root() {

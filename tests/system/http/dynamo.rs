@@ -8,7 +8,7 @@ use super::{addr_of, http};
 use crate::common::cluster::Cluster;
 use crate::common::process::Server;
 use crate::common::wait_until;
-use gtstore::ring::{Conflict, Durability};
+use gtstore_protocol::ring::{Conflict, Durability};
 use serde_json::{Value, json};
 
 fn call(server: &mut Server, request: &str, body: &str) -> (u16, Value) {

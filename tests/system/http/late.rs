@@ -3,8 +3,8 @@
 use super::{http, status};
 use crate::common::cluster::Cluster;
 use crate::common::wait_until;
-use gtstore::ring::{Conflict, Durability};
-use gtstore::shell::clock::Clock;
+use gtstore_net::clock::Clock;
+use gtstore_protocol::ring::{Conflict, Durability};
 
 /// The header of a write that is sent now. Returns once the clock has moved on, so that the next write is later.
 fn sent_now() -> String {

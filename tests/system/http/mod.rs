@@ -17,7 +17,7 @@ use crate::common::cluster::Cluster;
 use crate::common::process::Server;
 use crate::common::wait_until;
 use client::{Answer, Http};
-use gtstore::ring::{Conflict, Durability};
+use gtstore_protocol::ring::{Conflict, Durability};
 use std::time::{Duration, Instant};
 
 /// Where a server answers HTTP.

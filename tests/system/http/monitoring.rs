@@ -4,7 +4,7 @@ use super::{addr_of, http};
 use crate::common::cluster::Cluster;
 use crate::common::process::{Port, Process, Server};
 use crate::common::{block_of, installed, wait_until};
-use gtstore::gateway::http::encoded;
+use gtstore_protocol::http::encoded;
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -6,7 +6,7 @@ use crate::common::preload::Preload;
 use crate::common::process::Server;
 use crate::common::{Stop, installed, wait_until};
 use gtstore::client::{Routing, Store, StoreOptions};
-use gtstore::ring::{Conflict, Durability};
+use gtstore_protocol::ring::{Conflict, Durability};
 use rustix::fs::{CWD, Mode, mkfifoat};
 use serde_json::Value;
 use std::process::Command;

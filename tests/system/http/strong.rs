@@ -5,8 +5,8 @@ use super::{http, status};
 use crate::common::cluster::Cluster;
 use crate::common::preload::Preload;
 use crate::common::{Stop, wait_until};
-use gtstore::limits::VALUE_BYTES_MAX;
-use gtstore::ring::Durability;
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::ring::Durability;
 use serde_json::{Value, json};
 
 const KEY: &str = "/v1/kv/k?keyspace=s";

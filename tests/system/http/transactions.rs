@@ -4,7 +4,7 @@ use super::client::{Answer, Http};
 use super::{http, status};
 use crate::common::cluster::Cluster;
 use crate::common::wait_until;
-use gtstore::ring::Durability;
+use gtstore_protocol::ring::Durability;
 use serde_json::{Value, json};
 
 fn cluster() -> Cluster {

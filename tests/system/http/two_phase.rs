@@ -9,7 +9,7 @@ use crate::common::PATIENCE;
 use crate::common::cluster::Cluster;
 use crate::common::process::Server;
 use crate::common::wait_until;
-use gtstore::ring::Durability;
+use gtstore_protocol::ring::Durability;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 

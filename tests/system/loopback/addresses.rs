@@ -5,8 +5,8 @@ use crate::common::process::{Port, Process};
 use crate::common::wait_until;
 use crate::http::client::Http;
 use gtstore::client::{ClientReply, ClientRequest, Store, Target};
-use gtstore::types::Epoch;
-use gtstore::wire::decode_table;
+use gtstore_protocol::types::Epoch;
+use gtstore_protocol::wire::decode_table;
 
 /// Runs the command line. Returns its exit code, and waits until it has printed `text` on either stream.
 fn tells(args: &[&str], text: &str) -> Option<i32> {

@@ -5,9 +5,9 @@ use crate::common::cluster::{Cluster, status_of};
 use crate::common::process::Server;
 use crate::common::wait_until;
 use gtstore::client::Store;
-use gtstore::types::{Dot, Health, Key, NodeId, SectorId};
-use gtstore::wire::client::{ClientReply, ClientRequest, HintStatus};
-use gtstore::wire::decode_table;
+use gtstore_protocol::types::{Dot, Health, Key, NodeId, SectorId};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, HintStatus};
+use gtstore_protocol::wire::decode_table;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

@@ -6,14 +6,14 @@ use crate::common::cluster::Cluster;
 use crate::common::process::Server;
 use bytes::Bytes;
 use gtstore::client::{ErrorKind, Reason, Routing, Store, StoreOptions, Target};
-use gtstore::ring::KeyspaceSettings;
-use gtstore::shell::random;
-use gtstore::types::{ClientId, ClusterId, Incarnation, NodeId, RequestId};
-use gtstore::version::Content;
-use gtstore::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult, Write as Put};
-use gtstore::wire::codec::Writer;
-use gtstore::wire::frame::write_frame;
-use gtstore::wire::hello::{Hello, Opening, Role};
+use gtstore_net::random;
+use gtstore_protocol::ring::KeyspaceSettings;
+use gtstore_protocol::types::{ClientId, ClusterId, Incarnation, NodeId, RequestId};
+use gtstore_protocol::version::Content;
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult, Write as Put};
+use gtstore_protocol::wire::codec::Writer;
+use gtstore_protocol::wire::frame::write_frame;
+use gtstore_protocol::wire::hello::{Hello, Opening, Role};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
@@ -167,7 +167,7 @@ fn another_protocol_version_or_cluster_is_refused_in_words() {
 
 fn put_result(client: &mut Client, key: Bytes, value: Bytes) -> DataResult {
     let write = Put { content: Content::Value(value), ..client.write("", None) };
-    let terms = gtstore::wire::client::Terms { key, ..terms("", "") };
+    let terms = gtstore_protocol::wire::client::Terms { key, ..terms("", "") };
     client.data(DataRequest::Put { terms, write }).result
 }
 
@@ -186,7 +186,7 @@ fn check_limits(cluster: &Cluster, key_max: usize, value_max: usize) {
     ] {
         assert_eq!(put_result(&mut client, key.clone(), value), DataResult::Refused(why));
         if why != value_limit {
-            let terms = gtstore::wire::client::Terms { key, ..terms("", "") };
+            let terms = gtstore_protocol::wire::client::Terms { key, ..terms("", "") };
             assert_eq!(client.data(DataRequest::Get { terms }).result, DataResult::Refused(why));
         }
     }

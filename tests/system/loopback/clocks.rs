@@ -5,7 +5,7 @@ use crate::common::preload::Preload;
 use crate::common::process::Server;
 use crate::common::{PATIENCE, wait_until};
 use gtstore::client::{Action, Command, Condition, Store, StoreOptions};
-use gtstore::ring::Durability;
+use gtstore_protocol::ring::Durability;
 use std::fs;
 use std::ops::Range;
 use std::time::Duration;

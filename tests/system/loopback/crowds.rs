@@ -4,10 +4,10 @@ use crate::common::client::{Client, terms};
 use crate::common::cluster::{Cluster, status_of};
 use crate::common::{PATIENCE, wait_until};
 use crate::http::client::Http;
-use gtstore::limits::REQUEST_TTL_MS_MAX;
-use gtstore::shell::clock;
-use gtstore::wire::client::{ClientRequest, DataRequest};
-use gtstore::wire::peer::TimeLeft;
+use gtstore_net::clock;
+use gtstore_protocol::limits::REQUEST_TTL_MS_MAX;
+use gtstore_protocol::wire::client::{ClientRequest, DataRequest};
+use gtstore_protocol::wire::peer::TimeLeft;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 

@@ -8,7 +8,7 @@ use crate::common::cluster::Cluster;
 use crate::common::proxy::Proxy;
 use crate::common::{Stop, from_env, wait_until};
 use gtstore::client::{Action, Command, Condition, ErrorKind, Status, Store, StoreOptions};
-use gtstore::ring::Durability;
+use gtstore_protocol::ring::Durability;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 

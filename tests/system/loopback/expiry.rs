@@ -4,8 +4,8 @@ use crate::common::client::Client;
 use crate::common::cluster::Cluster;
 use crate::common::wait_until;
 use gtstore::client::{Store, StoreOptions};
-use gtstore::ring::{Conflict, Durability};
-use gtstore::wire::client::{ClientReply, ClientRequest};
+use gtstore_protocol::ring::{Conflict, Durability};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
 
 /// Far more than it takes to read two keys through four nodes.
 const TTL_MS: u64 = 5000;

@@ -6,8 +6,8 @@ use crate::common::cluster::Cluster;
 use crate::common::preload::Preload;
 use crate::common::wait_until;
 use gtstore::client::{Store, StoreOptions};
-use gtstore::ring::{Conflict, Durability};
-use gtstore::wire::client::{ClientRequest, DataRequest};
+use gtstore_protocol::ring::{Conflict, Durability};
+use gtstore_protocol::wire::client::{ClientRequest, DataRequest};
 
 /// Acknowledged once it is written to the file.
 const UNSYNCED: &str = "unsynced";

@@ -11,7 +11,7 @@ use crate::common::preload::Preload;
 use crate::common::{Stop, from_env, wait_out, wait_until};
 use crate::redis::client::{Client, Value};
 use gtstore::client::{Op, Store, Transaction};
-use gtstore::ring::Durability;
+use gtstore_protocol::ring::Durability;
 use std::time::{Duration, Instant};
 
 const KEYSPACE: &str = "strong";

@@ -4,8 +4,8 @@ use crate::common::Stop;
 use crate::common::client::{Client, terms};
 use crate::common::cluster::{Cluster, status_of};
 use gtstore::client::{Reason, Store, StoreOptions, Target};
-use gtstore::ring::{Conflict, Durability};
-use gtstore::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult};
+use gtstore_protocol::ring::{Conflict, Durability};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult};
 
 fn value(store: &mut Store, key: &str) -> Option<String> {
     let entry = store.get(key).unwrap();
@@ -41,7 +41,7 @@ fn all_goes_on_without_the_manager_and_is_one_cluster_when_it_is_back() {
     cluster.start_all();
     let after = cluster.settle();
     assert_eq!(after.cluster_id, before.cluster_id);
-    let ids = |status: &gtstore::wire::client::ClusterStatus| -> Vec<_> {
+    let ids = |status: &gtstore_protocol::wire::client::ClusterStatus| -> Vec<_> {
         status.nodes.iter().map(|node| (node.node, node.addr.clone())).collect()
     };
     assert_eq!(ids(&after), ids(&before));

@@ -3,10 +3,10 @@
 use crate::common::client::{Client, terms};
 use crate::common::cluster::Cluster;
 use gtstore::client::{Context, Reason, Version};
-use gtstore::limits::SIBLINGS_MAX;
-use gtstore::ring::{Conflict, Durability};
-use gtstore::types::Dot;
-use gtstore::wire::client::{DataReply, DataRequest, DataResult, Outcome, Terms, Write};
+use gtstore_protocol::limits::SIBLINGS_MAX;
+use gtstore_protocol::ring::{Conflict, Durability};
+use gtstore_protocol::types::Dot;
+use gtstore_protocol::wire::client::{DataReply, DataRequest, DataResult, Outcome, Terms, Write};
 use std::time::{Duration, Instant};
 
 fn stored(reply: DataReply) -> Context {

@@ -4,7 +4,7 @@
 use crate::common::cluster::Cluster;
 use crate::common::wait_until;
 use gtstore::client::{Entry, Error, Store};
-use gtstore::ring::{Conflict, Durability};
+use gtstore_protocol::ring::{Conflict, Durability};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 

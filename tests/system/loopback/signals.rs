@@ -4,11 +4,11 @@ use crate::common::client::{Client, terms, time_left};
 use crate::common::cluster::{Cluster, status_of};
 use crate::common::wait_until;
 use gtstore::client::{Call, Error, ErrorKind, Item, Reason, Store, Target};
-use gtstore::limits::REQUEST_TTL_MS;
-use gtstore::ring::Table;
-use gtstore::types::Epoch;
-use gtstore::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult};
-use gtstore::wire::decode_table;
+use gtstore_protocol::limits::REQUEST_TTL_MS;
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::Epoch;
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult};
+use gtstore_protocol::wire::decode_table;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

@@ -2,7 +2,7 @@
 
 use crate::common::cluster::{Cluster, status_of};
 use crate::common::wait_until;
-use gtstore::ring::{Conflict, Durability};
+use gtstore_protocol::ring::{Conflict, Durability};
 use std::collections::BTreeMap;
 
 #[test]

@@ -4,7 +4,7 @@ use crate::common::cluster::Cluster;
 use crate::common::preload::Preload;
 use crate::common::{Stop, wait_until};
 use gtstore::client::{Store, StoreOptions};
-use gtstore::ring::Durability;
+use gtstore_protocol::ring::Durability;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 

@@ -3,7 +3,7 @@
 use super::client::{Client, Value, addr_of, encode};
 use crate::common::cluster::Cluster;
 use crate::common::wait_until;
-use gtstore::ring::hash_slot;
+use gtstore_protocol::ring::hash_slot;
 use std::collections::BTreeSet;
 use std::io::Read;
 use std::net::Shutdown;

@@ -4,7 +4,7 @@ use super::client::{Client, Value, encode};
 use crate::common::cluster::Cluster;
 use crate::common::{PATIENCE, Stop, wait_out, wait_until};
 use gtstore::client::{Op, Reason, Transaction};
-use gtstore::ring::{Conflict, Durability};
+use gtstore_protocol::ring::{Conflict, Durability};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

@@ -2,8 +2,8 @@
 
 use super::{Closed, bearer};
 use crate::common::client::{terms, time_left};
-use gtstore::access::admin::Change;
-use gtstore::wire::client::DataRequest;
+use gtstore_cluster::access::admin::Change;
+use gtstore_protocol::wire::client::DataRequest;
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt;
 

@@ -7,10 +7,10 @@ use crate::common::secure::{printed, text};
 use crate::redis::client::{Client as Redis, encode};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use gtstore::access::admin::{Change, UserEdit};
 use gtstore::client::Credentials;
-use gtstore::wire::client::{ClientReply, ClientRequest};
+use gtstore_cluster::access::admin::{Change, UserEdit};
 use gtstore_net::limits::STRANGER_TIMEOUT;
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
 use std::process::Command;
 use std::time::{Duration, Instant};
 

@@ -11,12 +11,12 @@ use crate::common::cluster::Cluster;
 use crate::common::wait_until;
 use crate::http::client::Http;
 use crate::redis::client::{self as redis, Client as Redis};
-use gtstore::access::admin::{AccessReply, AccessRequest, Change, UserEdit};
-use gtstore::access::{Digest, Limits, PasswordHash, Rights, Token, User};
 use gtstore::client::Credentials;
-use gtstore::ring::Durability;
-use gtstore::secret::Secret;
-use gtstore::shell::random;
+use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Change, UserEdit};
+use gtstore_cluster::access::{Digest, Limits, PasswordHash, Rights, Token, User};
+use gtstore_net::random;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::secret::Secret;
 
 /// A closed cluster of one node, with the strong keyspace `KEYSPACE`. It takes logins without TLS, so that the tests'
 /// own small clients can speak to it.
@@ -96,7 +96,7 @@ impl Closed {
         let request = AccessRequest::Change(change);
         let version = wait_until("a change of the access list", || match self.ask(&request) {
             AccessReply::Changed(version) => Some(version),
-            AccessReply::Refused(gtstore::access::admin::Refusal::NotYet(_)) => None,
+            AccessReply::Refused(gtstore_cluster::access::admin::Refusal::NotYet(_)) => None,
             other => panic!("{other:?}"),
         });
         wait_until("the node's confirmation", || match self.ask(&AccessRequest::Standing) {

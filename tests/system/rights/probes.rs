@@ -4,20 +4,20 @@
 //! the Redis commands are made from their table.
 
 use crate::common::client::{terms, time_left};
-use gtstore::access::admin::{AccessRequest, Change};
 use gtstore::client::{Comparison, Op, Transaction};
-use gtstore::redis::table::{self, Keys, Spec};
-use gtstore::ring::{Change as Staged, Durability, Edit, KeyspaceSettings};
-use gtstore::shell::random;
-use gtstore::types::{ClientId, Epoch, KeyspaceId, NodeId, OpId, WallMs};
-use gtstore::version::Content;
-use gtstore::wire::SelfReport;
-use gtstore::wire::certs::CertsRequest;
-use gtstore::wire::client::{
+use gtstore_cluster::access::admin::{AccessRequest, Change};
+use gtstore_cluster::values::table::{self, Keys, Spec};
+use gtstore_net::random;
+use gtstore_protocol::ring::{Change as Staged, Durability, Edit, KeyspaceSettings};
+use gtstore_protocol::types::{ClientId, Epoch, KeyspaceId, NodeId, OpId, WallMs};
+use gtstore_protocol::version::Content;
+use gtstore_protocol::wire::SelfReport;
+use gtstore_protocol::wire::certs::CertsRequest;
+use gtstore_protocol::wire::client::{
     Action, ClientRequest, ClusterCommand, Command, Condition, DataRequest, Terms, TransactionCall,
     TransactionId, Write, v1,
 };
-use gtstore::wire::erasure::{self, Ask, Part};
+use gtstore_protocol::wire::erasure::{self, Ask, Part};
 use std::collections::BTreeSet;
 
 /// A request, under its name in the table.
@@ -180,7 +180,7 @@ fn others() -> Vec<ClientRequest> {
 const NAMES: usize = 34;
 
 fn name(request: &ClientRequest) -> &'static str {
-    use gtstore::wire::client::Request;
+    use gtstore_protocol::wire::client::Request;
     match Request::at_node(request) {
         Request::Data(..) | Request::EditKeyspace(..) => panic!("reads and writes bring their names"),
         Request::Contact => "contact",

@@ -3,10 +3,10 @@
 use super::{Closed, bearer, probes};
 use crate::common::client::{terms, time_left};
 use crate::redis::client::encode;
-use gtstore::access::Limits;
 use gtstore::client::{Credentials, ErrorKind, Op, Reason, Store, StoreOptions, Transaction};
-use gtstore::version::Content;
-use gtstore::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult, TransactionCall};
+use gtstore_cluster::access::Limits;
+use gtstore_protocol::version::Content;
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult, TransactionCall};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

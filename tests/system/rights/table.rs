@@ -8,10 +8,10 @@ use super::{Closed, bearer};
 use crate::common::client::Client;
 use crate::http::client::Http;
 use crate::redis::client::{Client as Redis, Value};
-use gtstore::access::Role;
-use gtstore::access::admin::Change;
 use gtstore::client::Credentials;
-use gtstore::wire::client::{ClientReply, ClientRequest};
+use gtstore_cluster::access::Role;
+use gtstore_cluster::access::admin::Change;
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
 use std::collections::BTreeMap;
 
 const PAGE: &str = "docs/reference/rights.md";

@@ -4,10 +4,10 @@ use super::{add_with_token, admits, json, run_at};
 use crate::common::cluster::Cluster;
 use crate::common::secure::{complaint, printed};
 use crate::common::wait_until;
-use gtstore::access::admin::{AccessReply, AccessRequest, Change};
-use gtstore::access::{AccessList, PasswordHash, Rights, User};
 use gtstore::client::{Credentials, Store, Target};
-use gtstore::secret::Secret;
+use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Change};
+use gtstore_cluster::access::{AccessList, PasswordHash, Rights, User};
+use gtstore_protocol::secret::Secret;
 use serde_json::json;
 use std::os::unix::fs::PermissionsExt;
 

@@ -1,7 +1,7 @@
 //! What an applicant and the manager say to each other.
 
 use super::*;
-use gtstore::wire::certs::Application;
+use gtstore_protocol::wire::certs::Application;
 
 pub(super) fn applying() -> Vec<(&'static str, Applying)> {
     let (hosts, public_key) = (vec!["n1.example".to_owned()], Bytes::from_static(b"point"));

@@ -1,8 +1,8 @@
 //! What nodes and the manager say to each other.
 
 use super::*;
-use gtstore::types::Instant;
-use gtstore::wire::manager::{Arrived, DiskSpace, Join};
+use gtstore_protocol::types::Instant;
+use gtstore_protocol::wire::manager::{Arrived, DiskSpace, Join};
 
 pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
     let join = Join {

@@ -9,34 +9,34 @@ mod peer;
 mod steps;
 
 use bytes::Bytes;
-use gtstore::histogram::Histogram;
-use gtstore::ring::{
+use gtstore_protocol::histogram::Histogram;
+use gtstore_protocol::ring::{
     Change, Changes, Conflict, Durability, Keyspace, KeyspaceSettings, Member, MemberState, Profile, Sector,
     Slot, Table,
 };
-use gtstore::secret::Secret;
-use gtstore::types::{
+use gtstore_protocol::secret::Secret;
+use gtstore_protocol::types::{
     Actor, ClientId, ClusterId, DiskUuid, Dot, Epoch, Fence, Health, Incarnation, KeyspaceId, Lived, NodeId,
     OpId, RequestId, Room, SectorId, Stamp, WallMs,
 };
-use gtstore::version::{Content, Context, Object, Sibling, VersionVector};
-use gtstore::wire::certs::Applying;
-use gtstore::wire::client::{
+use gtstore_protocol::version::{Content, Context, Object, Sibling, VersionVector};
+use gtstore_protocol::wire::certs::Applying;
+use gtstore_protocol::wire::client::{
     ClientReply, ClientRequest, ClusterCommand, ClusterPlan, ClusterStatus, ContactInfo, DataReply,
     DataRequest, DataResult, DumpEntry, FigureStep, Figures, HintStatus, NodeStatus, PlanRow, ProcessFigures,
     Provenance, Reason, RepairStatus, SectorLoad, Terms, TraceRole, TraceStep, TransferStatus, Version, Work,
     Write,
 };
-use gtstore::wire::codec::{DecodeError, Writer};
-use gtstore::wire::frame::write_frame;
-use gtstore::wire::hello::{Hello, Login, Opening, RefusalCause, Refused, Role, Server, Welcome};
-use gtstore::wire::manager::{ManagerToNode, NodeToManager};
-use gtstore::wire::peer::{
+use gtstore_protocol::wire::codec::{DecodeError, Writer};
+use gtstore_protocol::wire::frame::write_frame;
+use gtstore_protocol::wire::hello::{Hello, Login, Opening, RefusalCause, Refused, Role, Server, Welcome};
+use gtstore_protocol::wire::manager::{ManagerToNode, NodeToManager};
+use gtstore_protocol::wire::peer::{
     ClusterReply, CompareReply, Exception, FenceReply, FenceRequest, FenceStep, FenceVerdict, FinishedRound,
     Heartbeat, Introduction, Listed, PeerReply, PeerRequest, Place, Question, Questions, ReadReply,
     ReapCandidate, ReapReply, Records, Refusal, RoundId, Tenure, TimeLeft, TransferRole,
 };
-use gtstore::wire::{Message, Vitals};
+use gtstore_protocol::wire::{Message, Vitals};
 use std::collections::BTreeSet;
 
 /// The request id of every sample's frame.

@@ -1,9 +1,10 @@
 //! The messages between nodes.
 
 use super::*;
-use gtstore::types::{Ballot, Instant, Term};
-use gtstore::wire::peer::{Accepted, Envelope, Motion, Proposal, Report, Vote};
-use gtstore::wire::peer::{CopyPage, KeyCopy, Position, Scan};
+use gtstore_protocol::types::{Ballot, Instant, Term};
+use gtstore_protocol::wire::peer::{
+    Accepted, CopyPage, Envelope, KeyCopy, Motion, Position, Proposal, Report, Scan, Vote,
+};
 
 fn relics() -> Vec<(Place, Vec<ReapCandidate>)> {
     let relic = ReapCandidate { key: key(), digest: 52, context: object().context().clone(), stays: true };

@@ -1,8 +1,8 @@
 //! The steps of transactions, and their replies: one of each kind.
 
 use super::*;
-use gtstore::wire::client::{Action, Rejection, Relation, Status, Test, TransactionId};
-use gtstore::wire::peer::{
+use gtstore_protocol::wire::client::{Action, Rejection, Relation, Status, Test, TransactionId};
+use gtstore_protocol::wire::peer::{
     Address, Branch, Commit, End, Part, PartOp, Prepared, Run, Step, StepId, StepReply, StepRequest, Trial,
     Verdict,
 };
@@ -38,7 +38,7 @@ fn verdict() -> Arc<Verdict> {
 }
 
 fn id(at: u16) -> StepId {
-    StepId { row: gtstore::types::RequestId(108), at }
+    StepId { row: gtstore_protocol::types::RequestId(108), at }
 }
 
 pub(super) fn requests() -> Vec<StepRequest> {

@@ -5,8 +5,8 @@ use super::{InFlight, Load, NamedWrite, Phase};
 use crate::options::{Routing, Until, WORKERS_MAX};
 use crate::stats::{Done, Trouble};
 use crate::workload::OpKind;
-use gtstore::types::{ClientId, Instant, Now, OpId, RequestId, Stamp};
-use gtstore::wire::peer::TimeLeft;
+use gtstore_protocol::types::{ClientId, Instant, Now, OpId, RequestId, Stamp};
+use gtstore_protocol::wire::peer::TimeLeft;
 
 /// Layout of a request id, from the lowest bit: worker index, key index within a scan, worker generation.
 const PART_SHIFT: u32 = WORKERS_MAX.ilog2();

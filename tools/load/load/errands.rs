@@ -5,7 +5,7 @@ use crate::options::Until;
 use crate::report;
 use crate::stats::{Done, Trouble};
 use crate::workload::OpKind;
-use gtstore::types::{ConnId, Instant};
+use gtstore_protocol::types::{ConnId, Instant};
 use std::sync::atomic::Ordering;
 
 /// How long connections may take to open before the load begins without the rest.

@@ -5,15 +5,14 @@ use super::{InFlight, Load};
 use crate::data::write_of;
 use crate::stats::{Done, Trouble};
 use crate::workload::{Op, OpKind};
-use gtstore::shell::net::NetEvent;
-use gtstore::types::{ConnId, Instant, Now, RequestId};
-use gtstore::version::Context;
-use gtstore::wire::Message;
-use gtstore::wire::client::{
+use gtstore_net::sockets::NetEvent;
+use gtstore_protocol::types::{ConnId, Instant, Now, RequestId};
+use gtstore_protocol::version::Context;
+use gtstore_protocol::wire::client::{
     ClientReply, ClientRequest, DataReply, DataResult, KeyResult, Reason, TransactionReply, Version, v1,
 };
-use gtstore::wire::decode_table;
-use gtstore::wire::frame::Frame;
+use gtstore_protocol::wire::frame::Frame;
+use gtstore_protocol::wire::{Message, decode_table};
 
 /// Minimum interval between table requests.
 const TABLE_GAP_MS: u64 = 200;

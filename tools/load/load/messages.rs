@@ -4,11 +4,13 @@ use crate::data::Data;
 use crate::options::Settings;
 use crate::workload;
 use bytes::Bytes;
-use gtstore::ring::KeyspaceSettings;
-use gtstore::types::{OpId, Stamp};
-use gtstore::version::{Content, Context};
-use gtstore::wire::client::{ClientRequest, DataRequest, Op, Terms, Transaction, TransactionCall, Write};
-use gtstore::wire::peer::TimeLeft;
+use gtstore_protocol::ring::KeyspaceSettings;
+use gtstore_protocol::types::{OpId, Stamp};
+use gtstore_protocol::version::{Content, Context};
+use gtstore_protocol::wire::client::{
+    ClientRequest, DataRequest, Op, Terms, Transaction, TransactionCall, Write,
+};
+use gtstore_protocol::wire::peer::TimeLeft;
 
 /// The messages.
 #[derive(Debug)]

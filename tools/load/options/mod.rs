@@ -9,13 +9,13 @@ use crate::keys::Spread;
 use crate::workload::{Mix, OpKind, ycsb};
 use getopts::Matches;
 use gtstore::client::Credentials;
-use gtstore::limits::{
+use gtstore_net::random;
+use gtstore_protocol::limits::{
     CONNECTIONS_MAX, KEY_BYTES_MAX, REPLICAS_MAX, REQUEST_TTL_MS, REQUEST_TTL_MS_MAX, TRANSACTION_KEYS_MAX,
     VALUE_BYTES_MAX,
 };
-use gtstore::shell::args::{addr_list, size, value};
-use gtstore::shell::config::{Choice, Config};
-use gtstore::shell::random;
+use gtstore_server::args::{addr_list, size, value};
+use gtstore_server::config::{Choice, Config};
 use program::program;
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -2,7 +2,7 @@
 
 use super::NAME;
 use getopts::Options;
-use gtstore::shell::args::Program;
+use gtstore_server::args::Program;
 
 /// The program's command line.
 pub fn program() -> Program {

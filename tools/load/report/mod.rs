@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::options::{Routing, Settings, Until};
 use crate::stats::{Kind, Second, Stats, Times};
 use comfy_table::{CellAlignment, Table};
-use gtstore::ring::KeyspaceSettings;
+use gtstore_protocol::ring::KeyspaceSettings;
 use hdrhistogram::Histogram;
 pub use saved::{check, json, save};
 
@@ -222,7 +222,7 @@ fn quantiles(took: &Histogram<u64>) -> Vec<String> {
 }
 
 fn name_of(keyspace: &str) -> &str {
-    if keyspace.is_empty() { gtstore::ring::Keyspace::DEFAULT } else { keyspace }
+    if keyspace.is_empty() { gtstore_protocol::ring::Keyspace::DEFAULT } else { keyspace }
 }
 
 fn routing(settings: &Settings) -> &'static str {
@@ -268,7 +268,7 @@ mod tests {
     use super::*;
     use crate::stats::{Done, Trouble};
     use crate::workload::OpKind;
-    use gtstore::types::Instant;
+    use gtstore_protocol::types::Instant;
 
     /// A get that found nothing, a put, and a put that failed.
     pub fn run(rate: Option<u64>) -> Stats {

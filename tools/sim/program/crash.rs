@@ -2,7 +2,7 @@
 
 use super::Asked;
 use super::sweep::over_seeds;
-use gtstore::sim::{CrashSettings, crash_sweep};
+use gtstore_sim::{CrashSettings, crash_sweep};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
 

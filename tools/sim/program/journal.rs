@@ -1,7 +1,7 @@
 //! Writes a run's event log to a file, or prints its matching lines.
 
 use crate::Asked;
-use gtstore::shell::console::say;
+use gtstore_server::console::say;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 

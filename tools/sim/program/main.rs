@@ -17,11 +17,11 @@ mod troubles;
 
 use getopts::{Matches, Options};
 #[cfg(feature = "planted-bugs")]
-use gtstore::mutant::Mutant;
-use gtstore::mutant::Planted;
-use gtstore::shell::args::{self, Program};
-use gtstore::shell::console::say;
-use gtstore::sim::{
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::mutant::Planted;
+use gtstore_server::args::{self, Program};
+use gtstore_server::console::say;
+use gtstore_sim::{
     LeftOut, Report, Settings, StrongReport, TransactionReport, run, run_erasure, run_rights, run_users,
 };
 use signal_hook::consts::SIGPIPE;

@@ -2,9 +2,9 @@
 
 use super::sweep::over_seeds;
 use super::{Asked, planted};
-use gtstore::mutant::Mutant;
-use gtstore::sim::overload::overload;
-use gtstore::sim::{
+use gtstore_protocol::mutant::Mutant;
+use gtstore_sim::overload::overload;
+use gtstore_sim::{
     CrashSettings, Settings, crash_sweep, flip_sweep, run, run_erasure, run_redis, run_rights, run_trouble,
     run_users,
 };

@@ -2,7 +2,7 @@
 
 use super::Asked;
 use super::sweep::over_seeds;
-use gtstore::sim::run_redis;
+use gtstore_sim::run_redis;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
 

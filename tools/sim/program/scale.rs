@@ -2,7 +2,7 @@
 
 use super::Asked;
 use getopts::Matches;
-use gtstore::sim::scale::{ScaleSettings, Stage, measure};
+use gtstore_sim::scale::{ScaleSettings, Stage, measure};
 use std::process::ExitCode;
 
 /// The default number of sectors.

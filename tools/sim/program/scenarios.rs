@@ -2,7 +2,7 @@
 
 use super::Asked;
 use super::sweep::over_seeds;
-use gtstore::mutant::Planted;
+use gtstore_protocol::mutant::Planted;
 use std::process::ExitCode;
 
 /// Runs the seeds of the scenario that `flag` selects, and prints what each has broken.

@@ -2,7 +2,7 @@
 
 use super::Asked;
 use getopts::Matches;
-use gtstore::sim::{Fault, LeftOut, Report, Settings, run};
+use gtstore_sim::{Fault, LeftOut, Report, Settings, run};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 

@@ -3,7 +3,7 @@
 
 use super::Asked;
 use super::sweep::over_seeds;
-use gtstore::sim::staleness::{Cell, Model, N, Share, Staleness, StalenessSettings, TIMES_MS};
+use gtstore_sim::staleness::{Cell, Model, N, Share, Staleness, StalenessSettings, TIMES_MS};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::process::ExitCode;

@@ -1,6 +1,6 @@
 //! Prints what came of the strong keyspaces of a sweep.
 
-use gtstore::sim::{Excuse, StrongReport};
+use gtstore_sim::{Excuse, StrongReport};
 use std::sync::{Mutex, PoisonError};
 
 /// The reports of all runs that had one.

@@ -1,7 +1,7 @@
 //! Runs seeds in parallel, with a line of progress each second, until one of them fails.
 
 use super::Asked;
-use gtstore::shell::console::say;
+use gtstore_server::console::say;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};

@@ -1,6 +1,6 @@
 //! Prints what came of the transactions of a sweep.
 
-use gtstore::sim::{Excuse, TransactionReport};
+use gtstore_sim::{Excuse, TransactionReport};
 use std::sync::{Mutex, PoisonError};
 
 /// The reports of all runs that had transactions.

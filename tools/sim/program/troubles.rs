@@ -2,7 +2,7 @@
 
 use super::sweep::over_seeds;
 use super::{Asked, journal};
-use gtstore::sim::{run_trouble, trouble_journal};
+use gtstore_sim::{run_trouble, trouble_journal};
 use std::process::ExitCode;
 
 /// Runs the seeds, and prints what each has broken.

@@ -3,11 +3,11 @@
 //! All share database 0, with lists that only grow and piles between which tokens move. Each also has a database of its
 //! own, so that it knows which keys that has. No key is written there twice.
 
-use crate::limits::VALUE_BYTES_MAX;
 use bytes::Bytes;
 use gtstore_cluster::values::call::Call;
 use gtstore_engine::testing::Rng;
 use gtstore_ports::redis::run::{Database, Job, Watched};
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use std::collections::{BTreeMap, VecDeque};
 
 pub(super) const LISTS: u64 = 2;

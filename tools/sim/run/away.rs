@@ -3,13 +3,13 @@
 //! neither those keys nor hints. Then the member returns, and no deleted value may come back.
 
 use super::{HEAL_US, Run};
-use crate::client::{Answer, Call, Item};
-use crate::engine::{Kind, Outline};
-use crate::sim::process::ProcId;
-use crate::sim::weather::send_away;
-use crate::types::Key;
+use crate::process::ProcId;
+use crate::weather::send_away;
 use bytes::Bytes;
 use gtstore_engine::testing::Rng;
+use gtstore_engine::{Kind, Outline};
+use gtstore_protocol::client::{Answer, Call, Item};
+use gtstore_protocol::types::Key;
 
 /// One in this many seeds runs this phase.
 const ONE_IN: u64 = 4;

@@ -1,11 +1,11 @@
 //! Checks that every copy in a quiet cluster has the content that was written, not just the right dot.
 
 use super::Run;
-use crate::engine::{FileName, Kind, Location, Storage, Stretch, read_stretch, value_of};
-use crate::sim::workload::{Asked, Told, key_bytes};
-use crate::types::{Dot, Key, KeyspaceId, SectorId};
+use crate::workload::{Asked, Told, key_bytes};
 use bytes::Bytes;
 use gtstore_engine::testing::SimDisk;
+use gtstore_engine::{FileName, Kind, Location, Storage, Stretch, read_stretch, value_of};
+use gtstore_protocol::types::{Dot, Key, KeyspaceId, SectorId};
 
 impl Run {
     /// Compares what every node holds with what clients asked for.

@@ -1,18 +1,17 @@
 //! The end of a run: faults heal, and the cluster must answer and converge.
 
 use super::{HEAL_US, Run};
-use crate::client::{Call, Item};
-use crate::engine::{Kind, Outline, Stored};
-use crate::ring::Durability;
-use crate::sim::climate::Climate;
-use crate::sim::process::{ProcId, Running};
-use crate::sim::swarm::Space;
-use crate::sim::workload::{Driver, Op, Told, key_bytes};
-use crate::sim::world::MANAGER;
-use crate::types::KeyspaceId;
-use crate::version::Sibling;
-use crate::wire::hello::Server;
-use gtstore_engine::StoredSibling;
+use crate::climate::Climate;
+use crate::process::{ProcId, Running};
+use crate::swarm::Space;
+use crate::workload::{Driver, Op, Told, key_bytes};
+use crate::world::MANAGER;
+use gtstore_engine::{Kind, Outline, Stored, StoredSibling};
+use gtstore_protocol::client::{Call, Item};
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::KeyspaceId;
+use gtstore_protocol::version::Sibling;
+use gtstore_protocol::wire::hello::Server;
 
 /// After healing: the longest that a request (2 s) or a broken link (3 s and a redial) lives on.
 const QUIET_US: u64 = 6_000_000;

@@ -4,11 +4,11 @@
 //! All copies are equal by then, so that nothing may be lost as long as one of a sector's owners lives.
 
 use super::{FORM_US, Run};
-use crate::ring::{MemberState, Table};
-use crate::sim::process::ProcId;
-use crate::sim::world::MANAGER;
-use crate::types::NodeId;
+use crate::process::ProcId;
+use crate::world::MANAGER;
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::ring::{MemberState, Table};
+use gtstore_protocol::types::NodeId;
 use std::collections::BTreeSet;
 
 /// One in this many seeds runs this phase.

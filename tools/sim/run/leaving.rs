@@ -3,17 +3,17 @@
 //! This catches a move that waits for writes to pause. The fault phase cannot, because its workload ends.
 
 use super::Run;
-use crate::client::{self, Call, CallId, Item};
-use crate::ring::{Change, MemberState, Table};
-use crate::sim::climate::Climate;
-use crate::sim::process::{ProcId, Running};
-use crate::sim::strong::KEYSPACE;
-use crate::sim::workload::key_bytes;
-use crate::sim::world::{MANAGER, Outside};
-use crate::types::NodeId;
-use crate::wire::client::ClusterCommand;
+use crate::climate::Climate;
+use crate::process::{ProcId, Running};
+use crate::strong::KEYSPACE;
+use crate::workload::key_bytes;
+use crate::world::{MANAGER, Outside};
 use bytes::Bytes;
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::client::{self, Call, CallId, Item};
+use gtstore_protocol::ring::{Change, MemberState, Table};
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::client::ClusterCommand;
 
 /// One in this many seeds runs this phase.
 const ONE_IN: u64 = 4;

@@ -20,11 +20,11 @@ use super::transactions::{TransactionReport, Transactions};
 use super::weather::{Fault, LeftOut, Weather};
 use super::workload::{Driver, History, Told};
 use super::world::{MANAGER, Outside, World};
-use crate::client::{self, Call, CallId, Client, Routing, Target};
-use crate::mutant::Planted;
-use crate::types::{ClientId, OpId};
-use crate::wire::client::ClientRequest;
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::client::{self, Call, CallId, Client, Routing, Target};
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::types::{ClientId, OpId};
+use gtstore_protocol::wire::client::ClientRequest;
 use rebuilds::Quarantines;
 use std::collections::BTreeMap;
 
@@ -440,7 +440,7 @@ impl Run {
     }
 
     /// The write that a client's current call has sent, if any.
-    fn sent_write(&self, proc: ProcId) -> Option<(OpId, crate::version::Context)> {
+    fn sent_write(&self, proc: ProcId) -> Option<(OpId, gtstore_protocol::version::Context)> {
         let (op, given) = self.world.seen.last_op.get(&ClientId(proc.0 as u128))?;
         let known = self.history.ops.iter().any(|earlier| earlier.op == Some(*op));
         (!known).then(|| (*op, given.clone()))

@@ -1,10 +1,10 @@
 //! Audits each shard at the moment it leaves quarantine, before any read.
 
 use super::Run;
-use crate::ring::Durability;
-use crate::sim::process::ProcId;
-use crate::sim::workload::Told;
-use crate::types::Shard;
+use crate::process::ProcId;
+use crate::workload::Told;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::Shard;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The quarantined shards at the last check, by process and incarnation.

@@ -1,11 +1,11 @@
 //! What a run does for its strong keyspace, if it has one: it creates it, and makes demands of it after healing.
 
 use super::{FORM_US, HEAL_US, Run};
-use crate::client::{Call, Target};
-use crate::ring::{Durability, KeyspaceSettings};
-use crate::sim::process::ProcId;
-use crate::sim::strong::{Asked, KEYSPACE, Strong};
-use crate::wire::client::ClientRequest;
+use crate::process::ProcId;
+use crate::strong::{Asked, KEYSPACE, Strong};
+use gtstore_protocol::client::{Call, Target};
+use gtstore_protocol::ring::{Durability, KeyspaceSettings};
+use gtstore_protocol::wire::client::ClientRequest;
 
 /// The pause before a call is repeated, or the copies are looked at again.
 pub(super) const AGAIN_US: u64 = 250_000;

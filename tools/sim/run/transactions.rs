@@ -2,7 +2,7 @@
 
 use super::strong::AGAIN_US;
 use super::{HEAL_US, Run};
-use crate::sim::transactions::{Asked, Decision, KEYSPACES, Mode, Told, Transactions, Work, leftover};
+use crate::transactions::{Asked, Decision, KEYSPACES, Mode, Told, Transactions, Work, leftover};
 
 impl Run {
     /// Starts clients that will make `calls` in all, creates a second keyspace if they use one, and opens the bank.

@@ -10,20 +10,20 @@
 //! are independent of which node wrote the key.
 
 use super::{N, Share, Trial};
-use crate::client::{self, Answer, Call, CallId, Client, Item, Outcome, Routing, Target};
+use crate::boot::{open_manager, open_node};
+use crate::climate::Climate;
 use crate::legs::Model;
-use crate::limits::REQUEST_TTL_MS_MAX;
-use crate::mutant::Planted;
-use crate::ring::{Conflict, Durability, KeyspaceSettings};
-use crate::sim::boot::{open_manager, open_node};
-use crate::sim::climate::Climate;
-use crate::sim::process::{ProcId, Running};
-use crate::sim::swarm::Tuning;
-use crate::sim::world::{MANAGER, Outside, World};
-use crate::types::ClientId;
-use crate::wire::client::ClientRequest;
+use crate::process::{ProcId, Running};
+use crate::swarm::Tuning;
+use crate::world::{MANAGER, Outside, World};
 use bytes::Bytes;
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::client::{self, Answer, Call, CallId, Client, Item, Outcome, Routing, Target};
+use gtstore_protocol::limits::REQUEST_TTL_MS_MAX;
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::{Conflict, Durability, KeyspaceSettings};
+use gtstore_protocol::types::ClientId;
+use gtstore_protocol::wire::client::ClientRequest;
 use std::collections::BTreeSet;
 
 const KEYSPACE: &str = "trials";

@@ -22,9 +22,9 @@ mod monte_carlo;
 pub use crate::legs::{Leg, Model};
 pub use monte_carlo::{MonteCarlo, Pattern};
 
-use crate::mutant::Planted;
 use cluster::Cluster;
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::mutant::Planted;
 
 /// Copies of each key.
 pub const N: u8 = 3;

@@ -6,7 +6,7 @@
 
 use super::{Share, Trial};
 use crate::legs::{Leg, Model};
-use crate::limits::HEDGE_DELAY_US;
+use gtstore_cluster::limits::HEDGE_DELAY_US;
 use gtstore_engine::testing::Rng;
 
 /// Replicas of each key.

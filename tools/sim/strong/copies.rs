@@ -1,11 +1,11 @@
 //! Looks at the owners' copies of one strong key, or of a whole shard.
 
 use super::workload::{KEYSPACE, key_bytes};
-use crate::engine::Outline;
-use crate::node::Node;
-use crate::ring::{Durability, Slot, Table};
-use crate::sim::world::World;
-use crate::types::{Key, NodeId, Shard};
+use crate::world::World;
+use gtstore_cluster::node::Node;
+use gtstore_engine::Outline;
+use gtstore_protocol::ring::{Durability, Slot, Table};
+use gtstore_protocol::types::{Key, NodeId, Shard};
 use std::collections::BTreeSet;
 
 pub(super) struct Copies<'a> {

@@ -8,10 +8,10 @@
 //! The records of transactions live in any shard, so for them it finds the first lapse of any key of any shard.
 
 use super::copies::Copies;
-use crate::ring::{Durability, Table};
-use crate::sim::process::ProcId;
-use crate::sim::world::{Harm, World};
-use crate::types::{NodeId, SectorId, Shard};
+use crate::process::ProcId;
+use crate::world::{Harm, World};
+use gtstore_protocol::ring::{Durability, Table};
+use gtstore_protocol::types::{NodeId, SectorId, Shard};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Why the promise does not apply to a key.

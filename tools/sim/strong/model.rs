@@ -1,7 +1,7 @@
 //! What one key of a strong keyspace must do, one call at a time. It shares no logic with the node.
 
-use crate::wire::client::{Action, Command, Condition, Effect, Status};
 use bytes::Bytes;
+use gtstore_protocol::wire::client::{Action, Command, Condition, Effect, Status};
 
 /// One call on a key. Calls that failed are left out of a history, so they must have had no effect.
 #[derive(Clone, PartialEq, Eq, Debug)]

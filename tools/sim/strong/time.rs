@@ -4,8 +4,8 @@
 //! early. If they are wrong too, the bounds widen by their error.
 
 use super::model::Life;
-use crate::sim::process::Running;
-use crate::sim::world::World;
+use crate::process::Running;
+use crate::world::World;
 
 /// A value may be read for this long after its end.
 const LATE_MS: i64 = 2000;

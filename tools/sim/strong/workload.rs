@@ -1,12 +1,12 @@
 //! The calls of the strong keyspace's clients. Keys with even numbers hold texts, and the others counters.
 
 use super::model::Event;
-use crate::client::{Answer, Call, ErrorKind, Item, Outcome};
-use crate::sim::swarm::one_of;
-use crate::version::Context;
-use crate::wire::client::{Action, Command, Condition, Effect, Reason, Status};
+use crate::swarm::one_of;
 use bytes::Bytes;
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::client::{Answer, Call, ErrorKind, Item, Outcome};
+use gtstore_protocol::version::Context;
+use gtstore_protocol::wire::client::{Action, Command, Condition, Effect, Reason, Status};
 use std::collections::BTreeMap;
 
 /// The keyspace's name.

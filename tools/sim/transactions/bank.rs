@@ -1,7 +1,7 @@
 //! Checks the bank: transfers neither make nor lose money, and overdraw no account.
 
 use super::history::{Asked, Balance, Entry, Guard, Name, Told, Work, show};
-use crate::wire::client::OpResult;
+use gtstore_protocol::wire::client::OpResult;
 
 /// What each account has at first. It is small, so that transfers often find too little.
 pub(super) const OPENING_BALANCE: i64 = 10;

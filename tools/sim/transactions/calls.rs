@@ -3,9 +3,9 @@
 use super::bank::OPENING_BALANCE;
 use super::history::{Asked, Branch, Decision, Guard, Mode, Name, Step, Told, Work};
 use super::lists::element;
-use crate::client::{Answer, Call, Error, ErrorKind, Item, Outcome};
-use crate::sim::strong::KEYSPACE;
-use crate::wire::client::{
+use crate::strong::KEYSPACE;
+use gtstore_protocol::client::{Answer, Call, Error, ErrorKind, Item, Outcome};
+use gtstore_protocol::wire::client::{
     Action, Command, Comparison, Condition, InDoubt, Op, OpResult, Reason, Relation, Results, Status, Test,
     Transaction, TransactionCall, TransactionId, TransactionReply,
 };

@@ -2,7 +2,7 @@
 //!
 //! A call's position in the history is its *number*. It is the element that the call appends to lists.
 
-use crate::wire::client::{OpResult, TransactionId};
+use gtstore_protocol::wire::client::{OpResult, TransactionId};
 
 /// One call.
 #[derive(Clone, PartialEq, Eq, Debug)]

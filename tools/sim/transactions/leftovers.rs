@@ -1,10 +1,10 @@
 //! Looks through the owners' copies for what finished transactions must not leave behind.
 
 use super::calls::KEYSPACES;
-use crate::register::{is_pinned, is_reserved};
-use crate::ring::Table;
-use crate::sim::world::World;
-use crate::types::WallMs;
+use crate::world::World;
+use gtstore_cluster::register::{is_pinned, is_reserved};
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::WallMs;
 
 /// One register that is still pinned or, with `must_reap`, one record or deleted key that is still stored.
 pub(crate) fn leftover(world: &World, table: &Table, must_reap: bool) -> Option<String> {

@@ -7,7 +7,7 @@
 //! ```
 
 use super::history::{Asked, Decision, Entry, Fate, Mode, Told, Work, show};
-use crate::wire::client::TransactionId;
+use gtstore_protocol::wire::client::TransactionId;
 use std::collections::BTreeMap;
 
 /// A transaction whose id a client has learned. Times are `u64::MAX` for what has not happened.

@@ -2,9 +2,9 @@
 
 use super::history::{Balance, Guard, before};
 use super::*;
-use crate::wire::client::{OpResult, TransactionId};
 use Decision::{Abort, Commit};
 use Step::{Append, Get};
+use gtstore_protocol::wire::client::{OpResult, TransactionId};
 
 const ID: TransactionId = TransactionId::from_bits(7);
 const ACCOUNTS: usize = 2;

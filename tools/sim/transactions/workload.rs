@@ -3,9 +3,9 @@
 use super::bank::{OPENING_BALANCE, balances};
 use super::calls::Layout;
 use super::history::{Asked, Balance, Branch, Decision, Entry, Guard, Mode, Step, Told, Work};
-use crate::sim::swarm::one_of;
-use crate::wire::client::TransactionId;
+use crate::swarm::one_of;
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::wire::client::TransactionId;
 use std::collections::BTreeMap;
 
 /// The longest wait before a late or repeated decision. It outlasts a lock's patience and a decision's record.

@@ -2,11 +2,11 @@
 
 use super::insist;
 use super::stage::{KEYSPACE, Stage, command, get, short_lived, transaction_call};
-use crate::client::Answer;
-use crate::limits::STUCK_MS;
-use crate::sim::swarm::one_of;
-use crate::sim::world::MANAGER;
-use crate::wire::client::{Action, Condition, Op, Status, Transaction, TransactionCall};
+use crate::swarm::one_of;
+use crate::world::MANAGER;
+use gtstore_protocol::client::Answer;
+use gtstore_protocol::limits::STUCK_MS;
+use gtstore_protocol::wire::client::{Action, Condition, Op, Status, Transaction, TransactionCall};
 use std::time::Duration;
 
 const LOCK: &str = "lock";

@@ -5,17 +5,15 @@
 
 use super::insist;
 use super::stage::{KEYSPACE, Stage, transact, transaction_call};
-use crate::client::erasure::{Eraser, Step};
-use crate::client::{
-    Answer, Call, Erasure, Error, ErrorKind, Item, Op, Outcome, Receipt, Transaction, TransactionCall,
-    TransactionReply,
-};
-use crate::engine::Storage;
-use crate::mutant::Planted;
-use crate::sim::climate::Climate;
-use crate::sim::swarm::Tuning;
-use crate::types::Instant;
+use crate::climate::Climate;
+use crate::swarm::Tuning;
+use gtstore_engine::Storage;
 use gtstore_engine::testing::SimDisk;
+use gtstore_protocol::client::erasure::{Eraser, Step};
+use gtstore_protocol::client::{Answer, Call, Erasure, Error, ErrorKind, Item, Outcome, Receipt};
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::types::Instant;
+use gtstore_protocol::wire::client::{Op, Transaction, TransactionCall, TransactionReply};
 use std::collections::BTreeMap;
 
 const NODES: u8 = 5;

@@ -19,7 +19,7 @@ mod upkeep;
 
 pub use erasure::run_erasure;
 
-use crate::mutant::Planted;
+use gtstore_protocol::mutant::Planted;
 use stage::Stage;
 
 /// What a trouble does to a stage. The error says which promise was broken.

@@ -2,9 +2,9 @@
 
 use super::insist;
 use super::stage::{Stage, command, get, transact};
-use crate::client::Call;
-use crate::limits::{REQUEST_TTL_MS, ROUND_TRIP_MS_MAX};
-use crate::wire::client::{Action, Condition, Op, Transaction};
+use gtstore_protocol::client::Call;
+use gtstore_protocol::limits::{REQUEST_TTL_MS, ROUND_TRIP_MS_MAX};
+use gtstore_protocol::wire::client::{Action, Condition, Op, Transaction};
 
 const HOT: &str = "hot";
 /// The time between two calls on the hot key.

@@ -1,17 +1,19 @@
 //! A cluster on a fair network with a strong keyspace, a client at each node, and the record of their calls.
 
 use super::insist;
-use crate::client::{self, Call, CallId, ErrorKind, Item, Outcome, Target};
-use crate::mutant::Planted;
-use crate::ring::{Durability, KeyspaceSettings};
-use crate::sim::boot::open_node;
-use crate::sim::climate::Climate;
-use crate::sim::process::ProcId;
-use crate::sim::swarm::Tuning;
-use crate::sim::world::{Outside, World};
-use crate::types::Shard;
-use crate::wire::client::{Action, ClientRequest, Command, Condition, Transaction, TransactionCall};
+use crate::boot::open_node;
+use crate::climate::Climate;
+use crate::process::ProcId;
+use crate::swarm::Tuning;
+use crate::world::{Outside, World};
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::client::{self, Call, CallId, ErrorKind, Item, Outcome, Target};
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::{Durability, KeyspaceSettings};
+use gtstore_protocol::types::Shard;
+use gtstore_protocol::wire::client::{
+    Action, ClientRequest, Command, Condition, Transaction, TransactionCall,
+};
 use std::ops::Range;
 
 pub(super) const KEYSPACE: &str = "strong";
@@ -186,7 +188,7 @@ impl Stage {
     /// The most keys that a node holds in the strong keyspace or the default one, dead or alive.
     pub(super) fn keys_held(&self, keyspace: &str) -> u64 {
         let is_wanted = |shard: &Shard| shard.0.is_strong() == (keyspace == KEYSPACE);
-        let held = |node: &crate::node::Node| {
+        let held = |node: &gtstore_cluster::node::Node| {
             let shards = node.engine().places(Shard::default()).filter(is_wanted);
             shards.map(|shard| node.engine().walk(shard, None).count() as u64).sum()
         };

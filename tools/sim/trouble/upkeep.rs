@@ -2,8 +2,8 @@
 
 use super::insist;
 use super::stage::{KEYSPACE, Stage, short_lived};
-use crate::client::{Call, Item};
-use crate::sim::process::ProcId;
+use crate::process::ProcId;
+use gtstore_protocol::client::{Call, Item};
 
 /// The time between two short-lived keys.
 const GAP_MS: u64 = 10;

@@ -1,8 +1,8 @@
 //! Observes the members that reaping has excluded: when they did not know it yet, and when they dropped data.
 
 use super::World;
-use crate::sim::process::{ProcId, Running};
-use crate::types::{Fence, NodeId};
+use crate::process::{ProcId, Running};
+use gtstore_protocol::types::{Fence, NodeId};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]

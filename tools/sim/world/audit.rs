@@ -4,14 +4,14 @@
 //! acknowledgement without needing a crash.
 
 use super::World;
-use crate::engine::{Engine, EngineSettings};
-use crate::mutant::Planted;
-use crate::node::is_accounted_for;
-use crate::ring::{Durability, Table};
-use crate::sim::process::{ProcId, Running};
-use crate::types::{Dot, Key, KeyspaceId, NodeId, SectorId};
-use crate::wire::client::{DataReply, DataResult};
-use crate::wire::peer::{PeerRequest, Record};
+use crate::process::{ProcId, Running};
+use gtstore_cluster::node::is_accounted_for;
+use gtstore_engine::{Engine, EngineSettings};
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::{Durability, Table};
+use gtstore_protocol::types::{Dot, Key, KeyspaceId, NodeId, SectorId};
+use gtstore_protocol::wire::client::{DataReply, DataResult};
+use gtstore_protocol::wire::peer::{PeerRequest, Record};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One in this many acknowledgements is audited.
@@ -136,8 +136,8 @@ impl World {
     pub(crate) fn node_id(&self, proc: ProcId) -> Option<NodeId> {
         match &self.procs[proc.0].running {
             Running::Node(node) => match node.identity().server {
-                crate::wire::hello::Server::Node(id) => Some(id),
-                crate::wire::hello::Server::Manager => None,
+                gtstore_protocol::wire::hello::Server::Node(id) => Some(id),
+                gtstore_protocol::wire::hello::Server::Manager => None,
             },
             Running::Manager(_) | Running::Client(_) | Running::Down => None,
         }

@@ -1,11 +1,10 @@
 //! Simulated log threads: writes, syncs and their failures.
 
 use super::{Outside, What, World};
-use crate::engine::{DiskEvent, DiskRequest, is_full};
-use crate::manager;
-use crate::node;
-use crate::sim::process::{ProcId, Running};
+use crate::process::{ProcId, Running};
+use gtstore_cluster::{manager, node};
 use gtstore_engine::testing::DiskCall;
+use gtstore_engine::{DiskEvent, DiskRequest, is_full};
 use std::io::ErrorKind;
 
 /// Retry interval on a full disk, as in the shell.

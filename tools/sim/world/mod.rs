@@ -20,22 +20,21 @@ pub(super) use seen::{Harm, Seen};
 use super::climate::Climate;
 use super::legs::Model;
 use super::process::{LinkKey, ProcId, Process, Running};
-use crate::client;
-use crate::engine::{DiskRequest, FileName, ReadRequest};
-use crate::machine::Machine;
-use crate::manager;
-use crate::node;
-use crate::ring::{Change, Durability, MemberState};
-use crate::types::{ConnId, NodeId, RequestId};
-use crate::wire::client::{ClientRequest, ClusterCommand, DATA_REQUEST};
-use crate::wire::hello::{Hello, Welcome};
-use crate::wire::manager::ManagerToNode;
-use crate::wire::peer::{ClusterReply, Introduction, PeerReply, PeerRequest};
 use bytes::Bytes;
 use gtstore_cluster::access::admin::AccessReply;
 use gtstore_cluster::access::audit::Entry;
+use gtstore_cluster::{manager, node};
 use gtstore_engine::testing::Rng;
 use gtstore_engine::testing::SimDisk;
+use gtstore_engine::{DiskRequest, FileName, ReadRequest};
+use gtstore_protocol::client;
+use gtstore_protocol::machine::Machine;
+use gtstore_protocol::ring::{Change, Durability, MemberState};
+use gtstore_protocol::types::{ConnId, NodeId, RequestId};
+use gtstore_protocol::wire::client::{ClientRequest, ClusterCommand, DATA_REQUEST};
+use gtstore_protocol::wire::hello::{Hello, Welcome};
+use gtstore_protocol::wire::manager::ManagerToNode;
+use gtstore_protocol::wire::peer::{ClusterReply, Introduction, PeerReply, PeerRequest};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::hash::Hasher;
@@ -416,7 +415,7 @@ impl World {
 
     /// The processing time of an output, by the requests that it serves. A refusal costs a tenth.
     fn work_of(&self, output: &node::io::Output) -> u64 {
-        use crate::wire::client::{ClientReply, DataReply, DataResult};
+        use gtstore_protocol::wire::client::{ClientReply, DataReply, DataResult};
         use node::io::Output::{Answers, Peer, PeerReply, Reply};
         match output {
             Reply {

@@ -2,21 +2,20 @@
 
 use super::access::proof;
 use super::{Conn, MANAGER, What, World};
-use crate::client;
 use crate::legs::Leg;
-use crate::manager;
-use crate::node;
-use crate::sim::process::{LaneKey, Link, LinkKey, ProcId, Running, Traffic};
-use crate::types::{ClientId, ConnId, RequestId};
-use crate::wire::client::{ClientReply, ClientRequest, DATA_REQUEST};
-use crate::wire::codec::Writer;
-use crate::wire::frame::{Frame, HEADER_BYTES};
-use crate::wire::hello::{Hello, Identity, Role, Server, Welcome};
-use crate::wire::manager::{ManagerToNode, NodeToManager};
-use crate::wire::peer::{FORWARD_REQUEST, PeerReply, PeerRequest};
-use crate::wire::{Message, tells_table};
+use crate::process::{LaneKey, Link, LinkKey, ProcId, Running, Traffic};
 use bytes::Bytes;
 use gtstore_cluster::access::sync::{ToManager, ToNode};
+use gtstore_cluster::{manager, node};
+use gtstore_protocol::client;
+use gtstore_protocol::types::{ClientId, ConnId, RequestId};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DATA_REQUEST};
+use gtstore_protocol::wire::codec::Writer;
+use gtstore_protocol::wire::frame::{Frame, HEADER_BYTES};
+use gtstore_protocol::wire::hello::{Hello, Identity, Role, Server, Welcome};
+use gtstore_protocol::wire::manager::{ManagerToNode, NodeToManager};
+use gtstore_protocol::wire::peer::{FORWARD_REQUEST, PeerReply, PeerRequest};
+use gtstore_protocol::wire::{Message, tells_table};
 
 /// Extra delay of a very late duplicate.
 const LATE_US: (u64, u64) = (100_000, 12_000_000);
@@ -291,7 +290,7 @@ impl World {
         kind: u8,
         request: RequestId,
         body: Bytes,
-    ) -> Result<(), crate::wire::codec::DecodeError> {
+    ) -> Result<(), gtstore_protocol::wire::codec::DecodeError> {
         match link {
             LinkKey::Peer(from, _) => {
                 let message = PeerReply::decode(kind, body)?;
@@ -321,7 +320,7 @@ impl World {
         kind: u8,
         request: RequestId,
         body: Bytes,
-    ) -> Result<(), crate::wire::codec::DecodeError> {
+    ) -> Result<(), gtstore_protocol::wire::codec::DecodeError> {
         let to_manager = matches!(self.procs[proc.0].running, Running::Manager(_));
         match role {
             Role::Client(_) if kind == DATA_REQUEST && !to_manager => {
@@ -339,7 +338,7 @@ impl World {
                 let message = PeerRequest::decode(kind, body)?;
                 self.tell_node(proc, node::io::Input::Peer { conn, from, request, message });
             }
-            Role::Applicant => return Err(crate::wire::codec::DecodeError::Invalid("role")),
+            Role::Applicant => return Err(gtstore_protocol::wire::codec::DecodeError::Invalid("role")),
             Role::Member(_) if ToManager::rows_of(kind) > 0 => {
                 let message = ToManager::decode(kind, body)?;
                 self.tell_manager(

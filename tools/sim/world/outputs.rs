@@ -2,15 +2,14 @@
 
 use super::access::ADMINISTRATOR;
 use super::{OPERATOR, World};
-use crate::client;
-use crate::manager;
-use crate::node;
-use crate::sim::process::{LaneKey, LinkKey, ProcId};
-use crate::types::RequestId;
-use crate::wire::client::{ClientReply, ClientRequest};
-use crate::wire::local;
-use crate::wire::peer::PeerReply;
+use crate::process::{LaneKey, LinkKey, ProcId};
 use gtstore_cluster::access::admin::AccessReply;
+use gtstore_cluster::{manager, node};
+use gtstore_protocol::client;
+use gtstore_protocol::types::RequestId;
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
+use gtstore_protocol::wire::local;
+use gtstore_protocol::wire::peer::PeerReply;
 
 impl World {
     pub(super) fn carry_out_node(&mut self, proc: ProcId, output: node::io::Output) {

@@ -1,9 +1,9 @@
 //! Simulated disk reads: randomly delayed, unordered, and concurrent with writes.
 
 use super::{ProcId, What, World};
-use crate::engine::{ReadDone, ReadFault, ReadRequest, index_file, read_stretch};
-use crate::node;
 use bytes::Bytes;
+use gtstore_cluster::node;
+use gtstore_engine::{ReadDone, ReadFault, ReadRequest, index_file, read_stretch};
 
 /// Read latency in microseconds, from a page cache hit to a queued read on a slow disk.
 const READ_US: (u64, u64) = (10, 20_000);

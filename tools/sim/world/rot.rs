@@ -1,11 +1,11 @@
 //! Bits that flip on a disk long after they were written.
 
 use super::World;
-use crate::engine::{FileName, Kind, Manifest, Outline, SEGMENT_HEADER_BYTES};
-use crate::ring::{Durability, Slot};
-use crate::sim::process::{ProcId, Running};
-use crate::types::{Key, KeyspaceId, SectorId, Shard};
+use crate::process::{ProcId, Running};
 use gtstore_engine::testing::Rng;
+use gtstore_engine::{FileName, Kind, Manifest, Outline, SEGMENT_HEADER_BYTES};
+use gtstore_protocol::ring::{Durability, Slot};
+use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard};
 
 /// Candidate values to try before skipping the fault.
 const TRIES: usize = 4;

@@ -2,14 +2,14 @@
 
 use super::World;
 use super::absences::Absences;
-use crate::engine::{DiskRequest, FileName};
-use crate::ring::Durability;
-use crate::sim::process::ProcId;
-use crate::types::{ClientId, Dot, Key, KeyspaceId, NodeId, OpId};
-use crate::version::{Content, Context, Object, VersionVector};
-use crate::wire::client::DataRequest;
-use crate::wire::peer::{PeerRequest, Record};
+use crate::process::ProcId;
 use bytes::Bytes;
+use gtstore_engine::{DiskRequest, FileName};
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{ClientId, Dot, Key, KeyspaceId, NodeId, OpId};
+use gtstore_protocol::version::{Content, Context, Object, VersionVector};
+use gtstore_protocol::wire::client::DataRequest;
+use gtstore_protocol::wire::peer::{PeerRequest, Record};
 use std::collections::{BTreeMap, BTreeSet};
 use twox_hash::XxHash3_64;
 
@@ -258,7 +258,7 @@ impl World {
     /// it may lose an unpublished table and reuse the epoch.
     pub(super) fn notice_table(&mut self, request: &DiskRequest) {
         let DiskRequest::Replace { file: FileName::Table, bytes, .. } = request else { return };
-        let Ok(table) = crate::wire::decode_table(bytes.clone()) else { return };
+        let Ok(table) = gtstore_protocol::wire::decode_table(bytes.clone()) else { return };
         let hash = XxHash3_64::oneshot(bytes);
         let known = *self.seen.tables.entry(table.epoch.0).or_insert(hash);
         if known != hash {

@@ -8,11 +8,11 @@
 
 use super::formula::is_formula;
 use super::input::{Input, check_length};
-use crate::cli::files::record::refusal_at;
-use crate::limits::cli::IMPORT_COLUMNS_MAX;
-use crate::text::{EXPIRY, quoted};
-use crate::types::WallMs;
+use crate::files::record::refusal_at;
+use crate::limits::IMPORT_COLUMNS_MAX;
 use csv_core::{ReadFieldResult, ReaderBuilder, Terminator};
+use gtstore_protocol::text::{EXPIRY, quoted};
+use gtstore_protocol::types::WallMs;
 use std::io::{self, Write};
 
 const HEADER: [&str; 3] = ["key", "value", EXPIRY];

@@ -2,7 +2,7 @@
 //!
 //! Variables in values are not expanded: that would copy the importer's own environment into the store.
 
-use crate::cli::files::record::{Record, Sink, refusal_at};
+use crate::files::record::{Record, Sink, refusal_at};
 use std::io;
 
 pub(super) fn read(text: &str, sink: &mut Sink<'_>) -> io::Result<()> {

@@ -3,8 +3,8 @@
 //! Programs disagree about comments after a value, so only whole lines are comments here, and a note tells of others.
 //! Lines that are indented deeper than a name continue its value, as in Python's `configparser`.
 
-use crate::cli::files::record::{Record, Sink, refusal_at};
-use crate::limits::KEY_BYTES_MAX;
+use crate::files::record::{Record, Sink, refusal_at};
+use gtstore_protocol::limits::KEY_BYTES_MAX;
 use std::io;
 use std::iter::Peekable;
 

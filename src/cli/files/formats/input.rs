@@ -1,7 +1,8 @@
 //! What the formats read from: a buffered input that counts lines and caps their length, and a sample of its start.
 
-use crate::cli::files::record::refusal_at;
-use crate::limits::cli::{IMPORT_GAP_BYTES_MAX, IMPORT_LINE_BYTES_MAX, SETTINGS_DEPTH_MAX};
+use crate::files::record::refusal_at;
+use crate::limits::{IMPORT_GAP_BYTES_MAX, IMPORT_LINE_BYTES_MAX};
+use gtstore_protocol::limits::cli::SETTINGS_DEPTH_MAX;
 use std::io::{self, ErrorKind};
 
 /// Windows programs start a file with this mark. Joined files have it at the start of later lines too.

@@ -5,9 +5,9 @@
 use super::input::{SAMPLE_LINES, Sample};
 use super::table::{Dialect, Rows, Table, field_names, is_empty};
 use super::tsv::{self, Backslash};
-use crate::cli::files::record::{LIFETIME_FIELDS, listed, refusal};
-use crate::cli::options::{Choices, FileFormat};
-use crate::text::quoted;
+use crate::files::record::{LIFETIME_FIELDS, listed, refusal};
+use crate::options::{Choices, FileFormat};
+use gtstore_protocol::text::quoted;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -20,7 +20,7 @@ pub(super) mod tsv;
 mod yaml;
 
 use super::record::Sink;
-use crate::cli::options::Syntax;
+use crate::options::Syntax;
 use input::Input;
 use std::io;
 

@@ -1,6 +1,6 @@
 //! Java's `.properties`, by the rules of `java.util.Properties.load`.
 
-use crate::cli::files::record::{Record, Sink, refusal_at};
+use crate::files::record::{Record, Sink, refusal_at};
 use std::io;
 
 const SPACES: [char; 3] = [' ', '\t', '\x0c'];

@@ -4,11 +4,11 @@
 //! file, since the result would need Redis to compute.
 
 use super::input::{Input, Sample, check_length};
-use crate::cli::files::record::{Lifetime, Parsed, Record, Sink, Unit, refusal};
-use crate::limits::cli::IMPORT_COLUMNS_MAX;
-use crate::redis::resp::inline;
-use crate::text::quoted;
-use crate::types::WallMs;
+use crate::files::record::{Lifetime, Parsed, Record, Sink, Unit, refusal};
+use crate::limits::IMPORT_COLUMNS_MAX;
+use gtstore_ports::redis::resp::inline;
+use gtstore_protocol::text::quoted;
+use gtstore_protocol::types::WallMs;
 use std::io;
 
 /// The note for keys from several databases.

@@ -4,9 +4,9 @@
 
 use super::input::{Input, Sample};
 use super::{env, ini, properties, toml, yaml};
-use crate::cli::files::record::{Sink, refusal, refusal_at};
-use crate::cli::options::Syntax;
-use crate::limits::cli::IMPORT_SETTINGS_BYTES_MAX;
+use crate::files::record::{Sink, refusal, refusal_at};
+use crate::limits::IMPORT_SETTINGS_BYTES_MAX;
+use crate::options::Syntax;
 use std::io;
 
 /// What a line outside any value looks like.

@@ -4,9 +4,9 @@ use super::csv::{self, Cells};
 use super::formula::is_formula;
 use super::input::{Input, is_blank};
 use super::tsv::{self, Backslash};
-use crate::cli::files::record::{Lifetime, Parsed, Record, Sink, Unit, listed};
-use crate::limits::cli::IMPORT_COLUMNS_MAX;
-use crate::text::{quoted, unescaped};
+use crate::files::record::{Lifetime, Parsed, Record, Sink, Unit, listed};
+use crate::limits::IMPORT_COLUMNS_MAX;
+use gtstore_protocol::text::{quoted, unescaped};
 use serde_json::{Map, Value};
 use std::io;
 

@@ -1,10 +1,10 @@
 //! TOML. Tables give dotted keys, and arrays are stored as JSON text.
 
 use super::input::too_deep;
-use crate::cli::files::record::{Record, Sink, refusal, refusal_at};
-use crate::limits::KEY_BYTES_MAX;
-use crate::shell::config::toml::{Cause, Fault, parse};
+use crate::files::record::{Record, Sink, refusal, refusal_at};
 use ::toml::de::{DeTable, DeValue};
+use gtstore_protocol::limits::KEY_BYTES_MAX;
+use gtstore_server::config::toml::{Cause, Fault, parse};
 use serde_json::Value;
 use std::io;
 

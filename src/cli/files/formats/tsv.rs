@@ -5,9 +5,9 @@
 
 use super::formula::is_formula;
 use super::input::Sample;
-use crate::limits::{SECTORS_DEFAULT, SECTORS_MAX};
-use crate::ring::{sector_of, tag_of};
-use crate::text::{escaped, is_bidi_control, push_hex, unescaped};
+use gtstore_protocol::limits::{SECTORS_DEFAULT, SECTORS_MAX};
+use gtstore_protocol::ring::{sector_of, tag_of};
+use gtstore_protocol::text::{escaped, is_bidi_control, push_hex, unescaped};
 use std::io::{self, Write};
 
 /// With this many keys a file is in the order of an export by chance less than once in a thousand times.

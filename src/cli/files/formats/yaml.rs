@@ -3,10 +3,10 @@
 //! Aliases are refused: a few lines of them can stand for gigabytes.
 
 use super::input::too_deep;
-use crate::cli::files::record::{Record, Sink, refusal_at};
-use crate::limits::KEY_BYTES_MAX;
-use crate::limits::cli::SETTINGS_DEPTH_MAX;
-use crate::text::quoted;
+use crate::files::record::{Record, Sink, refusal_at};
+use gtstore_protocol::limits::KEY_BYTES_MAX;
+use gtstore_protocol::limits::cli::SETTINGS_DEPTH_MAX;
+use gtstore_protocol::text::quoted;
 use serde_json::Value;
 use std::io;
 use std::str::Chars;

@@ -1,11 +1,11 @@
 //! Decides what a file is. `--format` comes first, then the content; the name only breaks ties.
 
 use super::foreign;
-use crate::cli::files::formats::input::Sample;
-use crate::cli::files::formats::table::Table;
-use crate::cli::files::formats::{Plan, json, layout, rdb, redis, settings, tsv};
-use crate::cli::files::record::refusal;
-use crate::cli::options::{Choices, FileFormat};
+use crate::files::formats::input::Sample;
+use crate::files::formats::table::Table;
+use crate::files::formats::{Plan, json, layout, rdb, redis, settings, tsv};
+use crate::files::record::refusal;
+use crate::options::{Choices, FileFormat};
 use std::io;
 
 /// The plan for a file that is not text, if it is one.

@@ -1,9 +1,9 @@
 //! Finds a file's character encoding, and converts it to UTF-8. No byte is ever replaced by a substitute.
 
 use super::foreign;
-use crate::cli::files::formats::input::Chunks;
-use crate::cli::files::record::{listed, refusal};
-use crate::cli::options::{Charset, Choices, FileFormat};
+use crate::files::formats::input::Chunks;
+use crate::files::record::{listed, refusal};
+use crate::options::{Charset, Choices, FileFormat};
 use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use std::borrow::Cow;
 use std::io;

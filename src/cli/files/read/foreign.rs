@@ -1,6 +1,6 @@
 //! Kinds of files that are not imported: their names, and what to do with each.
 
-use crate::cli::files::formats::input::Sample;
+use crate::files::formats::input::Sample;
 
 /// By offset and magic number.
 const BINARY: [(usize, &[u8], &str); 13] = [

@@ -16,7 +16,7 @@ use super::compression::Compression;
 use super::formats::Plan;
 use super::formats::input::{Chunks, Input, Sample};
 use super::record::{Parsed, Place, Sink};
-use crate::cli::options::{Charset, Choices, FileFormat};
+use crate::options::{Charset, Choices, FileFormat};
 use source::Source;
 use std::io;
 

@@ -1,8 +1,8 @@
 //! The decompressed bytes of a file or pipe. A thread reads them, so that the wait for the first ones can time out.
 
-use crate::cli::files::compression::{Compression, unpack};
-use crate::cli::files::formats::input::Chunks;
-use crate::limits::cli::{IMPORT_HEAD_BYTES, IMPORT_HEAD_WAIT_MS, IMPORT_LINE_BYTES_MAX};
+use crate::files::compression::{Compression, unpack};
+use crate::files::formats::input::Chunks;
+use crate::limits::{IMPORT_HEAD_BYTES, IMPORT_HEAD_WAIT_MS, IMPORT_LINE_BYTES_MAX};
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Seek};
 use std::sync::Arc;

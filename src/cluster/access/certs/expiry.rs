@@ -1,10 +1,11 @@
 //! How long a server's certificate still lasts, for `health` and the metrics.
 
-use crate::certificate::{Certificate, Fingerprint, Holder};
-use crate::limits::certs::{COMMON_NAME_BYTES_MAX, ENDS_SOON_MS};
-use crate::types::WallMs;
-use crate::wire::field::{Clipped, Optional};
-use crate::wire::layout::structs;
+use crate::limits::ENDS_SOON_MS;
+use gtstore_protocol::certificate::{Certificate, Fingerprint, Holder};
+use gtstore_protocol::limits::certs::COMMON_NAME_BYTES_MAX;
+use gtstore_protocol::types::WallMs;
+use gtstore_protocol::wire::field::{Clipped, Optional};
+use gtstore_protocol::wire::layout::structs;
 
 /// The time until a server's certificate ends, or the first in its chain that ends earlier.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -6,11 +6,11 @@
 //! The kind is 0 for a user, 1 for a node, and 2 for several nodes. The fingerprint lets the invited party
 //! recognise the manager before it sends the secret.
 
-use crate::certificate::{Fingerprint, Holder};
-use crate::secret::Secret;
-use crate::text::{from_hex, hex};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use gtstore_protocol::certificate::{Fingerprint, Holder};
+use gtstore_protocol::secret::Secret;
+use gtstore_protocol::text::{from_hex, hex};
 use std::str::FromStr;
 
 const PREFIX: &str = "gtsi_";

@@ -12,16 +12,19 @@
 //! Ended holders and revocations are removed only to make room, so that a clock that jumps ahead revives nothing.
 
 use super::invitation::digest_of;
-use crate::certificate::{Certificate, Fingerprint, Holder, Lapse, MEMBER_NAME};
-use crate::limits::certs::{
-    AUTHORITY_VALID_MS, BACKDATE_MS, COMMON_NAME_BYTES_MAX, DAY_MS, DROPPED_MAX, HOLDERS_MAX, HOST_BYTES_MAX,
-    HOSTS_MAX, INVITATIONS_MAX, INVITED_NODES_MAX, USER_RENEWALS_PER_DAY_MAX, VALID_MS_MIN,
+use crate::limits::{DROPPED_MAX, USER_RENEWALS_PER_DAY_MAX};
+use gtstore_protocol::certificate::{Certificate, Fingerprint, Holder, Lapse, MEMBER_NAME};
+use gtstore_protocol::limits::certs::{
+    AUTHORITY_VALID_MS, BACKDATE_MS, COMMON_NAME_BYTES_MAX, DAY_MS, HOLDERS_MAX, HOST_BYTES_MAX, HOSTS_MAX,
+    INVITATIONS_MAX, INVITED_NODES_MAX, VALID_MS_MIN,
 };
-use crate::secret::Secret;
-use crate::types::WallMs;
-use crate::wire::certs::{Application, CertsReply, Invited, Issued, Name, Revoked, SHARED_NAME, Terms};
-use crate::wire::field::{List, Plain};
-use crate::wire::layout::structs;
+use gtstore_protocol::secret::Secret;
+use gtstore_protocol::types::WallMs;
+use gtstore_protocol::wire::certs::{
+    Application, CertsReply, Invited, Issued, Name, Revoked, SHARED_NAME, Terms,
+};
+use gtstore_protocol::wire::field::{List, Plain};
+use gtstore_protocol::wire::layout::structs;
 use rustls_pki_types::ServerName;
 
 /// The records about certificates.

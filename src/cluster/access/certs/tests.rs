@@ -1,10 +1,11 @@
 //! Who gets a certificate, and which certificates end.
 
 use super::*;
-use crate::certificate::{Certificate, Fingerprint, Holder, Signer};
-use crate::limits::certs::{BACKDATE_MS, DAY_MS, HOLDERS_MAX, USER_RENEWALS_PER_DAY_MAX};
-use crate::types::WallMs;
-use crate::wire::certs::{Application, Terms};
+use crate::limits::USER_RENEWALS_PER_DAY_MAX;
+use gtstore_protocol::certificate::{Certificate, Fingerprint, Holder, Signer};
+use gtstore_protocol::limits::certs::{BACKDATE_MS, DAY_MS, HOLDERS_MAX};
+use gtstore_protocol::types::WallMs;
+use gtstore_protocol::wire::certs::{Application, Terms};
 
 const NOW: WallMs = WallMs(1_800_000_000_000);
 

@@ -3,12 +3,12 @@
 use crate::access::admin::{AccessReply, AccessRequest, Change, Link, Refusal, UserEdit, UserInfo};
 use crate::access::file::Start;
 use crate::access::{ADMIN, AccessList, Digest, Mode, PasswordHash, Pattern, Rights, Token, User};
-use crate::limits::access::{ACCESS_REQUEST_BYTES_MAX, PATTERNS_MAX};
-use crate::limits::{CARRIED_BYTES_MAX, KEY_BYTES_MAX};
-use crate::secret::Secret;
-use crate::text::hex;
-use crate::types::{ClusterId, NodeId, WallMs};
-use crate::wire::client::{ClientRequest, Request};
+use gtstore_protocol::limits::access::{ACCESS_REQUEST_BYTES_MAX, PATTERNS_MAX};
+use gtstore_protocol::limits::{CARRIED_BYTES_MAX, KEY_BYTES_MAX};
+use gtstore_protocol::secret::Secret;
+use gtstore_protocol::text::hex;
+use gtstore_protocol::types::{ClusterId, NodeId, WallMs};
+use gtstore_protocol::wire::client::{ClientRequest, Request};
 
 const CLUSTER: ClusterId = ClusterId(7);
 const CHEAP: (u32, u32) = (8, 1);
@@ -162,7 +162,10 @@ fn a_full_list_fits_a_reply_and_still_drops_users() {
     let mut list = list_with_ann();
     let refused = (10..).find(|&id| apply(&mut list, &Change::AddUser(largest(id))).is_err()).unwrap();
     let users: Vec<UserInfo> = list.users.iter().map(|user| user.as_ref().into()).collect();
-    assert!(refused > 20 && crate::wire::field::encode(&AccessReply::Users(users)).len() < CARRIED_BYTES_MAX);
+    assert!(
+        refused > 20
+            && gtstore_protocol::wire::field::encode(&AccessReply::Users(users)).len() < CARRIED_BYTES_MAX
+    );
     apply(&mut list, &Change::DropUser("ann".into())).unwrap();
 }
 
@@ -174,7 +177,10 @@ fn a_request_is_read_as_written_and_a_costly_hash_is_not() {
     assert_eq!(Request::at_node(&request.message()), Request::Access(&prefix));
     assert_eq!(AccessRequest::decode(&prefix), Ok(request));
     let costly = PasswordHash::new(&Secret::new("correct horse"), 5, (8, 5)).unwrap();
-    assert!(AccessRequest::decode(&crate::wire::field::encode(&AccessRequest::OwnPassword(costly))).is_err());
+    assert!(
+        AccessRequest::decode(&gtstore_protocol::wire::field::encode(&AccessRequest::OwnPassword(costly)))
+            .is_err()
+    );
 }
 
 #[test]

@@ -15,10 +15,11 @@ use crate::access::file::Start;
 use crate::access::registry::{Input, Origin, Output, Registry};
 use crate::access::sync::{ToManager, ToNode};
 use crate::access::{ADMIN, AccessList, Mode, Rights, User, Version};
-use crate::limits::access::{ACCESS_RECOVERY_MS, ACCESS_ROLL_CALL_MS, ACCESS_STORE_RETRY_MS};
-use crate::mutant::{Mutant, Planted};
-use crate::types::{ClusterId, ConnId, Instant, NodeId, WallMs};
+use crate::limits::{ACCESS_RECOVERY_MS, ACCESS_STORE_RETRY_MS};
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::limits::access::ACCESS_ROLL_CALL_MS;
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::types::{ClusterId, ConnId, Instant, NodeId, WallMs};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 

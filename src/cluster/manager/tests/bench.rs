@@ -1,12 +1,12 @@
 //! A test harness: a manager, scripted nodes and a clock.
 
 use super::*;
-use crate::ring::{MemberState, Slot};
-use crate::types::{DiskUuid, SectorId, WallMs};
-use crate::wire::Vitals;
-use crate::wire::client::{ClientRequest, ClusterPlan};
-use crate::wire::manager::{Arrived, NodeToManager};
 use gtstore_engine::testing::SimDisk;
+use gtstore_protocol::ring::{MemberState, Slot};
+use gtstore_protocol::types::{DiskUuid, SectorId, WallMs};
+use gtstore_protocol::wire::Vitals;
+use gtstore_protocol::wire::client::{ClientRequest, ClusterPlan};
+use gtstore_protocol::wire::manager::{Arrived, NodeToManager};
 
 pub(super) const SECTORS: u16 = 64;
 

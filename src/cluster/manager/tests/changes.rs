@@ -3,11 +3,11 @@
 use super::bench::{Bench, SECTORS};
 use super::*;
 use crate::limits::{ARRIVALS_GAP_MS, EPOCH_GAP_MS};
-use crate::ring::{Change, ChangeError, MemberState, Sector, Slot};
-use crate::types::SectorId;
-use crate::wire::Vitals;
-use crate::wire::client::{ClientRequest, ClusterCommand, ClusterPlan};
-use crate::wire::manager::{Arrived, NodeToManager};
+use gtstore_protocol::ring::{Change, ChangeError, MemberState, Sector, Slot};
+use gtstore_protocol::types::SectorId;
+use gtstore_protocol::wire::Vitals;
+use gtstore_protocol::wire::client::{ClientRequest, ClusterCommand, ClusterPlan};
+use gtstore_protocol::wire::manager::{Arrived, NodeToManager};
 
 #[test]
 fn a_plan_for_a_dead_node_has_what_is_rebuilt_when_present_moves_are_over() {

@@ -2,7 +2,7 @@
 
 use super::bench::Bench;
 use super::*;
-use crate::ring::MemberState::{Lost, Normal, Removed};
+use gtstore_protocol::ring::MemberState::{Lost, Normal, Removed};
 
 const EVICT_AFTER_MS: u64 = 20_000;
 
@@ -60,7 +60,7 @@ fn silence_counts_from_when_eviction_is_turned_on() {
 #[test]
 fn a_strong_keyspace_never_loses_a_majority_to_automatic_eviction() {
     let mut bench = cluster(3, 6);
-    let settings = KeyspaceSettings::strong(3, crate::ring::Durability::Sync);
+    let settings = KeyspaceSettings::strong(3, gtstore_protocol::ring::Durability::Sync);
     let message = ClientRequest::CreateKeyspace { name: "locks".to_owned(), settings };
     bench.tell(Input::Client { conn: ConnId(99), request: RequestId(1), message });
     (5..=6).for_each(|node| bench.die(node));

@@ -2,7 +2,7 @@
 
 use super::bench::Bench;
 use super::*;
-use crate::ring::{Durability, Edit};
+use gtstore_protocol::ring::{Durability, Edit};
 
 const DELETED: KeyspaceId = KeyspaceId::FIRST_STRONG;
 

@@ -10,12 +10,12 @@ mod room;
 use super::keyspaces::KEYSPACE_WAIT_MS;
 use super::*;
 use crate::limits::{MEMBERS_AWAITED_MS, REPORT_STALE_MS};
-use crate::ring::{Keyspace, KeyspaceSettings, Member};
-use crate::types::{DiskUuid, WallMs};
-use crate::wire::Vitals;
-use crate::wire::client::ClientRequest;
-use crate::wire::manager::NodeToManager;
 use gtstore_engine::testing::SimDisk;
+use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Member};
+use gtstore_protocol::types::{DiskUuid, WallMs};
+use gtstore_protocol::wire::Vitals;
+use gtstore_protocol::wire::client::ClientRequest;
+use gtstore_protocol::wire::manager::NodeToManager;
 
 fn told_epoch(manager: &mut Manager, known: Epoch) -> Option<Epoch> {
     let mut out = Vec::new();
@@ -265,7 +265,7 @@ impl Restarted {
             table.members.insert(NodeId(id), member);
         }
         table.next_node = NodeId(4);
-        table.sectors[0].slots = vec![crate::ring::Slot::Settled(NodeId(1))];
+        table.sectors[0].slots = vec![gtstore_protocol::ring::Slot::Settled(NodeId(1))];
         let mut disk = SimDisk::default();
         replace(&mut disk, FileName::Table, &encode_table(&table)).unwrap();
         Self { manager: Manager::open(&mut disk, options()).unwrap(), table }

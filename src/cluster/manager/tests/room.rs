@@ -2,8 +2,8 @@
 
 use super::bench::Bench;
 use super::*;
-use crate::ring::{Change, MemberState};
-use crate::wire::manager::DiskSpace;
+use gtstore_protocol::ring::{Change, MemberState};
+use gtstore_protocol::wire::manager::DiskSpace;
 
 const MIB: u64 = 1 << 20;
 
@@ -86,7 +86,7 @@ fn a_refusal_that_concerns_many_nodes_fits_into_a_reply() {
     (1..=12).for_each(|node| report(&mut bench, node, 0));
     let obstacle = bench.command(ClusterCommand::Stage(Change::Leave(NodeId(1)))).obstacle;
     assert!(
-        obstacle.contains("more lack room") && obstacle.len() < crate::limits::TEXT_BYTES_MAX - 80,
+        obstacle.contains("more lack room") && obstacle.len() < gtstore_protocol::limits::TEXT_BYTES_MAX - 80,
         "{obstacle}"
     );
 }

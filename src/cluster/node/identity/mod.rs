@@ -25,12 +25,12 @@
 //! the other is still current. In format 1 the file ended after the second slot. It keeps that length while the disk
 //! has no room to extend it.
 
-use crate::engine::{FileName, Storage, is_full, replace};
-use crate::limits::FORMER_LIVES_MAX;
-use crate::mutant::{Mutant, Planted};
-use crate::types::{Actor, ClusterId, DiskUuid, Incarnation, Lived, NodeId};
-use crate::wire::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
+use gtstore_engine::{FileName, Storage, is_full, replace};
+use gtstore_protocol::limits::FORMER_LIVES_MAX;
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::types::{Actor, ClusterId, DiskUuid, Incarnation, Lived, NodeId};
+use gtstore_protocol::wire::codec::{DecodeError, Reader, Writer};
 use std::io;
 use twox_hash::XxHash3_64;
 

@@ -8,7 +8,7 @@ use crate::limits::{
     CLOCK_READING_KEPT_MS, CLOCK_REPLY_MS_MAX, CLOCK_STEP_MS, CLOCK_WATCH_MS, CLOCKS_AGREE_MS,
 };
 use crate::register::ClusterTime;
-use crate::types::{Instant, NodeId, Now, WallMs};
+use gtstore_protocol::types::{Instant, NodeId, Now, WallMs};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]

@@ -1,7 +1,7 @@
 //! The round trip to a peer, measured by the questions for its clock, and whether it is too far away to be served.
 
-use crate::limits::timeouts::ROUND_TRIP_ALLOWED_MS_MAX;
-use crate::limits::{PEER_SILENT_MS, ROUND_TRIP_MS_MAX};
+use crate::limits::{PEER_SILENT_MS, ROUND_TRIP_ALLOWED_MS_MAX};
+use gtstore_protocol::limits::ROUND_TRIP_MS_MAX;
 
 /// Slow round trips in a row that make a peer far. One or two may be a busy moment.
 const SLOW_TRIPS_MIN: u8 = 3;

@@ -5,8 +5,8 @@
 //! first write after that time finds out whether there is room again.
 
 use crate::limits::KEEPER_FULL_MS;
-use crate::ring::Durability;
-use crate::types::{Instant, NodeId};
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{Instant, NodeId};
 use std::collections::BTreeMap;
 
 /// Until when a fallback counts as full, by fallback, absent owner and kind of room. At most four entries for each

@@ -6,11 +6,12 @@
 //! Maintenance", 1987; indirect probes after Das et al., "SWIM", 2002.)
 
 use super::Peers;
-use crate::limits::{GOSSIP_RUMORS_MAX, PEERS_ASKED};
+use crate::limits::PEERS_ASKED;
 use crate::node::base::Base;
 use crate::node::io::Lane;
-use crate::types::{Actor, Epoch, NodeId};
-use crate::wire::peer::{Heartbeat, PeerRequest};
+use gtstore_protocol::limits::GOSSIP_RUMORS_MAX;
+use gtstore_protocol::types::{Actor, Epoch, NodeId};
+use gtstore_protocol::wire::peer::{Heartbeat, PeerRequest};
 use std::hash::Hasher;
 use twox_hash::XxHash3_64;
 

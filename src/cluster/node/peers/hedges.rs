@@ -5,7 +5,7 @@
 //! as an argument and sends no messages.
 
 use crate::limits::{HEDGE_DELAY_US, HEDGES_KEPT_MAX, READS_PER_HEDGE};
-use crate::types::{Instant, NodeId};
+use gtstore_protocol::types::{Instant, NodeId};
 use std::collections::BTreeMap;
 
 /// How long a computed delay is cached.

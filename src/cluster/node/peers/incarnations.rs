@@ -25,14 +25,15 @@
 //! peer | node u32 | its incarnation u32 | log position u64 | ours that it met u32 | count u32 | a former one u32 ... |
 //! ```
 
-use crate::engine::{FileName, Storage};
-use crate::limits::{FORMER_LIVES_MAX, LIVES_KEPT_EVERY_MS, MEMBERS_MAX};
-use crate::mutant::{Mutant, Planted};
+use crate::limits::LIVES_KEPT_EVERY_MS;
 use crate::node::identity::{Identity, goes_on, sealed};
-use crate::ring::Table;
-use crate::types::{Fence, Incarnation, Instant, Lived, NodeId};
-use crate::wire::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
+use gtstore_engine::{FileName, Storage};
+use gtstore_protocol::limits::{FORMER_LIVES_MAX, MEMBERS_MAX};
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::{Fence, Incarnation, Instant, Lived, NodeId};
+use gtstore_protocol::wire::codec::{DecodeError, Reader, Writer};
 use std::collections::BTreeMap;
 
 const MAGIC: u64 = u64::from_le_bytes(*b"GTSLIV02");

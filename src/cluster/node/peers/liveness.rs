@@ -17,9 +17,10 @@
 //!
 //! A stall of this node does not count as the peer's silence: see `Liveness::forgive`.
 
-use crate::limits::timeouts::{AWAIT_LOOK_MS, UNRESPONSIVE_MS};
-use crate::limits::{FORWARD_LOOK_MS, PEER_ASK_AGAIN_MS, PEER_ASK_MS, PEER_SILENT_MS};
-use crate::types::{Health, Instant};
+use crate::limits::{
+    AWAIT_LOOK_MS, FORWARD_LOOK_MS, PEER_ASK_AGAIN_MS, PEER_ASK_MS, PEER_SILENT_MS, UNRESPONSIVE_MS,
+};
+use gtstore_protocol::types::{Health, Instant};
 
 /// The failure detector's state for one peer.
 #[derive(Clone, Copy, Debug)]

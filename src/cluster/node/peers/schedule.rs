@@ -1,7 +1,7 @@
 //! When a node next checks on its peers, and when it next gossips.
 
 use crate::limits::{GOSSIP_MS, WATCH_MS};
-use crate::types::Instant;
+use gtstore_protocol::types::Instant;
 
 #[derive(Debug, Default)]
 pub struct Schedule {

@@ -1,13 +1,12 @@
 //! What requests that wait for a peer ask of it: is it still there, and if only others hear it, who can pass them on.
 
 use super::{Peer, Peers};
-use crate::limits::PEER_SILENT_MS;
-use crate::limits::timeouts::AWAIT_LOOK_MS;
+use crate::limits::{AWAIT_LOOK_MS, PEER_SILENT_MS};
 use crate::node::base::Base;
 use crate::node::io::Lane;
-use crate::types::{Health, Instant, NodeId};
-use crate::wire::Vitals;
-use crate::wire::peer::PeerRequest;
+use gtstore_protocol::types::{Health, Instant, NodeId};
+use gtstore_protocol::wire::Vitals;
+use gtstore_protocol::wire::peer::PeerRequest;
 
 impl Peers {
     /// A request has waited for a peer for a while. Probes it if it is silent, and returns when to look again.

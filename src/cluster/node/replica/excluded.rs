@@ -11,13 +11,13 @@
 use super::Replica;
 use super::fences::Standing;
 use super::hints::FIRST_SHELF;
-use crate::engine::{Outline, Stored};
-use crate::mutant::Mutant;
 use crate::node::base::Base;
 use crate::node::view::View;
-use crate::types::{Dot, Fence, Key, NodeId, Shard, Stamp};
-use crate::version::Sibling;
-use crate::wire::peer::{Place, ReapCandidate};
+use gtstore_engine::{Outline, Stored};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Dot, Fence, Key, NodeId, Shard, Stamp};
+use gtstore_protocol::version::Sibling;
+use gtstore_protocol::wire::peer::{Place, ReapCandidate};
 
 impl Replica {
     /// Takes the fence that another node enforces, and that node's bound on reaped stamps. If this node has missed the

@@ -8,14 +8,14 @@
 //! that another node enforces has missed a round, and must [catch up](super::excluded).
 
 use super::Replica;
-use crate::engine::{FileName, Storage, Ticket};
-use crate::mutant::Mutant;
 use crate::node::base::Base;
 use crate::node::identity::sealed;
-use crate::types::{Fence, Stamp};
-use crate::wire::codec::{DecodeError, Reader, Writer};
-use crate::wire::peer::Refusal;
 use bytes::Bytes;
+use gtstore_engine::{FileName, Storage, Ticket};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Fence, Stamp};
+use gtstore_protocol::wire::codec::{DecodeError, Reader, Writer};
+use gtstore_protocol::wire::peer::Refusal;
 
 const MAGIC: u64 = u64::from_le_bytes(*b"GTSFEN02");
 /// Format 1 had neither promise nor standing, and a table's epoch in their place.

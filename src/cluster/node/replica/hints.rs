@@ -12,15 +12,16 @@
 
 use super::Replica;
 use super::ledger::Weight;
-use crate::engine::{Engine, Fetched, HashedKey, Loaded, Outline, Prefetch, Ticket};
-use crate::limits::{HINT_OVERHEAD_BYTES, PREFETCHED_KEYS};
-use crate::mutant::Mutant;
+use crate::limits::HINT_OVERHEAD_BYTES;
 use crate::node::base::Base;
 use crate::node::view::View;
-use crate::ring::Durability;
-use crate::types::{Dot, Key, KeyspaceId, NodeId, SectorId, Shard};
-use crate::version::{Few, Object, ObjectRef, VersionVector};
-use crate::wire::peer::Record;
+use gtstore_engine::{Engine, Fetched, HashedKey, Loaded, Outline, Prefetch, Ticket};
+use gtstore_protocol::limits::PREFETCHED_KEYS;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{Dot, Key, KeyspaceId, NodeId, SectorId, Shard};
+use gtstore_protocol::version::{Few, Object, ObjectRef, VersionVector};
+use gtstore_protocol::wire::peer::Record;
 use smallvec::SmallVec;
 
 /// The bits of a keyspace number that mark shelves of copies and of debts. Real keyspaces have far lower numbers.

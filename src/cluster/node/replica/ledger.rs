@@ -1,8 +1,8 @@
 //! The account of hints: how many are kept for each node, and what became of the others.
 
-use crate::engine::{Kind, Outline};
 use crate::limits::HINT_OVERHEAD_BYTES;
-use crate::types::{NodeId, Shard};
+use gtstore_engine::{Kind, Outline};
+use gtstore_protocol::types::{NodeId, Shard};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]

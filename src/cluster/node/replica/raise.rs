@@ -10,13 +10,14 @@
 
 use super::Replica;
 use super::hints::{HintKind, kind_of};
-use crate::engine::Ticket;
-use crate::limits::{FENCE_STEP_MAX, STRAY_SHARDS_MAX};
-use crate::mutant::Mutant;
+use crate::limits::FENCE_STEP_MAX;
 use crate::node::base::Base;
 use crate::node::view::View;
-use crate::types::{Fence, Instant, Shard};
-use crate::wire::peer::{FenceReply, FenceRequest, FenceStep, FenceVerdict, RoundId};
+use gtstore_engine::Ticket;
+use gtstore_protocol::limits::STRAY_SHARDS_MAX;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Fence, Instant, Shard};
+use gtstore_protocol::wire::peer::{FenceReply, FenceRequest, FenceStep, FenceVerdict, RoundId};
 use std::collections::BTreeSet;
 
 /// The round that has this node's promise. It is forgotten at a restart, which therefore ends it.

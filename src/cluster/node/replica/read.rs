@@ -1,16 +1,15 @@
 //! Serves a coordinator's reads: from this node's own copy, or, as a fallback, from its hints.
 
 use super::{Replica, decode_batch};
-use crate::engine::{Fetched, Found, HashedKey, Loaded, Prefetch, Wanted};
-use crate::limits::PREFETCHED_KEYS;
-use crate::mutant::Mutant;
 use crate::node::base::{Asker, Base};
 use crate::node::disk_wait::DiskWait;
 use crate::node::pending::{Event, Owner, RowId};
-use crate::ring::Durability;
-use crate::types::{Fence, Instant, Key, WallMs};
-use crate::wire::peer::{PeerReply, Place, Question, Questions, ReadReply, Refusal};
-use gtstore_engine::StoredSibling;
+use gtstore_engine::{Fetched, Found, HashedKey, Loaded, Prefetch, StoredSibling, Wanted};
+use gtstore_protocol::limits::PREFETCHED_KEYS;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{Fence, Instant, Key, WallMs};
+use gtstore_protocol::wire::peer::{PeerReply, Place, Question, Questions, ReadReply, Refusal};
 
 /// A peer's read of one key.
 #[derive(Debug)]

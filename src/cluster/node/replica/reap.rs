@@ -2,16 +2,15 @@
 //! `upkeep::reaping` leads the rounds.
 //!
 //! Expiry depends on clocks, and one may be hours off. An owner confirms an expired key only when the expiry is
-//! [long past](crate::engine::Engine::long_past) by its own clock. So neither one wrong clock nor a short error of
+//! [long past](gtstore_engine::Engine::long_past) by its own clock. So neither one wrong clock nor a short error of
 //! all clocks removes a value.
 
 use super::Replica;
-use crate::engine::Outline;
 use crate::node::base::Base;
 use crate::node::io::Output;
-use crate::types::{Fence, NodeId, Shard, WallMs};
-use crate::wire::peer::{Place, ReapCandidate, ReapReply, Tenure};
-use gtstore_engine::StoredSibling;
+use gtstore_engine::{Outline, StoredSibling};
+use gtstore_protocol::types::{Fence, NodeId, Shard, WallMs};
+use gtstore_protocol::wire::peer::{Place, ReapCandidate, ReapReply, Tenure};
 
 /// Least time between two warnings that clocks differ.
 const CLOCK_WARNING_EVERY_MS: u64 = 600_000;

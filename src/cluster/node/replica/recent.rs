@@ -1,10 +1,10 @@
 //! The dots of the most recent client writes, so that a retry is recognised and not applied twice.
 
-use crate::engine::HashedKey;
 use crate::limits::REPLY_TABLE_MAX;
-use crate::lookup::Lookup;
 use crate::node::pending::RowId;
-use crate::types::{Dot, OpId};
+use gtstore_engine::HashedKey;
+use gtstore_engine::lookup::Lookup;
+use gtstore_protocol::types::{Dot, OpId};
 use std::hash::{Hash, Hasher};
 
 /// The last [`REPLY_TABLE_MAX`] writes that this node coordinated or stored.

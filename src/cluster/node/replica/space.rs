@@ -11,14 +11,14 @@
 //! segment's live records before it removes the segment.
 
 use super::Replica;
-use crate::engine::DiskEvent;
-use crate::limits::SPACE_PERCENT_TIGHT;
-use crate::ring::Durability;
-use crate::types::{Dot, Room, WallMs};
-use crate::version::{Content, Object, ObjectRef};
-use crate::wire::client::Rejection;
-use crate::wire::manager::DiskSpace;
-use crate::wire::peer::Refusal;
+use gtstore_engine::DiskEvent;
+use gtstore_protocol::limits::SPACE_PERCENT_TIGHT;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{Dot, Room, WallMs};
+use gtstore_protocol::version::{Content, Object, ObjectRef};
+use gtstore_protocol::wire::client::Rejection;
+use gtstore_protocol::wire::manager::DiskSpace;
+use gtstore_protocol::wire::peer::Refusal;
 
 /// Estimated bytes of one record in an index file, with a short key.
 const INDEX_RECORD_BYTES: u64 = 48;
@@ -187,9 +187,9 @@ impl Replica {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::Stamp;
-    use crate::version::{Sibling, VersionVector};
     use bytes::Bytes;
+    use gtstore_protocol::types::Stamp;
+    use gtstore_protocol::version::{Sibling, VersionVector};
 
     #[test]
     fn puts_wait_for_a_quarter_more_than_the_reserve_and_deletes_only_for_a_full_disk() {

@@ -5,16 +5,16 @@
 
 use super::recent::WriteName;
 use super::{Replica, decode_batch, malformed};
-use crate::engine::{HashedKey, Outline, Prefetch, Ticket};
-use crate::limits::PREFETCHED_KEYS;
-use crate::mutant::Mutant;
 use crate::node::base::{Asker, Base};
 use crate::node::pending::RowId;
-use crate::ring::Durability;
-use crate::types::{Dot, Fence, Key, KeyspaceId, NodeId};
-use crate::version::{Object, ObjectRef};
-use crate::wire::codec::DecodeError;
-use crate::wire::peer::{Exception, PeerReply, Place, Record, Records, Refusal, TransferRole};
+use gtstore_engine::{HashedKey, Outline, Prefetch, Ticket};
+use gtstore_protocol::limits::PREFETCHED_KEYS;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{Dot, Fence, Key, KeyspaceId, NodeId};
+use gtstore_protocol::version::{Object, ObjectRef};
+use gtstore_protocol::wire::codec::DecodeError;
+use gtstore_protocol::wire::peer::{Exception, PeerReply, Place, Record, Records, Refusal, TransferRole};
 
 /// What has become of the records of a batch so far.
 #[derive(Default)]

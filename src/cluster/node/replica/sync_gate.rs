@@ -3,8 +3,8 @@
 //! Tickets increase, so there is one FIFO queue per durability. A table's ticket may be queued behind later tickets,
 //! and then waits for them.
 
-use crate::engine::{Engine, Ticket};
-use crate::ring::Durability;
+use gtstore_engine::{Engine, Ticket};
+use gtstore_protocol::ring::Durability;
 use std::collections::VecDeque;
 
 /// Acknowledgements that wait for the disk.

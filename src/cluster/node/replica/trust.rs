@@ -15,13 +15,13 @@
 
 use super::Replica;
 use super::hints::kind_of;
-use crate::mutant::Mutant;
 use crate::node::base::{Asker, Base};
 use crate::node::identity::Raised;
 use crate::node::view::View;
-use crate::ring::Durability;
-use crate::types::{Epoch, KeyspaceId, Lived, NodeId, SectorId, Shard};
-use crate::wire::peer::{PeerReply, Place, Refusal};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{Epoch, KeyspaceId, Lived, NodeId, SectorId, Shard};
+use gtstore_protocol::wire::peer::{PeerReply, Place, Refusal};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The shards that are in doubt or outdated. The engine knows the quarantined ones.

@@ -6,14 +6,16 @@
 //! that a later, chosen checkpoint has removed.
 
 use super::Replica;
-use crate::engine::{HashedKey, Outline, Prefetch, Ticket, Votes};
-use crate::limits::{PREFETCHED_KEYS, REAPED_AT_ONCE};
-use crate::mutant::Mutant;
 use crate::node::base::{Asker, Base};
-use crate::ring::Durability;
-use crate::types::{Ballot, Epoch, Key, Room, Shard};
-use crate::version::{Few, Object, Sibling};
-use crate::wire::peer::{Accepted, Envelope, Motion, PeerReply, Place, Proposal, Refusal, Report, Vote};
+use gtstore_engine::{HashedKey, Outline, Prefetch, Ticket, Votes};
+use gtstore_protocol::limits::{PREFETCHED_KEYS, REAPED_AT_ONCE};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{Ballot, Epoch, Key, Room, Shard};
+use gtstore_protocol::version::{Few, Object, Sibling};
+use gtstore_protocol::wire::peer::{
+    Accepted, Envelope, Motion, PeerReply, Place, Proposal, Refusal, Report, Vote,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What is kept of strong shards in memory alone.

@@ -1,17 +1,20 @@
 //! Validates a request against the table, and finds its shard and quorum. It changes nothing.
 
-use crate::engine::HashedKey;
-use crate::limits::{CLAIMED_SEQ_MAX, CLAIMED_STAMP_MS_MAX, HISTORY_ACTORS_DELETED_MAX, REPLICAS_MAX};
-use crate::mutant::Mutant;
+use crate::limits::{CLAIMED_SEQ_MAX, CLAIMED_STAMP_MS_MAX, HISTORY_ACTORS_DELETED_MAX};
 use crate::node::env::Env;
 use crate::node::routes::Route;
 use crate::quorum::Tally;
 use crate::register::is_reserved;
-use crate::ring::{KeyspaceSettings, Profile, Slot};
-use crate::types::{Instant, KeyspaceId, NodeId, Stamp, WallMs};
-use crate::version::Context;
-use crate::wire::client::{Command, DataReply, DataResult, Provenance, Rejection, RequestRef, WriteRef};
-use crate::wire::peer::Place;
+use gtstore_engine::HashedKey;
+use gtstore_protocol::limits::REPLICAS_MAX;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::{KeyspaceSettings, Profile, Slot};
+use gtstore_protocol::types::{Instant, KeyspaceId, NodeId, Stamp, WallMs};
+use gtstore_protocol::version::Context;
+use gtstore_protocol::wire::client::{
+    Command, DataReply, DataResult, Provenance, Rejection, RequestRef, WriteRef,
+};
+use gtstore_protocol::wire::peer::Place;
 
 /// What is known of a valid request.
 #[derive(Clone, Copy, Debug)]

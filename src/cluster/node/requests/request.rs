@@ -1,15 +1,15 @@
 //! What all kinds of request have in common: how they are driven, and how they answer.
 
-use crate::engine::Wanted;
 use crate::node::base::Asker;
 use crate::node::env::Env;
 use crate::node::io::{Answer, Answers, Output};
 use crate::node::pending::{Event, RowId, Wait};
 use crate::node::traffic::Served;
-use crate::types::Instant;
-use crate::wire::client::{ClientReply, DATA_REPLY, DataReply, DataResult, Provenance, Rejection};
-use crate::wire::peer::{FORWARDED, PeerReply};
 use bytes::Bytes;
+use gtstore_engine::Wanted;
+use gtstore_protocol::types::Instant;
+use gtstore_protocol::wire::client::{ClientReply, DATA_REPLY, DataReply, DataResult, Provenance, Rejection};
+use gtstore_protocol::wire::peer::{FORWARDED, PeerReply};
 use std::ops::Range;
 
 /// A request in flight.

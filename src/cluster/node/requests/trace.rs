@@ -2,8 +2,8 @@
 //! trace, each node's role and timing.
 
 use crate::quorum::Tally;
-use crate::types::{Dot, Instant, NodeId};
-use crate::wire::client::{Provenance, TraceRole, TraceStep};
+use gtstore_protocol::types::{Dot, Instant, NodeId};
+use gtstore_protocol::wire::client::{Provenance, TraceRole, TraceStep};
 
 /// A coordinator's record of one request.
 #[derive(Debug)]

@@ -2,13 +2,14 @@
 //! one by one. Each scenario also runs with the planted bug that it guards against.
 
 use super::*;
-use crate::limits::{BATCH_REQUESTS_MAX, SETTLE_MS, UNOWED_ROWS_MAX};
-use crate::ring::Conflict;
-use crate::wire::Message;
-use crate::wire::client::{DATA_REQUEST, RequestRef};
-use crate::wire::codec::Writer;
-use crate::wire::frame::Decoder;
-use crate::wire::pack::Packer;
+use crate::limits::{SETTLE_MS, UNOWED_ROWS_MAX};
+use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
+use gtstore_protocol::ring::Conflict;
+use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::client::{DATA_REQUEST, RequestRef};
+use gtstore_protocol::wire::codec::Writer;
+use gtstore_protocol::wire::frame::Decoder;
+use gtstore_protocol::wire::pack::Packer;
 use proptest::prelude::*;
 use proptest::{collection, option};
 
@@ -300,7 +301,7 @@ fn a_retry_in_the_same_turn_is_applied_once_and_answered_twice() {
 #[test]
 fn only_the_writes_whose_sector_has_moved_go_to_its_new_owner() {
     let mut before = table(1, settled(&[1, 2, 3]));
-    before.sectors.push(crate::ring::Sector { conf_epoch: Epoch(1), slots: settled(&[3, 1, 2]) });
+    before.sectors.push(gtstore_protocol::ring::Sector { conf_epoch: Epoch(1), slots: settled(&[3, 1, 2]) });
     let keys =
         [0, 1].map(|sector| (0..=255).find(|&key| before.sector_of(&[key]) == SectorId(sector)).unwrap());
     let mut stage = Stage::with(&before);

@@ -1,8 +1,9 @@
 //! A client may send any context: what it claims must not harm more than the key it is sent for.
 
 use super::*;
-use crate::limits::{ACTORS_MAX, CLAIMED_SEQ_MAX, HISTORY_ACTORS_MAX};
-use crate::version::key_mark;
+use crate::limits::{CLAIMED_SEQ_MAX, HISTORY_ACTORS_MAX};
+use gtstore_protocol::limits::ACTORS_MAX;
+use gtstore_protocol::version::key_mark;
 
 fn claim(entries: impl IntoIterator<Item = (Actor, u64)>, stamp: Stamp) -> Option<Context> {
     let key_mark = key_mark(CLUSTER, KeyspaceId(0), b"k");

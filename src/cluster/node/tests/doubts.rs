@@ -1,8 +1,8 @@
 //! A node that may have lost unsynced writes: when its "nothing here" counts again.
 
 use super::*;
-use crate::engine::{FileName, Storage};
-use crate::ring::Durability;
+use gtstore_engine::{FileName, Storage};
+use gtstore_protocol::ring::Durability;
 
 /// A table of three owners whose keys are written before they are acknowledged, and synced later.
 fn unsynced() -> Table {
@@ -67,7 +67,7 @@ fn vouching_for_an_absence_after_a_loss_is_caught() {
         Stage::opened(disk, &table, Options { boot_id: 2, planted, ..options("node1") }).vouches()
     };
     assert!(!vouches(Planted::NONE));
-    assert!(vouches(Planted::one(crate::mutant::Mutant::VouchAfterLoss)));
+    assert!(vouches(Planted::one(gtstore_protocol::mutant::Mutant::VouchAfterLoss)));
 }
 
 #[test]

@@ -2,8 +2,8 @@
 
 use super::reaping::{SHARD, request, store, value_of_node};
 use super::*;
-use crate::wire::Vitals;
-use crate::wire::peer::Heartbeat;
+use gtstore_protocol::wire::Vitals;
+use gtstore_protocol::wire::peer::Heartbeat;
 use twox_hash::XxHash3_64;
 
 /// Stamps up to this one were reaped while node 1 was away.

@@ -20,7 +20,7 @@ fn a_node_hears_and_tells_a_peer_nothing_until_told_otherwise() {
     assert_eq!(wish(&mut stage, &[2]), ClientReply::FaultsSet);
     stage.ask(put(5, None, "mine"));
     assert_eq!((stage.asked(2).len(), stage.asked(3).len()), (0, 1));
-    let message = PeerRequest::Probe { epoch: crate::types::Epoch(1) };
+    let message = PeerRequest::Probe { epoch: gtstore_protocol::types::Epoch(1) };
     let probe = |from| Input::Peer {
         conn: ConnId(u64::from(from)),
         from: NodeId(from),

@@ -413,7 +413,7 @@ fn transfer(stage: &mut Stage, role: TransferRole, place: Place, object: &Object
 /// The simulator rarely meets it: two owners must be lost while a third node keeps a write and becomes one.
 #[test]
 fn a_node_that_takes_a_copy_beside_what_it_keeps_is_caught() {
-    let planted = Planted::one(crate::mutant::Mutant::OwnBesideKept);
+    let planted = Planted::one(gtstore_protocol::mutant::Mutant::OwnBesideKept);
     let (mut stage, place, object) = to_own_beside_kept(planted);
     assert_eq!(transfer(&mut stage, TransferRole::NewOwner, place, &object), STORED);
 }

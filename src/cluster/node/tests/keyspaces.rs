@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::limits::{DELETED_LOOK_MS, TABLE_CHECK_MS};
-use crate::ring::{Durability, Edit, KeyspaceSettings};
+use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings};
 
 const CARTS: KeyspaceId = KeyspaceId(1);
 
@@ -43,7 +43,7 @@ impl Stage {
         self.sync();
         for read in self.wanted() {
             let ReadRequest::Value(stretch) = read else { continue };
-            let result = crate::engine::read_stretch(&mut self.disk, &stretch);
+            let result = gtstore_engine::read_stretch(&mut self.disk, &stretch);
             self.tell(Input::Read(ReadDone { id: stretch.id, result }));
         }
         matches!(self.told(), Some(DataResult::Found { .. }))
@@ -63,7 +63,7 @@ impl Stage {
             self.sync();
             for read in self.wanted() {
                 let ReadRequest::Scan(stretch) = read else { continue };
-                let result = crate::engine::read_stretch(&mut self.disk, &stretch);
+                let result = gtstore_engine::read_stretch(&mut self.disk, &stretch);
                 self.tell(Input::Read(ReadDone { id: stretch.id, result }));
             }
         }

@@ -1,11 +1,11 @@
 //! A sector that node 1 gives up, and that comes back to it in the same life.
 
 use super::*;
-use crate::engine::{FileName, Storage};
 use crate::limits::LEFTOVERS_LOOK_MS;
-use crate::mutant::Mutant;
-use crate::wire::Vitals;
-use crate::wire::peer::Heartbeat;
+use gtstore_engine::{FileName, Storage};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::wire::Vitals;
+use gtstore_protocol::wire::peer::Heartbeat;
 
 impl Stage {
     /// Node 1 writes the key, and the others store it; gives back what they were sent.

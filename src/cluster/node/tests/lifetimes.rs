@@ -1,9 +1,9 @@
 //! Values on their way from the disk, and to their end.
 
 use super::*;
-use crate::engine::{Kind, index_file, read_stretch};
-use crate::wire::Vitals;
-use crate::wire::peer::Heartbeat;
+use gtstore_engine::{Kind, index_file, read_stretch};
+use gtstore_protocol::wire::Vitals;
+use gtstore_protocol::wire::peer::Heartbeat;
 
 const HOUR_MS: u64 = 3_600_000;
 /// The values of all `KEYS` fill a segment.
@@ -105,7 +105,7 @@ impl Stage {
         }
     }
 
-    fn first_sibling(&self, key: &str) -> Sibling<crate::engine::Stored> {
+    fn first_sibling(&self, key: &str) -> Sibling<gtstore_engine::Stored> {
         let outline = self.node.engine().outline((KeyspaceId(0), SectorId(0)), key.as_bytes());
         outline.unwrap().siblings()[0].clone()
     }
@@ -211,7 +211,8 @@ fn a_value_that_another_owner_has_emptied_stays_here() {
 #[test]
 fn a_put_drops_expired_siblings_only_when_the_clocks_of_most_owners_agree() {
     let mut table = table(1, settled(&[1, 2, 3]));
-    table.keyspaces.get_mut(&KeyspaceId(0)).unwrap().settings.conflict = crate::ring::Conflict::Siblings;
+    table.keyspaces.get_mut(&KeyspaceId(0)).unwrap().settings.conflict =
+        gtstore_protocol::ring::Conflict::Siblings;
     for (second_clock_ms, siblings) in [(2000, 41), (5 * HOUR_MS, 1)] {
         let mut stage = Stage::with(&table);
         let actor = Actor { node: NodeId(2), incarnation: Incarnation(1) };

@@ -1,7 +1,7 @@
 //! Directories that were put back to an earlier state, as the nodes tell each other of it.
 
 use super::*;
-use crate::wire::peer::Heartbeat;
+use gtstore_protocol::wire::peer::Heartbeat;
 
 /// Node 1 hears that a node's log is durable up to here in its first life.
 fn log_of(stage: &mut Stage, node: u32, beat: u32, until: u64) {
@@ -302,14 +302,15 @@ fn a_restored_node_sends_no_old_siblings_to_a_fallback_before_it_has_met_another
     let mut table = hints::four();
     let shard = hints::place_in(&table).shard();
     table.sectors[usize::from(shard.1.0)].slots = settled(&[1, 3, 4]);
-    table.keyspaces.get_mut(&KeyspaceId(0)).unwrap().settings.conflict = crate::ring::Conflict::Siblings;
+    table.keyspaces.get_mut(&KeyspaceId(0)).unwrap().settings.conflict =
+        gtstore_protocol::ring::Conflict::Siblings;
     for is_restored in [false, true] {
         let mut stage = Stage::with(&table);
         stage.node.env.replica.engine.merge(
             shard,
             &terms().key,
             &object_of(3, Stamp(7)),
-            crate::ring::Durability::Sync,
+            gtstore_protocol::ring::Durability::Sync,
         );
         for owner in [3, 4] {
             stage.tell(Input::LinkDown { peer: NodeId(owner), lane: Lane::Foreground });

@@ -23,27 +23,27 @@ use super::base::NO_ROW;
 use super::identity::Identity;
 use super::io::{Input, Lane, Output};
 use super::{Node, Options};
-use crate::engine::{DiskEvent, Fetched, Loaded, LogWriter, ReadDone, ReadFault, ReadRequest};
-use crate::limits::WAITING_REQUESTS_MAX;
-use crate::machine::Machine;
-use crate::mutant::{Mutant, Planted};
-use crate::ring::{Member, MemberState, Slot, Table};
-use crate::types::{
+use bytes::Bytes;
+use gtstore_engine::testing::SimDisk;
+use gtstore_engine::{DiskEvent, Fetched, Loaded, LogWriter, ReadDone, ReadFault, ReadRequest};
+use gtstore_protocol::limits::WAITING_REQUESTS_MAX;
+use gtstore_protocol::machine::Machine;
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::ring::{Member, MemberState, Slot, Table};
+use gtstore_protocol::types::{
     Actor, ClientId, ClusterId, ConnId, DiskUuid, Dot, Epoch, Fence, Incarnation, Instant, Key, KeyspaceId,
     Lived, NodeId, Now, OpId, RequestId, SectorId, Stamp, WallMs,
 };
-use crate::version::{Content, Context, Object, Replaces, Sibling, VersionVector};
-use crate::wire::client::{
+use gtstore_protocol::version::{Content, Context, Object, Replaces, Sibling, VersionVector};
+use gtstore_protocol::wire::client::{
     ClientReply, ClientRequest, DataReply, DataRequest, DataResult, Reason, Terms, Write,
 };
-use crate::wire::encode_table;
-use crate::wire::manager::{ManagerToNode, NodeToManager};
-use crate::wire::peer::{
+use gtstore_protocol::wire::encode_table;
+use gtstore_protocol::wire::manager::{ManagerToNode, NodeToManager};
+use gtstore_protocol::wire::peer::{
     ClusterReply, CompareReply, Exception, FenceRequest, Introduction, PeerReply, PeerRequest, Place,
     ReadReply, ReapReply, Records, Refusal, TimeLeft, TransferRole,
 };
-use bytes::Bytes;
-use gtstore_engine::testing::SimDisk;
 
 const CLUSTER: ClusterId = ClusterId(7);
 const CLIENT: ConnId = ConnId(1);
@@ -604,7 +604,7 @@ fn read_after_a_restart(table: &Table) -> (Stage, ReadRequest) {
     (stage, wanted.remove(0))
 }
 
-fn read_id(request: &ReadRequest) -> crate::engine::ReadId {
+fn read_id(request: &ReadRequest) -> gtstore_engine::ReadId {
     match request {
         ReadRequest::Value(stretch) | ReadRequest::Scan(stretch) | ReadRequest::Scrub(stretch) => stretch.id,
         ReadRequest::Index { id, .. } => *id,

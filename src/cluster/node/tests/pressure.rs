@@ -1,8 +1,9 @@
 //! What a node does of itself while clients ask for more than it gets done.
 
 use super::*;
-use crate::limits::{OWED_BYTES_MAX, PINNED_BYTES_OVER, REQUESTS_BEFORE_REPAIR};
-use crate::ring::Durability;
+use crate::limits::{OWED_BYTES_MAX, REQUESTS_BEFORE_REPAIR};
+use gtstore_protocol::limits::PINNED_BYTES_OVER;
+use gtstore_protocol::ring::Durability;
 
 /// More writes than work in the background gives way to.
 fn press(stage: &mut Stage) {

@@ -152,7 +152,9 @@ fn a_write_whose_quorum_comes_with_a_change_of_owners_is_raised_first_all_the_sa
             Member { addr: "node5".to_owned(), disk_uuid: DiskUuid(5), ..table.members[&NodeId(4)].clone() };
         table.members.insert(NodeId(5), member);
         table.next_node = NodeId(6);
-        table.sectors.push(crate::ring::Sector { slots: settled(&[5, 2, 3]), ..table.sectors[0].clone() });
+        table
+            .sectors
+            .push(gtstore_protocol::ring::Sector { slots: settled(&[5, 2, 3]), ..table.sectors[0].clone() });
         if table.sector_of(b"k") == SectorId(1) {
             table.sectors.swap(0, 1);
         }

@@ -1,9 +1,9 @@
 //! Reaping: what must be agreed and fenced before a tombstone goes, with all members and without one.
 
 use super::*;
-use crate::types::Room;
-use crate::wire::Vitals;
-use crate::wire::peer::{
+use gtstore_protocol::types::Room;
+use gtstore_protocol::wire::Vitals;
+use gtstore_protocol::wire::peer::{
     FenceReply, FenceStep, FenceVerdict, FinishedRound, Heartbeat, ReapCandidate, RoundId, Tenure,
 };
 

@@ -1,8 +1,8 @@
 //! A node whose copy is in quarantine: what it gives to nobody, and when it is whole again.
 
 use super::*;
-use crate::engine::{FileName, Storage};
-use crate::wire::peer::Listed;
+use gtstore_engine::{FileName, Storage};
+use gtstore_protocol::wire::peer::Listed;
 
 const AT: (KeyspaceId, SectorId) = (KeyspaceId(0), SectorId(0));
 

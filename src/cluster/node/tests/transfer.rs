@@ -179,7 +179,7 @@ fn a_write_from_before_a_move_is_refused() {
 
 #[test]
 fn an_owner_that_takes_writes_from_before_a_move_is_caught() {
-    assert!(stores_under_old_owners(Planted::one(crate::mutant::Mutant::AcceptOldOwners)));
+    assert!(stores_under_old_owners(Planted::one(gtstore_protocol::mutant::Mutant::AcceptOldOwners)));
 }
 
 #[test]

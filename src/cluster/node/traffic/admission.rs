@@ -11,12 +11,10 @@
 //! Only new client requests are checked. Work in flight is never refused here.
 
 use super::freshness::Arrival;
-use crate::limits::{
-    ADMISSION_BURST_MS, ADMISSION_TOLD_MS, ADMISSION_WAIT_MS, CLIENT_REQUESTS_PER_TURN,
-    STALE_REQUESTS_PER_TURN,
-};
-use crate::mutant::{Mutant, Planted};
-use crate::types::Instant;
+use crate::limits::{ADMISSION_BURST_MS, ADMISSION_TOLD_MS, ADMISSION_WAIT_MS, STALE_REQUESTS_PER_TURN};
+use gtstore_protocol::limits::CLIENT_REQUESTS_PER_TURN;
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::types::Instant;
 
 #[derive(Debug)]
 pub struct Admission {

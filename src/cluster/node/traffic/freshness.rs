@@ -17,10 +17,11 @@
 //! If the loop wakes much later than planned, the process was stalled, and any message may have waited that long. The
 //! baselines then stay unchanged until all sockets have been drained.
 
-use crate::limits::{ADMISSION_WAIT_MS, CONNECTIONS_MAX, REQUEST_TTL_MS_MAX};
-use crate::lookup::Lookup;
-use crate::types::{ConnId, Instant};
-use crate::wire::peer::TimeLeft;
+use crate::limits::ADMISSION_WAIT_MS;
+use gtstore_engine::lookup::Lookup;
+use gtstore_protocol::limits::{CONNECTIONS_MAX, REQUEST_TTL_MS_MAX};
+use gtstore_protocol::types::{ConnId, Instant};
+use gtstore_protocol::wire::peer::TimeLeft;
 
 const WINDOW_US: u64 = 60_000_000;
 /// Long enough that a network delay does not affect all of a window's messages.

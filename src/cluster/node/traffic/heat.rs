@@ -4,8 +4,8 @@
 //! request. There is no timer: the first call after a window's end starts the next window.
 
 use crate::limits::HEAT_WINDOW_MS;
-use crate::types::{Instant, SectorId};
-use crate::wire::client::SectorLoad;
+use gtstore_protocol::types::{Instant, SectorId};
+use gtstore_protocol::wire::client::SectorLoad;
 
 /// Operations by sector, in the present window and the one before.
 #[derive(Debug, Default)]

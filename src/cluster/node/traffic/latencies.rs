@@ -1,10 +1,10 @@
 //! How long this node's work has lately taken. Timeouts follow it, so that a slow disk or a far peer is not taken for a
 //! failure, and is given no work twice.
 
-use crate::limits::timeouts::{
+use crate::limits::{
     BULK_TIMED_MAX, BULK_WAIT_MS, LATENCY_KEPT_MS, LATENCY_WINDOW_MS, RESERVE_MARGIN_MS_MAX,
 };
-use crate::types::{Instant, RequestId};
+use gtstore_protocol::types::{Instant, RequestId};
 
 /// The kinds of work that are timed.
 #[derive(Debug, Default)]

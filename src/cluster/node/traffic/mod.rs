@@ -18,10 +18,10 @@ mod pace;
 mod statistics;
 
 use super::options::Options;
-use crate::types::{Instant, KeyspaceId, Now};
 use admission::Admission;
 pub use admission::is_late;
 use freshness::Freshness;
+use gtstore_protocol::types::{Instant, KeyspaceId, Now};
 use heat::Heat;
 use latencies::Latencies;
 use pace::Pace;

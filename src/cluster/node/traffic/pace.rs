@@ -15,8 +15,9 @@
 //!
 //! This module sends no messages.
 
-use crate::limits::{TRANSFER_BYTES_PER_SECOND, TRANSFER_REST_MS};
-use crate::types::{Instant, Now};
+use crate::limits::TRANSFER_REST_MS;
+use gtstore_protocol::limits::TRANSFER_BYTES_PER_SECOND;
+use gtstore_protocol::types::{Instant, Now};
 
 /// Requests that begin this early in a rest are not counted, because chunks are still in flight.
 const DRAIN_MS: u64 = 50;
@@ -238,7 +239,7 @@ impl Pace {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::WallMs;
+    use gtstore_protocol::types::WallMs;
 
     /// Sends at the full pace for `seconds`. `took_us` is the request latency without and with chunks. Returns the
     /// bytes sent in the last second.

@@ -2,10 +2,10 @@
 //!
 //! They never affect behaviour. A request is counted once, on the node that replies to the client.
 
-use crate::histogram::Histogram;
-use crate::limits::{FIGURE_STEP_MS, FIGURE_STEPS_MAX};
-use crate::types::WallMs;
-use crate::wire::client::{
+use gtstore_protocol::histogram::Histogram;
+use gtstore_protocol::limits::{FIGURE_STEP_MS, FIGURE_STEPS_MAX};
+use gtstore_protocol::types::WallMs;
+use gtstore_protocol::wire::client::{
     DataResult, Fault, FigureStep, Figures, KeyResult, Results, TransactionReply, Work,
 };
 use std::collections::VecDeque;
@@ -120,9 +120,9 @@ impl Statistics {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::Epoch;
-    use crate::version::Context;
-    use crate::wire::client::Rejection;
+    use gtstore_protocol::types::Epoch;
+    use gtstore_protocol::version::Context;
+    use gtstore_protocol::wire::client::Rejection;
 
     #[test]
     fn the_latest_steps_are_kept_and_told_once() {

@@ -2,16 +2,16 @@
 //!
 //! The receiver merges, so sending a batch twice is harmless. Each caller decides what to send and when to retry.
 
-use crate::engine::{Fetched, Loaded, Outline, Wanted};
-use crate::limits::timeouts::BULK_WAIT_MS;
-use crate::mutant::Mutant;
+use crate::limits::BULK_WAIT_MS;
 use crate::node::disk_wait::DiskWait;
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Owner, RowId, Task, Wait};
-use crate::types::{Key, NodeId, Shard};
-use crate::version::Object;
-use crate::wire::peer::{PeerRequest, Place, TransferRole};
+use gtstore_engine::{Fetched, Loaded, Outline, Wanted};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Key, NodeId, Shard};
+use gtstore_protocol::version::Object;
+use gtstore_protocol::wire::peer::{PeerRequest, Place, TransferRole};
 
 /// An estimate of the bytes that an entry takes in a message beside its key and values.
 pub(super) const ENTRY_OVERHEAD_BYTES: usize = 64;

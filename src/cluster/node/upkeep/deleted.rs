@@ -7,7 +7,7 @@
 use crate::limits::{DELETED_LOOK_MS, DELETED_SHARDS_PER_TURN, HINTS_WALKED_PER_TURN};
 use crate::node::env::Env;
 use crate::node::replica::kind_of;
-use crate::types::{Instant, KeyspaceId, SectorId};
+use gtstore_protocol::types::{Instant, KeyspaceId, SectorId};
 
 #[derive(Debug, Default)]
 pub struct Deleted {

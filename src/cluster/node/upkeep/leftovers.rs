@@ -12,11 +12,11 @@
 //! return: hence the new incarnation (`docs/design/replication.md`, "Versions"). Dropping a shard takes one record.
 
 use crate::limits::LEFTOVERS_LOOK_MS;
-use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::io::Output;
 use crate::node::replica::FIRST_SHELF;
-use crate::types::{Epoch, Health, Instant, NodeId, Shard};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Epoch, Health, Instant, NodeId, Shard};
 
 #[derive(Debug, Default)]
 pub struct Leftovers {

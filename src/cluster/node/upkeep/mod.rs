@@ -28,11 +28,11 @@ pub use anti_entropy::{compare_lists, compare_roots};
 
 use super::env::Env;
 use super::pending::{Event, RowId, Task};
-use crate::mutant::Mutant;
-use crate::types::{Fence, Instant, Lived, NodeId, Stamp};
 use anti_entropy::{AntiEntropy, Fetches};
 use deleted::Deleted;
 use erasure::Erasures;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Fence, Instant, Lived, NodeId, Stamp};
 use handoff::Handoffs;
 use leftovers::Leftovers;
 use reaping::Reaping;

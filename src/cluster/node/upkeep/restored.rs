@@ -16,9 +16,9 @@
 //! If several nodes were restored, one that has not caught up replaces nobody's copy: a write that it lacks may be
 //! acknowledged and exist only here. Shards shared with it are merely in doubt, and a deleted key may return.
 
-use crate::engine::Outline;
 use crate::node::env::Env;
-use crate::types::{Actor, Key, NodeId, Shard};
+use gtstore_engine::Outline;
+use gtstore_protocol::types::{Actor, Key, NodeId, Shard};
 
 /// Drops a stale key, if its shard is outdated and is being compared with a peer that is ahead.
 pub(super) fn drop_stale(shard: Shard, key: &Key, peer: NodeId, env: &mut Env) {

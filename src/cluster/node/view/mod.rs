@@ -8,15 +8,15 @@ mod renames;
 pub use renames::Renames;
 
 use super::routes::{Route, Routes};
-use crate::engine::{Engine, FileName, Storage, Ticket};
-use crate::limits::COMPARE_PLACES_MAX;
-use crate::mutant::{Mutant, Planted};
 use crate::register::Majority;
-use crate::ring::{Ages, Changes, Durability, MemberState, Slot, Table};
-use crate::types::{Epoch, KeyspaceId, NodeId, SectorId, Shard};
-use crate::wire::peer::{Address, Place, Refusal};
-use crate::wire::{decode_table, encode_table, table_sum};
 use bytes::Bytes;
+use gtstore_engine::{Engine, FileName, Storage, Ticket};
+use gtstore_protocol::limits::COMPARE_PLACES_MAX;
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::ring::{Ages, Changes, Durability, MemberState, Slot, Table};
+use gtstore_protocol::types::{Epoch, KeyspaceId, NodeId, SectorId, Shard};
+use gtstore_protocol::wire::peer::{Address, Place, Refusal};
+use gtstore_protocol::wire::{decode_table, encode_table, table_sum};
 use std::sync::Arc;
 
 #[derive(Debug)]

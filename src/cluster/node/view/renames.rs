@@ -3,9 +3,10 @@
 //! A client names keyspaces, and its receipts and records are kept under their ids. So a retry whose first attempt is
 //! older than such a change may not find them, and must not be applied. Without them its outcome is unknown.
 
-use crate::limits::{REQUEST_TTL_MS_MAX, STRONG_STAMP_AHEAD_MS};
-use crate::ring::Table;
-use crate::types::{Instant, KeyspaceId, Stamp, WallMs};
+use crate::limits::STRONG_STAMP_AHEAD_MS;
+use gtstore_protocol::limits::REQUEST_TTL_MS_MAX;
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::{Instant, KeyspaceId, Stamp, WallMs};
 use std::collections::BTreeMap;
 
 /// By strong keyspace: when it was new or changed in this node's table.

@@ -16,14 +16,15 @@ use super::call::{Access, Call};
 use super::commands::{Kind, Stored, TOO_MUCH_WORK, View};
 use super::reply::Reply;
 use super::table::Flags;
-use crate::limits::{CARRIED_BYTES_MAX, REDIS_TRIAL_BYTES_MAX, REDIS_WATCH_SLACK_MS, VALUE_BYTES_MAX};
-use crate::mutant::{Mutant, Planted};
-use crate::types::{Stamp, WallMs};
-use crate::wire::client::{Action, Status};
-use crate::wire::codec::{Reader, Writer};
-use crate::wire::field::{Field, List, Max, NoneIsZero, Optional};
-use crate::wire::layout::{enums, structs};
+use crate::limits::REDIS_WATCH_SLACK_MS;
 use bytes::Bytes;
+use gtstore_protocol::limits::{CARRIED_BYTES_MAX, REDIS_TRIAL_BYTES_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::types::{Stamp, WallMs};
+use gtstore_protocol::wire::client::{Action, Status};
+use gtstore_protocol::wire::codec::{Reader, Writer};
+use gtstore_protocol::wire::field::{Field, List, Max, NoneIsZero, Optional};
+use gtstore_protocol::wire::layout::{enums, structs};
 use replies::Collector;
 
 /// The words of one command.

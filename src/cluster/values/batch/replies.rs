@@ -3,12 +3,10 @@
 //! Each is a tag, a number of seven bits a byte, and its bytes or its items. Receipts are written with every change of
 //! their key, so a count or an OK takes two bytes.
 
-use crate::limits::{
-    REDIS_BATCH_BYTES, REDIS_BATCH_REPLY_BYTES_MAX, REDIS_BATCH_STEPS, REDIS_RECEIPT_BYTES,
-    REDIS_RECEIPT_BYTES_MAX, REDIS_TRIAL_BYTES_MAX,
-};
-use crate::redis::reply::Reply;
+use crate::limits::{REDIS_BATCH_REPLY_BYTES_MAX, REDIS_RECEIPT_BYTES, REDIS_RECEIPT_BYTES_MAX};
+use crate::values::reply::Reply;
 use bytes::{Buf, Bytes};
+use gtstore_protocol::limits::{REDIS_BATCH_BYTES, REDIS_BATCH_STEPS, REDIS_TRIAL_BYTES_MAX};
 
 /// In a receipt, in the place of a read's reply.
 const AGAIN: u8 = 0;

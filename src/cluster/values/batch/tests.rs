@@ -1,13 +1,13 @@
 //! Batches on a register: what a retry is told, and what any bytes can do.
 
 use super::*;
-use crate::limits::{REDIS_RECEIPT_BYTES_MAX, STORED_VALUE_BYTES_MAX};
+use crate::limits::REDIS_RECEIPT_BYTES_MAX;
 use crate::register::LeaderClock;
 use crate::register::{ClusterTime, Operation, Ran, Register, Rules};
-use crate::types::{Actor, Incarnation, Instant, NodeId};
-use crate::types::{Ballot, ClientId, OpId};
-use crate::version::{Content, Sibling};
-use crate::wire::client::{Command, Condition};
+use gtstore_protocol::limits::STORED_VALUE_BYTES_MAX;
+use gtstore_protocol::types::{Actor, Ballot, ClientId, Incarnation, Instant, NodeId, OpId};
+use gtstore_protocol::version::{Content, Sibling};
+use gtstore_protocol::wire::client::{Command, Condition};
 use proptest::prelude::*;
 
 const NOON: u64 = 1_800_000_000_000;

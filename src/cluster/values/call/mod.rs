@@ -3,8 +3,9 @@
 use super::commands::{self, View};
 use super::reply::Reply;
 use super::table::{self, Class, Flags, Keys, Spec};
-use crate::limits::{REDIS_CHANGED_BYTES_MAX, REDIS_REPLY_BYTES_MAX};
+use crate::limits::REDIS_CHANGED_BYTES_MAX;
 use bytes::Bytes;
+use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
 
 /// Bytes of a client's words that an error quotes, as in Redis.
 const QUOTED_BYTES_MAX: usize = 128;

@@ -1,12 +1,13 @@
 //! What a comparison with Redis cannot show: the stored format, the bounds, time, chance, and damaged input.
 
 use super::Call;
-use crate::limits::{REDIS_PICKS_MAX, REDIS_SCRIPTS_MAX, VALUE_BYTES_MAX};
-use crate::redis::commands::{Kind, Scripts, Stored, View, glob};
-use crate::redis::reply::{Reply, double_text};
-use crate::redis::table::{self, Class, Flags};
+use crate::limits::{REDIS_PICKS_MAX, REDIS_SCRIPTS_MAX};
+use crate::values::commands::{Kind, Scripts, Stored, View, glob};
+use crate::values::reply::{Reply, double_text};
+use crate::values::table::{self, Class, Flags};
 use bytes::Bytes;
 use gtstore_engine::testing::Rng;
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 
 const NOW_MS: u64 = 1_000_000;

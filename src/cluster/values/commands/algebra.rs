@@ -6,7 +6,7 @@ use super::sorted;
 use super::view::{Kind, View};
 use super::words::{Outcome, is, name, one_of};
 use super::work::SORTED_ENTRY;
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 

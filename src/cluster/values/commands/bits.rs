@@ -3,7 +3,7 @@
 use super::numbers::integer;
 use super::view::{Item, View};
 use super::words::{Outcome, Span, one_of};
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 use std::ops::Range;
 

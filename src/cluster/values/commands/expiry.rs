@@ -3,7 +3,7 @@
 use super::numbers::integer;
 use super::view::View;
 use super::words::{Outcome, is, name};
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 /// What a number that gives a key's end counts.

@@ -1,7 +1,7 @@
 //! The patterns of KEYS and MATCH: `*`, `?`, `[a-c]`, `[^a]`, and `\` before a letter that stands for itself.
 
 use crate::limits::REDIS_PATTERN_BYTES_MAX;
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 
 /// Passes a client's pattern if it may be given to [`matches`](fn@matches).
 ///

@@ -5,7 +5,7 @@ use super::numbers::{NOT_A_FLOAT, add_floats, add_integers, float, integer};
 use super::view::{Kind, View};
 use super::words::{Outcome, wrong_arity};
 use super::{picks, scan};
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,7 +3,7 @@
 use super::numbers::integer;
 use super::view::{Item, Kind, View};
 use super::words::{NO_SUCH_KEY, Outcome, is};
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 pub(in crate::values) fn del(view: &mut View, args: &[Bytes]) -> Outcome {

@@ -4,7 +4,7 @@ use super::entries::{Entries, cost};
 use super::numbers::{at_least, integer, pop_count, signed_count};
 use super::view::{Kind, View};
 use super::words::{NO_SUCH_KEY, Outcome, Span, is, multi_pop, one_of, timeout_ms, wrong_arity};
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,6 +1,6 @@
 //! Numbers as Redis reads them from arguments and values, and the sums of INCRBY and INCRBYFLOAT.
 
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 pub(super) const NOT_A_FLOAT: Reply = Reply::fixed_error("ERR value is not a valid float");

@@ -5,7 +5,7 @@ use super::numbers::signed_count;
 use super::view::{Kind, View};
 use super::words::{Outcome, is};
 use crate::limits::REDIS_PICKS_MAX;
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 

@@ -5,7 +5,7 @@ use super::numbers::{integer, nearest_float};
 use super::sorted::{End, listing, score};
 use super::view::{Kind, View};
 use super::words::{Outcome, Span, is};
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 use std::ops::Range;
 

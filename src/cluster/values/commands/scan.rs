@@ -7,7 +7,7 @@ use super::glob;
 use super::numbers::integer;
 use super::view::{Kind, View};
 use super::words::{Outcome, is};
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 /// The arguments of a scan.

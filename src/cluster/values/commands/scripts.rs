@@ -6,7 +6,7 @@ use super::view::View;
 use super::words::{Outcome, is};
 use super::{expiry, strings};
 use crate::limits::{REDIS_SCRIPT_BYTES_MAX, REDIS_SCRIPTS_MAX};
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 use sha1_smol::Sha1;
 use std::collections::BTreeMap;

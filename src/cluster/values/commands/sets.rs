@@ -4,7 +4,7 @@ use super::numbers::pop_count;
 use super::view::{Kind, View};
 use super::words::Outcome;
 use super::{picks, scan};
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 

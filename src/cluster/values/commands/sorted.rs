@@ -7,7 +7,7 @@ use super::numbers::{NOT_A_FLOAT, float, pop_count};
 use super::view::{Kind, View};
 use super::words::{Outcome, is, multi_pop, timeout_ms, wrong_arity};
 use super::{picks, scan};
-use crate::redis::reply::{Reply, double_text};
+use crate::values::reply::{Reply, double_text};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,7 +4,7 @@ use super::expiry::Unit;
 use super::numbers::{add_floats, add_integers, at_least, integer};
 use super::view::{Item, View};
 use super::words::{Outcome, Span, is, one_of, wrong_arity};
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
 

@@ -4,7 +4,7 @@
 
 use super::entries::{self, Entries};
 use super::work::{self, Work};
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
 use std::cell::OnceCell;

@@ -1,7 +1,7 @@
 //! Arguments and errors that commands of several kinds have in common.
 
 use super::numbers::{at_least, float, integer};
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 use std::ops::Range;
 

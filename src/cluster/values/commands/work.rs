@@ -3,7 +3,7 @@
 //! It is counted in steps of about a nanosecond and never measured, so that every node finds the same.
 
 use crate::limits::REDIS_STEPS_MAX;
-use crate::redis::reply::Reply;
+use crate::values::reply::Reply;
 use std::cell::Cell;
 
 /// Steps to compare one entry with an argument. One byte takes one step.

@@ -5,9 +5,9 @@
 //! only after all earlier writes are durable. An append that does not fit is rolled back.
 
 use super::record::{SEGMENT_HEADER_BYTES, segment_header};
-use crate::engine::storage::replace;
-use crate::engine::{DiskRequest, FileName, Storage, Ticket};
-use crate::mutant::{Mutant, Planted};
+use crate::storage::replace;
+use crate::{DiskRequest, FileName, Storage, Ticket};
+use gtstore_protocol::mutant::{Mutant, Planted};
 use std::io;
 
 /// Carries out disk requests: the one piece of code between the engine's requests and a disk, run

@@ -1,7 +1,7 @@
 //! Tests of the writer on a simulated disk: full disks, and the order of syncs.
 
 use super::*;
-use crate::engine::log::testing::{Log, recovered};
+use crate::log::testing::{Log, recovered};
 use crate::testing::{DiskCall, Rng};
 
 fn lose_power(log: &Log, seed: u64) -> Vec<u64> {

@@ -1,7 +1,7 @@
 //! Why a TLS session has failed, in words that say what to do.
 
-use crate::shell::tls::fault;
-use crate::wire::hello::{DENIED, NO_TLS};
+use crate::tls::fault;
+use gtstore_protocol::wire::hello::{DENIED, NO_TLS};
 use rustls::{AlertDescription, Error};
 use std::fmt;
 

@@ -12,7 +12,7 @@ mod session;
 pub(super) use failure::Failure;
 pub(super) use session::Reading;
 
-use crate::shell::tls::Tls;
+use crate::tls::Tls;
 use mio::net::TcpStream;
 use rustls::ClientConnection;
 use rustls::pki_types::CertificateDer;

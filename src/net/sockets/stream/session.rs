@@ -5,7 +5,7 @@
 //! and the half-close after the last reply hold as they are.
 
 use super::failure::Failure;
-use crate::limits::tls::STRANGER_BYTES_MAX;
+use crate::limits::STRANGER_BYTES_MAX;
 use mio::net::TcpStream;
 use rustls::Connection;
 use rustls::pki_types::CertificateDer;

@@ -7,15 +7,14 @@ mod tls;
 mod trust;
 
 use super::*;
-use crate::http::{Fault, Response};
-use crate::limits::{
-    CONNECTIONS_MAX, HTTP_BYTES_MAX, NODE_CONNECTIONS_MAX, OPEN_SEGMENTS_MAX, REPLY_BYTES_HIGH,
-};
-use crate::types::{ClientId, ClusterId, Incarnation, NodeId};
-use crate::wire::codec::{DecodeError, Writer};
-use crate::wire::frame::{Decoder, Frame, write_frame};
-use crate::wire::hello::{Hello, Opening, RefusalCause, Refused, Role, Server, Welcome};
+use crate::limits::NODE_CONNECTIONS_MAX;
 use bytes::Bytes;
+use gtstore_protocol::http::{Fault, Response};
+use gtstore_protocol::limits::{CONNECTIONS_MAX, HTTP_BYTES_MAX, OPEN_SEGMENTS_MAX, REPLY_BYTES_HIGH};
+use gtstore_protocol::types::{ClientId, ClusterId, Incarnation, NodeId};
+use gtstore_protocol::wire::codec::{DecodeError, Writer};
+use gtstore_protocol::wire::frame::{Decoder, Frame, write_frame};
+use gtstore_protocol::wire::hello::{Hello, Opening, RefusalCause, Refused, Role, Server, Welcome};
 use std::io::{Read, Write};
 use std::net::TcpStream as Plain;
 
@@ -239,7 +238,7 @@ fn a_connection_gives_out_no_more_than_its_share_each_turn_and_forgets_nothing()
     assert!(turns >= 2000 / REQUESTS_PER_TURN);
 }
 
-const REQUESTS_PER_TURN: usize = crate::limits::CLIENT_REQUESTS_PER_TURN;
+const REQUESTS_PER_TURN: usize = gtstore_protocol::limits::CLIENT_REQUESTS_PER_TURN;
 
 #[test]
 fn clients_share_a_turn_and_none_waits_for_more_than_a_turn_of_each_other() {

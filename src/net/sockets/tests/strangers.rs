@@ -2,10 +2,10 @@
 
 use super::tls::{LOOPBACK, speak};
 use super::*;
-use crate::limits::tls::{HTTP_STRANGER_BYTES_MAX, HTTP_STRANGER_SHARE, STRANGER_BYTES_MAX};
-use crate::shell::net::lobby::Quota;
-use crate::shell::tls::Credentials;
-use crate::shell::tls::testing::Authority;
+use crate::limits::{HTTP_STRANGER_BYTES_MAX, HTTP_STRANGER_SHARE, STRANGER_BYTES_MAX};
+use crate::sockets::lobby::Quota;
+use crate::tls::Credentials;
+use crate::tls::testing::Authority;
 
 const GET: &[u8] = b"GET / HTTP/1.1\r\n\r\n";
 

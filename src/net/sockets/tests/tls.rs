@@ -1,12 +1,12 @@
 //! Encrypted connections, and the door at which they wait.
 
 use super::*;
-use crate::certificate::MEMBER_NAME;
-use crate::limits::tls::STRANGER_BYTES_MAX;
-use crate::secret::Secret;
-use crate::shell::tls::Credentials;
-use crate::shell::tls::testing::{Authority, subject};
-use crate::wire::hello::{DENIED, Login};
+use crate::limits::STRANGER_BYTES_MAX;
+use crate::tls::Credentials;
+use crate::tls::testing::{Authority, subject};
+use gtstore_protocol::certificate::MEMBER_NAME;
+use gtstore_protocol::secret::Secret;
+use gtstore_protocol::wire::hello::{DENIED, Login};
 use rustls::{ClientConnection, StreamOwned};
 
 pub(super) const LOOPBACK: &str = "127.0.0.1:0";

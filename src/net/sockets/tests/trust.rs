@@ -1,11 +1,11 @@
 //! Connections whose certificate stops being good while they are open.
 
 use super::*;
-use crate::certificate::MEMBER_NAME;
-use crate::shell::clock;
-use crate::shell::tls::testing::{Authority, subject};
-use crate::shell::tls::{CA_FILE, Tls};
-use crate::types::WallMs;
+use crate::clock;
+use crate::tls::testing::{Authority, subject};
+use crate::tls::{CA_FILE, Tls};
+use gtstore_protocol::certificate::MEMBER_NAME;
+use gtstore_protocol::types::WallMs;
 use tempfile::TempDir;
 
 /// A server that `own` has signed, and that also trusts `other`.

@@ -3,9 +3,7 @@
 //! Its clients read `message` and `error`. The other fields are GTStore's own.
 
 use super::member_at;
-use crate::client::{Call, Context, Entry, Error, ErrorKind, Reason, Target, Version};
 use crate::gateway::ask::{ask_status, ask_table};
-use crate::gateway::http::{Method, Request, Response};
 use crate::gateway::keys::{entry, json, written};
 use crate::gateway::params::{Params, Terms};
 use crate::gateway::problem::{failed, problem, wrong};
@@ -13,9 +11,12 @@ use crate::gateway::{Answered, Gateway, Next, body, upload};
 use crate::report::json::object;
 use crate::report::quorum::is_served;
 use crate::report::survey::{self, REPLY_TIMEOUT_MS};
-use crate::text::{context_hex, json_bytes};
-use crate::types::{Actor, NodeId};
-use crate::wire::client::ClusterStatus;
+use gtstore_protocol::client::{Call, Entry, Error, ErrorKind, Target};
+use gtstore_protocol::http::{Method, Request, Response};
+use gtstore_protocol::text::{context_hex, json_bytes};
+use gtstore_protocol::types::{Actor, NodeId};
+use gtstore_protocol::version::Context;
+use gtstore_protocol::wire::client::{ClusterStatus, Reason, Version};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 

@@ -12,7 +12,7 @@ pub(super) mod dynamo;
 pub(super) mod two_phase;
 
 use crate::report::survey::presence;
-use crate::wire::client::{ClusterStatus, NodeStatus};
+use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
 
 /// How a process answers the clients of the earlier stores.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

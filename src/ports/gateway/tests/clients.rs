@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::limits::HTTP_STREAMS_MAX;
-use crate::wire::codec::Writer;
+use gtstore_protocol::wire::codec::Writer;
 
 fn text(response: &Response) -> String {
     let mut out = Writer::default();

@@ -1,7 +1,7 @@
 //! The routes of erasures. `tests/system/erasure.rs` follows one to its receipt.
 
 use super::*;
-use crate::limits::erasure::HTTP_ERASURES_MAX;
+use crate::limits::HTTP_ERASURES_MAX;
 
 const BEGIN: &str = "/v1/erasures";
 const REPORT: &str = "/v1/erasures/{id}";

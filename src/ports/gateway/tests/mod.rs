@@ -6,21 +6,22 @@ mod keyspaces;
 mod late;
 mod transactions;
 
-use super::http::{Decoder, Part, Response};
 use super::*;
-use crate::limits::{FIGURE_STEP_MS, HTTP_VALUE_BYTES_MAX};
-use crate::ring::{Keyspace, KeyspaceSettings, Member, MemberState, Sector, Slot, Table};
-use crate::types::{
+use crate::limits::HTTP_VALUE_BYTES_MAX;
+use gtstore_protocol::http::{Decoder, Part, Response};
+use gtstore_protocol::limits::FIGURE_STEP_MS;
+use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Member, MemberState, Sector, Slot, Table};
+use gtstore_protocol::types::{
     Actor, ClusterId, DiskUuid, Dot, Epoch, Health, Incarnation, Key, KeyspaceId, NodeId, SectorId, Stamp,
     WallMs,
 };
-use crate::version::Context;
-use crate::wire::client::{
+use gtstore_protocol::version::Context;
+use gtstore_protocol::wire::client::{
     ClientRequest, ClusterStatus, DataReply, DataRequest, DataResult, DumpEntry, Effect, Figures, NodeStatus,
     Provenance, Reason, Status, Version,
 };
-use crate::wire::hello::Server;
-use crate::wire::{SelfReport, Vitals, encode_table};
+use gtstore_protocol::wire::hello::Server;
+use gtstore_protocol::wire::{SelfReport, Vitals, encode_table};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -163,8 +164,8 @@ impl Node {
     fn answer(self, request: &ClientRequest) -> ClientReply {
         match request {
             ClientRequest::CreateKeyspace { .. } => ClientReply::KeyspaceCreated(KeyspaceId(1)),
-            _ if let crate::wire::client::Request::EditKeyspace(id, _) =
-                crate::wire::client::Request::at_manager(request) =>
+            _ if let gtstore_protocol::wire::client::Request::EditKeyspace(id, _) =
+                gtstore_protocol::wire::client::Request::at_manager(request) =>
             {
                 ClientReply::KeyspaceCreated(id)
             }

@@ -1,8 +1,8 @@
 //! The routes of transactions, with a mock node that gives every kind of reply.
 
 use super::*;
-use crate::version::Content;
-use crate::wire::client::{
+use gtstore_protocol::version::Content;
+use gtstore_protocol::wire::client::{
     InDoubt, OpResult, Results, Transaction, TransactionCall, TransactionId, TransactionReply, Write,
 };
 use serde_json::json;

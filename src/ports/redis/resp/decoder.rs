@@ -4,8 +4,9 @@
 //! that have arrived, never for a length that is announced. The arguments of an array share the receive buffer.
 
 use super::inline;
-use crate::limits::{FRAME_BYTES_FREE, REDIS_ARGUMENTS_MAX, REDIS_INLINE_BYTES_MAX, REDIS_REQUEST_BYTES_MAX};
+use crate::limits::{REDIS_ARGUMENTS_MAX, REDIS_INLINE_BYTES_MAX, REDIS_REQUEST_BYTES_MAX};
 use bytes::{Buf, Bytes, BytesMut};
+use gtstore_protocol::limits::FRAME_BYTES_FREE;
 use std::fmt;
 use std::ops::Range;
 

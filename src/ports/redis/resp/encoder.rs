@@ -1,7 +1,7 @@
 //! Writes replies in RESP2 or RESP3.
 
-use crate::redis::reply::{Reply, double_text};
-use crate::wire::codec::Writer;
+use gtstore_cluster::values::reply::{Reply, double_text};
+use gtstore_protocol::wire::codec::Writer;
 
 /// The version of the protocol that a connection has chosen with HELLO.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -12,11 +12,12 @@ use super::errors::{CONTENDED, UNEXPECTED, refusal};
 use super::io::Database;
 use super::task::{Answers, Next, Scene, Task};
 use super::work::{Name, Work};
-use crate::limits::{REDIS_COMBINED_BYTES_MAX, REDIS_PAUSE_MS, REDIS_RETRY_MS, REDIS_TRANSACTION_KEYS_MAX};
-use crate::redis::batch::{Change, Head, Mark, Reprieve};
-use crate::redis::commands::{View, reply_too_large};
-use crate::redis::reply::Reply;
-use crate::wire::client::Rejection;
+use crate::limits::{REDIS_COMBINED_BYTES_MAX, REDIS_PAUSE_MS};
+use gtstore_cluster::values::batch::{Change, Head, Mark, Reprieve};
+use gtstore_cluster::values::commands::{View, reply_too_large};
+use gtstore_cluster::values::reply::Reply;
+use gtstore_protocol::limits::{REDIS_RETRY_MS, REDIS_TRANSACTION_KEYS_MAX};
+use gtstore_protocol::wire::client::Rejection;
 use std::collections::BTreeMap;
 
 #[derive(Debug)]

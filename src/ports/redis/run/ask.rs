@@ -1,17 +1,17 @@
 //! One request to the local node, before it has an id, and its answer.
 
 use super::io::Database;
-use crate::limits::{KEY_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX, VALUE_BYTES_MAX};
-use crate::redis::batch::Seen;
-use crate::types::Key;
-use crate::version::{Content, Context};
-use crate::wire::client::{
+use bytes::Bytes;
+use gtstore_cluster::values::batch::Seen;
+use gtstore_protocol::limits::{KEY_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::types::Key;
+use gtstore_protocol::version::{Content, Context};
+use gtstore_protocol::wire::client::{
     Action, Command, Condition, DataResult, KeyResult, Op, Rejection, Status, Transaction, TransactionCall,
     TransactionReply,
 };
-use crate::wire::local::KeyPage;
-use crate::wire::peer::Position;
-use bytes::Bytes;
+use gtstore_protocol::wire::local::KeyPage;
+use gtstore_protocol::wire::peer::Position;
 
 /// Stands for Redis' empty key, which the store does not have. It is not text in UTF-8.
 const EMPTY_KEY: &[u8] = b"\xff\xfe\0empty";

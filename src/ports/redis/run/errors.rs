@@ -3,9 +3,9 @@
 //! Clients act on an error's first word. They repeat a command after `TRYAGAIN` or `CLUSTERDOWN`, so those words are
 //! only for commands that have certainly had no effect.
 
-use crate::limits::{REDIS_TRANSACTION_KEYS_MAX, VALUE_BYTES_MAX};
-use crate::redis::reply::Reply;
-use crate::wire::client::Rejection;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_protocol::limits::{REDIS_TRANSACTION_KEYS_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::wire::client::Rejection;
 
 /// For a write that a retry has found applied, while its reply was too long to be kept.
 pub(super) const REPLY_LOST: Reply = Reply::fixed_error(
@@ -89,7 +89,8 @@ mod tests {
 
     #[test]
     fn an_error_that_leaves_the_outcome_open_has_the_code_for_that() {
-        let unreadable = crate::redis::batch::decode_replies(b"\xf0"[..].into()).next().flatten().unwrap();
+        let unreadable =
+            gtstore_cluster::values::batch::decode_replies(b"\xf0"[..].into()).next().flatten().unwrap();
         let partly = partly_done(Rejection::NoQuorum);
         for reply in [REPLY_LOST, UNEXPECTED, refusal(Rejection::Unconfirmed), partly, unreadable] {
             assert!(reply.is_unknown_outcome(), "{reply:?}");

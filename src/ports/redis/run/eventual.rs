@@ -7,14 +7,14 @@ use super::ask::{Answer, Ask, What};
 use super::errors::{needs_strong, partly_done, refusal};
 use super::io::Database;
 use super::task::{Answers, Next, Scene, Task};
-use crate::redis::call::{Access, Call};
-use crate::redis::commands::{Kind, Stored};
-use crate::redis::reply::Reply;
-use crate::redis::table::Flags;
-use crate::ring::Conflict;
-use crate::types::Key;
-use crate::version::Content;
-use crate::wire::client::DataResult;
+use gtstore_cluster::values::call::{Access, Call};
+use gtstore_cluster::values::commands::{Kind, Stored};
+use gtstore_cluster::values::reply::Reply;
+use gtstore_cluster::values::table::Flags;
+use gtstore_protocol::ring::Conflict;
+use gtstore_protocol::types::Key;
+use gtstore_protocol::version::Content;
+use gtstore_protocol::wire::client::DataResult;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug)]

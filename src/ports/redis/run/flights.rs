@@ -9,14 +9,15 @@
 
 use super::ask::{Ask, What};
 use super::io::{Database, Local, Options};
-use crate::clock::HybridClock;
-use crate::limits::{REDIS_PAUSE_MS, REDIS_RETRY_MS};
-use crate::ring::Table;
-use crate::types::{ClientId, Instant, KeyspaceId, OpId, RequestId, Stamp};
-use crate::version::Content;
-use crate::wire::client::{DataRequest, Rejection, Retry, Terms, Write};
-use crate::wire::local::LocalRequest;
-use crate::wire::peer::Scan;
+use crate::limits::REDIS_PAUSE_MS;
+use gtstore_protocol::clock::HybridClock;
+use gtstore_protocol::limits::REDIS_RETRY_MS;
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::{ClientId, Instant, KeyspaceId, OpId, RequestId, Stamp};
+use gtstore_protocol::version::Content;
+use gtstore_protocol::wire::client::{DataRequest, Rejection, Retry, Terms, Write};
+use gtstore_protocol::wire::local::LocalRequest;
+use gtstore_protocol::wire::peer::Scan;
 use slab::Slab;
 use std::collections::{BTreeSet, VecDeque};
 

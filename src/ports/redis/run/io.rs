@@ -1,11 +1,11 @@
 //! What sessions ask of the [`Runner`](super::Runner), and what it gives back.
 
-use crate::redis::batch::Mark;
-use crate::redis::call::Call;
-use crate::redis::reply::Reply;
-use crate::ring::{Durability, Table};
-use crate::types::{ClientId, ConnId, Now, WallMs};
 use bytes::Bytes;
+use gtstore_cluster::values::batch::Mark;
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_protocol::ring::{Durability, Table};
+use gtstore_protocol::types::{ClientId, ConnId, Now, WallMs};
 use std::sync::Arc;
 
 /// The numbered databases, as in Redis.

@@ -6,15 +6,16 @@
 use super::ask::{Ask, What, stored_name};
 use super::errors::{REPLY_LOST, UNEXPECTED, refusal};
 use super::io::{Database, Done, Ticket};
-use crate::limits::{REDIS_BATCH_BYTES, REDIS_BATCH_CALLS_MAX};
-use crate::lookup::Unordered;
-use crate::redis::batch::{Head, call_bytes, decode_replies, needs_room};
-use crate::redis::call::{Access, Call};
-use crate::redis::reply::Reply;
-use crate::redis::table::Flags;
-use crate::types::Key;
-use crate::version::Content;
-use crate::wire::client::{DataResult, KeyResult, Rejection};
+use crate::limits::REDIS_BATCH_CALLS_MAX;
+use gtstore_cluster::values::batch::{Head, call_bytes, decode_replies, needs_room};
+use gtstore_cluster::values::call::{Access, Call};
+use gtstore_cluster::values::reply::Reply;
+use gtstore_cluster::values::table::Flags;
+use gtstore_engine::lookup::Unordered;
+use gtstore_protocol::limits::REDIS_BATCH_BYTES;
+use gtstore_protocol::types::Key;
+use gtstore_protocol::version::Content;
+use gtstore_protocol::wire::client::{DataResult, KeyResult, Rejection};
 use slab::Slab;
 use smallvec::SmallVec;
 

@@ -38,16 +38,17 @@ mod work;
 
 pub use io::{DATABASES, Database, Done, Job, Local, Options, Ticket, Watched};
 
-use super::call::Call;
-use super::reply::Reply;
-use super::table::{Class, Database as Whole};
-use crate::limits::{REDIS_FAN_OUT_MAX, REDIS_FETCHES_MAX, REDIS_REPLY_BYTES_MAX};
-use crate::types::{Instant, RequestId};
-use crate::wire::client::{DataReply, DataResult, Rejection};
-use crate::wire::local::{KeyPage, LocalRequest};
+use crate::limits::{REDIS_FAN_OUT_MAX, REDIS_FETCHES_MAX};
 use ask::{Answer, Ask};
 use eventual::Eventual;
 use flights::{Flights, Owner};
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_cluster::values::table::{Class, Database as Whole};
+use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
+use gtstore_protocol::types::{Instant, RequestId};
+use gtstore_protocol::wire::client::{DataReply, DataResult, Rejection};
+use gtstore_protocol::wire::local::{KeyPage, LocalRequest};
 use lanes::{Lanes, Turn, Waiter};
 use listing::Listing;
 use multi::Multi;

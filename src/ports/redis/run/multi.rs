@@ -12,14 +12,14 @@ use super::errors::{CONTENDED, REPLY_LOST, needs_strong, partly_done, refusal};
 use super::eventual::Eventual;
 use super::task::{Answers, Next, Scene, Task};
 use super::work::{Form, Name, Work, only_key};
-use crate::limits::{REDIS_RETRY_MS, REDIS_TRIAL_BYTES_MAX, VALUE_BYTES_MAX};
-use crate::redis::batch::{Head, Mark, decode_replies};
-use crate::redis::call::Call;
-use crate::redis::reply::Reply;
-use crate::redis::table::{Flags, Keys};
-use crate::types::Key;
-use crate::wire::client::Rejection;
 use bytes::Bytes;
+use gtstore_cluster::values::batch::{Head, Mark, decode_replies};
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_cluster::values::table::{Flags, Keys};
+use gtstore_protocol::limits::{REDIS_RETRY_MS, REDIS_TRIAL_BYTES_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::types::Key;
+use gtstore_protocol::wire::client::Rejection;
 use std::collections::BTreeMap;
 
 #[derive(Debug)]

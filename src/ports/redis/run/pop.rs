@@ -9,12 +9,12 @@ use super::errors::{REPLY_LOST, UNEXPECTED, needs_strong, refusal};
 use super::io::Database;
 use super::task::{Answers, Next, Scene, Task};
 use super::work::only_key;
-use crate::redis::batch::{Head, decode_replies};
-use crate::redis::call::Call;
-use crate::redis::commands::reply_too_large;
-use crate::redis::reply::Reply;
-use crate::redis::table::{Flags, Keys};
-use crate::types::Key;
+use gtstore_cluster::values::batch::{Head, decode_replies};
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::commands::reply_too_large;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_cluster::values::table::{Flags, Keys};
+use gtstore_protocol::types::Key;
 use std::collections::BTreeSet;
 
 #[derive(Debug)]

@@ -13,12 +13,12 @@ use super::errors::{CONTENDED, UNEXPECTED, needs_strong, refusal};
 use super::io::Database;
 use super::task::{Answers, Next, Scene, Task};
 use super::work::Work;
-use crate::limits::REDIS_RETRY_MS;
-use crate::redis::batch::{Head, decode_replies};
-use crate::redis::call::Call;
-use crate::redis::reply::Reply;
-use crate::redis::table::Flags;
 use bytes::Bytes;
+use gtstore_cluster::values::batch::{Head, decode_replies};
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_cluster::values::table::Flags;
+use gtstore_protocol::limits::REDIS_RETRY_MS;
 
 #[derive(Debug)]
 pub(super) struct Shift {

@@ -3,13 +3,13 @@
 
 use super::ask::{Answer, Ask};
 use super::io::{Database, Local, Watched};
-use crate::limits::VALUE_BYTES_MAX;
-use crate::redis::call::Call;
-use crate::redis::commands::View;
-use crate::redis::reply::Reply;
-use crate::ring::KeyspaceSettings;
-use crate::types::{Key, WallMs};
-use crate::wire::client::Rejection;
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::commands::View;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::ring::KeyspaceSettings;
+use gtstore_protocol::types::{Key, WallMs};
+use gtstore_protocol::wire::client::Rejection;
 
 /// The answers in the order of their requests, or why one has none. Any of the requests may have been applied.
 pub(super) type Answers = Result<Vec<Answer>, Rejection>;

@@ -4,11 +4,11 @@ use super::ask::Ask;
 use super::errors::{UNEXPECTED, needs_strong, refusal};
 use super::io::{Database, Watched};
 use super::task::{Answers, Next, Scene, Task};
-use crate::redis::batch::Head;
-use crate::redis::call::Call;
-use crate::redis::commands::integer;
-use crate::redis::reply::Reply;
-use crate::types::Key;
+use gtstore_cluster::values::batch::Head;
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::commands::integer;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_protocol::types::Key;
 
 /// WATCH.
 #[derive(Debug)]

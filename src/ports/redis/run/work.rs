@@ -4,13 +4,14 @@ use super::ask::{Ask, What};
 use super::errors::{NO_TIME, refusal};
 use super::io::{Database, Watched};
 use super::task::{Next, Scene};
-use crate::limits::{REDIS_PAUSE_MS, REDIS_REPLY_BYTES_MAX, REDIS_RETRY_MS};
-use crate::redis::batch::Mark;
-use crate::redis::call::{Access, Call};
-use crate::redis::commands::reply_too_large;
-use crate::redis::reply::Reply;
-use crate::types::Key;
-use crate::wire::client::Rejection;
+use crate::limits::REDIS_PAUSE_MS;
+use gtstore_cluster::values::batch::Mark;
+use gtstore_cluster::values::call::{Access, Call};
+use gtstore_cluster::values::commands::reply_too_large;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_protocol::limits::{REDIS_REPLY_BYTES_MAX, REDIS_RETRY_MS};
+use gtstore_protocol::types::Key;
+use gtstore_protocol::wire::client::Rejection;
 use std::collections::BTreeMap;
 
 /// A key in its database.

@@ -6,14 +6,14 @@
 //! A session without a caller is of a server without `--tls`, and nothing here concerns it.
 
 use super::state::{Attempt, Context, Session};
-use crate::access::{Caller, Keys, Need, Refusal};
-use crate::redis::call::{Access, Call};
-use crate::redis::commands::scan::Scan;
-use crate::redis::reply::Reply;
 use crate::redis::run::{DATABASES, Database};
-use crate::redis::table::{Class, Database as Whole, Right};
-use crate::wire::hello::Login;
 use bytes::Bytes;
+use gtstore_cluster::access::{Caller, Keys, Need, Refusal};
+use gtstore_cluster::values::call::{Access, Call};
+use gtstore_cluster::values::commands::scan::Scan;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_cluster::values::table::{Class, Database as Whole, Right};
+use gtstore_protocol::wire::hello::Login;
 use smallvec::{SmallVec, smallvec};
 
 /// Passes the needs of a command to `decide`.

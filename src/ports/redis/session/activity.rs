@@ -1,14 +1,14 @@
 //! What the sessions do, for people and monitors: counters, the slow log, and MONITOR's lines.
 
 use super::pipeline::Reach;
-use crate::histogram::Histogram;
-use crate::redis::call::Call;
-use crate::redis::reply::Reply;
 use crate::redis::run::{DATABASES, Database};
-use crate::redis::table::Flags;
-use crate::types::{ConnId, Instant, Now, WallMs};
 use bytes::Bytes;
 use core::net::SocketAddr;
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_cluster::values::table::Flags;
+use gtstore_protocol::histogram::Histogram;
+use gtstore_protocol::types::{ConnId, Instant, Now, WallMs};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write as _;
 

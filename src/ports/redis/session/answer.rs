@@ -5,11 +5,12 @@ use super::backlog::Request;
 use super::commands;
 use super::pipeline::Flight;
 use super::state::{Context, Pop, Then};
-use crate::limits::{REDIS_POP_PAUSE_MS, REDIS_REPLY_BYTES_MAX};
-use crate::redis::call::Call;
-use crate::redis::commands::reply_too_large;
-use crate::redis::reply::Reply;
+use crate::limits::REDIS_POP_PAUSE_MS;
 use crate::redis::resp::encode;
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::commands::reply_too_large;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
 
 /// Handles the reply to the oldest job.
 pub(super) fn land(cx: &mut Context<'_>, flight: Flight<Then>, reply: Reply) {

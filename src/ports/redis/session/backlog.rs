@@ -4,11 +4,11 @@
 //! consecutive ones are *bundled* into one transaction, in which no order can be seen.
 
 use crate::limits::{REDIS_BUNDLE_BYTES_MAX, REDIS_BUNDLE_CALLS_MIN};
-use crate::redis::call::Call;
-use crate::redis::reply::Reply;
 use crate::redis::resp::Fault;
-use crate::redis::table::{Class, Flags};
 use bytes::Bytes;
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_cluster::values::table::{Class, Flags};
 use std::collections::VecDeque;
 
 /// What a client has sent.

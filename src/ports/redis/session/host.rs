@@ -1,8 +1,8 @@
 //! What sessions are told about their node, and what they can ask of it.
 
-use crate::ring::{Durability, Table};
-use crate::types::{Key, KeyspaceId, NodeId, Shard};
 use core::net::SocketAddr;
+use gtstore_protocol::ring::{Durability, Table};
+use gtstore_protocol::types::{Key, KeyspaceId, NodeId, Shard};
 
 /// The sessions' configuration.
 #[derive(Clone, Debug)]

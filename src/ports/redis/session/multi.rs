@@ -1,11 +1,12 @@
 //! The commands between MULTI and EXEC.
 
-use crate::limits::{REDIS_REQUEST_BYTES_MAX, REQUESTS_PER_CONNECTION_PER_TURN};
-use crate::redis::call::Call;
-use crate::redis::reply::Reply;
+use crate::limits::REDIS_REQUEST_BYTES_MAX;
 use crate::redis::run::Database;
-use crate::redis::table::{Class, Database as Whole, Flags};
 use bytes::Bytes;
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_cluster::values::table::{Class, Database as Whole, Flags};
+use gtstore_protocol::limits::REQUESTS_PER_CONNECTION_PER_TURN;
 
 /// An open MULTI.
 #[derive(Debug)]

@@ -4,13 +4,14 @@
 //! [`Order::Slot`] so may commands whose keys share no hash slot. Any other job runs alone.
 
 use super::host::Order;
-use crate::limits::{REDIS_OVERLAPPING_KEYS_MAX, REDIS_WINDOW_KEYS, REPLY_BYTES_HIGH};
-use crate::redis::call::Call;
-use crate::redis::reply::Reply;
-use crate::redis::table::Class;
-use crate::ring::hash_slot;
-use crate::types::Instant;
+use crate::limits::{REDIS_OVERLAPPING_KEYS_MAX, REDIS_WINDOW_KEYS};
 use bytes::Bytes;
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_cluster::values::table::Class;
+use gtstore_protocol::limits::REPLY_BYTES_HIGH;
+use gtstore_protocol::ring::hash_slot;
+use gtstore_protocol::types::Instant;
 use std::collections::VecDeque;
 
 /// What a job may read or change.

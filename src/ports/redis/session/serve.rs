@@ -11,18 +11,16 @@ use super::host::Order;
 use super::multi::{Multi, Queue};
 use super::pipeline::{Flight, Reach};
 use super::state::{Context, Pop, Replies, Session, Stage, Then};
-use crate::access::Role;
-use crate::limits::{
-    FRAME_TIMEOUT, REDIS_BUNDLED_KEYS_MAX, REDIS_KEYS_IN_FLIGHT_MAX, REDIS_REQUEST_BYTES_MAX,
-    REDIS_TRANSACTION_KEYS_MAX,
-};
-use crate::redis::call::Call;
-use crate::redis::reply::Reply;
+use crate::limits::{REDIS_BUNDLED_KEYS_MAX, REDIS_KEYS_IN_FLIGHT_MAX, REDIS_REQUEST_BYTES_MAX};
 use crate::redis::resp::Fault;
 use crate::redis::run::{Database, Job, Ticket};
-use crate::redis::table::{Flags, Own, Right};
-use crate::types::Instant;
 use bytes::Bytes;
+use gtstore_cluster::access::Role;
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_cluster::values::table::{Flags, Own, Right};
+use gtstore_protocol::limits::{FRAME_TIMEOUT, REDIS_TRANSACTION_KEYS_MAX};
+use gtstore_protocol::types::Instant;
 
 /// A request that cannot start yet, and when to try again. Without a time, an event will wake its session.
 type Held = (Request, Option<Instant>);

@@ -5,19 +5,17 @@ use super::backlog::{Backlog, weight};
 use super::host::{Host, Options};
 use super::multi::Multi;
 use super::pipeline::Pipeline;
-use crate::access::{Caller, Keys, Need, Refusal};
-use crate::limits::{
-    FRAME_BYTES_FREE, READ_BYTES_PER_TURN, REDIS_CORK_MS, REDIS_READ_AHEAD_BYTES_MAX,
-    REQUESTS_PER_CONNECTION_PER_TURN,
-};
-use crate::redis::call::Call;
-use crate::redis::commands::Scripts;
+use crate::limits::{REDIS_CORK_MS, REDIS_READ_AHEAD_BYTES_MAX};
 use crate::redis::resp::{Decoder, Protocol};
 use crate::redis::run::{Database, Job, Ticket, Watched};
-use crate::types::{ConnId, Instant, Now};
-use crate::wire::codec::Writer;
-use crate::wire::hello::Login;
 use core::net::SocketAddr;
+use gtstore_cluster::access::{Caller, Keys, Need, Refusal};
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::commands::Scripts;
+use gtstore_protocol::limits::{FRAME_BYTES_FREE, READ_BYTES_PER_TURN, REQUESTS_PER_CONNECTION_PER_TURN};
+use gtstore_protocol::types::{ConnId, Instant, Now};
+use gtstore_protocol::wire::codec::Writer;
+use gtstore_protocol::wire::hello::Login;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 

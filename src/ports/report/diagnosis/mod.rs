@@ -6,11 +6,11 @@ use super::service::{Side, sides};
 use super::standing::joined;
 use super::survey::{MANAGER, Replies, Survey, answered};
 use crate::limits::{CLOCK_OFFSET_MS_MAX, PREPARED_OVERDUE_MS};
-use crate::ring::{MemberState, Sector, Slot, Table};
-use crate::types::{Health, NodeId, Room};
-use crate::wire::SelfReport;
-use crate::wire::client::{ClusterStatus, NodeStatus};
-use crate::wire::hello::NO_TLS;
+use gtstore_protocol::ring::{MemberState, Sector, Slot, Table};
+use gtstore_protocol::types::{Health, NodeId, Room};
+use gtstore_protocol::wire::SelfReport;
+use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
+use gtstore_protocol::wire::hello::NO_TLS;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A reaping backlog that no absent member explains is a finding from this many keys and this age on, in milliseconds.

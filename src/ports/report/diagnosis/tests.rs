@@ -3,10 +3,10 @@
 use super::*;
 use crate::report::checkup::Checkup;
 use crate::report::survey::Dial;
-use crate::ring::{Keyspace, KeyspaceSettings, Member};
-use crate::types::{ClusterId, DiskUuid, Epoch, Incarnation, KeyspaceId, SectorId};
-use crate::wire::client::HintStatus;
-use crate::wire::{Backlog, Condition, Vitals};
+use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Member};
+use gtstore_protocol::types::{ClusterId, DiskUuid, Epoch, Incarnation, KeyspaceId, SectorId};
+use gtstore_protocol::wire::client::HintStatus;
+use gtstore_protocol::wire::{Backlog, Condition, Vitals};
 
 /// How the observer sees nodes 1, 2 and so on.
 fn status(healths: &[Health]) -> ClusterStatus {

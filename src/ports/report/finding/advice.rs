@@ -1,7 +1,7 @@
 //! What the operator can do about each finding.
 
 use super::{Finding, Holdup, Sight, WaitsFor};
-use crate::access::certs::Concern;
+use gtstore_cluster::access::certs::Concern;
 
 impl Finding {
     /// What the operator can do about it.

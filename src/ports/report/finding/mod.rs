@@ -7,9 +7,9 @@ mod text;
 
 use super::service::{Keys, Side};
 use super::survey::{Dial, MANAGER};
-use crate::access::certs::Concern;
-use crate::types::{Health, NodeId, Room};
-use crate::wire::client::InDoubt;
+use gtstore_cluster::access::certs::Concern;
+use gtstore_protocol::types::{Health, NodeId, Room};
+use gtstore_protocol::wire::client::InDoubt;
 use std::collections::{BTreeMap, BTreeSet};
 pub(super) use text::describe;
 

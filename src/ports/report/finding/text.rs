@@ -1,12 +1,12 @@
 //! What each finding says: one line, which begins in lower case and has no full stop.
 
 use super::{Debt, Dial, Finding, Holdup, Sight, names};
-use crate::access::certs::Concern;
-use crate::limits::ROUND_TRIP_MS_MAX;
 use crate::report::service::{Keys, Side};
-use crate::text::{counted, human_bytes, human_span, quoted};
-use crate::types::{NodeId, Room};
-use crate::wire::client::InDoubt;
+use gtstore_cluster::access::certs::Concern;
+use gtstore_protocol::limits::ROUND_TRIP_MS_MAX;
+use gtstore_protocol::text::{counted, human_bytes, human_span, quoted};
+use gtstore_protocol::types::{NodeId, Room};
+use gtstore_protocol::wire::client::InDoubt;
 use std::collections::BTreeSet;
 
 /// Most keyspaces that a line names.

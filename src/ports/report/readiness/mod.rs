@@ -11,10 +11,10 @@ use super::finding::names;
 use super::quorum::is_served;
 use super::standing::joined;
 use crate::limits::READY_ALONE_AFTER_MS;
-use crate::ring::Table;
-use crate::types::{Health, Instant, NodeId};
-use crate::wire::SelfReport;
-use crate::wire::client::ClusterStatus;
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::{Health, Instant, NodeId};
+use gtstore_protocol::wire::SelfReport;
+use gtstore_protocol::wire::client::ClusterStatus;
 use std::collections::BTreeSet;
 
 /// What a process knows when it is asked.

@@ -1,10 +1,10 @@
 //! Verdicts for made-up facts about node 1.
 
 use super::*;
-use crate::ring::{MemberState, Sector, Slot};
-use crate::types::{ClusterId, Epoch, Incarnation};
-use crate::wire::Vitals;
-use crate::wire::client::NodeStatus;
+use gtstore_protocol::ring::{MemberState, Sector, Slot};
+use gtstore_protocol::types::{ClusterId, Epoch, Incarnation};
+use gtstore_protocol::wire::Vitals;
+use gtstore_protocol::wire::client::NodeStatus;
 
 const UP: Health = Health::Up;
 const DOWN: Health = Health::Down;

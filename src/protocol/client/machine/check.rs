@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn a_command_carries_a_value_up_to_the_same_limit() {
-        use crate::client::{Action, Condition};
+        use crate::wire::client::{Action, Condition};
         let put = |bytes| {
             Command::new(Condition::Version(u64::MAX), Action::Put(vec![0; bytes].into()))
                 .call(Item::new("", "k"))

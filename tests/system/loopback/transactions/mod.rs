@@ -11,7 +11,7 @@ mod rules;
 use crate::common::cluster::Cluster;
 use crate::common::from_env;
 use gtstore::client::{Store, StoreOptions};
-use gtstore::ring::Durability;
+use gtstore_protocol::ring::Durability;
 
 const KEYSPACE: &str = "strong";
 /// No transaction may wait longer for another.

@@ -5,8 +5,8 @@ use crate::common::wait_until;
 use gtstore::client::{
     Action, Bytes, Comparison, Error, ErrorKind, Lifetime, Op, Reason, Relation, Transaction,
 };
-use gtstore::limits::VALUE_BYTES_MAX;
-use gtstore::ring::Durability;
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::ring::Durability;
 use std::time::{Duration, Instant};
 
 /// A transaction that puts the key "witness", and then does this.

@@ -1,7 +1,7 @@
 //! Draws random commands from `commands.txt`, which explains its own notation.
 
-use gtstore::redis::table;
-use gtstore::sim::Rng;
+use gtstore_cluster::values::table;
+use gtstore_engine::testing::Rng;
 use std::collections::BTreeMap;
 
 const TEXT: &str = include_str!("commands.txt");

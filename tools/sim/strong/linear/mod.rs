@@ -14,8 +14,8 @@
 mod tests;
 
 use super::model::{Event, Life, Op, State};
-use crate::wire::client::{Action, Command, Condition};
 use bytes::Bytes;
+use gtstore_protocol::wire::client::{Action, Command, Condition};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 

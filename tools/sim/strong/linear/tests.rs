@@ -1,7 +1,7 @@
 //! Small histories that the checker must accept, and others that it must reject.
 
 use super::*;
-use crate::wire::client::{Effect, Status};
+use gtstore_protocol::wire::client::{Effect, Status};
 
 fn op((start_us, end_us): (u64, u64), event: Event) -> Op {
     Op { start_us, end_us, event, life: Life::Endless }

@@ -1,11 +1,11 @@
 //! One JSON object as a record, with the conventions of redis-dump, Consul and etcd.
 
 use super::scan::{self, Member};
-use crate::cli::files::formats::redis;
-use crate::cli::files::record::{LIFETIME_FIELDS, Lifetime, Parsed, Record, Sink};
-use crate::cli::options::{Choices, FileFormat};
-use crate::text::{from_base64, quoted};
-use crate::types::WallMs;
+use crate::files::formats::redis;
+use crate::files::record::{LIFETIME_FIELDS, Lifetime, Parsed, Record, Sink};
+use crate::options::{Choices, FileFormat};
+use gtstore_protocol::text::{from_base64, quoted};
+use gtstore_protocol::types::WallMs;
 
 const CONSUL_FIELDS: [&str; 9] =
     ["key", "value", "flags", "namespace", "partition", "createindex", "modifyindex", "lockindex", "session"];

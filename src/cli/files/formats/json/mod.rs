@@ -6,10 +6,10 @@ mod fields;
 mod scan;
 
 use super::input::{Input, Sample};
-use crate::cli::files::record::{Record, Sink, listed, refusal, refusal_at};
-use crate::cli::options::{Choices, FileFormat};
-use crate::text::quoted;
+use crate::files::record::{Record, Sink, listed, refusal, refusal_at};
+use crate::options::{Choices, FileFormat};
 use fields::{Fields, Writer};
+use gtstore_protocol::text::quoted;
 use scan::Member;
 use std::io;
 

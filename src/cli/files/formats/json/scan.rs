@@ -1,10 +1,10 @@
 //! Cuts JSON into its values without parsing them, so that documents are streamed and numbers keep their digits.
 //! `serde_json` decodes and checks the pieces.
 
-use crate::cli::files::formats::input::Input;
-use crate::cli::files::record::refusal_at;
-use crate::limits::VALUE_BYTES_MAX;
-use crate::limits::cli::IMPORT_COLUMNS_MAX;
+use crate::files::formats::input::Input;
+use crate::files::record::refusal_at;
+use crate::limits::IMPORT_COLUMNS_MAX;
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use serde_core::de::IgnoredAny;
 use serde_json::Value;
 use std::borrow::Cow;

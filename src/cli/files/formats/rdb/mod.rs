@@ -7,10 +7,10 @@ mod skip;
 
 use super::input::Input;
 use super::redis::OTHER_DATABASE;
-use crate::cli::files::record::{Lifetime, Parsed, Record, Sink, refusal, too_large};
-use crate::limits::VALUE_BYTES_MAX;
-use crate::types::WallMs;
+use crate::files::record::{Lifetime, Parsed, Record, Sink, refusal, too_large};
 use crc::{CRC_64_REDIS, Crc, Digest};
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::types::WallMs;
 use std::io;
 use std::ops::RangeInclusive;
 

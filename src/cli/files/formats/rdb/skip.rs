@@ -3,10 +3,10 @@
 //! Each element takes at least a byte, so a false count ends with the input.
 
 use super::{Server, Snapshot, WAY_OUT, damaged};
-use crate::cli::files::formats::redis::not_a_string;
-use crate::cli::files::record::refusal;
-use crate::text::quoted;
+use crate::files::formats::redis::not_a_string;
+use crate::files::record::refusal;
 use Part::{Each, Fixed, Length, Score, Slot, Text};
+use gtstore_protocol::text::quoted;
 use std::io;
 
 /// A part of a value in the file.

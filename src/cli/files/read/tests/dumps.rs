@@ -1,7 +1,7 @@
 //! The dumps of other stores, and settings files.
 
 use super::*;
-use crate::types::WallMs;
+use gtstore_protocol::types::WallMs;
 
 /// Saved by Redis 7.0: four strings, one of them compressed and one with a lifetime, and five collections.
 pub(super) fn snapshot() -> Vec<u8> {
@@ -11,7 +11,7 @@ pub(super) fn snapshot() -> Vec<u8> {
         0173046f70656e02017502017001710b01740c02000000020000000100020012016c01020d0d0000000200817802817902ff\
         1001680d0d0000000200816602817602ff00046c6f6e67c30b405a0361626361e04b0201626300016ec290eefeff11017a0c\
         0c0000000200816d020101ffffbc9cace95dba5ed0";
-    crate::text::from_hex(hex.as_bytes()).unwrap()
+    gtstore_protocol::text::from_hex(hex.as_bytes()).unwrap()
 }
 
 #[test]

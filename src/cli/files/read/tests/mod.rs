@@ -5,7 +5,7 @@ mod properties;
 mod tables;
 
 use super::*;
-use crate::cli::files::record::{Lifetime, Record};
+use crate::files::record::{Lifetime, Record};
 use std::io::{ErrorKind, Write};
 
 /// All that a listener is told.
@@ -123,7 +123,7 @@ fn from_file(bytes: &[u8]) -> Told {
 
 fn packed(bytes: &[u8], compression: Compression) -> Vec<u8> {
     let mut out = Vec::new();
-    let mut packer = crate::cli::files::compression::Packer::new(&mut out, Some(compression));
+    let mut packer = crate::files::compression::Packer::new(&mut out, Some(compression));
     packer.write(bytes).unwrap();
     packer.finish().unwrap();
     out
@@ -245,7 +245,8 @@ fn compressed_files_are_read_to_their_last_member_and_checked() {
     piped([&gzip[..], &[0; 20_000]].concat()).is("a=1");
     piped([&gzip[..], &[0; 20_000], b"x"].concat()).is_refused("other data follows");
     // By the zstd program, after a skippable frame.
-    piped(crate::text::from_hex(b"502a4d18010000000028b52ffd04582100006109310a27eb8fa8").unwrap()).is("a=1");
+    piped(gtstore_protocol::text::from_hex(b"502a4d18010000000028b52ffd04582100006109310a27eb8fa8").unwrap())
+        .is("a=1");
     piped(b"\x28\xb5\x2f\xfd\x00\xf8\x01\x00\x00").is_refused("window");
 }
 

@@ -1,10 +1,10 @@
 //! Properties: every export is read back exactly, and no bytes make a reader panic.
 
 use super::*;
-use crate::cli::files::writer::{Form, Writer};
-use crate::limits::SECTORS_DEFAULT;
-use crate::ring::{sector_of, tag_of};
-use crate::types::WallMs;
+use crate::files::writer::{Form, Writer};
+use gtstore_protocol::limits::SECTORS_DEFAULT;
+use gtstore_protocol::ring::{sector_of, tag_of};
+use gtstore_protocol::types::WallMs;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;

@@ -23,17 +23,19 @@
 
 use super::check::Checked;
 use super::request::{NotBegun, ReplyTo, Request, Step};
-use crate::engine::Loaded;
 use crate::limits::{FORWARD_GRACE_MS, FORWARD_HOP_MS, FORWARD_LOOK_MS};
-use crate::mutant::Mutant;
 use crate::node::disk_wait::DiskWait;
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Wait};
-use crate::ring::Slot;
-use crate::types::{Instant, NodeId};
-use crate::wire::client::{DataReply, DataRequest, DataResult, Provenance, Rejection, TraceRole, TraceStep};
-use crate::wire::peer::{PeerReply, PeerRequest, TimeLeft};
+use gtstore_engine::Loaded;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Slot;
+use gtstore_protocol::types::{Instant, NodeId};
+use gtstore_protocol::wire::client::{
+    DataReply, DataRequest, DataResult, Provenance, Rejection, TraceRole, TraceStep,
+};
+use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, TimeLeft};
 use smallvec::SmallVec;
 
 /// Tries before the forwarder gives up. Prevents retry storms.

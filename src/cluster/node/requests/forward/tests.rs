@@ -1,19 +1,21 @@
 //! A node that hands requests on to one other node, input by input.
 
 use super::*;
-use crate::machine::Machine;
 use crate::node::Node;
 use crate::node::io::{Input, Output};
 use crate::node::tests::introduced;
 use crate::node::tests::options;
-use crate::ring::{Keyspace, KeyspaceSettings, Member, MemberState, Sector, Slot, Table};
-use crate::types::{ClusterId, ConnId, DiskUuid, Epoch, KeyspaceId, Now, OpId, RequestId, Stamp, WallMs};
-use crate::version::{Content, Context};
-use crate::wire::client::{ClientReply, ClientRequest, Reason, Terms, Write};
-use crate::wire::encode_table;
-use crate::wire::manager::ManagerToNode;
 use bytes::Bytes;
 use gtstore_engine::testing::SimDisk;
+use gtstore_protocol::machine::Machine;
+use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Member, MemberState, Sector, Slot, Table};
+use gtstore_protocol::types::{
+    ClusterId, ConnId, DiskUuid, Epoch, KeyspaceId, Now, OpId, RequestId, Stamp, WallMs,
+};
+use gtstore_protocol::version::{Content, Context};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Reason, Terms, Write};
+use gtstore_protocol::wire::encode_table;
+use gtstore_protocol::wire::manager::ManagerToNode;
 
 const ME: NodeId = NodeId(2);
 const OTHER: NodeId = NodeId(1);

@@ -2,8 +2,8 @@
 //!
 //! Absence is never a version: a node that holds nothing adds nothing to the merge. No messages here.
 
-use crate::types::NodeId;
-use crate::version::Object;
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::version::Object;
 use smallvec::SmallVec;
 use std::borrow::Cow;
 

@@ -3,12 +3,12 @@
 //! A fallback's reply counts toward R in the owner's place. That it keeps nothing proves no absence.
 
 use super::{ASKS_MAX, Read};
-use crate::limits::FALLBACKS_MAX;
 use crate::node::env::Env;
-use crate::ring::Slot;
-use crate::types::NodeId;
-use crate::wire::client::TraceRole;
-use crate::wire::peer::{ReadReply, Refusal};
+use gtstore_protocol::limits::FALLBACKS_MAX;
+use gtstore_protocol::ring::Slot;
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::client::TraceRole;
+use gtstore_protocol::wire::peer::{ReadReply, Refusal};
 
 /// A fallback that was asked in an owner's place.
 #[derive(Debug)]

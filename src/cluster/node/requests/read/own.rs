@@ -3,11 +3,11 @@
 
 use super::Read;
 use super::copies::CopyId;
-use crate::engine::{Fetched, Loaded};
 use crate::node::disk_wait::DiskWait;
 use crate::node::env::Env;
 use crate::node::pending::Owner;
-use crate::types::NodeId;
+use gtstore_engine::{Fetched, Loaded};
+use gtstore_protocol::types::NodeId;
 
 /// How far the coordinator has got in reading its own copy.
 #[derive(Debug, Default)]

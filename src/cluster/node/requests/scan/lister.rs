@@ -1,14 +1,15 @@
 //! Lists and counts the keys of this node's own copies, from the index alone and a bounded number at a time.
 
-use crate::engine::{Kind, Outline};
-use crate::limits::{SCAN_KEYS_MAX, SCAN_LOOKED_MAX, SLOT_LOOKED_MAX};
-use crate::mutant::Mutant;
+use crate::limits::SLOT_LOOKED_MAX;
 use crate::node::env::Env;
 use crate::register::{is_pinned, is_reserved};
-use crate::ring::{hash_slot, sector_of_slot};
-use crate::shard_map::ShardMap;
-use crate::types::{Epoch, Key, KeyspaceId, SectorId, Shard, WallMs};
-use crate::wire::peer::{CopyPage, KeyCopy, Position, Refusal, Scan};
+use gtstore_engine::shard_map::ShardMap;
+use gtstore_engine::{Kind, Outline};
+use gtstore_protocol::limits::{SCAN_KEYS_MAX, SCAN_LOOKED_MAX};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::{hash_slot, sector_of_slot};
+use gtstore_protocol::types::{Epoch, Key, KeyspaceId, SectorId, Shard, WallMs};
+use gtstore_protocol::wire::peer::{CopyPage, KeyCopy, Position, Refusal, Scan};
 
 /// More keys than ever share a sector and a tag of 32 bits.
 const SAME_TAG_KEYS: usize = 64;

@@ -13,15 +13,15 @@ pub use lister::{Lister, estimate_keys, keys_in_slot};
 
 use super::request::{Request, Step};
 use crate::limits::FORWARD_HOP_MS;
-use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::io::{Lane, Output};
 use crate::node::pending::{Event, Owner, RowId, Wait};
-use crate::ring::{Table, tag_of};
-use crate::types::{Epoch, Instant, NodeId, RequestId, SectorId};
-use crate::wire::client::Rejection;
-use crate::wire::local::{KeyPage, ListedKey};
-use crate::wire::peer::{CopyPage, KeyCopy, PeerReply, PeerRequest, Position, Scan};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::{Table, tag_of};
+use gtstore_protocol::types::{Epoch, Instant, NodeId, RequestId, SectorId};
+use gtstore_protocol::wire::client::Rejection;
+use gtstore_protocol::wire::local::{KeyPage, ListedKey};
+use gtstore_protocol::wire::peer::{CopyPage, KeyCopy, PeerReply, PeerRequest, Position, Scan};
 
 #[derive(Debug)]
 pub(super) struct Gather {

@@ -1,22 +1,22 @@
 //! One client's request to a strong key: what it asks of the register, and how it is answered.
 
-use crate::engine::{Fetched, Loaded};
-use crate::mutant::Mutant;
 use crate::node::base::Asker;
 use crate::node::env::Env;
 use crate::node::requests::check::Checked;
 use crate::node::requests::request::{NotBegun, ReplyTo};
-use crate::redis::commands::Kind;
 use crate::register::{Holder, Operation, Ran, Register, Rules};
-use crate::ring::Slot;
-use crate::types::{Actor, Dot, Instant, Key, NodeId, Room, Shard, Stamp};
-use crate::version::{Content, Context};
-use crate::wire::client::{
+use crate::values::commands::Kind;
+use bytes::{Bytes, BytesMut};
+use gtstore_engine::{Fetched, Loaded};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Slot;
+use gtstore_protocol::types::{Actor, Dot, Instant, Key, NodeId, Room, Shard, Stamp};
+use gtstore_protocol::version::{Content, Context};
+use gtstore_protocol::wire::client::{
     Action, Command, Condition, DataReply, DataRequest, DataResult, Effect, Provenance, Rejection,
     RequestRef, Status, Terms, TransactionId, Version, Write,
 };
-use crate::wire::peer::PeerReply;
-use bytes::{Bytes, BytesMut};
+use gtstore_protocol::wire::peer::PeerReply;
 
 /// Copies keys and small values into shared blocks, which saves two allocations for each.
 #[derive(Debug, Default)]

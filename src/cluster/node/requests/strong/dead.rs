@@ -1,15 +1,14 @@
 //! Finds the tombstones and expired values of a strong shard, and what transactions have left in it, a slice of its
 //! keys at a time. No messages here.
 
-use crate::engine::Outline;
-use crate::limits::{
-    CHECKPOINT_KEY_BYTES_MAX, REAPED_AT_ONCE, RECEIPT_MS, STRONG_STAMP_AHEAD_MS, STUCK_AT_ONCE, STUCK_MS,
-};
-use crate::mutant::Mutant;
+use crate::limits::{CHECKPOINT_KEY_BYTES_MAX, STRONG_STAMP_AHEAD_MS, STUCK_AT_ONCE};
 use crate::node::env::Env;
 use crate::node::replica::ballot_of;
 use crate::register::is_pinned;
-use crate::types::{Ballot, Instant, Key, Shard, Stamp, WallMs};
+use gtstore_engine::Outline;
+use gtstore_protocol::limits::{REAPED_AT_ONCE, RECEIPT_MS, STUCK_MS};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Ballot, Instant, Key, Shard, Stamp, WallMs};
 
 /// The search for the dead keys of one shard.
 #[derive(Debug, Default)]

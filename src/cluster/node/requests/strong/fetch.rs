@@ -1,15 +1,15 @@
 //! Brings a queue the register that it must build on, if that is not in memory: from the disk, or from another owner.
 
 use super::queue::Queue;
-use crate::engine::{Loaded, Wanted};
 use crate::limits::FETCH_MS;
 use crate::node::disk_wait::DiskWait;
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Wait};
 use crate::node::replica::ballot_of;
-use crate::types::{Ballot, NodeId};
-use crate::wire::peer::{PeerReply, PeerRequest, ReadReply};
+use gtstore_engine::{Loaded, Wanted};
+use gtstore_protocol::types::{Ballot, NodeId};
+use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, ReadReply};
 
 /// A register that is being read.
 #[derive(Debug)]

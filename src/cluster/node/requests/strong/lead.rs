@@ -11,14 +11,15 @@
 
 use super::dead::DeadKeys;
 use super::round::{Decision, Proposer, Rounds};
-use crate::limits::{ELECTION_PAUSE_MS, ELECTION_PAUSE_ROUNDS, REQUEST_TTL_MS, STUCK_MS};
-use crate::mutant::Mutant;
+use crate::limits::{ELECTION_PAUSE_MS, ELECTION_PAUSE_ROUNDS};
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::register::last_change;
-use crate::shard_map::ShardMap;
-use crate::types::{Ballot, Instant, Key, NodeId, Room, Shard, Stamp, Term, WallMs};
-use crate::wire::peer::{Motion, PeerRequest, Place, Proposal};
+use gtstore_engine::shard_map::ShardMap;
+use gtstore_protocol::limits::{REQUEST_TTL_MS, STUCK_MS};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Ballot, Instant, Key, NodeId, Room, Shard, Stamp, Term, WallMs};
+use gtstore_protocol::wire::peer::{Motion, PeerRequest, Place, Proposal};
 use twox_hash::XxHash3_64;
 
 /// The leads of all strong shards.

@@ -12,18 +12,18 @@
 use super::call::{Behind, Call, Copies, Outcome};
 use super::round::{Decision, Reports};
 use super::step::{StepAsker, StepCall, Watch};
-use crate::engine::{Fetched, HashedKey, Loaded, Outline, Wanted};
 use crate::limits::CALLS_PER_PROPOSAL;
-use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::replica::ballot_of;
 use crate::register::{
     ClusterTime, Holder, LeaderClock, Lock, Operation, Register, Rules, is_pinned, last_change,
 };
-use crate::types::{Ballot, Instant, Key, Shard, Stamp, Term, WallMs};
-use crate::version::{Few, Object};
-use crate::wire::client::Provenance;
-use crate::wire::peer::{Motion, Step, StepReply};
+use gtstore_engine::{Fetched, HashedKey, Loaded, Outline, Wanted};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Ballot, Instant, Key, Shard, Stamp, Term, WallMs};
+use gtstore_protocol::version::{Few, Object};
+use gtstore_protocol::wire::client::Provenance;
+use gtstore_protocol::wire::peer::{Motion, Step, StepReply};
 
 #[derive(Debug)]
 pub(super) struct Queue {

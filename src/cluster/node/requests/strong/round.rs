@@ -9,16 +9,17 @@
 //! proposal times out only if an owner has dropped out of it, because that one may agree in a new term. Both
 //! waits follow the latest rounds.
 
-use crate::limits::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, FORWARD_LOOK_MS, PROPOSE_AGAIN_MS};
-use crate::mutant::Mutant;
+use crate::limits::{BATCH_BYTES_MAX, FORWARD_LOOK_MS, PROPOSE_AGAIN_MS};
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Wait};
 use crate::node::requests::trace::Trace;
 use crate::register::{Majority, Owners};
-use crate::types::{Instant, KeyspaceId, NodeId, Shard, Stamp, Term};
-use crate::wire::client::{Provenance, TraceRole};
-use crate::wire::peer::{Accepted, Motion, PeerReply, PeerRequest, Proposal, Report, Vote};
+use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Instant, KeyspaceId, NodeId, Shard, Stamp, Term};
+use gtstore_protocol::wire::client::{Provenance, TraceRole};
+use gtstore_protocol::wire::peer::{Accepted, Motion, PeerReply, PeerRequest, Proposal, Report, Vote};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 

@@ -11,12 +11,12 @@
 
 use super::call::check_room;
 use crate::limits::{INQUIRY_AGAIN_MS, LOCK_ASK_MS, STEP_MS};
-use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::register::{Holder, Lock, Register, Rules};
-use crate::types::{ConnId, Instant, Shard, Stamp};
-use crate::wire::client::Rejection;
-use crate::wire::peer::{Address, Run, Step, StepId, StepReply, StepRequest};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{ConnId, Instant, Shard, Stamp};
+use gtstore_protocol::wire::client::Rejection;
+use gtstore_protocol::wire::peer::{Address, Run, Step, StepId, StepReply, StepRequest};
 
 /// Who awaits the reply to a step: a peer on this connection, or else this node.
 pub(in crate::node::requests) type StepAsker = (Option<ConnId>, StepId);

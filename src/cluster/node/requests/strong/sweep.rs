@@ -12,8 +12,8 @@ use super::lead::Leads;
 use super::round::Rounds;
 use crate::limits::{STRONG_SWEEP_KEYS, STRONG_SWEEP_MS, STRONG_SWEEP_SHARDS};
 use crate::node::env::Env;
-use crate::types::{Instant, KeyspaceId, SectorId, Shard};
-use crate::wire::peer::Address;
+use gtstore_protocol::types::{Instant, KeyspaceId, SectorId, Shard};
+use gtstore_protocol::wire::peer::Address;
 use std::collections::VecDeque;
 
 #[derive(Debug, Default)]

@@ -3,13 +3,13 @@
 
 use super::job::{Client, Job, Next, Replies, only};
 use super::listing::Listing;
-use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::requests::strong::Inquiry;
 use crate::register::{Holder, is_reserved};
-use crate::types::Stamp;
-use crate::wire::client::{TransactionId, TransactionReply};
-use crate::wire::peer::{Address, End, Run, Step, StepReply, Verdict};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::Stamp;
+use gtstore_protocol::wire::client::{TransactionId, TransactionReply};
+use gtstore_protocol::wire::peer::{Address, End, Run, Step, StepReply, Verdict};
 
 /// Unlocks a run's keys, and then closes its record if those were all of a verdict.
 #[derive(Debug)]

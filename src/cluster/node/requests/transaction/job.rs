@@ -2,17 +2,17 @@
 //! It knows nothing of leaders, messages or repeats.
 
 use crate::limits::FINISH_MS;
-use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::requests::request::ReplyTo;
 use crate::node::requests::strong::Inquiry;
 use crate::register::Holder;
-use crate::types::{ConnId, Instant, Stamp};
-use crate::wire::client::{
+use bytes::Bytes;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{ConnId, Instant, Stamp};
+use gtstore_protocol::wire::client::{
     DataReply, DataResult, Provenance, Rejection, TransactionCall, TransactionReply, WriteRef,
 };
-use crate::wire::peer::{Address, Step, StepId, StepReply};
-use bytes::Bytes;
+use gtstore_protocol::wire::peer::{Address, Step, StepId, StepReply};
 
 /// The replies of a phase in the order of its steps, or why one has none. Any of the steps may have been applied.
 pub(super) type Replies = Result<Vec<StepReply>, Rejection>;

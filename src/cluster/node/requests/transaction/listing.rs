@@ -5,11 +5,11 @@
 //! counts the others for the metrics.
 
 use super::job::{Client, Job, Next, Replies};
-use crate::limits::{STUCK_MS, VALUE_BYTES_MAX};
 use crate::node::env::Env;
-use crate::types::KeyspaceId;
-use crate::wire::client::{InDoubt, TransactionReply};
-use crate::wire::peer::{Address, Run, Step, StepReply, Verdict};
+use gtstore_protocol::limits::{STUCK_MS, VALUE_BYTES_MAX};
+use gtstore_protocol::types::KeyspaceId;
+use gtstore_protocol::wire::client::{InDoubt, TransactionReply};
+use gtstore_protocol::wire::peer::{Address, Run, Step, StepReply, Verdict};
 
 #[derive(Debug)]
 pub(super) struct Listing {

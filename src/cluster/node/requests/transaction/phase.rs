@@ -3,14 +3,14 @@
 
 use super::Outbox;
 use super::job::{For, Replies, Steps};
-use crate::limits::timeouts::AWAIT_LOOK_MS;
-use crate::limits::{FORWARD_LOOK_MS, STEP_AGAIN_MS, STEP_PAUSE_MS, STEP_TRIES_MAX, VALUE_BYTES_MAX};
+use crate::limits::{AWAIT_LOOK_MS, FORWARD_LOOK_MS, STEP_AGAIN_MS, STEP_PAUSE_MS, STEP_TRIES_MAX};
 use crate::node::env::Env;
 use crate::node::pending::RowId;
-use crate::ring::Slot;
-use crate::types::{Instant, NodeId};
-use crate::wire::client::Rejection;
-use crate::wire::peer::{Address, Step, StepId, StepReply, StepRequest};
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::ring::Slot;
+use gtstore_protocol::types::{Instant, NodeId};
+use gtstore_protocol::wire::client::Rejection;
+use gtstore_protocol::wire::peer::{Address, Step, StepId, StepReply, StepRequest};
 use smallvec::SmallVec;
 
 #[derive(Debug)]

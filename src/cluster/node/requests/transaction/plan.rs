@@ -1,16 +1,16 @@
 //! Splits a transaction into one part for each key, and joins the trials of those parts into its results. No messages.
 
-use crate::limits::{TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX};
 use crate::node::requests::check::check_key;
 use crate::register::is_reserved;
-use crate::ring::{Durability, Table};
-use crate::types::{Key, Stamp};
-use crate::wire::client::{
+use bytes::Bytes;
+use gtstore_protocol::limits::{TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::ring::{Durability, Table};
+use gtstore_protocol::types::{Key, Stamp};
+use gtstore_protocol::wire::client::{
     Action, Op, OpResult, Rejection, Results, Transaction, TransactionId, TransactionReply,
 };
-use crate::wire::field::Field;
-use crate::wire::peer::{Address, Branch, Commit, Part, PartOp, Trial};
-use bytes::Bytes;
+use gtstore_protocol::wire::field::Field;
+use gtstore_protocol::wire::peer::{Address, Branch, Commit, Part, PartOp, Trial};
 use smallvec::SmallVec;
 use std::sync::Arc;
 

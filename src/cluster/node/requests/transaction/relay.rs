@@ -1,11 +1,12 @@
 //! The job that passes a step on to its leader, for a coordinator that is cut off from that one.
 
 use super::job::{For, Job, Next, Replies, Steps, only};
-use crate::limits::{REQUEST_TTL_MS_MAX, STEP_MS};
+use crate::limits::STEP_MS;
 use crate::node::env::Env;
-use crate::types::ConnId;
-use crate::wire::client::Rejection;
-use crate::wire::peer::{StepReply, StepRequest};
+use gtstore_protocol::limits::REQUEST_TTL_MS_MAX;
+use gtstore_protocol::types::ConnId;
+use gtstore_protocol::wire::client::Rejection;
+use gtstore_protocol::wire::peer::{StepReply, StepRequest};
 
 /// A step, and the connection on which it came.
 #[derive(Debug)]

@@ -5,9 +5,7 @@
 //! different fallbacks. All of this is rare, so objects are decoded and copied freely here.
 
 use super::{Member, Phase, Write};
-use crate::engine::{Fetched, Loaded};
 use crate::limits::OVERTAKEN_LOOK_MS;
-use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner};
@@ -15,9 +13,11 @@ use crate::node::requests::check::Checked;
 use crate::node::requests::request::{Request, Step};
 use crate::node::requests::trace::Trace;
 use crate::quorum::Verdict;
-use crate::types::{NodeId, Stamp};
-use crate::version::Object;
-use crate::wire::peer::{Exception, PeerReply, Records, Refusal};
+use gtstore_engine::{Fetched, Loaded};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{NodeId, Stamp};
+use gtstore_protocol::version::Object;
+use gtstore_protocol::wire::peer::{Exception, PeerReply, Records, Refusal};
 
 impl Write {
     /// Takes the members out that must meet an event alone, and passes it to each of them.

@@ -5,19 +5,20 @@
 
 use super::version::{self, Version};
 use super::{Member, Write};
-use crate::engine::{Found, HashedKey, Loaded, Ticket};
-use crate::limits::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX};
+use crate::limits::BATCH_BYTES_MAX;
 use crate::node::env::Env;
 use crate::node::pending::{Owner, RowId};
 use crate::node::replica::WriteName;
 use crate::node::requests::check::Checked;
 use crate::node::requests::request::{NotBegun, ReplyTo};
-use crate::ring::Slot;
-use crate::types::{Dot, Fence};
-use crate::version::{Context, KeyMarks};
-use crate::wire::client::{RequestRef, WriteRef};
-use crate::wire::codec::Writer;
-use crate::wire::peer::Record;
+use gtstore_engine::{Found, HashedKey, Loaded, Ticket};
+use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
+use gtstore_protocol::ring::Slot;
+use gtstore_protocol::types::{Dot, Fence};
+use gtstore_protocol::version::{Context, KeyMarks};
+use gtstore_protocol::wire::client::{RequestRef, WriteRef};
+use gtstore_protocol::wire::codec::Writer;
+use gtstore_protocol::wire::peer::Record;
 
 /// The batches of writes that are being collected.
 #[derive(Debug, Default)]

@@ -1,12 +1,12 @@
 //! The sloppy part of a write's quorum: fallbacks keep hints for owners that are absent or refuse the write.
 
 use super::Write;
-use crate::limits::FALLBACKS_MAX;
 use crate::node::env::Env;
 use crate::node::peers::HintRoom;
 use crate::quorum::Verdict;
-use crate::types::NodeId;
-use crate::wire::client::TraceRole;
+use gtstore_protocol::limits::FALLBACKS_MAX;
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::client::TraceRole;
 
 /// A fallback that was asked to keep the write for an owner. No node is asked for two owners at once.
 #[derive(Clone, Debug)]

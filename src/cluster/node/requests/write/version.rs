@@ -2,21 +2,19 @@
 //!
 //! Nothing is stored here, so every refusal of a new write means "not applied".
 
-use crate::engine::{Fetched, Found, HashedKey, Loaded, Outline};
-use crate::limits::{
-    HISTORY_ACTORS_DELETED_MAX, HISTORY_ACTORS_MAX, SIBLING_BYTES_MAX, SIBLINGS_MAX, STAMP_AHEAD_MS_MAX,
-};
-use crate::mutant::Mutant;
+use crate::limits::{HISTORY_ACTORS_DELETED_MAX, HISTORY_ACTORS_MAX, STAMP_AHEAD_MS_MAX};
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::peers::HintRoom;
 use crate::node::requests::check::Checked;
 use crate::node::requests::request::NotBegun;
-use crate::ring::{Conflict, Slot};
-use crate::types::{Dot, Shard, Stamp, WallMs};
-use crate::version::{Context, Few, Object, ObjectRef, Replaces, Sibling, SiblingRef};
-use crate::wire::client::{Rejection, WriteRef};
-use gtstore_engine::StoredSibling;
+use gtstore_engine::{Fetched, Found, HashedKey, Loaded, Outline, StoredSibling};
+use gtstore_protocol::limits::{SIBLING_BYTES_MAX, SIBLINGS_MAX};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::{Conflict, Slot};
+use gtstore_protocol::types::{Dot, Shard, Stamp, WallMs};
+use gtstore_protocol::version::{Context, Few, Object, ObjectRef, Replaces, Sibling, SiblingRef};
+use gtstore_protocol::wire::client::{Rejection, WriteRef};
 
 /// A write that is ready to be stored.
 #[derive(Debug)]

@@ -3,10 +3,12 @@
 use super::cluster::{CALLER, Cluster, KEYSPACE};
 use crate::node::io::Input;
 use crate::node::tests::terms;
-use crate::types::{ClientId, KeyspaceId, NodeId, OpId, RequestId, SectorId, Shard, Stamp};
-use crate::version::Content;
-use crate::wire::client::{Action, Command, Condition, DataRequest, KeyResult, Rejection, Terms, Write};
-use crate::wire::peer::{PeerRequest, TimeLeft};
+use gtstore_protocol::types::{ClientId, KeyspaceId, NodeId, OpId, RequestId, SectorId, Shard, Stamp};
+use gtstore_protocol::version::Content;
+use gtstore_protocol::wire::client::{
+    Action, Command, Condition, DataRequest, KeyResult, Rejection, Terms, Write,
+};
+use gtstore_protocol::wire::peer::{PeerRequest, TimeLeft};
 
 const SHARD: Shard = (KeyspaceId::FIRST_STRONG, SectorId(0));
 

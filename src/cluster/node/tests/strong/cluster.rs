@@ -2,20 +2,20 @@
 //!
 //! Messages and syncs take no time unless they are held. Tables do not spread, and copies are repaired only on request.
 
-use crate::engine::{DiskEvent, LogWriter, ReadDone, ReadRequest, read_stretch};
-use crate::machine::Machine;
-use crate::mutant::Planted;
 use crate::node::io::{Input, Lane, Output};
 use crate::node::tests::{CLUSTER, options, settled, table};
 use crate::node::{Node, Options};
-use crate::ring::{Durability, Keyspace, KeyspaceSettings, Member, MemberState, Slot, Table};
-use crate::types::{ConnId, DiskUuid, Epoch, Instant, KeyspaceId, NodeId, Now, RequestId, WallMs};
-use crate::wire::client::{ClientReply, DataResult, Reason, Rejection};
-use crate::wire::encode_table;
-use crate::wire::local::KeyPage;
-use crate::wire::manager::{ManagerToNode, NodeToManager};
-use crate::wire::peer::{PeerReply, PeerRequest, Step, StepReply, TransferRole};
 use gtstore_engine::testing::SimDisk;
+use gtstore_engine::{DiskEvent, LogWriter, ReadDone, ReadRequest, read_stretch};
+use gtstore_protocol::machine::Machine;
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::{Durability, Keyspace, KeyspaceSettings, Member, MemberState, Slot, Table};
+use gtstore_protocol::types::{ConnId, DiskUuid, Epoch, Instant, KeyspaceId, NodeId, Now, RequestId, WallMs};
+use gtstore_protocol::wire::client::{ClientReply, DataResult, Reason, Rejection};
+use gtstore_protocol::wire::encode_table;
+use gtstore_protocol::wire::local::KeyPage;
+use gtstore_protocol::wire::manager::{ManagerToNode, NodeToManager};
+use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, Step, StepReply, TransferRole};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const KEYSPACE: &str = "strong";
@@ -341,7 +341,7 @@ impl Cluster {
             Output::Read(ReadRequest::Value(stretch) | ReadRequest::Scan(stretch)) => {
                 let result = read_stretch(&mut self.host(id).disk, &stretch);
                 let result =
-                    if self.host(id).is_rotten { Err(crate::engine::ReadFault::Damaged) } else { result };
+                    if self.host(id).is_rotten { Err(gtstore_engine::ReadFault::Damaged) } else { result };
                 self.send(own, Input::Read(ReadDone { id: stretch.id, result }));
             }
             Output::Page { page, .. } => self.page = Some(page),

@@ -1,8 +1,8 @@
 //! Disks that hang or fill up.
 
 use super::*;
-use crate::engine::DiskEvent;
 use crate::node::io::Input;
+use gtstore_engine::DiskEvent;
 
 #[test]
 fn a_hanging_disk_and_one_refusal_hold_a_write_up_for_a_second_at_most() {

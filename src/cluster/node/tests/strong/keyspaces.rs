@@ -3,12 +3,12 @@
 use super::cluster::KEYSPACE;
 use super::steps::key;
 use super::*;
-use crate::limits::STUCK_MS;
-use crate::ring::{Edit, KeyspaceSettings};
-use crate::types::KeyspaceId;
-use crate::wire::client::TransactionCall::{Commit, List, Prepare, Run};
-use crate::wire::client::{DataResult, Op, Reason, Transaction, TransactionReply};
-use crate::wire::peer::Step;
+use gtstore_protocol::limits::STUCK_MS;
+use gtstore_protocol::ring::{Edit, KeyspaceSettings};
+use gtstore_protocol::types::KeyspaceId;
+use gtstore_protocol::wire::client::TransactionCall::{Commit, List, Prepare, Run};
+use gtstore_protocol::wire::client::{DataResult, Op, Reason, Transaction, TransactionReply};
+use gtstore_protocol::wire::peer::Step;
 
 const DOOMED: KeyspaceId = KeyspaceId(KeyspaceId::FIRST_STRONG.0 + 1);
 
@@ -121,7 +121,7 @@ fn a_write_that_waits_at_the_deletion_goes_to_no_other_keyspace() {
         let write = cluster.command(Condition::Always, Action::Put(value.into()));
         cluster.submit(1, &write);
     }
-    let queued = crate::types::RequestId(cluster.calls);
+    let queued = gtstore_protocol::types::RequestId(cluster.calls);
     cluster.delete(KeyspaceId::FIRST_STRONG);
     cluster.change_table(|table| table.end_draining(KeyspaceId::FIRST_STRONG));
     cluster.hold(|_| false);

@@ -2,9 +2,9 @@
 
 use super::*;
 use crate::node::io::Input;
-use crate::types::{KeyspaceId, RequestId};
-use crate::wire::local::LocalRequest;
-use crate::wire::peer::{Position, Scan};
+use gtstore_protocol::types::{KeyspaceId, RequestId};
+use gtstore_protocol::wire::local::LocalRequest;
+use gtstore_protocol::wire::peer::{Position, Scan};
 
 #[test]
 fn a_tombstone_on_a_minority_does_not_hide_its_key_from_a_flush() {

@@ -15,11 +15,11 @@ mod steps;
 mod terms;
 mod transactions;
 
-use crate::mutant::{Mutant, Planted};
-use crate::ring::Durability;
-use crate::wire::client::{Action, Condition};
 use cluster::Cluster;
 use cluster::Kind::{Proposal, Vote};
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::wire::client::{Action, Condition};
 
 /// Clients get the `right` answers in a scenario, and the `wrong` ones if the bug is planted.
 #[track_caller]

@@ -3,10 +3,10 @@
 use super::cluster::Kind;
 use super::steps::{key, of};
 use super::*;
-use crate::limits::RECEIPT_MS;
-use crate::types::NodeId;
-use crate::wire::client::TransactionCall::{Abort, Commit, List, Run, Vote};
-use crate::wire::client::{Op, TransactionCall, TransactionReply};
+use gtstore_protocol::limits::RECEIPT_MS;
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::client::TransactionCall::{self, Abort, Commit, List, Run, Vote};
+use gtstore_protocol::wire::client::{Op, TransactionReply};
 use std::time::Duration;
 
 fn word(reply: &TransactionReply) -> String {

@@ -1,9 +1,9 @@
 //! A command is applied once, wherever and however late its attempts arrive.
 
 use super::*;
-use crate::limits::RECEIPT_MS;
-use crate::types::{Stamp, WallMs};
-use crate::wire::client::{DataResult, Rejection};
+use gtstore_protocol::limits::RECEIPT_MS;
+use gtstore_protocol::types::{Stamp, WallMs};
+use gtstore_protocol::wire::client::{DataResult, Rejection};
 
 #[test]
 fn a_retry_at_another_leader_is_applied_once() {

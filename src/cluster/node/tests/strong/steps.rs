@@ -4,17 +4,17 @@ use super::cluster::{CALLER, Cluster, KEYSPACE};
 use crate::limits::LOCK_BREAK_MS;
 use crate::node::io::Input;
 use crate::node::tests::terms;
-use crate::types::{KeyspaceId, NodeId, RequestId, Stamp};
-use crate::version::Content;
-use crate::wire::client::{
+use bytes::Bytes;
+use gtstore_protocol::types::{KeyspaceId, NodeId, RequestId, Stamp};
+use gtstore_protocol::version::Content;
+use gtstore_protocol::wire::client::{
     Action, ClientRequest, Condition, DataRequest, KeyResult, Op, Terms, Transaction, TransactionCall,
     TransactionId, TransactionReply, Write,
 };
-use crate::wire::peer::{
+use gtstore_protocol::wire::peer::{
     Address, Commit, End, Part, PartOp, PeerRequest, Run, Step, StepId, StepReply, StepRequest, TimeLeft,
     Verdict,
 };
-use bytes::Bytes;
 use std::sync::Arc;
 
 /// The key of `calls`.

@@ -2,10 +2,11 @@
 
 use super::steps::{key, of};
 use super::*;
-use crate::limits::{LOCK_ASK_MS, RECEIPT_MS, STUCK_MS};
-use crate::types::{Stamp, WallMs};
-use crate::wire::client::{Op, TransactionCall};
-use crate::wire::peer::{Address, End, Step, StepReply};
+use crate::limits::LOCK_ASK_MS;
+use gtstore_protocol::limits::{RECEIPT_MS, STUCK_MS};
+use gtstore_protocol::types::{Stamp, WallMs};
+use gtstore_protocol::wire::client::{Op, TransactionCall};
+use gtstore_protocol::wire::peer::{Address, End, Step, StepReply};
 
 /// Long enough for a record to be reaped.
 const REAPED_MS: u64 = RECEIPT_MS + 5000;
@@ -279,7 +280,7 @@ fn a_committed_run_is_never_told_that_it_was_aborted() {
 #[test]
 fn a_restarted_coordinator_is_not_waited_for() {
     let mut cluster = Cluster::of_three(Planted::NONE);
-    let run = crate::wire::peer::Run { patience_ms: 5000, ..cluster.run() };
+    let run = gtstore_protocol::wire::peer::Run { patience_ms: 5000, ..cluster.run() };
     cluster.lock(1, run, &key(), put("a"));
     cluster.cut_power(3);
     assert_eq!(cluster.put(1, "b"), "applied");
@@ -288,7 +289,7 @@ fn a_restarted_coordinator_is_not_waited_for() {
 #[test]
 fn a_write_that_waits_for_a_lock_until_too_late_fails_and_is_not_applied_afterwards() {
     let mut cluster = Cluster::of_three(Planted::NONE);
-    let run = crate::wire::peer::Run { patience_ms: 5000, ..cluster.run() };
+    let run = gtstore_protocol::wire::peer::Run { patience_ms: 5000, ..cluster.run() };
     cluster.lock(1, run, &key(), Action::Put("locked".into()));
     let add = cluster.command(Condition::Always, Action::Add(1));
     assert_eq!(cluster.attempt(1, &add), "failed");

@@ -10,15 +10,15 @@
 //! compared only under one configuration. Any failure ends the exchange.
 
 use super::serve::{LISTED_AT_ONCE, Objects, hash_of};
-use crate::engine::{LEAVES, Loaded};
-use crate::limits::LISTED_KEYS_MAX;
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, RowId, Task};
 use crate::node::upkeep::{bulk, restored};
-use crate::types::{Fence, Key, NodeId, Shard};
-use crate::version::Object;
-use crate::wire::peer::{CompareReply, Listed, PeerReply, PeerRequest, Place, TransferRole};
+use gtstore_engine::{LEAVES, Loaded};
+use gtstore_protocol::limits::LISTED_KEYS_MAX;
+use gtstore_protocol::types::{Fence, Key, NodeId, Shard};
+use gtstore_protocol::version::Object;
+use gtstore_protocol::wire::peer::{CompareReply, Listed, PeerReply, PeerRequest, Place, TransferRole};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Roots in one request. Those that the peer leaves out, because too many differ, are sent again.

@@ -6,9 +6,10 @@
 //! Gaps are kept in memory only. After a restart the other comparisons find them.
 
 use super::exchange::{Exchange, can_compare};
-use crate::limits::{COMPARE_PLACES_MAX, COMPARE_RETRY_MS};
+use crate::limits::COMPARE_RETRY_MS;
 use crate::node::env::Env;
-use crate::types::{Epoch, Instant, NodeId, Shard};
+use gtstore_protocol::limits::COMPARE_PLACES_MAX;
+use gtstore_protocol::types::{Epoch, Instant, NodeId, Shard};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The pause between two exchanges with one owner. It leaves the regular rounds a turn, however many hints are dropped.

@@ -9,14 +9,15 @@
 //! higher stamp that it has lost; another owner of that write may.
 
 use super::exchange::{Exchange, can_compare};
-use crate::limits::{COMPARE_EVERY_MS, COMPARE_PLACES_MAX, COMPARE_RETRY_MS};
-use crate::mutant::Mutant;
+use crate::limits::COMPARE_RETRY_MS;
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::view::Shared;
-use crate::ring::Slot;
-use crate::types::{Epoch, Instant, NodeId, Shard};
-use crate::wire::peer::Place;
+use gtstore_protocol::limits::{COMPARE_EVERY_MS, COMPARE_PLACES_MAX};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Slot;
+use gtstore_protocol::types::{Epoch, Instant, NodeId, Shard};
+use gtstore_protocol::wire::peer::Place;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The progress of the rebuild. It begins again after a restart.

@@ -12,9 +12,9 @@ use super::exchange::{Exchange, can_compare};
 use crate::limits::COMPARE_RETRY_MS;
 use crate::node::env::Env;
 use crate::node::view::Shared;
-use crate::types::{Instant, NodeId, SectorId, Shard};
-use crate::wire::client::RepairStatus;
-use crate::wire::peer::Place;
+use gtstore_protocol::types::{Instant, NodeId, SectorId, Shard};
+use gtstore_protocol::wire::client::RepairStatus;
+use gtstore_protocol::wire::peer::Place;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Tries for one batch, [`COMPARE_RETRY_MS`] apart. Enough to find an owner that has just come back.

@@ -5,10 +5,10 @@
 //! then `gtstore health` is not well, because an operator who restarts the next node relies on this one.
 
 use super::exchange::{Exchange, can_compare};
-use crate::limits::COMPARE_PLACES_MAX;
 use crate::node::env::Env;
-use crate::ring::Sector;
-use crate::types::{Health, NodeId, Room, Shard};
+use gtstore_protocol::limits::COMPARE_PLACES_MAX;
+use gtstore_protocol::ring::Sector;
+use gtstore_protocol::types::{Health, NodeId, Room, Shard};
 use std::collections::BTreeMap;
 
 /// By peer, the first shard that has not been compared since.

@@ -5,8 +5,8 @@ use super::exchange::{Exchange, can_compare};
 use crate::node::env::Env;
 use crate::node::upkeep::transfer::Transfers;
 use crate::node::view::Shared;
-use crate::types::{Instant, NodeId, Shard};
-use crate::wire::peer::Place;
+use gtstore_protocol::types::{Instant, NodeId, Shard};
+use gtstore_protocol::wire::peer::Place;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]

@@ -1,13 +1,13 @@
 //! The passive side of anti-entropy: the replies to an owner that compares its copies with this node's.
 
-use crate::engine::Loaded;
 use crate::limits::TRANSFER_CHUNK_BYTES;
 use crate::node::base::Asker;
 use crate::node::env::Env;
 use crate::node::pending::{Event, RowId, Task};
 use crate::node::upkeep::bulk::{Batch, ENTRY_OVERHEAD_BYTES, value_bytes};
-use crate::types::{Fence, Key, Shard};
-use crate::wire::peer::{CompareReply, Listed, Place, Refusal};
+use gtstore_engine::Loaded;
+use gtstore_protocol::types::{Fence, Key, Shard};
+use gtstore_protocol::wire::peer::{CompareReply, Listed, Place, Refusal};
 use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
 

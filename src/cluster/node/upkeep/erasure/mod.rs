@@ -12,12 +12,12 @@
 mod search;
 mod selection;
 
-use crate::engine::{PurgeObstacle, Tapped};
-use crate::limits::erasure::{ABANDONED_MS, ERASURES_MAX, LOOK_EVERY_MS};
-use crate::mutant::Mutant;
+use crate::limits::{ABANDONED_MS, ERASURES_MAX, LOOK_EVERY_MS};
 use crate::node::env::Env;
-use crate::types::{Instant, WallMs};
-use crate::wire::erasure::{Ask, Part, Reply, Request, State};
+use gtstore_engine::{PurgeObstacle, Tapped};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Instant, WallMs};
+use gtstore_protocol::wire::erasure::{Ask, Part, Reply, Request, State};
 use search::Search;
 use selection::Selection;
 use std::collections::VecDeque;

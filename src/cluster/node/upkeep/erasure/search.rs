@@ -2,15 +2,16 @@
 //! those that have a value, and counts the records of transactions. No messages here.
 
 use super::selection::Selection;
-use crate::engine::Outline;
-use crate::limits::erasure::{LIVE_KEYS_MAX, LOOKS_PER_TURN};
-use crate::limits::{REAP_LOOK_KEYS, REAP_LOOK_MS, RECEIPT_MS};
-use crate::mutant::Mutant;
+use crate::limits::{LOOKS_PER_TURN, REAP_LOOK_KEYS, REAP_LOOK_MS};
 use crate::node::env::Env;
 use crate::node::replica::{is_dead, kind_of};
 use crate::register::{is_pinned, transaction_of};
-use crate::types::{Key, Shard, Stamp, WallMs};
-use crate::wire::erasure::{Findings, State};
+use gtstore_engine::Outline;
+use gtstore_protocol::limits::RECEIPT_MS;
+use gtstore_protocol::limits::erasure::LIVE_KEYS_MAX;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Key, Shard, Stamp, WallMs};
+use gtstore_protocol::wire::erasure::{Findings, State};
 
 /// The default is the state of round 0, before any search.
 #[derive(Debug, Default)]

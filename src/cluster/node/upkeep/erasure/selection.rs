@@ -1,11 +1,11 @@
 //! The keys and prefixes of one erasure, and where the engine may have them: as keys, or in the names of hints.
 
-use crate::limits::erasure::{PARTS_MAX, PREFIXES_MAX};
 use crate::node::replica::kind_of;
 use crate::register::is_reserved;
-use crate::ring::Table;
-use crate::types::{Key, KeyspaceId, NodeId, SectorId, Shard};
-use crate::wire::erasure::Part;
+use gtstore_protocol::limits::erasure::{PARTS_MAX, PREFIXES_MAX};
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::{Key, KeyspaceId, NodeId, SectorId, Shard};
+use gtstore_protocol::wire::erasure::Part;
 use std::collections::BTreeSet;
 
 #[derive(Debug)]

@@ -14,15 +14,15 @@
 mod receivers;
 
 use super::bulk::{self, Batch, ENTRY_OVERHEAD_BYTES, value_bytes};
-use crate::engine::{Loaded, Outline};
 use crate::limits::{HINT_RETRY_MS, HINTS_WALKED_PER_TURN, TRANSFER_CHUNK_BYTES, WATCH_MS};
-use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, RowId, Task};
 use crate::node::replica::{FIRST_SHELF, HintKind, kind_of, split_name};
-use crate::types::{Epoch, Instant, Key, NodeId, Shard};
-use crate::wire::peer::{PeerReply, Refusal, TransferRole};
+use gtstore_engine::{Loaded, Outline};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Epoch, Instant, Key, NodeId, Shard};
+use gtstore_protocol::wire::peer::{PeerReply, Refusal, TransferRole};
 use receivers::Receivers;
 use std::collections::BTreeMap;
 

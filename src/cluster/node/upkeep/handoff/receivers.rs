@@ -5,13 +5,13 @@
 //! has become an owner itself (two copies would share its disk), or the hints' target was evicted or is
 //! excluded from reaping.
 
-use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::replica::{HintKind, kind_of};
-use crate::ring::Slot;
-use crate::types::{NodeId, Shard};
-use crate::wire::peer::TransferRole;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Slot;
+use gtstore_protocol::types::{NodeId, Shard};
+use gtstore_protocol::wire::peer::TransferRole;
 
 /// The nodes that must all acknowledge a hint before it is removed.
 pub(super) struct Receivers {

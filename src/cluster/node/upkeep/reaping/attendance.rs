@@ -2,8 +2,8 @@
 
 use crate::node::env::Env;
 use crate::node::io::Lane;
-use crate::ring::{MemberState, Slot};
-use crate::types::{NodeId, Room, Shard};
+use gtstore_protocol::ring::{MemberState, Slot};
+use gtstore_protocol::types::{NodeId, Room, Shard};
 
 /// The members that cannot take part, in id order.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

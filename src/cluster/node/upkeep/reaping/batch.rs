@@ -8,12 +8,12 @@
 
 use super::scan::{Candidates, Found, Position};
 use crate::limits::REAP_STEP_MS_MAX;
-use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Task, Wait};
-use crate::types::{Epoch, Fence, NodeId, Shard, Stamp};
-use crate::wire::peer::{FinishedRound, PeerReply, PeerRequest, Place, ReapReply, Tenure};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Epoch, Fence, NodeId, Shard, Stamp};
+use gtstore_protocol::wire::peer::{FinishedRound, PeerReply, PeerRequest, Place, ReapReply, Tenure};
 use std::collections::BTreeSet;
 
 #[derive(Debug)]

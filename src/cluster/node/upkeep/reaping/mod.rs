@@ -22,11 +22,11 @@ use crate::limits::{
 };
 use crate::node::env::Env;
 use crate::node::pending::{Event, RowId};
-use crate::types::{Fence, Instant, NodeId, Shard};
-use crate::wire::Backlog;
-use crate::wire::peer::FinishedRound;
 use attendance::Attendance;
 use batch::{Batch, Phase};
+use gtstore_protocol::types::{Fence, Instant, NodeId, Shard};
+use gtstore_protocol::wire::Backlog;
+use gtstore_protocol::wire::peer::FinishedRound;
 use round::{Outcome, Round};
 use scan::Scan;
 use std::collections::{BTreeSet, VecDeque};

@@ -7,14 +7,15 @@
 //! A refusal, a lost link, or a change of the table or of the excluded members ends the round.
 
 use super::attendance::Attendance;
-use crate::limits::{REAP_AGAIN_MS, REAP_RETRY_MS, REAP_STEP_MS_MAX, STRAY_SHARDS_MAX};
-use crate::mutant::Mutant;
+use crate::limits::{REAP_AGAIN_MS, REAP_RETRY_MS, REAP_STEP_MS_MAX};
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Task, Wait};
-use crate::ring::Durability;
-use crate::types::{Fence, Instant, NodeId, Shard, Stamp};
-use crate::wire::peer::{
+use gtstore_protocol::limits::STRAY_SHARDS_MAX;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{Fence, Instant, NodeId, Shard, Stamp};
+use gtstore_protocol::wire::peer::{
     FenceReply, FenceRequest, FenceStep, FenceVerdict, FinishedRound, PeerReply, PeerRequest, ReapReply,
     RoundId, Tenure,
 };

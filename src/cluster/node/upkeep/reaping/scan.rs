@@ -4,17 +4,17 @@
 //! full speed. So it keeps pace with any rate of deletes, and costs in proportion to that rate, not to the keys stored.
 
 use super::attendance::Attendance;
-use crate::engine::Outline;
 use crate::limits::{
     CONTEXT_GROWN, HISTORY_ACTORS_MAX, REAP_BATCH_BYTES_MAX, REAP_BUSY_MS, REAP_LOOK_KEYS, REAP_LOOK_MS,
     REAP_LOOKS_PER_FIND, REAP_LOOKS_SAVED_MAX, REAP_REST_MS,
 };
-use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::replica::is_dead;
-use crate::ring::Slot;
-use crate::types::{Key, NodeId, Shard, Stamp};
-use crate::wire::peer::{Place, ReapCandidate};
+use gtstore_engine::Outline;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Slot;
+use gtstore_protocol::types::{Key, NodeId, Shard, Stamp};
+use gtstore_protocol::wire::peer::{Place, ReapCandidate};
 use std::collections::BTreeSet;
 
 /// Keys to reap, by shard.

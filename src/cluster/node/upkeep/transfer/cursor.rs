@@ -1,11 +1,11 @@
 //! Walks through one replica slot's data, keyspace by keyspace, a chunk at a time. No messages here.
 
-use crate::engine::{Loaded, Outline};
 use crate::limits::TRANSFER_CHUNK_BYTES;
 use crate::node::env::Env;
 use crate::node::upkeep::bulk::{Batch, value_bytes};
-use crate::types::{Key, KeyspaceId, SectorId, Shard};
-use crate::wire::peer::TRANSFER_ENTRIES_MAX;
+use gtstore_engine::{Loaded, Outline};
+use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard};
+use gtstore_protocol::wire::peer::TRANSFER_ENTRIES_MAX;
 
 /// A position in a slot's data. Everything before it has arrived.
 #[derive(Clone, Debug)]

@@ -22,20 +22,19 @@
 mod cursor;
 
 use super::bulk;
-use crate::engine::Loaded;
-use crate::limits::{
-    SECTORS_MAX, TRANSFER_AGAIN_MS, TRANSFER_RETRY_MS, TRANSFERS_TO_ONE, TRANSFERS_TOLD_MAX,
-};
-use crate::mutant::Mutant;
+use crate::limits::{TRANSFER_AGAIN_MS, TRANSFER_RETRY_MS, TRANSFERS_TO_ONE};
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, RowId, Task, Wait};
-use crate::ring::Slot;
-use crate::types::{Instant, NodeId, SectorId, Shard};
-use crate::wire::client::TransferStatus;
-use crate::wire::manager::Arrived;
-use crate::wire::peer::{PeerReply, PeerRequest, Place, Refusal, TransferRole};
 use cursor::{Cursor, Next};
+use gtstore_engine::Loaded;
+use gtstore_protocol::limits::{SECTORS_MAX, TRANSFERS_TOLD_MAX};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Slot;
+use gtstore_protocol::types::{Instant, NodeId, SectorId, Shard};
+use gtstore_protocol::wire::client::TransferStatus;
+use gtstore_protocol::wire::manager::Arrived;
+use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, Place, Refusal, TransferRole};
 use std::collections::BTreeMap;
 
 /// All streams from this node.

@@ -9,18 +9,18 @@ use super::{
 };
 use crate::gateway::ask::{ask_status, ask_table};
 use crate::gateway::compat::Role;
-use crate::gateway::http::{Method, Request, Response};
 use crate::gateway::keys::other_answer;
 use crate::gateway::params::Params;
 use crate::gateway::transactions::{ID_HEADER, ask, decision};
 use crate::gateway::{Answered, Gateway, Next};
 use crate::limits::FOLLOWER_VOTES_MAX;
-use crate::ring::Table;
-use crate::types::{Key, NodeId};
-use crate::wire::client::{
+use bytes::Bytes;
+use gtstore_protocol::http::{Method, Request, Response};
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::{Key, NodeId};
+use gtstore_protocol::wire::client::{
     Comparison, InDoubt, Op, Transaction, TransactionCall, TransactionId, TransactionReply,
 };
-use bytes::Bytes;
 use std::collections::VecDeque;
 
 const NOT_STRONG: &str = "error: follower needs a strong keyspace";

@@ -6,17 +6,17 @@
 pub(in crate::gateway) mod follower;
 
 use super::{Role, member_at};
-use crate::client::{Answer, Call, Error, Target};
 use crate::gateway::ask::ask_status;
-use crate::gateway::http::{Method, Request, Response};
 use crate::gateway::keys::{Deleted, delete, entry, written};
 use crate::gateway::params::{Params, Terms};
 use crate::gateway::{Answered, Gateway, Next};
-use crate::ring::{Change, MemberState};
-use crate::text::escaped;
-use crate::types::{Key, NodeId};
-use crate::wire::client::{ClientReply, ClientRequest, ClusterCommand, Rejection};
 use bytes::Bytes;
+use gtstore_protocol::client::{Answer, Call, Error, Target};
+use gtstore_protocol::http::{Method, Request, Response};
+use gtstore_protocol::ring::{Change, MemberState};
+use gtstore_protocol::text::escaped;
+use gtstore_protocol::types::{Key, NodeId};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ClusterCommand, Rejection};
 
 const TEXT: &str = "text/plain; charset=utf-8";
 

@@ -1,10 +1,10 @@
 //! ACL WHOAMI, USERS, LIST and GETUSER. They show the cluster's users in Redis' notation, without their passwords.
 
 use super::words::map;
-use crate::access::{Rights, Role, User};
-use crate::redis::reply::Reply;
 use crate::redis::session::state::Context;
 use bytes::Bytes;
+use gtstore_cluster::access::{Rights, Role, User};
+use gtstore_cluster::values::reply::Reply;
 
 pub(super) fn run(cx: &Context<'_>, sub: &str, args: &[Bytes]) -> Reply {
     // As in a Redis without passwords, an open cluster has one user, who may do everything.

@@ -1,11 +1,11 @@
 //! COMMAND and the HELP subcommands: the table of commands, as clients read it. Cluster clients find keys by it.
 
 use super::words::{is, map};
-use crate::redis::call::Call;
-use crate::redis::commands::glob;
-use crate::redis::reply::Reply;
-use crate::redis::table::{self, Flags, Keys, Spec};
 use bytes::Bytes;
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::commands::glob;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_cluster::values::table::{self, Flags, Keys, Spec};
 
 pub(super) fn run(sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {
     // More names than there are commands would only repeat themselves, in a reply of any size.

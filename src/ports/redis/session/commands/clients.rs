@@ -1,12 +1,12 @@
 //! CLIENT and its subcommands. They concern the connections of this node alone.
 
 use super::words::{is, label, number, quote};
-use crate::redis::commands::integer;
-use crate::redis::reply::Reply;
 use crate::redis::run::Database;
 use crate::redis::session::multi::Multi;
 use crate::redis::session::state::{Context, Pause, Replies, Session, Stage};
 use bytes::Bytes;
+use gtstore_cluster::values::commands::integer;
+use gtstore_cluster::values::reply::Reply;
 use std::collections::BTreeSet;
 
 pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {

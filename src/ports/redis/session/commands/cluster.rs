@@ -4,14 +4,14 @@
 //! given to this node, which forwards their commands. So the map is only advice, and an outdated one costs one hop.
 
 use super::words::{map, number};
-use crate::redis::commands::integer;
-use crate::redis::reply::Reply;
 use crate::redis::run::Database;
 use crate::redis::session::state::Context;
-use crate::ring::{HASH_SLOTS, Table, hash_slot};
-use crate::types::{KeyspaceId, NodeId, SectorId};
 use bytes::Bytes;
 use core::net::IpAddr;
+use gtstore_cluster::values::commands::integer;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_protocol::ring::{HASH_SLOTS, Table, hash_slot};
+use gtstore_protocol::types::{KeyspaceId, NodeId, SectorId};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 

@@ -2,13 +2,13 @@
 
 use super::words::{is, quote};
 use crate::limits::{REDIS_REQUEST_BYTES_MAX, REDIS_SLOWLOG_ENTRIES_MAX};
-use crate::redis::commands::{glob, integer};
-use crate::redis::reply::Reply;
 use crate::redis::run::DATABASES;
 use crate::redis::session::activity::Metrics;
 use crate::redis::session::state::{Context, Shared};
-use crate::ring::Durability;
 use bytes::Bytes;
+use gtstore_cluster::values::commands::{glob, integer};
+use gtstore_cluster::values::reply::Reply;
+use gtstore_protocol::ring::Durability;
 
 const SLOWER_THAN: &str = "slowlog-log-slower-than";
 const ENTRIES_MAX: &str = "slowlog-max-len";

@@ -1,18 +1,18 @@
 //! HELLO, AUTH, SELECT and RESET.
 
 use super::words::{REDIS_VERSION, is, label, map, number, quote};
-use crate::access::{Need, login_of};
-use crate::redis::call::Call;
-use crate::redis::commands::integer;
-use crate::redis::reply::Reply;
 use crate::redis::resp::Protocol;
 use crate::redis::run::{DATABASES, Database};
 use crate::redis::session::access;
 use crate::redis::session::host::Host;
 use crate::redis::session::state::{Attempt, Choices, Context, Session};
-use crate::redis::table::Own;
-use crate::wire::hello::Login;
 use bytes::Bytes;
+use gtstore_cluster::access::{Need, login_of};
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::commands::integer;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_cluster::values::table::Own;
+use gtstore_protocol::wire::hello::Login;
 
 /// The words of `HELLO [version [AUTH user password] [SETNAME name]]`.
 struct Hello<'a> {

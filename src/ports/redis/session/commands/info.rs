@@ -1,11 +1,11 @@
 //! INFO. Clients send it when they connect, so it asks no other node.
 
 use super::words::{REDIS_VERSION, is};
-use crate::redis::reply::Reply;
 use crate::redis::run::{DATABASES, Database};
 use crate::redis::session::activity::Counts;
 use crate::redis::session::state::Context;
 use bytes::Bytes;
+use gtstore_cluster::values::reply::Reply;
 
 /// With more keys, their counts are kept for a second. Thousands of clients may connect at once.
 const FRESH_KEYS_MAX: u64 = 1000;

@@ -13,9 +13,9 @@ pub(super) use connection::{database, login_in};
 
 use super::multi::cost;
 use super::state::{Context, Stage};
-use crate::redis::call::Call;
-use crate::redis::reply::Reply;
-use crate::redis::table::Own;
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_cluster::values::table::Own;
 use words::{is, too_many_words};
 
 /// Runs a command of the session. MULTI, EXEC, DISCARD and WATCH are not among them.

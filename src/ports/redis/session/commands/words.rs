@@ -1,7 +1,7 @@
 //! Small helpers for the words of commands and of their replies.
 
 use crate::limits::REDIS_NAME_BYTES_MAX;
-use crate::redis::reply::Reply;
+use gtstore_cluster::values::reply::Reply;
 
 /// The version of Redis whose behaviour clients may expect. They choose commands by it.
 pub(super) const REDIS_VERSION: &str = "7.2.0";

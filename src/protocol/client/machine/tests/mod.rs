@@ -1,11 +1,12 @@
 //! Tests that feed inputs to the client, advance its clock and check its outputs.
 
 use super::*;
-use crate::client::{Answer, Provenance};
+use crate::client::Answer;
 use crate::ring::{Member, MemberState, Sector, Slot, Table};
 use crate::types::{ClusterId, DiskUuid, Epoch, NodeId, WallMs};
 use crate::wire::client::{
-    ClientReply, ClientRequest, ClusterCommand, ContactInfo, DataReply, DataRequest, DataResult, Reason,
+    ClientReply, ClientRequest, ClusterCommand, ContactInfo, DataReply, DataRequest, DataResult, Provenance,
+    Reason,
 };
 use crate::wire::encode_table;
 

@@ -1,11 +1,9 @@
 //! Writes to strong keyspaces: their ids, stamps and repeats.
 
 use super::*;
-use crate::client::{
-    Action, Command, Condition, Effect, KeyspaceId, KeyspaceSettings, Op, Status, Transaction,
-    TransactionCall,
-};
-use crate::ring::Keyspace;
+use crate::ring::{Keyspace, KeyspaceSettings};
+use crate::types::KeyspaceId;
+use crate::wire::client::{Action, Command, Condition, Effect, Op, Status, Transaction, TransactionCall};
 
 const SUM: Effect = Effect { status: Status::Applied, version: 5, number: 1 };
 
