@@ -1,6 +1,6 @@
 //! The audit trail's entries: what each says, its line of JSON, and how repeated refusals are counted.
 //!
-//! An entry never holds a secret or a value. `shell::audit` writes the lines.
+//! An entry never holds a secret or a value. The server's `audit` writes the lines.
 
 use crate::limits::{AUDIT_DETAIL_BYTES_MAX, AUDIT_REFUSALS_MAX};
 use core::net::{IpAddr, SocketAddr};

@@ -3,7 +3,7 @@
 //! | file | owns |
 //! |---|---|
 //! | this one | applying a command exactly once |
-//! | `action` | what each command does to the value. `redis::batch` runs those of Redis |
+//! | `action` | what each command does to the value. `values::batch` runs those of Redis |
 //! | `lease` | the lease of a lock's key, which goes by no wall clock |
 //! | `hold`, `lock`, `record` | the steps of transactions: on a key, and on the registers that decide and list them |
 //! | `envelope` | a register as the engine stores it |

@@ -1,7 +1,7 @@
 //! The gateway translates HTTP into client requests.
 //!
 //! ```text
-//! shell::net --Asked--> guard -> routes -> local machine, or a client of other processes
+//!    sockets --Asked--> guard -> routes -> local machine, or a client of other processes
 //!            <-Respond- keys, cluster, compat, ... <------------ outcomes
 //! ```
 //! [`Gateway`] is a pure machine that runs beside a node or the manager, its *local machine*. On a node, requests

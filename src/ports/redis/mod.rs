@@ -2,7 +2,7 @@
 //! [`values`](gtstore_cluster::values), below the node.
 //!
 //! ```text
-//! shell::net --bytes--> session (resp) --Job--> run --requests--> the local node
+//!    sockets --bytes--> session (resp) --Job--> run --requests--> the local node
 //!            <-bytes--                 <-Done--     <-replies---
 //! ```
 //!

@@ -54,7 +54,7 @@ pub enum Action {
     /// Runs Redis commands. Only the Redis port of a node sends it.
     #[doc(hidden)]
     Redis {
-        /// An encoded `redis::batch::Batch`.
+        /// An encoded batch of Redis commands.
         batch: Bytes,
         /// It may change the key.
         writes: bool,
