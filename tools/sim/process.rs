@@ -1,6 +1,7 @@
 //! One simulated process: its machine, its disk and log thread, its links and its clocks.
 
-use crate::world::ListFile;
+use bytes::Bytes;
+use gtstore_cluster::access::AccessList;
 use gtstore_cluster::manager::Manager;
 use gtstore_cluster::node::Node;
 use gtstore_cluster::node::io::Lane;
@@ -9,10 +10,29 @@ use gtstore_engine::{DiskRequest, LogWriter};
 use gtstore_protocol::client::Client;
 use gtstore_protocol::types::{Instant, NodeId, Now, WallMs};
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 /// A process, by its index.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct ProcId(pub(super) usize);
+
+/// The file `access` of a server.
+#[derive(Debug, Default)]
+pub(crate) struct ListFile {
+    pub(crate) durable: Option<Bytes>,
+    /// The write in progress. A crash may leave either.
+    pub(crate) draft: Option<Bytes>,
+    /// Writes fail until this time.
+    pub(crate) full_until_us: u64,
+    /// The list that the door judges by. It takes the machine's at the start, and at each `InForce`.
+    pub(crate) at_door: Option<Arc<AccessList>>,
+}
+
+impl ListFile {
+    pub(crate) fn read(&self) -> Result<Option<AccessList>, String> {
+        self.durable.as_deref().map(AccessList::from_file).transpose()
+    }
+}
 
 /// The machine a process runs, while it is up.
 #[derive(Debug)]

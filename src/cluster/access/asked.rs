@@ -1,7 +1,7 @@
 //! A request about access as it reaches a manager or a node, and the replies that both give alike.
 
 use super::admin::{AccessReply, AccessRequest, CallerInfo, Posture, Refusal, Report};
-use super::caller::{Line, Principal};
+use super::caller::Requester;
 use super::certs::{Concern, Expiry};
 use super::lately::Unready;
 use super::list::Mode;
@@ -32,15 +32,6 @@ pub struct Asked {
     pub renewal_failure: Option<String>,
     /// The nodes that keep dialing with a revoked certificate.
     pub revoked: Vec<NodeId>,
-}
-
-/// Who has sent a request.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Requester {
-    pub principal: Principal,
-    /// `password`, `token`, `certificate` or `nothing`.
-    pub proved_by: &'static str,
-    pub line: Line,
 }
 
 impl Asked {

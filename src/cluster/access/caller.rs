@@ -3,7 +3,6 @@
 //! The answer depends on the access list alone, never on the keys that exist. A caller does not change: when the list
 //! does, [`Gate`](super::gate::Gate) makes a new one.
 
-use super::asked::Requester;
 use super::audit::Entry;
 use super::lately::Source;
 use super::list::AccessList;
@@ -96,6 +95,15 @@ pub struct Caller {
     pub(super) reports: Arc<Reports>,
     /// It has read or written keys without a login or without TLS.
     pub(super) has_used_keys: AtomicBool,
+}
+
+/// Who has sent a request.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Requester {
+    pub principal: Principal,
+    /// `password`, `token`, `certificate` or `nothing`.
+    pub proved_by: &'static str,
+    pub line: Line,
 }
 
 impl Caller {

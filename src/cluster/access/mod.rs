@@ -38,8 +38,8 @@ pub mod sync;
 mod tests;
 mod user;
 
-pub use asked::{Asked, Requester};
-pub use caller::{Caller, Line, Principal, Refusal};
+pub use asked::Asked;
+pub use caller::{Caller, Line, Principal, Refusal, Requester};
 pub use exposure::Exposure;
 pub use gate::{Evidence, Gate, Shown, login_of};
 pub use hashes::{Digest, HashMemory, PasswordHash};

@@ -1,6 +1,5 @@
 //! The authority's key, and the certificates that it signs. The key is read for each use, and never sent.
 
-use super::ADMIN_FOLDER;
 use super::folder::{certificate_in, key_in, parse, read, write};
 use gtstore_cluster::access::certs::{self, Ca, Grant};
 use gtstore_net::random;
@@ -17,6 +16,8 @@ use std::path::Path;
 use std::sync::Arc;
 use time::OffsetDateTime;
 
+/// The first administrator's name, and that of its folder inside the manager's.
+pub const ADMIN_FOLDER: &str = "admin";
 /// The file with the authority's key. A manager whose folder has it signs certificates.
 pub const AUTHORITY_KEY_FILE: &str = "ca-key.pem";
 

@@ -1,6 +1,6 @@
 //! `certs init`: an authority, and the two certificates that no manager can sign yet.
 
-use super::authority::{AUTHORITY_KEY_FILE, Authority};
+use super::authority::{ADMIN_FOLDER, AUTHORITY_KEY_FILE, Authority};
 use super::folder::{Folder, certificate_in, mend};
 use super::hosts::own_hosts;
 use gtstore_cluster::access::certs::{Ca, Grant, is_near};
@@ -11,9 +11,6 @@ use gtstore_protocol::limits::certs::{HOSTS_MAX, MEMBER_VALID_MS, USER_VALID_MS}
 use gtstore_protocol::types::WallMs;
 use gtstore_protocol::wire::certs::Terms;
 use std::path::{Path, PathBuf};
-
-/// The first administrator's name, and that of its folder inside the manager's.
-pub const ADMIN_FOLDER: &str = "admin";
 
 /// Makes what the folder lacks: the authority, and the manager's certificate. Both are replaced if they are outside
 /// their dates, and the manager's if it lacks one of `hosts`. The administrator's may have been moved to a safer place,

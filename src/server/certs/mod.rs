@@ -17,9 +17,9 @@ mod init;
 mod renewal;
 
 pub use applicant::{INVITATION_FILE_VARIABLE, INVITATION_VARIABLE, given_invitation, join, renew};
-pub use authority::AUTHORITY_KEY_FILE;
+pub use authority::{ADMIN_FOLDER, AUTHORITY_KEY_FILE};
 pub use folder::{certificate_in, read_certificates};
-pub use init::{ADMIN_FOLDER, init};
+pub use init::init;
 pub(super) use {
     applicant::{invitation_in, join_once},
     authority::TlsIssuer,

@@ -18,24 +18,6 @@ pub(super) const ADMINISTRATOR: ConnId = ConnId(u64::MAX - 1);
 const PEER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
 const WRITE_US: (u64, u64) = (200, 80_000);
 
-/// The file `access` of a server.
-#[derive(Debug, Default)]
-pub(crate) struct ListFile {
-    pub(crate) durable: Option<Bytes>,
-    /// The write in progress. A crash may leave either.
-    pub(crate) draft: Option<Bytes>,
-    /// Writes fail until this time.
-    pub(crate) full_until_us: u64,
-    /// The list that the door judges by. It takes the machine's at the start, and at each `InForce`.
-    pub(crate) at_door: Option<Arc<AccessList>>,
-}
-
-impl ListFile {
-    pub(crate) fn read(&self) -> Result<Option<AccessList>, String> {
-        self.durable.as_deref().map(AccessList::from_file).transpose()
-    }
-}
-
 /// A manager that has a certificate, and no CA.
 #[derive(Debug)]
 struct NoCa;

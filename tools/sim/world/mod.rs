@@ -13,7 +13,6 @@ mod reads;
 mod rot;
 mod seen;
 
-pub(super) use access::ListFile;
 pub(super) use rot::Rot;
 pub(super) use seen::{Harm, Seen};
 
