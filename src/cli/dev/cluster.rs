@@ -154,26 +154,34 @@ impl DevCluster {
         }
         let listen = self.listen(MANAGER_PORT);
         self.manager.start(&listen, &mut self.watch, &self.stopping)?;
+        // Ids are given in the order of joining. The first of a new cluster goes alone, so that node 1 has the ports
+        // that clients are told to use. The others share an epoch, and returning nodes may need each other.
+        let are_new = self.numbers.iter().all(|number| !self.dir.join(format!("node-{number}")).exists());
         for number in self.numbers.clone() {
-            if let Err(failure) = self.add_server(number) {
-                self.note_failed(self.nodes.len() - 1, failure)?;
+            match self.add_server(number) {
+                Ok(0) if are_new => self.await_id(0)?,
+                Ok(_) => {}
+                Err(failure) => self.note_failed(self.nodes.len() - 1, failure)?,
             }
         }
-        for at in 0..self.nodes.len() {
-            let server = &mut self.nodes[at];
-            if server.process.pid().is_none() {
-                continue;
-            }
-            match server.wait_joined(&self.stopping) {
-                Ok(id) => server.id = id,
-                Err(failure) => self.note_failed(at, failure)?,
-            }
-        }
+        (0..self.nodes.len()).try_for_each(|at| self.await_id(at))?;
         if self.nodes.iter().any(|server| server.id != 0) {
             return Ok(());
         }
         let all: Vec<String> = self.failed.drain(..).map(|(_, failure)| failure.text).collect();
         Err(Failure::new(Exit::Error, all.join("\n")))
+    }
+
+    /// Waits until a running node has joined, or records that it has not.
+    fn await_id(&mut self, at: usize) -> Result<(), Failure> {
+        let server = &mut self.nodes[at];
+        if server.id == 0 && server.process.pid().is_some() {
+            match server.wait_joined(&self.stopping) {
+                Ok(id) => server.id = id,
+                Err(failure) => self.note_failed(at, failure)?,
+            }
+        }
+        Ok(())
     }
 
     /// Records that a node did not start, and kills its process if it still runs.

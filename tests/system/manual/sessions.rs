@@ -1,6 +1,6 @@
 //! The sessions that the manual shows are typed into `gtstore dev`, and must print what the page says.
 //!
-//! `...` on a page stands for any text. Ports, versions, ids and the choice of coordinator may differ.
+//! `...` on a page stands for any text. Ports, versions, epochs, ids and the choice of coordinator may differ.
 
 use super::{Example, Page};
 use crate::common::{STORAGE, installed, wait_until};
@@ -98,7 +98,8 @@ fn masked(text: &str) -> String {
         let is_number = word.chars().all(|letter| letter.is_ascii_hexdigit());
         let is_port = masked.ends_with("127.0.0.1:");
         let is_coordinator = masked.ends_with("by node ") || masked.ends_with("by node #, ");
-        let differs = is_number && (word.len() >= 8 || is_port || is_coordinator);
+        let differs =
+            is_number && (word.len() >= 8 || is_port || is_coordinator || masked.ends_with("epoch "));
         masked += &if differs { piece.replacen(word, "#", 1) } else { piece.to_owned() };
     }
     masked
