@@ -234,6 +234,10 @@ impl Forward {
         }
         let relay = env.peers.relay_to(owner);
         let owner = relay.unwrap_or(owner);
+        if self.silent.is_empty() && self.sends > 1 {
+            // A duplicate of an earlier refusal must not speak for this send, which may be applied.
+            self.id = env.base.pending.renew(self.id, Owner::Requests);
+        }
         self.silent.push(owner);
         let (now, round_trip_ms) = (env.now(), env.peers.round_trip_ms(owner));
         let left_ms = self.checked.deadline.ms_left(now);

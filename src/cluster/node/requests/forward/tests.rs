@@ -155,6 +155,17 @@ fn a_refusal_of_a_later_attempt_does_not_speak_for_an_earlier_one() {
 }
 
 #[test]
+fn a_duplicate_of_a_refusal_does_not_answer_the_next_send() {
+    let mut bench = Bench::new(&[OTHER]);
+    bench.link();
+    let (first, busy) = (handed_on(&bench.ask(put()))[0].0, DataResult::Refused(Reason::Overloaded));
+    assert_eq!(told(&bench.answer(first, busy.clone())), None);
+    assert_eq!(handed_on(&bench.tick_after_ms(PAUSE_MS)).len(), 1);
+    bench.answer(first, busy);
+    assert_eq!(told(&bench.tick_after_ms(2000)), Some(DataResult::Refused(Reason::Unconfirmed)));
+}
+
+#[test]
 fn a_later_attempts_success_is_success() {
     let mut bench = Bench::new(&[OTHER]);
     bench.link();
