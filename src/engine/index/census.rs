@@ -7,6 +7,7 @@ use super::outline::{Kind, Stored};
 use crate::limits::SWEEP_KEYS_PER_TURN;
 use gtstore_protocol::types::{KeyspaceId, WallMs};
 use gtstore_protocol::version::Sibling;
+use gtstore_protocol::wire::peer::Address;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Bound::{Excluded, Included};
@@ -45,10 +46,19 @@ impl Expiry {
 }
 
 impl Census {
-    /// A key has changed. `None` stands for a key that is not stored.
+    /// A key has changed. `None` stands for a key that is not stored. The store's own registers, such as the pages of
+    /// collections, are no keys of clients, and count only once they wait to be reaped.
     #[inline(always)]
-    pub(super) fn note(&mut self, keyspace: KeyspaceId, before: Option<Expiry>, after: Option<Expiry>) {
+    pub(super) fn note(
+        &mut self,
+        (keyspace, key): (KeyspaceId, &[u8]),
+        before: Option<Expiry>,
+        after: Option<Expiry>,
+    ) {
         if before != after && keyspace < FIRST_UNCOUNTED {
+            let is_own = keyspace.is_strong() && key.starts_with(Address::PREFIX);
+            let counts = |expiry: &Expiry| !is_own || *expiry == Expiry::DELETED;
+            let (before, after) = (before.filter(counts), after.filter(counts));
             before.into_iter().for_each(|expiry| self.remove(expiry));
             after.into_iter().for_each(|expiry| self.add(expiry));
         }
@@ -121,8 +131,9 @@ mod tests {
         ) {
             let (mut census, mut keys) = (Census::default(), [None; 8]);
             for (key, after, second) in steps {
-                census.note(KeyspaceId(0), std::mem::replace(&mut keys[key], after), after);
-                census.note(FIRST_UNCOUNTED, None, after);
+                census.note((KeyspaceId(0), Address::PREFIX), std::mem::replace(&mut keys[key], after), after);
+                census.note((FIRST_UNCOUNTED, b"hint"), None, after);
+                census.note((KeyspaceId::FIRST_STRONG, Address::PREFIX), None, Some(Expiry::NEVER));
                 census.follow(WallMs(u64::from(second) * 1000));
                 let (dead, live): (Vec<&Expiry>, Vec<_>) = keys.iter().flatten().partition(|key| key.0 <= second);
                 prop_assert_eq!(census.counts(), (live.len() as u64, dead.len() as u64));

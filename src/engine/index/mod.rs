@@ -172,7 +172,7 @@ impl Index {
         self.keys = self.keys + keys - old_keys;
         self.bytes = self.bytes + bytes - old_bytes;
         let expiry = before.map(|before| Expiry::of(before.siblings()));
-        self.census.note(spot.shard.0, expiry, Some(Expiry::of(after.1)));
+        self.census.note((spot.shard.0, key), expiry, Some(Expiry::of(after.1)));
         self.swap(spot, old_hash, hash_of_parts(spot.tag, after));
     }
 
@@ -389,7 +389,7 @@ impl Index {
         let (keys, bytes) = weight(key, outline.siblings());
         self.keys -= keys;
         self.bytes -= bytes;
-        self.census.note(keyspace, Some(Expiry::of(outline.siblings())), None);
+        self.census.note((keyspace, key), Some(Expiry::of(outline.siblings())), None);
     }
 
     /// Drops a shard. Its keys disappear at once; [`clear_dropped`](Self::clear_dropped) frees their memory.
