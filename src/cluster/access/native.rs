@@ -68,8 +68,8 @@ fn effects(action: &Action) -> (bool, bool) {
         Action::Put(_) | Action::Delete => (true, false),
         Action::Add(_) | Action::Append(_) | Action::Expire(_) | Action::Persist => (true, true),
         Action::Lease { .. } => (true, true),
-        // Whether Redis commands write is only the client's claim.
-        Action::Redis { .. } => (true, true),
+        // The register drops the changes of Redis commands that claim to be reads.
+        Action::Redis { writes, .. } => (*writes, true),
         _ => (true, true),
     }
 }
@@ -269,7 +269,7 @@ mod tests {
             (4, both),
             (5, both),
             (6, read),
-            (7, both),
+            (7, read),
             (8, both),
         ];
         assert_eq!(found, expected);

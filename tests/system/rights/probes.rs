@@ -112,10 +112,8 @@ fn data() -> Vec<(&'static str, ClientRequest)> {
         ("increment", always(Action::Add(1))),
         ("append", always(Action::Append("x".into()))),
         ("a command with a condition", command(Condition::Value("x".into()), Action::Delete)),
-        (
-            "Redis commands in a command",
-            always(Action::Redis { batch: "".into(), writes: false, grows: false }),
-        ),
+        ("Redis writes in a command", always(Action::Redis { batch: "".into(), writes: true, grows: false })),
+        ("Redis reads in a command", always(Action::Redis { batch: "".into(), writes: false, grows: false })),
         ("a transaction¹", call(TransactionCall::Run(both.clone()))),
         ("prepare¹", call(TransactionCall::Prepare(both.clone()))),
         ("vote¹", call(TransactionCall::Vote(both))),

@@ -2,9 +2,13 @@
 
 use super::{Closed, bearer, probes};
 use crate::common::client::{terms, time_left};
+use crate::common::secure::{gtstore, printed};
 use crate::redis::client::encode;
-use gtstore::client::{Credentials, ErrorKind, Op, Reason, Store, StoreOptions, Transaction};
+use gtstore::client::{
+    Action, Command, Condition, Credentials, ErrorKind, Item, Op, Reason, Store, StoreOptions, Transaction,
+};
 use gtstore_cluster::access::Limits;
+use gtstore_cluster::values::{batch::Head, call::Call};
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult, TransactionCall};
 use serde_json::json;
@@ -47,6 +51,30 @@ fn of_the_writes_in_a_pack_or_a_pipeline_exactly_the_allowed_ones_are_applied() 
             "{key}"
         );
     }
+}
+
+#[test]
+fn a_reader_exports_collections_and_cannot_pass_a_write_off_as_a_read() {
+    let mut closed = Closed::new();
+    let (reader, writer) = (closed.user("ann", &["read *"]), closed.user("bob", &["read *", "write *"]));
+    let mut redis = closed.redis(&writer);
+    assert_eq!(redis.ask("HSET user name Ann"), "1");
+    let env = [
+        ("GTSTORE_MANAGER", &closed.cluster.nodes[0].addr()[..]),
+        ("GTSTORE_TOKEN", &reader),
+        ("GTSTORE_ALLOW_PLAIN", "1"),
+    ];
+    assert!(printed(gtstore(&env, &["export", "-k", "KEYSPACE"], "")).contains("Ann"));
+
+    let delete = Call::parse(vec!["DEL".into(), "user".into()]).unwrap();
+    let Action::Redis { batch, .. } = Head::default().run_all(&[delete], 1) else { unreachable!() };
+    for writes in [true, false] {
+        let command =
+            Command::new(Condition::Always, Action::Redis { batch: batch.clone(), writes, grows: false });
+        let answer = store(&closed, &reader).call(command.call(Item::new("KEYSPACE", "user")));
+        assert_eq!(answer.is_ok(), !writes, "{answer:?}");
+    }
+    assert_eq!(redis.ask("HLEN user"), "1");
 }
 
 #[test]
