@@ -15,7 +15,11 @@ pub(super) fn write_prefixed(out: &mut Vec<u8>, bytes: &[u8]) {
 }
 
 /// The string that `bytes` begin with, after its length, and the rest.
+#[inline]
 pub(super) fn split_prefixed(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    if let [length @ ..0x80, rest @ ..] = bytes {
+        return rest.split_at_checked(usize::from(*length));
+    }
     let mut length = 0;
     for (at, &byte) in bytes.iter().enumerate().take(4) {
         length |= usize::from(byte & 0x7f) << (7 * at);

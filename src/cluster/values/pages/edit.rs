@@ -2,7 +2,7 @@
 //!
 //! A node's new body may have any size. Its parent joins it with a neighbour or cuts it into pages.
 
-use super::node::{self, HEIGHT_MAX, Item, Node, Order, Sheaf};
+use super::node::{self, HEIGHT_MAX, Item, Node, Order, Sheaf, Spot, is_short};
 use super::read::overlapping;
 use super::{Fault, Patience};
 use crate::values::prefixed::write_prefixed;
@@ -45,6 +45,12 @@ impl Sheaf<'_> {
         mut puts: &[Put],
         old: &mut Vec<Bytes>,
     ) -> Result<Vec<u8>, Fault> {
+        if let [put] = puts
+            && is_short(&put.key)
+            && !node.body.is_empty()
+        {
+            return self.put_one((node, order), put, old);
+        }
         let items = node.items()?;
         if node.height == 0 || items.is_empty() {
             let (mut body, mut items) = (Vec::with_capacity(node.body.len() + 64), &items[..]);
@@ -77,6 +83,38 @@ impl Sheaf<'_> {
         }
         patience.end()?;
         self.assemble((node.height, order), parts)
+    }
+
+    /// Does [`put`](Self::put) by replacing one item's bytes, unless a child must be joined or cut.
+    fn put_one<'a>(
+        &mut self,
+        (node, order): (&'a Node, Order),
+        put: &Put,
+        old: &mut Vec<Bytes>,
+    ) -> Result<Vec<u8>, Fault> {
+        let Spot { item, bytes, .. } = node.locate(order, &put.key)?;
+        let mut out = Vec::with_capacity(node.body.len() + put.entry.as_ref().map_or(0, Bytes::len) + 8);
+        out.extend_from_slice(&node.body[..bytes.start]);
+        if let Some(item) = item.filter(|_| node.height > 0) {
+            let (child, replaced) = (self.child(node.height, &item)?, old.len());
+            let body = self.put((&child, order), std::slice::from_ref(put), old)?;
+            let bytes_max = self.bytes_max((child.height, order));
+            if body == child.body {
+                return Ok(node.body.to_vec());
+            }
+            if !((bytes_max / 4).max(1)..=bytes_max).contains(&body.len()) {
+                let mut body = Some(body);
+                let part = |own: Item<'a>| (own, body.take_if(|_| std::ptr::eq(own.raw, item.raw)));
+                return self.assemble((node.height, order), node.items()?.into_iter().map(part).collect());
+            }
+            let count = item.count + usize::from(put.entry.is_some()) - (old.len() - replaced);
+            node::write_child(&mut out, count, self.write(Some(item.page), child.height, &body)?, item.text);
+        } else {
+            old.extend(item.map(|item| node.body.slice_ref(item.text)));
+            put.entry.iter().for_each(|entry| write_prefixed(&mut out, entry));
+        }
+        out.extend_from_slice(&node.body[bytes.end..]);
+        Ok(out)
     }
 
     /// A node's body after a splice. Its first entry is at `start`.
@@ -126,13 +164,14 @@ impl Sheaf<'_> {
     pub(super) fn root(&mut self, (height, order): (u8, Order), body: Vec<u8>) -> Result<Node, Fault> {
         let (mut root, bytes_max) = (Node::of(height, body)?, self.book.page_bytes() / 8);
         loop {
-            root = match root.items()?[..] {
-                [] => return Ok(Node::empty(1)),
-                [_, _, _, ..] if root.body.len() > bytes_max && root.height < HEIGHT_MAX => {
+            let mut rest = &root.body[..];
+            root = match [(); 3].map(|()| node::take_item(root.height, &mut rest).ok().flatten()) {
+                [None, ..] => return Ok(Node::empty(1)),
+                [.., Some(_)] if root.body.len() > bytes_max && root.height < HEIGHT_MAX => {
                     let body = self.lift(order, root.height..root.height + 1, root.body.to_vec())?;
                     Node::of(root.height + 1, body)?
                 }
-                [only] if root.height > 1 => {
+                [Some(only), None, _] if root.height > 1 => {
                     let child = self.child(root.height, &only)?;
                     if child.body.len() > bytes_max / 2 {
                         return Ok(root);

@@ -303,10 +303,13 @@ impl<'a> Paged<'a> {
         puts.sort_by(|a, b| a.key.cmp(&b.key));
         puts.dedup_by(|a, b| a.key == b.key);
         let (root, mut old) = (&mut self.roots[tree], Vec::new());
-        let body = self.sheaf.put((root, order), puts, &mut old)?;
-        // A command without effect does not write the head, so it must leave the pages alone.
-        if body != root.body {
-            *root = self.sheaf.root((root.height, order), body)?;
+        // A new score makes two changes, which are faster one by one.
+        for puts in puts.chunks(if puts.len() <= 2 { 1 } else { puts.len() }) {
+            let body = self.sheaf.put((root, order), puts, &mut old)?;
+            // A command without effect does not write the head, so it must leave the pages alone.
+            if body != root.body {
+                *root = self.sheaf.root((root.height, order), body)?;
+            }
         }
         Ok(old)
     }

@@ -13,6 +13,8 @@ use super::name::{self, PageName};
 use super::{Book, Fault};
 use crate::values::prefixed::{split_prefixed, write_prefixed};
 use bytes::Bytes;
+use std::cmp::Ordering;
+use std::ops::Range;
 
 pub(super) const SEPARATOR_BYTES_MAX: usize = 64;
 /// The hash that the entries of [`Order::Names`] begin with.
@@ -52,6 +54,17 @@ pub(super) struct Item<'a> {
     pub(super) page: u64,
 }
 
+/// Where one key belongs in a node of a sorted tree.
+#[derive(Clone, Debug)]
+pub(super) struct Spot<'a> {
+    /// The child that is to have it, or the entry that has it.
+    pub(super) item: Option<Item<'a>>,
+    /// The bytes of that item in the body, or the empty range where the entry would be.
+    pub(super) bytes: Range<usize>,
+    /// The entries before it.
+    pub(super) rank: usize,
+}
+
 /// The pages of one collection.
 #[derive(Debug)]
 pub(super) struct Sheaf<'a> {
@@ -76,12 +89,45 @@ impl Node {
     }
 
     pub(super) fn of(height: u8, body: Vec<u8>) -> Result<Self, Fault> {
-        Ok(Self { height, count: total(&items(height, &body)?), body: body.into() })
+        let (mut count, mut rest) = (0_usize, &body[..]);
+        while let Some(item) = take_item(height, &mut rest)? {
+            count = count.saturating_add(item.count);
+        }
+        Ok(Self { height, count, body: body.into() })
     }
 
     /// Its items, whose counts add up to its own.
     pub(super) fn items(&self) -> Result<Vec<Item<'_>>, Fault> {
         Some(items(self.height, &self.body)?).filter(|items| total(items) == self.count).ok_or(Fault::Damaged)
+    }
+
+    /// Finds the place of a key that [`is_short`]. It reads no later item and lists none, which makes a command on one
+    /// element several times faster than one that goes through [`items`](Self::items).
+    pub(super) fn locate(&self, order: Order, key: &[u8]) -> Result<Spot<'_>, Fault> {
+        let (mut rest, mut spot, mut passed) = (&self.body[..], Spot { item: None, bytes: 0..0, rank: 0 }, 0);
+        while let Some(item) = take_item(self.height, &mut rest)? {
+            let (start, end) = (spot.bytes.end, self.body.len() - rest.len());
+            if self.height > 0 {
+                if start > 0 && key.iter().lt(item.text) {
+                    break;
+                }
+                spot = Spot { item: Some(item), bytes: start..end, rank: passed };
+            } else {
+                // Most entries differ from the key in their first bytes, where their values play no part.
+                let differing =
+                    item.text.iter().zip(key).map(|(own, wanted)| own.cmp(wanted)).find(|it| it.is_ne());
+                match differing.unwrap_or_else(|| order.key(item.text).len().cmp(&key.len())) {
+                    Ordering::Less => spot = Spot { item: None, bytes: end..end, rank: passed + 1 },
+                    Ordering::Equal => spot = Spot { item: Some(item), bytes: start..end, rank: passed },
+                    Ordering::Greater => break,
+                }
+            }
+            passed += item.count;
+            if passed > self.count || (rest.is_empty() && passed < self.count) {
+                return Err(Fault::Damaged);
+            }
+        }
+        Ok(spot)
     }
 }
 
@@ -123,17 +169,28 @@ impl<'a> Sheaf<'a> {
 
 pub(super) fn items(height: u8, mut body: &[u8]) -> Result<Vec<Item<'_>>, Fault> {
     let mut items = Vec::with_capacity((body.len() / 6).min(256));
-    while !body.is_empty() {
-        let (mut text, rest) = split_prefixed(body).ok_or(Fault::Damaged)?;
-        let (count, page) =
-            if height == 0 { (1, 0) } else { (take_number(&mut text)?, take_number(&mut text)?) };
-        if count == 0 {
-            return Err(Fault::Damaged);
-        }
-        items.push(Item { raw: &body[..body.len() - rest.len()], text, count: count as usize, page });
-        body = rest;
+    while let Some(item) = take_item(height, &mut body)? {
+        items.push(item);
     }
     Ok(items)
+}
+
+/// Takes the first item off a body, unless that is empty.
+#[inline(always)]
+pub(super) fn take_item<'a>(height: u8, body: &mut &'a [u8]) -> Result<Option<Item<'a>>, Fault> {
+    if body.is_empty() {
+        return Ok(None);
+    }
+    let (mut text, rest) = split_prefixed(body).ok_or(Fault::Damaged)?;
+    let (count, page) = if height == 0 { (1, 0) } else { (take_number(&mut text)?, take_number(&mut text)?) };
+    let raw = std::mem::replace(body, rest);
+    let item = Item { raw: &raw[..raw.len() - rest.len()], text, count: count as usize, page };
+    if count == 0 { Err(Fault::Damaged) } else { Ok(Some(item)) }
+}
+
+/// Whether separators alone say where a key belongs, because none that was cut can be its start.
+pub(super) fn is_short(key: &[u8]) -> bool {
+    key.len() < SEPARATOR_BYTES_MAX
 }
 
 pub(super) fn total(items: &[Item<'_>]) -> usize {
@@ -167,7 +224,12 @@ pub(super) fn write_number(out: &mut Vec<u8>, mut number: u64) {
 }
 
 /// Reads a number of at most 49 bits, so that sums of a few cannot overflow.
+#[inline]
 pub(super) fn take_number(bytes: &mut &[u8]) -> Result<u64, Fault> {
+    if let [byte @ ..0x80, rest @ ..] = *bytes {
+        *bytes = rest;
+        return Ok(u64::from(*byte));
+    }
     let mut number = 0;
     for (at, &byte) in bytes.iter().enumerate().take(7) {
         number |= u64::from(byte & 0x7f) << (7 * at);

@@ -1,6 +1,6 @@
 //! Finds entries in a tree, by position or by key. Each search visits a page once, however many entries it is for.
 
-use super::node::{Item, Node, Order, SEPARATOR_BYTES_MAX, Sheaf};
+use super::node::{Item, Node, Order, SEPARATOR_BYTES_MAX, Sheaf, Spot, is_short};
 use super::{Fault, Patience};
 use bytes::Bytes;
 use std::ops::Range;
@@ -47,6 +47,17 @@ impl Sheaf<'_> {
         mut keys: &[impl AsRef<[u8]>],
         out: &mut Vec<Found>,
     ) -> Result<(), Fault> {
+        if let [key] = keys
+            && is_short(key.as_ref())
+        {
+            let Spot { item, rank, .. } = node.locate(order, key.as_ref())?;
+            if let Some(item) = item.filter(|_| node.height > 0) {
+                let child = self.child(node.height, &item)?;
+                return self.seek((&child, order), start + rank, keys, out);
+            }
+            out.push(Found { rank: start + rank, entry: item.map(|item| node.body.slice_ref(item.text)) });
+            return Ok(());
+        }
         let items = node.items()?;
         if node.height == 0 || items.is_empty() {
             out.extend(keys.iter().map(|key| {
