@@ -34,6 +34,10 @@ impl Run {
         if !rng.once_in(ONE_IN) || self.shape.n < 3 || !self.broken.is_empty() {
             return;
         }
+        // A move that began late would wait for the member, and hold up the reaping of its sectors.
+        self.until(HEAL_US, "a move did not end", |run| {
+            run.world.table().is_none_or(|table| !table.is_moving())
+        });
         self.world.note(|| format!("{away:?} will be away, with hints for {other:?}"));
         self.world.crash(other, false);
         self.pass(NOTICE_US);
