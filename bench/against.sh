@@ -2,7 +2,7 @@
 # Compares the programs in $GTSTORE_BIN (target/release) with those in DIR: memory per key, time to reopen, and the
 # latency of puts at a fixed rate.
 #
-#   bench/against.sh DIR [--rounds 5] [--keys 400000] [--rate 30000] [--seconds 4] [--durability os]
+#   bench/against.sh DIR [--rounds 5] [--keys 400000] [--rate 30000] [--seconds 4] [--durability os] [--strong]
 #
 # In each round both releases in turn get a new cluster of three nodes. It is filled with 16-byte keys and 100-byte
 # values, then loaded at --rate for --seconds. Then its nodes are stopped and reopened one by one. Prints medians, and
@@ -14,7 +14,7 @@ cd "$(dirname "$0")/.."
 [ -x "${1-}/gtstore-storage" ] || usage
 releases=("$bin" "$1")
 shift
-rounds=5 keys=400000 rate=30000 seconds=4 durability=os
+rounds=5 keys=400000 rate=30000 seconds=4 durability=os kind=()
 while [ $# -gt 0 ]; do
   case "$1" in
     --rounds) rounds=$(number --rounds "${2-}") ;;
@@ -22,6 +22,7 @@ while [ $# -gt 0 ]; do
     --rate) rate=$(number --rate "${2-}") ;;
     --seconds) seconds=$(number --seconds "${2-}") ;;
     --durability) [[ ${2-} =~ ^(os|sync)$ ]] || usage; durability=$2 ;;
+    --strong) kind=(--strong); shift; continue ;;
     *) usage ;;
   esac
   shift 2
@@ -52,7 +53,7 @@ measure() {
   start_manager manager --http off
   for node in node-{1,2,3}; do start_node "$node" --http off; done
   await_nodes 3
-  "$bin/gtstore" keyspace create bench --durability "$durability" >/dev/null
+  "$bin/gtstore" keyspace create bench --durability "$durability" "${kind[@]}" >/dev/null
   for node in node-{1,2,3}; do
     await "$bin/gtstore" -m "$(address "$dir/$node.out")" -k bench put ready yes
   done

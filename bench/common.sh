@@ -170,5 +170,11 @@ cpu_us() {
     awk -v hertz="$(getconf CLK_TCK)" '{ sum += $1 + $2 } END { printf "%d", sum * 1e6 / hertz }'
 }
 
+# CPU time of processes so far, in nanoseconds. The ticks of cpu_us are too coarse for short runs.
+cpu_ns() { for pid in "$@"; do cat "/proc/$pid"/task/*/schedstat; done | awk '{ sum += $1 } END { printf "%.0f", sum }'; }
+
+# median FILE COLUMN: of a file in $dir.
+median() { cut -d' ' -f"$2" "$dir/$1" | sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
+
 # Resident memory of processes, in KiB.
 rss_kib() { for pid in "$@"; do awk '/^VmRSS/ {print $2}' "/proc/$pid/status"; done | awk '{ sum += $1 } END { print sum }'; }

@@ -47,9 +47,6 @@ theirs=("${started[@]:4}")
 has_replicas() { [ "$(redis-cli -p "$primary" info replication | grep -c state=online)" = 2 ]; }
 await has_replicas
 
-# CPU time of processes so far, in nanoseconds. The ticks of cpu_us are too coarse for the short runs.
-cpu_ns() { for pid in "$@"; do cat "/proc/$pid"/task/*/schedstat; done | awk '{ sum += $1 } END { printf "%.0f", sum }'; }
-
 # benchmark PORT CONNECTIONS REQUESTS
 benchmark() {
   redis-benchmark -p "$1" -c "$2" -n "$3" -t "$test" -P "$pipeline" -r "$names" -d "$value_bytes" -q \
@@ -75,9 +72,6 @@ measure() {
   awk -v cpu=$(($(cpu_ns "${@:2}") - cpu)) -v ns=$(($(date +%s%N) - began)) -v count="$count" \
     'BEGIN { print cpu / count / 1000, count / ns * 1e9 }' >>"$dir/$1"
 }
-
-# median NAME COLUMN
-median() { cut -d' ' -f"$2" "$dir/$1" | sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
 
 # Nearly every key is there before anything is measured.
 test=set pipeline=16 count=$((keys * 5)) names=$keys
