@@ -6,7 +6,7 @@ use super::io::{Input, Lane, Output};
 use super::pending::{Event, Owner, RowId};
 use super::replica::PeerRead;
 use super::requests::ReplyTo;
-use super::upkeep::{compare_lists, compare_roots};
+use super::upkeep::{compare_lists, compare_roots, shared_sums};
 use super::{Node, Stage};
 use gtstore_engine::{DiskEvent, Loaded};
 use gtstore_protocol::machine::Machine;
@@ -16,7 +16,9 @@ use gtstore_protocol::types::NodeId;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection, Request};
 use gtstore_protocol::wire::local::LocalRequest;
 use gtstore_protocol::wire::manager::NodeToManager;
-use gtstore_protocol::wire::peer::{ClusterReply, PeerReply, PeerRequest, ReapReply, Refusal, TimeLeft};
+use gtstore_protocol::wire::peer::{
+    ClusterReply, CompareReply, PeerReply, PeerRequest, ReapReply, Refusal, TimeLeft,
+};
 
 impl Node {
     pub(super) fn dispatch(&mut self, input: Input) {
@@ -113,12 +115,26 @@ impl Node {
         let Env { base, replica, peers, traffic } = &mut self.env;
         let mut deadline_of = |time_left| traffic.freshness.deadline(asker.conn, now, time_left);
         match message {
-            PeerRequest::Forward { time_left, begin_ms, keyspace, only_recalls, relays, request } => {
+            PeerRequest::Forward {
+                time_left,
+                begin_ms,
+                keyspace,
+                only_recalls,
+                relays,
+                confirms,
+                request,
+            } => {
                 let deadline =
                     deadline_of(TimeLeft { ttl_ms: begin_ms, ..time_left }).and(deadline_of(time_left));
                 let (to, deadline) = (ReplyTo::Forwarder(asker), deadline.ok_or(Rejection::Expired));
                 let meant = (keyspace, only_recalls);
-                self.requests.begin_forwarded(to, (&request, meant), relays, deadline, &mut self.env);
+                self.requests.begin_forwarded(
+                    to,
+                    (&request, meant),
+                    (relays, confirms),
+                    deadline,
+                    &mut self.env,
+                );
             }
             PeerRequest::Store { time_left, fence, owed_to, records } => {
                 match (owed_to, deadline_of(time_left)) {
@@ -177,6 +193,9 @@ impl Node {
                 let (reply, ticket) = replica.raise_fence(&request, is_vetoed, base);
                 let reply = ReapReply::FenceRaised(reply);
                 replica.reply_when_durable(asker, reply.into(), (ticket, Durability::Sync), base);
+            }
+            PeerRequest::AskSums(keyspaces) => {
+                self.env.base.reply(asker, CompareReply::Sums(shared_sums(from, &keyspaces, &self.env)));
             }
             PeerRequest::Compare { places, enforced } => {
                 self.env.base.reply(asker, compare_roots(&places, enforced, &self.env));
@@ -383,6 +402,7 @@ fn is_request_traffic(input: &Input) -> bool {
             }
             | Input::PeerReply {
                 message: Reply::Forwarded(_)
+                    | Reply::Unconfirmed { .. }
                     | Reply::Stored { .. }
                     | Reply::Confirmed { .. }
                     | Reply::Voted(_)

@@ -169,6 +169,7 @@ family!(PeerRequest {
     PushChanges,
     AskAfter,
     AskRedisAddr,
+    AskSums,
     Compare,
     List,
     Fetch,
@@ -179,9 +180,9 @@ family!(PeerRequest {
     Gossip
 });
 family!(
-    PeerReply { Forwarded, Returned, Stored, Confirmed, Voted, Frames, Stepped, Scanned, Refused },
+    PeerReply { Forwarded, Unconfirmed, Returned, Stored, Confirmed, Voted, Frames, Stepped, Scanned, Refused },
     Read(ReadReply: Same, Held, Absent),
-    Compare(CompareReply: Differ, Listing, Objects),
+    Compare(CompareReply: Sums, Differ, Listing, Objects),
     Reap(ReapReply: Agreed, FenceRaised),
     Cluster(ClusterReply: Introduced, Alive, Heard, Gossip, Table, Changes, Time, RedisAddr)
 );

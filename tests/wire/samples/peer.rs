@@ -137,6 +137,7 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("", PeerRequest::Probe { epoch: Epoch(20) }),
         ("", PeerRequest::AskAfter { node: NodeId(26) }),
         ("", PeerRequest::AskRedisAddr),
+        ("", PeerRequest::AskSums(vec![place().keyspace])),
         ("", PeerRequest::Compare { places: vec![(place(), 31), (place(), 32)], enforced: Fence(58) }),
         ("", PeerRequest::List { place: place(), leaves: vec![0, 255], listed }),
         ("", PeerRequest::Fetch { place: place(), keys: vec![key(), Bytes::from_static(b"k")] }),
@@ -195,6 +196,14 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
         ("", PeerReply::Stepped(steps::replies())),
         ("", PeerReply::Scanned(page())),
         ("", PeerReply::Returned),
+        (
+            "",
+            PeerReply::Unconfirmed {
+                reply: DataReply::refused(Reason::NoQuorum),
+                shards: proposals()[0].shards.clone(),
+            },
+        ),
+        ("", PeerReply::Compare(CompareReply::Sums(vec![(place().keyspace, 33)]))),
         ("", PeerReply::Cluster(ClusterReply::Time { asked: Instant(90), wall: WallMs(91) })),
         (
             "exceptions",
@@ -290,6 +299,7 @@ fn forward(request: DataRequest, relays: bool) -> PeerRequest {
         keyspace: place().keyspace,
         only_recalls: !relays,
         relays,
+        confirms: !relays,
         request,
     }
 }

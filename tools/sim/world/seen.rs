@@ -226,6 +226,7 @@ impl World {
             | PeerRequest::AskAfter { .. }
             | PeerRequest::AskRedisAddr
             | PeerRequest::Gossip { .. }
+            | PeerRequest::AskSums(_)
             | PeerRequest::Compare { .. }
             | PeerRequest::List { .. }
             | PeerRequest::Fetch { .. }

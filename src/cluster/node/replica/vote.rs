@@ -18,6 +18,7 @@ use gtstore_protocol::wire::peer::{
 };
 use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 const AGREED: Vote = Vote::Agreed { is_learner: false, report: Report::Nothing };
 
@@ -170,6 +171,11 @@ impl Replica {
             Motion::Confirm | Motion::Release(_) => {}
         }
         voting
+    }
+
+    /// Whether this node counts as a vote that no later term was promised in any of these shards.
+    pub fn confirms(&mut self, keyspace: KeyspaceId, shards: Arc<Vec<Led>>, base: &Base) -> bool {
+        self.vote(&Proposal { keyspace, shards, motion: Motion::Confirm }, base) == AGREED.into()
     }
 
     /// The state of a key that this node has accepted last, given the key's outline.

@@ -29,6 +29,8 @@ pub struct Checked {
     pub(super) deadline: Instant,
     /// A strong write that may have run in another keyspace. It is answered from its receipt, and never applied.
     pub(super) only_recalls: bool,
+    /// A strong read whose forwarder adds the vote that the leader's lacks for a majority.
+    pub(super) forwarder_confirms: bool,
     /// The key's hash and its sector's route. Both serve only to begin the request.
     pub(super) key_hash: u64,
     pub(super) route: Route,
@@ -76,7 +78,17 @@ impl Checked {
         let trust = &env.replica.trust;
         let strict = request.strict
             || (trust.is_restored() && request.write.is_none() && trust.is_in_doubt(place.shard()));
-        Ok(Self { place, settings, quorum, strict, deadline, only_recalls: false, key_hash, route })
+        Ok(Self {
+            place,
+            settings,
+            quorum,
+            strict,
+            deadline,
+            only_recalls: false,
+            forwarder_confirms: false,
+            key_hash,
+            route,
+        })
     }
 
     /// Checks a request again, or at another node. Its keyspace's name must not have passed on.

@@ -122,14 +122,22 @@ impl Requests {
         &mut self,
         to: ReplyTo,
         (request, meant): (&DataRequest, (KeyspaceId, bool)),
-        relays: bool,
+        (relays, confirms): (bool, bool),
         deadline: Result<Instant, Rejection>,
         env: &mut Env,
     ) {
         let request = request.borrowed();
         match deadline.and_then(|deadline| Checked::in_keyspace(meant, &request, deadline, env)) {
             Ok(checked) if relays && !self.is_full(env) => self.forward(to, &request, &checked, None, env),
-            Ok(checked) => self.begin(to, &request, &checked, &Loaded::new(), env),
+            Ok(checked) => {
+                self.begin(
+                    to,
+                    &request,
+                    &Checked { forwarder_confirms: confirms, ..checked },
+                    &Loaded::new(),
+                    env,
+                );
+            }
             Err(reason) => to.refuse(reason, env),
         }
     }

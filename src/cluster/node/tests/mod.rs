@@ -209,7 +209,15 @@ pub(super) fn introduced() -> PeerReply {
 }
 
 fn forward(time_left: TimeLeft, keyspace: KeyspaceId, request: DataRequest) -> PeerRequest {
-    PeerRequest::Forward { time_left, begin_ms: 400, keyspace, only_recalls: false, relays: false, request }
+    PeerRequest::Forward {
+        time_left,
+        begin_ms: 400,
+        keyspace,
+        only_recalls: false,
+        relays: false,
+        confirms: false,
+        request,
+    }
 }
 
 /// Options of a node that is played with.

@@ -24,7 +24,7 @@ mod reaping;
 mod restored;
 mod transfer;
 
-pub use anti_entropy::{compare_lists, compare_roots};
+pub use anti_entropy::{compare_lists, compare_roots, shared_sums};
 
 use super::env::Env;
 use super::pending::{Event, RowId, Task};

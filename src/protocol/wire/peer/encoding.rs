@@ -29,7 +29,8 @@ type Incarnations = List<{ FORMER_LIVES_MAX + 2 }>;
 
 messages! {
     PeerRequest {
-        0x41 as FORWARD_REQUEST => Forward { time_left, begin_ms, keyspace, only_recalls, relays, request },
+        0x41 as FORWARD_REQUEST => Forward { time_left, begin_ms, keyspace, only_recalls, relays, confirms, request },
+        0x42 => AskSums(keyspaces: List<KEYSPACES_MAX>),
         0x43 as READ => Read { time_left, place, fence, enforced, key: OneKey, kept, digest },
         0x44 => Transfer { role, place, fence, entries: Entries },
         0x45 => Probe { epoch },
@@ -63,6 +64,7 @@ messages! {
     PeerReply {
         0x61 as FORWARDED => Forwarded(reply),
         0x62 => Frames { frames: List<STRONG_FRAMES_MAX>, has_more },
+        0x67 => Unconfirmed { reply, shards: List<SECTORS_MAX> },
         0x77 as STORED => Stored { exceptions: List<BATCH_REQUESTS_MAX> },
         0x78 as CONFIRMED => Confirmed { except: List<BATCH_REQUESTS_MAX> },
         0x79 => Refused(refusal),
@@ -81,6 +83,7 @@ messages! {
         0x65 as ABSENT => Absent { vouched },
     }
     CompareReply {
+        0x66 => Sums(sums: List<KEYSPACES_MAX>),
         0x6f => Differ {
             compared,
             apart: List<COMPARE_PLACES_MAX>,

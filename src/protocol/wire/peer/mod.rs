@@ -97,6 +97,8 @@ pub enum PeerRequest {
         only_recalls: bool,
         /// The forwarder is cut off from the leader, so the receiver is to pass the request on.
         relays: bool,
+        /// It is a strong read, and the forwarder's vote makes a majority with the receiver's.
+        confirms: bool,
         /// The client's request, with its attempt number updated.
         request: DataRequest,
     },
@@ -199,6 +201,8 @@ pub enum PeerRequest {
     PushTable(Bytes),
     /// An indirect probe: asks when the receiver last heard a node that is silent to the sender.
     AskAfter { node: NodeId },
+    /// Return a hash over the shards that both nodes own, for each of these keyspaces.
+    AskSums(Vec<KeyspaceId>),
     /// Report which of these shards differ.
     Compare {
         /// Shards, each with the root of the sender's hash tree.
@@ -269,6 +273,11 @@ pub enum Exception {
 pub enum PeerReply {
     /// The coordinator's answer to a forwarded request.
     Forwarded(DataReply),
+    /// The leader's answer to a strong read, which holds once the forwarder has promised no later term in these shards.
+    Unconfirmed {
+        reply: DataReply,
+        shards: Arc<Vec<Led>>,
+    },
     /// The receiver can no longer lead, so another owner must take over a forwarded write that may have been applied.
     Returned,
     /// Merged and durable.
@@ -320,6 +329,8 @@ pub enum ReadReply {
 /// A reply in anti-entropy.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum CompareReply {
+    /// Keyspaces, each with a hash over the shards that both nodes own.
+    Sums(Vec<(KeyspaceId, u64)>),
     /// The shards that differ.
     Differ {
         /// How many of the requested shards were examined, from the first on.

@@ -18,6 +18,8 @@
 //! of a strong shard is left only when it is unresponsive or cannot lead. However slow or busy it is, the next owner
 //! would be no faster, and would take the term from it for all keys of the shard.
 //!
+//! If this node and the leader are a majority, this node confirms a strong read itself, and the leader asks nobody.
+//!
 //! A write that may have been applied goes on as a further *attempt*. The next coordinator merges it as concurrent, and
 //! never overwrites a write that came between.
 
@@ -33,11 +35,13 @@ use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Slot;
 use gtstore_protocol::types::{Instant, NodeId};
+use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{
-    DataReply, DataRequest, DataResult, Provenance, Rejection, TraceRole, TraceStep,
+    Command, DataReply, DataRequest, DataResult, Provenance, Rejection, TraceRole, TraceStep, Write,
 };
-use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, TimeLeft};
+use gtstore_protocol::wire::peer::{Led, PeerReply, PeerRequest, TimeLeft};
 use smallvec::SmallVec;
+use std::sync::Arc;
 
 /// Tries before the forwarder gives up. Prevents retry storms.
 const SENDS_MAX: u8 = 4;
@@ -60,6 +64,8 @@ pub(super) struct Forward {
     no_room: Option<Rejection>,
     /// The leader has said that it is overloaded.
     is_overloaded: bool,
+    /// It is a strong read, and this node has not yet failed to confirm an answer to it.
+    may_confirm: bool,
     /// The most copies that an owner found unreadable.
     unreadable: u8,
     /// Owners tried since the last pause.
@@ -92,6 +98,9 @@ impl Request for Forward {
     fn on(&mut self, event: Event, env: &mut Env) -> Step {
         match event {
             Event::Reply(from, PeerReply::Forwarded(reply)) => self.on_reply(from, reply, env),
+            Event::Reply(from, PeerReply::Unconfirmed { reply, shards }) => {
+                self.confirm(from, reply, shards, env)
+            }
             Event::Lost(peer, Lane::Foreground) | Event::Reply(peer, PeerReply::Returned) => {
                 self.silent.retain(|node| *node != peer);
                 if self.is_asking(peer) {
@@ -137,6 +146,7 @@ impl Forward {
         env: &Env,
     ) -> Box<Self> {
         let mut forward = Box::new(Self {
+            may_confirm: checked.needs_leader() && checked.route.is_holder && is_read(&request),
             to,
             request,
             checked: *checked,
@@ -259,6 +269,7 @@ impl Forward {
             keyspace: self.checked.place.keyspace,
             only_recalls: self.checked.only_recalls,
             relays: relay.is_some(),
+            confirms: self.may_confirm && relay.is_none() && self.is_majority_with(owner, env),
             request: self.request.clone(),
         };
         env.base.send(owner, Lane::Foreground, self.id, message);
@@ -271,6 +282,24 @@ impl Forward {
     fn listen(&mut self, env: &mut Env) -> Step {
         self.phase = Phase::Listening;
         if self.silent.is_empty() { self.fail(env) } else { Step::Wait }
+    }
+
+    fn is_majority_with(&self, leader: NodeId, env: &Env) -> bool {
+        let majority = env.base.view.majority(self.checked.place.shard());
+        majority.decides(majority.select(|node| node == leader || node == env.me()), 0)
+    }
+
+    /// Adds this node's vote to the leader's answer to a read, or else has the leader ask the other owners.
+    fn confirm(&mut self, from: NodeId, reply: DataReply, shards: Arc<Vec<Led>>, env: &mut Env) -> Step {
+        let holds = self.is_majority_with(from, env)
+            && env.replica.confirms(self.checked.place.keyspace, shards, &env.base);
+        if holds || env.is_planted(Mutant::ReadWithoutConfirm) {
+            return self.on_reply(from, reply, env);
+        }
+        self.may_confirm = false;
+        self.silent.retain(|node| *node != from);
+        self.tried.retain(|node| *node != from);
+        self.go_on_without(from, env)
     }
 
     fn on_reply(&mut self, from: NodeId, reply: DataReply, env: &mut Env) -> Step {
@@ -435,6 +464,19 @@ impl Forward {
     fn was_attempted(&self) -> bool {
         matches!(&self.request, DataRequest::Put { write, .. } if write.attempt > 0)
     }
+}
+
+/// Whether a request only reads, and wants no trace of the owners that have voted.
+fn is_read(request: &DataRequest) -> bool {
+    let is_reading = |write: &Write| match &write.content {
+        Content::Value(value) => Command::decode(value.clone()).is_ok_and(|command| command.is_read()),
+        Content::Tombstone => false,
+    };
+    !request.terms().trace
+        && match request {
+            DataRequest::Get { .. } => true,
+            DataRequest::Put { write, .. } => request.borrowed().is_command() && is_reading(write),
+        }
 }
 
 #[cfg(test)]

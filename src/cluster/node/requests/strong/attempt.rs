@@ -8,10 +8,9 @@
 
 use super::cell::State;
 use super::flight::Kind;
-use super::ids::FlightId;
 use super::job::{Job, Later};
 use super::latest::{self, Miss, Reads};
-use super::leader::{Leader, wait_for_time};
+use super::leader::{Leader, Needs, wait_for_time};
 use super::paging::PageChanges;
 use crate::limits::{JOB_BYTES_MAX, JOB_PATIENCE, JOB_READ_BYTES_MAX};
 use crate::node::env::Env;
@@ -21,7 +20,7 @@ use gtstore_engine::{HashedKey, Prefetch};
 use gtstore_protocol::limits::PREFETCHED_KEYS;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Instant, Key, Shard};
-use smallvec::SmallVec;
+use smallvec::{SmallVec, smallvec};
 
 pub(super) struct Attempt<'a> {
     leader: &'a mut Leader,
@@ -152,23 +151,21 @@ impl<'a> Attempt<'a> {
     }
 
     /// Ends a job that has changed nothing: its reads are confirmed.
-    pub(super) fn confirm<'k>(self, used: impl Iterator<Item = Used<'k>>, env: &Env) -> FlightId {
-        let flight = self.leader.flights.confirm(self.home, env);
-        self.leader.flights[flight].sectors.extend(used.map(|used| used.shard.1));
-        flight
+    pub(super) fn confirm<'k>(self, used: impl Iterator<Item = Used<'k>>) -> Needs {
+        Needs::Confirmation(used.map(|used| used.shard.1).chain([self.home.1]).collect())
     }
 
     /// Ends a job that is answered from its own key. What it has found there may be in a draft.
-    pub(super) fn recall(self, own: &Used<'_>, env: &Env) -> FlightId {
+    pub(super) fn recall(self, own: &Used<'_>) -> Needs {
         let cells = &self.leader.cells;
         match cells.find(own.asked.within(own.shard)).map(|id| &cells[id].state) {
-            Some(State::Open(open)) => open.flight,
-            Some(_) | None => self.leader.flights.confirm(self.home, env),
+            Some(State::Open(open)) => Needs::Flight(open.flight),
+            Some(_) | None => Needs::Confirmation(smallvec![self.home.1]),
         }
     }
 
     /// Ends a job that has changed its own key, and maybe others.
-    pub(super) fn commit<'k>(self, used: impl Iterator<Item = Used<'k>>, env: &Env) -> FlightId {
+    pub(super) fn commit<'k>(self, used: impl Iterator<Item = Used<'k>>, env: &Env) -> Needs {
         let flight = self.leader.flights.draft(Kind::Hold, self.home, env);
         let is_needed =
             |used: &Used<'_>| !used.asked.overwrites && !env.is_planted(Mutant::FrameWithoutReads);
@@ -179,7 +176,7 @@ impl<'a> Attempt<'a> {
             self.leader.open(cell, flight, register, is_changed);
         }
         self.leader.open_pages(self.pages, flight, self.rules, env);
-        flight
+        Needs::Flight(flight)
     }
 
     /// Reads that have been begun are waited for in any case, or their values would be lost.

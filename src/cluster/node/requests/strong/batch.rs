@@ -22,9 +22,9 @@ impl Leader {
             false => own.register.recall_batch(operation, rules),
         });
         if let Some((ran, own)) = recalled.zip(own.as_ref()) {
-            let flight = attempt.recall(own, env);
+            let needs = attempt.recall(own);
             call.keep(ran, rules);
-            return Ok(Some(flight));
+            return Ok(needs);
         }
         if batch.needs_time() && !rules.has_time() {
             return Err(wait_for_time());
@@ -46,16 +46,16 @@ impl Leader {
         for used in keys.iter().flatten() {
             env.traffic.heat.count(env.base.now.mono, used.shard.1);
         }
-        let flight = match own {
+        let needs = match own {
             Some(mut own) => {
                 own.register.keep_batch(operation, ran.replies.kept, rules);
                 own.is_changed = true;
                 attempt.commit(iter::once(own).chain(keys.into_iter().flatten()), env)
             }
-            None => attempt.confirm(keys.into_iter().flatten(), env),
+            None => attempt.confirm(keys.into_iter().flatten()),
         };
         call.keep(Ran::Replied { replies: ran.replies.all, is_new: writes }, rules);
-        Ok(Some(flight))
+        Ok(needs)
     }
 }
 

@@ -194,10 +194,10 @@ impl Call {
         self.outcome = Some(Outcome::Ran(ran));
     }
 
-    /// Sends its outcome.
+    /// Its outcome as a reply. It counts as answered.
     #[inline]
-    pub(super) fn answer(mut self, key: &[u8], by: &Provenance, env: &mut Env) {
-        let Some(outcome) = self.outcome.take() else { return };
+    pub(super) fn reply(self, key: &[u8], by: &Provenance, env: &mut Env) -> Option<DataReply> {
+        let (is_read, outcome) = (self.is_read(), self.outcome?);
         let key_mark = env.replica.key_marks(self.checked.place.keyspace).of(key);
         let mut by = Provenance { trace: if self.is_traced { by.trace.clone() } else { Vec::new() }, ..*by };
         env.traffic.quorum_answered(env.base.now, self.started);
@@ -207,8 +207,8 @@ impl Call {
         }
         let result = match outcome {
             Outcome::Read(Ok(version)) => found(version, key_mark),
-            Outcome::Read(Err(kind)) => return self.to.send(DataReply::wrong_kind(by, kind as u8), env),
-            Outcome::Held(holder) => return self.to.send(DataReply::held(by, holder), env),
+            Outcome::Read(Err(kind)) => return Some(DataReply::wrong_kind(by, kind as u8)),
+            Outcome::Held(holder) => return Some(DataReply::held(by, holder)),
             Outcome::Ran(Ran::Now(effect) | Ran::Before(effect)) => match effect.status {
                 _ if self.is_command => effect.into_result(key_mark),
                 Status::Applied => {
@@ -216,9 +216,9 @@ impl Call {
                 }
                 _ => DataResult::Refused(Rejection::Changed.into()),
             },
-            Outcome::Ran(Ran::Replied { replies, .. }) => DataResult::of_replies(replies, !self.is_read()),
+            Outcome::Ran(Ran::Replied { replies, .. }) => DataResult::of_replies(replies, !is_read),
             Outcome::Ran(Ran::WrongClock(time)) if !self.may_be_applied => {
-                return self.to.send(DataReply::wrong_clock(by, time), env);
+                return Some(DataReply::wrong_clock(by, time));
             }
             Outcome::Ran(Ran::WrongClock(_) | Ran::Superseded) => {
                 DataResult::Refused(Rejection::Unconfirmed.into())
@@ -228,7 +228,7 @@ impl Call {
             let voters = by.trace.iter_mut().filter(|step| step.answered_us.is_some());
             voters.for_each(|step| step.dots = vec![Dot { actor: Actor::default(), seq: context.stamp.0 }]);
         }
-        self.to.send(DataReply { by, result }, env);
+        Some(DataReply { by, result })
     }
 
     /// Answers "not applied" for this reason, or "unknown" if it may have been.

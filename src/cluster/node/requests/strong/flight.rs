@@ -77,11 +77,11 @@ impl Flights {
         })
     }
 
-    /// The draft that confirms a read of a shard.
+    /// The draft that confirms reads of sectors which have the owners of a shard.
     #[inline]
-    pub(super) fn confirm(&mut self, shard: Shard, env: &Env) -> FlightId {
+    pub(super) fn confirm(&mut self, shard: Shard, sectors: &[SectorId], env: &Env) -> FlightId {
         let id = self.draft(Kind::Confirm, shard, env);
-        self.all[id].sectors.push(shard.1);
+        self.all[id].sectors.extend_from_slice(sectors);
         id
     }
 

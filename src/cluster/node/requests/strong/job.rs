@@ -16,10 +16,11 @@ use crate::node::requests::request::ReplyTo;
 use crate::register::{Lock, Operation, Register};
 use gtstore_engine::HashedKey;
 use gtstore_protocol::types::{Instant, Key, Shard};
-use gtstore_protocol::wire::client::{Action, Rejection};
-use gtstore_protocol::wire::peer::{Step, StepReply};
+use gtstore_protocol::wire::client::{Action, Provenance, Rejection};
+use gtstore_protocol::wire::peer::{Led, PeerReply, Step, StepReply};
 use slab::Slab;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Waits for keys after which a job on several holds later writes back. They could take its keys in turn for ever.
 const WAITS_BEFORE_GATE: u8 = 2;
@@ -185,6 +186,11 @@ impl Jobs {
         for list in [&mut self.parked, &mut self.gated] {
             list.retain(|id| self.all.get(id.slot as usize).is_some_and(|job| job.id == *id));
         }
+    }
+
+    /// Whether a job on several keys waits for the leads of some of their shards.
+    pub(super) fn has_wide_parked(&self) -> bool {
+        self.parked.iter().filter_map(|&id| self.get(id)).any(Job::has_several_keys)
     }
 
     /// Has the paused jobs try again, and their disk too.
@@ -360,11 +366,26 @@ impl Job {
     #[inline]
     pub(super) fn answer(self, decision: Option<&Decision>, env: &mut Env) -> Option<(StepAsker, StepReply)> {
         match self.work {
-            Work::Call(call) => call.answer(&self.key, &decision?.by, env),
+            Work::Call(call) => call.to.send(call.reply(&self.key, &decision?.by, env)?, env),
             Work::Step(step) => return Some((step.to, step.reply?)),
             Work::Rewrite(_) | Work::Reclaim(..) => {}
         }
         None
+    }
+
+    pub(super) fn is_confirmed_by_forwarder(&self) -> bool {
+        matches!(&self.work, Work::Call(call) if call.checked.forwarder_confirms && call.is_read())
+    }
+
+    /// Sends what a read has found to its forwarder, whose vote in these shards is the one that it lacks.
+    pub(super) fn answer_unconfirmed(self, shards: Arc<Vec<Led>>, env: &mut Env) {
+        let Work::Call(call @ Call { to: ReplyTo::Forwarder(to), checked, .. }) = self.work else { return };
+        let (needed, slots) = (checked.quorum, checked.settings.n);
+        let by =
+            Provenance { coordinator: env.me(), answered: needed, needed, slots, ..Provenance::default() };
+        if let Some(reply) = call.reply(&self.key, &by, env) {
+            env.base.reply(to, PeerReply::Unconfirmed { reply, shards });
+        }
     }
 
     /// Refuses it if its time is over, or if another node would serve it better. Otherwise says when its time is over.

@@ -10,8 +10,10 @@ use super::lead::{Leads, Standing};
 use super::round::Rounds;
 use crate::node::env::Env;
 use crate::register::{Register, Rules};
-use gtstore_protocol::types::{Shard, Term};
-use gtstore_protocol::wire::peer::{Entry, Step};
+use gtstore_protocol::types::{KeyspaceId, SectorId, Shard, Term};
+use gtstore_protocol::wire::peer::{Entry, Led, Step};
+use smallvec::SmallVec;
+use std::sync::Arc;
 
 #[derive(Debug, Default)]
 pub(super) struct Leader {
@@ -25,8 +27,18 @@ pub(super) struct Leader {
     pub(super) collections_made: u64,
 }
 
-/// The flight whose decision a job awaits; none if its answer needs no vote.
-pub(super) type Boarded = Result<Option<FlightId>, Later>;
+/// What the answer of a job that has run still needs.
+#[derive(Debug)]
+pub(super) enum Needs {
+    Nothing,
+    /// The decision on this flight.
+    Flight(FlightId),
+    /// A majority's word that the terms of these sectors hold. They have the job's owners, and may repeat.
+    Confirmation(Sectors),
+}
+
+pub(super) type Sectors = SmallVec<[SectorId; 8]>;
+pub(super) type Boarded = Result<Needs, Later>;
 
 impl Leader {
     /// Whether anything is to be run or sent now.
@@ -42,9 +54,7 @@ impl Leader {
             Work::Call(call) if call.batch.is_some() => self.run_batch(job, rules, env),
             Work::Step(call) if matches!(call.step, Step::Whole { .. }) => self.run_whole(job, rules, env),
             Work::Reclaim(..) => self.reclaim(job, rules, env),
-            Work::Call(_) | Work::Step(_) | Work::Rewrite(_) => {
-                self.run_on_key(job, term, rules, env).map(Some)
-            }
+            Work::Call(_) | Work::Step(_) | Work::Rewrite(_) => self.run_on_key(job, term, rules, env),
         }
     }
 
@@ -57,6 +67,20 @@ impl Leader {
             Standing::Paused => Err(Later::Pause),
             Standing::Unable => Err(Later::Never),
         }
+    }
+
+    /// These sectors under their terms, if this node's own vote confirms those.
+    pub(super) fn confirm_alone(
+        &mut self,
+        keyspace: KeyspaceId,
+        sectors: &mut Sectors,
+        env: &mut Env,
+    ) -> Option<Arc<Vec<Led>>> {
+        sectors.sort_unstable();
+        sectors.dedup();
+        let led = |&sector: &SectorId| self.leads.of((keyspace, sector), env).led(false);
+        let shards: Arc<Vec<Led>> = Arc::new(sectors.iter().map(led).collect());
+        env.replica.confirms(keyspace, Arc::clone(&shards), &env.base).then_some(shards)
     }
 
     /// Puts a key's register into the draft of a flight, or replaces the one that is there.

@@ -66,7 +66,7 @@ use gtstore_protocol::wire::client::{Rejection, RequestRef};
 use gtstore_protocol::wire::peer::{Address, PeerRequest, Step, StepReply, StepRequest};
 use ids::JobId;
 use job::{Job, Jobs, Later, Work};
-use leader::Leader;
+use leader::{Leader, Needs};
 use loads::Loads;
 use settle::Settlements;
 use step::{StepAsker, StepCall};
@@ -227,7 +227,8 @@ impl Strong {
     pub fn tick(&mut self, env: &mut Env) {
         if sweep::is_needed(env) {
             self.reclaiming.retain(|&id| self.jobs.get(id).is_some());
-            self.sweep.is_held_up = !self.reclaiming.is_empty();
+            // A job needs all its shards at once, so their checkpoints in turn would starve it.
+            self.sweep.is_held_up = !self.reclaiming.is_empty() || self.jobs.has_wide_parked();
             self.sweep.tick(&mut self.leader.leads, &mut self.leader.rounds, env);
             self.stuck.append(&mut self.sweep.stuck);
             for suspects in std::mem::take(&mut self.sweep.suspects) {
@@ -286,8 +287,23 @@ impl Strong {
             return;
         }
         match self.leader.run(job, rules, env) {
-            Ok(Some(flight)) => self.leader.flights.board(flight, id, job),
-            Ok(None) => self.stepped.extend(self.jobs.remove(id).and_then(|job| job.answer(None, env))),
+            Ok(Needs::Flight(flight)) => self.leader.flights.board(flight, id, job),
+            Ok(Needs::Confirmation(mut sectors)) => {
+                if job.is_confirmed_by_forwarder()
+                    && let Some(shards) = self.leader.confirm_alone(job.shard.0, &mut sectors, env)
+                {
+                    return self
+                        .jobs
+                        .remove(id)
+                        .into_iter()
+                        .for_each(|job| job.answer_unconfirmed(shards.clone(), env));
+                }
+                let flight = self.leader.flights.confirm(job.shard, &sectors, env);
+                self.leader.flights.board(flight, id, job);
+            }
+            Ok(Needs::Nothing) => {
+                self.stepped.extend(self.jobs.remove(id).and_then(|job| job.answer(None, env)));
+            }
             Err(later) => self.put_off(id, later, env),
         }
     }

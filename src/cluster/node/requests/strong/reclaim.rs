@@ -2,7 +2,7 @@
 
 use super::attempt::{Asked, Attempt};
 use super::job::{Job, Later, Work};
-use super::leader::{Boarded, Leader};
+use super::leader::{Boarded, Leader, Needs};
 use super::orphans::needs;
 use crate::node::env::Env;
 use crate::register::Rules;
@@ -16,12 +16,12 @@ impl Leader {
         let mut attempt = Attempt::new(self, terms, reads, rules, env);
         let head = attempt.get_all(std::iter::once(Asked::new(&suspects.owner)), env)?.pop().flatten();
         // It is locked, so the next walk tries again.
-        let Some(head) = head else { return Ok(None) };
+        let Some(head) = head else { return Ok(Needs::Nothing) };
         if needs(&head.register, suspects.id) && !env.is_planted(Mutant::TrustOrphans) {
             self.leads.of(suspects.shard, env).dead.orphans.doubts.remove(&suspects.id);
-            return Ok(None);
+            return Ok(Needs::Nothing);
         }
         attempt.delete_pages(&suspects.pages, env)?;
-        Ok(Some(attempt.commit(std::iter::once(head), env)))
+        Ok(attempt.commit(std::iter::once(head), env))
     }
 }

@@ -8,26 +8,20 @@
 
 use super::cell::State;
 use super::flight::Kind;
-use super::ids::FlightId;
 use super::job::{Job, Later, Work};
 use super::latest::{self, Miss};
-use super::leader::{Leader, wait_for_time};
+use super::leader::{Boarded, Leader, Needs, wait_for_time};
 use super::paging::PageChanges;
 use crate::limits::CALLS_PER_PROPOSAL;
 use crate::node::env::Env;
 use crate::register::{Holder, Register, Rules};
 use crate::values::batch::Paging;
 use gtstore_protocol::types::Term;
+use smallvec::smallvec;
 
 impl Leader {
     #[inline]
-    pub(super) fn run_on_key(
-        &mut self,
-        job: &mut Job,
-        term: Term,
-        rules: &Rules,
-        env: &mut Env,
-    ) -> Result<FlightId, Later> {
+    pub(super) fn run_on_key(&mut self, job: &mut Job, term: Term, rules: &Rules, env: &mut Env) -> Boarded {
         let (is_read, arrival, shard) = (job.is_read(), job.id.arrival, job.shard);
         let (key, work, reads) = job.split();
         let cell = self.cells.find(key.0);
@@ -96,7 +90,7 @@ impl Leader {
         let (id, flight) = match (joined, held) {
             (Some(joined), _) => joined,
             (None, _) if lacks_time => return Err(wait_for_time()),
-            (None, _) if has_run && !is_changed => return Ok(self.flights.confirm(shard, env)),
+            (None, _) if has_run && !is_changed => return Ok(Needs::Confirmation(smallvec![shard.1])),
             (None, Some(id)) => return Err(Later::Cell(id)),
             (None, None) => {
                 let id = self.cells.of(key.0, key.1);
@@ -111,7 +105,7 @@ impl Leader {
         if is_freed {
             self.cells.wake(id);
         }
-        if has_run { Ok(flight) } else { Err(Later::Cell(id)) }
+        if has_run { Ok(Needs::Flight(flight)) } else { Err(Later::Cell(id)) }
     }
 }
 

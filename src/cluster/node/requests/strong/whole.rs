@@ -4,7 +4,7 @@
 
 use super::attempt::{Asked, Attempt, Used};
 use super::job::{Job, Later, Work};
-use super::leader::{Boarded, Leader, wait_for_time};
+use super::leader::{Boarded, Leader, Needs, wait_for_time};
 use crate::node::env::Env;
 use crate::register::{Rules, choose, results};
 use crate::values::batch::Paging;
@@ -23,13 +23,13 @@ impl Leader {
         if let Some(record) = &record
             && let Some(reply) = record.register.bar(run, rules)
         {
-            let flight = attempt.recall(record, env);
+            let needs = attempt.recall(record);
             call.keep(reply, false);
-            return Ok(Some(flight));
+            return Ok(needs);
         }
         if call.is_too_late(env.now()) {
             call.keep(StepReply::Busy, false);
-            return Ok(None);
+            return Ok(Needs::Nothing);
         }
         if !rules.has_time() && plan.ops().any(PartOp::sets_lifetime) {
             return Err(wait_for_time());
@@ -39,18 +39,18 @@ impl Leader {
         let ran = attempt.with_pages(env, |book| keys.map(|keys| apply((run, plan), keys, rules, book)))?;
         let Some((verdict, keys)) = ran.filter(|(_, keys)| attempt.fits(keys.iter())) else {
             call.keep(StepReply::Busy, false);
-            return Ok(None);
+            return Ok(Needs::Nothing);
         };
-        let flight = match record.take() {
+        let needs = match record.take() {
             Some(mut record) => {
                 record.register.conclude(Arc::clone(&verdict), rules);
                 record.is_changed = true;
                 attempt.commit(std::iter::once(record).chain(keys), env)
             }
-            None => attempt.confirm(keys.into_iter(), env),
+            None => attempt.confirm(keys.into_iter()),
         };
         call.keep(StepReply::Decided(verdict), writes);
-        Ok(Some(flight))
+        Ok(needs)
     }
 }
 

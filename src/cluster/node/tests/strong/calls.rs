@@ -7,7 +7,7 @@ use crate::node::tests::terms;
 use gtstore_protocol::types::{ClientId, KeyspaceId, NodeId, OpId, RequestId, SectorId, Shard, Stamp};
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{
-    Action, Command, Condition, DataRequest, KeyResult, Rejection, Terms, Write,
+    Action, ClientRequest, Command, Condition, DataRequest, KeyResult, Rejection, Terms, Write,
 };
 use gtstore_protocol::wire::peer::{PeerRequest, TimeLeft};
 
@@ -26,6 +26,17 @@ impl Cluster {
     pub(super) fn get_of(&mut self, at: u32, key: &[u8]) -> String {
         let id = self.forward(at, DataRequest::Get { terms: terms_of(key) });
         self.answer(id)
+    }
+
+    /// A get as a client sends it, which the node forwards to the leader.
+    pub(super) fn get_through(&mut self, at: u32) -> String {
+        self.calls += 1;
+        let (request, time_left) =
+            (RequestId(self.calls), TimeLeft { ttl_ms: 2000, sent_us: self.now().mono.0 });
+        let message =
+            ClientRequest::Data { time_left, request: DataRequest::Get { terms: terms_of(&terms().key) } };
+        self.tell(at, Input::Client { conn: CALLER, request, message });
+        self.answer(request)
     }
 
     pub(super) fn put(&mut self, at: u32, value: &'static str) -> String {

@@ -63,6 +63,8 @@ pub(super) struct Cluster {
     is_held: fn(Label) -> bool,
     /// Anti-entropy's messages get through.
     pub(super) repairs: bool,
+    /// The requests of anti-entropy to compare roots.
+    pub(super) comparisons: usize,
     /// A node has reported that the moving slot has arrived.
     pub(super) has_arrived: bool,
     /// The keyspaces that nodes have reported as drained.
@@ -133,6 +135,7 @@ impl Cluster {
             in_flight,
             is_held: |_| false,
             repairs,
+            comparisons: 0,
             has_arrived,
             calls,
             results,
@@ -325,6 +328,8 @@ impl Cluster {
                 return;
             }
         }
+        self.comparisons +=
+            usize::from(matches!(output, Output::Peer { message: PeerRequest::Compare { .. }, .. }));
         let (from, own) = (NodeId(id), (Kind::Other, id, id));
         match output {
             Output::PeerReply { conn: CALLER, request, message: PeerReply::Forwarded(reply) }

@@ -1,4 +1,4 @@
-//! A strong keyspace is deleted under its transactions, and each of them stays atomic in the keyspaces that remain.
+//! Several strong keyspaces. One is deleted under its transactions, and each of them stays atomic in those that remain.
 
 use super::cluster::KEYSPACE;
 use super::steps::key;
@@ -188,4 +188,20 @@ fn a_retry_gets_its_receipt_at_a_node_that_has_restarted_since_some_rename() {
     add.attempt = 1;
     let id = cluster.submit(3, &add);
     assert_eq!(cluster.answer(id), "applied");
+}
+
+#[test]
+fn anti_entropy_leaves_a_keyspace_out_until_its_copies_differ() {
+    let mut cluster = with_two_keyspaces(Planted::NONE);
+    cluster.repairs = true;
+    cluster.pass(20_000);
+    cluster.comparisons = 0;
+    cluster.pass(30_000);
+    assert_eq!(cluster.comparisons, 0);
+
+    cluster.strips = |_, to| to == 3;
+    assert_eq!(cluster.put(1, "a"), "applied");
+    assert!(!cluster.stores_key(3));
+    cluster.pass(11_000);
+    assert!(cluster.stores_key(3));
 }

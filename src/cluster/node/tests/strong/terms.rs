@@ -32,6 +32,32 @@ fn a_deposed_leader_does_not_answer_from_its_copy() {
 }
 
 #[test]
+fn an_owner_that_forwards_a_read_is_its_second_vote() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    cluster.put(1, "a");
+    cluster.hold(|message| matches!(message, (Proposal, ..)));
+    assert_eq!([cluster.get_through(2), cluster.get_through(1)], ["a", "failed"]);
+}
+
+#[test]
+fn a_forwarder_does_not_confirm_the_read_of_a_deposed_leader() {
+    shows(Mutant::ReadWithoutConfirm, ["applied", "b"], ["applied", "a"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        cluster.put(1, "a");
+        cluster.hold(|message| matches!(message, (Proposal, _, 1)));
+        [cluster.put(2, "b"), cluster.get_through(3)]
+    });
+}
+
+#[test]
+fn a_forwarder_is_no_majority_with_the_leader_of_five_copies() {
+    let mut cluster = Cluster::new(5, 5, Durability::Sync, Planted::NONE);
+    cluster.put(1, "a");
+    cluster.hold(|message| matches!(message, (Proposal, ..)));
+    assert_eq!(cluster.get_through(2), "failed");
+}
+
+#[test]
 fn a_new_leader_finds_the_write_that_it_missed() {
     shows(Mutant::TrustOwnRegister, ["applied", "b"], ["applied", "a"], |planted| {
         let mut cluster = Cluster::of_three(planted);

@@ -16,8 +16,10 @@ mod repair;
 mod returned;
 mod rounds;
 mod serve;
+mod sums;
 
 pub use serve::{Fetches, compare_lists, compare_roots};
+pub use sums::shared_sums;
 
 use super::restored;
 use super::transfer::Transfers;
@@ -96,7 +98,14 @@ impl AntiEntropy {
     }
 
     pub(super) fn on(&mut self, id: RowId, event: Event, env: &mut Env) {
-        if let Some(progress) = self.running.as_mut().and_then(|(exchange, _)| exchange.on(id, event, env)) {
+        if self.rounds.sums.has(id) {
+            self.rounds.sums.on(event, env);
+            if !self.rounds.sums.is_waiting() {
+                self.look_within(0, env);
+            }
+        } else if let Some(progress) =
+            self.running.as_mut().and_then(|(exchange, _)| exchange.on(id, event, env))
+        {
             self.look_at = env.now().after_ms(self.follow(progress, env));
         }
     }
@@ -195,6 +204,8 @@ impl AntiEntropy {
             self.follow(progress, env)
         } else if was_repairing || self.returned.sectors(env) > 0 {
             BUSY_MS
+        } else if self.rounds.sums.is_waiting() {
+            COMPARE_RETRY_MS
         } else if !has_rounds || env.now() < self.rounds.next_at || (turns_page && !self.rounds.has_work()) {
             // No partner is there. A node that has just started finds its peers in a moment.
             COMPARE_RETRY_MS

@@ -1,11 +1,12 @@
 //! The regular rounds. Each owner compares a shard with the next owner in slot order that replies, so a write that any
-//! of them has reaches all.
+//! of them has reaches all. Keyspaces with equal [sums](super::sums) are left out.
 
 use super::exchange::{Exchange, can_compare};
+use super::sums::Sums;
 use crate::node::env::Env;
 use crate::node::upkeep::transfer::Transfers;
 use crate::node::view::Shared;
-use gtstore_protocol::types::{Instant, NodeId, Shard};
+use gtstore_protocol::types::{Instant, KeyspaceId, NodeId, SectorId, Shard};
 use gtstore_protocol::wire::peer::Place;
 use std::collections::BTreeMap;
 
@@ -18,13 +19,17 @@ pub(super) struct Rounds {
     /// Where the round's next page begins.
     cursor: Option<Shard>,
     is_running: bool,
+    pub(super) sums: Sums,
 }
 
 impl Rounds {
     /// The next exchange. Begins a round if one is due.
-    pub(super) fn next(&mut self, transfers: &Transfers, env: &Env) -> Option<Exchange> {
-        if self.page.is_empty() && (self.cursor.is_some() || env.now() >= self.next_at) {
-            self.turn_page(transfers, env);
+    pub(super) fn next(&mut self, transfers: &Transfers, env: &mut Env) -> Option<Exchange> {
+        if !self.has_work() && env.now() >= self.next_at {
+            (self.sums, self.cursor, self.is_running) = (Sums::ask(env), Some(Shard::default()), true);
+        }
+        if let Some(from) = self.cursor.filter(|_| self.page.is_empty() && !self.sums.is_waiting()) {
+            self.turn_page(from, transfers, env);
         }
         let (peer, places) = self.page.pop_first()?;
         can_compare(peer, env).then(|| Exchange::new(peer, places))
@@ -45,10 +50,16 @@ impl Rounds {
         !self.page.is_empty() || self.cursor.is_some()
     }
 
-    fn turn_page(&mut self, transfers: &Transfers, env: &Env) {
-        let (page, cursor) = env.base.view.owned_page(self.cursor.unwrap_or_default(), None);
-        (self.cursor, self.is_running) = (cursor, true);
-        for Shared { place, others } in page {
+    fn turn_page(&mut self, mut from: Shard, transfers: &Transfers, env: &Env) {
+        let mut has_skipped = false;
+        while let Some((keyspace, _)) =
+            env.base.view.shards(from).next().filter(|it| self.sums.is_equal(it.0))
+        {
+            (from, has_skipped) = ((KeyspaceId(keyspace.0 + 1), SectorId(0)), true);
+        }
+        let page;
+        (page, self.cursor) = env.base.view.owned_page(from, None);
+        for Shared { place, others } in page.into_iter().filter(|it| !self.sums.is_equal(it.place.keyspace)) {
             // An incomplete shard is left to the rebuild, and an arriving one to its stream, which is paced.
             let is_arriving = |node| env.base.view.is_arriving(place.sector, node);
             if env.replica.is_incomplete(place.shard()) || is_arriving(env.me()) {
@@ -60,6 +71,9 @@ impl Rounds {
             {
                 self.page.entry(partner).or_default().push(place);
             }
+        }
+        if has_skipped && !self.has_work() {
+            self.finish(env);
         }
     }
 }
