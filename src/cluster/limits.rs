@@ -151,6 +151,8 @@ pub(crate) const HINT_RETRY_MS: u64 = 1000;
 pub(crate) const KEEPER_FULL_MS: u64 = 10_000;
 /// Least time between two steps of a comparison, in milliseconds.
 pub(crate) const COMPARE_STEP_MS: u64 = 2;
+/// Most shards whose roots go into the sums for one peer: a few milliseconds of the loop.
+pub(crate) const SUMMED_SHARDS_MAX: usize = 1 << 18;
 /// Delay after a failed anti-entropy step, in milliseconds.
 pub(crate) const COMPARE_RETRY_MS: u64 = 1000;
 /// Unanswered requests in flight above which anti-entropy yields to clients.
@@ -260,6 +262,8 @@ pub(crate) const STRONG_REST_MS: u64 = 30_000;
 pub(crate) const QUEUE_LOOK_MS: u64 = 4;
 /// The pause between two steps of the sweep over strong shards, and between two passes.
 pub(crate) const STRONG_SWEEP_MS: (u64, u64) = (5, 1000);
+/// Longest time that one step of that sweep waits for jobs on several shards, in milliseconds.
+pub(crate) const STRONG_SWEEP_YIELD_MS: u64 = 250;
 /// Shards visited in one step of that sweep.
 pub(crate) const STRONG_SWEEP_SHARDS: usize = 128;
 /// Keys walked in one step of that sweep: about a quarter of a millisecond.

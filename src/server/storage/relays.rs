@@ -56,8 +56,22 @@ fn has_room(net: &Net, conn: ConnId) -> bool {
 }
 
 fn value_bytes(reply: &PeerReply) -> usize {
-    let PeerReply::Forwarded(DataReply { result: DataResult::Found { values, .. }, .. }) = reply else {
-        return 0;
-    };
+    let (PeerReply::Forwarded(reply) | PeerReply::Unconfirmed { reply, .. }) = reply else { return 0 };
+    let DataReply { result: DataResult::Found { values, .. }, .. } = reply else { return 0 };
     values.iter().map(|version| version.value.len()).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use gtstore_protocol::wire::client::Version;
+
+    #[test]
+    fn a_value_counts_whoever_confirms_its_read() {
+        let (dot, stamp, by, context, shards) = Default::default();
+        let values = vec![Version { dot, stamp, expiry: None, value: "value".into() }];
+        let reply = DataReply { by, result: DataResult::Found { values, context } };
+        let replies = [PeerReply::Forwarded(reply.clone()), PeerReply::Unconfirmed { reply, shards }];
+        assert_eq!(replies.each_ref().map(value_bytes), [5, 5]);
+    }
 }

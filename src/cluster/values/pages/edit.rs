@@ -102,12 +102,12 @@ impl Sheaf<'_> {
             if body == child.body {
                 return Ok(node.body.to_vec());
             }
-            if !((bytes_max / 4).max(1)..=bytes_max).contains(&body.len()) {
+            let count = item.count + usize::from(put.entry.is_some()) - (old.len() - replaced);
+            if count == 0 || !((bytes_max / 4).max(1)..=bytes_max).contains(&body.len()) {
                 let mut body = Some(body);
                 let part = |own: Item<'a>| (own, body.take_if(|_| std::ptr::eq(own.raw, item.raw)));
                 return self.assemble((node.height, order), node.items()?.into_iter().map(part).collect());
             }
-            let count = item.count + usize::from(put.entry.is_some()) - (old.len() - replaced);
             node::write_child(&mut out, count, self.write(Some(item.page), child.height, &body)?, item.text);
         } else {
             old.extend(item.map(|item| node.body.slice_ref(item.text)));

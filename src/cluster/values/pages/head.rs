@@ -302,16 +302,16 @@ impl<'a> Paged<'a> {
     fn put(&mut self, (tree, order): (usize, Order), puts: &mut Vec<Put>) -> Result<Vec<Bytes>, Fault> {
         puts.sort_by(|a, b| a.key.cmp(&b.key));
         puts.dedup_by(|a, b| a.key == b.key);
-        let (root, mut old) = (&mut self.roots[tree], Vec::new());
+        let (root, mut old, mut patience) = (&mut self.roots[tree], Vec::new(), Patience::default());
         // A new score makes two changes, which are faster one by one.
         for puts in puts.chunks(if puts.len() <= 2 { 1 } else { puts.len() }) {
-            let body = self.sheaf.put((root, order), puts, &mut old)?;
+            let body = patience.bear(self.sheaf.put((root, order), puts, &mut old))?;
             // A command without effect does not write the head, so it must leave the pages alone.
-            if body != root.body {
+            if let Some(body) = body.filter(|body| *body != root.body) {
                 *root = self.sheaf.root((root.height, order), body)?;
             }
         }
-        Ok(old)
+        patience.end().map(|()| old)
     }
 
     fn splice_tree(&mut self, tree: usize, start: usize, splice: Splice<'_>) -> Result<(), Fault> {

@@ -101,7 +101,7 @@ impl Node {
         Some(items(self.height, &self.body)?).filter(|items| total(items) == self.count).ok_or(Fault::Damaged)
     }
 
-    /// Finds the place of a key that [`is_short`]. It reads no later item and lists none, which makes a command on one
+    /// Finds the place of a key that [`is_short`]. It stops there and lists no items, which makes a command on one
     /// element several times faster than one that goes through [`items`](Self::items).
     pub(super) fn locate(&self, order: Order, key: &[u8]) -> Result<Spot<'_>, Fault> {
         let (mut rest, mut spot, mut passed) = (&self.body[..], Spot { item: None, bytes: 0..0, rank: 0 }, 0);
@@ -127,7 +127,7 @@ impl Node {
                 return Err(Fault::Damaged);
             }
         }
-        Ok(spot)
+        if self.body.is_empty() && self.count > 0 { Err(Fault::Damaged) } else { Ok(spot) }
     }
 }
 

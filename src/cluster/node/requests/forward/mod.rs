@@ -146,7 +146,7 @@ impl Forward {
         env: &Env,
     ) -> Box<Self> {
         let mut forward = Box::new(Self {
-            may_confirm: checked.needs_leader() && checked.route.is_holder && is_read(&request),
+            may_confirm: checked.needs_leader() && is_voter(checked, env) && is_read(&request),
             to,
             request,
             checked: *checked,
@@ -296,7 +296,8 @@ impl Forward {
         if holds || env.is_planted(Mutant::ReadWithoutConfirm) {
             return self.on_reply(from, reply, env);
         }
-        self.may_confirm = false;
+        // The try does not count, because the leader has served it.
+        self.sends -= u8::from(std::mem::take(&mut self.may_confirm));
         self.silent.retain(|node| *node != from);
         self.tried.retain(|node| *node != from);
         self.go_on_without(from, env)
@@ -464,6 +465,12 @@ impl Forward {
     fn was_attempted(&self) -> bool {
         matches!(&self.request, DataRequest::Put { write, .. } if write.attempt > 0)
     }
+}
+
+/// Whether this node's vote counts in a strong request's shard.
+fn is_voter(checked: &Checked, env: &Env) -> bool {
+    let shard = checked.place.shard();
+    checked.route.is_holder && !env.replica.withholds(shard) && !env.replica.engine.votes(shard).is_learner
 }
 
 /// Whether a request only reads, and wants no trace of the owners that have voted.

@@ -227,8 +227,8 @@ impl Strong {
     pub fn tick(&mut self, env: &mut Env) {
         if sweep::is_needed(env) {
             self.reclaiming.retain(|&id| self.jobs.get(id).is_some());
-            // A job needs all its shards at once, so their checkpoints in turn would starve it.
-            self.sweep.is_held_up = !self.reclaiming.is_empty() || self.jobs.has_wide_parked();
+            self.sweep.is_held_up = !self.reclaiming.is_empty();
+            self.sweep.yield_if(|| self.jobs.has_wide_parked(), env.now());
             self.sweep.tick(&mut self.leader.leads, &mut self.leader.rounds, env);
             self.stuck.append(&mut self.sweep.stuck);
             for suspects in std::mem::take(&mut self.sweep.suspects) {

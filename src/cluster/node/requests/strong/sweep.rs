@@ -12,7 +12,9 @@ use super::dead::{Findings, pinned_since};
 use super::lead::Leads;
 use super::orphans::Suspects;
 use super::round::Rounds;
-use crate::limits::{STRONG_REST_MS, STRONG_SWEEP_KEYS, STRONG_SWEEP_MS, STRONG_SWEEP_SHARDS};
+use crate::limits::{
+    STRONG_REST_MS, STRONG_SWEEP_KEYS, STRONG_SWEEP_MS, STRONG_SWEEP_SHARDS, STRONG_SWEEP_YIELD_MS,
+};
 use crate::node::env::{Env, Fitness};
 use gtstore_protocol::types::{Epoch, Instant, KeyspaceId, SectorId, Shard};
 use gtstore_protocol::wire::peer::Address;
@@ -38,9 +40,23 @@ pub(super) struct Sweep {
     pub(super) suspects: Vec<Suspects>,
     /// Earlier suspects are still being dealt with, so the walks wait.
     pub(super) is_held_up: bool,
+    /// Since when its next step has been put off for a job.
+    yields_since: Option<Instant>,
 }
 
 impl Sweep {
+    /// Puts a step that is due off, for a bounded time, if a job `waits` for several shards. It needs them all at once,
+    /// so their checkpoints in turn would starve it.
+    pub(super) fn yield_if(&mut self, waits: impl FnOnce() -> bool, now: Instant) {
+        if now < self.look_at {
+            return;
+        }
+        let since = self.yields_since.take().unwrap_or(now);
+        if now < since.after_ms(STRONG_SWEEP_YIELD_MS) && waits() {
+            (self.yields_since, self.look_at) = (Some(since), now.after_ms(STRONG_SWEEP_MS.0));
+        }
+    }
+
     /// Goes on with the walks and visits the next shards, if it is time.
     pub(super) fn tick(&mut self, leads: &mut Leads, rounds: &mut Rounds, env: &mut Env) {
         if env.now() < self.look_at {

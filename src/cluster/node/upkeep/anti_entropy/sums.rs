@@ -2,7 +2,7 @@
 //! keyspace that two nodes own, so equal sums mean that none of those differs.
 
 use super::exchange::can_compare;
-use crate::limits::COMPARE_RETRY_MS;
+use crate::limits::{COMPARE_RETRY_MS, SUMMED_SHARDS_MAX};
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Task, Wait};
@@ -22,7 +22,8 @@ pub(super) struct Sums {
     equal: BTreeSet<KeyspaceId>,
 }
 
-/// The sums of keyspaces, over the shards that this node shares with a peer.
+/// The sums of keyspaces, over the shards that this node shares with a peer. Those that are too many are left
+/// out, and so count as different.
 pub fn shared_sums(peer: NodeId, keyspaces: &[KeyspaceId], env: &Env) -> Vec<(KeyspaceId, u64)> {
     let Some(table) = env.table() else { return Vec::new() };
     let (view, mut shared) = (&env.base.view, BTreeMap::new());
@@ -38,7 +39,11 @@ pub fn shared_sums(peer: NodeId, keyspaces: &[KeyspaceId], env: &Env) -> Vec<(Ke
         };
         Some((keyspace, sectors.iter().map(hash).fold(0, u64::wrapping_add)))
     };
-    keyspaces.iter().filter_map(|&keyspace| sum(keyspace)).collect()
+    keyspaces
+        .iter()
+        .take(SUMMED_SHARDS_MAX / table.sectors.len().max(1))
+        .filter_map(|&keyspace| sum(keyspace))
+        .collect()
 }
 
 impl Sums {
