@@ -5,7 +5,7 @@
 #   bench/collections.sh [--elements 1000000] [--changes 2000] [--rounds 5] [--seconds 300]
 #
 # A list, a hash and a sorted set each come in three sizes: empty, a tenth of --elements, and all. The sizes take turns,
-# with one command in flight at the leader. --seconds bounds the wait for the disk space.
+# with one command in flight at the leader. --seconds bounds each wait for compaction.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh

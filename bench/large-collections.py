@@ -118,6 +118,13 @@ def fill(redis: Redis, kind: str, size: int) -> None:
         redis.run(*(f"{command} {kind}{size} {' '.join(map(words, part))}" for part in parts))
 
 
+def await_compaction() -> None:
+    """It would write the garbage of the fill into the next figures."""
+    until, logged = time.monotonic() + seconds, -1
+    while logged != (logged := logged_bytes()) and time.monotonic() < until:
+        time.sleep(1)
+
+
 def measure(redis: Redis, kind: str, size: int) -> tuple[float, float, float]:
     """For each change: microseconds, those of the servers' CPU, and the bytes of one log."""
     commands = [command for _ in range(changes) for command in KINDS[kind][2](f"{kind}{size}", size)]
@@ -138,6 +145,7 @@ def main() -> None:
         with phase(f"{kind}, filling"):
             for size in sizes:
                 fill(redis, kind, size)
+        await_compaction()
         with phase(f"{kind}, changing"):
             measured = [[measure(redis, kind, size) for size in sizes] for _ in range(rounds)]
         for size, figures in zip(sizes, zip(*measured, strict=True), strict=True):

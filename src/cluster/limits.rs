@@ -264,7 +264,7 @@ pub(crate) const QUEUE_LOOK_MS: u64 = 4;
 pub(crate) const STRONG_SWEEP_MS: (u64, u64) = (5, 1000);
 /// Longest time that one step of that sweep waits for jobs on several shards, in milliseconds.
 pub(crate) const STRONG_SWEEP_YIELD_MS: u64 = 250;
-/// Shards visited in one step of that sweep.
+/// Shards that one step of that sweep tends. One that needs nothing counts as a key.
 pub(crate) const STRONG_SWEEP_SHARDS: usize = 128;
 /// Keys walked in one step of that sweep: about a quarter of a millisecond.
 pub(crate) const STRONG_SWEEP_KEYS: usize = 2000;

@@ -60,10 +60,16 @@ impl Engine {
         self.index.key_counts()
     }
 
-    /// Statistics for status output and monitoring.
+    /// The bytes of the log, and those of its records that are still needed.
+    #[must_use]
+    pub fn log_bytes(&self) -> (u64, u64) {
+        self.segments.totals()
+    }
+
+    /// Statistics for benchmarks and tests. It visits every shard.
     #[must_use]
     pub fn figures(&self) -> Figures {
-        let ((keys, bytes), (log_bytes, live_bytes)) = (self.index.size(), self.segments.totals());
+        let ((keys, bytes), (log_bytes, live_bytes)) = (self.index.size(), self.log_bytes());
         Figures {
             keys,
             bytes,

@@ -4,8 +4,8 @@
 //! peers and count the same replies, so they can share a batch.
 
 use gtstore_protocol::limits::REPLICAS_MAX;
-use gtstore_protocol::ring::{Slot, Table};
-use gtstore_protocol::types::{Epoch, NodeId, SectorId};
+use gtstore_protocol::ring::{Sector, Slot, Table};
+use gtstore_protocol::types::{Epoch, KeyspaceId, NodeId, SectorId, Shard};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
@@ -29,6 +29,8 @@ pub struct Route {
 pub struct Routes {
     /// By number of copies, then by sector.
     routes: [OnceCell<Vec<Route>>; REPLICAS_MAX + 1],
+    /// Likewise: the holders in the order in which they lead the first strong keyspace.
+    leaders: [OnceCell<Vec<Vec<NodeId>>>; REPLICAS_MAX + 1],
     /// By sector.
     fallbacks: OnceCell<Vec<OnceCell<Vec<NodeId>>>>,
 }
@@ -39,6 +41,25 @@ impl Routes {
     pub fn route(&self, table: &Table, me: NodeId, sector: SectorId, n: u8) -> Option<Route> {
         let routes = self.routes.get(usize::from(n))?.get_or_init(|| routes_of(table, me, n));
         routes.get(usize::from(sector.0)).copied()
+    }
+
+    /// Gives what `Sector::leaders` does, without sorting for each request.
+    #[inline]
+    pub fn leaders(
+        &self,
+        table: &Table,
+        (keyspace, sector): Shard,
+        n: u8,
+    ) -> impl Iterator<Item = NodeId> + use<'_> {
+        let of_first = |sector: &Sector| sector.leaders(KeyspaceId::FIRST_STRONG, n.into()).collect();
+        let all = self
+            .leaders
+            .get(usize::from(n))
+            .map(|all| all.get_or_init(|| table.sectors.iter().map(of_first).collect()));
+        let nodes = all.and_then(|all| all.get(usize::from(sector.0))).map_or(&[][..], Vec::as_slice);
+        let (last, first) = nodes
+            .split_at(usize::from(keyspace.0.wrapping_sub(KeyspaceId::FIRST_STRONG.0)) % nodes.len().max(1));
+        first.iter().chain(last).copied()
     }
 
     /// The nodes that stand in for absent owners of a sector, in order of preference.
@@ -65,4 +86,23 @@ fn routes_of(table: &Table, me: NodeId, n: u8) -> Vec<Route> {
         }
     });
     routes.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::tests::{settled, table};
+
+    #[test]
+    fn nodes_and_clients_agree_on_the_leaders() {
+        let (table, routes) = (table(1, settled(&[7, 2, 4])), Routes::default());
+        for (turn, n) in (0..4).flat_map(|turn| (1..=3).map(move |n| (turn, n))) {
+            let keyspace = KeyspaceId(KeyspaceId::FIRST_STRONG.0 + turn);
+            assert!(
+                routes
+                    .leaders(&table, (keyspace, SectorId(0)), n)
+                    .eq(table.sectors[0].leaders(keyspace, n.into()))
+            );
+        }
+    }
 }

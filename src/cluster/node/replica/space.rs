@@ -121,12 +121,13 @@ impl Replica {
     /// The figures that the manager checks moves against; `None` if the disk has no size. Garbage counts as room,
     /// because a filling disk is compacted.
     pub fn disk_space(&self) -> Option<DiskSpace> {
-        let (log, DiskFigures { free, reserve, .. }) = (self.engine.figures(), self.space.figures);
-        let garbage = log.log_bytes.saturating_sub(log.live_bytes.saturating_mul(SPACE_PERCENT_TIGHT) / 100);
+        let ((log_bytes, live_bytes), DiskFigures { free, reserve, .. }) =
+            (self.engine.log_bytes(), self.space.figures);
+        let garbage = log_bytes.saturating_sub(live_bytes.saturating_mul(SPACE_PERCENT_TIGHT) / 100);
         // Keys of `memory` keyspaces are in no file, and an index file is never larger than its segment.
-        let index_bytes = log.keys.saturating_mul(INDEX_RECORD_BYTES).min(log.live_bytes);
+        let index_bytes = self.engine.size().0.saturating_mul(INDEX_RECORD_BYTES).min(live_bytes);
         let room_bytes = free?.saturating_add(garbage).saturating_sub(reserve);
-        Some(DiskSpace { data_bytes: log.live_bytes + index_bytes, room_bytes })
+        Some(DiskSpace { data_bytes: live_bytes + index_bytes, room_bytes })
     }
 
     /// Whether an object from a move, a hint or a repair fits on the disk and, for a `memory` keyspace, in memory. Both

@@ -175,7 +175,8 @@ impl Replica {
 
     /// Whether this node counts as a vote that no later term was promised in any of these shards.
     pub fn confirms(&mut self, keyspace: KeyspaceId, shards: Arc<Vec<Led>>, base: &Base) -> bool {
-        self.vote(&Proposal { keyspace, shards, motion: Motion::Confirm }, base) == AGREED.into()
+        let proposal = Proposal { keyspace, shards, motion: Motion::Confirm };
+        proposal.shards.iter().all(|&led| self.vote_in(led, &proposal, Ok(()), base) == Ok(AGREED))
     }
 
     /// The state of a key that this node has accepted last, given the key's outline.

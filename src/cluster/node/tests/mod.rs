@@ -249,7 +249,7 @@ pub(super) fn options(addr: &str) -> Options {
 }
 
 /// One sector of these slots, at this epoch, of four members.
-fn table(epoch: u64, slots: Vec<Slot>) -> Table {
+pub(super) fn table(epoch: u64, slots: Vec<Slot>) -> Table {
     let mut table = Table::new(CLUSTER, 3, 1);
     table.epoch = Epoch(epoch);
     for id in 1..=4u32 {
@@ -273,7 +273,7 @@ fn place() -> Place {
     Place { keyspace: KeyspaceId(0), sector: SectorId(0), conf_epoch: Epoch(1) }
 }
 
-fn settled(nodes: &[u32]) -> Vec<Slot> {
+pub(super) fn settled(nodes: &[u32]) -> Vec<Slot> {
     nodes.iter().map(|&node| Slot::Settled(NodeId(node))).collect()
 }
 

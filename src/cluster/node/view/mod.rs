@@ -152,9 +152,9 @@ impl View {
 
     /// The holders of a strong shard, in the order in which they lead it.
     #[inline]
-    pub fn leaders(&self, (keyspace, sector): Shard) -> impl Iterator<Item = NodeId> + use<> {
-        let leaders = self.table().and_then(|table| {
-            Some(table.sector(sector).leaders(keyspace, table.keyspaces.get(&keyspace)?.settings.n.into()))
+    pub fn leaders(&self, shard: Shard) -> impl Iterator<Item = NodeId> {
+        let leaders = self.adopted().and_then(|Adopted { table, routes, .. }| {
+            Some(routes.leaders(table, shard, table.keyspaces.get(&shard.0)?.settings.n))
         });
         leaders.into_iter().flatten()
     }

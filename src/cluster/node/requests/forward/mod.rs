@@ -146,7 +146,7 @@ impl Forward {
         env: &Env,
     ) -> Box<Self> {
         let mut forward = Box::new(Self {
-            may_confirm: checked.needs_leader() && is_voter(checked, env) && is_read(&request),
+            may_confirm: checked.needs_leader() && is_second_vote(checked, env) && is_read(&request),
             to,
             request,
             checked: *checked,
@@ -220,20 +220,21 @@ impl Forward {
 
     /// Of the untried owners the leader, the first that replies promptly, or else the one that was heard last.
     fn next_owner(&self, env: &Env) -> Option<NodeId> {
+        // A relay uses no second one, so requests cannot go in circles.
+        let is_within_reach = |&node: &NodeId| env.reaches(node) || matches!(self.to, ReplyTo::Client { .. });
+        let leader = self.checked.leader(env).filter(|it| !self.tried.contains(it)).filter(is_within_reach);
+        if leader.is_some() {
+            return leader;
+        }
         let holders: SmallVec<[NodeId; REPLICAS_MAX]> = match self.checked.needs_leader() {
             true => env.base.view.leaders(self.checked.place.shard()).collect(),
             false => self.checked.slots(env).iter().map(Slot::holder).collect(),
         };
         let open = holders.iter().copied().filter(|&node| !self.tried.contains(&node) && env.reaches(node));
-        // A relay uses no second one, so requests cannot go in circles.
-        let is_within_reach = |&node: &NodeId| env.reaches(node) || matches!(self.to, ReplyTo::Client { .. });
-        let leader = self.checked.leader(env).filter(|it| !self.tried.contains(it)).filter(is_within_reach);
         // All forwarders must agree on who stands in for a leader, so its speed does not count.
         let is_prompt =
             |&node: &NodeId| if self.checked.needs_leader() { env.hears(node) } else { env.trusts(node) };
-        leader
-            .or_else(|| open.clone().find(is_prompt))
-            .or_else(|| open.min_by_key(|&node| env.silence_ms(node)))
+        open.clone().find(is_prompt).or_else(|| open.min_by_key(|&node| env.silence_ms(node)))
     }
 
     fn ask(&mut self, owner: NodeId, env: &mut Env) {
@@ -269,7 +270,7 @@ impl Forward {
             keyspace: self.checked.place.keyspace,
             only_recalls: self.checked.only_recalls,
             relays: relay.is_some(),
-            confirms: self.may_confirm && relay.is_none() && self.is_majority_with(owner, env),
+            confirms: self.may_confirm && relay.is_none(),
             request: self.request.clone(),
         };
         env.base.send(owner, Lane::Foreground, self.id, message);
@@ -284,14 +285,10 @@ impl Forward {
         if self.silent.is_empty() { self.fail(env) } else { Step::Wait }
     }
 
-    fn is_majority_with(&self, leader: NodeId, env: &Env) -> bool {
-        let majority = env.base.view.majority(self.checked.place.shard());
-        majority.decides(majority.select(|node| node == leader || node == env.me()), 0)
-    }
-
     /// Adds this node's vote to the leader's answer to a read, or else has the leader ask the other owners.
     fn confirm(&mut self, from: NodeId, reply: DataReply, shards: Arc<Vec<Led>>, env: &mut Env) -> Step {
-        let holds = self.is_majority_with(from, env)
+        let majority = env.base.view.majority(self.checked.place.shard());
+        let holds = majority.decides(majority.select(|node| node == from || node == env.me()), 0)
             && env.replica.confirms(self.checked.place.keyspace, shards, &env.base);
         if holds || env.is_planted(Mutant::ReadWithoutConfirm) {
             return self.on_reply(from, reply, env);
@@ -467,10 +464,12 @@ impl Forward {
     }
 }
 
-/// Whether this node's vote counts in a strong request's shard.
-fn is_voter(checked: &Checked, env: &Env) -> bool {
-    let shard = checked.place.shard();
-    checked.route.is_holder && !env.replica.withholds(shard) && !env.replica.engine.votes(shard).is_learner
+/// Whether this node's vote and that of any other holder are a majority in a strong request's shard.
+fn is_second_vote(checked: &Checked, env: &Env) -> bool {
+    let (shard, replica) = (checked.place.shard(), &env.replica);
+    let is_voter =
+        checked.route.is_holder && !replica.withholds(shard) && !replica.engine.votes(shard).is_learner;
+    is_voter && checked.quorum == 2 && !env.base.view.is_moving(shard.1)
 }
 
 /// Whether a request only reads, and wants no trace of the owners that have voted.

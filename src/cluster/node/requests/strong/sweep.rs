@@ -81,9 +81,10 @@ impl Sweep {
             env.replica.tend_frames(&env.base);
         }
         let mut from = self.cursor.take().unwrap_or((KeyspaceId::FIRST_STRONG, SectorId(0)));
-        for visited in 0.. {
+        let mut busy = 0;
+        loop {
             let Some(shard @ (keyspace, SectorId(sector))) = env.base.view.shards(from).next() else { break };
-            if visited == STRONG_SWEEP_SHARDS || budget == 0 {
+            if busy == STRONG_SWEEP_SHARDS || budget == 0 {
                 self.cursor = Some(shard);
                 return;
             }
@@ -91,8 +92,11 @@ impl Sweep {
                 from = (KeyspaceId(keyspace.0 + 1), SectorId(0));
                 continue;
             }
-            if !self.visit(shard, &mut budget, leads, rounds, env) {
+            if self.visit(shard, &mut budget, leads, rounds, env) {
+                budget = budget.saturating_sub(1);
+            } else {
                 self.resting.remove(&keyspace);
+                busy += 1;
             }
             from = (keyspace, SectorId(sector + 1));
         }
