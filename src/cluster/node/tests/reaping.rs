@@ -369,6 +369,25 @@ fn candidate(stage: &Stage, key: &'static str, stays: bool) -> Vec<(Place, Vec<R
 }
 
 #[test]
+fn a_key_that_another_owner_does_not_find_due_does_not_lift_the_stamps_of_new_keys() {
+    let (mut stage, mut asked) = (stage(), 0);
+    for _ in 0..12 {
+        tick(&mut stage);
+        for peer in [2, 3, 4] {
+            stage.answer(peer, NO_ROW, PeerReply::STORED);
+            for (id, message) in stage.asked(peer) {
+                let PeerRequest::Agree(places) = message else { continue };
+                let latest = keys_of(&places).iter().position(|key| key == "d").unwrap();
+                stage.answer(peer, id, agreed(&[latest as u16]));
+                asked += 1;
+            }
+        }
+    }
+    assert!(asked >= 2);
+    assert_eq!(stage.node.env.replica.reaped_stamp(), Stamp(3));
+}
+
+#[test]
 fn the_leader_alone_decides_between_forgetting_a_key_and_trimming_its_context() {
     let mut stage = stage();
     let mut object = tombstone(9);

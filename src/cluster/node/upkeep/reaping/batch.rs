@@ -26,7 +26,8 @@ pub(super) struct Batch {
     pub(super) excluded: Vec<NodeId>,
     /// Unchanged while agreeing, because replies name keys by their index.
     candidates: Candidates,
-    highest: Stamp,
+    /// See [`Found::stamps`].
+    stamps: Vec<Stamp>,
     /// This node, and the other owners that have replied.
     confirmed: Vec<(NodeId, Tenure)>,
 }
@@ -49,10 +50,10 @@ pub(super) enum Phase {
 impl Batch {
     /// Asks the other owners whether they hold the same objects.
     pub(super) fn begin(found: Found, excluded: Vec<NodeId>, env: &mut Env) -> Self {
-        let Found { candidates, from, bytes, highest } = found;
+        let Found { candidates, from, bytes, stamps } = found;
         let (epoch, phase) = (env.base.view.epoch(), Phase::Agreed { after: env.replica.promised_fence() });
         let confirmed = vec![(env.me(), env.replica.tenure())];
-        let mut batch = Self { from, bytes, phase, epoch, excluded, candidates, highest, confirmed };
+        let mut batch = Self { from, bytes, phase, epoch, excluded, candidates, stamps, confirmed };
         let owners = batch.other_owners(env);
         if owners.is_empty() || env.is_planted(Mutant::ReapUnequal) {
             batch.agree(env);
@@ -142,12 +143,14 @@ impl Batch {
                 candidates.retain(|_| indexes.next().is_some_and(|index| !differing.contains(&index)));
                 !candidates.is_empty()
             });
+            differing.iter().for_each(|&index| self.stamps[index] = Stamp(0));
             self.agree(env);
         }
     }
 
     fn agree(&mut self, env: &mut Env) {
-        env.replica.raise_reaped(self.highest);
+        // Only the keys that all owners find due count, or one clock that is ahead would put off all reaping.
+        env.replica.raise_reaped(std::mem::take(&mut self.stamps).into_iter().max().unwrap_or_default());
         let fence = env.replica.promised_fence().next();
         env.replica.note_reaping(&self.candidates, fence);
         self.phase = match env.is_planted(Mutant::ReapWithoutFence) {

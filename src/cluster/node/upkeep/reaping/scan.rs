@@ -43,7 +43,8 @@ pub(super) struct Found {
     pub(super) from: Position,
     /// About their bytes in memory.
     pub(super) bytes: usize,
-    pub(super) highest: Stamp,
+    /// The highest stamp of each candidate, in their order.
+    pub(super) stamps: Vec<Stamp>,
 }
 
 impl Scan {
@@ -102,7 +103,7 @@ impl Found {
     fn add(&mut self, position: Position, key: &Key, outline: &Outline, fate: Fate, env: &Env) {
         let (shard, context) = (position.1, outline.context().clone());
         self.bytes += size_of::<ReapCandidate>() + key.len() + 16 * context.entries().len();
-        self.highest = self.highest.max(outline.highest_stamp());
+        self.stamps.push(outline.highest_stamp());
         let digest = env.replica.digest(outline, key);
         let candidate = ReapCandidate { key: key.clone(), digest, context, stays: fate == Fate::Trimmed };
         if self.candidates.is_empty() {
@@ -134,7 +135,8 @@ fn is_settled(shard: Shard, env: &Env) -> bool {
 }
 
 /// A key is reaped if it has been dead for long. A context with far more entries than siblings is trimmed when the key
-/// has been idle for long, or at once if it nears its limit.
+/// has been idle for long, or at once if it nears its limit. A stamp in the future puts that off for as long as
+/// possible: all new keys would be stamped above it, and none of them reaped before that time.
 fn fate(outline: &Outline, env: &Env) -> Option<Fate> {
     let past = env.replica.engine.long_past();
     let is_idle = outline.siblings().iter().all(|sibling| sibling.stamp.wall() <= past);
@@ -143,7 +145,9 @@ fn fate(outline: &Outline, env: &Env) -> Option<Fate> {
     }
     let entries = outline.context().entries().len();
     let has_grown = entries >= outline.siblings().len() + CONTEXT_GROWN;
-    (has_grown && (is_idle || entries >= HISTORY_ACTORS_MAX / 4)).then_some(Fate::Trimmed)
+    let is_ahead = outline.highest_stamp().wall() > env.cluster_now();
+    let is_urgent = entries >= HISTORY_ACTORS_MAX / 4 * if is_ahead { 3 } else { 1 };
+    (has_grown && (is_idle || is_urgent)).then_some(Fate::Trimmed)
 }
 
 /// Whether one of these members has coordinated a write of the key. It keeps its own writes when it returns, so only
