@@ -236,7 +236,10 @@ impl Replica {
 
     /// Removes shards that other nodes own now.
     pub fn drop_shards(&mut self, shards: &[Shard]) {
-        shards.iter().for_each(|&shard| self.engine.drop_shelf(shard));
+        for shard in shards {
+            self.engine.drop_shelf(*shard);
+            self.voter.left_learning.remove(shard);
+        }
     }
 
     /// Whether an acknowledgement waits for the disk.

@@ -198,8 +198,8 @@ impl Replica {
         self.follow_ownership(view);
         self.stop_voting_in_doubt();
         let strong = view.shards((KeyspaceId::FIRST_STRONG, SectorId(0)));
-        self.voter.learning =
-            strong.filter(|&shard| self.engine.votes(shard).is_learner && view.owns(shard)).collect();
+        (self.voter.learning, self.voter.left_learning) =
+            strong.filter(|&shard| self.engine.votes(shard).is_learner).partition(|&shard| view.owns(shard));
     }
 
     /// Doubts the shards of which earlier incarnations may have lost writes, once there is a table.

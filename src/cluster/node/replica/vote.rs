@@ -34,6 +34,8 @@ pub struct Voter {
     pub repaired: BTreeSet<Shard>,
     /// The shards in which this node is a learner.
     pub learning: BTreeSet<Shard>,
+    /// Those that moved away while it was one.
+    pub left_learning: BTreeSet<Shard>,
     /// Shards that need their leader's attention, each with the keys that it must write again.
     pub untended: BTreeMap<Shard, Vec<Key>>,
     /// For the sweep to take: the keyspaces in which this node has voted.

@@ -80,10 +80,14 @@ impl Leftovers {
 }
 
 /// Stored shards that other nodes own. Data of a keyspace that the table lacks is not a leftover: see `deleted`.
+///
+/// A learner's shard counts without keys, too. It would return as a learner's, and its move would need every owner.
 fn leftovers(env: &Env) -> impl Iterator<Item = Shard> {
     let stored = env.replica.engine.places(Shard::default()).take_while(|&shard| shard < FIRST_SHELF);
     let is_known = |shard: &Shard| env.table().is_some_and(|table| table.keyspaces.contains_key(&shard.0));
-    stored.filter(is_known).filter(|&shard| !env.base.view.owns(shard))
+    let empty =
+        env.replica.voter.left_learning.iter().copied().filter(|&shard| env.replica.engine.count(shard) == 0);
+    stored.chain(empty).filter(is_known).filter(|&shard| !env.base.view.owns(shard))
 }
 
 fn is_droppable(shard: Shard, env: &Env) -> bool {

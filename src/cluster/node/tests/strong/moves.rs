@@ -85,3 +85,14 @@ fn the_only_owner_is_replaced_by_an_empty_one() {
     cluster.finish_move(&[2, 3, 4]);
     assert_eq!([cluster.get(4), cluster.put(4, "b"), cluster.get(4)], ["missing", "applied", "b"]);
 }
+
+#[test]
+fn a_learner_whose_empty_shard_has_moved_away_is_one_no_more() {
+    let mut cluster = Cluster::new(4, 3, Durability::Os, Planted::NONE);
+    cluster.strips = |_, to| to == 3;
+    cluster.cut_power(3);
+    cluster.begin_move(&[1, 2, 3, 4]);
+    cluster.finish_move(&[1, 2, 3, 4]);
+    assert!(cluster.node(3).engine().votes(calls::SHARD).is_learner);
+    cluster.until(|cluster| !cluster.node(3).engine().votes(calls::SHARD).is_learner);
+}
