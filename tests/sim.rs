@@ -79,6 +79,11 @@ const REGRESSIONS: &[(u64, &str)] = &[
         2792,
         "two nodes waited equally long before they led a round of reaping, and spoiled each other's for ever",
     ),
+    (5556, "a key that only a clock ten hours ahead found due lifted the stamps of all new keys"),
+    (
+        7035,
+        "an empty shard came back to a former learner, whose admission waited for an owner that waited for it",
+    ),
 ];
 
 /// The same for runs with a strong keyspace.
@@ -101,6 +106,7 @@ const TRANSACTION_REGRESSIONS: &[(u64, &str)] = &[
     (9594, "a restored node answered a read from its old copy and a fallback"),
     (366, "a walk that was planned while all clocks were ahead never came, so a record stayed pinned"),
     (1486, "a refusal of a whole transaction came twice, and was taken for that of an earlier send too"),
+    (2024, "a refusal of a forwarded write came twice, and was taken for that of the next send"),
 ];
 
 /// Whether runs have a strong keyspace, and whether they have transactions. `None` leaves it to their seeds.

@@ -1,7 +1,7 @@
 //! Faults other than crashes: restored snapshots, cloned machines, failed syncs and graceful stops.
 
 use super::process::{ProcId, Running};
-use super::world::{Harm, Outside, Snapshot, World};
+use super::world::{Outside, Snapshot, World};
 use gtstore_engine::testing::Rng;
 
 /// How long a process is down, in microseconds.
@@ -32,7 +32,7 @@ impl World {
         self.procs[of.0].replace_disk(snapshot.disk);
         self.procs[of.0].boot_id += u64::from(snapshot.was_running);
         self.seen.note_put_back(self.now_us, of);
-        self.seen.harms.push((of, Harm::Restored));
+        self.seen.note_restored(of);
         Some(of)
     }
 

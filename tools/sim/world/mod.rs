@@ -417,10 +417,16 @@ impl World {
                     self.seen.note_told(self.now_us, image_of.unwrap_or(proc));
                 }
             }
+            // The peer has accepted it on a link of its own, which tells this node nothing.
+            node::io::Input::Peer { message: PeerRequest::Propose(_), .. }
+                if self.seen.unasked.remove(&proc) =>
+            {
+                self.seen.harms.push((proc, Harm::Introduced { is_told: false }));
+            }
             // The node goes on from this directory, which may lack what was written to the other one.
             node::io::Input::Manager(ManagerToNode::Joined { .. }) if let Some(node) = image_of => {
                 self.seen.note_put_back(self.now_us, node);
-                self.seen.harms.push((proc, Harm::Restored));
+                self.seen.note_restored(proc);
             }
             _ => {}
         }

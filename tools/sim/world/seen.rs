@@ -30,6 +30,8 @@ pub(crate) struct Seen {
     pub(crate) tables: BTreeMap<u64, u64>,
     /// Events that the watch over the strong keyspace has not taken yet.
     pub(crate) harms: Vec<(ProcId, Harm)>,
+    /// Restored processes that no peer has asked for a vote since.
+    pub(super) unasked: BTreeSet<ProcId>,
     /// Data losses so far.
     losses: Vec<Loss>,
     /// Reap events, by keyspace and key.
@@ -49,7 +51,7 @@ pub(crate) enum Harm {
     Dead,
     /// It goes on from a snapshot or a clone.
     Restored,
-    /// A peer has answered its introduction, and has told it of a restore or not.
+    /// A peer has answered its introduction or asked for its vote, and has told it of a restore or not.
     Introduced { is_told: bool },
 }
 
@@ -75,6 +77,11 @@ struct Reaped {
 }
 
 impl Seen {
+    pub(crate) fn note_restored(&mut self, proc: ProcId) {
+        self.harms.push((proc, Harm::Restored));
+        self.unasked.insert(proc);
+    }
+
     pub(super) fn note_reaped(
         &mut self,
         at_us: u64,
