@@ -80,6 +80,7 @@ const REGRESSIONS: &[(u64, &str)] = &[
         "two nodes waited equally long before they led a round of reaping, and spoiled each other's for ever",
     ),
     (5556, "a key that only a clock ten hours ahead found due lifted the stamps of all new keys"),
+    (4000, "as 5556, by a tombstone, whose stamp the other owners do not judge"),
     (
         7035,
         "an empty shard came back to a former learner, whose admission waited for an owner that waited for it",

@@ -13,7 +13,7 @@ use crate::node::replica::is_dead;
 use gtstore_engine::Outline;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Slot;
-use gtstore_protocol::types::{Key, NodeId, Shard, Stamp};
+use gtstore_protocol::types::{Key, NodeId, Shard, Stamp, WallMs};
 use gtstore_protocol::wire::peer::{Place, ReapCandidate};
 use std::collections::BTreeSet;
 
@@ -58,7 +58,7 @@ impl Scan {
         env: &Env,
     ) -> (Found, u64) {
         let (from, mut after) = std::mem::take(&mut self.cursor);
-        let (mut found, mut looked) = (Found::default(), 0);
+        let (mut found, mut looked, idle_until) = (Found::default(), 0, idle_until(env));
         for shard in env.replica.engine.places(from).filter(|&shard| leads(shard, env)) {
             let mut last = after.take().filter(|_| shard == from);
             let laps = oldest.is_some_and(|(pass, oldest)| pass < self.pass && oldest <= shard);
@@ -70,7 +70,7 @@ impl Scan {
                     return (found, if self.credit > 0 && !laps { REAP_BUSY_MS } else { REAP_LOOK_MS });
                 }
                 looked += 1;
-                match fate(&outline, env) {
+                match fate(&outline, idle_until, env) {
                     None => {}
                     Some(fate) if is_open && !names_any(&outline, &attendance.excluded, env) => {
                         self.credit = (self.credit + REAP_LOOKS_PER_FIND).min(REAP_LOOKS_SAVED_MAX);
@@ -134,12 +134,20 @@ fn is_settled(shard: Shard, env: &Env) -> bool {
         && env.replica.may_reap(shard)
 }
 
+/// The latest stamp of a key that has been idle for long. Some peer's clock must have reached it too, since reaping it
+/// lifts the stamps of all new keys in the cluster.
+fn idle_until(env: &Env) -> WallMs {
+    let peers = env.peers.all().map(|peer| env.peers.heartbeat(peer).long_past.0).max();
+    let reached = peers.map_or(u64::MAX, |past| past.saturating_add(env.base.options.reap_after_ms));
+    env.replica.engine.long_past().min(WallMs(reached))
+}
+
 /// A key is reaped if it has been dead for long. A context with far more entries than siblings is trimmed when the key
 /// has been idle for long, or at once if it nears its limit. A stamp in the future puts that off for as long as
 /// possible: all new keys would be stamped above it, and none of them reaped before that time.
-fn fate(outline: &Outline, env: &Env) -> Option<Fate> {
+fn fate(outline: &Outline, idle_until: WallMs, env: &Env) -> Option<Fate> {
     let past = env.replica.engine.long_past();
-    let is_idle = outline.siblings().iter().all(|sibling| sibling.stamp.wall() <= past);
+    let is_idle = outline.siblings().iter().all(|sibling| sibling.stamp.wall() <= idle_until);
     if is_idle && is_dead(outline, past) {
         return Some(Fate::Reaped);
     }
