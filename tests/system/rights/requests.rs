@@ -62,7 +62,7 @@ fn a_reader_exports_collections_and_cannot_pass_a_write_off_as_a_read() {
     let env = [
         ("GTSTORE_MANAGER", &closed.cluster.nodes[0].addr()[..]),
         ("GTSTORE_TOKEN", &reader),
-        ("GTSTORE_ALLOW_PLAIN", "1"),
+        ("GTSTORE_ALLOW_PLAIN", "true"),
     ];
     assert!(printed(gtstore(&env, &["export", "-k", "KEYSPACE"], "")).contains("Ann"));
 
