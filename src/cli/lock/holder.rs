@@ -205,6 +205,10 @@ impl Watch {
                 } else if !was_stopped && tree::is_stopped(self.supervisor) {
                     // The supervisor cannot pass SIGSTOP on. It does pass on the SIGCONT that follows.
                     let _ = kill_process(self.command, Signal::STOP);
+                    // A SIGCONT to the whole group may have come just before, and would not be passed on.
+                    if !tree::is_stopped(self.supervisor) {
+                        let _ = kill_process(self.command, Signal::CONT);
+                    }
                 }
             }
             was_stopped = is_stopped;

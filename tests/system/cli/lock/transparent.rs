@@ -125,6 +125,7 @@ fn gtstore_and_the_command_stop_and_continue_together() {
     };
     for target in [job.id().to_string(), format!("-{}", job.id()), job.command.to_string()] {
         for signal in ["TSTP", "STOP"] {
+            eprintln!("{signal} and CONT to {target}, where {both:?} are gtstore and the command");
             send(signal, &target);
             are_stopped(true);
             send("CONT", &target);
