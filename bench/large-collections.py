@@ -140,7 +140,7 @@ def main() -> None:
     redis.run("SET ready yes")
     redis = Redis(re.findall(r"(\S+)@0 .* connected 0-", redis.run("CLUSTER NODES"))[0])
     sizes = [0, elements // 10, elements]
-    table = [f"{'kind':8}{'elements':>9}{'us':>8}{'CPU us':>8}{'log bytes':>11}"]
+    table = [f"{'kind':8}{'elements':>9}{'us':>8}{'CPU us':>8}{'log bytes':>11}{'at least':>10}"]
     for kind in KINDS:
         with phase(f"{kind}, filling"):
             for size in sizes:
@@ -150,7 +150,8 @@ def main() -> None:
             measured = [[measure(redis, kind, size) for size in sizes] for _ in range(rounds)]
         for size, figures in zip(sizes, zip(*measured, strict=True), strict=True):
             took, cpu, logged = map(statistics.median, zip(*figures, strict=True))
-            table.append(f"{kind:8}{size:9}{took:8.0f}{cpu:8.0f}{logged:11.0f}")
+            least = min(figure[2] for figure in figures)
+            table.append(f"{kind:8}{size:9}{took:8.0f}{cpu:8.0f}{logged:11.0f}{least:10.0f}")
     full_mib = disk_mib()
     with phase("deleting"):
         began = time.monotonic()
