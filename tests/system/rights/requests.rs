@@ -64,7 +64,7 @@ fn a_reader_exports_collections_and_cannot_pass_a_write_off_as_a_read() {
         ("GTSTORE_TOKEN", &reader),
         ("GTSTORE_ALLOW_PLAIN", "true"),
     ];
-    assert!(printed(gtstore(&env, &["export", "-k", "KEYSPACE"], "")).contains("Ann"));
+    assert!(printed(gtstore(&env, &["export", "-", "-k", "KEYSPACE"], "")).contains("Ann"));
 
     let delete = Call::parse(vec!["DEL".into(), "user".into()]).unwrap();
     let Action::Redis { batch, .. } = Head::default().run_all(&[delete], 1) else { unreachable!() };
