@@ -54,7 +54,6 @@ take_turns() {
     for one in "$@"; do measure "${one%:*}" "${one#*:}" >>"$dir/${one%:*}.us"; done
   done
 }
-median() { sort -n "$dir/$1.us" | awk '{ at[NR] = $1 } END { print at[int((NR + 1) / 2)] }'; }
 times() { awk -v one="$1" -v other="$2" 'BEGIN { printf "%.2f", one / other }'; }
 
 if [ -n "$nodes" ]; then
@@ -68,7 +67,8 @@ if [ -n "$nodes" ]; then
   echo "| nodes | CPU us/op | to the first |"
   echo "|-------|-----------|--------------|"
   for count in "${counts[@]}"; do
-    printf '| %5d | %9s | %12s |\n' "$count" "$(median "nodes$count")" "$(times "$(median "nodes$count")" "$(median "nodes${counts[0]}")")"
+    printf '| %5d | %9s | %12s |\n' "$count" "$(median "nodes$count.us" 1)" \
+      "$(times "$(median "nodes$count.us" 1)" "$(median "nodes${counts[0]}.us" 1)")"
   done
   stop_all
 fi
@@ -84,8 +84,8 @@ if [ -n "$keys" ]; then
   echo "|------|-----------|--------------|---------------|-------------|"
   for count in "${counts[@]}"; do
     read -ra pids <"$dir/keys$count.pids"
-    printf '| %d | %s | %s | %d | %d |\n' "$count" "$(median "keys$count")" \
-      "$(times "$(median "keys$count")" "$(median "keys${counts[0]}")")" \
+    printf '| %d | %s | %s | %d | %d |\n' "$count" "$(median "keys$count.us" 1)" \
+      "$(times "$(median "keys$count.us" 1)" "$(median "keys${counts[0]}.us" 1)")" \
       $(($(rss_kib "${pids[@]}") * 1024 / 3 / count)) \
       $(($(du -sb --exclude="spare*" "$dir/keys$count"-[1-3] | awk '{ sum += $1 } END { printf "%.0f", sum }') / 3 / count))
   done
