@@ -101,8 +101,8 @@ impl Node {
         Some(items(self.height, &self.body)?).filter(|items| total(items) == self.count).ok_or(Fault::Damaged)
     }
 
-    /// Finds the place of a key that [`is_short`]. It stops there and lists no items, which makes a command on one
-    /// element several times faster than one that goes through [`items`](Self::items).
+    /// Finds the place of a key that [`is_short`]. It stops there and lists no items, so a command on one
+    /// element is spared the list that [`items`](Self::items) builds.
     pub(super) fn locate(&self, order: Order, key: &[u8]) -> Result<Spot<'_>, Fault> {
         let (mut rest, mut spot, mut passed) = (&self.body[..], Spot { item: None, bytes: 0..0, rank: 0 }, 0);
         while let Some(item) = take_item(self.height, &mut rest)? {

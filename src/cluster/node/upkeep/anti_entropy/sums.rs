@@ -1,5 +1,5 @@
-//! Finds the keyspaces that a round can leave out, with one message to each peer. A *sum* is a hash over all shards
-//! of a keyspace that two nodes own, so equal sums mean that none of those differs.
+//! Finds the keyspaces that a round can leave out, with one message to each reachable peer. A *sum* is a hash over
+//! all shards of a keyspace that two nodes own, so equal sums mean that none of those differs.
 
 use super::exchange::can_compare;
 use crate::limits::{COMPARE_RETRY_MS, SUMMED_SHARDS_MAX};
