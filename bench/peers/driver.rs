@@ -7,7 +7,6 @@ use mio::{Events, Interest, Poll, Token};
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
-use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 const SCRATCH_BYTES: usize = 256 << 10;
@@ -77,8 +76,6 @@ struct Conn {
     input: Vec<u8>,
     output: Vec<u8>,
     asked: VecDeque<Instant>,
-    /// If there are any, the first key of each request is one of these.
-    own_keys: Rc<[u32]>,
 }
 
 impl Driver {
@@ -91,13 +88,6 @@ impl Driver {
         let poll = Poll::new().map_err(failed)?;
         let conns = (0..count).map(|at| Conn::open(&poll, at, servers[at % servers.len()], protocol()));
         Ok(Self { conns: conns.collect::<Result<_, _>>().map_err(failed)?, poll })
-    }
-
-    /// Limits each server's connections to that server's keys.
-    pub fn route(&mut self, keys_by_server: &[Rc<[u32]>]) {
-        for (conn, keys) in self.conns.iter_mut().zip(keys_by_server.iter().cycle()) {
-            conn.own_keys = Rc::clone(keys);
-        }
     }
 
     /// Puts every key. Starts over if a put was refused.
@@ -170,14 +160,8 @@ impl Conn {
         socket.set_nonblocking(true)?;
         let mut socket = TcpStream::from_std(socket);
         poll.registry().register(&mut socket, Token(at), Interest::READABLE | Interest::WRITABLE)?;
-        let mut conn = Self {
-            socket,
-            protocol,
-            input: Vec::new(),
-            output: Vec::new(),
-            asked: VecDeque::new(),
-            own_keys: Rc::default(),
-        };
+        let mut conn =
+            Self { socket, protocol, input: Vec::new(), output: Vec::new(), asked: VecDeque::new() };
         conn.protocol.open(&mut conn.output);
         conn.flush();
         Ok(conn)
@@ -185,14 +169,10 @@ impl Conn {
 
     /// Sends requests, after any bytes that are still queued.
     fn ask(&mut self, requests: impl Iterator<Item = impl Into<Keys>>, value: Option<&[u8]>, now: Instant) {
-        let own_keys = &self.own_keys;
-        let own =
-            |number: u32| (number as usize).checked_rem(own_keys.len()).map_or(number, |at| own_keys[at]);
         for keys in requests {
             match keys.into() {
-                Keys::One(number) => self.protocol.ask(&key(own(number)), value, &mut self.output),
-                Keys::Transaction(mut numbers) => {
-                    numbers[0] = own(numbers[0]);
+                Keys::One(number) => self.protocol.ask(&key(number), value, &mut self.output),
+                Keys::Transaction(numbers) => {
                     self.protocol.ask_transaction(&numbers, value.unwrap_or_default(), &mut self.output);
                 }
             }

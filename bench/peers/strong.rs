@@ -13,7 +13,6 @@ use super::stores::{Client, Work};
 use gtstore::client::{Action, ClientReply, ClientRequest, Command, Condition, Epoch, Target};
 use gtstore_protocol::wire::decode_table;
 use std::path::Path;
-use std::rc::Rc;
 
 /// The clients of the counter. Each has a connection and one increment in flight.
 const COUNTER_CLIENTS: usize = 100;
@@ -30,7 +29,7 @@ enum Store {
 /// Each store's name for `--only`, and its label. The ratios refer to the first.
 const STORES: [(Store, &str, &str); 5] = [
     (Store::Strong, "gtstore", "strong, clients at all nodes"),
-    (Store::Direct, "direct", "strong, clients at the leaders"),
+    (Store::Direct, "direct", "strong, clients at the leader"),
     (Store::Eventual, "eventual", "eventual, synced"),
     (Store::Etcd, "etcd-all", "etcd, clients at all members"),
     (Store::EtcdLeader, "etcd-leader", "etcd, clients at the leader"),
@@ -101,27 +100,25 @@ fn start(settings: &Settings, store: Store, dir: &Path) -> Result<(Servers, Clie
     let cluster = |keyspace| Cluster::start(&settings.bin, dir, keyspace, settings.transfer_kib);
     let native = || -> Box<dyn Protocol> { Box::new(Native::new(Writes::default())) };
     let (servers, protocol): (_, fn() -> Box<dyn Protocol>) = match store {
-        Store::Strong | Store::Direct => (cluster(&["--strong"])?.servers, native),
+        Store::Strong => (cluster(&["--strong"])?.servers, native),
+        Store::Direct => (at_leader(cluster(&["--strong"])?.servers)?, native),
         Store::Eventual => (cluster(&["--durability", "sync"])?.servers, native),
         Store::Etcd => (Servers::etcd(dir)?, || Box::new(Etcd::default())),
         Store::EtcdLeader => (Servers::etcd_leader(dir)?, || Box::new(Etcd::default())),
     };
-    let (servers, mut client) = Client::light(settings, servers, protocol)?;
-    if let (Store::Direct, Client::Light(driver)) = (store, &mut client) {
-        driver.route(&keys_by_leader(&servers, settings.keys)?);
-    }
-    Ok((servers, client))
+    Client::light(settings, servers, protocol)
 }
 
-/// For each node the keys whose first owner it is, as `--routing direct` would send them.
-fn keys_by_leader(servers: &Servers, keys: u32) -> Result<Vec<Rc<[u32]>>, String> {
+/// Leaves the keyspace's leader as the only contact. Of three nodes, one leads all its sectors.
+fn at_leader(mut servers: Servers) -> Result<Servers, String> {
     let reply = gtstore::client::Store::connect(&servers.contacts[0].to_string())
         .and_then(|mut store| store.ask(Target::Any, ClientRequest::Table { known: Epoch(0) }));
     let Ok(ClientReply::Table(bytes)) = reply else { return Err(format!("no table: {reply:?}")) };
     let table = decode_table(bytes).map_err(|error| error.to_string())?;
-    let leader = |number| &table.members[&table.slots(table.sector_of(&key(number)), 1)[0].holder()].addr;
-    let keys_of = |addr: String| (0..keys).filter(|&number| *leader(number) == addr).collect();
-    Ok(servers.contacts.iter().map(ToString::to_string).map(keys_of).collect())
+    let (id, keyspace) = table.keyspace(KEYSPACE).ok_or("no keyspace")?;
+    let leader = table.sectors[0].leaders(id, keyspace.settings.n.into()).next().ok_or("no leader")?;
+    servers.contacts.retain(|contact| contact.to_string() == table.members[&leader].addr);
+    Ok(servers)
 }
 
 fn counter(settings: &Settings, dir: &Path) -> Result<String, String> {
