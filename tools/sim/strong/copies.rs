@@ -3,7 +3,7 @@
 use super::workload::{KEYSPACE, key_bytes};
 use crate::world::World;
 use gtstore_cluster::node::Node;
-use gtstore_engine::Outline;
+use gtstore_engine::{Kind, Outline};
 use gtstore_protocol::ring::{Durability, Slot, Table};
 use gtstore_protocol::types::{Key, NodeId, Shard};
 use std::collections::BTreeSet;
@@ -60,6 +60,15 @@ impl<'a> Copies<'a> {
     pub(super) fn are_equal(&self) -> bool {
         self.owners().all(|node| self.is_lost(node, true) == Some(false))
             && self.ballots().windows(2).all(|pair| pair[0].1 == pair[1].1)
+    }
+
+    /// Whether the key has one owner, which votes, and has dropped the value under a wrong clock. No peer can heal
+    /// that. The next write does.
+    pub(super) fn is_only_copy_emptied(&self) -> bool {
+        let &[Slot::Settled(node)] = self.slots else { return false };
+        let is_emptied = |held: Outline| held.siblings().iter().all(|it| it.content.kind == Kind::Emptied);
+        self.running(node).is_some_and(|running| !running.is_learner(self.shard))
+            && self.held_by(node).is_some_and(is_emptied)
     }
 
     /// The ballot of each owner's register, if it has one.

@@ -213,8 +213,7 @@ impl Strong {
         for key in 0..self.report.keys {
             let copies = Copies::of(key, table, world);
             let ballots = copies.ballots();
-            // No peer can heal an only copy that was emptied under a wrong clock. The next write does.
-            if copies.slots.len() > 1 && !copies.are_equal() {
+            if !copies.are_equal() && !copies.is_only_copy_emptied() {
                 flaws.push(format!("reg{key}: the copies differ after healing: {ballots:?}"));
             } else if must_reap && last_action(key).is_some() && ballots.iter().any(|held| held.1.is_some()) {
                 flaws.push(format!("reg{key} is dead, and was not reaped: {ballots:?}"));
