@@ -208,3 +208,30 @@ fn should_lead(shard: Shard, leads: &Leads, env: &Env) -> bool {
     let is_meant = |leader| leader == env.me() || (leads.is_active(shard) && !env.reaches(leader));
     !env.base.is_stopping && env.leader_of(shard).is_some_and(is_meant)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// When the sweep takes its next step, if a job on several shards waits until `waits_until`.
+    fn next_step(sweep: &mut Sweep, waits_until: Instant) -> Instant {
+        loop {
+            let now = sweep.look_at;
+            sweep.yield_if(|| now < waits_until, now);
+            if sweep.look_at == now {
+                return now;
+            }
+        }
+    }
+
+    #[test]
+    fn each_step_waits_for_a_job_on_several_shards_but_not_for_ever() {
+        let (mut sweep, start) = (Sweep::default(), Instant(0));
+        assert_eq!(next_step(&mut sweep, start), start);
+        assert_eq!(next_step(&mut sweep, start.after_ms(20)), start.after_ms(20));
+        for steps in 1..=2 {
+            let bound = start.after_ms(20 + steps * STRONG_SWEEP_YIELD_MS);
+            assert_eq!(next_step(&mut sweep, Instant(u64::MAX)), bound);
+        }
+    }
+}
