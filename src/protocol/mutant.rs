@@ -215,6 +215,10 @@ pub enum Mutant {
     OwnVoteBeforeDurable,
     /// A leader answers a read without asking whether its term still holds.
     ReadWithoutConfirm,
+    /// Owners confirm a batch of strong gets although they have promised different terms.
+    ConfirmAcrossTerms,
+    /// A leader confirms a get of a register that is still in flight.
+    ConfirmInFlight,
     /// A register of an earlier term is read without being written again.
     ReadWithoutWriteBack,
     /// A new leader builds on its own copy of a key without asking a majority.
@@ -464,6 +468,8 @@ impl Mutant {
         ("vote-before-durable", Mutant::VoteBeforeDurable),
         ("own-vote-before-durable", Mutant::OwnVoteBeforeDurable),
         ("read-without-confirm", Mutant::ReadWithoutConfirm),
+        ("confirm-across-terms", Mutant::ConfirmAcrossTerms),
+        ("confirm-in-flight", Mutant::ConfirmInFlight),
         ("read-without-write-back", Mutant::ReadWithoutWriteBack),
         ("trust-own-register", Mutant::TrustOwnRegister),
         ("keep-term-in-doubt", Mutant::KeepTermInDoubt),

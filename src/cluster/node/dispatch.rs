@@ -148,7 +148,18 @@ impl Node {
                     (Some(_), None) => log::debug!("a hint from node {from} came after its deadline"),
                 }
             }
-            PeerRequest::Confirm(questions) => replica.confirm(asker, &questions, base)?,
+            PeerRequest::Confirm(questions) => {
+                base.reply(asker, replica.confirm(&questions, |_, _| true, base)?);
+            }
+            PeerRequest::ConfirmChosen(questions) => {
+                let strong = &self.requests.strong;
+                let reply = replica.confirm(
+                    &questions,
+                    |key, found| strong.is_chosen(key, found, replica, base),
+                    base,
+                )?;
+                base.reply(asker, reply);
+            }
             PeerRequest::Read { time_left, place, key, digest, kept, fence, enforced } => {
                 match deadline_of(time_left) {
                     Some(deadline) => {
@@ -394,6 +405,7 @@ fn is_request_traffic(input: &Input) -> bool {
                 message: Request::Forward { .. }
                     | Request::Store { .. }
                     | Request::Confirm(_)
+                    | Request::ConfirmChosen(_)
                     | Request::Propose(_)
                     | Request::Steps(_)
                     | Request::Tend { .. }

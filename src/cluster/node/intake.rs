@@ -90,8 +90,8 @@ impl Node {
     }
 
     fn begin_group(&mut self, group: &mut Group<'_>) {
-        // A strong request touches its key only at the leader, which prefetches for itself.
-        if !group.iter().all(|(.., checked)| checked.is_strong()) {
+        // A strong write touches its key only at the leader, which prefetches for itself.
+        if !group.iter().all(|(_, request, checked)| checked.is_strong() && request.write.is_some()) {
             self.prefetch(group);
         }
         let nothing = Loaded::new();

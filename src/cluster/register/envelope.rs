@@ -197,6 +197,25 @@ impl Register {
     }
 }
 
+/// The version and the value in an envelope, read in place as [`Register::unseal`] would. None if it has a collection,
+/// a hold or a lease. A tombstone has an empty value, and only its sibling's expiry tells it apart.
+#[inline]
+#[must_use]
+pub fn plain_string(envelope: &[u8], stamp: Stamp) -> Option<(u64, &[u8])> {
+    let receipt_bytes = Some(stamp.0 & COUNT).filter(|&count| count < UNPINNED)? as usize;
+    let (mut receipts, value) = envelope.get(HEAD_BYTES..)?.split_at_checked(receipt_bytes)?;
+    while !receipts.is_empty() {
+        let bytes = match *receipts.get(RECEIPT_BYTES_MIN - 1..)? {
+            [0, ..] => RECEIPT_BYTES_MIN,
+            [1, ..] => RECEIPT_BYTES_MAX,
+            [2, a, b, c, d, ..] => RECEIPT_BYTES_MIN + 4 + u32::from_le_bytes([a, b, c, d]) as usize,
+            _ => return None,
+        };
+        receipts = receipts.get(bytes..)?;
+    }
+    Some((u64::from_le_bytes(*envelope.first_chunk()?), value))
+}
+
 /// An upper bound on the version and the receipts of a register whose sibling has this stamp.
 #[must_use]
 pub fn last_change(stamp: Stamp) -> Stamp {

@@ -25,7 +25,7 @@ mod results;
 #[cfg(test)]
 mod tests;
 
-pub use envelope::{last_change, value_bytes};
+pub use envelope::{last_change, plain_string, value_bytes};
 pub use gtstore_protocol::wire::peer::is_pinned;
 pub use hold::{Holder, Lock, is_reserved, transaction_of};
 pub use lease::LeaderClock;

@@ -204,3 +204,34 @@ fn a_lease_goes_with_its_value_or_for_another_lifetime() {
         assert_eq!(Register::open(&stored(&register)).as_ref(), Ok(&register));
     }
 }
+
+proptest! {
+    #[test]
+    fn a_plain_string_is_read_in_place_as_it_is_unsealed(
+        value in proptest::option::of(proptest::collection::vec(any::<u8>(), 0..40)),
+        receipts in proptest::collection::vec((0..3, 0..40_usize), 0..5),
+        (is_list, is_held) in any::<(bool, bool)>(),
+    ) {
+        let (stamp, version) = (Stamp::at(WallMs(NOON)), u64::from(value.is_some()) * 7);
+        let receipt = |(kind, bytes): (i32, usize)| {
+            let kept = match kind {
+                0 => Kept::Effect(Effect::new(Status::Applied, stamp.0, 0)),
+                1 => Kept::Effect(Effect::new(Status::Unmet, 3, 4)),
+                _ => Kept::Replies(vec![1; bytes].into()),
+            };
+            Receipt { client: 1, seq: 2, stamp, kept }
+        };
+        let register = Register {
+            value: value.clone().map(Bytes::from),
+            kind: if is_list { Kind::List } else { Kind::String },
+            version,
+            receipts: receipts.into_iter().map(receipt).collect(),
+            hold: is_held.then(|| Box::new(Hold::Aborted(vec![5]))),
+            ..Register::absent(Stamp(0))
+        };
+        let (sibling, value) = (stored(&register), value.unwrap_or_default());
+        prop_assert_eq!(Register::open(&sibling), Ok(register));
+        let expected = (!is_list && !is_held).then_some((version, &value[..]));
+        prop_assert_eq!(plain_string(sibling.content.value().unwrap(), sibling.stamp), expected);
+    }
+}

@@ -151,6 +151,7 @@ family!(PeerRequest {
     Forward,
     Store,
     Confirm,
+    ConfirmChosen,
     Read,
     Transfer,
     Doubt,

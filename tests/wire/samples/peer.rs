@@ -119,13 +119,15 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
     };
     let mut question = Writer::default();
     Question { place: place(), digest: 0xdead_beef, key: &key() }.write(&mut question);
+    let questions = Questions { keyspace: place().keyspace, bytes: question.into_bytes() };
     let listed = vec![Listed { key: 33, object: 34 }, Listed { key: 35, object: 36 }];
     vec![
         ("get", forward(get(true, true), false)),
         ("put", forward(put_value(), true)),
         ("write", store(Some((op(), dot(3, 4))))),
         ("repair", store(None)),
-        ("", PeerRequest::Confirm(Questions { keyspace: place().keyspace, bytes: question.into_bytes() })),
+        ("", PeerRequest::Confirm(questions.clone())),
+        ("", PeerRequest::ConfirmChosen(questions)),
         ("digest", read(Some(0xdead_beef_dead_beef))),
         ("whole", read(None)),
         ("hint", hint),

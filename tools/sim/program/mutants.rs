@@ -82,6 +82,8 @@ impl Hunt {
             | Mutant::BreakPrepared
             | Mutant::ResolveTwice => Hunt::TRANSACTIONS,
             Mutant::VoteBeforeDurable
+            | Mutant::ConfirmAcrossTerms
+            | Mutant::ConfirmInFlight
             | Mutant::MergeAtHold
             | Mutant::ReleaseUnmerged
             | Mutant::OwnFrames

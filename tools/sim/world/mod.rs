@@ -458,9 +458,9 @@ impl World {
             Peer { message: PeerRequest::Store { records, .. }, .. } => {
                 self.work_us * records.iter().count() as u64
             }
-            Peer { message: PeerRequest::Confirm(questions), .. } => {
-                self.work_us * questions.iter().count() as u64
-            }
+            Peer {
+                message: PeerRequest::Confirm(questions) | PeerRequest::ConfirmChosen(questions), ..
+            } => self.work_us * questions.iter().count() as u64,
             Reply { .. } | PeerReply { .. } | Peer { .. } => self.work_us,
             _ => 0,
         }

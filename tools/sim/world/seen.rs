@@ -228,6 +228,7 @@ impl World {
             | PeerRequest::RoundFinished(_)
             | PeerRequest::RaiseFence { .. }
             | PeerRequest::Confirm(_)
+            | PeerRequest::ConfirmChosen(_)
             | PeerRequest::Read { .. }
             | PeerRequest::Probe { .. }
             | PeerRequest::AskAfter { .. }

@@ -34,9 +34,15 @@ enum Lookup {
 }
 
 impl Replica {
-    /// Replies to a batch of reads, from the index alone. For whatever is not confirmed, the coordinator sends a
-    /// [`PeerRead`].
-    pub fn confirm(&self, to: Asker, questions: &Questions, base: &mut Base) -> Result<(), Refusal> {
+    /// The reply to a batch of reads, from the index alone. It confirms the keys that have the same objects here, and
+    /// for which `may_confirm` holds.
+    #[inline]
+    pub fn confirm(
+        &self,
+        questions: &Questions,
+        may_confirm: impl Fn(HashedKey<'_>, &Found) -> bool,
+        base: &Base,
+    ) -> Result<PeerReply, Refusal> {
         let hashed = |Question { place, digest, key }| (place, digest, HashedKey::new(place.shard(), key));
         let questions = decode_batch(questions.iter().map(|question| question.map(hashed)))?;
         let (mut except, mut indexes) = (Vec::new(), 0..);
@@ -45,19 +51,22 @@ impl Replica {
             for (&(place, digest, key), index) in group.iter().zip(&mut indexes) {
                 // The key's sector is not verified: in a wrong one nothing would be found.
                 let is_same = base.view.check_owner(place, None).is_ok_and(|durability| {
-                    self.certain_digest(key, &self.engine.find(key), durability, base.now.wall)
-                        == Some(digest)
+                    let found = self.engine.find(key);
+                    self.certain_digest(key, &found, durability, base.now.wall) == Some(digest)
+                        && may_confirm(key, &found)
                 });
                 if !is_same || self.withholds(key.shard) {
                     except.push(index);
                 }
             }
         }
-        base.reply(to, PeerReply::Confirmed { except });
-        Ok(())
+        Ok(PeerReply::Confirmed { except })
     }
 
-    /// The digest of a key's object, or 0 if it is absent. None if a value is lost, or the absence proves nothing.
+    /// A digest of a key's object or of its absence. None if a value is lost, or the absence proves nothing.
+    ///
+    /// That of a strong key includes the promised term, so an equal one is also a vote that no later term has begun.
+    /// A learner has none.
     #[inline(always)]
     pub fn certain_digest(
         &self,
@@ -66,11 +75,16 @@ impl Replica {
         durability: Durability,
         wall: WallMs,
     ) -> Option<u64> {
-        match &found.outline {
-            Some(outline) if outline.siblings().iter().any(|sibling| sibling.is_lost(wall)) => None,
-            Some(outline) => Some(self.digest_under(outline, key.hash)),
-            None => self.vouches(key.shard, durability).then_some(0),
+        let digest = match &found.outline {
+            Some(outline) if outline.siblings().iter().any(|sibling| sibling.is_lost(wall)) => return None,
+            Some(outline) => self.digest_under(outline, key.hash),
+            None => self.vouches(key.shard, durability).then_some(0)?,
+        };
+        if !key.shard.0.is_strong() || self.planted.is(Mutant::ConfirmAcrossTerms) {
+            return Some(digest);
         }
+        let votes = self.engine.votes(key.shard);
+        (!votes.is_learner).then_some(digest ^ votes.promised.0)
     }
 
     /// Replies to a read, at once or when its values have come from the disk.

@@ -10,10 +10,10 @@ use gtstore_engine::HashedKey;
 use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{KeyspaceSettings, Profile, Slot};
-use gtstore_protocol::types::{Instant, KeyspaceId, NodeId, Stamp, WallMs};
+use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, Stamp, WallMs};
 use gtstore_protocol::version::Context;
 use gtstore_protocol::wire::client::{
-    Command, DataReply, DataResult, Provenance, Rejection, RequestRef, WriteRef,
+    Command, DataReply, DataResult, Provenance, Rejection, RequestRef, Terms, WriteRef,
 };
 use gtstore_protocol::wire::peer::Place;
 
@@ -115,6 +115,12 @@ impl Checked {
     /// Whether half of the time from `started` to the deadline has passed.
     pub(super) fn is_half_spent(&self, started: Instant, now: Instant) -> bool {
         now.micros_since(started) >= self.deadline.micros_since(now)
+    }
+
+    /// The terms of a strong request to a key, to send it again; none if its keyspace has been deleted.
+    pub(super) fn terms(&self, key: Key, env: &Env) -> Option<Terms> {
+        let entry = env.table()?.keyspaces.get(&self.place.keyspace).filter(|entry| !entry.is_draining())?;
+        Some(Terms { keyspace: entry.name.clone(), key, ..Terms::default() })
     }
 
     /// The request's key with its shard and hash.

@@ -3,27 +3,31 @@
 //! ```text
 //! draft --sealed--> asking --R slots hold the same objects--> answered
 //!                      |  --an owner is slow--> asks one more, within the budget for hedges
-//!                      '--a copy differs, or anything else happens--> these reads start again, each as a Read
+//!                      '--a copy differs, or anything else happens--> these reads start again, each by itself
 //! ```
 //! An answer is encoded when its request arrives, from the same object as the digest that is sent. A later write
-//! changes neither. Nothing is merged or repaired here: [`Read`] does that, and a property test compares the two.
+//! changes neither. Nothing is merged or repaired here: [`Read`](super::read::Read) does that, and a property test
+//! compares the two.
+//!
+//! Gets of a strong keyspace use the same batches, by the rule in `strong/copy.rs`. The leader is always asked, and a
+//! get that leaves its batch goes to the leader.
 
 use super::check::Checked;
-use super::read::Read;
 use super::request::{ReplyTo, Request, Step, answer_all};
+use super::strong::{Strong, write_register};
 use super::trace::Trace;
-use crate::limits::{BATCH_BYTES_MAX, BATCHED_VALUE_BYTES_MAX, HEDGE_DELAY_US};
+use crate::limits::{BATCH_BYTES_MAX, BATCHED_VALUE_BYTES_MAX, FORWARD_LOOK_MS, HEDGE_DELAY_US};
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Wait};
 use crate::node::traffic::Served;
 use crate::quorum::Tally;
 use bytes::Bytes;
-use gtstore_engine::{Outline, Stored, StoredSibling};
+use gtstore_engine::{Found, Outline, Stored, StoredSibling};
 use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Conflict;
-use gtstore_protocol::types::{Fence, Instant, NodeId};
+use gtstore_protocol::types::{Fence, Instant, Key, NodeId, SectorId};
 use gtstore_protocol::version::{Context, KeyMarks, Sibling};
 use gtstore_protocol::wire::client::{Rejection, write_found, write_value};
 use gtstore_protocol::wire::codec::Writer;
@@ -43,6 +47,8 @@ pub(super) struct Drafts {
 #[derive(Debug)]
 struct Draft {
     checked: Checked,
+    /// The leader of their shards; none in an eventual keyspace.
+    leader: Option<NodeId>,
     members: Vec<Member>,
     /// The low half of each key's hash.
     hashes: Vec<u32>,
@@ -57,6 +63,7 @@ struct Draft {
 struct Member {
     /// None once it has started again alone.
     to: Option<ReplyTo>,
+    sector: SectorId,
     deadline: Instant,
     result: Range<usize>,
 }
@@ -76,6 +83,8 @@ pub(super) struct Confirm {
     id: RowId,
     /// The first member's place, and the earliest deadline.
     checked: Checked,
+    /// The leader of a strong keyspace, until it has replied. No other owner can stand in for it.
+    awaited_leader: Option<NodeId>,
     members: Vec<Member>,
     /// The number of members that have not left.
     waiting: usize,
@@ -91,7 +100,7 @@ pub(super) struct Confirm {
     hedge_delay_us: u64,
     is_hedged: bool,
     /// Reads that left the batch during the last event, and must be started.
-    pub(super) split: Vec<Read>,
+    pub(super) split: Vec<(ReplyTo, Key, Checked)>,
 }
 
 impl Drafts {
@@ -102,16 +111,24 @@ impl Drafts {
         to: ReplyTo,
         key: &[u8],
         checked: &Checked,
+        strong: &Strong,
         env: &mut Env,
     ) -> Result<Added, Rejection> {
         let open = self.open.iter().position(|draft| draft.checked.has_same_quorum(checked));
+        let mut leader = None;
         if open.is_none() {
             checked.check_readable(env)?;
+            leader = checked.leader(env).filter(|&leader| env.reaches(leader) && env.hears(leader));
+            // The new owner of a moving slot has to confirm, too, and may lack the key.
+            if checked.is_strong() && (leader.is_none() || env.base.view.is_moving(checked.place.sector)) {
+                return Ok(Added::Unfit);
+            }
         }
         let at = open.unwrap_or_else(|| {
             let (members, questions, results) = std::mem::take(&mut self.last_size);
             self.open.push(Draft {
                 checked: *checked,
+                leader,
                 members: Vec::with_capacity(members),
                 hashes: Vec::with_capacity(members),
                 questions: Writer::with_capacity(questions),
@@ -122,7 +139,7 @@ impl Drafts {
             self.open.len() - 1
         });
         let draft = &mut self.open[at];
-        if draft.push(to, key, checked, env).is_none() {
+        if draft.push(to, key, checked, strong, env).is_none() {
             self.open.pop_if(|draft| draft.members.is_empty());
             return Ok(Added::Unfit);
         }
@@ -145,13 +162,15 @@ impl Drafts {
     }
 
     fn seal(&mut self, at: usize, env: &mut Env) -> Box<Confirm> {
-        let Draft { checked, members, questions, results, fence, .. } = self.open.remove(at);
+        let Draft { checked, leader, members, questions, results, fence, .. } = self.open.remove(at);
         self.last_size = (members.len(), questions.len(), results.len());
         let now = env.now();
+        let awaited_leader = leader.filter(|&leader| leader != env.me());
         let hedge_delay_us = env.peers.hedge_delay_us(now);
         Box::new(Confirm {
             id: RowId::default(),
             checked,
+            awaited_leader,
             waiting: members.len(),
             members,
             questions: Questions { keyspace: checked.place.keyspace, bytes: questions.into_bytes() },
@@ -171,11 +190,45 @@ impl Drafts {
 impl Draft {
     /// Returns none if the read is unfit for a batch.
     #[inline]
-    fn push(&mut self, to: ReplyTo, key: &[u8], checked: &Checked, env: &mut Env) -> Option<()> {
-        let (wall, start, absent) = (env.base.now.wall, self.results.len(), Outline::default());
-        let found = env.replica.engine.find(checked.key(key));
+    fn push(
+        &mut self,
+        to: ReplyTo,
+        key: &[u8],
+        checked: &Checked,
+        strong: &Strong,
+        env: &mut Env,
+    ) -> Option<()> {
+        let (hashed, start) = (checked.key(key), self.results.len());
+        let found = env.replica.engine.find(hashed);
         let digest =
-            env.replica.certain_digest(checked.key(key), &found, checked.settings.durability, wall)?;
+            env.replica.certain_digest(hashed, &found, checked.settings.durability, env.base.now.wall)?;
+        match self.leader {
+            None => self.write_siblings(key, &found, checked, env)?,
+            Some(leader)
+                if leader == env.me() && !strong.is_chosen(hashed, &found, &env.replica, &env.base) =>
+            {
+                return None;
+            }
+            Some(_) => {
+                write_register(&found, self.marks.of(key), &mut env.replica.engine, &mut self.results)?;
+            }
+        }
+        Question { place: checked.place, digest, key }.write(&mut self.questions);
+        self.hashes.push(checked.key_hash as u32);
+        self.members.push(Member {
+            to: Some(to),
+            sector: checked.place.sector,
+            deadline: checked.deadline,
+            result: start..self.results.len(),
+        });
+        self.checked.deadline = self.checked.deadline.min(checked.deadline);
+        Some(())
+    }
+
+    /// Encodes the answer for an eventual key, unless equal copies would not settle it.
+    #[inline]
+    fn write_siblings(&mut self, key: &[u8], found: &Found, checked: &Checked, env: &mut Env) -> Option<()> {
+        let (wall, absent) = (env.base.now.wall, Outline::default());
         let outline = found.outline.as_ref().unwrap_or(&absent);
         let shown = match (checked.settings.conflict, outline.siblings()) {
             (Conflict::Siblings, all) | (Conflict::Lww, all @ ([] | [_])) => all,
@@ -196,14 +249,6 @@ impl Draft {
         for sibling in shown.iter().filter(is_live) {
             write_value(sibling, env.replica.engine.cached(sibling)?, &mut self.results);
         }
-        Question { place: checked.place, digest, key }.write(&mut self.questions);
-        self.hashes.push(checked.key_hash as u32);
-        self.members.push(Member {
-            to: Some(to),
-            deadline: checked.deadline,
-            result: start..self.results.len(),
-        });
-        self.checked.deadline = self.checked.deadline.min(checked.deadline);
         Some(())
     }
 }
@@ -212,6 +257,15 @@ impl Request for Confirm {
     fn start(&mut self, env: &mut Env) -> Step {
         self.id = env.base.pending.begin(Owner::Requests);
         self.asked.push(env.me());
+        if let Some(leader) = self.awaited_leader {
+            self.asked.push(leader);
+            env.base.send(
+                leader,
+                Lane::Foreground,
+                self.id,
+                PeerRequest::ConfirmChosen(self.questions.clone()),
+            );
+        }
         while self.slots_asked(env) < self.tally.needed() {
             if !self.ask_one_more(env) {
                 return self.dissolve(env);
@@ -223,6 +277,11 @@ impl Request for Confirm {
     fn on(&mut self, event: Event, env: &mut Env) -> Step {
         match event {
             Event::Reply(from, PeerReply::Confirmed { except }) => {
+                let is_leader = self.awaited_leader.take_if(|leader| *leader == from).is_some();
+                if self.checked.is_strong() && !is_leader && except.len() == self.members.len() {
+                    // It lags or is a learner, and would cost each get another round trip.
+                    env.peers.pass_over(from, env.base.now.mono);
+                }
                 if !self.is_hedged {
                     let took_us = env.now().micros_since(self.started);
                     env.peers.hedges.answered(from, took_us);
@@ -241,6 +300,7 @@ impl Request for Confirm {
                 self.split_off(|_, deadline| deadline <= now, env);
                 self.next_step()
             }
+            Event::Due if self.checked.is_strong() => self.hedge_strong(env),
             Event::Due => self.hedge(env),
             Event::Reply(..) | Event::Lost(..) | Event::TableChanged | Event::Durable | Event::Loaded(_) => {
                 Step::Wait
@@ -273,8 +333,13 @@ impl Confirm {
 
     /// Counts an owner that holds the same objects for all remaining members, and answers them at R.
     fn count(&mut self, owner: NodeId, env: &mut Env) -> Step {
-        if self.tally.accept(owner).is_none() {
+        if self.tally.accept(owner).is_none() || self.awaited_leader.is_some() {
             return self.next_step();
+        }
+        if self.checked.is_strong() {
+            // Not earlier, because the leader counts a get that leaves the batch.
+            let answered = self.members.iter().filter(|member| member.to.is_some());
+            answered.for_each(|member| env.traffic.heat.count(env.base.now.mono, member.sector));
         }
         let by = Trace::new(env.me(), self.started, false).provenance(&self.tally);
         let askers = self.members.iter().filter_map(|member| Some((member.to?, member.result.clone())));
@@ -283,8 +348,7 @@ impl Confirm {
     }
 
     fn hedge(&mut self, env: &mut Env) -> Step {
-        let awaited = self.asked.iter().filter(|&&owner| self.tally.is_awaited(owner));
-        env.peers.pass_over_silent(awaited.copied(), self.started, env.now());
+        env.peers.pass_over_silent(self.awaited(), self.started, env.now());
         if env.peers.hedges.has_one() {
             if self.ask_one_more(env) {
                 env.peers.hedges.take();
@@ -293,25 +357,51 @@ impl Confirm {
                 return self.dissolve(env);
             }
         }
+        self.wait_longer(env)
+    }
+
+    /// Asks one more owner without a budget, as a leader's rounds do, but none in the place of the leader. The batch
+    /// stays with slow owners, and ends when one no longer answers probes.
+    fn hedge_strong(&mut self, env: &mut Env) -> Step {
+        if self.awaited_leader.is_none() {
+            env.peers.pass_over_silent(self.awaited(), self.started, env.now());
+            self.is_hedged |= self.ask_one_more(env);
+        }
+        if env.now() >= self.started.after_ms(FORWARD_LOOK_MS) {
+            for owner in self.awaited() {
+                env.peers.expect(owner, &mut env.base);
+            }
+            if !self.awaited().all(|owner| env.hears(owner)) {
+                return self.dissolve(env);
+            }
+        }
+        self.wait_longer(env)
+    }
+
+    fn wait_longer(&mut self, env: &Env) -> Step {
         self.hedge_delay_us = (self.hedge_delay_us * 2).min(HEDGE_DELAY_US.1);
         self.hedge_at = Instant(env.now().0 + self.hedge_delay_us);
         Step::Wait
     }
 
-    fn dissolve(&mut self, env: &mut Env) -> Step {
+    fn awaited(&self) -> impl Iterator<Item = NodeId> {
+        self.asked.iter().copied().filter(|&owner| self.tally.is_awaited(owner))
+    }
+
+    fn dissolve(&mut self, env: &Env) -> Step {
         self.split_off(|_, _| true, env);
         Step::Done
     }
 
     /// Has members start again alone. `leaves` picks them by index and deadline.
-    fn split_off(&mut self, leaves: impl Fn(u16, Instant) -> bool, env: &mut Env) {
+    fn split_off(&mut self, leaves: impl Fn(u16, Instant) -> bool, env: &Env) {
         for ((member, question), index) in
             self.members.iter_mut().zip(self.questions.iter().flatten()).zip(0..)
         {
             if let Some(to) = member.to.take_if(|_| leaves(index, member.deadline)) {
                 let place = env.base.view.place(question.place.shard());
                 let checked = Checked { place, deadline: member.deadline, ..self.checked };
-                self.split.push(Read::new(to, (question.key, false), &checked, env));
+                self.split.push((to, Key::copy_from_slice(question.key), checked));
                 self.waiting -= 1;
             }
         }
@@ -323,7 +413,7 @@ impl Confirm {
         if self.waiting == 0 { Step::Done } else { Step::Wait }
     }
 
-    /// Whether an owner is absent for which a fallback could reply. Only a [`Read`] asks fallbacks.
+    /// Whether an owner is absent for which a fallback could reply. Only a [`Read`](super::read::Read) asks fallbacks.
     fn needs_fallback(&self, env: &Env) -> bool {
         !self.checked.strict
             && self.slots_asked(env) < self.tally.slots()

@@ -3,7 +3,7 @@
 //! ```text
 //! check --> begin --a write--> draft --seal--> write ----> the other owners' replicas
 //!             |  --a read--> draft --seal--> confirm, or else read --^
-//!             |  --a strong keyspace--> strong, at the shard's leader
+//!             |  --a strong keyspace--> strong, at the shard's leader; a get tries confirm first
 //!             '--this node does not hold the key, or cannot serve it--> forward --> begin, on an owner
 //! a transaction --> transaction --steps--> strong, at the leader of each key and of its record
 //! a page of keys for the Redis port --> scan --> the copies of all nodes
@@ -41,7 +41,7 @@ use forward::Forward;
 use gtstore_engine::Loaded;
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::types::{ConnId, Instant, KeyspaceId, NodeId, RequestId};
+use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId, RequestId};
 use gtstore_protocol::wire::client::{DataRequest, Rejection, RequestRef, WriteRef};
 use gtstore_protocol::wire::peer::{Scan, StepId, StepReply, StepRequest};
 use read::Read;
@@ -164,6 +164,57 @@ impl Requests {
             }
             return to.send(checked.refusal(Rejection::NotOwner(env.base.view.epoch()), env), env);
         }
+        if checked.needs_leader() && request.write.is_none() && self.batch_get(to, request, checked, env) {
+            return;
+        }
+        self.begin_at_holder(to, request, checked, loaded, env);
+    }
+
+    /// Adds a strong get to a batch that is answered from this node's copy. Returns whether it could.
+    #[inline]
+    fn batch_get(&mut self, to: ReplyTo, request: &RequestRef<'_>, checked: &Checked, env: &mut Env) -> bool {
+        let is_fit =
+            matches!(to, ReplyTo::Client { .. }) && !request.trace && may_coordinate(checked, env).is_ok();
+        if !is_fit {
+            return false;
+        }
+        match self.reads.add(to, request.key, checked, &self.strong, env) {
+            Ok(Added::Collected) => {}
+            Ok(Added::Full(confirm)) => self.start(Row::Confirm(confirm), env),
+            Ok(Added::Unfit) | Err(_) => return false,
+        }
+        true
+    }
+
+    /// Begins a get again that has left its batch.
+    fn begin_alone(&mut self, (to, key, checked): (ReplyTo, Key, Checked), env: &mut Env) {
+        if !checked.is_strong() {
+            return self.start(Row::Read(Box::new(Read::new(to, (&key, false), &checked, env))), env);
+        }
+        let Some(terms) = checked.terms(key, env) else { return to.refuse(Rejection::UnknownKeyspace, env) };
+        let request = DataRequest::Get { terms };
+        let request = request.borrowed();
+        match Checked::in_keyspace((checked.place.keyspace, false), &request, checked.deadline, env) {
+            Ok(_) if env.now() >= checked.deadline => to.send(checked.refusal(Rejection::NoQuorum, env), env),
+            Ok(checked) if checked.route.is_holder => {
+                self.begin_at_holder(to, &request, &checked, &Loaded::new(), env);
+            }
+            Ok(checked) => self.forward(to, &request, &checked, None, env),
+            Err(reason) => to.refuse(reason, env),
+        }
+    }
+
+    /// Coordinates a request to a key that this node holds, unless another owner leads or would do better.
+    #[inline]
+    fn begin_at_holder(
+        &mut self,
+        to: ReplyTo,
+        request: &RequestRef<'_>,
+        checked: &Checked,
+        loaded: &Loaded,
+        env: &mut Env,
+    ) {
+        let is_from_client = matches!(to, ReplyTo::Client { .. });
         if is_from_client && checked.leader(env).is_some_and(|leader| leader != env.me()) {
             return self.forward(to, request, checked, None, env);
         }
@@ -313,12 +364,7 @@ impl Requests {
         loaded: &Loaded,
         env: &mut Env,
     ) -> Result<(), NotBegun> {
-        if env.replica.withholds(checked.place.shard()) {
-            return Err(Rejection::Unreadable { copies: 1 }.into());
-        }
-        if checked.quorum == 1 && env.base.doubts_name_of(checked.place.keyspace) {
-            return Err(Rejection::NoQuorum.into());
-        }
+        may_coordinate(checked, env)?;
         let ready = match &request.write {
             _ if checked.is_strong() => {
                 self.strong.begin(to, request, checked, loaded, env).map(|()| None)?
@@ -371,7 +417,7 @@ impl Requests {
     ) -> Result<Option<Row>, Rejection> {
         let added = match request.trace {
             true => checked.check_readable(env).map(|()| Added::Unfit)?,
-            false => self.reads.add(to, request.key, checked, env)?,
+            false => self.reads.add(to, request.key, checked, &self.strong, env)?,
         };
         Ok(match added {
             Added::Collected => None,
@@ -415,7 +461,7 @@ impl Requests {
                 batch.split.drain(..).for_each(|(write, step)| self.file(Row::Write(write), step, env));
             }
             Row::Confirm(batch) => {
-                batch.split.drain(..).for_each(|read| self.start(Row::Read(Box::new(read)), env));
+                batch.split.drain(..).for_each(|read| self.begin_alone(read, env));
             }
             Row::Scan(gather) => step = gather.list_own(&mut self.lister, step, env),
             Row::Read(_) => {}
@@ -459,4 +505,16 @@ impl Requests {
     fn slot(&mut self, id: RowId, env: &Env) -> Option<&mut Option<Row>> {
         env.base.pending.owner(id).and(self.rows.get_mut(id.index()))
     }
+}
+
+/// Refuses a request that this node's copy must have no part in.
+#[inline]
+fn may_coordinate(checked: &Checked, env: &Env) -> Result<(), Rejection> {
+    if env.replica.withholds(checked.place.shard()) {
+        return Err(Rejection::Unreadable { copies: 1 });
+    }
+    if checked.quorum == 1 && env.base.doubts_name_of(checked.place.keyspace) {
+        return Err(Rejection::NoQuorum);
+    }
+    Ok(())
 }

@@ -115,6 +115,8 @@ pub enum PeerRequest {
     },
     /// Confirm that these keys have the same objects at the receiver.
     Confirm(Questions),
+    /// Do that for strong keys, as the leader that knows their registers to be chosen.
+    ConfirmChosen(Questions),
     /// Return the object of a key.
     Read {
         time_left: TimeLeft,

@@ -269,10 +269,8 @@ impl Call {
 
     /// The request again, to be forwarded to another owner; none if its keyspace has been deleted.
     pub(in crate::node::requests) fn request(&self, key: Key, env: &Env) -> Option<DataRequest> {
-        let id = self.checked.place.keyspace;
-        let keyspace = env.table()?.keyspaces.get(&id).filter(|entry| !entry.is_draining())?.name.clone();
-        let key_mark = env.replica.key_marks(id).of(&key);
-        let terms = Terms { keyspace, key, trace: self.is_traced, ..Terms::default() };
+        let key_mark = env.replica.key_marks(self.checked.place.keyspace).of(&key);
+        let terms = Terms { trace: self.is_traced, ..self.checked.terms(key, env)? };
         let Some(Operation { id: op, stamp, ref command, ttl_ms }) = self.operation else {
             return Some(DataRequest::Get { terms });
         };

@@ -16,11 +16,14 @@ use super::round::Rounds;
 use crate::limits::{ELECTION_PAUSE_MS, ELECTION_PAUSE_ROUNDS};
 use crate::node::env::Env;
 use crate::node::io::Lane;
+use crate::node::view::View;
 use crate::register::last_change;
 use gtstore_engine::shard_map::ShardMap;
 use gtstore_protocol::limits::{REQUEST_TTL_MS, STUCK_MS};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::types::{Ballot, Instant, Key, NodeId, Room, Shard, Stamp, Term, WallMs};
+use gtstore_protocol::types::{
+    Ballot, Instant, Key, KeyspaceId, NodeId, Room, SectorId, Shard, Stamp, Term, WallMs,
+};
 use gtstore_protocol::wire::peer::{Led, Motion, PeerRequest, Place, Proposal};
 use std::sync::Arc;
 use twox_hash::XxHash3_64;
@@ -140,6 +143,16 @@ impl Leads {
         self.all.get(&shard).is_some_and(Lead::is_active)
     }
 
+    /// Whether this node serves a shard in this term. It changes nothing, unlike [`Lead::stand`].
+    #[inline]
+    pub(super) fn leads_in(&self, term: Term, shard: Shard, view: &View) -> bool {
+        self.all.get(&shard).is_some_and(|lead| {
+            matches!(lead.phase, Phase::Leading | Phase::Comparing)
+                && lead.ballot.term() == term
+                && view.is_current(lead.place)
+        })
+    }
+
     /// Whether a request for a shard has a chance here.
     pub(super) fn may_lead(&self, shard: Shard, env: &Env) -> bool {
         if self.is_active(shard) { !is_disk_behind(shard, env) } else { can_lead(shard, env) }
@@ -148,6 +161,22 @@ impl Leads {
     #[inline]
     pub(super) fn of(&mut self, shard: Shard, env: &Env) -> &mut Lead {
         self.all.slot(shard).get_or_insert_with(|| Lead::new(env.base.view.place(shard)))
+    }
+
+    /// The shards for a proposal, in order and each once, as [`Lead::led`] gives them.
+    pub(super) fn all_led(
+        &mut self,
+        keyspace: KeyspaceId,
+        sectors: &mut [SectorId],
+        takes_next: bool,
+        env: &Env,
+    ) -> Arc<Vec<Led>> {
+        sectors.sort_unstable();
+        let mut shards = Vec::with_capacity(sectors.len());
+        shards.extend(
+            sectors.chunk_by(SectorId::eq).map(|same| self.of((keyspace, same[0]), env).led(takes_next)),
+        );
+        Arc::new(shards)
     }
 
     /// Takes the decision on any proposal.

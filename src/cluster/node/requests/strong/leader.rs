@@ -73,13 +73,10 @@ impl Leader {
     pub(super) fn confirm_alone(
         &mut self,
         keyspace: KeyspaceId,
-        sectors: &mut Sectors,
+        sectors: &mut [SectorId],
         env: &mut Env,
     ) -> Option<Arc<Vec<Led>>> {
-        sectors.sort_unstable();
-        sectors.dedup();
-        let led = |&sector: &SectorId| self.leads.of((keyspace, sector), env).led(false);
-        let shards: Arc<Vec<Led>> = Arc::new(sectors.iter().map(led).collect());
+        let shards = self.leads.all_led(keyspace, sectors, false, env);
         env.replica.confirms(keyspace, Arc::clone(&shards), &env.base).then_some(shards)
     }
 

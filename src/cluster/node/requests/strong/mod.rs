@@ -7,7 +7,8 @@
 //! | file | owns |
 //! |---|---|
 //! | [`call`], [`step`] | a client's request and its answer; a step of a transaction, and the wait for a lock |
-//! | [`job`], [`ids`] | either of them, and where it waits |
+//! | [`copy`] | gets that need no job |
+//! | [`job`], [`ids`] | a call or a step, and where it waits |
 //! | [`leader`], [`single`] | what jobs run against, and running one on one key |
 //! | [`attempt`], [`batch`], [`whole`] | running one on several: Redis runs, and transactions |
 //! | [`paging`], [`orphans`], [`reclaim`] | the pages of large collections; deleting those that no key needs |
@@ -25,6 +26,7 @@ mod attempt;
 mod batch;
 mod call;
 mod cell;
+mod copy;
 mod count;
 mod dead;
 mod fetch;
@@ -48,6 +50,7 @@ mod sweep;
 mod takeover;
 mod whole;
 
+pub(super) use copy::write_register;
 pub(super) use step::Inquiry;
 
 use super::check::Checked;
@@ -292,14 +295,13 @@ impl Strong {
                 if job.is_confirmed_by_forwarder()
                     && let Some(shards) = self.leader.confirm_alone(job.shard.0, &mut sectors, env)
                 {
-                    return self
-                        .jobs
-                        .remove(id)
-                        .into_iter()
-                        .for_each(|job| job.answer_unconfirmed(shards.clone(), env));
+                    if let Some(job) = self.jobs.remove(id) {
+                        job.answer_unconfirmed(shards, env);
+                    }
+                } else {
+                    let flight = self.leader.flights.confirm(job.shard, &sectors, env);
+                    self.leader.flights.board(flight, id, job);
                 }
-                let flight = self.leader.flights.confirm(job.shard, &sectors, env);
-                self.leader.flights.board(flight, id, job);
             }
             Ok(Needs::Nothing) => {
                 self.stepped.extend(self.jobs.remove(id).and_then(|job| job.answer(None, env)));

@@ -9,8 +9,7 @@ use super::leader::Leader;
 use crate::node::env::Env;
 use crate::register::Rules;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::types::SectorId;
-use gtstore_protocol::wire::peer::{Entry, Frame, FrameWriter, Led, Motion, Proposal};
+use gtstore_protocol::wire::peer::{Entry, Frame, FrameWriter, Motion, Proposal};
 use std::sync::Arc;
 
 impl Leader {
@@ -18,10 +17,8 @@ impl Leader {
     pub(super) fn propose_drafts(&mut self, rules: &Rules, env: &mut Env) {
         for (id, _) in std::mem::take(&mut self.flights.drafts) {
             let Flight { kind, keyspace, is_traced, ref mut sectors, .. } = self.flights[id];
-            sectors.sort_unstable();
-            sectors.dedup();
-            let led = |&sector: &SectorId| self.leads.of((keyspace, sector), env).led(kind != Kind::Confirm);
-            let shards: Arc<Vec<Led>> = Arc::new(std::mem::take(sectors).iter().map(led).collect());
+            let shards =
+                self.leads.all_led(keyspace, &mut std::mem::take(sectors), kind != Kind::Confirm, env);
             let motion = match kind {
                 Kind::Confirm | Kind::Merge => Motion::Confirm,
                 Kind::Accept => Motion::Accept(self.encode(id, rules, env)),

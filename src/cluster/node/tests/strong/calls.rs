@@ -28,15 +28,20 @@ impl Cluster {
         self.answer(id)
     }
 
-    /// A get as a client sends it, which the node forwards to the leader.
+    /// A get as a client sends it, which needs the leader wherever it arrives.
     pub(super) fn get_through(&mut self, at: u32) -> String {
+        let id = self.begin_get_through(at);
+        self.answer(id)
+    }
+
+    pub(super) fn begin_get_through(&mut self, at: u32) -> RequestId {
         self.calls += 1;
         let (request, time_left) =
             (RequestId(self.calls), TimeLeft { ttl_ms: 2000, sent_us: self.now().mono.0 });
         let message =
             ClientRequest::Data { time_left, request: DataRequest::Get { terms: terms_of(&terms().key) } };
         self.tell(at, Input::Client { conn: CALLER, request, message });
-        self.answer(request)
+        request
     }
 
     pub(super) fn put(&mut self, at: u32, value: &'static str) -> String {

@@ -34,6 +34,9 @@ pub(super) enum Kind {
     Proposal,
     Vote,
     Stepped,
+    Forward,
+    /// About a batch of gets.
+    Question,
     Other,
 }
 
@@ -342,6 +345,9 @@ impl Cluster {
             Output::PeerReply { conn: CALLER, message: PeerReply::Stepped(replies), .. } => {
                 self.stepped.extend(replies.into_iter().map(|(id, reply)| (id.row, reply)));
             }
+            Output::Answers(answers) => {
+                answers.to.iter().for_each(|to| self.carry_out(id, answers.decoded(to)));
+            }
             Output::PeerReply { conn, request, message } => {
                 let kind = match message {
                     PeerReply::Voted(_) => Kind::Vote,
@@ -351,8 +357,12 @@ impl Cluster {
                 self.send((kind, id, conn.0 as u32), Input::PeerReply { from, request, message });
             }
             Output::Peer { to, request, message, .. } if self.carries(&message) => {
-                let kind =
-                    if matches!(message, PeerRequest::Propose(_)) { Kind::Proposal } else { Kind::Other };
+                let kind = match message {
+                    PeerRequest::Propose(_) => Kind::Proposal,
+                    PeerRequest::Forward { .. } => Kind::Forward,
+                    PeerRequest::Confirm(_) | PeerRequest::ConfirmChosen(_) => Kind::Question,
+                    _ => Kind::Other,
+                };
                 self.send((kind, id, to.0), Input::Peer { conn: ConnId(id.into()), from, request, message });
             }
             Output::Manager(NodeToManager::AskTime(asked)) => {

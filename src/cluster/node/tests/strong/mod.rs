@@ -5,6 +5,7 @@ mod checkpoints;
 mod cluster;
 mod disks;
 mod frames;
+mod gets;
 mod keyspaces;
 mod lifetimes;
 mod listing;
@@ -17,7 +18,7 @@ mod terms;
 mod transactions;
 
 use cluster::Cluster;
-use cluster::Kind::{Proposal, Vote};
+use cluster::Kind::{Forward, Proposal, Question, Vote};
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::wire::client::{Action, Condition};

@@ -13,8 +13,8 @@ use gtstore_protocol::wire::client::{
     TransactionId, TransactionReply, Write,
 };
 use gtstore_protocol::wire::peer::{
-    Address, Commit, End, Part, PartOp, PeerRequest, Run, Step, StepId, StepReply, StepRequest, TimeLeft,
-    Verdict,
+    Address, Commit, End, Part, PartOp, PeerRequest, Plan, Run, Step, StepId, StepReply, StepRequest,
+    TimeLeft, Verdict,
 };
 use std::sync::Arc;
 
@@ -82,6 +82,17 @@ impl Cluster {
 
     pub(super) fn prepare(&mut self, at: u32, op: Op) -> TransactionId {
         self.ask(at, &TransactionCall::Prepare(of([op]))).results().unwrap().id
+    }
+
+    /// Has a node put the key in a transaction of one round, whoever leads.
+    pub(super) fn put_in_frame(&mut self, at: u32, value: &'static str) {
+        let (run, then) =
+            (self.run(), vec![PartOp { action: Some(Action::Put(value.into())), ttl_ms: None }]);
+        let parts = vec![Arc::new(Part { then, ..Part::default() })];
+        let plan =
+            Arc::new(Plan { keys: vec![address(&key())], parts, then: vec![0], otherwise: Vec::new() });
+        let reply = self.step(at, Address::record(run.transaction), Step::Whole { run, plan });
+        assert!(matches!(reply, StepReply::Decided(_)), "{reply:?}");
     }
 
     /// A new transaction's run, which seems to come from node 3.

@@ -2,6 +2,14 @@
 
 use super::*;
 
+impl Cluster {
+    /// Puts a value with a TTL, which no other owner answers from its copy.
+    fn put_for_leader(&mut self, value: &'static str) {
+        self.put(1, value);
+        self.act(1, Action::Expire(600_000));
+    }
+}
+
 #[test]
 fn a_term_has_one_leader() {
     shows(Mutant::PromiseTwice, ["applied", "b"], ["applied", "a"], |planted| {
@@ -34,7 +42,7 @@ fn a_deposed_leader_does_not_answer_from_its_copy() {
 #[test]
 fn an_owner_that_forwards_a_read_is_its_second_vote() {
     let mut cluster = Cluster::of_three(Planted::NONE);
-    cluster.put(1, "a");
+    cluster.put_for_leader("a");
     cluster.hold(|message| matches!(message, (Proposal, ..)));
     assert_eq!([cluster.get_through(2), cluster.get_through(1)], ["a", "failed"]);
 }
@@ -43,7 +51,7 @@ fn an_owner_that_forwards_a_read_is_its_second_vote() {
 fn a_forwarder_does_not_confirm_the_read_of_a_deposed_leader() {
     shows(Mutant::ReadWithoutConfirm, ["applied", "b"], ["applied", "a"], |planted| {
         let mut cluster = Cluster::of_three(planted);
-        cluster.put(1, "a");
+        cluster.put_for_leader("a");
         cluster.hold(|message| matches!(message, (Proposal, _, 1)));
         [cluster.put(2, "b"), cluster.get_through(3)]
     });
@@ -52,7 +60,7 @@ fn a_forwarder_does_not_confirm_the_read_of_a_deposed_leader() {
 #[test]
 fn a_forwarder_is_no_majority_with_the_leader_of_five_copies() {
     let mut cluster = Cluster::new(5, 5, Durability::Sync, Planted::NONE);
-    cluster.put(1, "a");
+    cluster.put_for_leader("a");
     cluster.hold(|message| matches!(message, (Proposal, ..)));
     assert_eq!(cluster.get_through(2), "failed");
 }
