@@ -108,6 +108,7 @@ const TRANSACTION_REGRESSIONS: &[(u64, &str)] = &[
     (366, "a walk that was planned while all clocks were ahead never came, so a record stayed pinned"),
     (1486, "a refusal of a whole transaction came twice, and was taken for that of an earlier send too"),
     (2024, "a refusal of a forwarded write came twice, and was taken for that of the next send"),
+    (24, "a key's only owner was restored, and a former owner's floor outranked its next write in a move"),
 ];
 
 /// Whether runs have a strong keyspace, and whether they have transactions. `None` leaves it to their seeds.
@@ -525,5 +526,6 @@ planted! {
     reject_without_verdict_is_caught: RejectWithoutVerdict, 1216;
     reap_pinned_is_caught: ReapPinned, 1;
     break_prepared_is_caught: BreakPrepared, 2;
+    count_on_after_loss_is_caught: CountOnAfterLoss, 24;
     resolve_twice_is_caught: ResolveTwice, 1;
 }

@@ -219,6 +219,8 @@ pub enum Mutant {
     ConfirmAcrossTerms,
     /// A leader confirms a get of a register that is still in flight.
     ConfirmInFlight,
+    /// After the loss of most copies, a leader counts on from the terms that the owners remember.
+    CountOnAfterLoss,
     /// A register of an earlier term is read without being written again.
     ReadWithoutWriteBack,
     /// A new leader builds on its own copy of a key without asking a majority.
@@ -470,6 +472,7 @@ impl Mutant {
         ("read-without-confirm", Mutant::ReadWithoutConfirm),
         ("confirm-across-terms", Mutant::ConfirmAcrossTerms),
         ("confirm-in-flight", Mutant::ConfirmInFlight),
+        ("count-on-after-loss", Mutant::CountOnAfterLoss),
         ("read-without-write-back", Mutant::ReadWithoutWriteBack),
         ("trust-own-register", Mutant::TrustOwnRegister),
         ("keep-term-in-doubt", Mutant::KeepTermInDoubt),

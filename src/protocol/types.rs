@@ -172,6 +172,16 @@ impl KeyspaceId {
     }
 }
 
+impl Term {
+    /// A term above all that a shard can have had before a time, since it has far fewer than ten elections a second.
+    /// However wrong the clock is, half of all terms remain.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn at(time: WallMs) -> Self {
+        Self((time.0 / 100).min(u64::MAX >> (Ballot::COUNT_BITS + 2)))
+    }
+}
+
 impl Ballot {
     const COUNT_BITS: u32 = 26;
 

@@ -70,6 +70,7 @@ impl Hunt {
             | Mutant::ExpireByOwnClock
             | Mutant::MissingBeforeAccepted => Hunt::STRONG,
             Mutant::IgnoreLocks
+            | Mutant::CountOnAfterLoss
             | Mutant::MultiReadOnce
             | Mutant::UnlockBeforeAbort
             | Mutant::CommitOverAbort

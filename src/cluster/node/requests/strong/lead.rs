@@ -54,8 +54,10 @@ pub(super) struct Lead {
     place: Place,
     /// The last ballot used.
     ballot: Ballot,
-    /// The highest term that another owner is known to have promised.
+    /// The highest term that another owner is known to have promised, or may have forgotten.
     rival: Term,
+    /// Most copies have been lost, and this node has since skipped the terms that may have been lost with them.
+    has_skipped_terms: bool,
     phase: Phase,
     /// Terms that have failed in a row, and when the last one did.
     failures: (u32, Instant),
@@ -232,6 +234,7 @@ impl Lead {
             place,
             ballot: Ballot::default(),
             rival: Term::default(),
+            has_skipped_terms: false,
             phase: Phase::Following(Instant(0)),
             failures: (0, Instant(0)),
             dead: DeadKeys::default(),
@@ -408,6 +411,10 @@ impl Lead {
 
     /// A majority has promised the term, and has compared its copies with this node's.
     fn on_compared(&mut self, decision: &Decision, rounds: &mut Rounds, env: &mut Env) {
+        let had_skipped = std::mem::replace(&mut self.has_skipped_terms, decision.may_lack_writes);
+        if decision.may_lack_writes && !had_skipped && !env.is_planted(Mutant::CountOnAfterLoss) {
+            return self.skip_lost_terms(rounds, env);
+        }
         let shard = self.place.shard();
         let is_election = std::mem::replace(&mut self.phase, Phase::Leading) == Phase::Electing;
         if is_election && decision.may_lack_writes {
@@ -441,6 +448,14 @@ impl Lead {
         if is_needed && is_unchanged && is_whole && is_same {
             self.checkpoint(dead, decision, rounds, env);
         }
+    }
+
+    /// Begins another election, with a term from the clock. The owners may have forgotten later terms than this one.
+    /// A former owner that has kept one would outrank all new writes when the shard moves back to it.
+    fn skip_lost_terms(&mut self, rounds: &mut Rounds, env: &mut Env) {
+        self.rival = self.rival.max(Term::at(env.cluster_now()));
+        self.phase = Phase::Following(env.now());
+        self.stand(rounds, env);
     }
 
     /// It takes the ballot of its comparison, so that it outranks no frame which has been proposed since.
