@@ -98,7 +98,8 @@ impl Run {
             let n = usize::from(keyspace.settings.n);
             if id.is_strong() { n / 2 } else { n - 1 }
         });
-        let spare_copies = spare_copies.min().unwrap_or(0);
+        // A copy that has rotted is lost already, although nobody knows.
+        let spare_copies = spare_copies.min().unwrap_or(0).saturating_sub(self.world.has_hidden_rot().into());
         let spare = members.len().saturating_sub(usize::from(table.n)).min((members.len() - 1) / 2);
         let mut victims = BTreeSet::new();
         for _ in 0..spare.min(spare_copies) {

@@ -64,10 +64,21 @@ impl World {
                 if is_log && index_bytes > 0 {
                     disk.flip(index, rng.below(index_bytes), bit);
                 }
+                self.seen.flipped.push((victim, segment + byte - SEGMENT_HEADER_BYTES as u64));
                 return is_flipped.then_some(if is_log { Rot::Log } else { Rot::Value });
             }
         }
         None
+    }
+
+    /// Whether a node still has a value whose record has a flipped bit. Its cache may hide that until the next start.
+    pub(crate) fn has_hidden_rot(&self) -> bool {
+        self.seen.flipped.iter().any(|&(proc, position)| {
+            self.readable_values(proc).iter().any(|found| {
+                (found.record..found.end)
+                    .contains(&(position + SEGMENT_HEADER_BYTES as u64).wrapping_sub(found.segment))
+            })
+        })
     }
 
     /// Values in the sealed segments that the manifest lists.

@@ -32,6 +32,8 @@ pub(crate) struct Seen {
     pub(crate) harms: Vec<(ProcId, Harm)>,
     /// Restored processes that no peer has asked for a vote since.
     pub(super) unasked: BTreeSet<ProcId>,
+    /// The log positions at which bits have flipped.
+    pub(super) flipped: Vec<(ProcId, u64)>,
     /// Data losses so far.
     losses: Vec<Loss>,
     /// Reap events, by keyspace and key.
