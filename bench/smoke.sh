@@ -49,6 +49,7 @@ benchmarks=(
   "bench/routing.sh --nodes 4 --rounds 1 --seconds 0.3 --keys 1000"
   "bench/anti-entropy-cost.sh --rounds 1 --seconds 0.3 --keys 1000"
   "bench/erase.sh --seconds 0.3 --rate 200 --keys 500"
+  "bench/backup.sh --keys 500 --rate 200 --rounds 1 --seconds 0.3"
   "bench/crowds.sh --seconds 0.3 --connects 20 --readers 5"
   "--bench planner --runs 1 --sectors 64"
   "--bench anti_entropy --keys 2000"

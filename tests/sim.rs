@@ -7,8 +7,8 @@ use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_sim::overload::{Yield, overload};
 use gtstore_sim::scale::measure;
 use gtstore_sim::{
-    LeftOut, Report, Settings, StrongReport, TROUBLE_COUNT, TransactionReport, run, run_erasure, run_redis,
-    run_rights, run_trouble, run_users,
+    LeftOut, Report, Settings, StrongReport, TROUBLE_COUNT, TransactionReport, run, run_backups, run_erasure,
+    run_redis, run_rights, run_trouble, run_users,
 };
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,6 +28,8 @@ const RIGHTS_SEEDS: u64 = 8;
 /// Seeds of each trouble that every change must pass.
 const TROUBLE_ROUNDS: u64 = 4;
 
+/// Seeds of backups that every change must pass.
+const BACKUP_SEEDS: u64 = 24;
 /// Seeds of erasures that every change must pass.
 const ERASURE_SEEDS: u64 = 24;
 
@@ -367,6 +369,35 @@ fn bugs_under_troubles_are_caught() {
             (0..TROUBLE_ROUNDS * TROUBLE_COUNT).any(catches),
             "{mutant:?} was planted and nothing noticed"
         );
+    }
+}
+
+#[test]
+fn every_backup_is_of_one_instant_and_is_restored() {
+    for seed in 0..BACKUP_SEEDS {
+        assert_eq!(run_backups(seed, Planted::NONE), Ok(()), "replay: gtstore-sim --backups --seed {seed}");
+    }
+}
+
+/// `gtstore-sim --mutants --mutant NAME --seeds 0..500` finds the seeds anew.
+#[test]
+fn bugs_in_backups_are_caught() {
+    let bugs = [
+        (Mutant::TrustHold, 70, "their list is"),
+        (Mutant::CutOneCopy, 0, "the bank's total is off"),
+        (Mutant::CutWithoutFrames, 0, "transfers, and must have"),
+        (Mutant::NoPreImage, 0, "do not add up"),
+        (Mutant::RemovePinned, 0, "without a restart"),
+        (Mutant::PinForEver, 1, "nobody reads"),
+        (Mutant::DropLocks, 6, "the bank's total is off"),
+        (Mutant::SkipPage, 5, "do not add up"),
+        (Mutant::BackupOneOwner, 0, "which was deleted"),
+        (Mutant::BackupAcrossFence, 25, "which was deleted"),
+        (Mutant::RestoreOldVersions, 0, "a version has gone back"),
+    ];
+    for (mutant, seed, sign) in bugs {
+        let result = run_backups(seed, Planted::one(mutant));
+        assert!(result.as_ref().is_err_and(|broken| broken.contains(sign)), "{mutant:?}: {result:?}");
     }
 }
 

@@ -11,6 +11,7 @@
 //! | `execute` | a `Command`, and running it |
 //! | `keys` | put, get, keys, del, siblings, trace, and the commands of strong keyspaces |
 //! | `files` | import, export, and their formats |
+//! | `backup` | taking, checking, pruning and restoring backups |
 //! | `transaction` | mput, mget --all, txn and its syntax, tx |
 //! | `lock` | a program that runs under a lock |
 //! | `cluster` | status, health, repair, keyspaces, membership changes |
@@ -28,6 +29,7 @@
 mod access;
 mod arguments;
 mod ask;
+mod backup;
 mod certs;
 mod cluster;
 mod commands;

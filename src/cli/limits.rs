@@ -70,3 +70,10 @@ pub(crate) const SLICE_BYTES: usize = 128 << 10;
 pub(crate) const IMPORT_QUEUE_BYTES: usize = 512 << 10;
 /// Writes that an import keeps in flight. Each waits for a sync, so this many per sync bound its rate.
 pub(crate) const IMPORT_IN_FLIGHT: usize = 2048;
+
+/// The most runs in a chain of backups. Each has a file open and a block in memory while the chain is read.
+pub(crate) const CHAIN_RUNS_MAX: usize = 256;
+/// Cuts that one `backup create` takes before it gives up, if nodes keep losing them.
+pub(crate) const CUTS_MAX: u32 = 5;
+/// The writes that a restore keeps in flight: enough to fill each sync of the nodes' disks.
+pub(crate) const RESTORE_IN_FLIGHT: usize = 2048;

@@ -424,3 +424,15 @@ pub(crate) const AWAIT_LOOK_MS: u64 = 100;
 pub(crate) const UNRESPONSIVE_MS: u64 = 300;
 /// Longest round trip that timeouts allow for, in milliseconds.
 pub(crate) const ROUND_TRIP_ALLOWED_MS_MAX: u64 = 500;
+
+/// How long a node keeps a cut that is not checked, or an idle one whose place is needed, in milliseconds: several
+/// times the longest hold.
+pub(crate) const UNCHECKED_CUT_MS: u64 = 5000;
+/// A backup that has not read for this many milliseconds counts as interrupted.
+pub(crate) const BACKUP_IDLE_MS: u64 = 20_000;
+/// Queued reads of all backups: several times what they keep in flight.
+pub(crate) const BACKUP_READS_MAX: usize = 1024;
+/// The rest between two turns that serve a backup while clients are served too, in milliseconds.
+pub(crate) const BACKUP_REST_MS: u64 = 1;
+/// Waits for the disk for one page of a backup. Values may leave the cache or be overwritten during each.
+pub(crate) const BACKUP_LOADS_MAX: u8 = 8;

@@ -13,6 +13,7 @@
 //! | `write`, `read`, `forget` | operations on one key |
 //! | `overwrite` | the fast path of a write |
 //! | `shards` | listing, hashing and dropping a shard |
+//! | `pinned` | reading strong shards as they were, for a backup |
 //! | `commit`, `turn` | requests to the disk; its replies, and the turn's background work |
 //! | `io`, `storage` | the types of those requests; the disk as a trait |
 //! | `settings`, `usage` | configuration; statistics and limits |
@@ -33,6 +34,7 @@ mod limits;
 mod log;
 pub mod lookup;
 mod overwrite;
+mod pinned;
 mod read;
 mod recovery;
 mod settings;
@@ -61,6 +63,7 @@ pub use log::record::{
     SEGMENT_HEADER_BYTES, ShelfRecord, Votes, read_record, value_of, write_merge, write_record,
 };
 pub use log::writer::{LogWriter, SyncPlan, is_full};
+pub use pinned::PinnedKey;
 pub use read::{Fetched, Found, Loaded, ValueName, Wanted};
 pub use recovery::{Damage, Recovered, RecoveryError, recover};
 pub use settings::Settings as EngineSettings;

@@ -103,6 +103,18 @@ impl Engine {
         loaded: &Loaded,
     ) -> Fetched {
         let Some(outline) = self.index.outline(shard, key) else { return Fetched::Absent };
+        self.read_outline((shard, key), &outline, wanted, loaded)
+    }
+
+    /// Does [`read`](Self::read) for an outline that is still valid: that of the index, or of a pin.
+    #[inline]
+    pub fn read_outline(
+        &mut self,
+        (shard, key): (Shard, &[u8]),
+        outline: &Outline,
+        wanted: impl Fn(Dot) -> bool,
+        loaded: &Loaded,
+    ) -> Fetched {
         let mut siblings = Few::default();
         let mut on_disk = Vec::new();
         for sibling in outline.siblings().iter().filter(|sibling| wanted(sibling.dot)) {

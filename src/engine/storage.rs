@@ -30,6 +30,10 @@ pub enum FileName {
     Lives,
     /// A small file about to replace [`Lives`](Self::Lives).
     LivesDraft,
+    /// The time of the last backup.
+    LastBackup,
+    /// A small file about to replace [`LastBackup`](Self::LastBackup).
+    LastBackupDraft,
     /// An unreadable table that was moved aside, numbered from 0.
     TableDamaged(u16),
     /// A small file about to replace [`Identity`](Self::Identity).
@@ -152,6 +156,8 @@ impl FileName {
             FileName::FenceDraft => "fence.draft".to_owned(),
             FileName::Lives => "lives".to_owned(),
             FileName::LivesDraft => "lives.draft".to_owned(),
+            FileName::LastBackup => "last-backup".to_owned(),
+            FileName::LastBackupDraft => "last-backup.draft".to_owned(),
             FileName::TableDamaged(0) => "table.damaged".to_owned(),
             FileName::TableDamaged(number) => format!("table.damaged.{number}"),
             FileName::IdentityDraft => "identity.draft".to_owned(),
@@ -172,6 +178,7 @@ impl FileName {
             "manifest" => FileName::Manifest,
             "fence" => FileName::Fence,
             "lives" => FileName::Lives,
+            "last-backup" => FileName::LastBackup,
             "table.damaged" if !draft => FileName::TableDamaged(0),
             other if other.starts_with("table.damaged.") && !draft => {
                 let number = other.strip_prefix("table.damaged.")?.parse().ok()?;
@@ -200,6 +207,7 @@ impl FileName {
             FileName::Identity | FileName::IdentityDraft => FileName::IdentityDraft,
             FileName::Fence | FileName::FenceDraft => FileName::FenceDraft,
             FileName::Lives | FileName::LivesDraft => FileName::LivesDraft,
+            FileName::LastBackup | FileName::LastBackupDraft => FileName::LastBackupDraft,
             // A table that was moved aside is never written.
             FileName::Table | FileName::TableDraft | FileName::TableDamaged(_) => FileName::TableDraft,
         }
@@ -291,6 +299,7 @@ mod tests {
             FileName::TableDraft,
             FileName::Lives,
             FileName::LivesDraft,
+            FileName::LastBackup,
         ];
         for file in files {
             assert_eq!(FileName::from_text(&file.to_text()), Some(file));

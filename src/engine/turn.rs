@@ -21,6 +21,7 @@ impl Engine {
                 segments.drop_live(location, hour);
             }
         });
+        self.index.pins.free_ended(SWEEP_KEYS_PER_TURN);
         self.index.evict(self.log.written_position(), CACHE_CHUNKS_PER_TURN);
         self.index.follow_clock(now.wall);
         self.build_indexes();
@@ -37,7 +38,8 @@ impl Engine {
     /// When background work is next due if no event arrives first.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
-        let clears = self.index.is_dropping().then(|| self.compaction.now().after_ms(SWEEP_EVERY_MS));
+        let is_freeing = self.index.is_dropping() || self.index.pins.has_ended();
+        let clears = is_freeing.then(|| self.compaction.now().after_ms(SWEEP_EVERY_MS));
         let purges = self.compaction.next_look().filter(|_| self.is_purging());
         [self.scrub.deadline(), self.compaction.deadline(), clears, purges].into_iter().flatten().min()
     }

@@ -31,6 +31,7 @@ use gtstore_protocol::ring::Table;
 use gtstore_protocol::transport::{NetEvent, RedisEvent};
 use gtstore_protocol::types::{ConnId, Instant, Now, RequestId};
 use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::backup::BackupRequest;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection, Request as Meant, v1};
 use gtstore_protocol::wire::codec::{DecodeError, Writer};
 use gtstore_protocol::wire::frame::Frame;
@@ -94,6 +95,8 @@ pub enum Output {
 pub enum Question {
     /// One for the node or manager.
     Client { conn: ConnId, request: RequestId, message: ClientRequest },
+    /// A step of a backup, for a node.
+    Backup { conn: ConnId, request: RequestId, message: BackupRequest },
     /// One about access, with what the door knows. The shell adds the state of the server's certificate.
     Access(Box<Asked>),
     /// One for the process's figures, which the shell answers after [`Service::set_metrics`].
@@ -182,6 +185,10 @@ impl Service {
         conn: ConnId,
         frame: Frame,
     ) -> Result<Option<Question>, DecodeError> {
+        if BackupRequest::rows_of(frame.kind) > 0 {
+            let message = BackupRequest::decode(frame.kind, frame.body)?;
+            return Ok(Some(Question::Backup { conn, request: frame.request, message }));
+        }
         Ok(self.sort(cx, conn, frame.request, ClientRequest::decode(frame.kind, frame.body)?))
     }
 

@@ -381,6 +381,30 @@ pub enum Mutant {
     ReceiptNamesKey,
     /// An erasure gives a receipt although a member is away.
     ReceiptWithoutMember,
+    /// A shard counts toward a cut although it has changed between the mark and the check.
+    TrustHold,
+    /// One copy of a shard is enough for a cut.
+    CutOneCopy,
+    /// A shard counts toward a cut although its node holds a frame for it that is not merged.
+    CutWithoutFrames,
+    /// A cut counts copies whatever owners their nodes know, and a moving slot by its old node alone.
+    CutAfterHandover,
+    /// A pin does not keep the entries that are overwritten.
+    NoPreImage,
+    /// Compaction removes the segments that a pin needs.
+    RemovePinned,
+    /// A pin that nobody reads never ends.
+    PinForEver,
+    /// A backup ignores the locks in its cut, also those of committed transactions.
+    DropLocks,
+    /// A backup loses a page when it turns to another owner.
+    SkipPage,
+    /// A backup reads an eventual shard from one owner.
+    BackupOneOwner,
+    /// A backup merges pages that were read before and after a reaping.
+    BackupAcrossFence,
+    /// A restored key may get a lower version than it had.
+    RestoreOldVersions,
 }
 
 impl Mutant {
@@ -569,6 +593,18 @@ impl Mutant {
         ("erase-owners-only", Mutant::EraseOwnersOnly),
         ("receipt-names-key", Mutant::ReceiptNamesKey),
         ("receipt-without-member", Mutant::ReceiptWithoutMember),
+        ("trust-hold", Mutant::TrustHold),
+        ("cut-one-copy", Mutant::CutOneCopy),
+        ("cut-without-frames", Mutant::CutWithoutFrames),
+        ("cut-after-handover", Mutant::CutAfterHandover),
+        ("no-pre-image", Mutant::NoPreImage),
+        ("remove-pinned", Mutant::RemovePinned),
+        ("pin-for-ever", Mutant::PinForEver),
+        ("drop-locks", Mutant::DropLocks),
+        ("skip-page", Mutant::SkipPage),
+        ("backup-one-owner", Mutant::BackupOneOwner),
+        ("backup-across-fence", Mutant::BackupAcrossFence),
+        ("restore-old-versions", Mutant::RestoreOldVersions),
     ];
 }
 

@@ -188,6 +188,10 @@ impl Driver for Process {
             Event::Question(Question::Client { conn, request, message }) => {
                 Some(Input::Client { conn, request, message })
             }
+            Event::Question(Question::Backup { conn, .. }) => {
+                server.reject(conn, &"the manager has no keys to back up");
+                None
+            }
             Event::Question(Question::Access(asked)) => Some(Input::Access(ManagerInput::Asked(asked))),
             Event::Question(Question::Process { conn, request }) => {
                 server.tell_figures(conn, request, server.figures(), None);

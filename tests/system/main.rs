@@ -11,6 +11,7 @@
     reason = "a test's helpers fail the test, and print figures and logs"
 )]
 
+mod backup;
 mod benchmarks;
 mod browser;
 mod certs;

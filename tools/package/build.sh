@@ -24,7 +24,7 @@ mkdir -p "$out"
 lay_out() {
   local share=$1/share server part
   install_programs "$programs" "$1/bin" gtstore gtstore-load
-  install -D -m 644 -t "$2" "$package"/systemd/*.service
+  install -D -m 644 -t "$2" "$package"/systemd/*.{service,timer}
   install -D -m 644 "$package/systemd/sysusers.conf" "$1/lib/sysusers.d/gtstore.conf"
   install -D -m 644 "$package/systemd/tmpfiles.conf" "$1/lib/tmpfiles.d/gtstore.conf"
   install -D -m 644 -t "$share/doc/gtstore" "$project/README.md"

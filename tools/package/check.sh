@@ -71,7 +71,7 @@ done
 docker cp --quiet "${archives[0]}" "$name-db3:/root/"
 on db3 "cd /root; $(sed -n 's/^\$ \(sudo tar .*\|sudo systemd-sysusers.*\)/\1/p' "$project/docs/deploy.md")"
 for host in db1 db3; do
-  said=$(on $host 'systemd-analyze verify gtstore-manager.service gtstore-storage.service 2>&1') || fail "$said"
+  said=$(on $host 'systemd-analyze verify gtstore-{manager,storage,backup}.service gtstore-backup.timer 2>&1') || fail "$said"
   [ -z "$said" ] || fail "$said"
   on $host 'man -w gtstore gtstore-put gtstore-manager gtstore-storage gtstore-load >/dev/null'
 done
@@ -86,6 +86,10 @@ while read -r prompt command; do
 done < <(sed -n '/^## As systemd services/,/^## [^A]/{/^db[1-3]\$ /p}' "$project/docs/deploy.md")
 await db1 "$admin health"
 on db1 "$admin status; $admin put -w 3 greeting hello"
+
+step "the nightly backup"
+on db2 'systemctl start gtstore-backup; gtstore backup verify /var/lib/gtstore-backup/runs'
+on db1 "$admin health | grep 'The last backup'"
 
 step "a rolling restart, a reload, a crash, an upgrade and a reboot"
 for host in "${hosts[@]}"; do on "$host" 'systemctl restart gtstore-storage; gtstore ready'; done

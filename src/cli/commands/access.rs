@@ -303,6 +303,7 @@ Quote patterns for your shell. The right to write does not include the right to 
   cluster        change the membership, and start repairs
   transactions   prepare, list and decide prepared transactions
   faults         inject faults
+  backup         take backups, and thereby read every key
   admin          manage users, tokens and certificates; includes every other right
 
 --requests-per-s and --bytes-per-s limit the user on each node; 'none' lifts a limit.

@@ -8,7 +8,7 @@ use crate::files::{export, import};
 use crate::options::{Choices, Export, FileFormat, Import};
 
 const FORMAT: Opt = value("format");
-const QUIET: Opt = flag("quiet").or("q");
+pub(super) const QUIET: Opt = flag("quiet").or("q");
 
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {

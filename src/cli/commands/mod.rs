@@ -3,6 +3,7 @@
 //! A new command is a [`Spec`] in one of the sections. Its parser returns a [`Command`] that calls its handler.
 
 mod access;
+mod backup;
 mod certs;
 mod cluster;
 mod files;
@@ -25,12 +26,13 @@ use super::execute::Command;
 use super::exit::Failure;
 
 /// All commands, under the headings of `gtstore help`.
-pub(super) const COMMANDS: [(&str, &[Spec]); 12] = [
+pub(super) const COMMANDS: [(&str, &[Spec]); 13] = [
     ("Keys", keys::COMMANDS),
     ("Files", files::COMMANDS),
     ("In strong keyspaces (also: put --if-absent, --if-version, del --must-exist)", strong::COMMANDS),
     ("Transactions, in strong keyspaces (also: mget --all)", transactions::COMMANDS),
     ("Keyspaces", keyspaces::COMMANDS),
+    ("Backups", backup::COMMANDS),
     ("Users and security", access::COMMANDS),
     ("Cluster", cluster::COMMANDS),
     ("Growing, shrinking, replacing ('gtstore help cluster')", membership::COMMANDS),

@@ -69,6 +69,7 @@ pub(crate) fn action_name(action: &Action) -> &'static str {
         Action::Persist => "persist",
         Action::Ttl => "ttl",
         Action::Lease { .. } => "lock",
+        Action::Restore { .. } => "restore",
         Action::Redis { .. } => "redis",
         _ => "command",
     }
@@ -99,7 +100,7 @@ fn print_applied(
         Action::Delete => "deleted",
         Action::Expire(_) => "set the TTL of",
         Action::Persist => "removed the TTL of",
-        Action::Put(_) | Action::Lease { .. } | Action::Redis { .. } => "stored",
+        Action::Put(_) | Action::Lease { .. } | Action::Redis { .. } | Action::Restore { .. } => "stored",
         _ => "changed",
     };
     print_written(out, verb, key, written)

@@ -173,7 +173,9 @@ fn outcome(op: &Op, result: &OpResult) -> String {
     const MISSING: &str = "(not found)";
     let Some(action) = &op.action else { return result.value.as_deref().map_or(MISSING.to_owned(), escaped) };
     match action {
-        Action::Put(_) | Action::Lease { .. } | Action::Redis { .. } => "stored".to_owned(),
+        Action::Put(_) | Action::Lease { .. } | Action::Redis { .. } | Action::Restore { .. } => {
+            "stored".to_owned()
+        }
         Action::Add(_) => result.number.to_string(),
         Action::Append(_) => format!("{} bytes", result.number),
         _ if !result.existed => MISSING.to_owned(),

@@ -447,6 +447,18 @@ impl Store {
         call_of: impl Fn(&Self, T) -> Call,
         result_of: impl Fn(Answer) -> Result<R, Error>,
     ) -> Vec<Result<R, Error>> {
+        self.many_within(IN_FLIGHT, things, call_of, result_of)
+    }
+
+    /// Does [`many`](Self::many) with another number of calls in flight.
+    #[doc(hidden)]
+    pub fn many_within<T, R>(
+        &mut self,
+        calls_max: usize,
+        things: impl IntoIterator<Item = T>,
+        call_of: impl Fn(&Self, T) -> Call,
+        result_of: impl Fn(Answer) -> Result<R, Error>,
+    ) -> Vec<Result<R, Error>> {
         let mut results = Vec::new();
         let mut waiting: BTreeMap<CallId, (usize, usize)> = BTreeMap::new();
         let mut bytes = 0;
@@ -454,7 +466,7 @@ impl Store {
         // Outcomes of calls that the caller submitted before. In `done` they would keep the loop from blocking.
         let mut others = VecDeque::new();
         loop {
-            if waiting.len() < IN_FLIGHT
+            if waiting.len() < calls_max
                 && bytes < IN_FLIGHT_BYTES
                 && let Some(thing) = things.next()
             {

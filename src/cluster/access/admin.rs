@@ -1,4 +1,4 @@
-//! The requests of the command line about users, tokens and the mode, and their replies. No reply holds a hash.
+//! The requests of the command line about users, tokens and the mode, and their replies. Only a backup gets hashes.
 
 use super::certs::{Concern, Expiry};
 use super::hashes::{Digest, PasswordHash};
@@ -37,6 +37,8 @@ pub enum AccessRequest {
     Users,
     /// List the tokens.
     Tokens,
+    /// Get the users and tokens with their hashes, for a backup.
+    Logins,
     /// Change the password with which this connection has logged in.
     OwnPassword(PasswordHash),
     /// Change the list.
@@ -100,6 +102,7 @@ pub enum AccessReply {
     Standing(Standing),
     Users(Vec<UserInfo>),
     Tokens(Vec<TokenInfo>),
+    Logins(Logins),
     /// The change is durable at the manager, in this version of the list, and on its way to the nodes.
     Changed(Version),
     /// The request was not carried out.
@@ -111,6 +114,13 @@ pub enum AccessReply {
     },
     /// To [`CertsRequest::Reach`].
     Reach(Reach),
+}
+
+/// The users and tokens, as a backup has them.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Logins {
+    pub users: Vec<User>,
+    pub tokens: Vec<Token>,
 }
 
 /// How other machines reach the manager.
@@ -233,7 +243,7 @@ type Keyspaces = List<KEYSPACES_MAX, Max<KEYSPACE_NAME_BYTES_MAX>>;
 enums! {
     AccessRequest, "access request" {
         1 => WhoAmI, 2 => Posture, 3 => Standing, 4 => Users, 5 => Tokens, 6 => OwnPassword(hash), 7 => Change(change),
-        8 => Certs(request), 9 => Clients, 10 => Report,
+        8 => Certs(request), 9 => Clients, 10 => Report, 11 => Logins,
     }
     Change, "access change" {
         1 => AddUser(user),
@@ -257,6 +267,7 @@ enums! {
         9 => Clients(clients: List<CLIENTS_LISTED_MAX>),
         10 => Report(report),
         11 => Reach(reach),
+        12 => Logins(logins),
     }
     Refusal, "access refusal" {
         1 => Invalid(text: Text), 2 => Missing(text: Text), 3 => Conflict(text: Text), 4 => NotYet(text: Text),
@@ -272,6 +283,7 @@ structs! {
         roles: Optional<List<{ Role::ALL.len() }>>, requests_per_s: Optional<NoneIsZero>,
         bytes_per_s: Optional<NoneIsZero>, password,
     }
+    Logins { users: List<USERS_MAX>, tokens: List<TOKENS_MAX> }
     CallerInfo { user, proved_by: Name, is_encrypted }
     Posture { mode, is_exposed, saw_anonymous, saw_plain, expiry }
     Report { posture, concern, renewal_failure: Optional<Text>, revoked: List<MEMBERS_MAX>, names: List<MEMBERS_MAX> }

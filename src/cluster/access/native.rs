@@ -11,6 +11,7 @@ use bytes::Bytes;
 use gtstore_protocol::ring::{Edit, Table};
 use gtstore_protocol::types::Key;
 use gtstore_protocol::version::Context;
+use gtstore_protocol::wire::backup::BackupRequest;
 use gtstore_protocol::wire::client::{
     Action, ClusterCommand, Command, Condition, Payload, Request, RequestRef, Transaction, TransactionCall,
     erasure,
@@ -52,12 +53,20 @@ pub fn permit_write(
     let Ok(Command { condition, action, .. }) = Command::decode(encoded) else {
         return caller.permit("command", &[write, read]);
     };
+    if is_restore(&action) {
+        return caller.permit("restore", &EVERYTHING);
+    }
     let (writes, reads) = effects(&action);
     match (writes, reads || is_conditional || condition != Condition::Always) {
         (false, _) => caller.permit("command", &[read]),
         (true, false) => caller.permit("command", &[write]),
         (true, true) => caller.permit("command", &[write, read]),
     }
+}
+
+/// A restore may store bytes that no command would make, so it is for those who may restore whole keyspaces.
+fn is_restore(action: &Action) -> bool {
+    matches!(action, Action::Restore { .. })
 }
 
 /// Whether an action writes its key, and whether its result tells of the value that was there.
@@ -67,7 +76,7 @@ fn effects(action: &Action) -> (bool, bool) {
         Action::Ttl => (false, true),
         Action::Put(_) | Action::Delete => (true, false),
         Action::Add(_) | Action::Append(_) | Action::Expire(_) | Action::Persist => (true, true),
-        Action::Lease { .. } => (true, true),
+        Action::Lease { .. } | Action::Restore { .. } => (true, true),
         // The register drops the changes of Redis commands that claim to be reads.
         Action::Redis { writes, .. } => (*writes, true),
         _ => (true, true),
@@ -102,6 +111,7 @@ fn needs_of<'a>(first: Need<'a>, transaction: &'a Transaction) -> Vec<Need<'a>> 
             (Keys::One(&op.keyspace, &op.key), op.action.as_ref().map_or((false, true), effects));
         needs
             .extend(writes.then_some(Need::Write(keys)).into_iter().chain(reads.then_some(Need::Read(keys))));
+        needs.extend(op.action.iter().filter(|action| is_restore(action)).flat_map(|_| EVERYTHING));
     }
     needs
 }
@@ -159,6 +169,15 @@ pub fn permit(caller: &Caller, request: &Request<'_>) -> Result<(), Refusal> {
     }
 }
 
+/// Decides on a step of a backup. The audit gets each cut, and not each page.
+pub fn permit_backup(caller: &Caller, request: &BackupRequest) -> Result<(), Refusal> {
+    caller.require("backup", &[Need::Role(Role::Backup)])?;
+    if let BackupRequest::Mark { cut } = request {
+        caller.changed_cluster("backup", format!("cut {cut:032x}"));
+    }
+    Ok(())
+}
+
 /// Decides on an erasure. It needs a role because every node rewrites its log. Unless it is refused, the audit gets
 /// none of its keys from here.
 pub fn permit_erasure(
@@ -188,6 +207,7 @@ fn need_of(request: &AccessRequest) -> Need<'static> {
         AccessRequest::Clients
         | AccessRequest::Users
         | AccessRequest::Tokens
+        | AccessRequest::Logins
         | AccessRequest::Change(_)
         | AccessRequest::Certs(_) => Need::Role(Role::Admin),
     }
@@ -219,6 +239,9 @@ pub fn change(request: &Request<'_>, table: Option<&Table>) -> Option<(&'static 
                 ClusterCommand::Cancel => "cancel".to_owned(),
             };
             ("cluster", detail)
+        }
+        Request::Access(encoded) if AccessRequest::decode(encoded) == Ok(AccessRequest::Logins) => {
+            ("backup", "users and tokens".to_owned())
         }
         Request::Erasure(request) => erasure_change(&request.as_ref().ok()?.first_part()?.keyspace),
         Request::Repair { begin: true, sector } => (
@@ -271,6 +294,7 @@ mod tests {
             (6, read),
             (7, read),
             (8, both),
+            (9, both),
         ];
         assert_eq!(found, expected);
     }

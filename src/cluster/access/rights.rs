@@ -40,6 +40,8 @@ pub enum Role {
     Transactions,
     /// Inject faults.
     Faults,
+    /// Take backups, and thereby read every key.
+    Backup,
 }
 
 /// All rights of a user. The right to write does not include the right to read.
@@ -66,7 +68,7 @@ structs! {
 }
 
 enums! {
-    Role, "role" { 1 => Admin, 2 => Keyspaces, 3 => Cluster, 4 => Faults, 5 => Transactions }
+    Role, "role" { 1 => Admin, 2 => Keyspaces, 3 => Cluster, 4 => Faults, 5 => Transactions, 6 => Backup }
 }
 
 impl Pattern {
@@ -135,8 +137,8 @@ pub(super) fn is_keyspace_name(name: &str) -> bool {
 
 impl Role {
     /// Every role.
-    pub const ALL: [Self; 5] =
-        [Self::Admin, Self::Keyspaces, Self::Cluster, Self::Transactions, Self::Faults];
+    pub const ALL: [Self; 6] =
+        [Self::Admin, Self::Keyspaces, Self::Cluster, Self::Transactions, Self::Faults, Self::Backup];
 
     /// Its name on the command line.
     #[must_use]
@@ -147,6 +149,7 @@ impl Role {
             Self::Cluster => "cluster",
             Self::Transactions => "transactions",
             Self::Faults => "faults",
+            Self::Backup => "backup",
         }
     }
 }

@@ -235,7 +235,9 @@ fn is_managers(file: FileName) -> bool {
         | FileName::Fence
         | FileName::FenceDraft
         | FileName::Lives
-        | FileName::LivesDraft => false,
+        | FileName::LivesDraft
+        | FileName::LastBackup
+        | FileName::LastBackupDraft => false,
     }
 }
 

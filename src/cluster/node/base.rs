@@ -29,6 +29,8 @@ pub struct Base {
     pub is_stopping: bool,
     /// From when on the table counts as current: the manager has sent its own, or has had time to.
     pub table_checked_at: Instant,
+    /// Until then a backup holds all strong requests, so that the copies become equal.
+    pub held_until: Instant,
 }
 
 /// Where the reply to a request goes.
@@ -42,8 +44,19 @@ impl Base {
     pub fn new(options: Options, view: View) -> Self {
         let reuse_ids = options.planted.is(Mutant::ReuseRequestId);
         let pending = Pending::new(PENDING_ROWS_MAX, UNOWED_ROWS_MAX, reuse_ids);
-        let (now, out, renames, disk_waits, table_checked_at) = Default::default();
-        Self { now, out, options, view, renames, pending, disk_waits, is_stopping: false, table_checked_at }
+        let (now, out, renames, disk_waits, table_checked_at, held_until) = Default::default();
+        Self {
+            now,
+            out,
+            options,
+            view,
+            renames,
+            pending,
+            disk_waits,
+            is_stopping: false,
+            table_checked_at,
+            held_until,
+        }
     }
 
     /// Sends a request whose reply goes to a row.
@@ -90,6 +103,11 @@ impl Base {
     pub fn has_moved(&self) -> bool {
         let member = self.view.table().and_then(|table| table.members.get(&self.view.me()));
         member.is_some_and(|member| member.addr != self.options.addr)
+    }
+
+    #[inline]
+    pub fn is_held(&self) -> bool {
+        self.now.mono < self.held_until
     }
 
     pub fn is_planted(&self, mutant: Mutant) -> bool {

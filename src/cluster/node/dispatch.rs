@@ -22,7 +22,9 @@ use gtstore_protocol::wire::peer::{
 
 impl Node {
     pub(super) fn dispatch(&mut self, input: Input) {
-        if !is_request_traffic(&input) {
+        if is_request_traffic(&input) {
+            self.upkeep.backups.note_traffic();
+        } else {
             self.requests.seal(&mut self.env);
             self.upkeep.anti_entropy.collect_gaps(&mut self.env);
         }
@@ -32,6 +34,10 @@ impl Node {
             Input::Opened { conn, sent_us } => env.traffic.freshness.opened(conn, now, sent_us),
             Input::Requests(frames) => self.on_requests(&frames),
             Input::Client { conn, request, message } => self.on_client(Asker { conn, request }, message),
+            Input::Backup { conn, request, message } => {
+                self.upkeep.backups.on_request(Asker { conn, request }, message, env);
+                self.requests.strong.resume(env);
+            }
             Input::Local(request) => self.on_local(request),
             Input::Peer { conn, from, request, message } => {
                 let asker = Asker { conn, request };
@@ -74,7 +80,10 @@ impl Node {
             Request::Contact => self.contact(),
             Request::Table(known) => self.table_since(known),
             Request::Status => ClientReply::Status(self.cluster_status()),
-            Request::Erasure(Ok(request)) => self.upkeep.erasures.answer(request, &mut self.env).message(),
+            Request::Erasure(Ok(request)) => {
+                let backup = self.upkeep.backups.obstacle(&self.env);
+                self.upkeep.erasures.answer(request, backup, &mut self.env).message()
+            }
             Request::Erasure(Err(why)) => error(&format!("the request about an erasure is malformed: {why}")),
             Request::SelfReport { with_condition } => self.self_report().to_reply(with_condition),
             Request::Dump { keyspace, prefix, after } => self.dump(keyspace, prefix, after.clone()),
@@ -314,6 +323,7 @@ impl Node {
         self.upkeep.leftovers.tick(&mut self.env);
         self.upkeep.deleted.tick(&mut self.env);
         self.upkeep.erasures.tick(&mut self.env);
+        self.upkeep.backups.tick(&mut self.env);
         let store = self.access.store_when_due(self.env.now());
         self.env.base.out.extend(store.map(Output::Access));
         self.drain();
@@ -332,6 +342,7 @@ impl Node {
         }
         self.ask_clocks();
         self.upkeep.erasures.follow_writes(&mut self.env);
+        self.upkeep.backups.end_turn(|| self.requests.strong.is_quiet(), &mut self.env);
         let wake = self.deadline();
         let Env { base, replica, traffic, .. } = &mut self.env;
         traffic.freshness.turn_ended(base.now.mono, is_calm, wake);

@@ -38,6 +38,7 @@ impl Faults {
             Input::Opened { .. }
             | Input::Requests(_)
             | Input::Client { .. }
+            | Input::Backup { .. }
             | Input::Local(_)
             | Input::LinkUp { .. }
             | Input::LinkDown { .. }
@@ -75,6 +76,7 @@ impl Faults {
                 answers.to.is_empty()
             }
             Output::Reply { .. }
+            | Output::Backup { .. }
             | Output::Page { .. }
             | Output::Reject { .. }
             | Output::Connect { .. }

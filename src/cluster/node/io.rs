@@ -6,6 +6,7 @@ use gtstore_engine::{DiskEvent, DiskRequest, ReadDone, ReadRequest};
 use gtstore_protocol::types::{ConnId, Dot, Key, NodeId, RequestId, Shard};
 use gtstore_protocol::version::VersionVector;
 use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::backup::{BackupReply, BackupRequest};
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection};
 use gtstore_protocol::wire::codec::DecodeError;
 use gtstore_protocol::wire::frame::Frame;
@@ -24,6 +25,8 @@ pub enum Input {
     Requests(Vec<(ConnId, Frame)>),
     /// Any request of a client, decoded.
     Client { conn: ConnId, request: RequestId, message: ClientRequest },
+    /// A request of a program that takes a backup.
+    Backup { conn: ConnId, request: RequestId, message: BackupRequest },
     /// A request of the Redis port in this process.
     Local(LocalRequest),
     /// A peer's request, on a link that the peer dialed.
@@ -60,6 +63,8 @@ pub enum Input {
 pub enum Output {
     /// Reply to a client. A closed connection is not an error.
     Reply { conn: ConnId, request: RequestId, message: ClientReply },
+    /// Reply to a program that takes a backup.
+    Backup { conn: ConnId, request: RequestId, message: BackupReply },
     /// Reply to all reads or writes of a batch.
     Answers(Answers),
     /// Reply to a [`LocalRequest::Scan`] with the keys, or why they cannot be listed now.

@@ -116,7 +116,7 @@ impl Node {
         let peers = Peers::new(Incarnations::read(storage)?);
         Ok(Self {
             requests: Requests::default(),
-            upkeep: Upkeep::default(),
+            upkeep: Upkeep::open(storage),
             faults: Faults::new(options.allow_fault_injection),
             env: Env { traffic: Traffic::new(&options), base: Base::new(options, view), replica, peers },
             access: NodeCopy::new(AccessList::awaited()),

@@ -41,6 +41,8 @@ pub enum Owner {
 pub enum Task {
     /// Streaming a sector to a new owner.
     Transfer,
+    /// Reading a page for a backup.
+    Backup,
     /// Delivering hints.
     Handoff,
     /// Comparing copies with another owner.

@@ -32,6 +32,8 @@ pub struct NodeMetrics {
     pub disk: DiskFigures,
     /// Clients' requests that it has refused as overload since it started.
     pub refused: u64,
+    /// The age of the last backup that it took part in, in milliseconds.
+    pub backup_age_ms: Option<u64>,
 }
 
 impl Node {
@@ -66,7 +68,8 @@ impl Node {
     #[must_use]
     pub fn metrics(&self) -> NodeMetrics {
         let (disk, refused) = (self.env.replica.disk_figures(), self.env.traffic.admission.refused_total());
-        NodeMetrics { strong: self.strong_counts(), disk, refused }
+        let backup_age_ms = self.upkeep.backups.age_ms(&self.env);
+        NodeMetrics { strong: self.strong_counts(), disk, refused, backup_age_ms }
     }
 
     /// The owner that should lead a strong shard, as far as this node knows.
@@ -163,6 +166,7 @@ impl Node {
             prepared_age_ms: self.strong_counts().prepared_age_ms,
             learning: replica.voter.learning.iter().copied().collect(),
             withheld: replica.unhealed().filter(is_withheld).collect(),
+            backup_age_ms: self.upkeep.backups.age_ms(&self.env),
         }
     }
 

@@ -4,6 +4,7 @@ use super::{Operation, Register, Rules};
 use crate::values::batch::{self, Held, Paging, Replies};
 use crate::values::commands::{Kind, Stored};
 use bytes::{Bytes, BytesMut};
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Stamp, WallMs};
 use gtstore_protocol::wire::client::{Action, Condition, Effect, Status};
 
@@ -102,6 +103,18 @@ impl Register {
                     self.store(holder.clone(), None, stamp, rules)?;
                 }
                 self.start_lease(ms, rules);
+            }
+            Action::Restore { kind, ref value, version } => {
+                let kind = Kind::of(kind).ok_or(Status::WrongKind)?;
+                if stamp.0 <= version && !rules.planted.is(Mutant::RestoreOldVersions) {
+                    return Err(Status::Unmet);
+                }
+                // A page has no version, and no profile limits it.
+                match version {
+                    0 => self.set_value(value.clone(), fresh, stamp),
+                    _ => self.store(value.clone(), fresh, stamp, rules)?,
+                }
+                (self.kind, self.lease) = (kind, None);
             }
             Action::Add(by) => {
                 let held = self.string()?.map_or(Some(0), |held| integer(held)).ok_or(Status::NotANumber)?;

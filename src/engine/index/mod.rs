@@ -10,6 +10,7 @@ mod entry;
 #[cfg(test)]
 mod footprint;
 pub(super) mod outline;
+pub(super) mod pins;
 pub(super) mod prefetch;
 pub(super) mod shelf;
 pub(super) mod tree;
@@ -19,6 +20,7 @@ use self::cache::{Cache, Owners, PINNED, Pinned};
 use self::census::{Census, Expiry};
 use self::entry::{Actors, Entry};
 use self::outline::{CacheSlot, Kind, Location, Outline, Stored};
+use self::pins::{Pin, Pins};
 use self::shelf::{Shelf, tag_in};
 use self::tree::{LEAVES, first_tag, hash_of, hash_of_parts, leaf_of};
 use bytes::Bytes;
@@ -87,6 +89,7 @@ pub(super) struct Index {
     dropped: Vec<(KeyspaceId, Shelf)>,
     /// Set once the arena had no space for an entry.
     is_full: bool,
+    pub(super) pins: Pins,
 }
 
 impl Index {
@@ -103,6 +106,7 @@ impl Index {
             census: Census::default(),
             dropped: Vec::new(),
             is_full: false,
+            pins: Pins::default(),
         }
     }
 
@@ -140,6 +144,7 @@ impl Index {
         (context, sibling): (&VersionVector, &Sibling<Stored>),
         value: Option<&[u8]>,
     ) {
+        self.pins.save((spot.shard, spot.tag, key), before);
         let after = (context.entries(), std::slice::from_ref(sibling));
         let slot_at = entry::encode(key, after, &mut self.actors, &mut self.packed);
         let (held, new) = (before.map(Outline::siblings).unwrap_or_default(), &sibling.content);
@@ -201,6 +206,7 @@ impl Index {
     pub(super) fn install(&mut self, shard: Shard, key: &[u8], before: Option<&Outline>, after: &Outline) {
         entry::encode(key, after.parts(), &mut self.actors, &mut self.packed);
         let spot = self.seek(shard, key);
+        self.pins.save((shard, spot.tag, key), before);
         let new = self.put(spot);
         self.keep_slots(before, after, new.filter(|_| new != spot.handle));
         self.weigh(spot, key, before, after.parts());
@@ -293,6 +299,33 @@ impl Index {
         })
     }
 
+    /// The keys of a shard from `first` on, in shelf order, as they were at a pin's mark. A later key has no outline.
+    pub(super) fn walk_pinned<'a>(
+        &'a self,
+        pin: Option<&'a Pin>,
+        shard: Shard,
+        first: Option<&Key>,
+    ) -> impl Iterator<Item = (u32, &'a [u8], Option<Outline>)> + use<'a> {
+        let first = first.map_or((0, Key::new()), |key| (tag_of(key), key.clone()));
+        let saved = pin.and_then(|pin| pin.saved.get(&shard)).map(|saved| saved.range(&first..));
+        let mut saved = saved.into_iter().flatten().peekable();
+        let mut present = (self.walk_from(shard, first.0))
+            .skip_while(move |&(tag, key, _)| (tag, key) < (first.0, &first.1[..]))
+            .peekable();
+        std::iter::from_fn(move || {
+            let next = present.peek().map(|&(tag, key, _)| (tag, key));
+            match saved.next_if(|((tag, key), _)| next.is_none_or(|next| (*tag, &key[..]) <= next)) {
+                Some(((tag, key), outline)) => {
+                    present.next_if(|entry| entry.1 == key);
+                    Some((*tag, &key[..], Some(outline.clone())))
+                }
+                None => present.next().map(|(tag, key, outline)| {
+                    (tag, key, Some(outline).filter(|outline| pin.is_none_or(|pin| pin.predates(outline))))
+                }),
+            }
+        })
+    }
+
     fn entries(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = Entry<'_>> {
         // Tag 0 with an empty key sorts before every key.
         self.entries_after(shard, after.map_or((0, &b""[..]), |key| (tag_of(key), key)))
@@ -376,6 +409,7 @@ impl Index {
     pub(super) fn remove(&mut self, shard: Shard, key: &[u8], outline: &Outline) {
         let spot = self.seek(shard, key);
         let Some(handle) = spot.handle else { return };
+        self.pins.save((shard, spot.tag, key), Some(outline));
         self.swap(spot, hash_of(spot.tag, outline), 0);
         shelf_mut(&mut self.shelves, shard).remove(spot.tag, handle);
         self.forget(handle, (shard.0, key), outline);
@@ -394,6 +428,7 @@ impl Index {
 
     /// Drops a shard. Its keys disappear at once; [`clear_dropped`](Self::clear_dropped) frees their memory.
     pub(super) fn drop_shelf(&mut self, shard: Shard) {
+        self.pins.lose(shard);
         let shelf = std::mem::take(shelf_mut(&mut self.shelves, shard));
         if !shelf.is_empty() {
             self.dropped.push((shard.0, shelf));

@@ -144,7 +144,9 @@ fn leftovers(storage: &mut impl Storage, found: &Recovered) -> io::Result<Vec<Fi
         | FileName::IdentityDraft
         | FileName::TableDraft
         | FileName::FenceDraft
-        | FileName::LivesDraft => true,
+        | FileName::LivesDraft
+        | FileName::LastBackup
+        | FileName::LastBackupDraft => true,
         FileName::Manifest
         | FileName::Identity
         | FileName::Table

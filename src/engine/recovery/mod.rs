@@ -262,9 +262,14 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
                 | FileName::IdentityDraft
                 | FileName::TableDraft
                 | FileName::FenceDraft
-                | FileName::LivesDraft => self.storage.remove(file)?,
+                | FileName::LivesDraft
+                | FileName::LastBackupDraft => self.storage.remove(file)?,
                 FileName::Table | FileName::TableDamaged(_) => present.has_table = true,
-                FileName::Manifest | FileName::Identity | FileName::Fence | FileName::Lives => {}
+                FileName::Manifest
+                | FileName::Identity
+                | FileName::Fence
+                | FileName::Lives
+                | FileName::LastBackup => {}
             }
         }
         Ok(present)

@@ -141,6 +141,9 @@ impl Engine {
     /// Begins, or ends, a compaction; the steps between are taken as stretches arrive.
     pub(crate) fn compact(&mut self, now: Now) {
         self.compaction.now = now.mono;
+        if self.is_pinned() && !self.settings.planted.is(Mutant::RemovePinned) {
+            return self.rest_for_pins(now.mono);
+        }
         match self.compaction.phase {
             Phase::Idle if now.mono >= self.compaction.look_at && !self.quarantine.is_unsettled() => {
                 self.compaction.look_at = now.mono.after_ms(LOOK_MS);
@@ -168,6 +171,20 @@ impl Engine {
                     self.compaction.look_at = now.mono;
                 }
             }
+        }
+    }
+
+    /// Leaves all segments to the pins, unless the disk is nearly full and has garbage. Then the pins end.
+    fn rest_for_pins(&mut self, now: Instant) {
+        if now < self.compaction.look_at {
+            return;
+        }
+        self.compaction.look_at = now.after_ms(LOOK_MS);
+        if self.is_tight() && (self.compaction.phase != Phase::Idle || self.victim().is_some()) {
+            log::warn!(
+                "the disk is nearly full: backups must go on without this node, so that it can compact its log"
+            );
+            self.index.pins.end_all();
         }
     }
 

@@ -7,6 +7,7 @@ use gtstore_protocol::ring::Table;
 use gtstore_protocol::transport::NetEvent;
 use gtstore_protocol::types::{ConnId, Now};
 use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::backup::BackupRequest;
 use gtstore_protocol::wire::client::cursor::veil_page;
 use gtstore_protocol::wire::client::{
     ClientReply, ClientRequest, DATA_REQUEST, DataReply, DataResult, Rejection, Request, RequestRef,
@@ -35,6 +36,9 @@ impl Door {
                 return passed.push(NetEvent::Frame { conn, frame });
             }
             true => screen_data(cx, caller, (conn, frame), passed),
+            false if BackupRequest::rows_of(frame.kind) > 0 => {
+                screen_backup(cx, caller, (conn, frame), passed)
+            }
             false => screen_other(cx, (caller, table), (conn, frame), passed),
         };
         if let Err(error) = screened {
@@ -97,6 +101,26 @@ fn screen_data(
     {
         let frame = Frame { kind: DATA_REQUEST, request, body: frame.body.slice_ref(body) };
         passed.push(NetEvent::Frame { conn, frame });
+    }
+    Ok(())
+}
+
+/// Screens a step of a backup. The node paces those itself, so no limit of the user applies.
+fn screen_backup(
+    cx: &mut Context<'_>,
+    caller: &Caller,
+    (conn, frame): (ConnId, Frame),
+    passed: &mut Vec<NetEvent>,
+) -> Result<(), DecodeError> {
+    match native::permit_backup(caller, &BackupRequest::decode(frame.kind, frame.body.clone())?) {
+        Ok(()) => passed.push(NetEvent::Frame { conn, frame }),
+        Err(why) => {
+            cx.out.push(Output::Refuse {
+                conn,
+                request: frame.request,
+                message: ClientReply::Error(why.to_string()),
+            });
+        }
     }
     Ok(())
 }

@@ -157,6 +157,10 @@ impl Text {
     fn node(&mut self, node: &NodeMetrics, troubles: &Troubles) {
         self.strong(&node.strong);
         self.disk(&node.disk);
+        if let Some(age_ms) = node.backup_age_ms {
+            let help = "Age of the last whole backup that this node took part in. Absent until there is one.";
+            self.one("gtstore_backup_age_seconds", help, age_ms as f64 / 1e3);
+        }
         let help = "Clients' requests refused because of overload, after its first second.";
         self.one("gtstore_refused_total", help, node.refused);
         let help = "Times that the disk ran out of room for values.";

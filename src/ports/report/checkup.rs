@@ -8,6 +8,7 @@ use super::service::Side;
 use super::survey::{MANAGER, Survey, answered};
 use super::transaction::in_doubt;
 use gtstore_protocol::ring::MemberState;
+use gtstore_protocol::text::human_span;
 use gtstore_protocol::types::{Health, NodeId};
 use gtstore_protocol::wire::client::{ClusterStatus, InDoubt};
 use serde_json::{Map, Value};
@@ -64,6 +65,8 @@ pub struct Checkup {
     prepared: Option<Vec<InDoubt>>,
     /// The servers that let anybody in beyond loopback. That is no finding, so it leaves the exit code alone.
     open: BTreeSet<NodeId>,
+    /// The age of the last backup that any node knows of, in milliseconds.
+    backup_age_ms: Option<u64>,
 }
 
 impl Checkup {
@@ -90,6 +93,7 @@ impl Checkup {
             repairs: repairs(survey),
             prepared: survey.prepared.0.clone(),
             open,
+            backup_age_ms: answered(&survey.reports).filter_map(|(_, it)| it.condition.backup_age_ms).min(),
         }
     }
 
@@ -156,7 +160,14 @@ impl Checkup {
     }
 
     pub fn report(&self) -> String {
-        self.headline() + "\n" + &self.causes() + &self.prepared_report() + &self.open_report()
+        let backup =
+            self.backup_age_ms.map(|ms| format!("The last backup is {} old.\n", human_span(ms / 1000)));
+        self.headline()
+            + "\n"
+            + &self.causes()
+            + &backup.unwrap_or_default()
+            + &self.prepared_report()
+            + &self.open_report()
     }
 
     fn open_report(&self) -> String {
@@ -222,6 +233,7 @@ impl Checkup {
         ]));
         let prepared = self.prepared.as_ref().map(|all| all.iter().map(in_doubt).collect::<Value>());
         json.insert("prepared".to_owned(), prepared.into());
+        json.insert("backup_age_seconds".to_owned(), self.backup_age_ms.map(|ms| ms / 1000).into());
         json.insert("open".to_owned(), self.open.iter().map(|node| node.0).collect());
         json
     }

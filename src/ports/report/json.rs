@@ -109,7 +109,9 @@ pub(super) fn applied(action: &Action, number: i64) -> (&'static str, Option<(&'
         Action::Expire(ttl_ms) => ("stored", Some(("ttl_ms", (*ttl_ms).into()))),
         Action::Persist => ("stored", Some(("ttl_ms", Value::Null))),
         Action::Ttl => ("found", Some(("ttl_ms", (number >= 0).then_some(number).into()))),
-        Action::Put(_) | Action::Lease { .. } | Action::Redis { .. } => ("stored", None),
+        Action::Put(_) | Action::Lease { .. } | Action::Redis { .. } | Action::Restore { .. } => {
+            ("stored", None)
+        }
         _ => ("applied", None),
     }
 }

@@ -2,6 +2,7 @@
 //! the crate that uses them. A full resource refuses work rather than grow.
 
 pub mod access;
+pub mod backup;
 pub mod certs;
 pub mod cli;
 pub mod erasure;

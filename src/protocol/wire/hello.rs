@@ -30,8 +30,10 @@ pub const INSIDE: u64 = 2;
 /// The bit of `capabilities` for a time of expiry in a write's `ttl_ms`. A server without it reads that as a span that
 /// never ends.
 pub const EXPIRY_TIMES: u64 = 4;
+/// The bit of `capabilities` for the messages of [backups](super::backup), and the action that restores a key.
+pub const BACKUPS: u64 = 16;
 /// All capabilities of this build.
-const CAPABILITIES: u64 = PACKS | EXPIRY_TIMES;
+const CAPABILITIES: u64 = PACKS | EXPIRY_TIMES | BACKUPS;
 
 /// Marks the text of a failed dial that a repeat cannot mend: a wrong login, or a certificate that is not trusted.
 pub const DENIED: &str = "access denied";

@@ -55,6 +55,8 @@ pub struct Condition {
     pub learning: Shards,
     /// The shards that it does not serve, because they are damaged or outdated.
     pub withheld: Shards,
+    /// The age of the last whole backup that it took part in, in milliseconds.
+    pub backup_age_ms: Option<u64>,
 }
 
 /// A set of shards, widened to each of its keyspaces in each of its sectors so that it stays small.
@@ -72,7 +74,7 @@ structs! {
         manager_clock_offset_ms, backlog, condition,
     }
     Backlog { waiting, reaped, awaited: List<MEMBERS_MAX>, excluded: List<MEMBERS_MAX> }
-    Condition { dead_keys, disk_stall_ms, backlog_ms, prepared_age_ms, learning, withheld }
+    Condition { dead_keys, disk_stall_ms, backlog_ms, prepared_age_ms, learning, withheld, backup_age_ms }
     Shards { keyspaces: List<KEYSPACES_MAX>, sectors: List<SECTORS_MAX> }
 }
 

@@ -280,6 +280,9 @@ impl Process<'_> {
                     }
                 }
             }
+            Question::Backup { conn, request, message } => {
+                return Some(Input::Backup { conn, request, message });
+            }
             Question::Access(asked) => {
                 server.reply(None, asked.conn, asked.id, &self.node.answer_access(&asked));
             }
@@ -359,6 +362,7 @@ impl Process<'_> {
             Output::Reply { conn, request, message } => {
                 server.reply(self.node.table().map(AsRef::as_ref), *conn, *request, message);
             }
+            Output::Backup { conn, request, message } => drop(net.send(*conn, *request, message)),
             Output::Answers(answers) => self.answer(server, answers)?,
             Output::Reject { conn, error } => server.reject(*conn, error),
             Output::PeerReply { conn, request, message } => self.relays.send(net, *conn, *request, message),

@@ -10,6 +10,6 @@ mod full_disk;
 mod inspect;
 mod kill;
 mod slow_sync;
-mod small_disk;
+pub mod small_disk;
 mod strace;
 mod sync_error;

@@ -21,7 +21,7 @@ use gtstore_protocol::ring::{Conflict, Durability};
 use std::time::{Duration, Instant};
 
 /// Where a server answers HTTP.
-fn addr_of(server: &mut Server) -> String {
+pub fn addr_of(server: &mut Server) -> String {
     server.process().said.after("HTTP at http").split('/').nth(2).unwrap().to_owned()
 }
 

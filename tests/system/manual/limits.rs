@@ -8,7 +8,7 @@ use std::fs;
 use std::process::Command;
 
 /// The start of a row of the page of limits, and the constants whose values it must have.
-const ROWS: [(&str, &[&str]); 37] = [
+const ROWS: [(&str, &[&str]); 38] = [
     ("Key |", &["KEY_BYTES_MAX"]),
     ("Value |", &["VALUE_BYTES_MAX"]),
     ("Siblings of a key", &["SIBLINGS_MAX", "SIBLING_BYTES_MAX"]),
@@ -18,6 +18,7 @@ const ROWS: [(&str, &[&str]); 37] = [
     ("Members", &["MEMBERS_MAX"]),
     ("Timeout of a request", &["REQUEST_TTL_MS", "REQUEST_TTL_MS_MAX"]),
     ("Calls in flight", &["CLIENT_CALLS_MAX", "CLIENT_BYTES_MAX"]),
+    ("Backups", &["BACKUPS_MAX", "CHAIN_RUNS_MAX"]),
     ("One erasure", &["PREFIXES_MAX", "ERASURES_MAX"]),
     ("One imported record", &["IMPORT_LINE_BYTES_MAX", "IMPORT_SETTINGS_BYTES_MAX"]),
     ("Keys of a transaction", &["TRANSACTION_KEYS_MAX"]),

@@ -114,6 +114,7 @@ fn data() -> Vec<(&'static str, ClientRequest)> {
         ("a command with a condition", command(Condition::Value("x".into()), Action::Delete)),
         ("Redis writes in a command", always(Action::Redis { batch: "".into(), writes: true, grows: false })),
         ("Redis reads in a command", always(Action::Redis { batch: "".into(), writes: false, grows: false })),
+        ("restore a key", always(Action::Restore { kind: 0, value: "x".into(), version: 1 })),
         ("a transaction¹", call(TransactionCall::Run(both.clone()))),
         ("prepare¹", call(TransactionCall::Prepare(both.clone()))),
         ("vote¹", call(TransactionCall::Vote(both))),
@@ -141,6 +142,7 @@ fn others() -> Vec<ClientRequest> {
         AccessRequest::Standing,
         AccessRequest::Users,
         AccessRequest::Tokens,
+        AccessRequest::Logins,
         AccessRequest::OwnPassword(super::hash("x").unwrap()),
         AccessRequest::Change(Change::DropUser("nobody".to_owned())),
         AccessRequest::Certs(CertsRequest::List),
@@ -175,7 +177,7 @@ fn others() -> Vec<ClientRequest> {
 }
 
 /// The number of names below.
-const NAMES: usize = 34;
+const NAMES: usize = 35;
 
 fn name(request: &ClientRequest) -> &'static str {
     use gtstore_protocol::wire::client::Request;
@@ -192,6 +194,7 @@ fn name(request: &ClientRequest) -> &'static str {
             AccessRequest::Standing => "security status",
             AccessRequest::Users => "list users",
             AccessRequest::Tokens => "list tokens",
+            AccessRequest::Logins => "save users and tokens in a backup",
             AccessRequest::OwnPassword(_) => "change one's own password",
             AccessRequest::Change(_) => "change the access list",
             AccessRequest::Certs(_) => "list or change certificates",

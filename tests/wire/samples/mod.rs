@@ -3,6 +3,7 @@
 //! Each family's `name` matches its enum without a catch-all: a new variant does not compile
 //! until it is named here, and [`all`] fails until it has a sample.
 
+mod backup;
 mod certs;
 mod manager;
 mod peer;
@@ -20,6 +21,7 @@ use gtstore_protocol::types::{
     OpId, RequestId, Room, SectorId, Stamp, WallMs,
 };
 use gtstore_protocol::version::{Content, Context, Object, Sibling, VersionVector};
+use gtstore_protocol::wire::backup::{BackupReply, BackupRequest};
 use gtstore_protocol::wire::certs::Applying;
 use gtstore_protocol::wire::client::{
     ClientReply, ClientRequest, ClusterCommand, ClusterPlan, ClusterStatus, ContactInfo, DataReply,
@@ -110,6 +112,8 @@ macro_rules! family {
 
 family!(Opening { Hello, Login, Welcome, Refused });
 family!(Applying { Apply, Issued, Refused });
+family!(BackupRequest { Greet, Hold, Mark, Check, Release, Read, End });
+family!(BackupReply { Time, Done, Unchanged, Page, Refused });
 family!(ClientRequest {
     Data,
     Contact,
@@ -214,6 +218,8 @@ pub fn all() -> Vec<Sample> {
     samples_of(manager::to_manager(), &mut out);
     samples_of(manager::from_manager(), &mut out);
     samples_of(certs::applying(), &mut out);
+    samples_of(backup::requests(), &mut out);
+    samples_of(backup::replies(), &mut out);
     out
 }
 

@@ -5,8 +5,8 @@ use super::{Asked, planted};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_sim::overload::overload;
 use gtstore_sim::{
-    CrashSettings, Settings, crash_sweep, flip_sweep, run, run_erasure, run_redis, run_rights, run_trouble,
-    run_users,
+    CrashSettings, Settings, crash_sweep, flip_sweep, run, run_backups, run_erasure, run_redis, run_rights,
+    run_trouble, run_users,
 };
 
 /// The test that should catch a planted bug: its name, and whether a seed of it does.
@@ -29,6 +29,7 @@ impl Hunt {
         Self("redis", Some(|asked, seed| !run_redis(seed, asked.ops, asked.planted).broken.is_empty()));
     const TROUBLES: Self = Self("troubles", Some(|asked, seed| run_trouble(seed, asked.planted).is_err()));
     const ERASURE: Self = Self("erasure", Some(|asked, seed| run_erasure(seed, asked.planted).is_err()));
+    const BACKUPS: Self = Self("backups", Some(|asked, seed| run_backups(seed, asked.planted).is_err()));
     const USERS: Self = Self("users", Some(|asked, seed| run_users(seed, asked.planted).is_err()));
     const RIGHTS: Self = Self("rights", Some(|asked, seed| run_rights(seed, asked.planted).is_err()));
     const CRASHES: Self =
@@ -39,7 +40,7 @@ impl Hunt {
         "overload",
         Some(|asked, seed| overload(seed, asked.planted).is_ok_and(|(peak, over)| !over.holds(peak))),
     );
-    /// A scenario in `src/cluster/node/tests`, which `cargo test` runs. Seeds seldom meet the bug.
+    /// A scenario in the tests of its crate, which `cargo test` runs. Seeds seldom meet the bug.
     const SCENARIO: Self = Self("scenario", None);
     /// No test: the bug only wastes disk space.
     const NONE: Self = Self("harmless", None);
@@ -97,6 +98,7 @@ impl Hunt {
             | Mutant::VoteWithoutFrames
             | Mutant::ListWithoutFrames
             | Mutant::EraseWithoutFrames
+            | Mutant::CutAfterHandover
             | Mutant::KeepTermInDoubt
             | Mutant::KeepTermOverEpochs
             | Mutant::CheckpointAfterMerge
@@ -148,6 +150,17 @@ impl Hunt {
             | Mutant::EraseOwnersOnly
             | Mutant::ReceiptNamesKey
             | Mutant::ReceiptWithoutMember => Hunt::ERASURE,
+            Mutant::TrustHold
+            | Mutant::CutOneCopy
+            | Mutant::CutWithoutFrames
+            | Mutant::NoPreImage
+            | Mutant::RemovePinned
+            | Mutant::PinForEver
+            | Mutant::DropLocks
+            | Mutant::SkipPage
+            | Mutant::BackupOneOwner
+            | Mutant::BackupAcrossFence
+            | Mutant::RestoreOldVersions => Hunt::BACKUPS,
             Mutant::AnswerUnstoredList
             | Mutant::ConfirmUnstoredList
             | Mutant::ChangeListAtOnce

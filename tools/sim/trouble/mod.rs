@@ -10,13 +10,16 @@
 //! | `upkeep` | the removal of dead keys, and moves, under such troubles |
 //! | `clocks` | steps of all wall clocks at once |
 //! | `erasure` | erasures under faults, with seeds of their own |
+//! | `backup/` | backups and restores under faults, likewise |
 
+mod backup;
 mod clocks;
 mod erasure;
 mod slowness;
 mod stage;
 mod upkeep;
 
+pub use backup::run_backups;
 pub use erasure::run_erasure;
 
 use gtstore_protocol::mutant::Planted;

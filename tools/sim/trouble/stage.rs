@@ -15,7 +15,7 @@ use gtstore_protocol::wire::client::{Action, Command, Condition, Op, Transaction
 use std::ops::Range;
 
 pub(super) const KEYSPACE: &str = "strong";
-const FAR: &str = "far";
+pub(super) const FAR: &str = "far";
 pub(super) const TUNING: Tuning = Tuning { cache_bytes: 1 << 20, segment_bytes: 1 << 20, ..Tuning::SMALL };
 
 pub(super) struct Stage {
@@ -58,8 +58,12 @@ impl Stage {
     }
 
     fn create(&mut self, keyspace: &str) -> Result<(), String> {
+        self.create_with(keyspace, KeyspaceSettings::strong(3, Durability::Sync))
+    }
+
+    pub(super) fn create_with(&mut self, keyspace: &str, settings: KeyspaceSettings) -> Result<(), String> {
         self.clients.push(self.admin);
-        let create = create_keyspace(keyspace, KeyspaceSettings::strong(3, Durability::Sync));
+        let create = create_keyspace(keyspace, settings);
         self.ask(self.clients.len() - 1, create).map_err(|error| error.text)?;
         self.clients.pop();
         self.pass(3000);
@@ -76,8 +80,12 @@ impl Stage {
     }
 
     pub(super) fn pass(&mut self, ms: u64) {
-        let until_us = self.world.now_us + ms * 1000;
-        self.world.order(ms * 1000, Outside::Fault);
+        self.pass_us(ms * 1000);
+    }
+
+    pub(super) fn pass_us(&mut self, us: u64) {
+        let until_us = self.world.now_us + us;
+        self.world.order(us, Outside::Fault);
         while self.world.now_us < until_us {
             self.step();
         }
@@ -101,6 +109,11 @@ impl Stage {
     pub(super) fn ask_all(&mut self, client: usize, requests: Vec<Call>) -> Vec<Outcome> {
         let calls: Vec<usize> = requests.into_iter().map(|request| self.call(client, request)).collect();
         calls.into_iter().map(|call| self.outcome(call)).collect()
+    }
+
+    /// A call's outcome, if it has ended.
+    pub(super) fn outcome_of(&self, call: usize) -> Option<&Outcome> {
+        self.calls[call].ended.as_ref().map(|(_, outcome)| outcome)
     }
 
     fn outcome(&mut self, call: usize) -> Outcome {

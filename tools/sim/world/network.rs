@@ -23,7 +23,7 @@ use gtstore_protocol::wire::{Message, tells_table};
 const LATE_US: (u64, u64) = (100_000, 12_000_000);
 
 impl World {
-    pub(super) fn latency(&mut self) -> u64 {
+    pub(crate) fn latency(&mut self) -> u64 {
         let (low, high) = self.climate.latency_us;
         let slow = self.rng.chance(self.climate.slow_per_mille);
         self.rng.range(low, high) * if slow { 20 } else { 1 }

@@ -16,7 +16,9 @@ impl World {
     pub(super) fn carry_out_node(&mut self, proc: ProcId, output: node::io::Output) {
         use node::io::Output;
         match output {
-            Output::Reply { conn: local::CONN, .. } | Output::Page { .. } => self.local.push((proc, output)),
+            Output::Reply { conn: local::CONN, .. } | Output::Page { .. } | Output::Backup { .. } => {
+                self.local.push((proc, output))
+            }
             Output::Reply { conn, .. } if self.served.contains(&conn) => self.local.push((proc, output)),
             Output::Reply { conn, request, message } => {
                 if let ClientReply::Data(reply) = &message {

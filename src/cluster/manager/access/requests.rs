@@ -1,7 +1,7 @@
 //! Answers an [`AccessRequest`]. The door has checked its right; a server without `--tls` has no door, and no users.
 
 use super::{Access, Answer, Effect, ReplyTo, Waiter};
-use crate::access::admin::{AccessReply, AccessRequest, Change, Refusal, UserEdit};
+use crate::access::admin::{AccessReply, AccessRequest, Change, Logins, Refusal, UserEdit};
 use crate::access::audit::Entry;
 use crate::access::registry::NO_USERS;
 use crate::access::{AccessList, Asked, PasswordHash, Requester, names};
@@ -50,6 +50,10 @@ impl Access {
             }
             (AccessRequest::Tokens, Some(_)) => {
                 return Some(AccessReply::Tokens(list.tokens.iter().map(Into::into).collect()));
+            }
+            (AccessRequest::Logins, Some(_)) => {
+                let users = list.users.iter().map(|user| user.as_ref().clone()).collect();
+                return Some(AccessReply::Logins(Logins { users, tokens: list.tokens.clone() }));
             }
             (AccessRequest::OwnPassword(hash), Some(caller)) => self
                 .registry

@@ -35,6 +35,8 @@ pub struct Frames {
     free: Vec<u32>,
     /// Some could not be read at the start.
     pub(super) are_lost: bool,
+    /// How many have been held since the start.
+    pub arrivals: u64,
 }
 
 #[derive(Debug)]
@@ -122,6 +124,14 @@ impl Frames {
         frames.flat_map(|(_, held)| held.frame.entries()).filter(|entry| entry.envelope.is_some())
     }
 
+    /// The shards of all frames that may be chosen, and that the engine does not show.
+    pub fn unmerged_shards(&self) -> impl Iterator<Item = Shard> {
+        let frames = self.held.iter().filter(|(_, held)| !held.is_merged);
+        frames.flat_map(|(&(keyspace, _), held)| {
+            held.ballots().iter().map(move |&(sector, _)| (keyspace, sector))
+        })
+    }
+
     /// The reply to a new leader that has the `known` ones, and asks for the others with keys in these sectors.
     pub fn page(&self, keyspace: KeyspaceId, sectors: &[SectorId], known: &[FrameId]) -> PeerReply {
         let mut wanted = self.of(keyspace).filter(|(id, held)| {
@@ -167,6 +177,7 @@ impl Replica {
         if frames.held.contains_key(&name) {
             return None;
         }
+        frames.arrivals += 1;
         let slot = frames.free.pop().unwrap_or(frames.held.len() as u32);
         frames.held.insert(name, Held::new(frame.clone(), slot, now));
         engine.tap(frame.entries().map(|Entry { sector, key, envelope, .. }| {
@@ -204,7 +215,7 @@ impl Replica {
 
     /// Drops all frames, because some are lost. This node must not vote until its copies have been compared.
     pub(super) fn drop_all_frames(&mut self) {
-        self.frames = Frames::default();
+        self.frames = Frames { arrivals: self.frames.arrivals, ..Frames::default() };
         self.engine.drop_shelf(FRAME_SHELF);
     }
 

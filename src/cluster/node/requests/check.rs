@@ -5,13 +5,15 @@ use crate::node::env::Env;
 use crate::node::routes::Route;
 use crate::quorum::Tally;
 use crate::register::is_reserved;
+use crate::values::pages::PageName;
 use crate::values::runs::is_address;
 use gtstore_engine::HashedKey;
-use gtstore_protocol::limits::REPLICAS_MAX;
+use gtstore_protocol::limits::{KEY_BYTES_MAX, REPLICAS_MAX};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{KeyspaceSettings, Profile, Slot};
 use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, Stamp, WallMs};
 use gtstore_protocol::version::Context;
+use gtstore_protocol::wire::backup::RESTORING;
 use gtstore_protocol::wire::client::{
     Command, DataReply, DataResult, Provenance, Rejection, RequestRef, Terms, WriteRef,
 };
@@ -54,7 +56,11 @@ impl Checked {
         {
             return Err(Rejection::ForeignContext);
         }
-        if keyspace.is_strong() && is_reserved(request.key) && !(is_internal && is_batch(request)) {
+        if keyspace.is_strong()
+            && is_reserved(request.key)
+            && !(is_internal && is_batch(request))
+            && !(is_page(request) && entry.name.ends_with(RESTORING))
+        {
             return Err(Rejection::ReservedKey);
         }
         let settings = entry.settings;
@@ -228,6 +234,11 @@ fn is_batch(request: &RequestRef<'_>) -> bool {
     request.is_command() && is_address(request.key)
 }
 
+/// Whether it may restore a page. The call refuses any other action on that key.
+fn is_page(request: &RequestRef<'_>) -> bool {
+    request.is_command() && request.key.len() <= KEY_BYTES_MAX && PageName::of(request.key).is_some()
+}
+
 #[inline]
 pub(super) fn check_key(key: &[u8], profile: Profile) -> Result<(), Rejection> {
     match key.len() {
@@ -241,8 +252,9 @@ pub(super) fn check_key(key: &[u8], profile: Profile) -> Result<(), Rejection> {
 
 #[inline]
 fn check_sizes(request: &RequestRef<'_>, profile: Profile) -> Result<(), Rejection> {
-    // An address may be longer than a profile's keys.
-    check_key(request.key, profile).or_else(|reason| if is_batch(request) { Ok(()) } else { Err(reason) })?;
+    // An address and a page's key may be longer than a profile's keys.
+    check_key(request.key, profile)
+        .or_else(|reason| if is_batch(request) || is_page(request) { Ok(()) } else { Err(reason) })?;
     if let Some(WriteRef { value: Some(value), .. }) = request.write
         && value.len()
             > if request.is_command() { Command::bytes_max(value) } else { profile.value_bytes_max() }

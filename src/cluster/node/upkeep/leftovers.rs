@@ -38,7 +38,8 @@ impl Leftovers {
         // A node on its way out leaves everything as it is.
         let is_steady = view.durable_table().is_some() && view.is_staying() && !env.base.is_stopping;
         let is_due = self.dropped_at.is_none_or(|at| at.after_ms(env.base.options.drop_every_ms) <= now);
-        if !is_steady || !is_due || self.none_in == Some(view.epoch()) {
+        // A backup may still read a shard that has moved away.
+        if !is_steady || !is_due || env.replica.engine.is_pinned() || self.none_in == Some(view.epoch()) {
             return;
         }
         self.none_in = leftovers(env).next().is_none().then_some(view.epoch());

@@ -10,11 +10,13 @@
 //! | [`leftovers`] | drops shards that have moved away |
 //! | [`deleted`] | drops the data and hints of deleted keyspaces |
 //! | [`erasure`] | searches for the keys of an erasure, and has the log purged |
+//! | [`backup`] | takes part in the cut of a backup, and serves its reads |
 //!
 //! The first three send their objects through [`bulk`]. All use the bulk lane, so no client's request queues behind
 //! them.
 
 mod anti_entropy;
+mod backup;
 mod bulk;
 mod deleted;
 mod erasure;
@@ -29,8 +31,10 @@ pub use anti_entropy::{compare_lists, compare_roots, shared_sums};
 use super::env::Env;
 use super::pending::{Event, RowId, Task};
 use anti_entropy::{AntiEntropy, Fetches};
+use backup::Backups;
 use deleted::Deleted;
 use erasure::Erasures;
+use gtstore_engine::Storage;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Fence, Instant, Lived, NodeId, Stamp};
 use handoff::Handoffs;
@@ -48,11 +52,16 @@ pub struct Upkeep {
     pub leftovers: Leftovers,
     pub deleted: Deleted,
     pub erasures: Erasures,
+    pub backups: Backups,
     /// The hints of a restored directory are gone. Those that came since are current.
     has_dropped_hints: bool,
 }
 
 impl Upkeep {
+    pub fn open(storage: &mut impl Storage) -> Self {
+        Self { backups: Backups::open(storage), ..Self::default() }
+    }
+
     /// Passes an event to the work that owns its row.
     pub fn on(&mut self, task: Task, id: RowId, event: Event, env: &mut Env) {
         match task {
@@ -60,6 +69,7 @@ impl Upkeep {
             Task::Handoff => self.handoffs.on(id, event, env),
             Task::Compare => self.anti_entropy.on(id, event, env),
             Task::Fetch => self.fetches.on(id, event, env),
+            Task::Backup => self.backups.on(id, event, env),
             Task::Reap => self.reaping.on(id, event, env),
         }
     }
@@ -103,10 +113,15 @@ impl Upkeep {
 
     /// When some work next wants a tick. Hints are delivered when the node checks its peers.
     pub fn wake(&self) -> Instant {
-        let optional =
-            [self.transfers.wake(), self.leftovers.wake(), self.deleted.wake(), self.erasures.wake()]
-                .into_iter()
-                .flatten();
+        let optional = [
+            self.transfers.wake(),
+            self.leftovers.wake(),
+            self.deleted.wake(),
+            self.erasures.wake(),
+            self.backups.wake(),
+        ]
+        .into_iter()
+        .flatten();
         optional.fold(self.anti_entropy.wake().min(self.reaping.wake()), Instant::min)
     }
 }

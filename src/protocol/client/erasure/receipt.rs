@@ -46,7 +46,7 @@ pub struct ErasedNode {
 impl Receipt {
     /// What no erasure reaches.
     pub const NOT_REACHED: [&'static str; 5] = [
-        "backups, snapshots and exports",
+        "finished backups, snapshots and exports",
         "audit and log lines that name a key",
         "the disks of nodes that have left or were evicted",
         "freed disk blocks, memory and swap",

@@ -69,6 +69,16 @@ pub enum Action {
         /// Its length in milliseconds.
         ms: u32,
     },
+    /// Stores a value of a backup, with the call's lifetime or with none. Its key may be that of a page.
+    #[doc(hidden)]
+    Restore {
+        /// The number of a Redis collection's kind, or 0.
+        kind: u8,
+        /// The bytes as they were stored.
+        value: Bytes,
+        /// The version that it had, or 0 for a page. The command is unmet unless the new one is higher.
+        version: u64,
+    },
 }
 
 /// The result of a [`Command`].
@@ -123,6 +133,7 @@ enums! {
         6 => Ttl,
         7 => Redis { batch: Max<CARRIED_BYTES_MAX>, writes, grows },
         8 => Lease { holder: Max<VALUE_BYTES_MAX>, ms },
+        9 => Restore { kind, value: Max<CARRIED_BYTES_MAX>, version },
     }
     Status, "status" {
         0 => Applied, 1 => Unmet, 2 => Missing, 3 => NotANumber, 4 => Overflow, 5 => TooLarge, 6 => WrongKind,
@@ -151,11 +162,12 @@ impl Command {
         self.action.is_read()
     }
 
-    /// The cap on a command that is encoded like this. Redis commands bring their key and options beside the value.
+    /// The cap on a command that is encoded like this. Redis commands bring their key and options beside the value,
+    /// and a page has the name of its element.
     #[inline]
     #[doc(hidden)]
     pub fn bytes_max(encoded: &[u8]) -> usize {
-        if encoded.starts_with(&[0, 7]) { CARRIED_BYTES_MAX } else { COMMAND_BYTES_MAX }
+        if matches!(encoded, [0, 7 | 9, ..]) { CARRIED_BYTES_MAX } else { COMMAND_BYTES_MAX }
     }
 
     #[doc(hidden)]
@@ -170,7 +182,7 @@ impl Action {
     #[doc(hidden)]
     pub fn adds_value(&self) -> bool {
         match self {
-            Action::Put(_) | Action::Add(_) | Action::Append(_) => true,
+            Action::Put(_) | Action::Add(_) | Action::Append(_) | Action::Restore { .. } => true,
             Action::Redis { grows, .. } => *grows,
             // A renewal names no holder, and must go on when the disk is nearly full.
             Action::Lease { holder, .. } => !holder.is_empty(),
@@ -186,7 +198,7 @@ impl Action {
             Action::Ttl => true,
             Action::Redis { writes, .. } => !writes,
             Action::Put(_) | Action::Add(_) | Action::Append(_) | Action::Lease { .. } => false,
-            Action::Delete | Action::Expire(_) | Action::Persist => false,
+            Action::Delete | Action::Expire(_) | Action::Persist | Action::Restore { .. } => false,
         }
     }
 
@@ -198,7 +210,7 @@ impl Action {
             Action::Expire(_) => true,
             Action::Redis { writes, .. } => *writes,
             Action::Put(_) | Action::Add(_) | Action::Append(_) | Action::Lease { .. } => false,
-            Action::Delete | Action::Persist | Action::Ttl => false,
+            Action::Delete | Action::Persist | Action::Ttl | Action::Restore { .. } => false,
         }
     }
 }

@@ -7,6 +7,7 @@ use crate::node::requests::request::{NotBegun, ReplyTo};
 use crate::register::{Holder, Operation, Ran, Register, Rules, is_reserved};
 use crate::values::batch::Paging;
 use crate::values::commands::Kind;
+use crate::values::pages::PageName;
 use crate::values::runs::Batch;
 use bytes::{Bytes, BytesMut};
 use gtstore_engine::{Fetched, Loaded};
@@ -52,6 +53,8 @@ pub(in crate::node::requests) struct Call {
     pub(super) bytes: usize,
     /// If it is sent to the address of Redis runs.
     pub(super) batch: Option<Box<Batch>>,
+    /// It restores a page of a collection.
+    pub(super) is_for_page: bool,
     /// Its answer if the flight that it is in is carried.
     pub(super) outcome: Option<Outcome>,
     started: Instant,
@@ -100,6 +103,7 @@ impl Call {
             is_delayed: false,
             bytes: request.key.len(),
             batch: None,
+            is_for_page: false,
             outcome: None,
             started: env.now(),
             last_call: checked.deadline,
@@ -119,8 +123,14 @@ impl Call {
             )
         };
         if is_reserved(request.key) {
-            let Action::Redis { batch, .. } = &command.action else { return Err(Rejection::ReservedKey) };
-            call.batch = Some(Box::new(Batch::decode(batch).ok_or(Rejection::BadCommand)?));
+            call.is_for_page = PageName::of(request.key).is_some();
+            match (&command.action, call.is_for_page) {
+                (Action::Redis { batch, .. }, false) => {
+                    call.batch = Some(Box::new(Batch::decode(batch).ok_or(Rejection::BadCommand)?));
+                }
+                (Action::Restore { .. }, true) => {}
+                _ => return Err(Rejection::ReservedKey),
+            }
         }
         let adds_value = command.action.adds_value();
         env.replica.check_space(!adds_value, checked.settings.durability)?;

@@ -87,6 +87,8 @@ pub struct Strong {
     /// The row that counts the jobs, and whose timer is the next look at their deadlines and pauses.
     row: Option<RowId>,
     look_at: Option<Instant>,
+    /// Some of the paused jobs wait for the end of a backup's hold.
+    has_held: bool,
     /// Clients' calls that this node cannot finish, for the caller to forward.
     pub(super) returned: Vec<(Key, Call)>,
     /// For transactions to take: replies to steps, questions about locks, and old pinned registers.
@@ -113,6 +115,9 @@ impl Strong {
             return Err(Rejection::NoQuorum.into());
         }
         let (key, call) = (copies.of(request.key), Call::new(to, request, checked, copies, env)?);
+        if call.is_for_page {
+            self.leader.leads.of(shard, env).dead.orphans.note_page();
+        }
         self.look_by(call.expiry());
         self.jobs.add((shard, key, checked.key_hash), Work::Call(call), env);
         Ok(())
@@ -207,6 +212,18 @@ impl Strong {
         }
     }
 
+    /// Runs the jobs that a backup has held at the next [`seal`](Self::seal), if the hold is over.
+    pub fn resume(&mut self, env: &Env) {
+        if !env.base.is_held() && std::mem::take(&mut self.has_held) {
+            self.jobs.end_pauses();
+        }
+    }
+
+    /// Whether none of this node's proposals is in flight.
+    pub fn is_quiet(&self) -> bool {
+        self.leader.flights.all.is_empty() && self.leader.rounds.is_idle()
+    }
+
     /// A peer can no longer be reached.
     pub fn on_peer_lost(&mut self, env: &Env) {
         self.leader.leads.on_peer_lost(env);
@@ -228,7 +245,9 @@ impl Strong {
 
     /// Does a slice of the sweep, if it is time.
     pub fn tick(&mut self, env: &mut Env) {
-        if sweep::is_needed(env) {
+        if env.base.is_held() {
+            self.sweep.look_at = self.sweep.look_at.max(env.now().after_ms(QUEUE_LOOK_MS));
+        } else if sweep::is_needed(env) {
             self.reclaiming.retain(|&id| self.jobs.get(id).is_some());
             self.sweep.is_held_up = !self.reclaiming.is_empty();
             self.sweep.yield_if(|| self.jobs.has_wide_parked(), env.now());
@@ -285,6 +304,10 @@ impl Strong {
     }
 
     fn run(&mut self, id: JobId, rules: &Rules, env: &mut Env) {
+        if env.base.is_held() {
+            self.has_held = true;
+            return self.put_off(id, Later::Pause, env);
+        }
         let Some(job) = self.jobs.pass_gates(id, env) else { return };
         if self.loads.join(job) {
             return;

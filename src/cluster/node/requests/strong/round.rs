@@ -102,6 +102,11 @@ impl Rounds {
         }
     }
 
+    /// Whether no round is sent and undecided.
+    pub(super) fn is_idle(&self) -> bool {
+        self.sent.is_empty()
+    }
+
     pub(super) fn has_due(&self, env: &Env) -> bool {
         self.drafts.iter().any(|draft| draft.is_due(env))
     }

@@ -205,7 +205,7 @@ impl Cluster {
 
     pub(super) fn erase(&mut self, id: u32, ask: erasure::Ask) -> erasure::State {
         let node = &mut self.host(id).node;
-        node.upkeep.erasures.answer(erasure::Request { id: 1, ask }, &mut node.env).state
+        node.upkeep.erasures.answer(erasure::Request { id: 1, ask }, None, &mut node.env).state
     }
 
     /// Makes a table in which node 3's slot moves to node 4, and tells these nodes.

@@ -54,8 +54,8 @@ struct Rewrite {
 }
 
 impl Erasures {
-    /// Answers the driver.
-    pub fn answer(&mut self, request: Request, env: &mut Env) -> Reply {
+    /// Answers the driver. A rewrite waits for all backups, and `backup` describes one that is not running.
+    pub fn answer(&mut self, request: Request, backup: Option<String>, env: &mut Env) -> Reply {
         self.follow_writes(env);
         let Request { id, ask } = request;
         let (state, obstacle) = match ask {
@@ -78,12 +78,13 @@ impl Erasures {
             }
         };
         self.direct_engine(env);
+        let backup = backup.filter(|_| matches!(state, State::Rewriting(_)));
         let mark = self.jobs.iter().find(|job| job.id == id).map_or(0, |job| job.mark);
         Reply {
             node: env.me(),
             epoch: env.base.view.epoch(),
             mark: (env.replica.identity.incarnation, mark),
-            obstacle: obstacle.or_else(|| self.foreign_obstacle()),
+            obstacle: obstacle.or_else(|| self.foreign_obstacle()).or(backup),
             state,
         }
     }

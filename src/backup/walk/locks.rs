@@ -1,0 +1,131 @@
+//! Settles the locks in a cut by the records in the same cut, as the leaders would after a power failure.
+//!
+//! A transaction that has committed may not have unlocked its keys yet. Its writes are applied here, by the code that
+//! a leader runs. All other locks are dropped.
+
+use super::Source;
+use super::strong::{Sources, open};
+use crate::Error;
+use bytes::Bytes;
+use gtstore_cluster::limits::PAGE_BYTES;
+use gtstore_cluster::register::{ClusterTime, Holder, LeaderClock, Register, Rules};
+use gtstore_cluster::values::batch::Paging;
+use gtstore_cluster::values::pages::{Book, Page, Pages};
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::types::{Key, KeyspaceId};
+use gtstore_protocol::wire::backup::Keys;
+use gtstore_protocol::wire::client::TransactionId;
+use gtstore_protocol::wire::peer::{Address, End, Run, Step, StepReply};
+use std::cell::{Cell, RefCell};
+use twox_hash::XxHash3_64;
+
+/// The pages of a keyspace in the cut.
+struct PinnedPages<'a, 'b> {
+    source: RefCell<&'a mut Source<'b>>,
+    keyspace: KeyspaceId,
+    /// The latest id of a new collection.
+    id: Cell<u64>,
+    failure: RefCell<Option<Error>>,
+}
+
+impl Source<'_> {
+    /// Applies the writes of a register's lock, if its transaction has committed. Returns the pages that they change.
+    pub(super) fn settle(
+        &mut self,
+        (keyspace, key): (KeyspaceId, &Key),
+        register: &mut Register,
+    ) -> Result<Vec<(Key, Option<Bytes>)>, Error> {
+        let lock = register.lock().filter(|_| !self.planted.is(Mutant::DropLocks));
+        let Some(run) = lock.map(|lock| lock.run) else { return Ok(Vec::new()) };
+        let Some(end @ End::Commit(_)) = self.end_of(run)? else { return Ok(Vec::new()) };
+        let (rules, id) = (self.rules(), Cell::new(XxHash3_64::oneshot_with_seed(run.number, key)));
+        let pages = PinnedPages { source: RefCell::new(self), keyspace, id, failure: RefCell::new(None) };
+        let (book, unlock) = (Book::new(&pages), Step::Unlock { run: run.number, end });
+        register.step(&unlock, Holder::Unknown, &rules, Some(Paging { key, book: &book }));
+        let changed = book.into_changes().collect();
+        pages.failure.into_inner().map_or(Ok(changed), Err)
+    }
+
+    /// The transactions that are prepared, and wait for a decision.
+    pub(super) fn undecided(&mut self) -> Result<Vec<TransactionId>, Error> {
+        let (cut, mut undecided) = (self.cut, Vec::new());
+        for &keyspace in cut.table.keyspaces.keys().filter(|id| id.is_strong()) {
+            let Some(StepReply::Listed(runs)) = self.ask(&Address::directory(keyspace), &Step::List)? else {
+                continue;
+            };
+            for (run, _) in runs {
+                undecided.extend(self.end_of(run)?.is_none().then_some(run.transaction));
+            }
+        }
+        Ok(undecided)
+    }
+
+    /// What a run's locks must do; `None` if it is prepared and waits.
+    fn end_of(&mut self, run: Run) -> Result<Option<End>, Error> {
+        let reply = self.ask(&Address::record(run.transaction), &Step::Ask { run, aborts: false })?;
+        Ok(if let Some(StepReply::Decided(verdict)) = reply {
+            verdict.end_of(run.number)
+        } else {
+            Some(End::Abort)
+        })
+    }
+
+    /// Runs a step that only reads, on a register of the cut.
+    fn ask(&mut self, address: &Address, step: &Step) -> Result<Option<StepReply>, Error> {
+        let (register, rules) = (self.fetch(address)?, self.rules());
+        Ok(register
+            .and_then(|mut register| register.step(step, Holder::Unknown, &rules, None))
+            .map(|ran| ran.0))
+    }
+
+    fn fetch(&mut self, Address { keyspace, key }: &Address) -> Result<Option<Register>, Error> {
+        let shard = (*keyspace, self.cut.table.sector_of(key));
+        let Some(pinned) = self.cut.shards.get(&shard) else { return Ok(None) };
+        let (mut sources, since) = (Sources::new(shard, pinned), self.owners.nodes.now());
+        loop {
+            let Some(request) = sources.request(Keys::Only(key.clone()), self) else {
+                self.wait(since, shard)?;
+                continue;
+            };
+            for reply in self.owners.read(vec![request])? {
+                if let Some(page) = sources.take(reply, self)? {
+                    return page.objects.first().map(|(_, object)| open(object)).transpose();
+                }
+            }
+        }
+    }
+
+    fn rules(&self) -> Rules {
+        Rules {
+            time: ClusterTime { earliest: self.cut.earliest, latest: self.cut.at },
+            clock: LeaderClock::default(),
+            value_bytes_max: self.cut.table.profile.value_bytes_max(),
+            planted: Planted::NONE,
+        }
+    }
+}
+
+impl Pages for PinnedPages<'_, '_> {
+    fn get(&self, key: &[u8]) -> Page {
+        if self.failure.borrow().is_some() {
+            return Page::Later;
+        }
+        let address = Address { keyspace: self.keyspace, key: Key::copy_from_slice(key) };
+        match self.source.borrow_mut().fetch(&address) {
+            Ok(register) => register.and_then(|register| register.value).map_or(Page::Missing, Page::Here),
+            Err(error) => {
+                self.failure.replace(Some(error));
+                Page::Later
+            }
+        }
+    }
+
+    fn new_id(&self) -> u64 {
+        self.id.update(|id| id.wrapping_add(1));
+        self.id.get()
+    }
+
+    fn page_bytes(&self) -> usize {
+        PAGE_BYTES
+    }
+}

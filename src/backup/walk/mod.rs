@@ -1,0 +1,213 @@
+//! The entries of a cut, in their order. Several shards are read at once, and each is handed out in its turn.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `strong` | a pinned shard, read from one source and checked against its root |
+//! | `locks` | what the transactions in a cut have done to their keys |
+//! | `eventual` | a shard as all its owners have it |
+
+mod eventual;
+mod locks;
+mod strong;
+
+use crate::limits::{AHEAD_BYTES, SHARDS_AT_ONCE};
+use crate::nodes::{Nodes, Owners, Sent};
+use crate::{Cut, Entry, Error, Head, SavedKeyspace};
+use eventual::Merging;
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::types::{Instant, NodeId, SectorId, Shard};
+use gtstore_protocol::wire::backup::{BackupRequest, CutId, RESTORING};
+use std::collections::{BTreeSet, VecDeque};
+use strong::Copying;
+
+/// Reads a cut.
+pub struct Walk<'a> {
+    source: Source<'a>,
+    /// The shards that have not been begun.
+    ahead: VecDeque<Shard>,
+    reading: VecDeque<Reading>,
+    shards: usize,
+    /// Since when the first shard has made no progress.
+    stuck_since: Option<Instant>,
+}
+
+/// What all shards are read from.
+struct Source<'a> {
+    cut: &'a Cut,
+    owners: Owners<'a>,
+    planted: Planted,
+}
+
+struct Reading {
+    shard: Shard,
+    /// `None` once all its entries are ready.
+    way: Option<Way>,
+    ready: VecDeque<Entry>,
+    ready_bytes: usize,
+}
+
+enum Way {
+    Strong(Copying),
+    Eventual(Merging),
+}
+
+/// What the replies for one shard have brought.
+enum Progress {
+    /// They were too few, and the page must be asked for again.
+    Nothing,
+    More(Vec<Entry>),
+    Last(Vec<Entry>),
+}
+
+impl<'a> Walk<'a> {
+    /// Begins at a shard.
+    pub fn new(cut: &'a Cut, first: Shard, nodes: &'a mut dyn Nodes, planted: Planted) -> Self {
+        let sectors = || (0..=u16::MAX).map(SectorId).take(cut.table.sectors.len());
+        let all =
+            saved_keyspaces(cut).flat_map(|keyspace| sectors().map(move |sector| (keyspace.id, sector)));
+        let mut ahead: VecDeque<Shard> =
+            all.filter(|shard| !shard.0.is_strong() || cut.shards.contains_key(shard)).collect();
+        let shards = ahead.len();
+        ahead.retain(|&shard| shard >= first);
+        let owners =
+            Owners { nodes, table: cut.table.clone(), silent: cut.silent.clone(), missed: BTreeSet::new() };
+        Self {
+            source: Source { cut, owners, planted },
+            ahead,
+            reading: VecDeque::new(),
+            shards,
+            stuck_since: None,
+        }
+    }
+
+    /// The head of the run that saves this cut, without users.
+    pub fn head(&mut self, base: Option<CutId>) -> Result<Head, Error> {
+        let Cut { id, at, table, .. } = self.source.cut;
+        Ok(Head {
+            id: *id,
+            base,
+            cluster: table.cluster_id,
+            at: *at,
+            sectors: table.sectors.len() as u16,
+            keyspaces: saved_keyspaces(self.source.cut).collect(),
+            prepared: self.source.undecided()?,
+            logins: None,
+        })
+    }
+
+    /// The next entry, or `None` after the last.
+    pub fn next_entry(&mut self) -> Result<Option<Entry>, Error> {
+        loop {
+            if let Some(first) = self.reading.front_mut() {
+                if let Some(entry) = first.ready.pop_front() {
+                    first.ready_bytes -= entry.bytes();
+                    return Ok(Some(entry));
+                }
+                if first.way.is_none() {
+                    self.reading.pop_front();
+                    continue;
+                }
+            } else if self.ahead.is_empty() {
+                return Ok(None);
+            }
+            self.read_round()?;
+        }
+    }
+
+    /// The number of shards that are done, and of all.
+    #[must_use]
+    pub fn progress(&self) -> (usize, usize) {
+        (self.shards - self.ahead.len() - self.reading.len(), self.shards)
+    }
+
+    /// The owners whose copies of eventual keys could not all be read.
+    #[must_use]
+    pub fn missed(&self) -> Vec<NodeId> {
+        self.source.owners.missed.iter().copied().collect()
+    }
+
+    /// Asks for the next page of each shard that has room for one.
+    fn read_round(&mut self) -> Result<(), Error> {
+        let room = SHARDS_AT_ONCE.saturating_sub(self.reading.len()).min(self.ahead.len());
+        self.reading.extend(self.ahead.drain(..room).map(|shard| Reading::new(shard, self.source.cut)));
+        let requests: Vec<Option<Vec<_>>> = self.reading.iter().map(|it| it.requests(&self.source)).collect();
+        let counts: Vec<Option<usize>> =
+            requests.iter().map(|requests| requests.as_ref().map(Vec::len)).collect();
+        let began = self.source.owners.nodes.now();
+        let mut replies =
+            self.source.owners.read(requests.into_iter().flatten().flatten().collect())?.into_iter();
+        let mut stuck = None;
+        for (at, (reading, count)) in self.reading.iter_mut().zip(counts).enumerate() {
+            let Some(count) = count else { continue };
+            if !reading.take(replies.by_ref().take(count).collect(), &mut self.source)? && at == 0 {
+                // A strong shard turns to its next source at once.
+                stuck = Some((reading.shard, count == 0 || !reading.shard.0.is_strong()));
+            }
+        }
+        self.stuck_since = stuck.map(|_| self.stuck_since.unwrap_or(began));
+        match stuck.zip(self.stuck_since) {
+            Some(((shard, true), since)) => self.source.wait(since, shard),
+            Some(_) | None => Ok(()),
+        }
+    }
+}
+
+impl Source<'_> {
+    /// Waits before a shard is tried again. Only a new cut can do without the sources of a strong one.
+    fn wait(&mut self, since: Instant, (keyspace, sector): Shard) -> Result<(), Error> {
+        let name = self.cut.table.keyspaces.get(&keyspace).map_or("", |keyspace| &keyspace.name);
+        match self
+            .owners
+            .wait(since, || format!("too few owners serve sector {sector} of the keyspace {name:?}"))
+        {
+            Err(Error::Unavailable(text)) if keyspace.is_strong() => Err(Error::CutLost(text)),
+            Ok(()) if !self.owners.table.keyspaces.contains_key(&keyspace) => {
+                Err(Error::CutLost(format!("the keyspace {name:?} has been deleted")))
+            }
+            result => result,
+        }
+    }
+}
+
+impl Reading {
+    fn new(shard: Shard, cut: &Cut) -> Self {
+        let way = match cut.shards.get(&shard) {
+            Some(pinned) => Way::Strong(Copying::new(shard, pinned)),
+            None => Way::Eventual(Merging::new(shard)),
+        };
+        Self { shard, way: Some(way), ready: VecDeque::new(), ready_bytes: 0 }
+    }
+
+    /// `None` if it wants no page now.
+    fn requests(&self, source: &Source<'_>) -> Option<Vec<(NodeId, BackupRequest)>> {
+        Some(match self.way.as_ref().filter(|_| self.ready_bytes < AHEAD_BYTES)? {
+            Way::Strong(copying) => copying.request(source).into_iter().collect(),
+            Way::Eventual(merging) => merging.requests(source),
+        })
+    }
+
+    /// Returns whether the replies were of use.
+    fn take(&mut self, mut replies: Vec<(NodeId, Sent)>, source: &mut Source<'_>) -> Result<bool, Error> {
+        let progress = match (&mut self.way, replies.len()) {
+            (Some(Way::Eventual(merging)), _) => merging.take(replies, source),
+            (Some(Way::Strong(copying)), 1) => copying.take(replies.remove(0), source)?,
+            (Some(Way::Strong(_)) | None, _) => Progress::Nothing,
+        };
+        self.way.take_if(|_| matches!(progress, Progress::Last(_)));
+        let (Progress::More(entries) | Progress::Last(entries)) = progress else { return Ok(false) };
+        self.ready_bytes += entries.iter().map(Entry::bytes).sum::<usize>();
+        self.ready.extend(entries);
+        Ok(true)
+    }
+}
+
+/// All keyspaces but those that are deleted or half restored.
+fn saved_keyspaces(cut: &Cut) -> impl Iterator<Item = SavedKeyspace> {
+    let whole =
+        cut.table.keyspaces.iter().filter(|(_, it)| !it.is_draining() && !it.name.ends_with(RESTORING));
+    whole.map(|(&id, keyspace)| SavedKeyspace {
+        id,
+        name: keyspace.name.clone(),
+        settings: keyspace.settings,
+    })
+}

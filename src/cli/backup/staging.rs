@@ -1,0 +1,164 @@
+//! The keyspaces that a restore fills. Each is hidden under another name until all are complete.
+//!
+//! `default` can be neither renamed nor replaced, so it is filled in place.
+
+use crate::exit::{Exit, Failure};
+use crate::interrupt;
+use gtstore_backup::SavedKeyspace;
+use gtstore_client::{KeyspaceId, KeyspaceSettings, Store, StoreOptions, Target};
+use gtstore_protocol::limits::KEYSPACE_NAME_BYTES_MAX;
+use gtstore_protocol::ring::{Keyspace, Table, tag_of};
+use gtstore_protocol::wire::backup::RESTORING;
+use gtstore_server::console::say;
+
+const DEFAULT: &str = "default";
+/// The end of the name of an empty keyspace while it makes way.
+const REPLACED: &str = ".replaced";
+
+/// Where one keyspace of a backup goes.
+pub(super) struct Staging {
+    /// Its id in the backup.
+    pub(super) saved: KeyspaceId,
+    /// Its name in the end.
+    pub(super) name: String,
+    /// Its name while it is filled.
+    pub(super) hidden: String,
+    settings: KeyspaceSettings,
+    /// The id of the hidden keyspace, while that exists.
+    made: Option<KeyspaceId>,
+}
+
+impl Staging {
+    /// Checks that a keyspace can be restored under a name, and changes nothing. `None` if it has no keys, and one of
+    /// that name exists with keys.
+    pub(super) fn plan(
+        store: &Store,
+        table: &Table,
+        (saved, has_keys): (&SavedKeyspace, bool),
+        name: &str,
+    ) -> Result<Option<Self>, Failure> {
+        let settings = fitted(saved, table.n);
+        let hidden = if name == DEFAULT { name.to_owned() } else { with_ending(name, RESTORING) };
+        if name.ends_with(RESTORING) || Keyspace::check(name, &saved.settings, u8::MAX).is_err() {
+            let text =
+                format!("{name:?} cannot be the name: use 1 to 64 of a-z A-Z 0-9 _ . -, without {RESTORING}");
+            return Err(Failure::usage_of("backup restore", &text));
+        }
+        let conflict = |why: &str| {
+            let advice = format!("Restore it beside that one with -k {} --as NAME", saved.name);
+            Err(Failure::new(
+                Exit::Conflict,
+                format!("the keyspace {name:?} {why}. {advice}. Nothing was written"),
+            ))
+        };
+        let unlike = |it: &Keyspace| saved.id.is_strong() || it.settings.conflict != settings.conflict;
+        let why = match table.keyspace(name) {
+            Some((_, there)) if name == DEFAULT && unlike(there) => {
+                Some("is of another kind in this cluster")
+            }
+            Some(_) if has_any_key(store, name)? => Some("has keys, and a restore replaces none"),
+            Some(_) | None => None,
+        };
+        match why {
+            Some(why) if has_keys => conflict(why),
+            Some(_) => Ok(None),
+            None => Ok(Some(Self { saved: saved.id, name: name.to_owned(), hidden, settings, made: None })),
+        }
+    }
+
+    pub(super) fn is_in_place(&self) -> bool {
+        self.name == DEFAULT
+    }
+
+    /// Makes the hidden keyspace, in the place of one that an earlier restore has left.
+    pub(super) fn begin(&mut self, store: &mut Store) -> Result<(), Failure> {
+        if self.is_in_place() {
+            return Ok(());
+        }
+        if id_of(store, &self.hidden)?.is_some() {
+            store.delete_keyspace(&self.hidden)?;
+        }
+        store.create_keyspace(&self.hidden, self.settings)?;
+        self.made = id_of(store, &self.hidden)?;
+        Ok(())
+    }
+
+    /// Gives the keyspace its name.
+    pub(super) fn publish(&mut self, store: &mut Store) -> Result<(), Failure> {
+        if self.is_in_place() {
+            return self.set_default(store);
+        }
+        if id_of(store, &self.hidden)? != self.made {
+            return Err(Failure::new(
+                Exit::Conflict,
+                format!("another restore has replaced {:?}", self.hidden),
+            ));
+        }
+        if id_of(store, &self.name)?.is_some() {
+            self.remove_empty(store)?;
+        }
+        store.rename_keyspace(&self.hidden, &self.name)?;
+        self.made = None;
+        Ok(())
+    }
+
+    /// Deletes the hidden keyspace, if it can. The next restore does so otherwise.
+    pub(super) fn abandon(&self, store: &mut Store) {
+        if self.made.is_some() && id_of(store, &self.hidden).is_ok_and(|id| id == self.made) {
+            let _ = store.delete_keyspace(&self.hidden);
+        }
+    }
+
+    /// Deletes the keyspace that has the name. It loses the name first, so that no write comes after the last look.
+    fn remove_empty(&self, store: &mut Store) -> Result<(), Failure> {
+        let aside = with_ending(&self.name, REPLACED);
+        store.rename_keyspace(&self.name, &aside)?;
+        let found = has_any_key(store, &aside);
+        if found == Ok(false) {
+            return Ok(store.delete_keyspace(&aside)?);
+        }
+        store.rename_keyspace(&aside, &self.name)?;
+        let text =
+            format!("the keyspace {:?} has got keys meanwhile, and a restore replaces none", self.name);
+        Err(found.err().unwrap_or_else(|| Failure::new(Exit::Conflict, text)))
+    }
+
+    /// The cluster decides on the copies of `default`, and on whether it is in memory.
+    fn set_default(&self, store: &mut Store) -> Result<(), Failure> {
+        let present = store.table(Target::Manager)?.keyspace(DEFAULT).map(|(_, it)| it.settings);
+        if present != Some(self.settings) && store.set_keyspace(DEFAULT, self.settings).is_err() {
+            say("note: the keyspace \"default\" keeps the settings that it has in this cluster");
+        }
+        Ok(())
+    }
+}
+
+/// The settings to ask for, in a cluster with this many copies.
+fn fitted(saved: &SavedKeyspace, copies: u8) -> KeyspaceSettings {
+    let KeyspaceSettings { n, conflict, durability, .. } = saved.settings;
+    match n.min(copies) {
+        n if saved.id.is_strong() => KeyspaceSettings::strong(n, durability),
+        fewer if fewer < n => KeyspaceSettings { conflict, durability, ..KeyspaceSettings::majority(fewer) },
+        _ => saved.settings,
+    }
+}
+
+/// A name with an ending. A long one is cut, and gets a hash of itself so that it stays unique.
+fn with_ending(name: &str, ending: &str) -> String {
+    let room = KEYSPACE_NAME_BYTES_MAX - ending.len();
+    if name.len() <= room {
+        return format!("{name}{ending}");
+    }
+    let start: String = name.chars().take(room - 8).collect();
+    format!("{start}{:08x}{ending}", tag_of(name.as_bytes()))
+}
+
+fn id_of(store: &mut Store, name: &str) -> Result<Option<KeyspaceId>, Failure> {
+    Ok(store.table(Target::Manager)?.keyspace(name).map(|(id, _)| id))
+}
+
+fn has_any_key(store: &Store, keyspace: &str) -> Result<bool, Failure> {
+    let mut store =
+        interrupt::open_store(StoreOptions { keyspace: keyspace.to_owned(), ..store.options().clone() })?;
+    Ok(store.keys("")?.next().transpose()?.is_some())
+}

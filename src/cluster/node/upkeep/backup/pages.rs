@@ -1,0 +1,172 @@
+//! Serves the reads of backups: a bounded number of keys in a turn, and with rests while clients are being served.
+
+use super::reply;
+use crate::limits::{BACKUP_LOADS_MAX, BACKUP_READS_MAX, BACKUP_REST_MS, BULK_WAIT_MS};
+use crate::node::base::Asker;
+use crate::node::disk_wait::DiskWait;
+use crate::node::env::Env;
+use crate::node::pending::{Owner, RowId, Task};
+use crate::node::upkeep::bulk::value_bytes;
+use crate::register::{is_pinned, is_reserved};
+use crate::values::pages::PageName;
+use gtstore_engine::{Fetched, Loaded, Outline, Wanted};
+use gtstore_protocol::limits::backup::{PAGE_BYTES, PAGE_KEYS_MAX};
+use gtstore_protocol::types::{Instant, Key, WallMs};
+use gtstore_protocol::wire::backup::{BackupRefusal, BackupReply, CutId, Keys, Page};
+use gtstore_protocol::wire::peer::Place;
+use std::collections::VecDeque;
+
+#[derive(Debug, Default)]
+pub(super) struct Pages {
+    queue: VecDeque<Read>,
+    /// The read that waits for the disk, with its row and the number of its waits. The others wait behind it.
+    loading: Option<(RowId, Read, u8)>,
+    serve_at: Instant,
+    /// Clients have been served since reads last were.
+    pub(super) has_rivals: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Read {
+    pub(super) asker: Asker,
+    pub(super) cut: CutId,
+    pub(super) place: Place,
+    pub(super) keys: Keys,
+}
+
+/// The keys of a page, before their values are read.
+#[derive(Default)]
+struct Walked {
+    outlines: Vec<(Key, Outline)>,
+    page: Page,
+    keys: usize,
+}
+
+impl Pages {
+    pub(super) fn add(&mut self, read: Read, env: &mut Env) {
+        if self.queue.len() >= BACKUP_READS_MAX {
+            return reply(read.asker, Err(BackupRefusal::Busy), env);
+        }
+        self.queue.push_back(read);
+    }
+
+    pub(super) fn serve(&mut self, env: &mut Env) {
+        if self.wake().is_none_or(|at| env.now() < at) {
+            return;
+        }
+        let (mut is_busy, mut keys) = (std::mem::take(&mut self.has_rivals), 0);
+        while keys < PAGE_KEYS_MAX
+            && self.loading.is_none()
+            && let Some(read) = self.queue.pop_front()
+        {
+            if env.replica.engine.is_pin_unwritten(read.cut) {
+                self.queue.push_front(read);
+                is_busy = true;
+                break;
+            }
+            keys += self.answer(read, (&Loaded::new(), 0), env);
+        }
+        self.serve_at = env.now().after_ms(if is_busy { BACKUP_REST_MS } else { 0 });
+    }
+
+    pub(super) fn on_loaded(&mut self, id: RowId, loaded: Option<Loaded>, env: &mut Env) {
+        let Some((_, read, waits)) = self.loading.take_if(|loading| loading.0 == id) else { return };
+        match loaded {
+            Some(loaded) => drop(self.answer(read, (&loaded, waits), env)),
+            None => reply(read.asker, Err(BackupRefusal::Busy), env),
+        }
+    }
+
+    pub(super) fn wake(&self) -> Option<Instant> {
+        (!self.queue.is_empty() && self.loading.is_none()).then_some(self.serve_at)
+    }
+
+    /// Replies, or waits for the disk. Returns the work in keys; a full page counts as the most.
+    fn answer(&mut self, read: Read, (loaded, waits): (&Loaded, u8), env: &mut Env) -> usize {
+        let mut keys = 0;
+        let filled = walk(&read, env).and_then(|walked| {
+            keys = if walked.page.last.is_some() { PAGE_KEYS_MAX } else { walked.keys };
+            fill(walked, read.place, loaded, env)
+        });
+        match filled {
+            Ok((page, wanted)) if wanted.is_empty() => reply(read.asker, Ok(BackupReply::Page(page)), env),
+            Ok((_, wanted)) if waits < BACKUP_LOADS_MAX => {
+                let deadline = env.now().after_ms(BULK_WAIT_MS.1);
+                let wait = DiskWait::new(Owner::Upkeep(Task::Backup), loaded, &wanted, deadline);
+                self.loading = Some((env.base.wait_for_disk(wait), read, waits + 1));
+            }
+            // The index notes no damage for an entry that only a pin has, so it is asked for again and again.
+            Ok(_) => reply(read.asker, Err(BackupRefusal::Unreadable), env),
+            Err(why) => reply(read.asker, Err(why), env),
+        }
+        keys + 1
+    }
+}
+
+fn walk(Read { cut, place, keys, .. }: &Read, env: &Env) -> Result<Walked, BackupRefusal> {
+    let (shard, view, replica) = (place.shard(), &env.base.view, &env.replica);
+    let is_strong = shard.0.is_strong();
+    let is_served = || view.is_current(*place) && view.route_of(shard).is_holder && !replica.withholds(shard);
+    if !is_strong && (view.check_owner(*place, None).is_err() || !is_served()) {
+        return Err(BackupRefusal::NotServed);
+    }
+    let (first, only) = match keys {
+        Keys::After(key) | Keys::PagesAfter(key) => (key.as_ref(), None),
+        Keys::Only(key) => (Some(key), Some(key)),
+    };
+    let mut all = replica.engine.walk_pinned(*cut, shard, first).ok_or(BackupRefusal::Unpinned)?.peekable();
+    let vouches = replica.vouches(shard, view.durability(shard.0));
+    let page = Page { fence: replica.enforced_fence(), vouches, ..Page::default() };
+    let (mut walked, mut bytes, mut last) = (Walked { page, ..Walked::default() }, 0, None);
+    let at_first = all.next_if(|found| first.is_some_and(|first| first == found.key));
+    if let Some(key) = only {
+        walked.outlines.extend(at_first.and_then(|found| Some((key.clone(), found.outline?))));
+        return Ok(walked);
+    }
+    for found in all {
+        let is_page = is_strong && PageName::of(found.key).is_some();
+        let is_of_pass = is_page == matches!(keys, Keys::PagesAfter(_));
+        let is_sent = |outline: &&Outline| {
+            is_of_pass && (!is_strong || (is_page || !is_reserved(found.key)) && may_have_value(outline))
+        };
+        let sent = found.outline.as_ref().filter(is_sent);
+        bytes += sent.map_or(0, value_bytes);
+        if walked.keys == PAGE_KEYS_MAX || (bytes > PAGE_BYTES && !walked.outlines.is_empty()) {
+            walked.page.last = last.map(Key::copy_from_slice);
+            break;
+        }
+        (walked.keys, last) = (walked.keys + 1, Some(found.key));
+        walked.page.sum = walked.page.sum.wrapping_add(if is_of_pass { found.hash() } else { 0 });
+        if sent.is_some() {
+            walked.outlines.extend(found.outline.map(|outline| (Key::copy_from_slice(found.key), outline)));
+        }
+    }
+    Ok(walked)
+}
+
+/// Whether a register has a value, or a lock that may give it one.
+fn may_have_value(outline: &Outline) -> bool {
+    outline
+        .siblings()
+        .iter()
+        .any(|sibling| sibling.expiry != Some(WallMs::DELETED) || is_pinned(sibling.stamp))
+}
+
+/// Adds the values to a page. It is whole unless some are wanted from the disk.
+fn fill(
+    Walked { outlines, mut page, .. }: Walked,
+    place: Place,
+    loaded: &Loaded,
+    env: &mut Env,
+) -> Result<(Page, Vec<Wanted>), BackupRefusal> {
+    let mut on_disk = Vec::new();
+    page.objects.reserve(outlines.len());
+    for (key, outline) in outlines {
+        match env.replica.engine.read_outline((place.shard(), &key), &outline, |_| true, loaded) {
+            Fetched::Whole(object) => page.objects.push((key, object)),
+            Fetched::OnDisk(wanted) => on_disk.extend(wanted),
+            Fetched::Absent | Fetched::Unreadable => return Err(BackupRefusal::Unreadable),
+        }
+    }
+    Ok((page, on_disk))
+}

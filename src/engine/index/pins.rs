@@ -1,0 +1,110 @@
+//! What the index keeps for backups: the entries of strong keys as they were at a log position, the *mark*.
+//!
+//! Values stay in the log, so only the index is copied, one entry at its first change. A pin therefore has at most one
+//! entry for each key that existed at its mark.
+
+use super::outline::{Outline, Stored};
+use gtstore_protocol::types::{Key, Shard};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Names a pin.
+pub type PinId = u128;
+
+/// Entries by their tags and keys, which is the order of a shelf.
+pub(super) type Saved = BTreeMap<(u32, Key), Outline>;
+
+#[derive(Debug, Default)]
+pub(crate) struct Pins {
+    open: BTreeMap<PinId, Pin>,
+    /// Entries of pins that have ended, which are freed a few at a time.
+    ended: Vec<Saved>,
+    /// The planted bug.
+    pub(crate) saves_nothing: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Pin {
+    pub(crate) mark: u64,
+    pub(super) saved: BTreeMap<Shard, Saved>,
+    /// Shards that have been dropped since the mark.
+    pub(crate) lost: BTreeSet<Shard>,
+}
+
+impl Pin {
+    /// Whether an entry of the index was written before the mark.
+    pub(super) fn predates(&self, outline: &Outline) -> bool {
+        let mut locations = outline.siblings().iter().filter_map(|sibling| sibling.content.location);
+        locations.all(|location| location.position < self.mark)
+    }
+}
+
+impl Pins {
+    /// Pins the strong shards, unless this pin exists.
+    pub(crate) fn begin(&mut self, id: PinId, mark: u64) {
+        self.open.entry(id).or_insert_with(|| Pin { mark, ..Pin::default() });
+    }
+
+    pub(crate) fn end(&mut self, id: PinId) {
+        self.ended.extend(self.open.remove(&id).into_iter().flat_map(|pin| pin.saved.into_values()));
+    }
+
+    pub(crate) fn end_all(&mut self) {
+        while let Some((&id, _)) = self.open.first_key_value() {
+            self.end(id);
+        }
+    }
+
+    /// Call before a key's entry changes or goes.
+    #[inline]
+    pub(super) fn save(&mut self, (shard, tag, key): (Shard, u32, &[u8]), before: Option<&Outline>) {
+        if !self.open.is_empty()
+            && let Some(before) = before
+        {
+            self.save_in_each((shard, tag, key), before);
+        }
+    }
+
+    pub(super) fn lose(&mut self, shard: Shard) {
+        for pin in self.open.values_mut() {
+            pin.lost.insert(shard);
+        }
+    }
+
+    /// Frees up to `entries_max` entries of pins that have ended.
+    pub(crate) fn free_ended(&mut self, entries_max: usize) {
+        for _ in 0..entries_max {
+            let Some(saved) = self.ended.last_mut() else { return };
+            if saved.pop_last().is_none() {
+                self.ended.pop();
+            }
+        }
+    }
+
+    pub(crate) fn get(&self, id: PinId) -> Option<&Pin> {
+        self.open.get(&id)
+    }
+
+    pub(crate) fn is_any_open(&self) -> bool {
+        !self.open.is_empty()
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        !self.ended.is_empty()
+    }
+
+    #[cold]
+    fn save_in_each(&mut self, (shard, tag, key): (Shard, u32, &[u8]), before: &Outline) {
+        if !shard.0.is_strong() || shard.0 >= super::census::FIRST_UNCOUNTED || self.saves_nothing {
+            return;
+        }
+        for pin in self.open.values_mut().filter(|pin| pin.predates(before)) {
+            // The cache slot goes with the entry.
+            let uncached = || before.map(|sibling| Stored { slot: None, ..sibling.content });
+            pin.saved
+                .entry(shard)
+                .or_default()
+                .entry((tag, Key::copy_from_slice(key)))
+                .or_insert_with(uncached);
+        }
+    }
+}
