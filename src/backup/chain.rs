@@ -11,6 +11,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 
+/// Follows the name of a run whose chain is broken.
+pub const BASE_MISSING: &str = "has only changes, and the run that it builds on is missing";
+
 /// Reads the state that a chain leads to.
 pub struct Chain<R> {
     /// The last run.
@@ -41,7 +44,7 @@ impl<R: Read> Chain<R> {
             if run.head.base != before.map(|it| it.id)
                 || before.is_some_and(|it| it.sectors != run.head.sectors)
             {
-                return Err(run.damage("has only changes, and the run that it builds on is missing"));
+                return Err(run.damage(BASE_MISSING));
             }
             runs.push(run);
         }
@@ -151,9 +154,9 @@ impl<R: Read, W: Write> Saving<R, W> {
     }
 
     /// Writes the tail. Returns it, and the run's length in bytes.
-    pub fn finish(mut self, missed: Vec<NodeId>) -> Result<(Tail, u64), Error> {
+    pub fn finish(mut self, missed: impl IntoIterator<Item = NodeId>) -> Result<(Tail, u64), Error> {
         self.delete_before(None)?;
-        let tail = Tail { missed, ..self.tail };
+        let tail = Tail { missed: missed.into_iter().collect(), ..self.tail };
         self.run.finish(&tail).map(|bytes| (tail, bytes))
     }
 

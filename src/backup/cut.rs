@@ -38,8 +38,10 @@ pub struct Cut {
     pub table: Table,
     /// The strong shards that have keys.
     pub(crate) shards: BTreeMap<Shard, Pinned>,
-    /// The members that did not answer, and why.
+    /// The members that did not answer the greeting, and why.
     pub(crate) silent: BTreeMap<NodeId, String>,
+    /// The owners that an interrupted backup of this cut has not read.
+    pub missed: Vec<NodeId>,
 }
 
 /// A strong shard in a cut.
@@ -83,6 +85,7 @@ impl Cut {
         Field::<Plain>::write(&((self.id, self.held_us), (self.at, self.earliest)), &mut out);
         out.bytes(&encode_table(&self.table));
         Field::<Shards>::write(&shards, &mut out);
+        Field::<List<MEMBERS_MAX>>::write(&self.missed, &mut out);
         out.into_bytes()
     }
 
@@ -99,6 +102,7 @@ impl Cut {
             table,
             shards: shards.into_iter().collect(),
             silent: BTreeMap::new(),
+            missed: Field::<List<MEMBERS_MAX>>::read(reader, "missed nodes")?,
         })
     }
 
@@ -119,11 +123,13 @@ impl Cut {
         let hold_ms =
             hold_ms.max(HOLD_ROUND_TRIPS * held_at.micros_since(began) / 1000).min(HOLD_MS_MAX.into());
 
+        // A node that is only late for a step is still asked for its eventual keys.
+        let mut late = silent.clone();
         let hold = BackupRequest::Hold { cut: id, ms: hold_ms as u32 };
         let holds = nodes.ask(to_each(&present, &hold), hold_ms / 2)?;
-        let marked = ask_each(nodes, &present, &BackupRequest::Mark { cut: id }, hold_ms / 2, &mut silent)?;
+        let marked = ask_each(nodes, &present, &BackupRequest::Mark { cut: id }, hold_ms / 2, &mut late)?;
         let mut checked =
-            ask_each(nodes, &present, &BackupRequest::Check { cut: id }, hold_ms / 2, &mut silent)?;
+            ask_each(nodes, &present, &BackupRequest::Check { cut: id }, hold_ms / 2, &mut late)?;
         // A leader that went on with its reply would change copies that have not been checked yet.
         nodes.ask(to_each(&present, &BackupRequest::Release { cut: id }), hold_ms / 2)?;
         checked.retain(|node, _| marked.get(node) == Some(&BackupReply::Done));
@@ -133,10 +139,11 @@ impl Cut {
         times.sort_unstable();
         let [earliest, at] = [0, times.len() / 2].map(|at| times.get(at).copied().unwrap_or_default());
         let held_us = nodes.now().micros_since(held_at).min(hold_ms * 1000);
-        let mut cut = Self { id, at, earliest, held_us, table, shards: BTreeMap::new(), silent };
+        let mut cut =
+            Self { id, at, earliest, held_us, table, shards: BTreeMap::new(), silent, missed: Vec::new() };
         let judged = match holds.contains(&Ok(BackupReply::Refused(BackupRefusal::TooMany))) {
             true => Err(format!("{BACKUPS_MAX} backups are running, the most there can be")),
-            false => cut.judge(checked, planted).map_err(|why| why + &silence(&cut.silent)),
+            false => cut.judge(checked, planted).map_err(|why| why + &silence(&late)),
         };
         let Err(why) = judged else { return Ok(cut) };
         nodes.ask(to_each(&present, &BackupRequest::End { cut: id, taken: None }), GREETING_MS)?;

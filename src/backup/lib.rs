@@ -25,7 +25,7 @@ mod nodes;
 mod restore;
 mod walk;
 
-pub use chain::{Chain, Saving};
+pub use chain::{BASE_MISSING, Chain, Saving};
 pub use cut::Cut;
 pub use entry::{Entry, Value};
 pub use format::{Head, SavedKeyspace, Tail, Totals, summarize};

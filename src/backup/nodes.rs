@@ -33,6 +33,8 @@ pub(crate) struct Owners<'a> {
     pub(crate) table: Table,
     /// Nodes that are not asked until they are needed, each with its failure.
     pub(crate) silent: BTreeMap<NodeId, String>,
+    /// Nodes that have refused a strong shard for now. They are asked for none until they are needed.
+    pub(crate) busy: BTreeSet<NodeId>,
     /// Nodes whose copies of eventual keys are missing from the backup.
     pub(crate) missed: BTreeSet<NodeId>,
 }
@@ -62,6 +64,7 @@ impl Owners<'_> {
         }
         self.nodes.pause(RETRY_MS)?;
         self.silent.clear();
+        self.busy.clear();
         match self.nodes.table() {
             Ok(table) if table.epoch > self.table.epoch => self.table = table,
             Ok(_) | Err(Error::Unavailable(_)) => {}

@@ -1,13 +1,14 @@
 //! Turns the entries of one keyspace into clients' writes, so that a cluster of any shape can take them.
 //!
-//! The keyspace must be empty, and one that takes pages must have a name that ends in `.restoring`.
+//! The keyspace must be empty, and a strong one must have a name that ends in `.restoring`.
 
 use crate::limits::{WRITES_AT_ONCE, WRITTEN_BYTES_AT_ONCE};
 use crate::{Entry, Error, Value};
 use gtstore_protocol::client::{Call, Item, Outcome};
 use gtstore_protocol::text;
 use gtstore_protocol::types::{Key, Stamp, WallMs};
-use gtstore_protocol::wire::client::{Action, Command, Condition, Status};
+use gtstore_protocol::wire::client::{Action, Command, Condition, Reason, Status};
+use std::collections::BTreeSet;
 
 /// The cluster, as a restore sees it.
 pub trait Writes {
@@ -16,11 +17,13 @@ pub trait Writes {
 }
 
 /// What a restore has done.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Restored {
     pub keys: u64,
     /// Keys that were left out, because their values had expired since the backup.
     pub expired: u64,
+    /// Keys that lack some of their siblings. Merged copies may have more than clients can write.
+    pub crowded: BTreeSet<Key>,
 }
 
 /// Fills one keyspace.
@@ -77,10 +80,10 @@ impl Restoring {
         Ok(())
     }
 
-    /// What it has taken so far.
+    /// The keys that it has taken so far.
     #[must_use]
-    pub fn so_far(&self) -> Restored {
-        self.done
+    pub fn keys(&self) -> u64 {
+        self.done.keys
     }
 
     /// Returns once all writes are acknowledged.
@@ -91,10 +94,17 @@ impl Restoring {
     fn send(&mut self, writes: &mut dyn Writes) -> Result<(), Error> {
         (self.bytes, self.has_collection) = (0, false);
         let outcomes = writes.call_all(std::mem::take(&mut self.calls))?;
-        self.named
-            .drain(..)
-            .zip(outcomes)
-            .try_for_each(|((key, version), outcome)| check(&key, version, outcome))
+        for ((key, version), outcome) in self.named.drain(..).zip(outcomes) {
+            if outcome
+                .as_ref()
+                .is_err_and(|error| matches!(error.reason, Some(Reason::TooManySiblings { .. })))
+            {
+                self.done.crowded.insert(key);
+            } else {
+                check(&key, version, outcome)?;
+            }
+        }
+        Ok(())
     }
 }
 

@@ -88,6 +88,11 @@ impl Failure {
         Self { text: self.text.replace("\nTry 'gtstore help", "\nTry 'help"), ..self.clone() }
     }
 
+    /// The same failure, with a further line.
+    pub(crate) fn followed_by(self, line: &str) -> Self {
+        Self { text: format!("{self}\n{line}"), ..self }
+    }
+
     /// A failed call, prefixed with the operation.
     pub(crate) fn of(what: &str, error: &Error) -> Self {
         Self { text: format!("{what}: {error}"), ..error.clone().into() }

@@ -77,3 +77,5 @@ pub(crate) const CHAIN_RUNS_MAX: usize = 256;
 pub(crate) const CUTS_MAX: u32 = 5;
 /// The writes that a restore keeps in flight: enough to fill each sync of the nodes' disks.
 pub(crate) const RESTORE_IN_FLIGHT: usize = 2048;
+/// How long a restore waits for the cluster's clocks to pass the time of its backup, in milliseconds.
+pub(crate) const CLOCK_WAIT_MS: u64 = 2000;

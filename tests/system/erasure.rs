@@ -126,7 +126,7 @@ fn with_a_node_away_it_names_the_node_and_fails_and_succeeds_once_that_is_back()
     cluster.start_node(2);
     let receipt = printed(run(&cluster, &["erase", SECRET]));
     assert!(receipt.starts_with("Erased from every file of 3 nodes"), "{receipt}");
-    assert!(receipt.contains("Not reached: backups") && !receipt.contains(SECRET), "{receipt}");
+    assert!(receipt.contains("Not reached: finished backups") && !receipt.contains(SECRET), "{receipt}");
     assert_gone(&cluster);
 }
 

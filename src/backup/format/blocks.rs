@@ -88,7 +88,7 @@ impl<R: Read> BlockReader<R> {
             ))),
             _ if start.is_empty() => Err(reader.damage("is empty")),
             _ if SIGNATURE.starts_with(&start) => Err(reader.damage(CUT_OFF)),
-            _ => Err(reader.damage("is no backup of GTStore, or its start is damaged")),
+            _ => Err(reader.damage("is not a backup of GTStore, or its start is damaged")),
         }
     }
 

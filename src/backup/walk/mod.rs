@@ -69,8 +69,13 @@ impl<'a> Walk<'a> {
             all.filter(|shard| !shard.0.is_strong() || cut.shards.contains_key(shard)).collect();
         let shards = ahead.len();
         ahead.retain(|&shard| shard >= first);
-        let owners =
-            Owners { nodes, table: cut.table.clone(), silent: cut.silent.clone(), missed: BTreeSet::new() };
+        let owners = Owners {
+            nodes,
+            table: cut.table.clone(),
+            silent: cut.silent.clone(),
+            busy: BTreeSet::new(),
+            missed: cut.missed.iter().copied().collect(),
+        };
         Self {
             source: Source { cut, owners, planted },
             ahead,
@@ -122,8 +127,8 @@ impl<'a> Walk<'a> {
 
     /// The owners whose copies of eventual keys could not all be read.
     #[must_use]
-    pub fn missed(&self) -> Vec<NodeId> {
-        self.source.owners.missed.iter().copied().collect()
+    pub fn missed(&self) -> &BTreeSet<NodeId> {
+        &self.source.owners.missed
     }
 
     /// Asks for the next page of each shard that has room for one.

@@ -1,6 +1,6 @@
 //! Reads a strong shard from the nodes that have pinned it: its keys, and then the pages of its collections.
 //!
-//! All sources have equal copies, so any of them can go on where another has stopped. The hashes of all pages must add
+//! All sources have equal copies, so any of them can go on where another has stopped. The hashes in all replies must add
 //! up to the shard's root, which proves that nothing is missing and nothing is of another moment.
 
 use super::{Progress, Source};
@@ -28,7 +28,7 @@ pub(super) struct Sources {
 pub(super) struct Copying {
     sources: Sources,
     next: Keys,
-    /// The root, less the hashes of the pages so far.
+    /// The root, less the hashes in the replies so far.
     missing: u64,
     /// The ids of the collections whose keys are in the backup. All other pages are orphans.
     collections: BTreeSet<u64>,
@@ -47,7 +47,10 @@ impl Sources {
 
     /// The request for the first source that answers.
     pub(super) fn request(&self, keys: Keys, source: &Source<'_>) -> Option<(NodeId, BackupRequest)> {
-        let node = *self.nodes.iter().find(|node| !source.owners.silent.contains_key(node))?;
+        let node = *self
+            .nodes
+            .iter()
+            .find(|node| !source.owners.silent.contains_key(node) && !source.owners.busy.contains(node))?;
         let place = Place { keyspace: self.shard.0, sector: self.shard.1, conf_epoch: Epoch(0) };
         Some((node, BackupRequest::Read { cut: source.cut.id, place, keys }))
     }
@@ -61,10 +64,10 @@ impl Sources {
         match sent {
             Some(Ok(page)) => return Ok(Some(page)),
             Some(Err(BackupRefusal::Unpinned | BackupRefusal::Unreadable)) => {
-                self.nodes.retain(|&it| it != node)
+                self.nodes.retain(|&it| it != node);
             }
             Some(Err(BackupRefusal::TooMany | BackupRefusal::NotServed | BackupRefusal::Busy)) | None => {
-                source.owners.silent.entry(node).or_insert_with(|| "its disk is overloaded".to_owned());
+                source.owners.busy.insert(node);
             }
         }
         if self.nodes.is_empty() {

@@ -1,6 +1,6 @@
 //! `backup create`: takes a cut, and writes it to standard output or as the next run of a directory.
 
-use super::lines::Lines;
+use super::connections::Connections;
 use super::runs::{Directory, io_error};
 use super::{Meter, logins};
 use crate::exit::{CommandResult, Failure};
@@ -14,7 +14,8 @@ use gtstore_net::whole_file;
 use gtstore_protocol::limits::backup::CUT_KEPT_MS;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::text::{counted, human_bytes, utc};
-use gtstore_protocol::types::{ClusterId, Shard};
+use gtstore_protocol::types::{ClusterId, NodeId, Shard};
+use gtstore_protocol::wire::backup::RESTORING;
 use gtstore_server::console::say;
 use signal_hook::consts::SIGTERM;
 use std::fs::{self, File};
@@ -35,7 +36,7 @@ pub(crate) struct Create {
 
 /// One `backup create`.
 struct Job<'a> {
-    nodes: Lines<'a>,
+    nodes: Connections<'a>,
     logins: Option<Bytes>,
     is_quiet: bool,
 }
@@ -62,7 +63,7 @@ pub(crate) fn create(store: &mut Store, out: &mut Output<'_>, asked: &Create) ->
         ));
     }
     let (began, logins) = (Instant::now(), asked.with_users.then(|| logins::fetch(store)).transpose()?);
-    let mut job = Job { nodes: Lines::new(store)?, logins, is_quiet: asked.is_quiet };
+    let mut job = Job { nodes: Connections::new(store)?, logins, is_quiet: asked.is_quiet };
     if asked.target == "-" {
         let saved = job.stream(out)?;
         warn(&saved);
@@ -78,8 +79,7 @@ pub(crate) fn create(store: &mut Store, out: &mut Output<'_>, asked: &Create) ->
             Error::Interrupted | Error::Unavailable(_) => "Repeat the command to go on.",
             _ => "No run was added, and the earlier ones are as they were.",
         };
-        let failure = Failure::from(error);
-        Failure { text: format!("{failure}\n{next}"), ..failure }
+        Failure::from(error).followed_by(next)
     })?;
     warn(&saved);
     report(out, number, &saved, began)
@@ -89,7 +89,7 @@ impl Job<'_> {
     /// A stream cannot be taken back, so it has one cut.
     fn stream(&mut self, out: &mut dyn Write) -> Result<Saved, Error> {
         let cut = Cut::take(&mut self.nodes, Planted::NONE)?;
-        let saved = self.save(&cut, (out, "standard output"), None, None);
+        let saved = self.save(&cut, (out, "standard output"), (None, None), |_| Ok(()));
         let ended = cut.end(&mut self.nodes, saved.is_ok());
         saved.and_then(|saved| ended.map(|()| saved))
     }
@@ -115,7 +115,7 @@ impl Job<'_> {
             cuts += 1;
             match result {
                 Err(Error::CutLost(why)) if cuts < CUTS_MAX => {
-                    say(format_args!("note: starting over, because {why}"))
+                    say(format_args!("note: starting over, because {why}"));
                 }
                 Err(damage @ Error::Damaged { .. }) if !base.is_empty() => {
                     warn_of_damage(&damage);
@@ -135,8 +135,13 @@ impl Job<'_> {
     ) -> Result<Saved, Error> {
         let base = (!base.is_empty()).then(|| Chain::open(directory.runs.files(base)?)).transpose()?;
         let ((mut file, name), path) = (directory.begin(PARTIAL)?, directory.file(CUT));
-        whole_file::replace(&path, &cut.encode(), 0o600).map_err(|error| io_error(&path, error))?;
-        let saved = self.save(cut, (&mut file, &name), base, begun)?;
+        let note_missed = |missed: Vec<NodeId>| {
+            let mut cut = cut.clone();
+            cut.missed = missed;
+            whole_file::replace(&path, &cut.encode(), 0o600).map_err(|error| io_error(&path, error))
+        };
+        note_missed(cut.missed.clone())?;
+        let saved = self.save(cut, (&mut file, &name), (base, begun), note_missed)?;
         directory.finish((&file, PARTIAL), number).map(|()| saved)
     }
 
@@ -144,9 +149,15 @@ impl Job<'_> {
         &mut self,
         cut: &Cut,
         out: (&mut dyn Write, &str),
-        base: Option<Chain<File>>,
-        mut begun: Option<Begun>,
+        (base, mut begun): (Option<Chain<File>>, Option<Begun>),
+        note_missed: impl Fn(Vec<NodeId>) -> Result<(), Error>,
     ) -> Result<Saved, Error> {
+        for skipped in cut.table.keyspaces.values().filter(|keyspace| keyspace.name.ends_with(RESTORING)) {
+            say(format_args!(
+                "warning: the keyspace {:?} is left out, as half restored; rename it if it is not",
+                skipped.name
+            ));
+        }
         let first = begun.as_ref().map(|(_, shard)| *shard).unwrap_or_default();
         let mut walk = Walk::new(cut, first, &mut self.nodes, Planted::NONE);
         let head =
@@ -157,11 +168,15 @@ impl Job<'_> {
             saving.add(&entry)?;
             meter.count(|| (saving.keys(), 0))?;
         }
+        let mut missed = walk.missed().len();
         while let Some(entry) = walk.next_entry()? {
+            if std::mem::replace(&mut missed, walk.missed().len()) != missed {
+                note_missed(walk.missed().iter().copied().collect())?;
+            }
             saving.add(&entry)?;
             meter.count(|| (saving.keys(), walk.progress().0 as u64))?;
         }
-        let (tail, bytes) = saving.finish(walk.missed())?;
+        let (tail, bytes) = saving.finish(walk.missed().clone())?;
         Ok(Saved { head, tail, bytes, held_us: cut.held_us, is_resumed: begun.is_some() })
     }
 
@@ -195,7 +210,7 @@ fn base_in(directory: &Directory, cluster: ClusterId) -> Result<Vec<u64>, Error>
         }
         Ok((_, chain)) if chain.len() < CHAIN_RUNS_MAX => return Ok(chain),
         Ok(_) => {
-            say(format_args!("note: a chain has at most {CHAIN_RUNS_MAX} runs, so this run has every key"))
+            say(format_args!("note: a chain has at most {CHAIN_RUNS_MAX} runs, so this run has every key"));
         }
         Err(damage @ Error::Damaged { .. }) => warn_of_damage(&damage),
         Err(error) => return Err(error),

@@ -5,7 +5,7 @@ use super::runs::Runs;
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::options::Format;
 use crate::output::{Output, bytes_cell, cell, cells, object};
-use gtstore_backup::{Error, Head, SavedKeyspace, Tail};
+use gtstore_backup::{BASE_MISSING, Error, Head, SavedKeyspace, Tail};
 use gtstore_protocol::text::{counted, utc};
 use gtstore_server::console::say;
 use serde_json::{Map, Value};
@@ -18,10 +18,9 @@ pub(crate) fn list(out: &mut Output<'_>, source: &str) -> CommandResult {
         let (summary, bytes) = (runs.summary(number), runs.bytes(number).unwrap_or(0));
         let mut fields = object([("run", number.into()), ("bytes", bytes.into())]);
         let problem = match &summary {
-            Ok((head, _)) if head.base.is_some() && head.base != before => Some(format!(
-                "{} has only changes, and the run that it builds on is missing",
-                runs.name_of(number)
-            )),
+            Ok((head, _)) if head.base.is_some() && head.base != before => {
+                Some(format!("{} {BASE_MISSING}", runs.name_of(number)))
+            }
             Ok(_) => None,
             Err(error) => Some(error.to_string()),
         };

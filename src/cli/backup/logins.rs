@@ -25,15 +25,18 @@ pub(super) fn plan(store: &mut Store, saved: Option<Bytes>, now: WallMs) -> Resu
     for user in users.extract_if(.., |user| present.iter().any(|it| it.name == user.name)) {
         say(format_args!("note: the user {:?} exists, and stays as it is", user.name));
     }
-    let is_wanted = |token: &Token| token.is_valid(now) && users.iter().any(|user| user.name == token.user);
-    let add_token = |Token { digest, user, note, expires, .. }| Change::AddToken {
-        digest,
-        user,
-        note,
-        lifetime_ms: expires.map(|at: WallMs| at.0.saturating_sub(now.0)),
-    };
-    let tokens: Vec<Change> = tokens.into_iter().filter(is_wanted).map(add_token).collect();
-    Ok(users.into_iter().map(Change::AddUser).chain(tokens).collect())
+    let mut changes = Vec::new();
+    for user in users {
+        let own = tokens.iter().filter(|token| token.user == user.name && token.is_valid(now)).cloned();
+        let add_token = |Token { digest, user, note, expires, .. }| Change::AddToken {
+            digest,
+            user,
+            note,
+            lifetime_ms: expires.map(|at: WallMs| at.0.saturating_sub(now.0)),
+        };
+        changes.extend([Change::AddUser(user.clone())].into_iter().chain(own.map(add_token)));
+    }
+    Ok(changes)
 }
 
 /// Makes the changes, and returns the number of users among them.

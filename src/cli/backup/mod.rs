@@ -3,14 +3,14 @@
 //! | file | owns |
 //! |---|---|
 //! | `runs` | the files of a directory, and their chains |
-//! | `lines` | a connection to each node |
+//! | `connections` | a connection to each node |
 //! | `create`, `inspect`, `prune`, `restore` | the commands |
 //! | `staging` | the keyspaces that a restore fills |
 //! | `logins` | saving and restoring users and tokens |
 
+mod connections;
 mod create;
 mod inspect;
-mod lines;
 mod logins;
 mod prune;
 mod restore;

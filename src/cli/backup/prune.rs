@@ -8,6 +8,7 @@ use crate::interrupt;
 use crate::output::{Output, cells, object};
 use gtstore_backup::{Chain, Error, Head, Saving};
 use gtstore_protocol::text::counted;
+use signal_hook::consts::SIGTERM;
 use std::fs::{self, File};
 use std::num::NonZeroUsize;
 
@@ -16,6 +17,7 @@ const DRAFT: &str = "pruned";
 
 pub(crate) fn prune(out: &mut Output<'_>, path: &str, keep: NonZeroUsize, is_quiet: bool) -> CommandResult {
     interrupt::catch()?;
+    interrupt::catch_also(SIGTERM)?;
     let directory = Directory::lock(path)?;
     let numbers: Vec<u64> = directory.runs.numbers().collect();
     let (old, kept) = numbers.split_at(numbers.len().saturating_sub(keep.get()));
@@ -25,8 +27,7 @@ pub(crate) fn prune(out: &mut Output<'_>, path: &str, keep: NonZeroUsize, is_qui
             check_all(&directory, kept, is_quiet).and_then(|()| make_full(&directory, first, is_quiet));
         prepared.map_err(|error| {
             let _ = fs::remove_file(directory.file(DRAFT));
-            let failure = Failure::from(error);
-            Failure { text: format!("{failure}\nNothing was removed."), ..failure }
+            Failure::from(error).followed_by("Nothing was removed.")
         })?;
     }
     // A run needs only earlier ones.

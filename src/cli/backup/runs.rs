@@ -9,6 +9,7 @@ use crate::exit::{Exit, Failure};
 use crate::{interrupt, terminal};
 use gtstore_backup::{Chain, Error, Head, Tail, summarize};
 use gtstore_net::whole_file;
+use gtstore_server::console::say;
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, IsTerminal, Seek};
@@ -159,10 +160,17 @@ impl Directory {
     pub(super) fn lock(path: &str) -> Result<Self, Failure> {
         let path = PathBuf::from(path);
         let lock = File::open(&path).map_err(|error| io_error(&path, error))?;
-        // Some network file systems cannot lock a directory. A second writer there makes a run that fails its checks.
-        if let Err(TryLockError::WouldBlock) = lock.try_lock() {
-            let text = format!("another backup or prune is writing to {}; wait for it", path.display());
-            return Err(Failure::new(Exit::Conflict, text));
+        match lock.try_lock() {
+            Ok(()) => {}
+            Err(TryLockError::WouldBlock) => {
+                let text = format!("another backup or prune is writing to {}; wait for it", path.display());
+                return Err(Failure::new(Exit::Conflict, text));
+            }
+            // As on some network file systems.
+            Err(TryLockError::Error(error)) => say(format_args!(
+                "warning: {} cannot be locked ({error}); make sure that nothing else writes to it",
+                path.display()
+            )),
         }
         Ok(Self { runs: Runs::in_directory(&path)?, path, _lock: lock })
     }

@@ -5,7 +5,7 @@
 use crate::exit::{Exit, Failure};
 use crate::interrupt;
 use gtstore_backup::SavedKeyspace;
-use gtstore_client::{KeyspaceId, KeyspaceSettings, Store, StoreOptions, Target};
+use gtstore_client::{Error, KeyspaceId, KeyspaceSettings, Store, StoreOptions, Target};
 use gtstore_protocol::limits::KEYSPACE_NAME_BYTES_MAX;
 use gtstore_protocol::ring::{Keyspace, Table, tag_of};
 use gtstore_protocol::wire::backup::RESTORING;
@@ -24,8 +24,18 @@ pub(super) struct Staging {
     /// Its name while it is filled.
     pub(super) hidden: String,
     settings: KeyspaceSettings,
-    /// The id of the hidden keyspace, while that exists.
-    made: Option<KeyspaceId>,
+    pub(super) stage: Stage,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    Planned,
+    /// The hidden keyspace has this id.
+    Hidden(Option<KeyspaceId>),
+    /// `default` has been sent some of its keys.
+    HalfFilled,
+    /// It has its name, and all its keys.
+    Published,
 }
 
 impl Staging {
@@ -51,6 +61,13 @@ impl Staging {
                 format!("the keyspace {name:?} {why}. {advice}. Nothing was written"),
             ))
         };
+        if name != DEFAULT && table.keyspace(&hidden).is_some() && has_any_key(store, &hidden)? {
+            let text = format!(
+                "the keyspace {hidden:?} has keys, of a restore that is running or was killed. If it was killed, \
+                 remove them with `gtstore keyspace delete {hidden}`. Nothing was written"
+            );
+            return Err(Failure::new(Exit::Conflict, text));
+        }
         let unlike = |it: &Keyspace| saved.id.is_strong() || it.settings.conflict != settings.conflict;
         let why = match table.keyspace(name) {
             Some((_, there)) if name == DEFAULT && unlike(there) => {
@@ -62,7 +79,13 @@ impl Staging {
         match why {
             Some(why) if has_keys => conflict(why),
             Some(_) => Ok(None),
-            None => Ok(Some(Self { saved: saved.id, name: name.to_owned(), hidden, settings, made: None })),
+            None => Ok(Some(Self {
+                saved: saved.id,
+                name: name.to_owned(),
+                hidden,
+                settings,
+                stage: Stage::Planned,
+            })),
         }
     }
 
@@ -70,7 +93,7 @@ impl Staging {
         self.name == DEFAULT
     }
 
-    /// Makes the hidden keyspace, in the place of one that an earlier restore has left.
+    /// Makes the hidden keyspace, in the place of an empty one that an earlier restore has left.
     pub(super) fn begin(&mut self, store: &mut Store) -> Result<(), Failure> {
         if self.is_in_place() {
             return Ok(());
@@ -79,7 +102,7 @@ impl Staging {
             store.delete_keyspace(&self.hidden)?;
         }
         store.create_keyspace(&self.hidden, self.settings)?;
-        self.made = id_of(store, &self.hidden)?;
+        self.stage = Stage::Hidden(id_of(store, &self.hidden)?);
         Ok(())
     }
 
@@ -88,7 +111,7 @@ impl Staging {
         if self.is_in_place() {
             return self.set_default(store);
         }
-        if id_of(store, &self.hidden)? != self.made {
+        if Stage::Hidden(id_of(store, &self.hidden)?) != self.stage {
             return Err(Failure::new(
                 Exit::Conflict,
                 format!("another restore has replaced {:?}", self.hidden),
@@ -98,13 +121,13 @@ impl Staging {
             self.remove_empty(store)?;
         }
         store.rename_keyspace(&self.hidden, &self.name)?;
-        self.made = None;
+        self.stage = Stage::Published;
         Ok(())
     }
 
-    /// Deletes the hidden keyspace, if it can. The next restore does so otherwise.
+    /// Deletes the hidden keyspace, if it can.
     pub(super) fn abandon(&self, store: &mut Store) {
-        if self.made.is_some() && id_of(store, &self.hidden).is_ok_and(|id| id == self.made) {
+        if id_of(store, &self.hidden).is_ok_and(|id| Stage::Hidden(id) == self.stage) {
             let _ = store.delete_keyspace(&self.hidden);
         }
     }
@@ -113,13 +136,19 @@ impl Staging {
     fn remove_empty(&self, store: &mut Store) -> Result<(), Failure> {
         let aside = with_ending(&self.name, REPLACED);
         store.rename_keyspace(&self.name, &aside)?;
+        let name_aside = |error: Error| {
+            Failure::from(error)
+                .followed_by(&format!("The keyspace {:?} may now be called {aside:?}.", self.name))
+        };
         let found = has_any_key(store, &aside);
         if found == Ok(false) {
-            return Ok(store.delete_keyspace(&aside)?);
+            return store.delete_keyspace(&aside).map_err(name_aside);
         }
-        store.rename_keyspace(&aside, &self.name)?;
-        let text =
-            format!("the keyspace {:?} has got keys meanwhile, and a restore replaces none", self.name);
+        store.rename_keyspace(&aside, &self.name).map_err(name_aside)?;
+        let text = format!(
+            "the keyspace {:?} has been written to meanwhile, and a restore replaces none",
+            self.name
+        );
         Err(found.err().unwrap_or_else(|| Failure::new(Exit::Conflict, text)))
     }
 

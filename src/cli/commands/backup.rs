@@ -103,14 +103,15 @@ gtstore backup create DIR|- [--full] [--users]
 Saves every keyspace with its settings, collections and expiries, while the cluster serves.
 All strong keyspaces are of one instant, with each transaction whole or absent. For that their
 requests are held for a few round trips. Eventual keyspaces have every write that was
-acknowledged before the start. It needs to reach the nodes, and not the manager.
+acknowledged before the start, unless it is only in hints or on owners that are away; a warning
+names those. It needs to reach the nodes, and not the manager.
 
 Each run adds one file to DIR. If DIR has a backup of this cluster, only the keys that have
 changed are written. With - a whole backup goes to standard output.
 
 The file gets its name once it is whole and on disk. If the command is interrupted, repeat it:
-within ten minutes it goes on where it was, and later it starts over. If too few owners of some
-keys answer for 30 seconds, the exit code is 4.
+within ten minutes it goes on with the backup of the first start, and later it starts over. If
+too few owners of some keys answer for 30 seconds, the exit code is 4.
 
 Options:
   --full        write every key, so that the run needs no earlier one
@@ -154,7 +155,7 @@ TMPDIR.
 Each keyspace is filled as NAME.restoring, and gets its name when all are complete. It keeps its
 settings, with fewer copies if the cluster has fewer. No key that exists is ever replaced: if a
 keyspace of that name has keys, the exit code is 6, and nothing is written. 'default' cannot be
-renamed, so it is filled in place.
+renamed, so it is filled in place: keep clients from writing to it meanwhile.
 
 Strong keys get new versions, above all that they had. Values that have expired are left out.
 

@@ -53,7 +53,8 @@ pub fn permit_write(
     let Ok(Command { condition, action, .. }) = Command::decode(encoded) else {
         return caller.permit("command", &[write, read]);
     };
-    if is_restore(&action) {
+    // It may store bytes that no command would make.
+    if matches!(action, Action::Restore { .. }) {
         return caller.permit("restore", &EVERYTHING);
     }
     let (writes, reads) = effects(&action);
@@ -62,11 +63,6 @@ pub fn permit_write(
         (true, false) => caller.permit("command", &[write]),
         (true, true) => caller.permit("command", &[write, read]),
     }
-}
-
-/// A restore may store bytes that no command would make, so it is for those who may restore whole keyspaces.
-fn is_restore(action: &Action) -> bool {
-    matches!(action, Action::Restore { .. })
 }
 
 /// Whether an action writes its key, and whether its result tells of the value that was there.
@@ -111,7 +107,6 @@ fn needs_of<'a>(first: Need<'a>, transaction: &'a Transaction) -> Vec<Need<'a>> 
             (Keys::One(&op.keyspace, &op.key), op.action.as_ref().map_or((false, true), effects));
         needs
             .extend(writes.then_some(Need::Write(keys)).into_iter().chain(reads.then_some(Need::Read(keys))));
-        needs.extend(op.action.iter().filter(|action| is_restore(action)).flat_map(|_| EVERYTHING));
     }
     needs
 }

@@ -11,7 +11,7 @@ use crate::limits::{KEY_BYTES_MAX, KEYSPACES_MAX, SECTORS_MAX};
 use crate::types::{Fence, Key, WallMs};
 use crate::version::Object;
 
-/// The end of the name of a keyspace that a restore is filling. Only such a one takes pages from a client.
+/// The end of the name of a keyspace that a restore is filling. No other takes the action that restores a key.
 pub const RESTORING: &str = ".restoring";
 
 /// Names one try at a cut. It is random.

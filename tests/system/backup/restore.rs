@@ -6,8 +6,13 @@ use crate::common::secure::{gtstore, printed, text};
 use crate::common::wait_until;
 use crate::faults::small_disk::SmallDisk;
 use crate::redis::client::Client as Redis;
-use gtstore::client::{Conflict, Durability, KeyspaceSettings, Op, Transaction};
-use std::io::Write;
+use gtstore::client::{
+    Action, Bytes, Command, Condition, Conflict, Durability, ErrorKind, KeyspaceSettings, Op, Transaction,
+};
+use gtstore_backup::{Chain, Entry, Head, Saving};
+use gtstore_protocol::limits::SIBLINGS_MAX;
+use std::io::{Cursor, Write};
+use std::path::PathBuf;
 use std::time::Duration;
 
 const ELEMENTS: usize = 3000;
@@ -61,6 +66,21 @@ fn fill_everything(cluster: &mut Cluster) {
     {
         assert_eq!(redis.ask(command), "1", "{command}");
     }
+}
+
+/// A file with a backup of the cluster, whose head and entries have been changed.
+fn edited(cluster: &Cluster, edit_head: fn(&mut Head), edit_entry: fn(&mut Entry)) -> PathBuf {
+    let stream = Cursor::new(run(cluster, &["backup", "create", "-"]).stdout);
+    let (mut chain, path) = (Chain::open([(stream, String::new())]).unwrap(), cluster.path("edited"));
+    let (mut head, file) = (chain.head().clone(), std::fs::File::create(&path).unwrap());
+    edit_head(&mut head);
+    let mut saving = Saving::<&[u8], _>::new((file, ""), &head, None).unwrap();
+    while let Some(mut entry) = chain.next_entry().unwrap() {
+        edit_entry(&mut entry);
+        saving.add(&entry).unwrap();
+    }
+    saving.finish([]).unwrap();
+    path
 }
 
 #[test]
@@ -134,6 +154,62 @@ fn a_prefix_is_restored_beside_living_data_and_no_key_is_ever_replaced() {
 }
 
 #[test]
+fn a_key_with_more_siblings_than_clients_can_write_is_named() {
+    let cluster = Cluster::new(1, 1);
+    cluster.create_keyspace("carts", Conflict::Siblings, Durability::Os);
+    fill(&cluster, "carts", 0..3, 10);
+    let crowd = |entry: &mut Entry| {
+        if entry.key == "key:1" {
+            entry.values = vec![entry.values[0].clone(); SIBLINGS_MAX + 1];
+            entry.values.iter_mut().enumerate().for_each(|(at, it)| it.bytes = at.to_string().into());
+        }
+    };
+    let file = edited(&cluster, |_| (), crowd);
+    let said = refusal(run(&cluster, &["backup", "restore", text(&file), "-k", "carts", "--as", "old"]), 6);
+    assert!(said.contains("lack some:\n  \"key:1\" in old"), "{said}");
+    let siblings = Vec::from_iter(contents(&cluster, "old").values().map(Vec::len));
+    assert_eq!(siblings, [1, SIBLINGS_MAX, 1]);
+}
+
+#[test]
+fn no_version_goes_back_in_a_cluster_whose_clocks_are_behind() {
+    const HOUR_MS: u64 = 3_600_000;
+    let cluster = Cluster::new(1, 1);
+    cluster.create_strong("bank", Durability::Os);
+    fill(&cluster, "bank", 0..3, 10);
+    let restore = |file: PathBuf| {
+        refusal(run(&cluster, &["backup", "restore", text(&file), "-k", "bank", "--as", "old"]), 1)
+    };
+    let said = restore(edited(&cluster, |head| head.at.0 += HOUR_MS, |_| ()));
+    assert!(said.contains("versions would go back") && said.contains("Nothing was written"), "{said}");
+    let said = restore(edited(&cluster, |_| (), |entry| entry.values[0].version += HOUR_MS << 16));
+    assert!(said.contains("its version would go back") && said.contains("No keyspace is half"), "{said}");
+    assert_eq!(keyspace_names(&cluster), ["default", "bank"]);
+}
+
+#[test]
+fn only_a_hidden_keyspace_takes_stored_values_and_a_second_restore_leaves_it_alone() {
+    let cluster = Cluster::new(1, 1);
+    ["bank", "old.restoring"].into_iter().for_each(|name| cluster.create_strong(name, Durability::Os));
+    let action = Action::Restore { kind: 0, value: Bytes::from("stored"), version: 1 };
+    let command = Command::new(Condition::Always, action.clone());
+    let (mut bank, mut hidden) = (cluster.store_in("bank", 0), cluster.store_in("old.restoring", 0));
+    bank.put("key", "living").unwrap();
+    assert_eq!(bank.execute("key", &command).unwrap_err().kind, ErrorKind::Usage);
+    let mut op = Op::put("key", "");
+    op.action = Some(action);
+    assert_eq!(hidden.commit(Transaction::new().then(op)).unwrap_err().kind, ErrorKind::Usage);
+    hidden.execute("key", &command).unwrap();
+
+    let directory = cluster.path("backups");
+    assert_eq!(json(&cluster, &["backup", "create", text(&directory)])["keys"], 1);
+    let said =
+        refusal(run(&cluster, &["backup", "restore", text(&directory), "-k", "bank", "--as", "old"]), 6);
+    assert!(said.contains("`gtstore keyspace delete old.restoring`"), "{said}");
+    assert_eq!(hidden.get("key").unwrap().values[0].value, "stored");
+}
+
+#[test]
 fn a_stream_is_restored_whole_or_not_at_all() {
     let (source, target) = (Cluster::new(1, 1), Cluster::new(1, 1));
     source.create_strong("bank", Durability::Os);
@@ -150,7 +226,7 @@ fn a_stream_is_restored_whole_or_not_at_all() {
         (&flipped[..], "standard input is damaged: the block at byte"),
         (&stream[..stream.len() - 1], "standard input is cut off"),
         (b"", "standard input is empty"),
-        (b"{\"key\": \"a\", \"value\": \"an export\"}", "standard input is no backup"),
+        (b"{\"key\": \"a\", \"value\": \"an export\"}", "standard input is not a backup"),
     ] {
         let said = refusal(restore(bytes), 1);
         assert!(said.contains(why) && said.contains("Nothing was written"), "{said}");

@@ -38,6 +38,7 @@ fn check(args: &[&str], text: &str) {
 fn alerts_and_dashboard_speak_of_figures_that_there_are() {
     let mut cluster = Cluster::secure(1, 1);
     cluster.ok(&["security", "open", "--yes"]);
+    cluster.ok(&["backup", "create", cluster.path("backups").to_str().unwrap()]);
     let Cluster { manager, nodes, .. } = &mut cluster;
     let mut told = String::new();
     for server in [&mut nodes[0], manager] {

@@ -17,7 +17,7 @@ impl World {
         use node::io::Output;
         match output {
             Output::Reply { conn: local::CONN, .. } | Output::Page { .. } | Output::Backup { .. } => {
-                self.local.push((proc, output))
+                self.local.push((proc, output));
             }
             Output::Reply { conn, .. } if self.served.contains(&conn) => self.local.push((proc, output)),
             Output::Reply { conn, request, message } => {

@@ -59,7 +59,7 @@ impl Checked {
         if keyspace.is_strong()
             && is_reserved(request.key)
             && !(is_internal && is_batch(request))
-            && !(is_page(request) && entry.name.ends_with(RESTORING))
+            && !is_page(request)
         {
             return Err(Rejection::ReservedKey);
         }
@@ -236,7 +236,10 @@ fn is_batch(request: &RequestRef<'_>) -> bool {
 
 /// Whether it may restore a page. The call refuses any other action on that key.
 fn is_page(request: &RequestRef<'_>) -> bool {
-    request.is_command() && request.key.len() <= KEY_BYTES_MAX && PageName::of(request.key).is_some()
+    request.is_command()
+        && request.keyspace.ends_with(RESTORING)
+        && request.key.len() <= KEY_BYTES_MAX
+        && PageName::of(request.key).is_some()
 }
 
 #[inline]

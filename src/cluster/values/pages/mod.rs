@@ -8,8 +8,8 @@
 //! | `read`, `edit` | searching and changing one tree |
 //! | `head` | the key's own value, and the trees of each kind of collection |
 //!
-//! No client can store a head: [`batch::run`](super::batch::run) refuses one, since it could name pages that are gone.
-//! Heads and pages may still be damaged, so no bytes may cause a panic or endless work.
+//! No command can store a head: [`batch::run`](super::batch::run) refuses one, since it could name pages that are gone.
+//! Heads and pages may still be damaged, or come from a forged backup, so no bytes may cause a panic or endless work.
 
 mod edit;
 mod head;

@@ -69,7 +69,7 @@ pub enum Action {
         /// Its length in milliseconds.
         ms: u32,
     },
-    /// Stores a value of a backup, with the call's lifetime or with none. Its key may be that of a page.
+    /// Stores a value of a backup, with the call's TTL or with none. Its key may be that of a page.
     #[doc(hidden)]
     Restore {
         /// The number of a Redis collection's kind, or 0.

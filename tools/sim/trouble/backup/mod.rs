@@ -92,7 +92,7 @@ impl Run {
             while let Some(entry) = walk.next_entry()? {
                 saving.add(&entry)?;
             }
-            saving.finish(walk.missed())
+            saving.finish(walk.missed().clone())
         });
         cut.end(&mut self.cluster, saved.is_ok())?;
         saved.map(|_| run)

@@ -8,13 +8,14 @@ use crate::register::{Holder, Operation, Ran, Register, Rules, is_reserved};
 use crate::values::batch::Paging;
 use crate::values::commands::Kind;
 use crate::values::pages::PageName;
-use crate::values::runs::Batch;
+use crate::values::runs::{Batch, is_address};
 use bytes::{Bytes, BytesMut};
 use gtstore_engine::{Fetched, Loaded};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Slot;
 use gtstore_protocol::types::{Actor, Dot, Instant, Key, NodeId, Room, Shard, Stamp};
 use gtstore_protocol::version::{Content, Context};
+use gtstore_protocol::wire::backup::RESTORING;
 use gtstore_protocol::wire::client::{
     Action, Command, Condition, DataReply, DataRequest, DataResult, Effect, Provenance, Rejection,
     RequestRef, Status, Terms, TransactionId, Version, Write,
@@ -122,15 +123,18 @@ impl Call {
                 value.map_or(Action::Delete, Action::Put),
             )
         };
-        if is_reserved(request.key) {
+        if let Action::Restore { version, .. } = command.action {
             call.is_for_page = PageName::of(request.key).is_some();
-            match (&command.action, call.is_for_page) {
-                (Action::Redis { batch, .. }, false) => {
-                    call.batch = Some(Box::new(Batch::decode(batch).ok_or(Rejection::BadCommand)?));
-                }
-                (Action::Restore { .. }, true) => {}
-                _ => return Err(Rejection::ReservedKey),
+            if !request.keyspace.ends_with(RESTORING) || call.is_for_page != (version == 0) {
+                return Err(Rejection::BadCommand);
             }
+        }
+        if is_reserved(request.key) && !call.is_for_page {
+            let batch = match &command.action {
+                Action::Redis { batch, .. } if is_address(request.key) => batch,
+                _ => return Err(Rejection::ReservedKey),
+            };
+            call.batch = Some(Box::new(Batch::decode(batch).ok_or(Rejection::BadCommand)?));
         }
         let adds_value = command.action.adds_value();
         env.replica.check_space(!adds_value, checked.settings.durability)?;

@@ -24,6 +24,10 @@ pub(super) fn split(
     let mut keys = used.clone();
     keys.sort_unstable();
     keys.dedup();
+    let mut ops = transaction.then.iter().chain(&transaction.otherwise);
+    if ops.any(|op| matches!(op.action, Some(Action::Restore { .. }))) {
+        return Err(Rejection::BadCommand);
+    }
     let batches = transaction.then.iter().filter(|op| matches!(op.action, Some(Action::Redis { .. })));
     let is_large = keys.len() > TRANSACTION_KEYS_MAX || transaction.then.len() > TRANSACTION_OPS_MAX;
     if is_large && !(commits_at_once && batches.count() == used.len() && keys.len() == used.len()) {

@@ -60,7 +60,9 @@ impl Backups {
         let now = env.now();
         let answer = match request {
             BackupRequest::Greet => Ok(BackupReply::Time(time(env))),
-            BackupRequest::Hold { .. } if !self.make_room(env) => Err(BackupRefusal::TooMany),
+            BackupRequest::Hold { .. } if self.holding.len() >= BACKUPS_MAX || !self.make_room(env) => {
+                Err(BackupRefusal::TooMany)
+            }
             BackupRequest::Hold { cut, ms } => {
                 let held_until = now.after_ms(ms.min(HOLD_MS_MAX).into());
                 self.cuts.entry(cut).or_insert(Cut { stage: Stage::Held, held_until, asked_at: now });
@@ -79,8 +81,9 @@ impl Backups {
                 return self.pages.add(Read { asker, cut, place, keys }, env);
             }
             BackupRequest::End { cut, taken } => {
+                let is_checked = self.cuts.get(&cut).is_some_and(|cut| matches!(cut.stage, Stage::Checked));
                 self.end(cut, env);
-                if let Some(taken) = taken {
+                if let Some(taken) = taken.filter(|_| is_checked).map(|taken| taken.min(time(env))) {
                     self.last = Some(taken);
                     env.replica.replace_file(FileName::LastBackup, encode(&taken), &mut env.base);
                 }
@@ -136,7 +139,7 @@ impl Backups {
         let idle_ms = self.cuts.values().map(|cut| env.now().micros_since(cut.asked_at) / 1000).min()?;
         (idle_ms >= BACKUP_IDLE_MS && env.replica.engine.is_pinned()).then(|| {
             let left = human_span(CUT_KEPT_MS.saturating_sub(idle_ms).div_ceil(1000));
-            format!("a backup that stands still pins its log; let that finish, or wait {left}")
+            format!("a stalled backup pins its log; let that finish, or wait {left}")
         })
     }
 

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
-pub(super) struct Lines<'a> {
+pub(super) struct Connections<'a> {
     store: &'a mut Store,
     net: Net,
     cluster: ClusterId,
@@ -32,7 +32,7 @@ pub(super) struct Lines<'a> {
     random: u128,
 }
 
-impl<'a> Lines<'a> {
+impl<'a> Connections<'a> {
     pub(super) fn new(store: &'a mut Store) -> io::Result<Self> {
         let (mut net, random) = (Net::new()?, random::id()?);
         net.set_credentials(credentials::current());
@@ -50,7 +50,7 @@ impl<'a> Lines<'a> {
                 let hello = Hello::new(Role::Client(ClientId(self.random)), self.cluster, Incarnation(0));
                 self.conns.insert(*node, (self.net.dial(addr, hello), false));
             }
-            (None, None) => self.answers[at] = Some(Err("it is no member any more".to_owned())),
+            (None, None) => self.answers[at] = Some(Err("it is no longer a member".to_owned())),
         }
     }
 
@@ -113,7 +113,7 @@ impl<'a> Lines<'a> {
     }
 }
 
-impl Nodes for Lines<'_> {
+impl Nodes for Connections<'_> {
     fn now(&mut self) -> Instant {
         clock::mono()
     }
