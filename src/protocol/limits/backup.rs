@@ -6,7 +6,7 @@ pub const BACKUPS_MAX: usize = 4;
 pub const HOLD_MS_MAX: u32 = 1000;
 /// How long a node keeps a cut that nobody reads, in milliseconds. An interrupted backup can be resumed meanwhile.
 pub const CUT_KEPT_MS: u64 = 600_000;
-/// Keys that a node walks for one page, and in one turn: about a tenth of a millisecond of the event loop.
+/// Keys that a node walks for one page, and in one turn: about half a millisecond of the event loop.
 pub const PAGE_KEYS_MAX: usize = 256;
 /// A page ends before the object that would take it beyond this many bytes of values.
 pub const PAGE_BYTES: usize = 256 << 10;
