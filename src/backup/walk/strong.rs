@@ -1,7 +1,7 @@
 //! Reads a strong shard from the nodes that have pinned it: its keys, and then the pages of its collections.
 //!
-//! All sources have equal copies, so any of them can go on where another has stopped. The hashes in all replies must add
-//! up to the shard's root, which proves that nothing is missing and nothing is of another moment.
+//! All sources have equal copies, so any of them can go on where another has stopped. The hashes in all replies must
+//! add up to the shard's root, which proves that nothing is missing and nothing is of another moment.
 
 use super::{Progress, Source};
 use crate::cut::Pinned;

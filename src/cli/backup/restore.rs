@@ -103,8 +103,8 @@ fn plan(store: &mut Store, asked: &Restore, head: &Head, tail: &Tail) -> Result<
     Ok(stagings)
 }
 
-/// The cluster's time. For strong keys it must be after the cut: a lock that was free then has no key in the backup, and
-/// its next holder must get a higher fencing number all the same.
+/// The cluster's time. For strong keys it must be after the cut: a lock that was free then has no key in the backup,
+/// and its next holder must get a higher fencing number all the same.
 fn time_after(store: &mut Store, head: &Head, stagings: &[Staging]) -> Result<WallMs, Failure> {
     let now = store.contact()?.stamp.wall();
     let behind_ms = head.at.0.saturating_sub(now.0);
@@ -162,8 +162,8 @@ fn give_up(store: &Store, stagings: &[Staging], failure: Failure) -> Failure {
     };
     let left = match (at(Stage::HalfFilled), at(Stage::Published)) {
         (half, _) if !half.is_empty() => format!(
-            "The keyspace {half} may have a part of its keys. Before you repeat the command, empty it with `gtstore del \
-             --all`, which also deletes what clients have written there."
+            "The keyspace {half} may have a part of its keys. Before you repeat the command, empty it with \
+             `gtstore del --all`, which also deletes what clients have written there."
         ),
         (_, whole) if !whole.is_empty() => {
             format!("Restored whole: {whole}. Restore the other keyspaces with -k NAME.")
