@@ -390,7 +390,7 @@ fn bugs_in_backups_are_caught() {
         (Mutant::RemovePinned, 0, "without a restart"),
         (Mutant::PinForEver, 1, "nobody reads"),
         (Mutant::DropLocks, 6, "the bank's total is off"),
-        (Mutant::SkipPage, 5, "do not add up"),
+        (Mutant::SkipPage, 0, "do not add up"),
         (Mutant::BackupOneOwner, 0, "which was deleted"),
         (Mutant::BackupAcrossFence, 25, "which was deleted"),
         (Mutant::RestoreOldVersions, 0, "a version has gone back"),

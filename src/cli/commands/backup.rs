@@ -146,7 +146,7 @@ With -q or --quiet there is no progress.
 ";
 
 const RESTORE_HELP: &str = "\
-gtstore backup restore DIR|- [--run N] [-k NAME [--as NEW]] [--prefix PREFIX] [--users]
+gtstore backup restore DIR|- [--run N] [-k NAME [--as NEW]] [OPTIONS]
 
 Checks the whole backup, and then writes it into a cluster of any size. It needs the manager. A
 file that 'backup create -' has written will do for DIR. Standard input is first copied to
@@ -170,5 +170,5 @@ Options:
 In a secure cluster it needs the role 'keyspaces', and the rights to read and write everything.
 
   gtstore backup restore /var/backups/gtstore
-  gtstore backup restore /var/backups/gtstore --run 41 -k carts --prefix ann: --as carts-old
+  gtstore backup restore backups --run 41 -k carts --prefix ann: --as carts-old
 ";
