@@ -45,7 +45,8 @@ fn a_secure_cluster_is_restored_with_its_users_only_on_request() {
         [&[("GTSTORE_TOKEN", token)][..], &[("GTSTORE_USER", "ann"), ("GTSTORE_PASSWORD", "correct horse")]]
     {
         let env = [&[("GTSTORE_MANAGER", &manager[..]), ("GTSTORE_TLS", text(&trusting))], login].concat();
-        assert!(gtstore(&env, &["-k", "bank", "get", "key:10"], "").status.success());
+        let read = gtstore(&env, &["-k", "bank", "get", "key:10"], "");
+        assert!(read.status.success(), "{read:?}");
         assert!(complaint(gtstore(&env, &["-k", "bank", "get", "key:20"], "")).contains("ann"));
     }
 }
