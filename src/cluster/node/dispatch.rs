@@ -160,7 +160,10 @@ impl Node {
             PeerRequest::Confirm(questions) => {
                 base.reply(asker, replica.confirm(&questions, |_, _| true, base)?);
             }
-            PeerRequest::ConfirmChosen(questions) => {
+            PeerRequest::ConfirmChosen { epoch, questions } => {
+                if base.view.is_revised_since(questions.keyspace, epoch) {
+                    return Err(Refusal::Stale(base.view.epoch()));
+                }
                 let strong = &self.requests.strong;
                 let reply = replica.confirm(
                     &questions,
@@ -416,7 +419,7 @@ fn is_request_traffic(input: &Input) -> bool {
                 message: Request::Forward { .. }
                     | Request::Store { .. }
                     | Request::Confirm(_)
-                    | Request::ConfirmChosen(_)
+                    | Request::ConfirmChosen { .. }
                     | Request::Propose(_)
                     | Request::Steps(_)
                     | Request::Tend { .. }

@@ -127,7 +127,7 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("write", store(Some((op(), dot(3, 4))))),
         ("repair", store(None)),
         ("", PeerRequest::Confirm(questions.clone())),
-        ("", PeerRequest::ConfirmChosen(questions)),
+        ("", PeerRequest::ConfirmChosen { epoch: Epoch(92), questions }),
         ("digest", read(Some(0xdead_beef_dead_beef))),
         ("whole", read(None)),
         ("hint", hint),

@@ -459,7 +459,8 @@ impl World {
                 self.work_us * records.iter().count() as u64
             }
             Peer {
-                message: PeerRequest::Confirm(questions) | PeerRequest::ConfirmChosen(questions), ..
+                message: PeerRequest::Confirm(questions) | PeerRequest::ConfirmChosen { questions, .. },
+                ..
             } => self.work_us * questions.iter().count() as u64,
             Reply { .. } | PeerReply { .. } | Peer { .. } => self.work_us,
             _ => 0,

@@ -230,7 +230,7 @@ impl World {
             | PeerRequest::RoundFinished(_)
             | PeerRequest::RaiseFence { .. }
             | PeerRequest::Confirm(_)
-            | PeerRequest::ConfirmChosen(_)
+            | PeerRequest::ConfirmChosen { .. }
             | PeerRequest::Read { .. }
             | PeerRequest::Probe { .. }
             | PeerRequest::AskAfter { .. }

@@ -27,7 +27,7 @@ use gtstore_engine::{Found, Outline, Stored, StoredSibling};
 use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Conflict;
-use gtstore_protocol::types::{Fence, Instant, Key, NodeId, SectorId};
+use gtstore_protocol::types::{Epoch, Fence, Instant, Key, NodeId, SectorId};
 use gtstore_protocol::version::{Context, KeyMarks, Sibling};
 use gtstore_protocol::wire::client::{Rejection, write_found, write_value};
 use gtstore_protocol::wire::codec::Writer;
@@ -83,6 +83,8 @@ pub(super) struct Confirm {
     id: RowId,
     /// The first member's place, and the earliest deadline.
     checked: Checked,
+    /// That of the table in which the keyspace's name was looked up.
+    epoch: Epoch,
     /// The leader of a strong keyspace, until it has replied. No other owner can stand in for it.
     awaited_leader: Option<NodeId>,
     members: Vec<Member>,
@@ -170,6 +172,7 @@ impl Drafts {
         Box::new(Confirm {
             id: RowId::default(),
             checked,
+            epoch: env.base.view.epoch(),
             awaited_leader,
             waiting: members.len(),
             members,
@@ -259,12 +262,8 @@ impl Request for Confirm {
         self.asked.push(env.me());
         if let Some(leader) = self.awaited_leader {
             self.asked.push(leader);
-            env.base.send(
-                leader,
-                Lane::Foreground,
-                self.id,
-                PeerRequest::ConfirmChosen(self.questions.clone()),
-            );
+            let ask = PeerRequest::ConfirmChosen { epoch: self.epoch, questions: self.questions.clone() };
+            env.base.send(leader, Lane::Foreground, self.id, ask);
         }
         while self.slots_asked(env) < self.tally.needed() {
             if !self.ask_one_more(env) {
@@ -294,6 +293,7 @@ impl Request for Confirm {
             }
             Event::Reply(_, PeerReply::Refused(_)) => self.dissolve(env),
             Event::Lost(peer, Lane::Foreground) if self.asked.contains(&peer) => self.dissolve(env),
+            Event::TableChanged if self.has_lost_name(env) => self.refuse(env),
             Event::TableChanged if !self.is_current(env) => self.dissolve(env),
             Event::Due if env.now() >= self.checked.deadline => {
                 let now = env.now();
@@ -393,6 +393,14 @@ impl Confirm {
         Step::Done
     }
 
+    /// Has the clients try again. Only they know the name that they have asked for.
+    fn refuse(&mut self, env: &mut Env) -> Step {
+        for to in self.members.iter_mut().filter_map(|member| member.to.take()) {
+            to.send(self.checked.refusal(Rejection::NoQuorum, env), env);
+        }
+        Step::Done
+    }
+
     /// Has members start again alone. `leaves` picks them by index and deadline.
     fn split_off(&mut self, leaves: impl Fn(u16, Instant) -> bool, env: &Env) {
         for ((member, question), index) in
@@ -426,6 +434,11 @@ impl Confirm {
             .iter()
             .filter(|slot| slot.nodes().all(|node| self.asked.contains(&node)))
             .count()
+    }
+
+    /// Whether another strong keyspace may have had the name when the gets arrived.
+    fn has_lost_name(&self, env: &Env) -> bool {
+        self.checked.is_strong() && env.base.view.is_revised_since(self.checked.place.keyspace, self.epoch)
     }
 
     fn is_current(&self, env: &Env) -> bool {

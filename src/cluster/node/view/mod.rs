@@ -286,6 +286,11 @@ impl View {
         (page.collect(), shards.next())
     }
 
+    /// Whether a keyspace may have had another name in an earlier table.
+    pub fn is_revised_since(&self, keyspace: KeyspaceId, epoch: Epoch) -> bool {
+        self.table().is_some_and(|table| table.is_revised_since(keyspace, epoch))
+    }
+
     /// All members that have not left, but for this node.
     pub fn other_members(&self) -> impl Iterator<Item = NodeId> {
         let members = self.table().into_iter().flat_map(|table| table.present());

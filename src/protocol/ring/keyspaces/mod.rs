@@ -178,6 +178,13 @@ impl Table {
         self.revisions.values().map(|revision| revision.epoch).max().unwrap_or_default()
     }
 
+    /// Whether a keyspace has been renamed, changed or deleted after an epoch.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_revised_since(&self, id: KeyspaceId, epoch: Epoch) -> bool {
+        self.revisions.get(&id).is_some_and(|revision| revision.epoch > epoch)
+    }
+
     /// A keyspace of this table whose state in a `later` one no edits explain.
     pub(super) fn keyspace_lost_in(&self, later: &Table) -> Option<KeyspaceId> {
         self.keyspaces.keys().chain(self.revisions.keys()).copied().find(|id| {

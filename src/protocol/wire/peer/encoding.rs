@@ -60,7 +60,7 @@ messages! {
         0x5d => Scan { epoch, scan, with_dead },
         0x5e => Forget { shard, floor, dead: List<REAPED_AT_ONCE, OneKey> },
         0x5f => Frames { keyspace, sectors: List<SECTORS_MAX>, known: List<STRONG_FRAMES_MAX> },
-        0x60 => ConfirmChosen(questions),
+        0x60 => ConfirmChosen { epoch, questions },
     }
     PeerReply {
         0x61 as FORWARDED => Forwarded(reply),

@@ -116,7 +116,11 @@ pub enum PeerRequest {
     /// Confirm that these keys have the same objects at the receiver.
     Confirm(Questions),
     /// Do that for strong keys, as the leader that knows their registers to be chosen.
-    ConfirmChosen(Questions),
+    ConfirmChosen {
+        /// That of the table in which the sender has looked up the keyspace's name.
+        epoch: Epoch,
+        questions: Questions,
+    },
     /// Return the object of a key.
     Read {
         time_left: TimeLeft,

@@ -230,9 +230,13 @@ impl Cluster {
 
     /// Makes the next table, and tells all nodes.
     pub(super) fn change_table(&mut self, change: impl FnOnce(&mut Table)) {
+        self.change_table_at(&self.hosts.keys().copied().collect::<Vec<_>>(), change);
+    }
+
+    pub(super) fn change_table_at(&mut self, told: &[u32], change: impl FnOnce(&mut Table)) {
         self.table.epoch.0 += 1;
         change(&mut self.table);
-        self.publish(&self.hosts.keys().copied().collect::<Vec<_>>());
+        self.publish(told);
     }
 
     /// Gives these nodes the latest table.
@@ -360,7 +364,7 @@ impl Cluster {
                 let kind = match message {
                     PeerRequest::Propose(_) => Kind::Proposal,
                     PeerRequest::Forward { .. } => Kind::Forward,
-                    PeerRequest::Confirm(_) | PeerRequest::ConfirmChosen(_) => Kind::Question,
+                    PeerRequest::Confirm(_) | PeerRequest::ConfirmChosen { .. } => Kind::Question,
                     _ => Kind::Other,
                 };
                 self.send((kind, id, to.0), Input::Peer { conn: ConnId(id.into()), from, request, message });

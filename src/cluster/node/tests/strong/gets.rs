@@ -1,7 +1,10 @@
 //! Gets that an owner answers from its own copy.
 
+use super::calls::SHARD;
+use super::cluster::KEYSPACE;
 use super::*;
 use gtstore_protocol::limits::PEER_SUSPECT_MS;
+use gtstore_protocol::ring::{Edit, KeyspaceSettings};
 use gtstore_protocol::wire::peer::Motion;
 
 #[test]
@@ -106,4 +109,22 @@ fn a_register_in_flight_is_not_shown_although_the_owner_has_it_too() {
         cluster.connect(&[1, 2, 3]);
         [first, cluster.get(1)]
     });
+}
+
+#[test]
+fn an_owner_with_an_old_table_never_answers_from_a_keyspace_that_has_lost_its_name() {
+    for edit in [Edit::Delete, Edit::Rename("earlier".to_owned())] {
+        let mut cluster = Cluster::of_three(Planted::NONE);
+        cluster.put(1, "old");
+        assert_eq!(cluster.get_through(2), "old");
+        cluster.connect(&[1, 3]);
+        cluster.change_table_at(&[1, 3], |table| table.edit_keyspace(SHARD.0, &edit).unwrap());
+        cluster.change_table_at(&[1, 3], |table| {
+            let settings = KeyspaceSettings::strong(3, Durability::Sync);
+            table.create_keyspace(KEYSPACE, settings).unwrap();
+        });
+        cluster.connect(&[1, 2, 3]);
+        assert!(cluster.node(2).env.base.view.epoch() < cluster.node(1).env.base.view.epoch());
+        assert_eq!(cluster.get_through(2), "failed", "after {edit:?}");
+    }
 }
