@@ -56,8 +56,8 @@ pub(super) struct Lead {
     ballot: Ballot,
     /// The highest term that another owner is known to have promised, or may have forgotten.
     rival: Term,
-    /// Most copies have been lost, and this node has since skipped the terms that may have been lost with them.
-    has_skipped_terms: bool,
+    /// The first term after those that were last skipped. Any other may be below one that a lost majority has had.
+    after_skip: Option<Term>,
     phase: Phase,
     /// Terms that have failed in a row, and when the last one did.
     failures: (u32, Instant),
@@ -234,7 +234,7 @@ impl Lead {
             place,
             ballot: Ballot::default(),
             rival: Term::default(),
-            has_skipped_terms: false,
+            after_skip: None,
             phase: Phase::Following(Instant(0)),
             failures: (0, Instant(0)),
             dead: DeadKeys::default(),
@@ -411,8 +411,8 @@ impl Lead {
 
     /// A majority has promised the term, and has compared its copies with this node's.
     fn on_compared(&mut self, decision: &Decision, rounds: &mut Rounds, env: &mut Env) {
-        let had_skipped = std::mem::replace(&mut self.has_skipped_terms, decision.may_lack_writes);
-        if decision.may_lack_writes && !had_skipped && !env.is_planted(Mutant::CountOnAfterLoss) {
+        let has_skipped = self.after_skip == Some(self.ballot.term());
+        if decision.may_lack_writes && !has_skipped && !env.is_planted(Mutant::CountOnAfterLoss) {
             return self.skip_lost_terms(rounds, env);
         }
         let shard = self.place.shard();
@@ -453,7 +453,11 @@ impl Lead {
     /// Begins another election, with a term from the clock. The owners may have forgotten later terms than this one.
     /// A former owner that has kept one would outrank all new writes when the shard moves back to it.
     fn skip_lost_terms(&mut self, rounds: &mut Rounds, env: &mut Env) {
-        self.rival = self.rival.max(Term::at(env.cluster_now()));
+        // One clock that is far ahead would make a term that the next skip does not reach.
+        let Some(time) = env.cluster_time() else { return self.resign(env) };
+        let promised = env.replica.engine.votes(self.place.shard()).promised;
+        self.rival = self.rival.max(promised).max(Term::at(time.latest));
+        self.after_skip = Some(Ballot::after(self.rival).term());
         self.phase = Phase::Following(env.now());
         self.stand(rounds, env);
     }
