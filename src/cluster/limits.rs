@@ -434,5 +434,10 @@ pub(crate) const BACKUP_IDLE_MS: u64 = 20_000;
 pub(crate) const BACKUP_READS_MAX: usize = 1024;
 /// The rest between two turns that serve a backup while clients are served too, in milliseconds.
 pub(crate) const BACKUP_REST_MS: u64 = 1;
+/// Keys of a backup in such a turn: about a tenth of the rest's time.
+pub(crate) const BACKUP_YIELD_KEYS: usize = 64;
+/// How long after a client a backup goes on yielding, in milliseconds. Requests have gaps, and a backup that ran at
+/// full speed in each would take the cores just before the next.
+pub(crate) const BACKUP_YIELD_MS: u64 = 20;
 /// Waits for the disk for one page of a backup. Values may leave the cache or be overwritten during each.
 pub(crate) const BACKUP_LOADS_MAX: u8 = 8;

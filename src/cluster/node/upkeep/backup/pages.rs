@@ -1,7 +1,9 @@
 //! Serves the reads of backups: a bounded number of keys in a turn, and with rests while clients are being served.
 
 use super::reply;
-use crate::limits::{BACKUP_LOADS_MAX, BACKUP_READS_MAX, BACKUP_REST_MS, BULK_WAIT_MS};
+use crate::limits::{
+    BACKUP_LOADS_MAX, BACKUP_READS_MAX, BACKUP_REST_MS, BACKUP_YIELD_KEYS, BACKUP_YIELD_MS, BULK_WAIT_MS,
+};
 use crate::node::base::Asker;
 use crate::node::disk_wait::DiskWait;
 use crate::node::env::Env;
@@ -24,6 +26,8 @@ pub(super) struct Pages {
     serve_at: Instant,
     /// Clients have been served since reads last were.
     pub(super) has_rivals: bool,
+    /// Until then more clients are expected, so pages are short and followed by a rest.
+    yields_until: Instant,
 }
 
 #[derive(Debug)]
@@ -54,8 +58,11 @@ impl Pages {
         if self.wake().is_none_or(|at| env.now() < at) {
             return;
         }
-        let (mut is_busy, mut keys) = (std::mem::take(&mut self.has_rivals), 0);
-        while keys < PAGE_KEYS_MAX
+        if std::mem::take(&mut self.has_rivals) {
+            self.yields_until = env.now().after_ms(BACKUP_YIELD_MS);
+        }
+        let (mut is_busy, mut keys) = (env.now() < self.yields_until, 0);
+        while keys < self.keys_max(env)
             && self.loading.is_none()
             && let Some(read) = self.queue.pop_front()
         {
@@ -81,11 +88,16 @@ impl Pages {
         (!self.queue.is_empty() && self.loading.is_none()).then_some(self.serve_at)
     }
 
+    /// The keys of one page, and of one turn.
+    fn keys_max(&self, env: &Env) -> usize {
+        if env.now() < self.yields_until { BACKUP_YIELD_KEYS } else { PAGE_KEYS_MAX }
+    }
+
     /// Replies, or waits for the disk. Returns the work in keys; a full page counts as the most.
     fn answer(&mut self, read: Read, (loaded, waits): (&Loaded, u8), env: &mut Env) -> usize {
-        let mut keys = 0;
-        let filled = walk(&read, env).and_then(|walked| {
-            keys = if walked.page.last.is_some() { PAGE_KEYS_MAX } else { walked.keys };
+        let (mut keys, most) = (0, self.keys_max(env));
+        let filled = walk(&read, most, env).and_then(|walked| {
+            keys = if walked.page.last.is_some() { most } else { walked.keys };
             fill(walked, read.place, loaded, env)
         });
         match filled {
@@ -103,7 +115,7 @@ impl Pages {
     }
 }
 
-fn walk(Read { cut, place, keys, .. }: &Read, env: &Env) -> Result<Walked, BackupRefusal> {
+fn walk(Read { cut, place, keys, .. }: &Read, most: usize, env: &Env) -> Result<Walked, BackupRefusal> {
     let (shard, view, replica) = (place.shard(), &env.base.view, &env.replica);
     let is_strong = shard.0.is_strong();
     let is_served = || view.is_current(*place) && view.route_of(shard).is_holder && !replica.withholds(shard);
@@ -131,7 +143,7 @@ fn walk(Read { cut, place, keys, .. }: &Read, env: &Env) -> Result<Walked, Backu
         };
         let sent = found.outline.as_ref().filter(is_sent);
         bytes += sent.map_or(0, value_bytes);
-        if walked.keys == PAGE_KEYS_MAX || (bytes > PAGE_BYTES && !walked.outlines.is_empty()) {
+        if walked.keys == most || (bytes > PAGE_BYTES && !walked.outlines.is_empty()) {
             walked.page.last = last.map(Key::copy_from_slice);
             break;
         }
