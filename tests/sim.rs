@@ -392,7 +392,7 @@ fn bugs_in_backups_are_caught() {
         (Mutant::DropLocks, 6, "the bank's total is off"),
         (Mutant::SkipPage, 0, "do not add up"),
         (Mutant::BackupOneOwner, 0, "which was deleted"),
-        (Mutant::BackupAcrossFence, 25, "which was deleted"),
+        (Mutant::BackupAcrossFence, 52, "which was deleted"),
         (Mutant::RestoreOldVersions, 0, "a version has gone back"),
     ];
     for (mutant, seed, sign) in bugs {
