@@ -199,7 +199,7 @@ impl Watch {
                 }
             }
             let is_stopped = tree::is_stopped(self.supervisor);
-            if is_stopped && !tree::is_stopped(self.command) {
+            if is_stopped && !tree::is_stopping(self.command) {
                 if was_stopped && has_continued || self.supervisor_follows() {
                     self.wake_supervisor();
                 } else if !was_stopped && tree::is_stopped(self.supervisor) {

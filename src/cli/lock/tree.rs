@@ -4,7 +4,7 @@
 //! instead, so that all that it has started stays below it. That needs Linux.
 
 use rustix::process::{self, Pid, Signal, WaitOptions, getpid, kill_process};
-use signal_hook::consts::SIGCHLD;
+use signal_hook::consts::{SIGCHLD, SIGSTOP};
 use std::io;
 use std::ops::RangeInclusive;
 use std::os::unix::process::ExitStatusExt;
@@ -133,6 +133,12 @@ pub(super) fn group_of(pid: Pid) -> Option<Pid> {
 /// Whether a signal has stopped a process.
 pub(super) fn is_stopped(pid: Pid) -> bool {
     stat_field(pid, 0).is_some_and(|state| state == "T")
+}
+
+/// Whether a process is stopped, or will be as soon as it gets the CPU. It passes from the one to the other, so the
+/// pending signal is looked for first.
+pub(super) fn is_stopping(pid: Pid) -> bool {
+    signals_of(pid, "ShdPnd").is_some_and(|pending| pending.contains(&SIGSTOP)) || is_stopped(pid)
 }
 
 /// State, parent and group follow the name, which may hold anything.

@@ -4,7 +4,7 @@
 //! It is a shell with the command's words as arguments. So `pkill -f` finds it if it finds the command, and
 //! `pidof gtstore` does not.
 
-use super::tree;
+use super::{forked, tree};
 use rustix::process::Pid;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
@@ -20,13 +20,17 @@ pub(super) struct Witness {
 impl Witness {
     /// The caller must have all signals blocked. `None` without `/bin/sh`, or if no process can be started.
     pub(super) fn start(words: &[OsString], is_apart: bool) -> Option<Self> {
-        let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", "read _", "lock-witness"]).args(words).env_clear();
-        shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-        if is_apart {
-            shell.process_group(0);
-        }
-        Some(Self { child: shell.spawn().ok()?, is_apart })
+        // During `posix_spawn` the supervisor could not stop, and it would stay there if its group was stopped.
+        let child = forked(|| {
+            let mut shell = Command::new("/bin/sh");
+            shell.args(["-c", "read _", "lock-witness"]).args(words).env_clear();
+            shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+            if is_apart {
+                shell.process_group(0);
+            }
+            shell
+        });
+        Some(Self { child: child.ok()?, is_apart })
     }
 
     /// The signals that it has got; `None` if it has been killed.

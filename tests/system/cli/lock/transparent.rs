@@ -2,11 +2,13 @@
 
 use super::super::{Dev, GTSTORE, code, is_running, job, text};
 use crate::common::{tell_left_out, wait_until};
+use rustix::process::{Pid, Signal, kill_process_group};
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, Lines, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, ChildStdout, Command, Stdio};
+use std::time::Duration;
 
 /// Prints the name of each signal that it gets.
 const LISTENER: &str = "for name in TERM HUP ALRM 40 USR2; do trap \"echo $name\" $name; done
@@ -136,6 +138,22 @@ fn gtstore_and_the_command_stop_and_continue_together() {
     are_stopped(true);
     send("KILL", &job.command.to_string());
     assert_eq!(wait_until("it ends", || job.child.try_wait().unwrap()).signal(), Some(9));
+}
+
+/// After each SIGCONT the supervisor starts a new witness, and the next stop meets that at every stage.
+#[test]
+fn a_stop_of_the_group_holds_however_soon_it_follows_a_continue() {
+    let dev = Dev::strong();
+    let job = Job::start(&dev, &["sh", "-c", "echo $$; exec sleep 600"]);
+    let group = Pid::from_child(&job.child);
+    for pause_us in (0..2000).step_by(40) {
+        kill_process_group(group, Signal::CONT).unwrap();
+        std::thread::sleep(Duration::from_micros(pause_us));
+        kill_process_group(group, Signal::STOP).unwrap();
+        wait_until("both stop", || {
+            [job.id(), job.command].iter().all(|&pid| stat(pid)[0] == "T").then_some(())
+        });
+    }
 }
 
 #[test]
