@@ -114,7 +114,7 @@ fn check(key: &[u8], version: u64, outcome: Outcome) -> Result<(), Error> {
     match outcome.map(|answer| answer.effect().map_or(Status::Applied, |effect| effect.status)) {
         Ok(Status::Applied) => Ok(()),
         Ok(Status::Unmet) => Err(Error::Refused(about(&format_args!(
-            "its version would go back: it is of {} UTC, and the cluster's clocks are behind; set them right",
+            "its version would go back: it is of {}, and the cluster's clocks are behind; set them right",
             text::utc(Stamp(version).wall().0)
         )))),
         Ok(status) => Err(Error::Refused(about(&status))),

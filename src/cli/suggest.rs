@@ -30,6 +30,13 @@ pub(crate) fn clause(meant: Option<&str>) -> String {
 
 /// The failure for a keyspace that the table lacks.
 pub(crate) fn keyspace(table: &Table, name: &str) -> Failure {
+    if is_database(name) {
+        let text = format!(
+            "there is no keyspace {name:?}, because no Redis client has used that database\n\
+             To make it: gtstore keyspace create {name} --strong"
+        );
+        return Failure::new(Exit::Usage, text);
+    }
     let meant = closest(name, table.keyspaces.values().map(|keyspace| keyspace.name.as_str()));
     let text = format!("there is no keyspace {name:?}{}\nSee 'gtstore keyspace list'.", clause(meant));
     Failure::new(Exit::Usage, text)
@@ -43,9 +50,12 @@ pub(crate) fn wrong_keyspace(table: &Table, names: &[&str], must_be_strong: bool
     })
 }
 
+fn is_database(name: &str) -> bool {
+    matches!(Database::named(name), Database::Numbered(_))
+}
+
 fn eventual(table: &Table, keyspace: &Keyspace) -> Failure {
     // A Redis database holds its application's keys, and FLUSHDB deletes all others with them.
-    let is_database = |name: &str| matches!(Database::named(name), Database::Numbered(_));
     let strong = table.keyspaces.iter().find(|(id, strong)| id.is_strong() && !is_database(&strong.name));
     let choice = strong.map_or("NAME", |(_, strong)| &strong.name);
     let text = format!(

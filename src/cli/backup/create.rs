@@ -192,7 +192,7 @@ impl Job<'_> {
         let Some(begun) = begun_in(directory, base).filter(|(chain, _)| chain.head().id == cut.id) else {
             return cut.end(&mut self.nodes, false).map(|()| None);
         };
-        say(format_args!("note: going on with the interrupted backup of {} UTC", utc(cut.at.0)));
+        say(format_args!("note: going on with the interrupted backup of {}", utc(cut.at.0)));
         Ok(Some((cut, begun)))
     }
 }
@@ -235,8 +235,8 @@ fn warn_of_damage(damage: &Error) {
 fn warn(Saved { head, tail, .. }: &Saved) {
     if !tail.missed.is_empty() {
         say(format_args!(
-            "warning: nodes that were not read: {}. An eventual write that has reached no other owner is missing",
-            joined(&tail.missed, ", ")
+            "warning: not read: node {}. An eventual write that has reached no other owner is missing",
+            joined(&tail.missed, ", node ")
         ));
     }
     if !head.prepared.is_empty() {
@@ -252,7 +252,7 @@ fn sentence(Saved { head, tail, bytes, .. }: &Saved, began: Instant) -> String {
         .base
         .map(|_| format!("; {} written and {} deleted since the last run", tail.written, tail.deleted));
     format!(
-        "saved {} as of {} UTC ({}, {:.1} s){}",
+        "saved {} as of {} ({}, {:.1} s){}",
         counted(tail.keys(), "key"),
         utc(head.at.0),
         human_bytes(*bytes),

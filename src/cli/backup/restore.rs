@@ -110,7 +110,7 @@ fn time_after(store: &mut Store, head: &Head, stagings: &[Staging]) -> Result<Wa
     let behind_ms = head.at.0.saturating_sub(now.0);
     if behind_ms > CLOCK_WAIT_MS && stagings.iter().any(|staging| staging.saved.is_strong()) {
         return Err(Failure::error(format!(
-            "the cluster's time is {} UTC, and the backup is of {}, so versions would go back. Set the clocks right. \
+            "the cluster's time is {}, and the backup is of {}, so versions would go back. Set the clocks right. \
              Nothing was written",
             utc(now.0),
             utc(head.at.0)
@@ -200,7 +200,7 @@ fn report(
     let (all, seconds) = (sum(named.iter().map(|(_, it)| it)), began.elapsed().as_secs_f64());
     let users_text = users.map(|users| format!(" and {}", counted(users, "user"))).unwrap_or_default();
     let mut text = format!(
-        "OK, restored {}{users_text} as of {} UTC ({seconds:.1} s)\n",
+        "OK, restored {}{users_text} as of {} ({seconds:.1} s)\n",
         counted(all.keys, "key"),
         utc(head.at.0)
     );
