@@ -1,7 +1,7 @@
 //! A command under `gtstore lock`, and its caller, fare as they do without the lock.
 
 use super::super::{Dev, GTSTORE, code, is_running, job, text};
-use crate::common::{tell_left_out, wait_until};
+use crate::common::{tell_left_out, wait_out, wait_until};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, Lines, Read};
@@ -148,7 +148,7 @@ fn a_stop_of_the_group_holds_however_soon_it_follows_a_continue() {
     let group = Pid::from_child(&job.child);
     for pause_us in (0..2000).step_by(40) {
         kill_process_group(group, Signal::CONT).unwrap();
-        std::thread::sleep(Duration::from_micros(pause_us));
+        wait_out(Duration::from_micros(pause_us));
         kill_process_group(group, Signal::STOP).unwrap();
         wait_until("both stop", || {
             [job.id(), job.command].iter().all(|&pid| stat(pid)[0] == "T").then_some(())
