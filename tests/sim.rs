@@ -8,7 +8,7 @@ use gtstore_sim::overload::{Yield, overload};
 use gtstore_sim::scale::measure;
 use gtstore_sim::{
     LeftOut, Report, Settings, StrongReport, TROUBLE_COUNT, TransactionReport, run, run_backups, run_erasure,
-    run_redis, run_rights, run_trouble, run_users,
+    run_redis, run_rights, run_trouble, run_users, run_watches,
 };
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,6 +30,8 @@ const TROUBLE_ROUNDS: u64 = 4;
 
 /// Seeds of backups that every change must pass.
 const BACKUP_SEEDS: u64 = 24;
+/// Likewise for watches.
+const WATCH_SEEDS: u64 = 6;
 /// Seeds of erasures that every change must pass.
 const ERASURE_SEEDS: u64 = 24;
 
@@ -398,6 +400,35 @@ fn bugs_in_backups_are_caught() {
     for (mutant, seed, sign) in bugs {
         let result = run_backups(seed, Planted::one(mutant));
         assert!(result.as_ref().is_err_and(|broken| broken.contains(sign)), "{mutant:?}: {result:?}");
+    }
+}
+
+#[test]
+fn every_watcher_ends_with_what_the_store_has() {
+    for seed in 0..WATCH_SEEDS {
+        assert_eq!(run_watches(seed, Planted::NONE), Ok(()), "replay: gtstore-sim --watches --seed {seed}");
+    }
+}
+
+#[test]
+fn bugs_in_watches_are_caught() {
+    let bugs = [
+        (Mutant::MergeUnnamed, 1),
+        (Mutant::PositionBeforeRead, 0),
+        (Mutant::DropSecondName, 10),
+        (Mutant::WalkWithoutForgotten, 3),
+        (Mutant::ResumePastForgotten, 4),
+        (Mutant::NewNodeFromEnd, 46),
+        (Mutant::ResumePastCrash, 2),
+        (Mutant::ResumePastDrop, 2),
+        (Mutant::ResumePastRemoval, 68),
+    ];
+    for (mutant, seed) in bugs {
+        let result = run_watches(seed, Planted::one(mutant));
+        assert!(
+            result.as_ref().is_err_and(|broken| broken.contains("and the store has")),
+            "{mutant:?}: {result:?}"
+        );
     }
 }
 

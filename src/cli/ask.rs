@@ -10,7 +10,7 @@ use gtstore_client::{Call, Outcome, Reason, Store, StoreOptions, Target};
 use gtstore_ports::report::names::Names;
 use gtstore_ports::report::survey::{self, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster};
 use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Table};
-use gtstore_protocol::types::{Health, NodeId};
+use gtstore_protocol::types::{Health, KeyspaceId, NodeId};
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ClusterStatus};
 
 pub(crate) fn ask_status(store: &mut Store) -> Result<ClusterStatus, Failure> {
@@ -53,6 +53,16 @@ pub(crate) fn settings_in(table: &Table, options: &StoreOptions) -> Result<Keysp
         return Err(Failure::usage(text));
     }
     Ok(*settings)
+}
+
+/// The settings for the like of another cluster's keyspace, in a cluster with this many copies.
+pub(crate) fn fitted(id: KeyspaceId, settings: KeyspaceSettings, copies: u8) -> KeyspaceSettings {
+    let KeyspaceSettings { n, conflict, durability, .. } = settings;
+    match n.min(copies) {
+        n if id.is_strong() => KeyspaceSettings::strong(n, durability),
+        fewer if fewer < n => KeyspaceSettings { conflict, durability, ..KeyspaceSettings::majority(fewer) },
+        _ => settings,
+    }
 }
 
 /// The keyspace that these options choose.

@@ -5,7 +5,7 @@
 
 use super::credentials;
 use super::exit::{CommandResult, Exit, Failure};
-use gtstore_client::{Store, StoreOptions};
+use gtstore_client::{Credentials, Store, StoreOptions};
 use gtstore_protocol::limits::cli::INTERRUPT_POLL;
 use gtstore_server::process::heeded;
 use signal_hook::consts::SIGINT;
@@ -65,7 +65,12 @@ pub(crate) fn end_process() {
 /// Opens a store whose waits fail while the flag is raised. It must be dropped afterwards: it would send the calls of
 /// the interrupted command along with the next ones.
 pub(crate) fn open_store(options: StoreOptions) -> Result<Store, Failure> {
-    let mut store = Store::open_with(options, credentials::current())?;
+    open_store_with(options, credentials::current())
+}
+
+/// Does [`open_store`] for another cluster.
+pub(crate) fn open_store_with(options: StoreOptions, credentials: Credentials) -> Result<Store, Failure> {
+    let mut store = Store::open_with(options, credentials)?;
     store.interrupt_on(Arc::clone(&RAISED));
     Ok(store)
 }

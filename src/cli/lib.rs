@@ -9,9 +9,10 @@
 //! | `parse`, `arguments`, `options` | turning a command line into a `Command` |
 //! | `help`, `complete`, `suggest` | help and man pages; Tab; "did you mean" |
 //! | `execute` | a `Command`, and running it |
-//! | `keys` | put, get, keys, del, siblings, trace, and the commands of strong keyspaces |
+//! | `keys` | put, get, keys, del, siblings, trace, watch, and the commands of strong keyspaces |
 //! | `files` | import, export, and their formats |
 //! | `backup` | taking, checking, pruning and restoring backups |
+//! | `mirror` | keeping a copy of a keyspace in another cluster |
 //! | `transaction` | mput, mget --all, txn and its syntax, tx |
 //! | `lock` | a program that runs under a lock |
 //! | `cluster` | status, health, repair, keyspaces, membership changes |
@@ -44,6 +45,7 @@ mod interrupt;
 mod keys;
 mod limits;
 mod lock;
+mod mirror;
 mod options;
 mod output;
 mod parse;

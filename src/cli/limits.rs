@@ -79,3 +79,14 @@ pub(crate) const CUTS_MAX: u32 = 5;
 pub(crate) const RESTORE_IN_FLIGHT: usize = 2048;
 /// How long a restore waits for the cluster's clocks to pass the time of its backup, in milliseconds.
 pub(crate) const CLOCK_WAIT_MS: u64 = 2000;
+
+/// The lease of a mirror's lock. A second mirror takes over after it, and a shorter outage costs the first nothing.
+pub(crate) const MIRROR_LEASE: std::time::Duration = std::time::Duration::from_secs(10);
+/// The pause before a mirror repeats what has failed.
+pub(crate) const MIRROR_PAUSE: std::time::Duration = std::time::Duration::from_millis(250);
+/// How long a mirror's watch may wait, in milliseconds. The lag of a quiet mirror shows as up to twice this.
+pub(crate) const MIRROR_WAIT_MS: u32 = 250;
+/// The time between two saves of a mirror's position, in milliseconds. After a crash, so much is copied again.
+pub(crate) const MIRROR_SAVE_MS: u64 = 1000;
+/// The `nice` value at which a backup into a directory is read and written.
+pub(crate) const BACKUP_NICE: i32 = 19;

@@ -6,6 +6,7 @@
 //! | encrypt, and log in | [`Credentials`], [`Store::connect_with`] |
 //! | do that from several threads | [`SharedStore`] |
 //! | list keys, or let a value expire | [`Store::keys`], [`Store::with_ttl`] |
+//! | be told of changes | [`Store::watch`], [`WatchEvent`] |
 //! | inspect results | [`Entry`], [`Written`], [`Error`] |
 //! | compare and swap, count, or lock, in a strong keyspace | [`Store::execute`], [`Command`], [`Store::lock`] |
 //! | change several keys at once | [`Store::commit`], [`Transaction`], [`Store::transact`] |
@@ -44,7 +45,7 @@ pub use gtstore_protocol::client::{
     KeyspaceInfo, Lifetime, ListedKey, Options, Outcome, Output, Receipt, Routing, ServerId, Target, Written,
 };
 #[doc(inline)]
-pub use store::{Draft, Keys, Listing, Lock, Owners, SharedStore, Store, StoreOptions, WithTtl};
+pub use store::{Draft, Keys, Listing, Lock, Owners, SharedStore, Store, StoreOptions, Watch, WithTtl};
 
 // Everything that the signatures above use, directly or through fields.
 #[doc(no_inline)]
@@ -72,4 +73,5 @@ pub use gtstore_protocol::{
     },
     wire::hello::Server,
     wire::peer::TimeLeft,
+    wire::watch::{WatchEvent, WatchFrom, WatchPosition, Watched},
 };

@@ -11,3 +11,5 @@ pub(crate) const LOCK_POLL_MS: (u64, u64) = (5, 100);
 pub(crate) const CLOSURE_RUNS_MAX: u32 = 64;
 /// The longest pause before a closure is run again, in milliseconds: initial and maximum. It doubles.
 pub(crate) const CLOSURE_PAUSE_MS: (u64, u64) = (2, 100);
+/// How long a contender waits for its watch before it tries anyway, in milliseconds. The watch may be between nodes.
+pub(crate) const LOCK_WATCHED_MS: u64 = 1000;

@@ -441,3 +441,15 @@ pub(crate) const BACKUP_YIELD_KEYS: usize = 64;
 pub(crate) const BACKUP_YIELD_MS: u64 = 20;
 /// Waits for the disk for one page of a backup. Values may leave the cache or be overwritten during each.
 pub(crate) const BACKUP_LOADS_MAX: u8 = 8;
+
+/// Longest wait of a poll for a changed key, in milliseconds. A watch that has ended leaves its polls for so long.
+pub const FEED_WAIT_MS: u32 = 10_000;
+/// Most polls that wait at one node: those of four nodes that are full of watches.
+pub(crate) const FEED_POLLS_MAX: usize = 1 << 18;
+/// Names in the ring that one poll looks at: about 100 µs of the event loop.
+pub(crate) const FEED_LOOKED_MAX: usize = 16_384;
+/// Pages of walks that a node serves in one turn, at a fifth of a millisecond each.
+pub(crate) const FEED_WALKS_PER_TURN: usize = 8;
+/// How long a keyspace's changes are still named after its last poll, in milliseconds. A watch that comes back by then
+/// needs no walk.
+pub const FEED_FOLLOWED_MS: u64 = 600_000;

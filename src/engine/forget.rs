@@ -6,11 +6,11 @@
 //! The log gets an empty merge record, which stays live while an older record of the key may be in the log.
 
 use super::Engine;
-use super::index::outline::Outline;
+use super::index::outline::{Kind, Outline};
 use super::log::record::{MergeRecord, Record};
 use super::write::Merged;
 use gtstore_protocol::ring::Durability;
-use gtstore_protocol::types::{Dot, Key, Shard};
+use gtstore_protocol::types::{Dot, Key, Shard, WallMs};
 use gtstore_protocol::version::VersionVector;
 
 impl Engine {
@@ -28,6 +28,14 @@ impl Engine {
         let Some(before) = held else {
             return Merged { ticket: self.log.last_record(), changed: false, replaced: false };
         };
+        // A delete was named when it came.
+        if !before
+            .siblings()
+            .iter()
+            .all(|it| it.content.kind == Kind::Tombstone || it.expiry == Some(WallMs::DELETED))
+        {
+            self.name_change(shard, key);
+        }
         if durability != Durability::Memory {
             let record = MergeRecord {
                 keyspace: shard.0,
@@ -59,6 +67,7 @@ impl Engine {
             (actor, gone.map(|dot| dot.seq.saturating_sub(1)).fold(seq, u64::min))
         });
         let context = VersionVector::from_entries(lowered.filter(|&(_, seq)| seq > 0));
+        self.name_change(shard, key);
         self.replace_outline(shard, key, &before, &Outline::from_parts(context, kept), durability);
     }
 

@@ -14,6 +14,7 @@
 //! | `overwrite` | the fast path of a write |
 //! | `shards` | listing, hashing and dropping a shard |
 //! | `pinned` | reading strong shards as they were, for a backup |
+//! | `changes/` | which keys have changed, for watches |
 //! | `commit`, `turn` | requests to the disk; its replies, and the turn's background work |
 //! | `io`, `storage` | the types of those requests; the disk as a trait |
 //! | `settings`, `usage` | configuration; statistics and limits |
@@ -25,6 +26,7 @@
 //! | `lookup`, `shard_map` | maps for the hot paths, here and in the crates above |
 //! | `testing/` | a disk in memory and seeded chance, with the feature `testing` |
 
+mod changes;
 mod commit;
 mod forget;
 mod index;
@@ -50,6 +52,7 @@ mod upkeep;
 mod usage;
 mod write;
 
+pub use changes::Name;
 pub use index::HashedKey;
 pub use index::census::FIRST_UNCOUNTED;
 pub use index::outline::{CacheSlot, Kind, Location, Outline, Stored, StoredSibling};
@@ -73,6 +76,7 @@ pub use usage::Figures;
 pub use write::Merged;
 
 use crate::shard_map::ShardMap;
+use changes::Changes;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::WallMs;
 use index::Index;
@@ -100,6 +104,7 @@ pub struct Engine {
     reads: Reads,
     intents: Vec<Intent>,
     valueless: ValuelessRecords,
+    changes: Changes,
     past: Past,
     emptied: Emptied,
     compaction: Compaction,

@@ -41,3 +41,8 @@ pub(crate) const SWEEP_EVERY_MS: u64 = 1;
 pub(crate) const WAITING_BYTES_MAX: u64 = 256 << 20;
 /// Largest body of a log record.
 pub(crate) const RECORD_BYTES_MAX: usize = PEER_BODY_BYTES_MAX;
+
+/// The ring of changed keys: the bytes of one chunk, and the most chunks. 4 MiB hold 170,000 names of 20 bytes, which
+/// is more than a second of a busy node.
+pub(crate) const RING_CHUNK_BYTES: usize = 16 << 10;
+pub(crate) const RING_CHUNKS_MAX: usize = 256;

@@ -41,6 +41,11 @@ impl Engine {
         self.index.root(shard)
     }
 
+    /// The roots of a keyspace's shards, without those that are empty.
+    pub fn tree_roots(&self, keyspace: KeyspaceId) -> impl Iterator<Item = (SectorId, u64)> {
+        self.index.roots(keyspace)
+    }
+
     /// The leaves of a shard's hash tree.
     #[must_use]
     pub fn tree_leaves(&self, shard: Shard) -> [u64; LEAVES] {
@@ -72,6 +77,7 @@ impl Engine {
         }
         (record.dropped_below, record.needs_rebuild) = (below.max(1), needs_rebuild);
         self.write_shelf(record, true);
+        self.lose_shard(shard, below, needs_rebuild);
         self.index.drop_shelf(shard);
         self.forget_valueless_of_shard(shard);
     }

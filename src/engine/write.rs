@@ -6,6 +6,7 @@ use super::index::outline::{Kind, Outline, Stored, find};
 use super::log::record::write_merge;
 use super::overwrite::overwriting_sibling;
 use super::{Engine, Found, HashedKey, Ticket};
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Dot, Shard, WallMs};
 use gtstore_protocol::version::{Few, Object, ObjectRef, Sibling, SiblingRef};
@@ -47,6 +48,7 @@ impl Engine {
         let Some(sibling) = overwriting_sibling(object, before) else {
             return self.merge_general(key, before, object, durability);
         };
+        self.name_change(key.0, key.1);
         let ticket = self.overwrite(key, found, (object.context(), sibling), body, durability);
         Merged { ticket, changed: true, replaced: true }
     }
@@ -69,6 +71,9 @@ impl Engine {
         changed |= heal(&mut after, &arriving);
         if !changed {
             return Merged { ticket: self.log.last_record(), changed: false, replaced: false };
+        }
+        if !self.settings.planted.is(Mutant::MergeUnnamed) {
+            self.name_change(shard, key);
         }
         let is_new = |sibling: &Sibling<Stored>| {
             let held = before.and_then(|outline| find(outline, sibling.dot));

@@ -60,6 +60,7 @@ impl ClientConns {
             | NetEvent::Asked { .. }
             | NetEvent::Redis { .. }
             | NetEvent::Door(_)
+            | NetEvent::Drained { .. }
             | NetEvent::Woken => None,
         }
     }

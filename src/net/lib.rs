@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`sockets`] | connections and the `mio` poll: whole frames in, whole messages out |
 //! | [`tls`] | a server's certificates, and a client's credentials |
-//! | [`client_conns`] | a client's connections |
+//! | [`client_conns`], [`watch_conn`] | a client's connections; that of its watches |
 //! | [`whole_file`] | small files: read up to a limit, and replaced atomically |
 //! | [`clock`], [`random`] | time; chance |
 
@@ -15,4 +15,5 @@ mod log_limit;
 pub mod random;
 pub mod sockets;
 pub mod tls;
+pub mod watch_conn;
 pub mod whole_file;

@@ -6,6 +6,7 @@
 //! | [`door`] | who is on each accepted connection: logins, sessions that end, and the rights of native clients |
 //! | [`gateway`] | the HTTP API, the metrics and the web console |
 //! | [`redis`] | Redis sessions, and carrying their commands out on the cluster |
+//! | [`watch`] | the watches of a node's clients |
 //! | `local` | the client by which both ports ask the machine in their process: ids, stamps and repeats |
 //! | [`report`] | health and status reports, which the command line prints too |
 
@@ -16,3 +17,4 @@ mod local;
 pub mod redis;
 pub mod report;
 pub mod service;
+pub mod watch;

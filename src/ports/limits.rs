@@ -94,3 +94,23 @@ pub(crate) const PASSWORD_CHECKS_PER_HOST_MAX: usize = 8;
 /// Most hosts that are remembered for a wrong password. Each login searches them. A forgotten one is checked at the
 /// usual priority once more.
 pub(crate) const GUESSERS_MAX: usize = 256;
+
+/// Most watches at one node, on one connection, and over HTTP, where each takes a connection.
+pub(crate) const WATCHES_MAX: usize = 65_536;
+pub(crate) const WATCHES_PER_CONNECTION_MAX: usize = 16_384;
+pub(crate) const HTTP_WATCHES_MAX: usize = 1024;
+/// Bytes of all watches' events and names above which those of clients that are not waiting are dropped, and the bytes
+/// up to which a watch is spared. Its client goes on from its position.
+pub(crate) const WATCH_BYTES_MAX: (usize, usize) = (128 << 20, 2048);
+/// Names of unread keys at which a watch asks for no more: of changed keys, and of listed ones, which come second.
+pub(crate) const WATCH_BACKLOG_MAX: (usize, usize) = (4096, 1024);
+/// Reads that one watch has in flight: at first, and at most. The number is halved when values overfill a batch.
+pub(crate) const WATCH_WINDOW_READS: (usize, usize) = (16, 256);
+/// Reads in flight for all watches. The rest of the node's table of requests stays for clients.
+pub(crate) const WATCH_READS_MAX: usize = 2048;
+/// Watches that go on in one turn of the loop, and those of them that list or walk, which takes a millisecond.
+pub(crate) const WATCH_STEPS_PER_TURN: (usize, usize) = (1024, 2);
+/// Keys whose last event a watch remembers at least. Every owner names a change, and it is reported once.
+pub(crate) const WATCH_RECENT_KEYS: usize = 8192;
+/// The pause before a watch repeats a failed request, and between two looks at the links, in milliseconds.
+pub(crate) const WATCH_PAUSE_MS: u64 = 100;

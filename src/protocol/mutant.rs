@@ -405,6 +405,24 @@ pub enum Mutant {
     BackupAcrossFence,
     /// A restored key may get a lower version than it had.
     RestoreOldVersions,
+    /// A merge that does not simply overwrite, as in a repair of siblings, is not named for watches.
+    MergeUnnamed,
+    /// A watch gives out a position before it has read the keys that were named up to there.
+    PositionBeforeRead,
+    /// A name is dropped while its key is being read.
+    DropSecondName,
+    /// A walk for a watch leaves out forgotten keys.
+    WalkWithoutForgotten,
+    /// A walk goes on although the record of a forgotten key is gone.
+    ResumePastForgotten,
+    /// A walk goes on although a shard has been dropped.
+    ResumePastDrop,
+    /// A watch resumes across a crash that may have taken back what it has shown.
+    ResumePastCrash,
+    /// A watch goes on when a node is removed before it was read to its end.
+    ResumePastRemoval,
+    /// A watch reads a new node from its latest change on.
+    NewNodeFromEnd,
 }
 
 impl Mutant {
@@ -605,6 +623,15 @@ impl Mutant {
         ("backup-one-owner", Mutant::BackupOneOwner),
         ("backup-across-fence", Mutant::BackupAcrossFence),
         ("restore-old-versions", Mutant::RestoreOldVersions),
+        ("merge-unnamed", Mutant::MergeUnnamed),
+        ("position-before-read", Mutant::PositionBeforeRead),
+        ("drop-second-name", Mutant::DropSecondName),
+        ("walk-without-forgotten", Mutant::WalkWithoutForgotten),
+        ("resume-past-forgotten", Mutant::ResumePastForgotten),
+        ("resume-past-drop", Mutant::ResumePastDrop),
+        ("resume-past-crash", Mutant::ResumePastCrash),
+        ("resume-past-removal", Mutant::ResumePastRemoval),
+        ("new-node-from-end", Mutant::NewNodeFromEnd),
     ];
 }
 

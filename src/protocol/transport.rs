@@ -30,6 +30,8 @@ pub enum NetEvent {
         /// The request, or why it was rejected.
         request: Result<Request, Fault>,
     },
+    /// An HTTP connection has sent the events that it was given.
+    Drained { conn: ConnId },
     /// Something happened on a Redis client's connection.
     Redis { conn: ConnId, event: RedisEvent },
     /// A connection asks to be let in, or was kept out. Only a server with TLS raises it.
@@ -113,6 +115,7 @@ impl NetEvent {
             | NetEvent::Welcomed { conn, .. }
             | NetEvent::Frame { conn, .. }
             | NetEvent::Asked { conn, .. }
+            | NetEvent::Drained { conn }
             | NetEvent::Redis { conn, .. }
             | NetEvent::Door(DoorEvent::Hello { conn, .. } | DoorEvent::Head { conn, .. })
             | NetEvent::Closed { conn, .. } => Some(*conn),

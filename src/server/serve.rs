@@ -38,6 +38,7 @@ impl Server {
                 }
             }
             NetEvent::Redis { conn, event } => self.service.redis(self.now, conn, event),
+            NetEvent::Drained { conn } => self.call(|service, cx| service.drained(cx, conn)),
             NetEvent::Asked { conn, mut request } => {
                 self.follow_certificate();
                 if let Ok(request) = &mut request {
@@ -54,6 +55,10 @@ impl Server {
             {
                 let input = conns.input(&mut self.net, event)?;
                 self.call(|service, cx| service.client(cx, input));
+            }
+            _ if let Some(conn) = self.ports.watch_conn.as_mut().filter(|conn| conn.has(&event)) => {
+                let input = conn.input(event)?;
+                self.call(|service, cx| service.watch_link(cx, input));
             }
             NetEvent::Welcomed { conn, welcome } => {
                 return Some(Event::Dialed(conn, Dialed::Welcomed(welcome)));
@@ -104,8 +109,8 @@ impl Server {
         self.reply(None, conn, request, &ClientReply::Process(Box::new(figures)));
     }
 
-    /// Queues the turn's Redis replies on their connections.
-    pub(crate) fn queue_redis_replies(&mut self) {
+    /// Queues the turn's batches of watches and Redis replies on their connections.
+    pub(crate) fn queue_replies(&mut self) {
         self.call(Service::end_turn);
         self.service.flush(|conn, replies, wish| match wish {
             Wish::Read => self.net.send_redis(conn, replies, Flow::Reads),
@@ -141,6 +146,14 @@ impl Server {
                         self.call(|service, cx| service.closed(cx, conn));
                     }
                 }
+                Output::Events { conn, bytes } => {
+                    if !net.stream_events(conn, &bytes) {
+                        self.call(|service, cx| service.closed(cx, conn));
+                    }
+                }
+                Output::EndStream { conn, bytes } => net.end_stream(conn, &bytes),
+                Output::Watched { name: (conn, id), message } => drop(net.send(conn, id, &message)),
+                Output::Link(link) => drop(ports.watch_conn.as_mut().map(|conn| conn.carry_out(net, link))),
                 Output::Reply { conn, request, message } => self.reply(None, conn, request, &message),
                 Output::Ask(question) => {
                     let event = self.complete(question);

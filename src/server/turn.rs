@@ -67,7 +67,7 @@ impl Server {
             self.hear(driver, events.drain(..))?;
             self.call(Service::tick);
             self.settle(driver)?;
-            self.queue_redis_replies();
+            self.queue_replies();
             self.flush();
         }
         Ok(())
@@ -106,20 +106,20 @@ impl Server {
     /// Passes on the queued events, and those that follow from them: a write may complete inline, and a reply to a
     /// port may bring its next request.
     fn settle(&mut self, driver: &mut impl Driver) -> Result<(), String> {
-        self.advance_redis(driver.node());
+        self.advance_ports(driver.node());
         loop {
             while let Some(event) = self.events.pop_front() {
                 driver.on(self, event)?;
             }
             driver.settle(self)?;
-            self.advance_redis(driver.node());
+            self.advance_ports(driver.node());
             if self.events.is_empty() {
                 return Ok(());
             }
         }
     }
 
-    fn advance_redis(&mut self, node: Option<&Node>) {
+    fn advance_ports(&mut self, node: Option<&Node>) {
         while let Some(request) = node.and_then(|node| self.service.advance(self.now, node)) {
             self.events.push_back(Event::Local(request));
         }

@@ -35,3 +35,4 @@ mod rights;
 mod settings;
 mod social;
 mod users;
+mod watch;

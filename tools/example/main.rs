@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `network.rs` | the keys, and every change as a transaction |
 //! | `web.rs` | the routes, and who may call them |
+//! | `changes.rs` | the watch that keeps open pages up to date |
 //! | `erasure.rs` | "erase me", which outlives a crash |
 //! | `samples.rs` | the data of `--seed` |
 //! | `page/` | what runs in the browser |
@@ -14,6 +15,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program reports to its user")]
 
+mod changes;
 mod erasure;
 mod network;
 mod samples;
@@ -103,6 +105,8 @@ fn run(args: &getopts::Matches) -> Result<(), Box<dyn std::error::Error>> {
     };
 
     let server = web::serve(addr, args.opt_strs("http-host"), network.clone()).map_err(cannot_listen)?;
+    let watching = network.clone();
+    std::thread::spawn(move || watching.changes.follow(&watching.store));
     std::thread::spawn(move || erasure::work(&network));
     println!("listening on http://{addr}");
     Ok(server.join()?)

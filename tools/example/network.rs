@@ -13,6 +13,7 @@
 //! A change that ends with `ErrorKind::Unknown` may have been applied. So the caller chooses the id of what it adds,
 //! and a change that finds its work done succeeds: after any failure, the same call can be made again.
 
+use crate::changes::Changes;
 use gtstore::client::{
     Bytes, ClientReply, ClientRequest, ClusterStatus, Draft, Error, ErrorKind, SharedStore, Store, Target,
 };
@@ -65,6 +66,7 @@ pub struct Record {
 
 pub struct Network {
     pub store: SharedStore,
+    pub changes: Changes,
     /// Held by every change of `all_users`. Without turns, a deletion would lose to each of a stream of sign-ups, which
     /// have less to read. Only the transaction makes names unique: another copy of the program has its own turns.
     all_users_turn: Mutex<Names>,
@@ -79,7 +81,7 @@ struct Names {
 
 impl Network {
     pub fn new(store: SharedStore) -> Self {
-        Self { store, all_users_turn: Mutex::default() }
+        Self { store, changes: Changes::default(), all_users_turn: Mutex::default() }
     }
 
     /// Adds a user, unless another has that name in any mix of capitals.

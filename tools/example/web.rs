@@ -51,6 +51,12 @@ fn route(network: &Network, request: &mut Request<Body>) -> Result<Response<Body
         ("GET", "/getAllUsers") => reply["users"] = users(network, &network.list(ALL_USERS)?)?.into(),
         ("GET", "/allUserPosts") => reply["posts"] = posts_by(network, user()?)?.into(),
         ("GET", "/timeline") => reply["posts"] = timeline(network, user()?)?.into(),
+        ("GET", "/changes") => {
+            let known = input.text("count").ok().and_then(|count| count.parse().ok());
+            let count = network.changes.after(known.unwrap_or(u64::MAX));
+            reply["count"] =
+                count.ok_or_else(|| Error::new(ErrorKind::Failed, "Too many pages wait."))?.into();
+        }
         ("GET", "/user") => reply = profile(network, user()?)?,
         ("GET", "/myData") => {
             reply = profile(network, user()?)?;

@@ -131,6 +131,7 @@ fn ask_on(net: &mut Net, conn: ConnId) -> Result<Cluster, String> {
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
                 | NetEvent::Door(_)
+                | NetEvent::Drained { .. }
                 | NetEvent::Woken => {}
             }
         }

@@ -5,6 +5,7 @@
 mod access;
 mod backup;
 mod certs;
+mod changes;
 mod cluster;
 mod files;
 mod keys;
@@ -26,13 +27,14 @@ use super::execute::Command;
 use super::exit::Failure;
 
 /// All commands, under the headings of `gtstore help`.
-pub(super) const COMMANDS: [(&str, &[Spec]); 13] = [
+pub(super) const COMMANDS: [(&str, &[Spec]); 14] = [
     ("Keys", keys::COMMANDS),
     ("Files", files::COMMANDS),
     ("In strong keyspaces (also: put --if-absent, --if-version, del --must-exist)", strong::COMMANDS),
     ("Transactions, in strong keyspaces (also: mget --all)", transactions::COMMANDS),
     ("Keyspaces", keyspaces::COMMANDS),
     ("Backups", backup::COMMANDS),
+    ("Following changes", changes::COMMANDS),
     ("Users and security", access::COMMANDS),
     ("Cluster", cluster::COMMANDS),
     ("Growing, shrinking, replacing ('gtstore help cluster')", membership::COMMANDS),

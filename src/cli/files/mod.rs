@@ -9,7 +9,7 @@
 //! `read/detect.rs` chooses the format from the first bytes. A new format needs a file in `formats`, and a variant of
 //! `Plan` there.
 
-mod collection;
+pub(super) mod collection;
 mod compression;
 pub(super) mod export;
 mod feed;

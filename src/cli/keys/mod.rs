@@ -8,6 +8,7 @@ pub(super) mod list;
 pub(super) mod siblings;
 pub(super) mod strong;
 pub(super) mod trace;
+pub(super) mod watch;
 
 use crate::exit::{CommandResult, Exit, Failure, warn};
 use crate::files::target::Target;

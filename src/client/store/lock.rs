@@ -4,8 +4,8 @@
 //! it *sent* the last successful request, on a monotonic clock, and gives up a tenth early.
 
 use super::{Store, StoreOptions};
-use crate::limits::{LOCK_LEASE_MS, LOCK_POLL_MS};
-use crate::{Action, Bytes, Condition, Error, ErrorKind, Provenance};
+use crate::limits::{LOCK_LEASE_MS, LOCK_POLL_MS, LOCK_WATCHED_MS};
+use crate::{Action, Bytes, Condition, Error, ErrorKind, Provenance, Watch, WatchEvent, WatchFrom, Watched};
 use gtstore_net::{clock, random};
 use gtstore_protocol::client::Intent;
 use gtstore_protocol::limits::REQUEST_TTL_MS;
@@ -167,6 +167,7 @@ impl Claim {
 
     fn acquire(&mut self, until: Instant) -> Result<Option<Grant>, Error> {
         let (mut pause_ms, pause_ms_max) = LOCK_POLL_MS;
+        let mut watch = None;
         loop {
             let mut outcome = self.attempt();
             if outcome.as_ref().is_err_and(|error| error.kind == ErrorKind::Unknown) {
@@ -177,8 +178,15 @@ impl Claim {
             if left_ms == 0 || !outcome.as_ref().map_or_else(Error::may_pass, Option::is_none) {
                 return outcome;
             }
-            thread::sleep(Duration::from_millis(random::jittered(pause_ms).min(left_ms)));
-            pause_ms = (pause_ms * 2).min(pause_ms_max);
+            if outcome.is_ok() && watch.is_none() {
+                watch = Some(self.store.watch(Watched::key(&self.name), WatchFrom::Present));
+            }
+            // It polls while the cluster is unavailable, and if the servers have no watches.
+            let watch = watch.as_mut().and_then(|watch| watch.as_mut().ok()).filter(|_| outcome.is_ok());
+            if watch.is_none_or(|watch| await_release(watch, left_ms.min(LOCK_WATCHED_MS)).is_err()) {
+                thread::sleep(Duration::from_millis(random::jittered(pause_ms).min(left_ms)));
+                pause_ms = (pause_ms * 2).min(pause_ms_max);
+            }
         }
     }
 
@@ -235,6 +243,14 @@ impl Claim {
     fn lease_end(&self, sent: Instant) -> Instant {
         sent.after_ms(self.lease_ms - self.lease_ms / 10)
     }
+}
+
+/// Waits until the watched key is gone, for at most `ms`.
+fn await_release(watch: &mut Watch, ms: u64) -> Result<(), Error> {
+    let until = clock::mono().after_ms(ms);
+    let left = || Duration::from_micros(until.micros_since(clock::mono()));
+    while watch.next_within(left())?.is_some_and(|event| !matches!(event, WatchEvent::Deleted { .. })) {}
+    Ok(())
 }
 
 fn system(error: std::io::Error) -> Error {

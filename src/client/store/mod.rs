@@ -12,6 +12,7 @@ mod owners;
 mod shared;
 mod strong;
 mod transaction;
+mod watch;
 
 pub use keys::{Keys, Listing};
 pub use lifetime::WithTtl;
@@ -20,6 +21,7 @@ pub use owners::Owners;
 pub use shared::SharedStore;
 pub use strong::{applied, executed};
 pub use transaction::Draft;
+pub use watch::{Watch, Watches};
 
 use crate::{
     Answer, Call, CallId, Client, Context, Entry, Error, ErrorKind, Input, IntoValue, Item, Options, Outcome,

@@ -2,6 +2,7 @@
 
 use super::base::Asker;
 use super::env::Env;
+use super::feed::Asked;
 use super::io::{Input, Lane, Output};
 use super::pending::{Event, Owner, RowId};
 use super::replica::PeerRead;
@@ -112,6 +113,7 @@ impl Node {
         match request {
             LocalRequest::Data(requests) => self.on_local_requests(&requests),
             LocalRequest::Scan(id, scan) => self.requests.begin_scan(id, scan, &mut self.env),
+            LocalRequest::Poll(id, node, poll) => self.feed.ask(id, node, poll, &mut self.env),
             LocalRequest::Keyspace(name, durability) if self.is_manager_up => {
                 self.tell_manager(NodeToManager::WantKeyspace { name, durability });
             }
@@ -238,6 +240,9 @@ impl Node {
             PeerRequest::AskRedisAddr => {
                 base.reply(asker, ClusterReply::RedisAddr(base.options.redis_addr.clone()));
             }
+            PeerRequest::Poll { ticket, poll } => {
+                self.feed.serve(Asked { peer: Some(asker), ticket, poll }, &mut self.env);
+            }
             PeerRequest::FetchTable => self.send_table(asker, None),
             PeerRequest::FetchChanges { since } => self.send_table(asker, Some(since)),
             PeerRequest::PushTable(bytes) => self.on_table(&bytes),
@@ -279,6 +284,9 @@ impl Node {
                 self.env.peers.clocks.note(from, asked, wall, self.env.base.now.mono);
             }
             ClusterReply::RedisAddr(addr) => self.env.peers.note_redis_addr(from, addr),
+            ClusterReply::Names { ticket, names } => {
+                self.env.base.out.push(Output::Names { request: ticket, names });
+            }
             ClusterReply::Table(bytes) => self.on_table(&bytes),
             ClusterReply::Changes(changes) => self.on_peer_changes(from, &changes),
         }
@@ -327,6 +335,7 @@ impl Node {
         self.upkeep.deleted.tick(&mut self.env);
         self.upkeep.erasures.tick(&mut self.env);
         self.upkeep.backups.tick(&mut self.env);
+        self.feed.tick(&mut self.env);
         let store = self.access.store_when_due(self.env.now());
         self.env.base.out.extend(store.map(Output::Access));
         self.drain();
@@ -346,6 +355,7 @@ impl Node {
         self.ask_clocks();
         self.upkeep.erasures.follow_writes(&mut self.env);
         self.upkeep.backups.end_turn(|| self.requests.strong.is_quiet(), &mut self.env);
+        self.feed.end_turn(&mut self.env);
         let wake = self.deadline();
         let Env { base, replica, traffic, .. } = &mut self.env;
         traffic.freshness.turn_ended(base.now.mono, is_calm, wake);
@@ -366,6 +376,9 @@ impl Node {
 
     /// No more replies will come from a peer on this lane.
     pub(super) fn lose(&mut self, peer: NodeId, lane: Lane) {
+        if lane == Lane::Foreground {
+            self.feed.lose(peer);
+        }
         self.route_to_all(|| Event::Lost(peer, lane));
         self.requests.strong.on_peer_lost(&self.env);
     }

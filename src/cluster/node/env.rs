@@ -1,5 +1,5 @@
-//! The environment of requests and of background work: everything of the node but these two rooms, which therefore
-//! cannot touch each other.
+//! The environment of requests, the feed and background work: everything of the node but these three rooms, which
+//! therefore cannot touch each other.
 
 use super::base::Base;
 use super::io::Lane;

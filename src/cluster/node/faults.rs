@@ -78,6 +78,7 @@ impl Faults {
             Output::Reply { .. }
             | Output::Backup { .. }
             | Output::Page { .. }
+            | Output::Names { .. }
             | Output::Reject { .. }
             | Output::Connect { .. }
             | Output::Disconnect { .. }

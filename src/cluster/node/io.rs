@@ -12,7 +12,7 @@ use gtstore_protocol::wire::codec::DecodeError;
 use gtstore_protocol::wire::frame::Frame;
 use gtstore_protocol::wire::local::{KeyPage, LocalRequest};
 use gtstore_protocol::wire::manager::{ManagerToNode, NodeToManager};
-use gtstore_protocol::wire::peer::{FORWARDED, PeerReply, PeerRequest};
+use gtstore_protocol::wire::peer::{FORWARDED, Names, PeerReply, PeerRequest};
 use std::ops::Range;
 
 /// An event that the shell passes to a storage node.
@@ -27,7 +27,7 @@ pub enum Input {
     Client { conn: ConnId, request: RequestId, message: ClientRequest },
     /// A request of a program that takes a backup.
     Backup { conn: ConnId, request: RequestId, message: BackupRequest },
-    /// A request of the Redis port in this process.
+    /// A request of the Redis port or of a watch in this process.
     Local(LocalRequest),
     /// A peer's request, on a link that the peer dialed.
     Peer { conn: ConnId, from: NodeId, request: RequestId, message: PeerRequest },
@@ -69,6 +69,8 @@ pub enum Output {
     Answers(Answers),
     /// Reply to a [`LocalRequest::Scan`] with the keys, or why they cannot be listed now.
     Page { request: RequestId, page: Result<KeyPage, Rejection> },
+    /// Reply to a [`LocalRequest::Poll`].
+    Names { request: RequestId, names: Names },
     /// Close the connection of a client whose request is malformed.
     Reject { conn: ConnId, error: DecodeError },
     /// Reply to a peer on the link that it dialed.

@@ -1,9 +1,9 @@
 //! The storage node: forwarder, coordinator and replica in one machine. It never touches a socket, a file or a clock.
 //!
 //! ```text
-//!             Node: dispatch, intake, membership, watch, status
-//!                  |                                 |
-//!              requests                           upkeep          may use all below (an Env), not each other
+//!             Node: dispatch, intake, membership, probing, status
+//!                  |              |                  |
+//!              requests          feed             upkeep          may use all below (an Env), not each other
 //!    forward, write, read, strong   transfer, handoff, anti-entropy, reaping
 //!                  |                                 |
 //!               replica            peers          traffic         may use the Base, not each other
@@ -21,6 +21,7 @@ mod dispatch;
 mod drain;
 mod env;
 mod faults;
+mod feed;
 mod handover;
 pub mod identity;
 mod intake;
@@ -31,6 +32,7 @@ mod membership;
 mod options;
 mod peers;
 mod pending;
+mod probing;
 mod replica;
 mod requests;
 mod routes;
@@ -40,7 +42,6 @@ mod tests;
 mod traffic;
 mod upkeep;
 mod view;
-mod watch;
 
 pub use options::Options;
 pub use peers::lives_fault;
@@ -57,11 +58,13 @@ use base::Base;
 use drain::Drain;
 use env::Env;
 use faults::Faults;
+use feed::Feed;
 use gtstore_engine::{Engine, Storage};
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Durability, Table};
 use gtstore_protocol::types::{Epoch, Fence, Health, Instant, Key, KeyspaceId, NodeId, Now, Shard, WallMs};
+use gtstore_protocol::wire::client::Rejection;
 use gtstore_protocol::wire::hello;
 use handover::Handover;
 use io::{Input, Output};
@@ -81,6 +84,7 @@ use view::View;
 pub struct Node {
     requests: Requests,
     upkeep: Upkeep,
+    feed: Feed,
     env: Env,
     access: NodeCopy,
     faults: Faults,
@@ -117,6 +121,7 @@ impl Node {
         Ok(Self {
             requests: Requests::default(),
             upkeep: Upkeep::open(storage),
+            feed: Feed::new(&replica),
             faults: Faults::new(options.allow_fault_injection),
             env: Env { traffic: Traffic::new(&options), base: Base::new(options, view), replica, peers },
             access: NodeCopy::new(AccessList::awaited()),
@@ -169,6 +174,26 @@ impl Node {
     #[must_use]
     pub fn cluster_time(&self, now: Now) -> Option<WallMs> {
         self.env.cluster_time_at(now).map(|time| time.latest)
+    }
+
+    /// The table, if the node takes clients' requests.
+    ///
+    /// # Errors
+    /// Why it does not.
+    pub fn serving_table(&self) -> Result<&Table, Rejection> {
+        self.env.serving_table()
+    }
+
+    /// A number for the way to a member, if there is one now. It changes when requests may have been lost.
+    #[must_use]
+    pub fn link_to(&self, node: NodeId) -> Option<u32> {
+        self.env.reaches(node).then(|| self.feed.losses_of(node))
+    }
+
+    /// The milliseconds since a member last replied; 0 for this node.
+    #[must_use]
+    pub fn silence_ms(&self, node: NodeId) -> u32 {
+        self.env.silence_ms(node)
     }
 
     /// The number of keys in a keyspace and of those with a lifetime, estimated from a sample of this node's copies.
@@ -301,6 +326,7 @@ impl Machine for Node {
             self.env.base.pending.next_wake(),
             self.engine().deadline(),
             self.drain.look_at,
+            self.feed.deadline(),
             self.access.deadline(),
             self.requests.strong.wake(&self.env),
         ];

@@ -13,6 +13,7 @@ use crate::limits::{KEYS_PER_STATEMENT, STATEMENTS_MAX};
 use gtstore_protocol::types::Shard;
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 /// A short key lies in the node of the map, so comparing it costs no further cache miss.
 type InlineKey = SmallVec<[u8; 24]>;
@@ -77,6 +78,17 @@ impl ValuelessRecords {
     /// Where a key's latest record is, if that record is valueless.
     pub(crate) fn get(&self, shard: Shard, key: &[u8]) -> Option<Location> {
         self.by_key.get(&shard)?.get(key).map(|said| said.location)
+    }
+
+    /// A shard's keys after this one, with their record locations.
+    pub(crate) fn after(
+        &self,
+        shard: Shard,
+        after: Option<&[u8]>,
+    ) -> impl Iterator<Item = (&[u8], Location)> {
+        let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        let keys = self.by_key.get(&shard).map(|keys| keys.range::<[u8], _>(range));
+        keys.into_iter().flatten().map(|(key, said)| (&key[..], said.location))
     }
 
     /// The shards that have such records.

@@ -4,6 +4,7 @@
 
 use super::quarantine::Quarantine;
 use super::recover;
+use crate::changes::Changes;
 use crate::index::Index;
 use crate::index::outline::{Kind, Location, Outline, Stored, records_of};
 use crate::log::appender::Appender;
@@ -38,6 +39,7 @@ impl Engine {
             reads: Reads::default(),
             intents: Vec::new(),
             valueless: ValuelessRecords::default(),
+            changes: Changes::default(),
             past: Past::new(settings.reap_after_ms),
             emptied: Emptied::default(),
             compaction: Compaction::default(),
@@ -55,6 +57,7 @@ impl Engine {
             })?;
         engine.log = Appender::new((found.next_position, found.segment), settings);
         engine.count_segments(&found);
+        engine.find_untraced();
         engine.forget_settled();
         engine.note_damage(&found.damage);
         let damaged = found.damage.iter().map(|damage| damage.segment);

@@ -342,6 +342,7 @@ impl Engine {
             // A forgotten key needs its record only while an older record could resurrect it.
             let is_needed = held.is_some() || !self.segments.is_oldest(position);
             if !is_needed || self.settings.planted.is(Mutant::DropStatements) {
+                self.lose_forgotten(shard, position);
                 return self.forget_valueless(shard, &merge.key);
             }
             return self.write_valueless(shard, &merge.key);

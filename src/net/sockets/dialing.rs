@@ -183,6 +183,7 @@ impl Net {
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
                 | NetEvent::Door(_)
+                | NetEvent::Drained { .. }
                 | NetEvent::Woken => {}
             }
         }

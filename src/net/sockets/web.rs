@@ -208,12 +208,28 @@ impl Net {
     /// Queues more of a streaming response. Returns false if the connection is closed or its reader is too far behind.
     pub fn stream(&mut self, conn: ConnId, bytes: &[u8]) -> bool {
         let Some(found) = lookup(&mut self.conns, conn) else { return false };
-        if !matches!(&found.phase, Phase::Web(web) if web.state == State::Streams) {
-            return false;
-        }
-        if found.queued() + bytes.len() > HTTP_STREAM_BYTES_MAX {
+        let streams = matches!(&found.phase, Phase::Web(web) if web.state == State::Streams);
+        if streams && found.queued() + bytes.len() > HTTP_STREAM_BYTES_MAX {
             self.remove(conn);
-            return false;
+        }
+        self.queue_streamed(conn, bytes, |_| {})
+    }
+
+    /// Like [`stream`](Self::stream), of any size. The caller must await [`NetEvent::Drained`] before it queues more.
+    pub fn stream_events(&mut self, conn: ConnId, bytes: &[u8]) -> bool {
+        self.queue_streamed(conn, bytes, |web| web.reports_drain = true)
+    }
+
+    /// Ends a streaming response with these bytes.
+    pub fn end_stream(&mut self, conn: ConnId, bytes: &[u8]) {
+        self.queue_streamed(conn, bytes, |web| web.state = State::Ends);
+    }
+
+    fn queue_streamed(&mut self, conn: ConnId, bytes: &[u8], change: impl FnOnce(&mut Web)) -> bool {
+        let Some(found) = lookup(&mut self.conns, conn) else { return false };
+        match &mut found.phase {
+            Phase::Web(web) if web.state == State::Streams => change(web),
+            _ => return false,
         }
         found.writer.raw(bytes);
         self.weigh_web(conn);
@@ -228,6 +244,9 @@ impl Net {
         let Phase::Web(web) = &mut found.phase else { return };
         let now = Instant::now();
         web.note_written(now, written, queued);
+        if queued == 0 && std::mem::take(&mut web.reports_drain) {
+            self.pending.push(NetEvent::Drained { conn });
+        }
         if web.state == State::Ends && queued == 0 {
             web.due = Some(now + HTTP_LINGER);
             found.stream.end_writing();

@@ -19,6 +19,8 @@ pub(super) struct Web {
     /// When the connection became idle, with all responses sent.
     pub(super) idle_since: Instant,
     pub(super) unread: Option<Unread>,
+    /// The caller waits until the queued bytes have been sent.
+    pub(super) reports_drain: bool,
 }
 
 /// A response backlog: `bytes` more must be sent by `due`.
@@ -53,6 +55,7 @@ impl Web {
             due: Some(now + HTTP_IDLE_TIMEOUT),
             idle_since: now,
             unread: None,
+            reports_drain: false,
         }
     }
 

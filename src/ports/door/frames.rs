@@ -15,6 +15,7 @@ use gtstore_protocol::wire::client::{
 use gtstore_protocol::wire::codec::DecodeError;
 use gtstore_protocol::wire::frame::Frame;
 use gtstore_protocol::wire::pack::PACK;
+use gtstore_protocol::wire::watch::WatchRequest;
 
 impl Door {
     /// Adds what may pass of a frame to `passed`. A frame that cannot be decoded closes its connection.
@@ -36,6 +37,10 @@ impl Door {
                 return passed.push(NetEvent::Frame { conn, frame });
             }
             true => screen_data(cx, caller, (conn, frame), passed),
+            // The service checks each batch of a watch.
+            false if WatchRequest::rows_of(frame.kind) > 0 => {
+                return passed.push(NetEvent::Frame { conn, frame });
+            }
             false if BackupRequest::rows_of(frame.kind) > 0 => {
                 screen_backup(cx, caller, (conn, frame), passed)
             }

@@ -163,6 +163,7 @@ impl Door {
                 | NetEvent::Welcomed { .. }
                 | NetEvent::Asked { request: Err(_), .. }
                 | NetEvent::Redis { .. }
+                | NetEvent::Drained { .. }
                 | NetEvent::Woken => passed.push(event),
             }
         }

@@ -6,6 +6,7 @@
 
 use super::problem::{json_problem, no_route, problem};
 use super::{Answered, Next};
+use crate::watch::need_of;
 use gtstore_cluster::access::{Caller, Keys, Need, Refusal, Role, native};
 use gtstore_protocol::client::{Call, Erasure, Item};
 use gtstore_protocol::http::{Header, Request, Response};
@@ -13,6 +14,7 @@ use gtstore_protocol::ring::Table;
 use gtstore_protocol::text::host_of;
 use gtstore_protocol::types::Instant;
 use gtstore_protocol::wire::client::{self, Payload};
+use gtstore_protocol::wire::watch::Subject;
 
 /// Checks the right to a route, and the caller's limits. `right` is the route's name and what the method needs there,
 /// or `None` for an unknown path.
@@ -97,6 +99,11 @@ pub(super) fn permit_erasure(caller: &Caller, keyspace: &str, erasure: &Erasure)
     let (action, detail) = native::erasure_change(keyspace);
     caller.changed_cluster(action, detail);
     Ok(())
+}
+
+/// Checks and audits the start of a watch. The service checks each of its batches.
+pub(super) fn permit_watch(caller: &Caller, subject: &Subject) -> Result<(), Response> {
+    caller.permit("watch", &[need_of(subject)]).map_err(|why| refused(&why))
 }
 
 /// Continues with `next` if the caller may write these keys. For writes that a read precedes, and may make needless.

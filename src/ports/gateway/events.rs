@@ -24,10 +24,9 @@ pub(super) const LOOK_MS: u64 = 1000;
 /// quiet stream: their read timeouts begin at about ten seconds.
 const LOOKS_PER_BEAT: u32 = 5;
 /// The heartbeat: a comment line, which clients ignore.
-const BEAT: &str = ": still here\n\n";
-/// The whole stream for a browser over the cap.
-const COME_BACK: &str =
-    ": too many clients listen; reconnect later, or poll /v1/events?since=0\nretry: 5000\n\n";
+pub(super) const BEAT: &str = ": still here\n\n";
+/// What a listener over the cap is told.
+const TOO_MANY: &str = "too many clients listen; reconnect later, or poll /v1/events?since=0";
 const STREAM: &str = "text/event-stream";
 
 /// Whether it is good news.
@@ -78,12 +77,7 @@ impl Events {
         let last = request.header(Header::LastEvent);
         let last = last.and_then(|text| std::str::from_utf8(&text).ok()?.parse::<u64>().ok());
         let missed = self.log.iter().filter(|entry| last.is_none_or(|last| entry.0 > last));
-        let body = missed.fold("retry: 1000\n\n".to_owned(), |text, entry| text + &line(entry.0, &entry.1));
-        // Proxies must pass each event on at once: nginx buffers by default, and others do while they compress.
-        let response = Response::new(200, STREAM, body)
-            .with("X-Accel-Buffering", "no")
-            .with("Cache-Control", "no-transform");
-        Response { streams: true, ..response }
+        stream(&missed.map(|entry| line(entry.0, &entry.1)).collect::<String>())
     }
 
     /// `GET /v1/events`: a stream or, with `?since=NUMBER`, a list.
@@ -92,7 +86,7 @@ impl Events {
         params.finish()?;
         Ok(match since {
             Some(since) => Next::Respond(self.list(since)),
-            None if self.listeners.len() >= HTTP_STREAMS_MAX => Next::Respond(turn_away(request)),
+            None if self.listeners.len() >= HTTP_STREAMS_MAX => Next::Respond(turn_away(request, TOO_MANY)),
             None => Next::Listen(self.open(request)),
         })
     }
@@ -117,11 +111,20 @@ impl Events {
     }
 }
 
+/// The response that begins a stream with these events.
+pub(super) fn stream(events: &str) -> Response {
+    // Proxies must pass each event on at once: nginx buffers by default, and others do while they compress.
+    let response = Response::new(200, STREAM, format!("retry: 1000\n\n{events}"))
+        .with("X-Accel-Buffering", "no")
+        .with("Cache-Control", "no-transform");
+    Response { streams: true, ..response }
+}
+
 /// The answer to a listener over the cap. A browser's `EventSource` never reconnects after a status other than 200.
-fn turn_away(request: &Request) -> Response {
+pub(super) fn turn_away(request: &Request, why: &str) -> Response {
     match request.header(Header::Accept).is_some_and(|accepted| accepted[..] == *STREAM.as_bytes()) {
-        true => Response { closes: true, ..Response::new(200, STREAM, COME_BACK) },
-        false => problem(503, "too_many_listeners", "too many clients listen; poll /v1/events?since=0"),
+        true => Response { closes: true, ..Response::new(200, STREAM, format!(": {why}\nretry: 5000\n\n")) },
+        false => problem(503, "too_many_listeners", why),
     }
 }
 

@@ -2,10 +2,11 @@
 
 use bytes::Bytes;
 use gtstore_cluster::access::Caller;
-use gtstore_protocol::client;
+use gtstore_protocol::client::{self, watcher};
 use gtstore_protocol::http::{Fault, Request, Response};
-use gtstore_protocol::types::{ConnId, RequestId};
+use gtstore_protocol::types::{ConnId, Instant, RequestId};
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
+use gtstore_protocol::wire::watch::Subject;
 use std::sync::Arc;
 
 /// An event for the gateway.
@@ -27,6 +28,12 @@ pub enum Input {
     Told { request: RequestId, message: ClientReply },
     /// An event for the embedded client, which talks to other processes.
     Client(client::Input),
+    /// An event on the link of the watches.
+    Link(watcher::Input),
+    /// A connection has taken its [`Output::Events`], and may get more from this time on.
+    Drained { conn: ConnId, at: Instant },
+    /// A stream's caller may no longer read its keys, for this reason.
+    Forbidden { conn: ConnId, why: String },
     /// The deadline has passed.
     Tick,
 }
@@ -38,6 +45,12 @@ pub enum Output {
     Respond { conn: ConnId, response: Response },
     /// Continue a streaming response.
     Stream { conn: ConnId, bytes: Bytes },
+    /// Continue the stream of a watch, if its caller may still read these keys.
+    Events { conn: ConnId, subject: Arc<Subject>, bytes: Bytes },
+    /// End a streaming response with these bytes.
+    EndStream { conn: ConnId, bytes: Bytes },
+    /// Use the link of the watches.
+    Link(watcher::Link),
     /// Send a client request to the local node or manager, under the gateway's id for it.
     Ask { request: RequestId, message: ClientRequest },
     /// An effect of the embedded client; never [`client::Output::Done`].

@@ -45,6 +45,9 @@ fn collect(checkup: Checkup, facts: Facts, verdict: Verdict) -> Answered {
         let mut text = Text::default();
         text.gateway(gateway);
         gateway.node_metrics.iter().for_each(|node| text.node(node, &gateway.events.troubles));
+        if gateway.options.holds_keys {
+            text.one("gtstore_watches", "Watches that this node serves.", gateway.watches);
+        }
         gateway.redis_metrics.iter().for_each(|redis| text.redis(redis));
         text.identity(&facts.status, gateway.options.holds_keys);
         text.status(&facts.status);

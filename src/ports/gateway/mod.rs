@@ -24,6 +24,7 @@
 //! | `tags`, `late` | entity tags and conditional reads; writes that must not replace newer ones |
 //! | `strong` | conditions and commands in strong keyspaces |
 //! | `transactions` | running, listing and deciding transactions |
+//! | `watch` | streams of changed keys |
 //! | `erasures` | erasures, which run apart from any request |
 //! | `compat` | the routes of two earlier systems |
 //! | `ask` | requests about the cluster |
@@ -65,6 +66,7 @@ mod transactions;
 mod troubles;
 mod ui;
 mod upload;
+mod watch;
 
 pub use checkup::answer_while_recovering;
 pub use compat::{Compat, Role};
@@ -81,12 +83,13 @@ use compat::two_phase::follower::Follower;
 use events::Events;
 use gtstore_cluster::access::Caller;
 use gtstore_cluster::node::{NodeMetrics, is_late};
-use gtstore_protocol::client::{self, Call, CallId, Client, Outcome, Routing, Target};
+use gtstore_protocol::client::{self, Call, CallId, Client, Outcome, Routing, Target, watcher};
 use gtstore_protocol::http::{Fault, Method, Request, Response};
 use gtstore_protocol::limits::{HTTP_BODY_BYTES_MAX, HTTP_BYTES_MAX, REQUEST_TTL_MS};
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::types::{ClientId, ConnId, Instant, Now, RequestId};
 use gtstore_protocol::wire::client::ClientReply;
+use gtstore_protocol::wire::watch::{Subject, WatchFrom};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -127,6 +130,7 @@ pub struct Gateway {
     /// A Unix second and its cached `Date` header.
     date: (u64, String),
     events: Events,
+    streams: watch::Streams,
     erasures: erasures::Erasures,
     follower: Follower,
     http_addrs: targets::HttpAddrs,
@@ -139,6 +143,8 @@ pub struct Gateway {
     pub(crate) node_metrics: Option<NodeMetrics>,
     /// The part of its Redis port, if it has one.
     pub(crate) redis_metrics: Option<session::Metrics>,
+    /// The watches that the local node serves.
+    pub(crate) watches: usize,
     /// Log lines that the process has lost, for `/metrics`.
     pub(crate) log_lines_dropped: u64,
     /// Whether the page warns that the cluster is open.
@@ -214,6 +220,10 @@ enum Next {
     Respond(Response),
     /// Send these past events and subscribe the connection to new ones.
     Listen(Response),
+    /// Send this response, and then the events of this watch.
+    Watch(Response, Box<(Subject, WatchFrom)>),
+    /// Let the watches connect to these nodes.
+    Located(Vec<String>),
     /// Send this text to all event subscribers.
     Tell(String),
     /// Do nothing.
@@ -267,6 +277,7 @@ impl Gateway {
             last_call: 0,
             date: (u64::MAX, String::new()),
             events: Events::default(),
+            streams: watch::Streams::new(),
             erasures: erasures::Erasures::default(),
             follower: Follower::default(),
             http_addrs: targets::HttpAddrs::default(),
@@ -275,6 +286,7 @@ impl Gateway {
             responses: BTreeMap::new(),
             node_metrics: None,
             redis_metrics: None,
+            watches: 0,
             log_lines_dropped: 0,
             is_exposed: false,
             has_nodes: options.holds_keys,
@@ -366,6 +378,13 @@ impl Gateway {
                 listener.into_iter().for_each(|asker| self.events.listen(asker.conn));
                 response
             }
+            Ok(Next::Watch(response, watch)) => {
+                let Some(asker) = asker else { return };
+                let stream = (!asker.head_only).then_some(asker.conn);
+                self.respond(now, asker, response, out);
+                return stream.map_or((), |conn| self.begin_stream(now, conn, *watch, out));
+            }
+            Ok(Next::Located(addrs)) => return self.tell_watcher(now, watcher::Input::Located(addrs), out),
             Ok(Next::Respond(response)) | Err(response) => response,
         };
         if let Some(asker) = asker {
@@ -486,7 +505,13 @@ impl Machine for Gateway {
             Input::Asked { conn, caller, request, waited_us } => {
                 self.asked(now, (conn, caller, waited_us), request, out);
             }
-            Input::Gone { conn } => self.events.gone(conn),
+            Input::Gone { conn } => {
+                self.events.gone(conn);
+                self.end_stream(now, conn, out);
+            }
+            Input::Link(input) => self.tell_watcher(now, input, out),
+            Input::Drained { conn, at } => self.continue_stream(now, conn, at, out),
+            Input::Forbidden { conn, why } => self.fail_stream(now, conn, ("right_missing", &why), out),
             Input::Told { request, message } => self.told(now, request.0, message, out),
             Input::Client(input) => self.tell_client(now, input, out),
             Input::Tick => {
@@ -498,12 +523,13 @@ impl Machine for Gateway {
                     self.look(now, out);
                 }
                 self.continue_erasures(now, out);
+                self.tick_streams(now, out);
             }
         }
     }
 
     fn deadline(&self) -> Option<Instant> {
-        [self.client.deadline(), self.erasures.deadline(), Some(self.events.look_at)]
+        [self.client.deadline(), self.erasures.deadline(), self.streams.deadline(), Some(self.events.look_at)]
             .into_iter()
             .flatten()
             .min()

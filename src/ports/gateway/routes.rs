@@ -5,7 +5,7 @@ use super::params::Params;
 use super::problem::{no_route, other_method, wrong};
 use super::{
     Answered, Gateway, Next, access, batch, checkup, cluster, erasures, guard, keys, keyspaces, kv, late,
-    listing, metrics, moves, pace, targets, transactions, ui,
+    listing, metrics, moves, pace, targets, transactions, ui, watch,
 };
 use Handler::{Bare, OfKey, Plain, Raw};
 use Methods::{Own, Post, Probe, Read};
@@ -33,6 +33,7 @@ const ROUTES: &[Route] = &[
     route("/v1/owners/*", LOGIN, OfKey(Read, |it| keys::owners(it.rest, it.params))),
     route("/v1/trace/*", LOGIN, OfKey(Read, |it| keys::trace(it.now, it.rest, it.params))),
     route("/v1/keys", LOGIN, Plain(Read, |it| listing::keys(it.now, it.params))),
+    route("/v1/watch", LOGIN, Plain(Read, |it| watch::watch(it.gateway, it.request, it.params))),
     route("/v1/batch", LOGIN, Plain(Post("a batch is posted"), |it| batch::batch(it.request, it.params))),
     route("/v1/txn", LOGIN, Plain(Post("this is a POST"), |it| transactions::run(it.request, it.params))),
     route("/v1/transactions", TRANSACTIONS, Plain(Read, |it| transactions::list(it.params))),

@@ -15,6 +15,7 @@ use gtstore_protocol::wire::client::{
     Action, ClusterStatus, Effect, HintStatus, NodeStatus, ProcessFigures, Provenance, Status, TraceRole,
     TraceStep, Version,
 };
+use gtstore_protocol::wire::watch::WatchEvent;
 use serde_json::{Map, Value};
 use std::time::Duration;
 
@@ -113,6 +114,45 @@ pub(super) fn applied(action: &Action, number: i64) -> (&'static str, Option<(&'
             ("stored", None)
         }
         _ => ("applied", None),
+    }
+}
+
+/// An event of a watch. A put has its latest value at the top, and all of them as `siblings` if there are several.
+pub fn json_event(event: &WatchEvent) -> Map<String, Value> {
+    let mut json = object([("event", event_word(event).into())]);
+    event.key().inspect(|key| json_bytes(&mut json, "key", key));
+    match event {
+        WatchEvent::Put { entry: Entry { values, context, .. }, .. } => {
+            values.last().inspect(|latest| json_bytes(&mut json, "value", &latest.value));
+            let expires_ms = values.last().and_then(|latest| latest.expiry).map(|at| at.0);
+            json.extend(object([
+                ("expires_ms", expires_ms.into()),
+                ("context", context_hex(context).into()),
+            ]));
+            json.extend(context.version().map(|version| ("version".to_owned(), version.to_string().into())));
+            json.extend(
+                (values.len() > 1)
+                    .then(|| ("siblings".to_owned(), values.iter().map(json_version).collect())),
+            );
+        }
+        WatchEvent::Collection { kind, version, .. } => {
+            json.extend(object([("type", kind.as_str().into()), ("version", version.to_string().into())]));
+        }
+        _ => {}
+    }
+    json
+}
+
+/// What an event is called in all output.
+#[deny(clippy::wildcard_enum_match_arm)]
+pub fn event_word(event: &WatchEvent) -> &'static str {
+    match event {
+        WatchEvent::Put { .. } => "put",
+        WatchEvent::Collection { .. } => "collection",
+        WatchEvent::Deleted { .. } => "deleted",
+        WatchEvent::Reset => "reset",
+        WatchEvent::Synced => "synced",
+        _ => "unknown",
     }
 }
 

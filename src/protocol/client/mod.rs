@@ -8,6 +8,7 @@ pub mod keyspaces;
 pub mod listing;
 mod machine;
 mod transaction;
+pub mod watcher;
 
 pub use entry::{Entry, Lifetime, Written};
 pub use erasure::{ErasedNode, Erasure, ErasureProgress, Receipt};

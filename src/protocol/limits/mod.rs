@@ -7,6 +7,7 @@ pub mod certs;
 pub mod cli;
 pub mod erasure;
 pub mod tls;
+pub mod watch;
 
 use std::time::Duration;
 

@@ -22,7 +22,7 @@ const MAGIC: u32 = u32::from_le_bytes(*b"GTS1");
 /// The oldest and newest protocol version spoken with clients.
 pub const VERSIONS: (u16, u16) = (1, 1);
 /// The oldest and newest protocol version spoken between servers.
-const SERVER_VERSIONS: (u16, u16) = (7, 7);
+const SERVER_VERSIONS: (u16, u16) = (8, 8);
 /// The bit of `capabilities` for reading [packs](super::pack).
 pub const PACKS: u64 = 1;
 /// The bit of `capabilities` by which a client inside a server asks for the addresses that nodes use among themselves.
@@ -32,8 +32,10 @@ pub const INSIDE: u64 = 2;
 pub const EXPIRY_TIMES: u64 = 4;
 /// The bit of `capabilities` for the messages of [backups](super::backup), and the action that restores a key.
 pub const BACKUPS: u64 = 16;
+/// The bit of `capabilities` for the messages of [watches](super::watch).
+pub const WATCHES: u64 = 32;
 /// All capabilities of this build.
-const CAPABILITIES: u64 = PACKS | EXPIRY_TIMES | BACKUPS;
+const CAPABILITIES: u64 = PACKS | EXPIRY_TIMES | BACKUPS | WATCHES;
 
 /// Marks the text of a failed dial that a repeat cannot mend: a wrong login, or a certificate that is not trusted.
 pub const DENIED: &str = "access denied";

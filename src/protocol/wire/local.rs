@@ -1,20 +1,22 @@
-//! What the Redis port asks of the node in its own process. These requests are never encoded.
+//! What the Redis port and watches ask of the node in their process. These requests are never encoded.
 
 use super::client::DataRequest;
-use super::peer::{Position, Scan};
+use super::peer::{Poll, Position, Scan};
 use crate::ring::Durability;
-use crate::types::{ConnId, Key, RequestId};
+use crate::types::{ConnId, Key, NodeId, RequestId};
 
 /// The pseudo-connection on which the node answers their reads and writes. No real one has this id.
 pub const CONN: ConnId = ConnId(u64::MAX - 1);
 
-/// A request from the Redis port to the node in its own process.
+/// A request from the Redis port or a watch to the node in its own process.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LocalRequest {
     /// Reads and writes, each with the default timeout.
     Data(Vec<(RequestId, DataRequest)>),
     /// A page of the keys that the cluster holds.
     Scan(RequestId, Scan),
+    /// The names of keys that have changed at a node. No reply comes if the link to it breaks.
+    Poll(RequestId, NodeId, Poll),
     /// Have the manager create this strong keyspace. The only reply is a table that has it.
     Keyspace(String, Durability),
 }

@@ -38,6 +38,8 @@ mod self_report;
 mod table;
 mod time_left;
 mod vitals;
+#[allow(missing_docs)]
+pub mod watch;
 
 use bytes::Bytes;
 use codec::{DecodeError, Writer};

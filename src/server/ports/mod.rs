@@ -12,6 +12,7 @@ use crate::{audit, settings};
 use checkers::Checkers;
 use gtstore_net::client_conns::ClientConns;
 use gtstore_net::sockets::Net;
+use gtstore_net::watch_conn::WatchConn;
 use gtstore_ports::door::{self, Door};
 use gtstore_ports::redis;
 use gtstore_ports::service::{Output, Service};
@@ -27,6 +28,8 @@ pub(crate) struct Ports {
     pub(crate) checkers: Option<Checkers>,
     /// The connections of the gateway's client.
     pub(crate) conns: Option<ClientConns>,
+    /// The connection by which a manager's gateway watches.
+    pub(crate) watch_conn: Option<WatchConn>,
     /// The server's certificate when those connections were last replaced.
     pub(crate) certificate: Option<Fingerprint>,
     /// Kept for its allocation.
@@ -56,7 +59,9 @@ impl Ports {
         });
         let mut conns = web.as_ref().map(|web| ClientConns::new(web.gateway.client_id()));
         conns.iter_mut().for_each(|conns| conns.capabilities = hello::INSIDE);
-        let ports = Self { checkers, conns, certificate: certificate_of(net), outputs: Vec::new() };
+        let watch_conn = web.as_ref().map(|web| WatchConn::new(web.gateway.client_id()));
+        let ports =
+            Self { checkers, conns, watch_conn, certificate: certificate_of(net), outputs: Vec::new() };
         Ok((ports, Service::new(door, web.map(|web| (web.gateway, web.bound)), redis)))
     }
 }

@@ -97,6 +97,7 @@ fn ask(addr: &str, tls: Option<&Tls>) -> Option<Welcome> {
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
                 | NetEvent::Door(_)
+                | NetEvent::Drained { .. }
                 | NetEvent::Woken => {}
             }
         }

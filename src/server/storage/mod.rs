@@ -392,7 +392,8 @@ impl Process<'_> {
                 self.inputs.extend(self.readers.submit(request.clone()).map(Input::Read));
             }
             Output::Left => announce(&format_args!("{NAME}: has left the cluster: safe to stop")),
-            Output::Page { request, page } => server.service.listed(*request, page.clone()),
+            Output::Page { request, page } => server.service.listed(now, *request, page.clone()),
+            Output::Names { request, names } => server.service.named(now, *request, names),
             Output::Reaped { .. } => {}
             Output::IdentityChanged => self.introduce(server),
             Output::Stopped => (self.taken, server.is_ended) = (None, true),

@@ -63,6 +63,7 @@ fn answer(net: &mut Net, is_over: &AtomicBool) -> Result<Vec<NetEvent>, String> 
                 | NetEvent::Welcomed { .. }
                 | NetEvent::Frame { .. }
                 | NetEvent::Redis { .. }
+                | NetEvent::Drained { .. }
                 | NetEvent::Woken => {}
             }
         }

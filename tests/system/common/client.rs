@@ -100,6 +100,7 @@ impl Client {
             | NetEvent::Asked { .. }
             | NetEvent::Redis { .. }
             | NetEvent::Door(_)
+            | NetEvent::Drained { .. }
             | NetEvent::Woken => {}
         }
     }

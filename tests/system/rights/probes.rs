@@ -250,6 +250,7 @@ const ROUTES: &[(&str, &str, &str)] = &[
     ("POST", "/v1/erasures?keyspace=KEYSPACE", r#"{"keys": ["KEY"], "prefixes": ["PREFIX"]}"#),
     ("GET", "/v1/erasures/00000000000000000000000000000000", ""),
     ("GET", "/v1/about", ""),
+    ("GET", "/v1/watch?keyspace=KEYSPACE&prefix=PREFIX", ""),
     ("GET", "/v1/keyspaces", ""),
     ("GET", "/v1/keyspaces/NAME", ""),
     ("PUT", "/v1/keyspaces/NAME", ""),

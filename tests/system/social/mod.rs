@@ -169,6 +169,17 @@ fn the_prompt_and_the_application_see_each_others_changes() {
 }
 
 #[test]
+fn a_page_that_waits_hears_of_a_post() {
+    let cluster = Cluster::new(1, 1);
+    let social = Social::start(&cluster, &[]);
+    assert_eq!(social.sign_up("user_1", "Ann"), 200);
+    let count = |known: u64| social.get(&format!("/changes?count={known}"))["count"].as_u64().unwrap();
+    let before = count(0);
+    assert_eq!(social.post("user_1", "post_1", "news"), 200);
+    assert!(before > 0 && count(before) > before);
+}
+
+#[test]
 fn both_delete_a_user_who_does_not_fit_in_one_transaction() {
     let cluster = Cluster::new(1, 1);
     let social = Social::start(&cluster, &[]);

@@ -8,6 +8,7 @@ mod certs;
 mod manager;
 mod peer;
 mod steps;
+mod watch;
 
 use bytes::Bytes;
 use gtstore_protocol::histogram::Histogram;
@@ -38,6 +39,7 @@ use gtstore_protocol::wire::peer::{
     Heartbeat, Introduction, Listed, PeerReply, PeerRequest, Place, Question, Questions, ReadReply,
     ReapCandidate, ReapReply, Records, Refusal, RoundId, Tenure, TimeLeft, TransferRole,
 };
+use gtstore_protocol::wire::watch::{WatchReply, WatchRequest};
 use gtstore_protocol::wire::{Message, Vitals};
 use std::collections::BTreeSet;
 
@@ -114,6 +116,8 @@ family!(Opening { Hello, Login, Welcome, Refused });
 family!(Applying { Apply, Issued, Refused });
 family!(BackupRequest { Greet, Hold, Mark, Check, Release, Read, End });
 family!(BackupReply { Time, Done, Unchanged, Page, Refused });
+family!(WatchRequest { Next, End });
+family!(WatchReply { Batch, Unavailable, Refused });
 family!(ClientRequest {
     Data,
     Contact,
@@ -174,6 +178,7 @@ family!(PeerRequest {
     PushChanges,
     AskAfter,
     AskRedisAddr,
+    Poll,
     AskSums,
     Compare,
     List,
@@ -189,7 +194,7 @@ family!(
     Read(ReadReply: Same, Held, Absent),
     Compare(CompareReply: Sums, Differ, Listing, Objects),
     Reap(ReapReply: Agreed, FenceRaised),
-    Cluster(ClusterReply: Introduced, Alive, Heard, Gossip, Table, Changes, Time, RedisAddr)
+    Cluster(ClusterReply: Introduced, Alive, Heard, Gossip, Table, Changes, Time, RedisAddr, Names)
 );
 family!(NodeToManager {
     Join,
@@ -213,13 +218,15 @@ pub fn all() -> Vec<Sample> {
     samples_of(openings(), &mut out);
     samples_of(client_requests(), &mut out);
     samples_of(client_replies(), &mut out);
-    samples_of(peer::requests(), &mut out);
-    samples_of(peer::replies(), &mut out);
+    samples_of([peer::requests(), watch::polls()].concat(), &mut out);
+    samples_of([peer::replies(), watch::names()].concat(), &mut out);
     samples_of(manager::to_manager(), &mut out);
     samples_of(manager::from_manager(), &mut out);
     samples_of(certs::applying(), &mut out);
     samples_of(backup::requests(), &mut out);
     samples_of(backup::replies(), &mut out);
+    samples_of(watch::requests(), &mut out);
+    samples_of(watch::replies(), &mut out);
     out
 }
 

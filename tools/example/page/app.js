@@ -10,6 +10,8 @@
  * @typedef {{top: Child[], load?: () => Promise<Child[]>}} Page */
 
 const REFRESH_MS = 2000;
+/** The least time between two loads that changes cause. */
+const LIVE_MS = 200;
 const TRIES = 4;
 
 /** The id of the user who is signed in, or "". Each tab has its own. */
@@ -353,8 +355,17 @@ async function repeat(work) {
   setTimeout(() => repeat(work), REFRESH_MS);
 }
 
+/** Loads the page again whenever the server reports a change. A hidden page holds no connection.
+ * @param {number} [known] */
+async function followChanges(known) {
+  const reply = document.hidden ? null : await ask(`changes?count=${known}`).catch(() => null);
+  if (reply && reply.count !== known) await refresh();
+  setTimeout(() => followChanges(reply ? reply.count : known), reply ? LIVE_MS : REFRESH_MS);
+}
+
 find("#notice").onclick = () => (find("#notice").textContent = "");
 addEventListener("hashchange", openPage);
 repeat(showNodes);
 repeat(() => refresh());
 openPage();
+followChanges();

@@ -46,6 +46,7 @@ impl Load<'_> {
             | NetEvent::Asked { .. }
             | NetEvent::Redis { .. }
             | NetEvent::Door(_)
+            | NetEvent::Drained { .. }
             | NetEvent::Woken => {}
         }
     }

@@ -6,7 +6,7 @@ use gtstore_protocol::mutant::Mutant;
 use gtstore_sim::overload::overload;
 use gtstore_sim::{
     CrashSettings, Settings, crash_sweep, flip_sweep, run, run_backups, run_erasure, run_redis, run_rights,
-    run_trouble, run_users,
+    run_trouble, run_users, run_watches,
 };
 
 /// The test that should catch a planted bug: its name, and whether a seed of it does.
@@ -30,6 +30,7 @@ impl Hunt {
     const TROUBLES: Self = Self("troubles", Some(|asked, seed| run_trouble(seed, asked.planted).is_err()));
     const ERASURE: Self = Self("erasure", Some(|asked, seed| run_erasure(seed, asked.planted).is_err()));
     const BACKUPS: Self = Self("backups", Some(|asked, seed| run_backups(seed, asked.planted).is_err()));
+    const WATCHES: Self = Self("watches", Some(|asked, seed| run_watches(seed, asked.planted).is_err()));
     const USERS: Self = Self("users", Some(|asked, seed| run_users(seed, asked.planted).is_err()));
     const RIGHTS: Self = Self("rights", Some(|asked, seed| run_rights(seed, asked.planted).is_err()));
     const CRASHES: Self =
@@ -161,6 +162,15 @@ impl Hunt {
             | Mutant::BackupOneOwner
             | Mutant::BackupAcrossFence
             | Mutant::RestoreOldVersions => Hunt::BACKUPS,
+            Mutant::MergeUnnamed
+            | Mutant::PositionBeforeRead
+            | Mutant::DropSecondName
+            | Mutant::WalkWithoutForgotten
+            | Mutant::ResumePastForgotten
+            | Mutant::ResumePastDrop
+            | Mutant::ResumePastCrash
+            | Mutant::ResumePastRemoval
+            | Mutant::NewNodeFromEnd => Hunt::WATCHES,
             Mutant::AnswerUnstoredList
             | Mutant::ConfirmUnstoredList
             | Mutant::ChangeListAtOnce

@@ -327,7 +327,12 @@ impl Run {
                 Output::Ask(Question::Client { conn, request, message }) => {
                     self.questions.push(node::Input::Client { conn, request, message });
                 }
-                Output::Ask(_) | Output::Reply { .. } => {
+                Output::Ask(_)
+                | Output::Reply { .. }
+                | Output::Events { .. }
+                | Output::EndStream { .. }
+                | Output::Watched { .. }
+                | Output::Link(_) => {
                     self.broken.push(format!("nobody has asked for {output:?}"));
                 }
                 Output::Stream { .. } | Output::Client(_) => {}

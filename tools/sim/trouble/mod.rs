@@ -11,6 +11,7 @@
 //! | `clocks` | steps of all wall clocks at once |
 //! | `erasure` | erasures under faults, with seeds of their own |
 //! | `backup/` | backups and restores under faults, likewise |
+//! | `watch/` | watches under faults, likewise |
 
 mod backup;
 mod clocks;
@@ -18,9 +19,11 @@ mod erasure;
 mod slowness;
 mod stage;
 mod upkeep;
+mod watch;
 
 pub use backup::run_backups;
 pub use erasure::run_erasure;
+pub use watch::run_watches;
 
 use gtstore_protocol::mutant::Planted;
 use stage::Stage;

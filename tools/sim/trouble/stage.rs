@@ -27,6 +27,8 @@ pub(super) struct Stage {
     /// The client of the manager.
     admin: ProcId,
     calls: Vec<Made>,
+    /// Restarts and deeds of the operator that have come due. A script that causes them carries them out.
+    pub(super) orders: Vec<Outside>,
 }
 
 /// A call.
@@ -47,7 +49,8 @@ impl Stage {
         let clients = world.add_clients("client", 0, &mut rng);
         let admin = world.add_client("admin", "manager", 0, &mut rng);
         let procs = world.nodes().map(|(proc, _)| proc).collect();
-        let mut stage = Self { world, rng, nodes: procs, clients, admin, calls: Vec::new() };
+        let mut stage =
+            Self { world, rng, nodes: procs, clients, admin, calls: Vec::new(), orders: Vec::new() };
         stage.create(KEYSPACE)?;
         Ok(stage)
     }
@@ -242,7 +245,7 @@ impl Stage {
     }
 
     fn step(&mut self) {
-        self.world.step();
+        self.orders.extend(self.world.step().filter(|order| !matches!(order, Outside::Fault)));
         for (_, call, outcome) in std::mem::take(&mut self.world.done) {
             self.calls[call.0 as usize].ended = Some((self.now_ms(), outcome));
         }

@@ -16,7 +16,10 @@ impl World {
     pub(super) fn carry_out_node(&mut self, proc: ProcId, output: node::io::Output) {
         use node::io::Output;
         match output {
-            Output::Reply { conn: local::CONN, .. } | Output::Page { .. } | Output::Backup { .. } => {
+            Output::Reply { conn: local::CONN, .. }
+            | Output::Page { .. }
+            | Output::Names { .. }
+            | Output::Backup { .. } => {
                 self.local.push((proc, output));
             }
             Output::Reply { conn, .. } if self.served.contains(&conn) => self.local.push((proc, output)),

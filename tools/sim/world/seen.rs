@@ -235,6 +235,7 @@ impl World {
             | PeerRequest::Probe { .. }
             | PeerRequest::AskAfter { .. }
             | PeerRequest::AskRedisAddr
+            | PeerRequest::Poll { .. }
             | PeerRequest::Gossip { .. }
             | PeerRequest::AskSums(_)
             | PeerRequest::Compare { .. }

@@ -1,7 +1,8 @@
 //! Hashes, lists, sets and sorted sets on their way between a file and the cluster. They travel in slices of bounded
-//! size, so that none is ever held whole. `commands` reads and writes them.
+//! size, so that none is ever held whole. `commands` reads and writes them, and `copy` joins the two.
 
 pub(super) mod commands;
+pub(crate) mod copy;
 
 use gtstore_cluster::values::commands::Kind as StoredKind;
 use gtstore_cluster::values::reply::double_text;

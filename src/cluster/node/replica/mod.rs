@@ -77,6 +77,8 @@ pub struct Replica {
     pub trust: Trust,
     pub voter: Voter,
     pub frames: Frames,
+    /// The process before this one has synced its log and marked that.
+    pub has_stopped_in_order: bool,
     /// The disk request that last wrote `identity`.
     identity_ticket: Ticket,
     /// The identity of the next incarnation, while it is being written. Writing `identity` meanwhile would undo it.
@@ -124,11 +126,13 @@ impl Replica {
             planted: options.planted,
         };
         let (mut engine, found) = Engine::open(storage, settings).map_err(|error| error.to_string())?;
+        let has_stopped_in_order = raised.identity.stopped_at.is_some();
         raised.log_read(storage, options.boot_id, (found.next_position, found.cut_bytes == 0))?;
         log_recovery(&found, engine.unsettled_damage());
         let mut replica = Self {
             frames: Frames::read(&mut engine, storage),
             engine,
+            has_stopped_in_order,
             trust: Trust::new(&raised),
             voter: Voter::default(),
             identity: raised.identity,

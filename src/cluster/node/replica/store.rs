@@ -211,6 +211,8 @@ impl Replica {
         let is_unlogged = usual == Durability::Memory || self.planted.is(Mutant::ChunkBeforeDurable);
         let durability = if is_unlogged { Durability::Memory } else { Durability::Sync };
         let (mut ticket, mut outcome) = (Ticket::default(), Ok(()));
+        // The old owners have named these changes. An eventual one may have been on too few of them to be read then.
+        self.engine.mute_changes(role == TransferRole::NewOwner && shard.0.is_strong());
         for (key, object) in entries {
             if self.takes_copy(object, usual) {
                 ticket = ticket.max(self.merge_copy(shard, key, object, durability));
@@ -218,6 +220,7 @@ impl Replica {
                 outcome = Err(Refusal::Full);
             }
         }
+        self.engine.mute_changes(false);
         outcome.map(|()| self.reply_when_durable(to, PeerReply::STORED, (ticket, durability), base))
     }
 

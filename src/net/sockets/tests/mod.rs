@@ -79,6 +79,7 @@ impl Side {
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
                 | NetEvent::Door(_)
+                | NetEvent::Drained { .. }
                 | NetEvent::Woken => None,
             })
             .collect()
@@ -96,6 +97,7 @@ impl Side {
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
                 | NetEvent::Door(_)
+                | NetEvent::Drained { .. }
                 | NetEvent::Woken => None,
             })
             .collect()
@@ -113,6 +115,7 @@ impl Side {
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
                 | NetEvent::Door(_)
+                | NetEvent::Drained { .. }
                 | NetEvent::Woken => None,
             })
             .collect()

@@ -272,7 +272,10 @@ impl Bench {
             for output in std::mem::take(&mut out) {
                 match output {
                     Output::Respond { response, .. } => responses.push(response),
-                    Output::Stream { .. } => {}
+                    Output::Stream { .. }
+                    | Output::Events { .. }
+                    | Output::EndStream { .. }
+                    | Output::Link(_) => {}
                     Output::Ask { request, message } => {
                         let message = self.node.answer(&message);
                         self.gateway.handle(self.now, Input::Told { request, message }, &mut out);
@@ -402,6 +405,10 @@ const CASES: &[Case] = &[
     ("post", "/v1/batch", concat!("/v1/batch", " HTTP/1.1\r\nOrigin: null\r\nX-Rest:"), "{}", ONE, 403),
     ("get", "/v1/about", "/v1/about", "", ONE, 200),
     ("get", "/v1/about", "/v1/about?x", "", ONE, 400),
+    ("get", "/v1/watch", "/v1/watch?prefix=a&from=changes", "", ONE, 200),
+    ("get", "/v1/watch", "/v1/watch?prefix=a&key=b", "", ONE, 400),
+    ("get", "/v1/watch", "/v1/watch?key=a&from=yesterday", "", ONE, 400),
+    ("get", "/v1/watch", "/v1/watch?key=a&keyspace=x", "", ONE, 404),
     ("get", "/v1/keyspaces", "/v1/keyspaces", "", ONE, 200),
     ("get", "/v1/keyspaces", "/v1/keyspaces?x", "", ONE, 400),
     ("get", "/v1/cluster/status", "/v1/cluster/status", "", ONE, 200),

@@ -176,6 +176,12 @@ impl Client {
         self.servers.hangs(addr)
     }
 
+    /// Whether the server at this address has turned out to be a manager.
+    #[doc(hidden)]
+    pub fn is_manager(&self, addr: &str) -> bool {
+        self.servers.is_manager(addr)
+    }
+
     fn call(&mut self, now: Now, call: CallId, request: Call, ttl_ms: u32, out: &mut Vec<Output>) {
         let bytes = request.payload_bytes();
         if self.rows.len() >= CLIENT_CALLS_MAX || self.bytes + bytes > CLIENT_BYTES_MAX {

@@ -131,6 +131,10 @@ impl Servers {
         self.peers.values().any(|peer| peer.addr == addr && peer.hangs())
     }
 
+    pub(crate) fn is_manager(&self, addr: &str) -> bool {
+        self.peers.values().any(|peer| peer.addr == addr && peer.kind == Some(Server::Manager))
+    }
+
     pub(crate) fn peer(&self, id: ServerId) -> Option<&Peer> {
         self.peers.get(&id)
     }

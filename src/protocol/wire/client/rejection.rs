@@ -83,7 +83,7 @@ pub enum Retry {
 
 impl Rejection {
     /// Why no cluster takes this key of this keyspace, if none does.
-    pub(crate) fn of_key(keyspace: &str, key: &[u8]) -> Option<Self> {
+    pub fn of_key(keyspace: &str, key: &[u8]) -> Option<Self> {
         match key.len() {
             _ if keyspace.len() > KEYSPACE_NAME_BYTES_MAX => Some(Self::UnknownKeyspace),
             0 => Some(Self::EmptyKey),

@@ -1,5 +1,5 @@
-//! The kind and the layout of every message between nodes. Requests have kinds from 0x41 on, replies from 0x61.
-//! Gaps in the numbers are kinds of earlier protocol versions.
+//! The kind and the layout of every message between nodes. Requests have kinds from 0x41 on, replies from 0x61,
+//! and both go on from 0xd1. Gaps in the numbers are kinds of earlier protocol versions.
 
 use super::{
     ClusterReply, CompareReply, Exception, Heartbeat, Introduction, LEAVES, Listed, PeerReply, PeerRequest,
@@ -61,6 +61,7 @@ messages! {
         0x5e => Forget { shard, floor, dead: List<REAPED_AT_ONCE, OneKey> },
         0x5f => Frames { keyspace, sectors: List<SECTORS_MAX>, known: List<STRONG_FRAMES_MAX> },
         0x60 => ConfirmChosen { epoch, questions },
+        0xd1 => Poll { ticket, poll },
     }
     PeerReply {
         0x61 as FORWARDED => Forwarded(reply),
@@ -106,6 +107,7 @@ messages! {
         0x76 => Introduced(introduction),
         0x7b => Time { asked, wall },
         0x7d => RedisAddr(addr: Optional<Max<ADDR_BYTES_MAX>>),
+        0xd9 => Names { ticket, names },
     }
 }
 

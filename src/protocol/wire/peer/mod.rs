@@ -1,6 +1,7 @@
 //! Messages between storage nodes. A link's dialer sends the requests, and its listener replies.
 
 mod encoding;
+mod feed;
 mod frame;
 mod proposal;
 mod reaping;
@@ -13,6 +14,7 @@ pub use encoding::{ABSENT, CONFIRM, CONFIRMED, FORWARD_REQUEST, HELD, READ, SAME
 pub use encoding::{FORWARDED, TRANSFER_ENTRIES_MAX};
 
 pub use super::time_left::TimeLeft;
+pub use feed::{Bookmark, Names, Poll, Since, Walk};
 pub use frame::{Entry, Envelope, Frame, FrameId, FrameWriter, is_pinned};
 pub use proposal::{Accepted, Led, Motion, Proposal, Report, Vote, Voting};
 pub use reaping::{
@@ -29,8 +31,8 @@ use super::Vitals;
 use super::client::{DataReply, DataRequest};
 use crate::ring::Changes;
 use crate::types::{
-    Ballot, Epoch, Fence, Incarnation, Instant, Key, KeyspaceId, Lived, NodeId, SectorId, Shard, Stamp,
-    WallMs,
+    Ballot, Epoch, Fence, Incarnation, Instant, Key, KeyspaceId, Lived, NodeId, RequestId, SectorId, Shard,
+    Stamp, WallMs,
 };
 use crate::version::Object;
 use bytes::Bytes;
@@ -241,6 +243,12 @@ pub enum PeerRequest {
     },
     /// Asks where the receiver answers the Redis protocol. Only a node that answers it asks.
     AskRedisAddr,
+    /// Asks for the names of changed keys, for a watch.
+    Poll {
+        /// The reply repeats it.
+        ticket: RequestId,
+        poll: Poll,
+    },
 }
 
 /// The role in which a node receives transferred objects.
@@ -414,6 +422,11 @@ pub enum ClusterReply {
     RedisAddr(Option<String>),
     Table(Bytes),
     Changes(Changes),
+    /// The reply to a poll.
+    Names {
+        ticket: RequestId,
+        names: Names,
+    },
 }
 
 /// Why a request about data was not served.

@@ -13,7 +13,7 @@ use bytes::{Bytes, BytesMut};
 use gtstore_engine::{Fetched, Loaded};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Slot;
-use gtstore_protocol::types::{Actor, Dot, Instant, Key, NodeId, Room, Shard, Stamp};
+use gtstore_protocol::types::{Actor, Dot, Instant, Key, NodeId, Room, Shard, Stamp, WallMs};
 use gtstore_protocol::version::{Content, Context};
 use gtstore_protocol::wire::backup::RESTORING;
 use gtstore_protocol::wire::client::{
@@ -80,7 +80,7 @@ pub(super) enum Behind {
 #[derive(Debug)]
 pub(super) enum Outcome {
     /// The value, or the kind of collection that the key holds instead.
-    Read(Result<Option<Version>, Kind>),
+    Read(Result<Option<Version>, Collection>),
     Ran(Ran),
     /// A prepared transaction holds the key. It is named if it still does.
     Held(Option<TransactionId>),
@@ -221,7 +221,7 @@ impl Call {
         }
         let result = match outcome {
             Outcome::Read(Ok(version)) => found(version, key_mark),
-            Outcome::Read(Err(kind)) => return Some(DataReply::wrong_kind(by, kind as u8)),
+            Outcome::Read(Err(collection)) => return Some(DataReply::wrong_kind(by, collection)),
             Outcome::Held(holder) => return Some(DataReply::held(by, holder)),
             Outcome::Ran(Ran::Now(effect) | Ran::Before(effect)) => match effect.status {
                 _ if self.is_command => effect.into_result(key_mark),
@@ -327,7 +327,7 @@ pub(super) fn read_local(
         Ok(version) => {
             DataReply { by, result: found(version, env.replica.key_marks(checked.place.keyspace).of(key)) }
         }
-        Err(kind) => DataReply::wrong_kind(by, kind as u8),
+        Err(collection) => DataReply::wrong_kind(by, collection),
     };
     to.send(reply, env);
     Ok(())
@@ -342,9 +342,12 @@ pub(super) fn check_room(shard: Shard, env: &Env) -> Result<(), Rejection> {
     if fit.count() > holders().count() / 2 { Ok(()) } else { Err(Rejection::DiskFull { node }) }
 }
 
-fn shown(register: &Register) -> Result<Option<Version>, Kind> {
+/// What a get learns of a collection: the number of its kind, its version and its expiry.
+type Collection = (u8, u64, Option<WallMs>);
+
+fn shown(register: &Register) -> Result<Option<Version>, Collection> {
     if register.kind != Kind::String {
-        return Err(register.kind);
+        return Err((register.kind as u8, register.version, register.expiry));
     }
     let (dot, stamp) = (Dot { actor: Actor::default(), seq: register.version }, Stamp(register.version));
     Ok(register.value.clone().map(|value| Version { dot, stamp, expiry: register.expiry, value }))

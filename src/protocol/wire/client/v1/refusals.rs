@@ -1,6 +1,6 @@
 //! Each [`Rejection`] as a [`Reason`], and its details as dots in the reply's trace.
 
-use crate::types::{Actor, Dot, Incarnation, NodeId, Stamp};
+use crate::types::{Actor, Dot, Incarnation, NodeId, Stamp, WallMs};
 use crate::wire::client::{
     DataReply, DataResult, Provenance, Reason, Rejection, TraceRole, TraceStep, TransactionId,
 };
@@ -85,8 +85,22 @@ impl DataReply {
 
     /// Refuses to read a Redis collection as a value. `kind` is the number under which its kind is stored.
     #[doc(hidden)]
-    pub fn wrong_kind(by: Provenance, kind: u8) -> Self {
-        Self::refused_with(Reason::WRONG_KIND, by, vec![Dot { actor: Actor::default(), seq: kind.into() }])
+    pub fn wrong_kind(by: Provenance, (kind, version, expiry): (u8, u64, Option<WallMs>)) -> Self {
+        let numbers = [kind.into(), version, expiry.unwrap_or_default().0];
+        Self::refused_with(
+            Reason::WRONG_KIND,
+            by,
+            numbers.map(|seq| Dot { actor: Actor::default(), seq }).into(),
+        )
+    }
+
+    /// What a [`wrong_kind`](Self::wrong_kind) reply was made of.
+    #[doc(hidden)]
+    pub fn collection(&self) -> Option<(u8, u64, Option<WallMs>)> {
+        let mut steps =
+            self.by.trace.iter().filter(|_| self.result == DataResult::Refused(Reason::WRONG_KIND));
+        let [kind, version, expiry] = &steps.next()?.dots[..] else { return None };
+        Some((u8::try_from(kind.seq).ok()?, version.seq, (expiry.seq > 0).then_some(WallMs(expiry.seq))))
     }
 
     /// Refuses a write because a prepared transaction holds its key, or held it at the first attempt.

@@ -1,5 +1,5 @@
-//! All that stands between a server's sockets and its node or manager: the door, the gateway and the Redis port. Both
-//! servers and the simulator run it.
+//! All that stands between a server's sockets and its node or manager: the door, the gateway, the Redis port and
+//! the watches. Both servers and the simulator run it.
 //!
 //! One turn, in which the order is part of the design:
 //! ```text
@@ -7,22 +7,25 @@
 //! asked, redis, closed   the events that have passed; each request of HTTP or Redis gets its caller here
 //! opened, requested      native connections, and clients' requests other than reads and writes
 //! tick
-//! advance                the Redis port's requests for the node; replies to both ports come back through `told`
-//! end_turn               logins of Redis sessions go to the door, and their replies to the sockets
+//! advance                the requests of the Redis port and the watches; replies come back through `told`
+//! end_turn               logins of Redis sessions go to the door; their replies and the watches' go to the sockets
 //! ```
 //! A node's native reads and writes do not pass through it: the door only looks at them.
+
+mod watching;
 
 use crate::door::{self, Checker, Door};
 use crate::gateway::{self, Gateway};
 use crate::redis;
 use crate::redis::session::Wish;
+use crate::watch::{self, Watches};
 use ahash::AHashMap;
 use bytes::Bytes;
 use gtstore_cluster::access::admin::AccessRequest;
 use gtstore_cluster::access::{AccessList, Asked};
 use gtstore_cluster::node::Node;
 use gtstore_protocol::certificate::Proof;
-use gtstore_protocol::client;
+use gtstore_protocol::client::{self, watcher};
 use gtstore_protocol::http::{Fault, Request, Response};
 use gtstore_protocol::limits::access::CLIENT_SEEN_LATELY_MS;
 use gtstore_protocol::machine::Machine;
@@ -37,6 +40,7 @@ use gtstore_protocol::wire::codec::{DecodeError, Writer};
 use gtstore_protocol::wire::frame::Frame;
 use gtstore_protocol::wire::hello::{Hello, Role};
 use gtstore_protocol::wire::local::{self, KeyPage, LocalRequest};
+use gtstore_protocol::wire::watch::{WatchReply, WatchRequest};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -50,6 +54,7 @@ pub struct Service {
     /// Where HTTP listens.
     http: Option<SocketAddr>,
     redis: Option<redis::Port>,
+    watches: Watches,
     /// Accepted native connections: the role of each, and whether it is the gateway of a server.
     accepted: AHashMap<ConnId, (Role, bool)>,
     /// The gateway's outputs, kept for its allocation.
@@ -81,6 +86,14 @@ pub enum Output {
     Respond { conn: ConnId, response: Response },
     /// Continue a streaming response. If its connection has closed, say so by [`Service::closed`].
     Stream { conn: ConnId, bytes: Bytes },
+    /// Likewise, of any size. Say by [`Service::drained`] when it has been sent.
+    Events { conn: ConnId, bytes: Bytes },
+    /// End a streaming response with these bytes.
+    EndStream { conn: ConnId, bytes: Bytes },
+    /// Reply to a native client's watch.
+    Watched { name: watch::Name, message: WatchReply },
+    /// Use the connection by which a manager's gateway watches.
+    Link(watcher::Link),
     /// An effect of the gateway's client, which talks to other servers.
     Client(client::Output),
     /// Pass a request of the gateway on to the machine. Its connection is [`gateway::OWN`].
@@ -110,6 +123,7 @@ impl Service {
     pub fn new(door: Door, web: Option<(Gateway, SocketAddr)>, redis: Option<redis::Port>) -> Self {
         let (gateway, http) = web.unzip();
         Self {
+            watches: Watches::new(door.options.planted),
             door,
             gateway,
             http,
@@ -140,6 +154,7 @@ impl Service {
         if let (gateway::OWN, Some(gateway)) = (conn, &mut self.gateway) {
             gateway.log_lines_dropped = log_lines_dropped;
             gateway.node_metrics = node.map(Node::metrics);
+            gateway.watches = self.watches.count();
             gateway.redis_metrics = self.redis.as_ref().map(|redis| redis.sessions.metrics());
         }
     }
@@ -165,6 +180,7 @@ impl Service {
 
     /// Forgets a closed connection. Returns whether it was an accepted native one.
     pub fn forget(&mut self, conn: ConnId) -> bool {
+        self.watches.close(conn);
         self.accepted.remove(&conn).is_some()
     }
 
@@ -180,7 +196,7 @@ impl Service {
     /// # Errors
     /// It is malformed, and its connection must be closed.
     pub fn requested(
-        &self,
+        &mut self,
         cx: &mut Context<'_>,
         conn: ConnId,
         frame: Frame,
@@ -188,6 +204,10 @@ impl Service {
         if BackupRequest::rows_of(frame.kind) > 0 {
             let message = BackupRequest::decode(frame.kind, frame.body)?;
             return Ok(Some(Question::Backup { conn, request: frame.request, message }));
+        }
+        if WatchRequest::rows_of(frame.kind) > 0 {
+            self.watch_requested(cx, (conn, frame.request), WatchRequest::decode(frame.kind, frame.body)?);
+            return Ok(None);
         }
         Ok(self.sort(cx, conn, frame.request, ClientRequest::decode(frame.kind, frame.body)?))
     }
@@ -250,9 +270,10 @@ impl Service {
         }
     }
 
-    /// Lets the Redis port go on until it has a request for the node, or nothing is left to do.
+    /// Lets the Redis port and the watches go on until they have a request for the node, or nothing is left to do.
     pub fn advance(&mut self, now: Now, node: &Node) -> Option<LocalRequest> {
-        self.redis.as_mut()?.advance(now, node)
+        let of_redis = self.redis.as_mut().and_then(|redis| redis.advance(now, node));
+        of_redis.or_else(|| self.watches.advance(now.mono, node))
     }
 
     /// Whether the machine's replies on this connection are for [`told`](Self::told).
@@ -262,9 +283,12 @@ impl Service {
         conn == gateway::OWN || conn == local::CONN
     }
 
-    /// The machine has answered the gateway or the Redis port.
+    /// The machine has answered the gateway, the Redis port or a watch.
     pub fn told(&mut self, cx: &mut Context<'_>, conn: ConnId, request: RequestId, message: &ClientReply) {
         match (conn, &mut self.redis, message) {
+            (local::CONN, _, ClientReply::Data(reply)) if Watches::owns(request) => {
+                self.watches.on_read(cx.now, request, reply);
+            }
             (local::CONN, Some(redis), ClientReply::Data(reply)) => redis.runner.on_reply(request, reply),
             (gateway::OWN, ..) => {
                 self.at_gateway(cx, gateway::Input::Told { request, message: message.clone() });
@@ -273,15 +297,18 @@ impl Service {
         }
     }
 
-    /// The node has answered a scan of the Redis port.
-    pub fn listed(&mut self, request: RequestId, page: Result<KeyPage, Rejection>) {
-        if let Some(redis) = &mut self.redis {
+    /// The node has answered a scan of the Redis port or of a watch.
+    pub fn listed(&mut self, now: Instant, request: RequestId, page: Result<KeyPage, Rejection>) {
+        if Watches::owns(request) {
+            self.watches.on_page(now, request, page);
+        } else if let Some(redis) = &mut self.redis {
             redis.runner.on_page(request, page);
         }
     }
 
-    /// Passes the logins of Redis sessions to the door. [`flush`](Self::flush) follows.
+    /// Sends the watches' batches, and passes the logins of Redis sessions to the door. [`flush`](Self::flush) follows.
     pub fn end_turn(&mut self, cx: &mut Context<'_>) {
+        self.reply_to_watches(cx);
         let logins: Vec<_> = self.redis.iter_mut().flat_map(|redis| redis.sessions.take_logins()).collect();
         self.at_door(cx, |door, cx| {
             logins.into_iter().for_each(|(conn, login)| door.log_in(cx, conn, login));
@@ -317,7 +344,12 @@ impl Service {
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         let (gateway, redis) = (self.gateway.as_ref(), self.redis.as_ref().and_then(redis::Port::deadline));
-        let deadlines = [gateway.and_then(Gateway::deadline), gateway.map(|_| self.look_at), redis];
+        let deadlines = [
+            gateway.and_then(Gateway::deadline),
+            gateway.map(|_| self.look_at),
+            redis,
+            self.watches.deadline(),
+        ];
         deadlines.into_iter().flatten().chain(self.door.deadline()).min()
     }
 
@@ -397,6 +429,11 @@ impl Service {
                     cx.out.push(Output::Respond { conn, response });
                 }
                 gateway::Output::Stream { conn, bytes } => cx.out.push(Output::Stream { conn, bytes }),
+                gateway::Output::Events { conn, subject, bytes } => {
+                    self.stream_events(cx, conn, &subject, bytes);
+                }
+                gateway::Output::EndStream { conn, bytes } => cx.out.push(Output::EndStream { conn, bytes }),
+                gateway::Output::Link(link) => self.use_link(cx, link),
                 gateway::Output::Ask { request, message } => {
                     let question = self.sort(cx, gateway::OWN, request, message);
                     cx.out.extend(question.map(Output::Ask));

@@ -1,0 +1,55 @@
+//! Copies collections from one cluster to another, for a mirror.
+
+use super::Slice;
+use super::commands::{self, Found, Scan};
+use crate::files::lifetime::Lifetime;
+use gtstore_client::{Call, Error, Key, Store};
+
+/// Collections that are begun at once. Each may bring a slice into memory.
+const AT_ONCE: usize = 32;
+
+/// Replaces these keys at the target. One that is no longer a collection is left alone. A collection of one slice
+/// arrives in one step, and a larger one slice by slice. `check` may fail before each step.
+pub(crate) fn copy(
+    source: &mut Store,
+    target: &mut Store,
+    keys: &[Key],
+    check: &dyn Fn() -> Result<(), Error>,
+) -> Result<(), Error> {
+    for keys in keys.chunks(AT_ONCE) {
+        let mut last_calls = Vec::new();
+        for (key, found) in keys.iter().zip(commands::open(source, keys.iter().map(AsRef::as_ref))) {
+            if let Found::Collection(scan) = found? {
+                last_calls.extend(copy_all_but_last(source, target, (key, scan), check)?);
+            }
+        }
+        check()?;
+        target.many(last_calls, |_, call| call, commands::written).into_iter().try_for_each(|it| it)?;
+    }
+    Ok(())
+}
+
+/// Returns the call for the last slice.
+fn copy_all_but_last(
+    source: &mut Store,
+    target: &mut Store,
+    (key, mut scan): (&Key, Scan),
+    check: &dyn Fn() -> Result<(), Error>,
+) -> Result<Option<Call>, Error> {
+    let (mut offset, mut last) = (0, None);
+    while let Some(elements) = scan.next_elements(source, key)? {
+        if elements.is_empty() {
+            continue;
+        }
+        // Only a relative lifetime would wait for the last slice.
+        let slice = Slice { kind: scan.kind, offset, elements, has_more: true };
+        offset = slice.end();
+        if let Some(call) =
+            last.replace(commands::write(target, key, slice, scan.expiry.map(Lifetime::Until)))
+        {
+            check()?;
+            target.call(call).and_then(commands::written)?;
+        }
+    }
+    Ok(last)
+}

@@ -1,0 +1,235 @@
+//! The methods of [`Store`] that watch keys. They drive a [`Watcher`] on a connection of its own.
+
+use super::{Store, StoreOptions};
+use crate::{Error, ErrorKind, Provenance, WatchEvent, WatchFrom, WatchPosition, Watched};
+use gtstore_net::sockets::{Net, NetEvent};
+use gtstore_net::watch_conn::WatchConn;
+use gtstore_net::{clock, random};
+use gtstore_protocol::client::Intent;
+use gtstore_protocol::client::watcher::{Input, Output, WatchId, Watcher};
+use gtstore_protocol::limits::cli::INTERRUPT_POLL;
+use gtstore_protocol::limits::watch::WATCH_WAIT_MS;
+use gtstore_protocol::machine::Machine;
+use gtstore_protocol::types::{ClientId, Instant, Now};
+use gtstore_protocol::wire::client::Rejection;
+use gtstore_protocol::wire::hello::{DENIED, WATCHES};
+use gtstore_protocol::wire::watch::{Batch, Subject};
+use std::collections::VecDeque;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// The iterator of [`Store::watch`]. It waits for each event, through any outage, and ends after an error.
+#[derive(Debug)]
+#[must_use = "events are fetched only as it is iterated"]
+pub struct Watch {
+    watches: Watches,
+    events: VecDeque<WatchEvent>,
+    /// The position behind `events`, and the one behind those that have been returned.
+    positions: [Option<WatchPosition>; 2],
+    is_listing: bool,
+    has_failed: bool,
+}
+
+/// Any number of watches on one connection, batch by batch.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Watches {
+    /// It finds the nodes.
+    store: Store,
+    watcher: Watcher,
+    net: Net,
+    conn: WatchConn,
+    last_id: WatchId,
+    batches: VecDeque<(WatchId, Result<Batch, Error>)>,
+    /// A node has refused the login.
+    denial: Option<String>,
+}
+
+/// # Watching keys
+impl Store {
+    /// Reports the latest state of some keys of this store's keyspace whenever they change, at least once. States in
+    /// between may be skipped. It has its own connection, and goes on at another node if that fails.
+    ///
+    /// ```no_run
+    /// use gtstore::client::{Store, WatchEvent, WatchFrom, Watched};
+    /// # fn main() -> Result<(), gtstore::client::Error> {
+    /// let store = Store::connect("127.0.0.1:7400")?;
+    /// for event in store.watch(Watched::prefix("config/"), WatchFrom::Present)? {
+    ///     match event? {
+    ///         WatchEvent::Put { key, entry, .. } => println!("{key:?} is {:?}", entry.value()),
+    ///         WatchEvent::Deleted { key, .. } => println!("{key:?} is gone"),
+    ///         _ => {}
+    ///     }
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// No server replies, the servers are too old, or the key is invalid.
+    pub fn watch(&self, keys: Watched, from: WatchFrom) -> Result<Watch, Error> {
+        let mut watches = self.watches(WATCH_WAIT_MS)?;
+        let position = if let WatchFrom::Position(position) = &from { Some(position.clone()) } else { None };
+        watches.begin(keys, from)?;
+        let positions = [position.clone(), position];
+        Ok(Watch { watches, events: VecDeque::new(), positions, is_listing: false, has_failed: false })
+    }
+
+    /// A connection for watches, each of which gets a batch at least every `wait_ms`.
+    #[doc(hidden)]
+    pub fn watches(&self, wait_ms: u32) -> Result<Watches, Error> {
+        let mut store = Store::open_with(self.options.clone(), self.credentials.clone())?;
+        store.interrupt.clone_from(&self.interrupt);
+        store.contact()?;
+        if !store.servers_have(WATCHES) {
+            return Err(Error::new(
+                ErrorKind::Refused,
+                "the servers are of a release without watches; upgrade them",
+            ));
+        }
+        let (mut net, conn) =
+            (Net::new().map_err(system)?, WatchConn::new(ClientId(random::id().map_err(system)?)));
+        net.set_credentials(self.credentials.clone());
+        let (watcher, batches) = (Watcher::new(wait_ms), VecDeque::new());
+        Ok(Watches { store, watcher, net, conn, last_id: 0, batches, denial: None })
+    }
+}
+
+impl Watch {
+    /// The next event, or `None` if none has come within `wait`.
+    ///
+    /// # Errors
+    /// The keyspace is gone, the user may not read the keys, or the position is invalid. The watch has then ended.
+    pub fn next_within(&mut self, wait: Duration) -> Result<Option<WatchEvent>, Error> {
+        let until = clock::mono().after(wait);
+        loop {
+            if self.has_failed {
+                return Err(Error::new(ErrorKind::Usage, "the watch has ended with an error"));
+            }
+            let event = self.events.pop_front();
+            self.is_listing =
+                (self.is_listing || event == Some(WatchEvent::Reset)) && event != Some(WatchEvent::Synced);
+            if self.events.is_empty() {
+                self.positions[1] = self.positions[0].clone().filter(|_| !self.is_listing);
+            }
+            if event.is_some() {
+                return Ok(event);
+            }
+            let batch = self.watches.next_batch(until).inspect_err(|_| self.has_failed = true)?;
+            let Some((_, Batch { events, position, .. })) = batch else { return Ok(None) };
+            self.events = events.into();
+            self.positions[0] = position.or(self.positions[0].take());
+        }
+    }
+
+    /// Where a later watch can go on, and miss nothing that has not been returned yet. Between a reset and its sync
+    /// there is none, since only this process knows which keys have come: keep the one from before.
+    #[must_use]
+    pub fn position(&self) -> Option<&WatchPosition> {
+        self.positions[1].as_ref()
+    }
+
+    /// Why no events can come at the moment, if the watch is looking for a node.
+    #[must_use]
+    pub fn trouble(&self) -> Option<&str> {
+        self.watches.trouble()
+    }
+}
+
+impl Iterator for Watch {
+    type Item = Result<WatchEvent, Error>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        (!self.has_failed).then(|| self.next_within(Duration::MAX).transpose())?
+    }
+}
+
+impl Watches {
+    /// Begins a watch in the store's keyspace.
+    #[doc(hidden)]
+    pub fn begin(&mut self, keys: Watched, from: WatchFrom) -> Result<WatchId, Error> {
+        let StoreOptions { keyspace, .. } = &self.store.options;
+        let wrong = Rejection::of_key(keyspace, &keys.bytes);
+        if let Some(reason) = wrong.filter(|&reason| !keys.is_prefix || reason != Rejection::EmptyKey) {
+            return Err(Error::refused(Intent::Read, reason, &Provenance::default()));
+        }
+        self.last_id += 1;
+        self.tell(Input::Begin(self.last_id, Subject { keyspace: keyspace.clone(), keys }, from));
+        Ok(self.last_id)
+    }
+
+    /// The next batch of any watch, or `None` at `until`. That watch's next batch is asked for at once.
+    #[doc(hidden)]
+    pub fn next_batch(&mut self, until: Instant) -> Result<Option<(WatchId, Batch)>, Error> {
+        while self.batches.is_empty() {
+            self.turn(until)?;
+            if self.batches.is_empty() && clock::mono() >= until {
+                return Ok(None);
+            }
+        }
+        let Some((id, batch)) = self.batches.pop_front() else { return Ok(None) };
+        self.tell(Input::Next(id));
+        if self.batches.is_empty() {
+            self.net.flush();
+        }
+        batch.map(|batch| Some((id, batch)))
+    }
+
+    #[doc(hidden)]
+    pub fn trouble(&self) -> Option<&str> {
+        self.watcher.trouble()
+    }
+
+    fn turn(&mut self, until: Instant) -> Result<(), Error> {
+        if self.store.interrupt.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
+            return Err(Error::new(ErrorKind::Unknown, "interrupted"));
+        }
+        self.net.flush();
+        let due = self.watcher.deadline().map_or(until, |due| due.min(until));
+        let longest = if self.store.interrupt.is_some() { INTERRUPT_POLL } else { Duration::from_secs(60) };
+        let (wait, mut events) =
+            (Duration::from_micros(due.micros_since(clock::mono())).min(longest), Vec::new());
+        self.net.poll(Some(wait), &mut events).map_err(system)?;
+        events.into_iter().for_each(|event| self.hear(event));
+        // After a pause, deadlines have passed while replies wait in the socket.
+        if !self.net.has_unread() {
+            self.tell(Input::Tick);
+        }
+        self.denial.clone().map_or(Ok(()), |why| Err(Error::new(ErrorKind::Refused, why)))
+    }
+
+    fn hear(&mut self, event: NetEvent) {
+        let Some(input) = self.conn.has(&event).then(|| self.conn.input(event)).flatten() else { return };
+        if let Input::Down(why) = &input
+            && why.contains(DENIED)
+        {
+            self.denial = Some(why.clone());
+        }
+        self.tell(input);
+    }
+
+    fn tell(&mut self, input: Input) {
+        let mut outputs = Vec::new();
+        self.watcher.handle(Now { mono: clock::mono(), wall: clock::wall() }, input, &mut outputs);
+        for output in outputs {
+            match output {
+                Output::Locate => {
+                    let addrs = self.locate();
+                    self.tell(Input::Located(addrs));
+                }
+                Output::Link(link) => self.conn.carry_out(&mut self.net, link),
+                Output::Batch(id, batch) => self.batches.push_back((id, batch)),
+            }
+        }
+    }
+
+    /// The seeds that may be nodes come first: behind a port mapping, only they can be reached.
+    fn locate(&mut self) -> Vec<String> {
+        let contacts = self.store.contact().map(|contacts| contacts.nodes).unwrap_or_default();
+        let seeds = self.store.options.addrs.iter().filter(|addr| !self.store.client.is_manager(addr));
+        seeds.cloned().chain(contacts.into_iter().map(|(_, addr)| addr)).collect()
+    }
+}
+
+fn system(error: std::io::Error) -> Error {
+    Error::new(ErrorKind::Refused, format!("cannot watch: {error}"))
+}

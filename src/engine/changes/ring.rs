@@ -1,0 +1,119 @@
+//! The names of the latest changed keys, numbered in their order. The oldest make room.
+
+use crate::limits::{RING_CHUNK_BYTES, RING_CHUNKS_MAX};
+use gtstore_protocol::types::KeyspaceId;
+use std::collections::VecDeque;
+
+#[derive(Debug, Default)]
+pub(super) struct Ring {
+    chunks: VecDeque<Chunk>,
+    /// The names below this number are gone.
+    pub(super) floor: u64,
+    /// The number of the next name.
+    pub(super) end: u64,
+}
+
+/// Names with consecutive numbers.
+#[derive(Debug, Default)]
+struct Chunk {
+    first: u64,
+    /// The end of the log before its first change.
+    log: u64,
+    /// Each name's keyspace, and where it ends in `bytes`.
+    entries: Vec<(KeyspaceId, u16)>,
+    bytes: Vec<u8>,
+}
+
+/// A changed key.
+#[derive(Clone, Copy, Debug)]
+pub struct Name<'a> {
+    /// Its number in the ring.
+    pub number: u64,
+    /// The records of this change and of all later ones lie at or behind this log position.
+    pub log: u64,
+    /// Its keyspace.
+    pub keyspace: KeyspaceId,
+    /// The key.
+    pub key: &'a [u8],
+}
+
+impl Ring {
+    pub(super) fn push(&mut self, keyspace: KeyspaceId, key: &[u8], log: u64) {
+        if !self.chunks.back().is_some_and(|chunk| chunk.end() == self.end && chunk.has_room_for(key)) {
+            self.begin_chunk(log);
+        }
+        let Some(chunk) = self.chunks.back_mut() else { return };
+        chunk.bytes.extend_from_slice(key);
+        chunk.entries.push((keyspace, chunk.bytes.len() as u16));
+        self.end += 1;
+    }
+
+    fn begin_chunk(&mut self, log: u64) {
+        let oldest = (self.chunks.len() >= RING_CHUNKS_MAX).then(|| self.chunks.pop_front()).flatten();
+        self.floor = oldest.as_ref().map_or(self.floor, Chunk::end);
+        let Chunk { mut entries, mut bytes, .. } = oldest.unwrap_or_default();
+        entries.clear();
+        bytes.clear();
+        self.chunks.push_back(Chunk { first: self.end, log, entries, bytes });
+    }
+
+    /// Leaves a number out, and returns the next. No earlier bookmark has that one.
+    pub(super) fn skip(&mut self) -> u64 {
+        self.end += 1;
+        self.end
+    }
+
+    /// Frees all names.
+    pub(super) fn clear(&mut self) {
+        (self.chunks, self.floor) = (VecDeque::new(), self.end);
+    }
+
+    /// The names from this number on.
+    pub(super) fn since(&self, number: u64) -> impl Iterator<Item = Name<'_>> {
+        let first = self.chunks.partition_point(|chunk| chunk.end() <= number);
+        self.chunks.range(first..).flat_map(move |chunk| {
+            (number.saturating_sub(chunk.first) as usize..chunk.entries.len()).map(|at| chunk.name(at))
+        })
+    }
+}
+
+impl Chunk {
+    fn end(&self) -> u64 {
+        self.first + self.entries.len() as u64
+    }
+
+    fn has_room_for(&self, key: &[u8]) -> bool {
+        self.bytes.len() + key.len() + size_of_val(&self.entries[..]) <= RING_CHUNK_BYTES
+    }
+
+    fn name(&self, at: usize) -> Name<'_> {
+        let (start, (keyspace, end)) =
+            (at.checked_sub(1).map_or(0, |at| self.entries[at].1), self.entries[at]);
+        let key = &self.bytes[start.into()..end.into()];
+        Name { number: self.first + at as u64, log: self.log, keyspace, key }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_has_every_name_from_its_floor_on_and_stays_bounded() {
+        let (mut ring, key) = (Ring::default(), |number: u64| format!("{number:0100}"));
+        for _ in 0..100_000 {
+            if ring.end % 30_000 == 7 {
+                ring.skip();
+            }
+            ring.push(KeyspaceId(1), key(ring.end).as_bytes(), ring.end * 10);
+        }
+        assert!(ring.floor > 0 && ring.chunks.len() == RING_CHUNKS_MAX);
+        for from in [ring.floor, 90_007, 90_008, ring.end - 1, ring.end] {
+            let expected = (from..ring.end).filter(|number| number % 30_000 != 7);
+            assert!(ring.since(from).map(|name| name.number).eq(expected), "from {from}");
+            assert!(
+                ring.since(from).all(|it| it.key == key(it.number).as_bytes() && it.log <= it.number * 10)
+            );
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Connects the watches to their clients: native ones, and the gateway. Rights are checked for every batch.
+
+use super::{Context, Output, Service};
+use crate::gateway;
+use crate::watch::{Asked, Name, Reply, need_of};
+use bytes::Bytes;
+use gtstore_protocol::client::watcher::{Input, Link};
+use gtstore_protocol::types::{ConnId, Instant, RequestId};
+use gtstore_protocol::wire::peer::Names;
+use gtstore_protocol::wire::watch::{Cause, Subject, WatchEvent, WatchReply, WatchRequest};
+
+impl Service {
+    /// A node has answered a watch's poll.
+    pub fn named(&mut self, now: Instant, request: RequestId, names: &Names) {
+        self.watches.on_names(now, request, names);
+    }
+
+    /// Something has happened on the connection by which a manager's gateway watches.
+    pub fn watch_link(&mut self, cx: &mut Context<'_>, input: Input) {
+        self.at_gateway(cx, gateway::Input::Link(input));
+    }
+
+    /// An HTTP connection has sent its [`Output::Events`].
+    pub fn drained(&mut self, cx: &mut Context<'_>, conn: ConnId) {
+        let at = self.door.caller(conn).and_then(|caller| caller.wait(cx.now.mono));
+        self.at_gateway(cx, gateway::Input::Drained { conn, at: at.unwrap_or(cx.now.mono) });
+    }
+
+    pub(super) fn watch_requested(&mut self, cx: &mut Context<'_>, name: Name, request: WatchRequest) {
+        let WatchRequest::Next { subject, from, wait_ms } = request else { return self.watches.end(name) };
+        let (now, caller) = (cx.now.mono, self.door.caller(name.0).filter(|_| name.0 != gateway::OWN));
+        let first = caller.as_ref().filter(|_| !self.watches.has(name));
+        let message = match first.map(|caller| caller.permit("watch", &[need_of(&subject)])) {
+            Some(Err(why)) => WatchReply::Refused { cause: Cause::Forbidden, text: why.to_string() },
+            _ if !self.door.options.holds_keys => {
+                WatchReply::Unavailable("the manager has no keys".to_owned())
+            }
+            Some(Ok(())) | None => {
+                let asked = Asked::new(now, wait_ms, caller.and_then(|caller| caller.wait(now)));
+                return self.watches.ask(name, (subject, from), asked);
+            }
+        };
+        cx.out.push(Output::Watched { name, message });
+    }
+
+    /// Sends the turn's batches.
+    pub(super) fn reply_to_watches(&mut self, cx: &mut Context<'_>) {
+        for Reply { name, subject, mut message } in self.watches.take_replies(cx.now.mono) {
+            if name.0 == gateway::OWN {
+                self.watch_link(cx, Input::Reply(name.1, message));
+                continue;
+            }
+            if let (Some(subject), WatchReply::Batch(batch)) = (subject, &message) {
+                let bytes = batch.events.iter().map(WatchEvent::payload_bytes).sum();
+                if let Err(text) = self.admit_events(cx, name.0, &subject, bytes) {
+                    self.watches.end(name);
+                    message = WatchReply::Refused { cause: Cause::Forbidden, text };
+                }
+            }
+            cx.out.push(Output::Watched { name, message });
+        }
+    }
+
+    /// Passes a batch of the gateway on to its connection.
+    pub(super) fn stream_events(
+        &mut self,
+        cx: &mut Context<'_>,
+        conn: ConnId,
+        subject: &Subject,
+        bytes: Bytes,
+    ) {
+        match self.admit_events(cx, conn, subject, bytes.len()) {
+            Ok(()) => cx.out.push(Output::Events { conn, bytes }),
+            Err(why) => self.at_gateway(cx, gateway::Input::Forbidden { conn, why }),
+        }
+    }
+
+    /// Checks that a connection's caller may read these keys now, and counts a batch against its limits.
+    fn admit_events(
+        &self,
+        cx: &Context<'_>,
+        conn: ConnId,
+        subject: &Subject,
+        bytes: usize,
+    ) -> Result<(), String> {
+        let Some(caller) = self.door.caller(conn) else { return Ok(()) };
+        caller.require("watch", &[need_of(subject)]).map_err(|why| why.to_string())?;
+        caller.charge(cx.now.mono, 1, bytes);
+        Ok(())
+    }
+
+    /// Carries out what the gateway wants of its link. A node is its own other end.
+    pub(super) fn use_link(&mut self, cx: &mut Context<'_>, link: Link) {
+        match link {
+            _ if !self.door.options.holds_keys => cx.out.push(Output::Link(link)),
+            Link::Dial(_) => self.watch_link(cx, Input::Up),
+            Link::Send(id, request) => self.watch_requested(cx, (gateway::OWN, id), request),
+            Link::Hangup => self.watches.close(gateway::OWN),
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! `gtstore mirror` between two clusters.
+
+use super::{contents, fill, start};
+use crate::common::cluster::Cluster;
+use crate::common::process::Process;
+use crate::common::wait_until;
+use crate::http::client::Http;
+use crate::redis::client::Client;
+use gtstore::client::{Conflict, Durability};
+use std::time::Duration;
+
+fn mirror(source: &Cluster, target: &Cluster, args: &[&str]) -> Process {
+    start(source, &[&["mirror", "--to", &target.manager.addr()], args].concat())
+}
+
+fn await_equal(source: &Cluster, target: &Cluster, keyspace: &str) {
+    let wanted = contents(&mut source.store_in(keyspace, 0));
+    wait_until("equal keyspaces", || (contents(&mut target.store_in(keyspace, 0)) == wanted).then_some(()));
+}
+
+#[test]
+fn strings_expiries_and_collections_arrive_and_a_restarted_mirror_goes_on() {
+    let (mut source, mut target) = (Cluster::new(3, 3), Cluster::new(1, 1));
+    let mut redis = Client::of(&mut source.nodes[0]);
+    let members: String = (0..5000).map(|at| format!(" {at} member{at}")).collect();
+    for line in ["SET soon v EX 1000", "HSET hash a 1", "EXPIRE hash 1000", "RPUSH list a b", "SET string v"]
+    {
+        redis.ask(line);
+    }
+    redis.ask(&format!("ZADD zset{members}"));
+    let mut first = mirror(&source, &target, &["-k", "redis-0", "--metrics", "127.0.0.1:0"]);
+    first.logged.after("caught up");
+    let addr = first.logged.after("metrics at http://").replace("/metrics", "");
+    wait_until("a lag", || (!Http::to(&addr).get("/metrics").text().contains("+Inf")).then_some(()));
+    first.signal("TERM");
+    first.wait();
+    for line in [
+        "HSET hash a 2",
+        "SET list now-a-string",
+        "DEL string",
+        "SADD string x",
+        "DEL soon",
+        "ZREM zset member7",
+    ] {
+        redis.ask(line);
+    }
+    let second = mirror(&source, &target, &["-k", "redis-0"]);
+    second.logged.after("caught up");
+    assert_eq!(second.logged.with("copying all keys"), [""; 0]);
+    redis.ask("SET late v PX 900000");
+    let mut copy = Client::of(&mut target.nodes[0]);
+    wait_until("the last key", || (copy.ask("EXISTS late") == redis.ask("EXISTS late")).then_some(()));
+    let reads = [
+        "HGETALL hash",
+        "PEXPIRETIME hash",
+        "PEXPIRETIME late",
+        "GET list",
+        "SMEMBERS string",
+        "EXISTS soon",
+    ];
+    for line in reads.into_iter().chain(["ZRANGE zset 0 -1 WITHSCORES"]) {
+        assert_eq!(copy.ask(line), redis.ask(line), "{line}");
+    }
+}
+
+#[test]
+fn siblings_arrive_and_a_reset_deletes_what_the_source_has_lost() {
+    let (mut source, mut target) = (Cluster::new(1, 1), Cluster::new(1, 1));
+    source.create_keyspace("carts", Conflict::Siblings, Durability::Memory);
+    let mut store = source.store_in("carts", 0);
+    fill(&mut store, 0..500, "milk");
+    fill(&mut store, 0..100, "eggs");
+    let mirror = mirror(&source, &target, &["-k", "carts"]);
+    mirror.logged.after("caught up");
+    await_equal(&source, &target, "carts");
+    target.nodes[0].kill();
+    let context = store.get("key:1").unwrap().context;
+    store.put_with("key:1", "settled", &context).and(store.delete("key:2")).unwrap();
+    mirror.logged.after("the mirror waits");
+    target.start_node(0);
+    wait_until("the change", || {
+        target.store_in("carts", 0).get("key:1").ok()?.value().filter(|it| *it == "settled").cloned()
+    });
+    source.nodes[0].kill();
+    source.start_node(0);
+    fill(&mut store, 490..510, "bread");
+    await_equal(&source, &target, "carts");
+}
+
+#[test]
+fn keys_from_elsewhere_are_replaced_only_on_request_and_a_second_mirror_waits() {
+    let (source, target) = (Cluster::new(1, 1), Cluster::new(1, 1));
+    fill(&mut source.store(), 0..10, "source");
+    fill(&mut target.store(), 5..20, "target");
+    for (mut refused, code, why) in
+        [(mirror(&source, &target, &[]), 6, "--replace"), (mirror(&source, &source, &[]), 2, "--as")]
+    {
+        assert_eq!(refused.wait().code(), Some(code));
+        refused.logged.after(why);
+    }
+    assert_eq!(contents(&mut target.store()).len(), 15);
+    let mut first = mirror(&source, &target, &["--replace"]);
+    await_equal(&source, &target, "");
+    let mut second = mirror(&source, &target, &[]);
+    second.logged.after("the lock is held");
+    first.signal("TERM");
+    first.wait();
+    source.store().with_ttl(Duration::from_secs(1000)).put("key:0", "later").unwrap();
+    await_equal(&source, &target, "");
+    // The switch-over of the manual.
+    target.store_in("mirrors", 0).put("default", "stopped").unwrap();
+    assert_eq!(second.wait().code(), Some(6));
+    assert_eq!(mirror(&source, &target, &["--replace"]).wait().code(), Some(6));
+}
+
+#[test]
+fn a_copy_that_is_made_anew_is_filled_again_and_a_source_that_is_does_not_empty_it() {
+    let (source, target) = (Cluster::new(1, 1), Cluster::new(1, 1));
+    source.create_strong("data", Durability::Os);
+    fill(&mut source.store_in("data", 0), 0..10, "value");
+    let mut running = mirror(&source, &target, &["-k", "data"]);
+    running.logged.after("caught up");
+    running.signal("STOP");
+    target.store().delete_keyspace("data").unwrap();
+    target.create_strong("data", Durability::Os);
+    running.signal("CONT");
+    await_equal(&source, &target, "data");
+    source.store().delete_keyspace("data").unwrap();
+    source.create_strong("data", Durability::Os);
+    assert!(!running.wait().success());
+    assert_eq!(mirror(&source, &target, &["-k", "data"]).wait().code(), Some(6));
+    assert_eq!(contents(&mut target.store_in("data", 0)).len(), 10);
+}
+
+#[test]
+fn what_a_mirror_writes_after_its_lock_has_passed_on_is_undone() {
+    let (source, target) = (Cluster::new(1, 1), Cluster::new(1, 1));
+    fill(&mut source.store(), 0..10, "value");
+    let first = mirror(&source, &target, &[]);
+    first.logged.after("caught up");
+    first.signal("STOP");
+    let second = mirror(&source, &target, &[]);
+    second.logged.after("caught up");
+    fill(&mut target.store(), 0..1, "as if the first had sent it late");
+    first.signal("CONT");
+    await_equal(&source, &target, "");
+}
