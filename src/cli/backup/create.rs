@@ -5,7 +5,7 @@ use super::runs::{Directory, io_error};
 use super::{Meter, logins};
 use crate::exit::{CommandResult, Failure};
 use crate::interrupt;
-use crate::limits::{CHAIN_RUNS_MAX, CUTS_MAX};
+use crate::limits::{BACKUP_NICE, CHAIN_RUNS_MAX, CUTS_MAX};
 use crate::output::{Output, cells, joined, object};
 use bytes::Bytes;
 use gtstore_backup::{Chain, Cut, Error, Head, Nodes, Saving, Tail, Walk};
@@ -105,7 +105,7 @@ impl Job<'_> {
                 Some((cut, begun)) => (cut, Some(begun)),
                 None => (Cut::take(&mut self.nodes, Planted::NONE)?, None),
             };
-            let result = self.write_run(&cut, (directory, number), &base, begun);
+            let result = at_low_priority(|| self.write_run(&cut, (directory, number), &base, begun));
             if let Err(Error::Interrupted | Error::Unavailable(_)) = result {
                 return result;
             }
@@ -195,6 +195,17 @@ impl Job<'_> {
         say(format_args!("note: going on with the interrupted backup of {}", utc(cut.at.0)));
         Ok(Some((cut, begun)))
     }
+}
+
+/// Leaves the CPU to nodes and clients on this machine. It takes a thread, because a priority cannot be raised again,
+/// and neither the next cut nor the prompt may be slow.
+fn at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    let lowered = || {
+        let _ = rustix::process::nice(BACKUP_NICE);
+        work()
+    };
+    std::thread::scope(|scope| scope.spawn(lowered).join())
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 /// The chain that the next run builds on; empty if it must have every key.

@@ -2,6 +2,7 @@
 //!
 //! `default` can be neither renamed nor replaced, so it is filled in place.
 
+use crate::ask::fitted;
 use crate::exit::{Exit, Failure};
 use crate::interrupt;
 use gtstore_backup::SavedKeyspace;
@@ -47,7 +48,7 @@ impl Staging {
         (saved, has_keys): (&SavedKeyspace, bool),
         name: &str,
     ) -> Result<Option<Self>, Failure> {
-        let settings = fitted(saved, table.n);
+        let settings = fitted(saved.id, saved.settings, table.n);
         let hidden = if name == DEFAULT { name.to_owned() } else { with_ending(name, RESTORING) };
         if name.ends_with(RESTORING) || Keyspace::check(name, &saved.settings, u8::MAX).is_err() {
             let text =
@@ -159,16 +160,6 @@ impl Staging {
             say("note: the keyspace \"default\" keeps the settings that it has in this cluster");
         }
         Ok(())
-    }
-}
-
-/// The settings to ask for, in a cluster with this many copies.
-fn fitted(saved: &SavedKeyspace, copies: u8) -> KeyspaceSettings {
-    let KeyspaceSettings { n, conflict, durability, .. } = saved.settings;
-    match n.min(copies) {
-        n if saved.id.is_strong() => KeyspaceSettings::strong(n, durability),
-        fewer if fewer < n => KeyspaceSettings { conflict, durability, ..KeyspaceSettings::majority(fewer) },
-        _ => saved.settings,
     }
 }
 
