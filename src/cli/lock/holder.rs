@@ -68,9 +68,13 @@ impl Holder {
         // Under another name it survives `killall -9 gtstore`, and can end the command's children.
         let _ = std::fs::write("/proc/self/comm", "lock-holder");
         let pipes = std::env::var(PIPES_VARIABLE).unwrap_or_default();
-        let pipes = pipes.split_once(',').and_then(|(reports, go)| reports.parse().ok().zip(go.parse().ok()));
-        let (Some((reports, go)), Some(supervisor)) = (pipes, getppid()) else {
+        let numbers: Vec<RawFd> = pipes.split(',').map_while(|number| number.parse().ok()).collect();
+        let [reports, go, started_by] = numbers[..] else {
             return Err(io::Error::other("only 'gtstore lock' starts this program"));
+        };
+        // No signal comes for a supervisor that died before the signal was asked for.
+        let Some(supervisor) = getppid().filter(|parent| parent.as_raw_pid() == started_by) else {
+            return Err(io::Error::other("a process of 'gtstore lock' has died"));
         };
         let mut inherited = Inherited::list();
         let reports = inherited.take(reports, File::options().write(true))?;

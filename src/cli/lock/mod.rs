@@ -50,7 +50,7 @@ use std::process::{Child, Command, ExitStatus};
 const HOLDER_NAME: &str = "gtstore-lock-holder";
 /// The program name under which it runs just before it becomes the command.
 pub(super) const STARTER_NAME: &str = "gtstore-lock-starter";
-/// The environment variable that gives the holder the descriptors of the two pipes.
+/// The environment variable that gives the holder the descriptors of the two pipes, and the supervisor's id.
 const PIPES_VARIABLE: &str = "GTSTORE_LOCK_PIPES";
 /// The signals that ask a program to end.
 const ENDING: [i32; 4] = [SIGTERM, SIGINT, SIGHUP, SIGQUIT];

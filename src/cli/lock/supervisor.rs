@@ -70,7 +70,10 @@ fn start_holder() -> io::Result<(Pid, PipeReader, PipeWriter)> {
     let holder = forked(|| {
         let mut holder = Command::new(&program);
         holder.arg0(HOLDER_NAME).args(std::env::args_os().skip(1));
-        holder.env(PIPES_VARIABLE, format!("{},{}", reporting.as_raw_fd(), waiting.as_raw_fd()));
+        holder.env(
+            PIPES_VARIABLE,
+            format!("{},{},{}", reporting.as_raw_fd(), waiting.as_raw_fd(), std::process::id()),
+        );
         holder
     })?;
     Ok((Pid::from_child(&holder), reports, go))

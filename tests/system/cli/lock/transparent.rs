@@ -6,7 +6,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, Lines, Read};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::process::ExitStatusExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
@@ -177,6 +177,14 @@ fn a_signal_ends_the_wait_for_the_lock() {
     send("TERM", &child.id().to_string());
     assert_eq!(child.wait().unwrap().signal(), Some(15));
     wait_until("nothing is left", || (!is_running(all[1])).then_some(()));
+}
+
+#[test]
+fn a_holder_whose_supervisor_has_died_already_does_not_wait_for_the_lock() {
+    let mut holder = job();
+    holder.arg0("gtstore-lock-holder").args(["lock", "job", "--", "true"]).env("GTSTORE_LOCK_PIPES", "1,0,0");
+    let output = holder.output().unwrap();
+    assert!(code(&output) == 1 && text(&output.stderr).contains("has died"), "{output:?}");
 }
 
 #[test]
