@@ -41,11 +41,6 @@ impl Engine {
         self.index.root(shard)
     }
 
-    /// The roots of a keyspace's shards, without those that are empty.
-    pub fn tree_roots(&self, keyspace: KeyspaceId) -> impl Iterator<Item = (SectorId, u64)> {
-        self.index.roots(keyspace)
-    }
-
     /// The leaves of a shard's hash tree.
     #[must_use]
     pub fn tree_leaves(&self, shard: Shard) -> [u64; LEAVES] {

@@ -349,11 +349,6 @@ impl Index {
         self.shelf(shard).map_or(0, |shelf| shelf.tree.root())
     }
 
-    pub(super) fn roots(&self, keyspace: KeyspaceId) -> impl Iterator<Item = (SectorId, u64)> {
-        let shelves = (0..=u16::MAX).zip(self.shelves.get(&keyspace).into_iter().flatten());
-        shelves.map(|(sector, shelf)| (SectorId(sector), shelf.tree.root())).filter(|&(_, root)| root != 0)
-    }
-
     /// The sums of a shard's object hashes, per leaf.
     pub(super) fn leaves(&self, shard: Shard) -> [u64; LEAVES] {
         self.shelf(shard).map_or([0; LEAVES], |shelf| shelf.tree.leaves())

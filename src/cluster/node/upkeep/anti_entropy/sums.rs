@@ -33,16 +33,11 @@ pub fn shared_sums(peer: NodeId, keyspaces: &[KeyspaceId], env: &Env) -> Vec<(Ke
                 let all = (0..=u16::MAX).take(table.sectors.len()).map(SectorId);
                 all.filter(|&sector| view.shares((keyspace, sector), peer)).collect()
             });
-        // Empty shards add nothing, and a small keyspace has mostly those.
-        let roots = env
-            .replica
-            .engine
-            .tree_roots(keyspace)
-            .filter(|(sector, _)| sectors.binary_search(sector).is_ok());
-        let hash = |(sector, root): (SectorId, u64)| {
+        let hash = |&sector: &SectorId| {
+            let root = env.replica.engine.tree_root((keyspace, sector));
             XxHash3_64::oneshot_with_seed(sector.0.into(), &root.to_le_bytes())
         };
-        Some((keyspace, roots.map(hash).fold(0, u64::wrapping_add)))
+        Some((keyspace, sectors.iter().map(hash).fold(0, u64::wrapping_add)))
     };
     keyspaces
         .iter()
