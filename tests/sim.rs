@@ -405,7 +405,8 @@ fn bugs_in_backups_are_caught() {
 
 #[test]
 fn every_watcher_ends_with_what_the_store_has() {
-    for seed in 0..WATCH_SEEDS {
+    // In the last two, a key is put and deleted again behind a watcher's position.
+    for seed in (0..WATCH_SEEDS).chain([176, 198]) {
         assert_eq!(run_watches(seed, Planted::NONE), Ok(()), "replay: gtstore-sim --watches --seed {seed}");
     }
 }
@@ -421,7 +422,7 @@ fn bugs_in_watches_are_caught() {
         (Mutant::NewNodeFromEnd, 46),
         (Mutant::ResumePastCrash, 2),
         (Mutant::ResumePastDrop, 2),
-        (Mutant::ResumePastRemoval, 68),
+        (Mutant::ResumePastRemoval, 76),
     ];
     for (mutant, seed) in bugs {
         let result = run_watches(seed, Planted::one(mutant));

@@ -26,14 +26,14 @@ pub(super) struct Found {
     event: WatchEvent,
     key_hash: u64,
     /// Equal for equal states of one key.
-    pub(super) digest: u64,
+    digest: u64,
     /// When its first value expires.
     pub(super) expiry: Option<WallMs>,
 }
 
 impl Found {
     pub(super) fn of(key: Key, reply: &DataReply) -> Result<Self, Rejection> {
-        let key_hash = hash_of(&key);
+        let key_hash = XxHash3_64::oneshot(&key);
         let mix = |digest, numbers: [u64; 3]| {
             XxHash3_64::oneshot_with_seed(digest, numbers.map(u64::to_le_bytes).as_flattened())
         };
@@ -90,9 +90,9 @@ impl Outbox {
         !self.is_sealed
     }
 
-    /// Takes a digest for that of a key's last event.
-    pub(super) fn assume(&mut self, key: &[u8], digest: u64) {
-        self.note(hash_of(key), digest);
+    /// Counts a state as sent, without an event.
+    pub(super) fn assume(&mut self, found: &Found) {
+        self.note(found.key_hash, found.digest);
     }
 
     fn note(&mut self, key_hash: u64, digest: u64) {
@@ -116,8 +116,4 @@ impl Outbox {
         (self.bytes, self.is_sealed) = (0, false);
         std::mem::take(&mut self.events)
     }
-}
-
-fn hash_of(key: &[u8]) -> u64 {
-    XxHash3_64::oneshot(key)
 }

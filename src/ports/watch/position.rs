@@ -23,13 +23,12 @@ pub(crate) struct Position {
     pub(super) gone: u32,
     /// Where a listing goes on.
     pub(super) listing: Option<peer::Position>,
-    /// A single key needs no bookmarks: it is read again, and reported unless it has this digest.
-    pub(super) digest: Option<u64>,
+    /// A single key needs none: it is read and reported again.
     pub(super) bookmarks: Vec<(NodeId, Bookmark)>,
 }
 
 structs! {
-    Position { format, subject, keyspace, epoch, gone, listing, digest, bookmarks: List<MEMBERS_MAX> }
+    Position { format, subject, keyspace, epoch, gone, listing, bookmarks: List<MEMBERS_MAX> }
 }
 
 impl Position {

@@ -133,13 +133,10 @@ impl Session {
         !self.subject.keys.is_prefix
     }
 
-    /// Goes on from a position, if that is of the keyspace that has the name now.
+    /// Goes on from a position, if that is of the keyspace that has the name now. A single key is reported again: the
+    /// client may have seen later states than its position, and the key may have come back to an earlier one.
     fn resume(&mut self, position: &Position, table: &Table) {
-        if position.keyspace != self.keyspace {
-            return;
-        }
-        if self.is_single() {
-            position.digest.inspect(|&digest| self.outbox.assume(&self.subject.keys.bytes, digest));
+        if position.keyspace != self.keyspace || self.is_single() {
             return;
         }
         self.gone = position.gone;
@@ -335,9 +332,7 @@ impl Session {
             self.mark = Some(mark);
             return;
         }
-        let digest = self.position.digest;
         self.position = mark.position;
-        self.position.digest = digest;
         self.complete_until = mark.complete_until.or(self.complete_until);
         if mark.is_synced && self.owed.take().is_some() {
             self.outbox.sync();
@@ -383,12 +378,12 @@ impl Session {
     pub(super) fn on_read(&mut self, now: Now, request: RequestId, reply: &DataReply) {
         let Some(key) = self.backlog.key_of(request).cloned() else { return };
         // Whatever has failed may pass. A keyspace that is gone shows in the table.
-        let Ok(found) = Found::of(key.clone(), reply) else {
+        let Ok(found) = Found::of(key, reply) else {
             return self.backlog.repeat(request, Some(now.mono.after_ms(WATCH_PAUSE_MS)));
         };
-        let (digest, expiry) = (found.digest, found.expiry);
+        let expiry = found.expiry;
         if self.owed == Some(Owed::Silently) {
-            self.outbox.assume(&key, digest);
+            self.outbox.assume(&found);
         } else if !self.outbox.add(found) {
             self.window = self.window.div_ceil(2);
             return self.backlog.repeat(request, None);
@@ -396,7 +391,6 @@ impl Session {
         self.window = (self.window + 1).min(WATCH_WINDOW_READS.1);
         self.backlog.finish(request);
         if self.is_single() {
-            self.position.digest = Some(digest);
             // This clock may be ahead of the one that decides.
             let left_ms = expiry.map(|at| at.0.checked_sub(now.wall.0).map_or(WATCH_PAUSE_MS, |ms| ms + 1));
             self.expires_at = left_ms.map(|ms| now.mono.after_ms(ms));
