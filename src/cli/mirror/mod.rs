@@ -129,7 +129,11 @@ impl<'a> Run<'a> {
         let (mut target, mut records) = (open(&name)?, open(record::KEYSPACE)?);
         let at_target = |error| Failure::of("the target", &error);
         let there = target.table(Target::Any).map_err(at_target)?;
-        if name == record::KEYSPACE || (there.cluster_id == table.cluster_id && name == from) {
+        if there.cluster_id == table.cluster_id && name == from {
+            let text = "the target is this cluster; name another with --to, or another keyspace with --as";
+            return Err(Failure::usage_of("mirror", text));
+        }
+        if name == record::KEYSPACE {
             return Err(Failure::usage_of(
                 "mirror",
                 &format!("the copy cannot be {name:?}; name another with --as"),
@@ -201,7 +205,8 @@ impl<'a> Run<'a> {
         let (mut record, name) = (Record::load(&mut self.records, &self.name)?, self.name.clone());
         if record.is_barred {
             let text = format!(
-                "mirrors to {name:?} are barred; at the target, 'gtstore -k mirrors del {name}' allows them"
+                "mirrors to {name:?} are barred; at the target, 'gtstore -k mirrors del {name}' allows them, and \
+                 the first then needs --replace"
             );
             return Err(Failure::new(Exit::Conflict, text));
         }

@@ -3,7 +3,7 @@
 use super::{contents, fill, start};
 use crate::common::cluster::Cluster;
 use crate::common::process::Process;
-use crate::common::wait_until;
+use crate::common::{PATIENCE, wait_until};
 use crate::http::client::Http;
 use crate::redis::client::Client;
 use gtstore::client::{Conflict, Durability};
@@ -109,7 +109,13 @@ fn keys_from_elsewhere_are_replaced_only_on_request_and_a_second_mirror_waits() 
     await_equal(&source, &target, "");
     // The switch-over of the manual.
     target.store_in("mirrors", 0).put("default", "stopped").unwrap();
+    let records = target.store_in("mirrors", 0);
+    let lock = records.try_lock("default/lock", Duration::from_secs(10), PATIENCE).unwrap();
+    lock.expect("the mirror lets go of its lock").release().unwrap();
+    target.store().put("key:0", "after the switch").unwrap();
+    source.store().put("key:0", "a straggler").unwrap();
     assert_eq!(second.wait().code(), Some(6));
+    assert_eq!(target.store().get("key:0").unwrap().value().unwrap(), &b"after the switch"[..]);
     assert_eq!(mirror(&source, &target, &["--replace"]).wait().code(), Some(6));
 }
 
