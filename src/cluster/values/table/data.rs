@@ -1,0 +1,186 @@
+//! The rows of the commands on strings, keys, hashes, lists, sets and sorted sets.
+
+use super::{
+    AFTER_SUBCOMMAND, ALL, Database, Flags, Keys, ONE, PAIRS, Right, Spec, TWO, blocking, container, counted,
+    database, range, read, store, write,
+};
+use crate::values::commands::{algebra, bits, expiry, hashes, keys, lists, ranges, sets, sorted, strings};
+
+pub(super) const STRINGS: &[Spec] = &[
+    write("append", 3, ONE, strings::append),
+    write("decr", 2, ONE, strings::decr),
+    write("decrby", 3, ONE, strings::decrby),
+    write("delex", -2, ONE, strings::delex).with(Flags::SHRINKS),
+    write("delifeq", 3, ONE, strings::delifeq).with(Flags::SHRINKS),
+    read("digest", 2, ONE, strings::digest),
+    read("get", 2, ONE, strings::get).with(Flags::GET),
+    write("getdel", 2, ONE, strings::getdel).with(Flags::SHRINKS),
+    write("getex", -2, ONE, strings::getex),
+    read("getrange", 4, ONE, strings::getrange),
+    write("getset", 3, ONE, strings::getset),
+    write("incr", 2, ONE, strings::incr),
+    write("incrby", 3, ONE, strings::incrby),
+    write("incrbyfloat", 3, ONE, strings::incrbyfloat),
+    read("mget", -2, ALL, strings::mget).with(Flags::SPLITS),
+    write("mset", -3, PAIRS, strings::mset).with(Flags::OVERWRITES).with(Flags::SPLITS),
+    write("msetex", -4, Keys::CountedPairs, strings::msetex),
+    write("msetnx", -3, PAIRS, strings::msetnx),
+    write("psetex", 4, ONE, strings::psetex).with(Flags::OVERWRITES),
+    write("set", -3, ONE, strings::set).with(Flags::SET),
+    write("setex", 4, ONE, strings::setex).with(Flags::OVERWRITES),
+    write("setnx", 3, ONE, strings::msetnx),
+    write("setrange", 4, ONE, strings::setrange),
+    read("strlen", 2, ONE, strings::strlen),
+    read("substr", 4, ONE, strings::getrange),
+];
+
+pub(super) const BITS: &[Spec] = &[
+    read("bitcount", -2, ONE, bits::bitcount),
+    store("bitop", -4, range(2, -1, 1), bits::bitop),
+    read("bitpos", -3, ONE, bits::bitpos),
+    read("getbit", 3, ONE, bits::getbit),
+    write("setbit", 4, ONE, bits::setbit),
+];
+
+pub(super) const GENERIC: &[Spec] = &[
+    write("copy", -3, TWO, keys::copy).needing(Right::Store { target: 1 }),
+    write("del", -2, ALL, keys::del)
+        .with(Flags::SHRINKS)
+        .with(Flags::DELETES)
+        .with(Flags::SPLITS)
+        .needing(Right::Delete),
+    read("exists", -2, ALL, keys::exists).with(Flags::SPLITS),
+    write("rename", 3, TWO, keys::rename),
+    write("renamenx", 3, TWO, keys::renamenx),
+    read("touch", -2, ALL, keys::exists).with(Flags::SPLITS),
+    read("type", 2, ONE, keys::kind),
+    write("unlink", -2, ALL, keys::del)
+        .with(Flags::SHRINKS)
+        .with(Flags::DELETES)
+        .with(Flags::SPLITS)
+        .needing(Right::Delete),
+    write("expire", -3, ONE, expiry::expire).with(Flags::SHRINKS),
+    write("expireat", -3, ONE, expiry::expireat).with(Flags::SHRINKS),
+    read("expiretime", 2, ONE, expiry::expiretime),
+    write("persist", 2, ONE, expiry::persist),
+    write("pexpire", -3, ONE, expiry::pexpire).with(Flags::SHRINKS),
+    write("pexpireat", -3, ONE, expiry::pexpireat).with(Flags::SHRINKS),
+    read("pexpiretime", 2, ONE, expiry::pexpiretime),
+    read("pttl", 2, ONE, expiry::pttl),
+    read("ttl", 2, ONE, expiry::ttl),
+    container("object", OBJECT),
+    database("keys", 2, Flags::READONLY, Database::Keys),
+    database("randomkey", 1, Flags::READONLY, Database::RandomKey),
+    database("scan", -2, Flags::READONLY, Database::Scan),
+    database("wait", 3, Flags::NONE, Database::Wait),
+];
+
+const OBJECT: &[Spec] = &[
+    read("object|encoding", 3, AFTER_SUBCOMMAND, keys::object_encoding),
+    read("object|freq", 3, AFTER_SUBCOMMAND, keys::object_freq),
+    read("object|help", 2, Keys::None, keys::object_help),
+    read("object|idletime", 3, AFTER_SUBCOMMAND, keys::object_idletime),
+    read("object|refcount", 3, AFTER_SUBCOMMAND, keys::object_refcount),
+];
+
+pub(super) const HASHES: &[Spec] = &[
+    write("hdel", -3, ONE, hashes::hdel).with(Flags::SHRINKS),
+    read("hexists", 3, ONE, hashes::hexists),
+    read("hget", 3, ONE, hashes::hget),
+    read("hgetall", 2, ONE, hashes::hgetall),
+    write("hincrby", 4, ONE, hashes::hincrby),
+    write("hincrbyfloat", 4, ONE, hashes::hincrbyfloat),
+    read("hkeys", 2, ONE, hashes::hkeys),
+    read("hlen", 2, ONE, hashes::hlen),
+    read("hmget", -3, ONE, hashes::hmget),
+    write("hmset", -4, ONE, hashes::hmset),
+    read("hrandfield", -2, ONE, hashes::hrandfield),
+    read("hscan", -3, ONE, hashes::hscan),
+    write("hset", -4, ONE, hashes::hset),
+    write("hsetnx", 4, ONE, hashes::hsetnx),
+    read("hstrlen", 3, ONE, hashes::hstrlen),
+    read("hvals", 2, ONE, hashes::hvals),
+];
+
+pub(super) const LISTS: &[Spec] = &[
+    blocking("blmove", 6, TWO, lists::blmove).with(Flags::MOVES),
+    blocking("blmpop", -5, counted(2), lists::blmpop).with(Flags::SHRINKS),
+    blocking("blpop", -3, range(1, -2, 1), lists::blpop).with(Flags::SHRINKS),
+    blocking("brpop", -3, range(1, -2, 1), lists::brpop).with(Flags::SHRINKS),
+    blocking("brpoplpush", 4, TWO, lists::brpoplpush).with(Flags::MOVES),
+    read("lindex", 3, ONE, lists::lindex),
+    write("linsert", 5, ONE, lists::linsert),
+    read("llen", 2, ONE, lists::llen),
+    write("lmove", 5, TWO, lists::lmove).with(Flags::MOVES),
+    write("lmpop", -4, counted(1), lists::lmpop).with(Flags::SHRINKS),
+    write("lpop", -2, ONE, lists::lpop).with(Flags::SHRINKS),
+    read("lpos", -3, ONE, lists::lpos),
+    write("lpush", -3, ONE, lists::lpush),
+    write("lpushx", -3, ONE, lists::lpushx),
+    read("lrange", 4, ONE, lists::lrange),
+    write("lrem", 4, ONE, lists::lrem).with(Flags::SHRINKS),
+    write("lset", 4, ONE, lists::lset),
+    write("ltrim", 4, ONE, lists::ltrim).with(Flags::SHRINKS),
+    write("rpop", -2, ONE, lists::rpop).with(Flags::SHRINKS),
+    write("rpoplpush", 3, TWO, lists::rpoplpush).with(Flags::MOVES),
+    write("rpush", -3, ONE, lists::rpush),
+    write("rpushx", -3, ONE, lists::rpushx),
+];
+
+pub(super) const SETS: &[Spec] = &[
+    write("sadd", -3, ONE, sets::sadd),
+    read("scard", 2, ONE, sets::scard),
+    read("sdiff", -2, ALL, algebra::sdiff),
+    store("sdiffstore", -3, ALL, algebra::sdiffstore),
+    read("sinter", -2, ALL, algebra::sinter),
+    read("sintercard", -3, counted(1), algebra::sintercard),
+    store("sinterstore", -3, ALL, algebra::sinterstore),
+    read("sismember", 3, ONE, sets::sismember),
+    read("smembers", 2, ONE, sets::smembers),
+    read("smismember", -3, ONE, sets::smismember),
+    write("smove", 4, TWO, sets::smove),
+    write("spop", -2, ONE, sets::spop).with(Flags::SHRINKS),
+    read("srandmember", -2, ONE, sets::srandmember),
+    write("srem", -3, ONE, sets::srem).with(Flags::SHRINKS),
+    read("sscan", -3, ONE, sets::sscan),
+    read("sunion", -2, ALL, algebra::sunion),
+    store("sunionstore", -3, ALL, algebra::sunionstore),
+];
+
+pub(super) const SORTED_SETS: &[Spec] = &[
+    blocking("bzmpop", -5, counted(2), sorted::bzmpop).with(Flags::SHRINKS),
+    blocking("bzpopmax", -3, range(1, -2, 1), sorted::bzpopmax).with(Flags::SHRINKS),
+    blocking("bzpopmin", -3, range(1, -2, 1), sorted::bzpopmin).with(Flags::SHRINKS),
+    write("zadd", -4, ONE, sorted::zadd),
+    read("zcard", 2, ONE, sorted::zcard),
+    write("zincrby", 4, ONE, sorted::zincrby),
+    write("zmpop", -4, counted(1), sorted::zmpop).with(Flags::SHRINKS),
+    read("zmscore", -3, ONE, sorted::zmscore),
+    write("zpopmax", -2, ONE, sorted::zpopmax).with(Flags::SHRINKS),
+    write("zpopmin", -2, ONE, sorted::zpopmin).with(Flags::SHRINKS),
+    read("zrandmember", -2, ONE, sorted::zrandmember),
+    read("zrank", -3, ONE, sorted::zrank),
+    write("zrem", -3, ONE, sorted::zrem).with(Flags::SHRINKS),
+    read("zrevrank", -3, ONE, sorted::zrevrank),
+    read("zscan", -3, ONE, sorted::zscan),
+    read("zscore", 3, ONE, sorted::zscore),
+    read("zcount", 4, ONE, ranges::zcount),
+    read("zlexcount", 4, ONE, ranges::zlexcount),
+    read("zrange", -4, ONE, ranges::zrange),
+    read("zrangebylex", -4, ONE, ranges::zrangebylex),
+    read("zrangebyscore", -4, ONE, ranges::zrangebyscore),
+    store("zrangestore", -5, TWO, ranges::zrangestore),
+    write("zremrangebylex", 4, ONE, ranges::zremrangebylex).with(Flags::SHRINKS),
+    write("zremrangebyrank", 4, ONE, ranges::zremrangebyrank).with(Flags::SHRINKS),
+    write("zremrangebyscore", 4, ONE, ranges::zremrangebyscore).with(Flags::SHRINKS),
+    read("zrevrange", -4, ONE, ranges::zrevrange),
+    read("zrevrangebylex", -4, ONE, ranges::zrevrangebylex),
+    read("zrevrangebyscore", -4, ONE, ranges::zrevrangebyscore),
+    read("zdiff", -3, counted(1), algebra::zdiff),
+    store("zdiffstore", -4, Keys::TargetAndCounted, algebra::zdiffstore),
+    read("zinter", -3, counted(1), algebra::zinter),
+    read("zintercard", -3, counted(1), algebra::zintercard),
+    store("zinterstore", -4, Keys::TargetAndCounted, algebra::zinterstore),
+    read("zunion", -3, counted(1), algebra::zunion),
+    store("zunionstore", -4, Keys::TargetAndCounted, algebra::zunionstore),
+];

@@ -1,0 +1,322 @@
+//! The table of all Redis commands: name, arity, flags, where the keys are, and what carries each out.
+//!
+//! Other modules read a row's flags and class, and use its name only in messages and counters.
+//! This file has the columns, and those beside it the rows.
+
+mod data;
+mod scripting;
+mod server;
+
+use super::commands::Handler;
+use crate::access::Role;
+use std::sync::LazyLock;
+
+/// One command, as COMMAND INFO describes it.
+#[derive(Debug)]
+pub struct Spec {
+    /// In lower case. A subcommand's is like `client|setname`.
+    pub name: &'static str,
+    /// The number of words, the name included. If negative, the least number.
+    pub arity: i8,
+    /// What it may do.
+    pub flags: Flags,
+    /// Which words are keys.
+    pub keys: Keys,
+    /// What carries it out.
+    pub class: Class,
+    /// What it needs of its caller.
+    pub right: Right,
+    /// If there are any, the second word must name one.
+    pub subcommands: &'static [Spec],
+}
+
+/// What carries out a command.
+#[derive(Clone, Copy, Debug)]
+pub enum Class {
+    /// A function of the named keys alone.
+    Keys(Handler),
+    /// The cluster, for a whole database.
+    Database(Database),
+    /// The connection's session.
+    Session(Own),
+}
+
+/// What a command needs of its caller. All but the first include a login.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Right {
+    /// Nothing.
+    Nothing,
+    /// Any login.
+    Login,
+    /// A role.
+    Role(Role),
+    /// To read its keys.
+    Read,
+    /// To write its keys, and to read them unless it only overwrites them.
+    Change,
+    /// To write its keys.
+    Delete,
+    /// To write one of its keys, and to read the others.
+    Store {
+        /// The position of that one among the keys.
+        target: u8,
+    },
+    /// To read the keys that begin as its pattern does.
+    List,
+    /// To read the selected database.
+    ReadDatabase,
+    /// To write the selected database.
+    WriteDatabase,
+    /// To write every numbered database.
+    WriteDatabases,
+    /// To read everything, since it shows the commands of others.
+    ReadAll,
+}
+
+/// The commands on a whole database.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Database {
+    /// DBSIZE.
+    Size,
+    /// FLUSHALL.
+    FlushAll,
+    /// FLUSHDB.
+    Flush,
+    /// KEYS.
+    Keys,
+    /// RANDOMKEY.
+    RandomKey,
+    /// SCAN.
+    Scan,
+    /// WAIT.
+    Wait,
+}
+
+/// The commands that a session carries out itself. A family's handler tells its subcommands apart by their word.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Own {
+    Acl,
+    Asking,
+    Auth,
+    Client,
+    Cluster,
+    Command,
+    Config,
+    Debug,
+    Discard,
+    Echo,
+    Exec,
+    FunctionFlush,
+    Hello,
+    Help,
+    Info,
+    ModuleList,
+    Monitor,
+    Multi,
+    Ping,
+    Quit,
+    ReadOnly,
+    ReadWrite,
+    Reset,
+    Script,
+    Select,
+    SlowLog,
+    Time,
+    Unwatch,
+    Watch,
+}
+
+/// Which words of a command are keys. Its name is word 0.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Keys {
+    /// It has no keys.
+    None,
+    /// Keys at fixed places.
+    Range {
+        /// The first key.
+        first: u8,
+        /// The last key. If negative it counts from the end, where -1 is the last word.
+        last: i8,
+        /// The distance between two keys.
+        step: u8,
+    },
+    /// Keys that follow their count.
+    Counted {
+        /// The count.
+        at: u8,
+    },
+    /// A key, a count, and that many keys.
+    TargetAndCounted,
+    /// A count, and that many keys with a value each.
+    CountedPairs,
+}
+
+/// A set of properties of a command.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Flags(u32);
+
+impl Flags {
+    /// It touches no data.
+    pub const NONE: Self = Self(0);
+    /// It may change data.
+    pub const WRITE: Self = Self(1);
+    /// It reads data and changes none.
+    pub const READONLY: Self = Self(2);
+    /// It may wait for an element.
+    pub const BLOCKING: Self = Self(4);
+    /// A disk without room still takes it, so that its data can be consumed. Scripts only handle locks.
+    pub const SHRINKS: Self = Self(1 << 3);
+    /// Neither its reply nor its changes depend on what the keys hold.
+    pub const OVERWRITES: Self = Self(1 << 4);
+    /// It only deletes its keys, which an eventual keyspace can do too.
+    pub const DELETES: Self = Self(1 << 5);
+    /// It is equal to one such command for each of its keys.
+    pub const SPLITS: Self = Self(1 << 6);
+    /// It moves an element from one list to another.
+    pub const MOVES: Self = Self(1 << 7);
+    /// It runs a script, which may name no key.
+    pub const SCRIPT: Self = Self(1 << 8);
+    /// It can be sent as a native get.
+    pub const GET: Self = Self(1 << 9);
+    /// Its options decide whether it overwrites. Without any it can be sent as a native put.
+    pub const SET: Self = Self(1 << 10);
+    /// It may carry a password.
+    pub const SECRET: Self = Self(1 << 11);
+    /// It may walk the table, a sector or all sessions.
+    pub const WALKS: Self = Self(1 << 12);
+    /// A command of the session that MULTI does not queue.
+    pub const NO_MULTI: Self = Self(1 << 13);
+    /// It runs while clients are paused.
+    pub const UNPAUSES: Self = Self(1 << 14);
+    /// An operator's command that is not audited, because it changes nothing.
+    pub const OBSERVES: Self = Self(1 << 15);
+
+    /// Whether `flag` is in the set.
+    #[must_use]
+    pub fn has(self, flag: Self) -> bool {
+        self.0 & flag.0 != 0
+    }
+}
+
+impl Spec {
+    const fn needing(self, right: Right) -> Self {
+        Self { right, ..self }
+    }
+
+    const fn with(self, flag: Flags) -> Self {
+        Self { flags: Flags(self.flags.0 | flag.0), ..self }
+    }
+
+    /// Which command of the session it is, if any.
+    #[must_use]
+    pub fn own(&self) -> Option<Own> {
+        if let Class::Session(own) = self.class { Some(own) } else { None }
+    }
+
+    /// The subcommand that a word names, in any case.
+    #[must_use]
+    pub fn subcommand(&self, word: &[u8]) -> Option<&'static Self> {
+        let own_word = |spec: &Self| spec.name.as_bytes().get(self.name.len() + 1..).unwrap_or_default();
+        self.subcommands.iter().find(|spec| own_word(spec).eq_ignore_ascii_case(word))
+    }
+}
+
+/// Every command with its group, as Redis' documentation names it. Subcommands are in their command's row.
+pub fn all() -> impl Iterator<Item = (&'static str, &'static Spec)> {
+    GROUPS.iter().flat_map(|&(group, specs)| specs.iter().map(move |spec| (group, spec)))
+}
+
+/// The command that a word names, in any case.
+#[must_use]
+pub fn find(name: &[u8]) -> Option<&'static Spec> {
+    static BY_NAME: LazyLock<Vec<(u128, &Spec)>> = LazyLock::new(|| {
+        let mut specs: Vec<_> =
+            all().filter_map(|(_, spec)| Some((packed(spec.name.as_bytes())?, spec))).collect();
+        specs.sort_by_key(|&(name, _)| name);
+        specs
+    });
+    let at = BY_NAME.binary_search_by_key(&packed(name)?, |&(name, _)| name).ok()?;
+    BY_NAME.get(at).map(|&(_, spec)| spec).filter(|spec| spec.name.len() == name.len())
+}
+
+/// A name in lower case as one number, which compares faster. No command's name has more than 16 letters.
+fn packed(name: &[u8]) -> Option<u128> {
+    let mut letters = [0; 16];
+    letters.get_mut(..name.len())?.copy_from_slice(name);
+    letters.make_ascii_lowercase();
+    Some(u128::from_le_bytes(letters))
+}
+
+const fn row(name: &'static str, arity: i8, class: Class) -> Spec {
+    Spec { name, arity, flags: Flags::NONE, keys: Keys::None, class, right: Right::Login, subcommands: &[] }
+}
+
+const fn session(name: &'static str, arity: i8, own: Own) -> Spec {
+    row(name, arity, Class::Session(own))
+}
+
+/// A command of the session that concerns other clients too.
+const fn operator(name: &'static str, arity: i8, own: Own) -> Spec {
+    session(name, arity, own).needing(Right::Role(Role::Cluster))
+}
+
+const fn container(name: &'static str, subcommands: &'static [Spec]) -> Spec {
+    Spec { subcommands, ..session(name, -2, Own::Help) }
+}
+
+const fn database(name: &'static str, arity: i8, flags: Flags, command: Database) -> Spec {
+    let right = match command {
+        Database::Keys | Database::Scan => Right::List,
+        Database::Size | Database::RandomKey => Right::ReadDatabase,
+        Database::Flush => Right::WriteDatabase,
+        Database::FlushAll => Right::WriteDatabases,
+        Database::Wait => Right::Login,
+    };
+    Spec { flags, right, ..row(name, arity, Class::Database(command)) }
+}
+
+const fn read(name: &'static str, arity: i8, keys: Keys, handler: Handler) -> Spec {
+    Spec { flags: Flags::READONLY, keys, right: Right::Read, ..row(name, arity, Class::Keys(handler)) }
+}
+
+const fn write(name: &'static str, arity: i8, keys: Keys, handler: Handler) -> Spec {
+    Spec { flags: Flags::WRITE, right: Right::Change, ..read(name, arity, keys, handler) }
+}
+
+/// A command that replaces its first key with what it makes of the others.
+const fn store(name: &'static str, arity: i8, keys: Keys, handler: Handler) -> Spec {
+    write(name, arity, keys, handler).needing(Right::Store { target: 0 })
+}
+
+const fn blocking(name: &'static str, arity: i8, keys: Keys, handler: Handler) -> Spec {
+    write(name, arity, keys, handler).with(Flags::BLOCKING)
+}
+
+const fn range(first: u8, last: i8, step: u8) -> Keys {
+    Keys::Range { first, last, step }
+}
+
+const fn counted(at: u8) -> Keys {
+    Keys::Counted { at }
+}
+
+const ONE: Keys = range(1, 1, 1);
+const TWO: Keys = range(1, 2, 1);
+const ALL: Keys = range(1, -1, 1);
+const PAIRS: Keys = range(1, -1, 2);
+const AFTER_SUBCOMMAND: Keys = range(2, 2, 1);
+
+const GROUPS: &[(&str, &[Spec])] = &[
+    ("string", data::STRINGS),
+    ("bitmap", data::BITS),
+    ("generic", data::GENERIC),
+    ("hash", data::HASHES),
+    ("list", data::LISTS),
+    ("set", data::SETS),
+    ("sorted-set", data::SORTED_SETS),
+    ("scripting", scripting::SCRIPTING),
+    ("transactions", server::TRANSACTIONS),
+    ("connection", server::CONNECTION),
+    ("server", server::SERVER),
+    ("cluster", server::CLUSTER),
+];
