@@ -117,7 +117,8 @@ fn nothing_is_left_to_be_done_later() {
 }
 
 /// The crates that use no sockets, files, clocks, threads or randomness.
-const PURE: [&str; 6] = ["src/protocol", "src/engine", "src/cluster", "src/backup", "src/ports", "tools/sim"];
+const PURE: [&str; 7] =
+    ["src/protocol", "src/engine", "src/lua", "src/cluster", "src/backup", "src/ports", "tools/sim"];
 
 /// Their `clippy.toml` forbids those parts of `std`. This keeps out the libraries that offer the same.
 #[test]
