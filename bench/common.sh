@@ -156,6 +156,32 @@ start_node() {
   watch_last "$dir/$1.log"
 }
 
+# Starts a Redis with two replicas and `appendonly yes`, and sets `primary` to its port.
+start_redis() {
+  local name port
+  primary=''
+  for name in redis-{1,2,3}; do
+    port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
+    mkdir "$dir/$name"
+    redis-server --bind 127.0.0.1 --port "$port" --dir "$dir/$name" --save '' --appendonly yes \
+      --repl-diskless-sync-delay 0 ${primary:+--replicaof 127.0.0.1 "$primary"} >"$dir/$name.log" 2>&1 &
+    watch_last "$dir/$name.log"
+    primary=${primary:-$port}
+  done
+  await has_replicas
+}
+has_replicas() { [ "$(redis-cli -p "$primary" info replication | grep -c state=online)" = 2 ]; }
+
+# redis_leader PORT KEY: the Redis port of the node that leads a key of database 0, as the node at PORT knows it.
+redis_leader() {
+  redis-cli -p "$1" cluster nodes | awk -v slot="$(redis-cli -p "$1" cluster keyslot "$2")" '{
+    for (at = 9; at <= NF; at++) {
+      last = split($at, range, "-")
+      if (range[1] <= slot + 0 && slot + 0 <= range[last]) { gsub(/.*:|@.*/, "", $2); print $2 }
+    }
+  }' | grep .
+}
+
 # Prints the number of nodes and of moving sectors.
 members() { "$bin/gtstore" status -o json 2>/dev/null | python3 -c 'import json,sys; s=json.load(sys.stdin); print(len(s["nodes"]), s["moving"])'; }
 
