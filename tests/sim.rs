@@ -7,8 +7,8 @@ use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_sim::overload::{Yield, overload};
 use gtstore_sim::scale::measure;
 use gtstore_sim::{
-    LeftOut, Report, Settings, StrongReport, TROUBLE_COUNT, TransactionReport, run, run_backups, run_erasure,
-    run_redis, run_rights, run_trouble, run_users, run_watches,
+    LeftOut, Report, Settings, StrongReport, TROUBLE_COUNT, TransactionReport, run, run_backups,
+    run_channels, run_erasure, run_redis, run_rights, run_trouble, run_users, run_watches,
 };
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,6 +30,8 @@ const TROUBLE_ROUNDS: u64 = 4;
 
 /// Seeds of backups that every change must pass.
 const BACKUP_SEEDS: u64 = 24;
+/// Likewise for pub/sub.
+const CHANNEL_SEEDS: u64 = 8;
 /// Likewise for watches.
 const WATCH_SEEDS: u64 = 6;
 /// Seeds of erasures that every change must pass.
@@ -400,6 +402,27 @@ fn bugs_in_backups_are_caught() {
     for (mutant, seed, sign) in bugs {
         let result = run_backups(seed, Planted::one(mutant));
         assert!(result.as_ref().is_err_and(|broken| broken.contains(sign)), "{mutant:?}: {result:?}");
+    }
+}
+
+#[test]
+fn a_subscriber_gets_all_messages_in_order_or_is_closed() {
+    for seed in 0..CHANNEL_SEEDS {
+        assert_eq!(run_channels(seed, Planted::NONE), Ok(()), "replay: gtstore-sim --channels --seed {seed}");
+    }
+}
+
+#[test]
+fn bugs_in_pubsub_are_caught() {
+    for (mutant, sign) in [
+        (Mutant::SkipLostPost, "has missed"),
+        (Mutant::TakePostTwice, "behind"),
+        (Mutant::IgnoreDroppedMessages, "has missed"),
+        (Mutant::TrustLateInterest, "has missed"),
+    ] {
+        let catches =
+            |seed| run_channels(seed, Planted::one(mutant)).is_err_and(|broken| broken.contains(sign));
+        assert!((0..4 * CHANNEL_SEEDS).any(catches), "{mutant:?} was planted and nothing noticed");
     }
 }
 

@@ -416,6 +416,16 @@ pub(crate) const RESERVE_MARGIN_MS_MAX: u64 = 200;
 pub(crate) const BULK_WAIT_MS: (u64, u64) = (1000, 15_000);
 /// Most bulk messages whose latency is measured at once.
 pub(crate) const BULK_TIMED_MAX: usize = 16;
+/// Longest wait of a PUBLISH or a SUBSCRIBE for a node that answers probes, in milliseconds. Any other is not awaited.
+pub(crate) const CHANNELS_WAIT_MS: u64 = 1000;
+/// How long published messages are kept for a node that does not acknowledge them, in milliseconds, and their most
+/// bytes. That bridges a stall or a broken link. Beyond it the node closes its subscribers.
+pub const CHANNELS_KEPT_MS: u64 = 10_000;
+pub(crate) const CHANNELS_KEPT_BYTES_MAX: usize = 64 << 20;
+/// The pause before unacknowledged messages are sent again, in milliseconds: initial and maximum. It doubles.
+pub(crate) const CHANNELS_RESEND_MS: (u64, u64) = (400, 1600);
+/// How often pub/sub looks at its peers, in milliseconds: while a client waits for one, and otherwise.
+pub(crate) const CHANNELS_LOOK_MS: (u64, u64) = (FORWARD_LOOK_MS, 250);
 /// How often a request looks whether the peer that it waits for is still heard, in milliseconds. It also spaces the
 /// probes that such requests send.
 pub(crate) const AWAIT_LOOK_MS: u64 = 100;

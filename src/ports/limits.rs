@@ -42,6 +42,26 @@ pub const REDIS_CORK_MS: u64 = 5;
 pub(crate) const REDIS_READ_AHEAD_BYTES_MAX: usize = 64 << 20;
 /// The pause between two attempts of a blocking pop, in milliseconds: initial and maximum. It doubles.
 pub(crate) const REDIS_POP_PAUSE_MS: (u64, u64) = (5, 100);
+/// Most subscriptions of one Redis connection. They all end in one turn.
+pub(crate) const REDIS_SUBSCRIPTIONS_MAX: usize = 1 << 18;
+/// The memory of a subscription beside its name, about.
+pub(crate) const REDIS_SUBSCRIPTION_BYTES: usize = 256;
+/// Unsent bytes of a subscriber at which its publishers are slowed down if it reads, and at which it is closed.
+pub const REDIS_SUBSCRIBER_BYTES: (usize, usize) = (16 << 20, 64 << 20);
+/// How long a subscriber that has read something counts as reading, in milliseconds.
+pub(crate) const REDIS_SUBSCRIBER_READS_MS: u64 = 2000;
+/// The pace of a publisher whose subscriber is behind, in bytes per microsecond, and its longest pause in milliseconds.
+/// A client in Python reads faster than that.
+pub(crate) const REDIS_PUBLISHER_PACE: (u64, u64) = (1, 500);
+/// Bytes of messages in flight at which further publishers wait, so that the queues for other nodes do not overflow.
+pub(crate) const REDIS_PUBLISHING_BYTES_MAX: usize = 8 << 20;
+/// The work that one turn spends on messages for subscribers, and what each subscriber or pattern counts. A step is a
+/// few nanoseconds.
+pub(crate) const REDIS_DELIVERY_STEPS: (usize, usize) = (1 << 20, 64);
+/// Most steps of matching one pattern against one channel. An ordinary pattern takes one for each letter.
+pub(crate) const REDIS_MATCH_STEPS_MAX: usize = 1 << 16;
+/// How long other nodes may go on sending messages that have lost their last subscriber here, in milliseconds.
+pub(crate) const REDIS_FILTER_CLEARED_MS: u64 = 1000;
 /// Longest name of a Redis client or of its library, in bytes.
 pub(crate) const REDIS_NAME_BYTES_MAX: usize = 256;
 /// Most entries that the slow log can be set to keep.

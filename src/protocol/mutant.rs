@@ -369,6 +369,14 @@ pub enum Mutant {
     ShortReceipt,
     /// A connection's run for the next group is sent before the last one is answered.
     OverlapRuns,
+    /// A node takes the messages of pub/sub behind a post that was lost.
+    SkipLostPost,
+    /// A node takes the messages of a post that comes again.
+    TakePostTwice,
+    /// A node keeps its subscribers although another has dropped messages for it.
+    IgnoreDroppedMessages,
+    /// A subscriber is kept although a node has learnt of it late, and has withheld messages.
+    TrustLateInterest,
     /// An erasure rewrites the logs while its keys' tombstones are still there.
     SealBeforeReaped,
     /// An erasure rewrites the logs without waiting for the records of earlier transactions.
@@ -605,6 +613,10 @@ impl Mutant {
         ("run-past-unusable-key", Mutant::RunPastUnusableKey),
         ("short-receipt", Mutant::ShortReceipt),
         ("overlap-runs", Mutant::OverlapRuns),
+        ("skip-lost-post", Mutant::SkipLostPost),
+        ("take-post-twice", Mutant::TakePostTwice),
+        ("ignore-dropped-messages", Mutant::IgnoreDroppedMessages),
+        ("trust-late-interest", Mutant::TrustLateInterest),
         ("seal-before-reaped", Mutant::SealBeforeReaped),
         ("seal-before-records", Mutant::SealBeforeRecords),
         ("purge-any-order", Mutant::PurgeAnyOrder),

@@ -88,6 +88,14 @@ pub enum RedisEvent {
     Drained,
 }
 
+/// What a Redis client has not been sent yet.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Unsent {
+    pub bytes: usize,
+    /// It is so much that no more of its requests may start before [`RedisEvent::Drained`].
+    pub is_backed_up: bool,
+}
+
 /// What to do with a Redis client's further bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Flow {

@@ -13,6 +13,7 @@ use gtstore_ports::door;
 use gtstore_ports::redis::session::Wish;
 use gtstore_ports::service::{Context, Output, Question, Service};
 use gtstore_protocol::ring::Table;
+use gtstore_protocol::transport::Unsent;
 use gtstore_protocol::types::{ConnId, RequestId};
 use gtstore_protocol::wire::certs::CertsRequest;
 use gtstore_protocol::wire::client::{ClientReply, ProcessFigures};
@@ -118,7 +119,7 @@ impl Server {
             Wish::End => self.net.send_redis(conn, replies, Flow::Ends),
             Wish::Close => {
                 self.net.close(conn);
-                false
+                Unsent::default()
             }
         });
     }

@@ -56,7 +56,7 @@ fn are_replies(mut bytes: &[u8]) -> bool {
         (bytes, missing) = (&bytes[end + 1..], (missing - 1).max(0));
         match kind {
             b'+' | b'-' | b':' | b',' | b'_' if !text.contains(&b'\r') => {}
-            b'*' | b'~' => missing += number().max(0),
+            b'*' | b'~' | b'>' => missing += number().max(0),
             b'%' => missing += 2 * number(),
             b'$' if number() < 0 => {}
             b'$' | b'=' => bytes = bytes[number() as usize..].strip_prefix(b"\r\n").unwrap(),
@@ -109,7 +109,8 @@ fn damaged_requests_break_nothing() {
         }
         conns.into_iter().for_each(|conn| stage.sessions.close(conn));
         stage.open(OPERATOR);
-        stage.ask(OPERATOR, "CLIENT UNPAUSE;CLIENT KILL TYPE normal SKIPME no");
+        stage.ask(OPERATOR, "CLIENT UNPAUSE;CLIENT KILL SKIPME no");
+        stage.pass_ms(2000);
         let left = stage.sessions.metrics();
         assert_eq!(
             (left.connections, left.held_bytes, stage.sessions.deadline()),

@@ -12,10 +12,12 @@ use gtstore_ports::redis::session::{Host, Options, Order, Sessions, Wish};
 use gtstore_protocol::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{Durability, Member, MemberState, Slot, Table, hash_slot};
+use gtstore_protocol::transport::Unsent;
 use gtstore_protocol::types::{
-    ClusterId, ConnId, DiskUuid, Instant, Key, KeyspaceId, NodeId, Now, SectorId, Shard, WallMs,
+    ClusterId, ConnId, DiskUuid, Incarnation, Instant, Key, KeyspaceId, NodeId, Now, SectorId, Shard, WallMs,
 };
 use gtstore_protocol::wire::client::Action;
+use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder, Origin};
 use std::collections::BTreeMap;
 
 pub const ONE: ConnId = ConnId(1);
@@ -79,6 +81,11 @@ pub struct Stage {
     /// What each connection was sent, and its latest wish.
     pub sent: BTreeMap<ConnId, (Vec<u8>, Wish)>,
     pub is_backed_up: bool,
+    /// The unsent bytes of the connections whose clients read nothing by themselves.
+    pub unsent: BTreeMap<ConnId, usize>,
+    /// If there is a list, the node's news of pub/sub wait in it.
+    pub held_events: Option<Vec<ChannelEvent>>,
+    pub turn_count: usize,
 }
 
 impl Stage {
@@ -97,7 +104,9 @@ impl Stage {
             run_id: 1,
         };
         let (sessions, (keys, jobs, sent)) = (Sessions::new(options, now.mono), Default::default());
-        let mut stage = Self { sessions, nodes: Nodes::new(), now, keys, jobs, sent, is_backed_up: false };
+        let (nodes, (is_backed_up, unsent, held_events, turn_count)) = (Nodes::new(), Default::default());
+        let mut stage =
+            Self { sessions, nodes, now, keys, jobs, sent, is_backed_up, unsent, held_events, turn_count };
         [ONE, TWO].into_iter().for_each(|conn| stage.open(conn));
         stage
     }
@@ -111,13 +120,45 @@ impl Stage {
     pub fn turns(&mut self) {
         while self.sessions.deadline().is_some_and(|due| due <= self.now.mono) {
             self.jobs.extend(self.sessions.run(self.now, &self.nodes));
+            self.obey_orders();
+            self.turn_count += 1;
             self.sessions.flush(|conn, out, wish| {
+                let bytes = self.unsent.get_mut(&conn).map_or(0, |unsent| {
+                    *unsent += out.len();
+                    *unsent
+                });
                 let sent = self.sent.entry(conn).or_insert((Vec::new(), wish));
                 out.take(|bytes| sent.0.extend(bytes));
                 sent.1 = wish;
-                self.is_backed_up
+                Unsent { bytes, is_backed_up: self.is_backed_up }
             });
         }
+    }
+
+    /// Carries out the orders of pub/sub, as a node without peers would. An item's number is its ticket.
+    fn obey_orders(&mut self) {
+        let orders = self.sessions.take_orders(self.now.mono).into_iter().flatten();
+        let events = orders.filter_map(|order| match order {
+            ChannelOrder::Send { ticket, item } => {
+                let origin = Origin { node: NodeId(0), life: Incarnation(0), number: ticket.unwrap_or(0) };
+                Some(ChannelEvent::Item { origin, published: self.now.mono, item })
+            }
+            ChannelOrder::Listen { ticket, .. } => {
+                Some(ChannelEvent::Done { ticket: ticket?, tallies: Vec::new() })
+            }
+            ChannelOrder::Answer(origin, tally) => {
+                Some(ChannelEvent::Done { ticket: origin.number, tallies: vec![tally] })
+            }
+        });
+        match &mut self.held_events {
+            Some(held) => held.extend(events),
+            None => self.sessions.on_channels(events.collect()),
+        }
+    }
+
+    pub fn release_events(&mut self) {
+        self.sessions.on_channels(self.held_events.take().unwrap());
+        self.turns();
     }
 
     pub fn send(&mut self, conn: ConnId, bytes: impl AsRef<[u8]>) {

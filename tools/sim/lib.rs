@@ -22,6 +22,7 @@
 //! | `strong` | the clients of a strong keyspace, and the check that each key is linearizable |
 //! | `transactions` | the clients that run transactions, and the checks of their lists, bank and decisions |
 //! | `redis` | Redis commands under the same weather, and the checks of their replies |
+//! | `channels` | Redis' pub/sub under the same weather |
 //! | `rights` | users who log in and ask over all three protocols, while the access list changes |
 //! | `staleness` | how soon reads see a write, measured and computed |
 //! | `overload` | goodput under overload |
@@ -31,6 +32,7 @@
 //! | `run` | one seed from start to verdict |
 
 mod boot;
+mod channels;
 mod checks;
 mod climate;
 mod clocks;
@@ -54,6 +56,7 @@ mod weather;
 mod workload;
 mod world;
 
+pub use channels::run_channels;
 pub use crash::{CrashReport, CrashSettings, FlipReport, crash_sweep, flip_sweep};
 pub use redis::{RedisReport, run_redis};
 pub use rights::run_rights;

@@ -48,5 +48,5 @@ pub use hashes::{Digest, HashMemory, PasswordHash};
 pub use io::{ManagerInput, NodeInput, Output};
 pub use list::{AccessList, Mode, Version};
 pub use need::{Keys, Need};
-pub use rights::{Limits, Pattern, Rights, Role};
+pub use rights::{CHANNELS, Limits, Pattern, Rights, Role};
 pub use user::{ADMIN, Token, User};

@@ -6,6 +6,7 @@
 //! | `carts/ann:*` | its keys that begin with `ann:` |
 //! | `carts/ann` | its key `ann` alone |
 //! | `*/tmp:*` | the keys that begin with `tmp:`, in every keyspace |
+//! | `@channels/chat:*` | the channels of Redis' pub/sub that begin with `chat:` |
 //! | `*` | everything |
 
 use bytes::Bytes;
@@ -16,6 +17,9 @@ use gtstore_protocol::wire::field::{List, Max, NoneIsZero, Optional};
 use gtstore_protocol::wire::layout::{enums, structs};
 use std::fmt;
 use std::str::FromStr;
+
+/// The pseudo keyspace whose keys are the channels of Redis' pub/sub. No keyspace can have this name.
+pub const CHANNELS: &str = "@channels";
 
 /// A set of keys.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -102,8 +106,8 @@ impl FromStr for Pattern {
         else {
             return wrong("write KEYSPACE/* for all keys of a keyspace, or KEYSPACE/PREFIX* for some");
         };
-        if keyspace != "*" && !is_keyspace_name(keyspace) {
-            return wrong("before the / stands a keyspace's name, or * for every keyspace");
+        if keyspace != "*" && keyspace != CHANNELS && !is_keyspace_name(keyspace) {
+            return wrong("before the / stands a keyspace's name, @channels, or * for every keyspace");
         }
         let (key, is_prefix) = keys.strip_suffix('*').map_or((keys, false), |prefix| (prefix, true));
         if key.contains('*') {

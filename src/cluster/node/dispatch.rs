@@ -113,6 +113,7 @@ impl Node {
         match request {
             LocalRequest::Data(requests) => self.on_local_requests(&requests),
             LocalRequest::Scan(id, scan) => self.requests.begin_scan(id, scan, &mut self.env),
+            LocalRequest::Channels(orders) => self.channels.on_orders(orders, &mut self.env),
             LocalRequest::Poll(id, node, poll) => self.feed.ask(id, node, poll, &mut self.env),
             LocalRequest::Keyspace(name, durability) if self.is_manager_up => {
                 self.tell_manager(NodeToManager::WantKeyspace { name, durability });
@@ -237,6 +238,7 @@ impl Node {
                 base.reply(asker, ClusterReply::Heard { node, ms_ago: peers.heard_ms_ago(node, now) });
             }
             PeerRequest::Gossip { rumors } => self.on_gossip(asker, &rumors),
+            PeerRequest::Post(post) => self.channels.on_post(asker, from, *post, &mut self.env),
             PeerRequest::AskRedisAddr => {
                 base.reply(asker, ClusterReply::RedisAddr(base.options.redis_addr.clone()));
             }
@@ -283,6 +285,7 @@ impl Node {
                 self.env.peers.note_round_trip(from, asked, self.env.base.now.mono);
                 self.env.peers.clocks.note(from, asked, wall, self.env.base.now.mono);
             }
+            ClusterReply::Posted(receipt) => self.channels.on_receipt(from, receipt, &mut self.env),
             ClusterReply::RedisAddr(addr) => self.env.peers.note_redis_addr(from, addr),
             ClusterReply::Names { ticket, names } => {
                 self.env.base.out.push(Output::Names { request: ticket, names });
@@ -343,6 +346,7 @@ impl Node {
             self.report();
         }
         self.check_peers();
+        self.channels.tick(&mut self.env);
         self.upkeep.anti_entropy.tick(&self.upkeep.transfers, &mut self.env);
         self.upkeep.reaping.tick(&mut self.env);
         self.requests.strong.tick(&mut self.env);
@@ -378,6 +382,7 @@ impl Node {
     pub(super) fn lose(&mut self, peer: NodeId, lane: Lane) {
         if lane == Lane::Foreground {
             self.feed.lose(peer);
+            self.channels.lose(peer, &mut self.env);
         }
         self.route_to_all(|| Event::Lost(peer, lane));
         self.requests.strong.on_peer_lost(&self.env);
@@ -426,7 +431,7 @@ fn is_request_traffic(input: &Input) -> bool {
     matches!(
         input,
         Input::Requests(_)
-            | Input::Local(LocalRequest::Data(_))
+            | Input::Local(LocalRequest::Data(_) | LocalRequest::Channels(_))
             | Input::Client { message: ClientRequest::Data { .. }, .. }
             | Input::Peer {
                 message: Request::Forward { .. }
@@ -435,6 +440,7 @@ fn is_request_traffic(input: &Input) -> bool {
                     | Request::ConfirmChosen { .. }
                     | Request::Propose(_)
                     | Request::Steps(_)
+                    | Request::Post(_)
                     | Request::Tend { .. }
                     | Request::Forget { .. },
                 ..
@@ -445,6 +451,7 @@ fn is_request_traffic(input: &Input) -> bool {
                     | Reply::Stored { .. }
                     | Reply::Confirmed { .. }
                     | Reply::Voted(_)
+                    | Reply::Cluster(ClusterReply::Posted(_))
                     | Reply::Stepped(_),
                 ..
             }

@@ -78,6 +78,7 @@ impl Faults {
             Output::Reply { .. }
             | Output::Backup { .. }
             | Output::Page { .. }
+            | Output::Channels(_)
             | Output::Names { .. }
             | Output::Reject { .. }
             | Output::Connect { .. }

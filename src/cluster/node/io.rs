@@ -10,7 +10,7 @@ use gtstore_protocol::wire::backup::{BackupReply, BackupRequest};
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection};
 use gtstore_protocol::wire::codec::DecodeError;
 use gtstore_protocol::wire::frame::Frame;
-use gtstore_protocol::wire::local::{KeyPage, LocalRequest};
+use gtstore_protocol::wire::local::{ChannelEvent, KeyPage, LocalRequest};
 use gtstore_protocol::wire::manager::{ManagerToNode, NodeToManager};
 use gtstore_protocol::wire::peer::{FORWARDED, Names, PeerReply, PeerRequest};
 use std::ops::Range;
@@ -71,6 +71,8 @@ pub enum Output {
     Page { request: RequestId, page: Result<KeyPage, Rejection> },
     /// Reply to a [`LocalRequest::Poll`].
     Names { request: RequestId, names: Names },
+    /// Tell the Redis port of pub/sub.
+    Channels(Vec<ChannelEvent>),
     /// Close the connection of a client whose request is malformed.
     Reject { conn: ConnId, error: DecodeError },
     /// Reply to a peer on the link that it dialed.

@@ -3,7 +3,7 @@
 //! ```text
 //!             Node: dispatch, intake, membership, probing, status
 //!                  |              |                  |
-//!              requests          feed             upkeep          may use all below (an Env), not each other
+//!              requests     feed, channels        upkeep          may use all below (an Env), not each other
 //!    forward, write, read, strong   transfer, handoff, anti-entropy, reaping
 //!                  |                                 |
 //!               replica            peers          traffic         may use the Base, not each other
@@ -16,6 +16,7 @@
 
 mod access;
 mod base;
+mod channels;
 mod disk_wait;
 mod dispatch;
 mod drain;
@@ -43,6 +44,7 @@ mod traffic;
 mod upkeep;
 mod view;
 
+pub use channels::Bit;
 pub use options::Options;
 pub use peers::lives_fault;
 pub use replica::DiskFigures;
@@ -55,6 +57,7 @@ use crate::access::AccessList;
 use crate::access::copy::NodeCopy;
 use crate::limits::{OWED_BYTES_MAX, TABLE_CHECK_MS};
 use base::Base;
+use channels::Channels;
 use drain::Drain;
 use env::Env;
 use faults::Faults;
@@ -85,6 +88,7 @@ pub struct Node {
     requests: Requests,
     upkeep: Upkeep,
     feed: Feed,
+    channels: Channels,
     env: Env,
     access: NodeCopy,
     faults: Faults,
@@ -122,6 +126,7 @@ impl Node {
             requests: Requests::default(),
             upkeep: Upkeep::open(storage),
             feed: Feed::new(&replica),
+            channels: Channels::new(replica.identity.incarnation),
             faults: Faults::new(options.allow_fault_injection),
             env: Env { traffic: Traffic::new(&options), base: Base::new(options, view), replica, peers },
             access: NodeCopy::new(AccessList::awaited()),
@@ -327,6 +332,7 @@ impl Machine for Node {
             self.engine().deadline(),
             self.drain.look_at,
             self.feed.deadline(),
+            self.channels.deadline(),
             self.access.deadline(),
             self.requests.strong.wake(&self.env),
         ];

@@ -124,6 +124,7 @@ impl Node {
             env.peers.push_revisions(peer, &mut env.base);
             self.probe(peer);
             self.upkeep.transfers.stream(&mut self.env);
+            self.channels.flush(&mut self.env);
         }
     }
 

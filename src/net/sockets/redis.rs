@@ -12,6 +12,7 @@ use super::lobby::Quota;
 use super::redis_state::Redis;
 use super::{Flow, Net, NetEvent, RedisEvent, lookup};
 use crate::limits::{REDIS_LINGER, REDIS_UNSENT_BYTES_MAX};
+use gtstore_protocol::transport::Unsent;
 use gtstore_protocol::types::ConnId;
 use gtstore_protocol::wire::codec::Writer;
 use mio::net::TcpStream;
@@ -32,18 +33,17 @@ impl Conn {
 }
 
 impl Net {
-    /// Queues replies for the next [`flush`](Self::flush), and leaves `replies` empty. Returns whether the client is so
-    /// far behind that the caller must await [`RedisEvent::Drained`] before it starts more of its requests.
-    pub fn send_redis(&mut self, conn: ConnId, replies: &mut Writer, flow: Flow) -> bool {
+    /// Queues replies for the next [`flush`](Self::flush), and leaves `replies` empty. Returns all that is unsent.
+    pub fn send_redis(&mut self, conn: ConnId, replies: &mut Writer, flow: Flow) -> Unsent {
         let Some(found) = lookup(&mut self.conns, conn) else {
             replies.clear();
-            return false;
+            return Unsent::default();
         };
         let must_write = !replies.is_empty() || flow == Flow::Ends;
         found.writer.append(replies);
         replies.clear();
         let queued = found.queued();
-        let Phase::Redis(redis) = &mut found.phase else { return false };
+        let Phase::Redis(redis) = &mut found.phase else { return Unsent::default() };
         redis.flow = flow;
         redis.is_backed_up |= queued > REDIS_UNSENT_BYTES_MAX;
         let is_backed_up = redis.is_backed_up;
@@ -53,7 +53,7 @@ impl Net {
         if must_write {
             self.mark_dirty(conn);
         }
-        is_backed_up
+        Unsent { bytes: queued, is_backed_up }
     }
 
     pub(super) fn take_in_redis(&mut self, mut socket: TcpStream, peer: SocketAddr) {

@@ -181,6 +181,20 @@ impl Text {
         self.one("gtstore_redis_protocol_errors_total", help, redis.protocol_errors);
         let help = "Bytes of Redis requests that are arriving, queued or in flight.";
         self.one("gtstore_redis_request_bytes", help, redis.held_bytes);
+        self.one(
+            "gtstore_redis_subscribers",
+            "Redis connections that have a subscription.",
+            redis.subscribers,
+        );
+        let messages = [("published", redis.published), ("delivered", redis.delivered)];
+        let help =
+            "Pub/sub messages that clients have published here, and that were written to subscribers here.";
+        self.by("gtstore_redis_messages_total", help, "kind", messages);
+        let closed = |reason| (reason, redis.closed_subscribers.get(reason).copied().unwrap_or(0));
+        let help = "Subscribers that were closed: they may have missed a message, or for a slow pattern, a lost \
+                    right or unread messages.";
+        let reasons = ["missed", "pattern", "rights", "unread"];
+        self.by("gtstore_redis_subscribers_closed_total", help, "reason", reasons.map(closed));
         let help = "Time from the start of a Redis command on data to its reply.";
         self.histogram("gtstore_redis_command_seconds", help, &redis.times);
     }

@@ -38,6 +38,9 @@ impl Port {
             self.sessions
                 .run(now, &NodeHost(node, self.usage))
                 .for_each(|(ticket, job)| self.runner.submit(ticket, job));
+            if let Some(orders) = self.sessions.take_orders(now.mono) {
+                return Some(LocalRequest::Channels(orders));
+            }
             let is_due = self.runner.is_due() || self.runner.deadline().is_some_and(|due| due <= now.mono);
             if is_due && let Some(request) = self.runner.advance(&Local::of(node, now)) {
                 return Some(request);

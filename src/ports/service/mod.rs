@@ -31,7 +31,7 @@ use gtstore_protocol::limits::access::CLIENT_SEEN_LATELY_MS;
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
-use gtstore_protocol::transport::{NetEvent, RedisEvent};
+use gtstore_protocol::transport::{NetEvent, RedisEvent, Unsent};
 use gtstore_protocol::types::{ConnId, Instant, Now, RequestId};
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::backup::BackupRequest;
@@ -39,7 +39,7 @@ use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection, Requ
 use gtstore_protocol::wire::codec::{DecodeError, Writer};
 use gtstore_protocol::wire::frame::Frame;
 use gtstore_protocol::wire::hello::{Hello, Role};
-use gtstore_protocol::wire::local::{self, KeyPage, LocalRequest};
+use gtstore_protocol::wire::local::{self, ChannelEvent, KeyPage, LocalRequest};
 use gtstore_protocol::wire::watch::{WatchReply, WatchRequest};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -306,6 +306,13 @@ impl Service {
         }
     }
 
+    /// The node has news of pub/sub.
+    pub fn heard(&mut self, events: Vec<ChannelEvent>) {
+        if let Some(redis) = &mut self.redis {
+            redis.sessions.on_channels(events);
+        }
+    }
+
     /// Sends the watches' batches, and passes the logins of Redis sessions to the door. [`flush`](Self::flush) follows.
     pub fn end_turn(&mut self, cx: &mut Context<'_>) {
         self.reply_to_watches(cx);
@@ -316,7 +323,7 @@ impl Service {
     }
 
     /// Gives out the turn's Redis replies in place, as [`Sessions::flush`](redis::session::Sessions::flush) does.
-    pub fn flush(&mut self, send: impl FnMut(ConnId, &mut Writer, Wish) -> bool) {
+    pub fn flush(&mut self, send: impl FnMut(ConnId, &mut Writer, Wish) -> Unsent) {
         if let Some(redis) = &mut self.redis {
             redis.sessions.flush(send);
         }

@@ -4,6 +4,7 @@
 pub mod access;
 pub mod backup;
 pub mod certs;
+pub mod channels;
 pub mod cli;
 pub mod erasure;
 pub mod tls;

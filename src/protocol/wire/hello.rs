@@ -22,7 +22,7 @@ const MAGIC: u32 = u32::from_le_bytes(*b"GTS1");
 /// The oldest and newest protocol version spoken with clients.
 pub const VERSIONS: (u16, u16) = (1, 1);
 /// The oldest and newest protocol version spoken between servers.
-const SERVER_VERSIONS: (u16, u16) = (8, 8);
+const SERVER_VERSIONS: (u16, u16) = (9, 9);
 /// The bit of `capabilities` for reading [packs](super::pack).
 pub const PACKS: u64 = 1;
 /// The bit of `capabilities` by which a client inside a server asks for the addresses that nodes use among themselves.

@@ -1,9 +1,10 @@
 //! What the Redis port and watches ask of the node in their process. These requests are never encoded.
 
 use super::client::DataRequest;
-use super::peer::{Poll, Position, Scan};
+use super::peer::{Item, Poll, Position, Scan, Tally};
 use crate::ring::Durability;
-use crate::types::{ConnId, Key, NodeId, RequestId};
+use crate::types::{ConnId, Incarnation, Instant, Key, NodeId, RequestId};
+use bytes::Bytes;
 
 /// The pseudo-connection on which the node answers their reads and writes. No real one has this id.
 pub const CONN: ConnId = ConnId(u64::MAX - 1);
@@ -15,6 +16,8 @@ pub enum LocalRequest {
     Data(Vec<(RequestId, DataRequest)>),
     /// A page of the keys that the cluster holds.
     Scan(RequestId, Scan),
+    /// Orders about Redis' pub/sub, in their order.
+    Channels(Vec<ChannelOrder>),
     /// The names of keys that have changed at a node. No reply comes if the link to it breaks.
     Poll(RequestId, NodeId, Poll),
     /// Have the manager create this strong keyspace. The only reply is a table that has it.
@@ -36,4 +39,34 @@ pub struct ListedKey {
     pub key: Key,
     /// Otherwise only a read can tell: a transaction has locked it, or its copies differ.
     pub is_sure: bool,
+}
+
+/// What the Redis port asks of its node for pub/sub. An order with a ticket gets one [`ChannelEvent::Done`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ChannelOrder {
+    /// Send an item to every node that it may concern, this one included.
+    Send { ticket: Option<u64>, item: Item },
+    /// Tell all nodes this node's new filter.
+    Listen { ticket: Option<u64>, filter: Bytes },
+    /// The answer to the oldest [`ChannelEvent::Item`] without one.
+    Answer(Origin, Tally),
+}
+
+/// What a node tells its Redis port about pub/sub.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ChannelEvent {
+    /// An item of any node. It was published at this time or before.
+    Item { origin: Origin, published: Instant, item: Item },
+    /// Each node has carried an order out, or is no longer awaited.
+    Done { ticket: u64, tallies: Vec<Tally> },
+    /// Subscriptions that were made between these times may have missed a message.
+    Missed { from: Instant, to: Instant },
+}
+
+/// An item's place in a stream.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Origin {
+    pub node: NodeId,
+    pub life: Incarnation,
+    pub number: u64,
 }

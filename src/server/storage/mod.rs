@@ -394,6 +394,7 @@ impl Process<'_> {
             Output::Left => announce(&format_args!("{NAME}: has left the cluster: safe to stop")),
             Output::Page { request, page } => server.service.listed(now, *request, page.clone()),
             Output::Names { request, names } => server.service.named(now, *request, names),
+            Output::Channels(events) => server.service.heard(events.clone()),
             Output::Reaped { .. } => {}
             Output::IdentityChanged => self.introduce(server),
             Output::Stopped => (self.taken, server.is_ended) = (None, true),

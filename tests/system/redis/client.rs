@@ -97,6 +97,10 @@ impl Client {
             (b'$', _) => Value::Bulk(self.bulk(count())?),
             (b'=', _) => Value::Other('=', String::from_utf8_lossy(&self.bulk(count())?).into_owned()),
             (b'*', _) => Value::Array((0..count()).map(|_| self.receive()).collect::<Result<_, _>>()?),
+            (b'>', _) => {
+                let items = (0..count()).map(|_| self.receive()).collect::<Result<_, _>>()?;
+                Value::Other('>', Value::Array(items).to_string())
+            }
             (b'~', _) => Value::Set((0..count()).map(|_| self.receive()).collect::<Result<_, _>>()?),
             (b'%', _) => {
                 let pairs = (0..count()).map(|_| Ok((self.receive()?, self.receive()?)));

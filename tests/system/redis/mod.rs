@@ -5,5 +5,6 @@ mod connections;
 mod differential;
 mod faults;
 mod files;
+pub mod pubsub;
 mod stock;
 mod store;

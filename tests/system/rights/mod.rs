@@ -1,6 +1,7 @@
 //! The guard of a closed cluster, at all three doors: rights, logins, limits and the audit.
 
 mod audit;
+mod channels;
 mod logins;
 mod probes;
 mod requests;

@@ -6,7 +6,7 @@
 use crate::common::client::{terms, time_left};
 use gtstore::client::{Comparison, Op, Transaction};
 use gtstore_cluster::access::admin::{AccessRequest, Change};
-use gtstore_cluster::values::table::{self, Keys, Spec};
+use gtstore_cluster::values::table::{self, Keys, Right, Spec};
 use gtstore_net::random;
 use gtstore_protocol::ring::{Change as Staged, Durability, Edit, KeyspaceSettings};
 use gtstore_protocol::types::{ClientId, Epoch, KeyspaceId, NodeId, OpId, WallMs};
@@ -306,6 +306,13 @@ fn documented_routes() -> BTreeSet<(String, String)> {
 /// and none blocks: an error from behind the guard is an answer too.
 fn words(spec: &Spec) -> Vec<String> {
     let mut words: Vec<&str> = spec.name.split('|').collect();
+    if spec.right == Right::Channels {
+        words.resize(
+            usize::from(spec.arity.unsigned_abs()) + usize::from(spec.name.ends_with("numsub")),
+            "NAME",
+        );
+        return words.into_iter().map(str::to_owned).collect();
+    }
     let mut fill_to = |length: usize, then: &[&'static str]| {
         words.resize(length.max(words.len()), if spec.name == "keys" { "*" } else { "x" });
         words.extend(then);

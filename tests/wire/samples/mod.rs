@@ -5,6 +5,7 @@
 
 mod backup;
 mod certs;
+mod channels;
 mod manager;
 mod peer;
 mod steps;
@@ -177,6 +178,7 @@ family!(PeerRequest {
     FetchChanges,
     PushChanges,
     AskAfter,
+    Post,
     AskRedisAddr,
     Poll,
     AskSums,
@@ -194,7 +196,7 @@ family!(
     Read(ReadReply: Same, Held, Absent),
     Compare(CompareReply: Sums, Differ, Listing, Objects),
     Reap(ReapReply: Agreed, FenceRaised),
-    Cluster(ClusterReply: Introduced, Alive, Heard, Gossip, Table, Changes, Time, RedisAddr, Names)
+    Cluster(ClusterReply: Introduced, Posted, Alive, Heard, Gossip, Table, Changes, Time, RedisAddr, Names)
 );
 family!(NodeToManager {
     Join,
@@ -218,8 +220,8 @@ pub fn all() -> Vec<Sample> {
     samples_of(openings(), &mut out);
     samples_of(client_requests(), &mut out);
     samples_of(client_replies(), &mut out);
-    samples_of([peer::requests(), watch::polls()].concat(), &mut out);
-    samples_of([peer::replies(), watch::names()].concat(), &mut out);
+    samples_of([peer::requests(), watch::polls(), channels::posts()].concat(), &mut out);
+    samples_of([peer::replies(), watch::names(), channels::receipts()].concat(), &mut out);
     samples_of(manager::to_manager(), &mut out);
     samples_of(manager::from_manager(), &mut out);
     samples_of(certs::applying(), &mut out);

@@ -15,7 +15,9 @@ use getopts::{Matches, Options};
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_server::args::{self, Program};
 use gtstore_server::console::say;
-use gtstore_sim::{LeftOut, Settings, run_backups, run_erasure, run_rights, run_users, run_watches};
+use gtstore_sim::{
+    LeftOut, Settings, run_backups, run_channels, run_erasure, run_rights, run_users, run_watches,
+};
 use signal_hook::consts::SIGPIPE;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -109,6 +111,7 @@ fn run(matches: &Matches) -> Result<bool, String> {
         asked if has("erase") => scenarios::plain(&asked, "erase", run_erasure),
         asked if has("backups") => scenarios::plain(&asked, "backups", run_backups),
         asked if has("watches") => scenarios::plain(&asked, "watches", run_watches),
+        asked if has("channels") => scenarios::plain(&asked, "channels", run_channels),
         asked if has("users") => scenarios::plain(&asked, "users", run_users),
         asked if has("rights") => scenarios::plain(&asked, "rights", run_rights),
         asked if has("staleness") => staleness::sweep(&asked),
@@ -138,6 +141,7 @@ fn program() -> Program {
     options.optflag("", "erase", "erase keys under faults, and search the disks for them");
     options.optflag("", "backups", "take backups under faults, check them, and restore the last");
     options.optflag("", "watches", "watch keys under faults, and compare the events with the store");
+    options.optflag("", "channels", "publish and subscribe under faults, and look for gaps");
     options.optflag("", "users", "add and drop users while the manager and the nodes crash");
     options.optflag("", "rights", "let users ask over all three protocols while their rights change");
     options.optflag("", "crash", "crash one storage engine, at every operation of its disk");

@@ -5,8 +5,8 @@ use super::{Asked, planted};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_sim::overload::overload;
 use gtstore_sim::{
-    CrashSettings, Settings, crash_sweep, flip_sweep, run, run_backups, run_erasure, run_redis, run_rights,
-    run_trouble, run_users, run_watches,
+    CrashSettings, Settings, crash_sweep, flip_sweep, run, run_backups, run_channels, run_erasure, run_redis,
+    run_rights, run_trouble, run_users, run_watches,
 };
 
 /// The test that should catch a planted bug: its name, and whether a seed of it does.
@@ -31,6 +31,7 @@ impl Hunt {
     const ERASURE: Self = Self("erasure", Some(|asked, seed| run_erasure(seed, asked.planted).is_err()));
     const BACKUPS: Self = Self("backups", Some(|asked, seed| run_backups(seed, asked.planted).is_err()));
     const WATCHES: Self = Self("watches", Some(|asked, seed| run_watches(seed, asked.planted).is_err()));
+    const CHANNELS: Self = Self("channels", Some(|asked, seed| run_channels(seed, asked.planted).is_err()));
     const USERS: Self = Self("users", Some(|asked, seed| run_users(seed, asked.planted).is_err()));
     const RIGHTS: Self = Self("rights", Some(|asked, seed| run_rights(seed, asked.planted).is_err()));
     const CRASHES: Self =
@@ -171,6 +172,10 @@ impl Hunt {
             | Mutant::ResumePastCrash
             | Mutant::ResumePastRemoval
             | Mutant::NewNodeFromEnd => Hunt::WATCHES,
+            Mutant::SkipLostPost
+            | Mutant::TakePostTwice
+            | Mutant::IgnoreDroppedMessages
+            | Mutant::TrustLateInterest => Hunt::CHANNELS,
             Mutant::AnswerUnstoredList
             | Mutant::ConfirmUnstoredList
             | Mutant::ChangeListAtOnce

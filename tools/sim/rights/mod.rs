@@ -29,7 +29,7 @@ use gtstore_ports::service::{Context, Output, Question, Service};
 use gtstore_protocol::certificate::Proof;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::Durability;
-use gtstore_protocol::transport::{NetEvent, RedisEvent};
+use gtstore_protocol::transport::{NetEvent, RedisEvent, Unsent};
 use gtstore_protocol::types::{ClientId, ConnId, Instant, Now};
 use protocols::{Protocol, Told};
 use std::cell::RefCell;
@@ -281,7 +281,7 @@ impl Run {
         let mut replies = Vec::new();
         self.service.flush(|conn, bytes, _| {
             replies.push((conn, std::mem::take(bytes).into_bytes()));
-            false
+            Unsent::default()
         });
         for (conn, bytes) in replies {
             Told::of_redis(&bytes).into_iter().for_each(|told| self.judge(conn, told));

@@ -18,6 +18,7 @@ impl World {
         match output {
             Output::Reply { conn: local::CONN, .. }
             | Output::Page { .. }
+            | Output::Channels(_)
             | Output::Names { .. }
             | Output::Backup { .. } => {
                 self.local.push((proc, output));

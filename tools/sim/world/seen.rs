@@ -234,6 +234,7 @@ impl World {
             | PeerRequest::Read { .. }
             | PeerRequest::Probe { .. }
             | PeerRequest::AskAfter { .. }
+            | PeerRequest::Post(_)
             | PeerRequest::AskRedisAddr
             | PeerRequest::Poll { .. }
             | PeerRequest::Gossip { .. }

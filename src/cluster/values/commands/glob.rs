@@ -21,32 +21,45 @@ pub(in crate::values) fn too_long() -> Reply {
 
 /// Whether all of `text` matches. Only the last star is retried, so the time is at most the product of the lengths.
 #[must_use]
-pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
+pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
+    matches_within(pattern, text, &mut { usize::MAX }) == Some(true)
+}
+
+/// Likewise, but it takes one of the `steps` for each byte of the pattern that it reads. None if they run out.
+pub fn matches_within(mut pattern: &[u8], mut text: &[u8], steps: &mut usize) -> Option<bool> {
     // What follows the last star, and the text from which that was last tried.
     let mut retry = None;
     loop {
         if let [b'*', rest @ ..] = pattern {
-            pattern = rest;
+            (pattern, *steps) = (rest, steps.checked_sub(1)?);
             retry = Some((pattern, text));
             continue;
         }
-        let [letter, after @ ..] = text else { return pattern.is_empty() };
-        match (step(pattern, *letter), retry) {
+        let [letter, after @ ..] = text else { return Some(pattern.is_empty()) };
+        let (is_match, rest) = step(pattern, *letter);
+        *steps = steps.checked_sub((pattern.len() - rest.len()).max(1))?;
+        match (is_match.then_some(rest), retry) {
             (Some(rest), _) => (pattern, text) = (rest, after),
-            (None, Some(([], _))) => return true,
+            (None, Some(([], _))) => return Some(true),
             (None, Some((rest, [_, later @ ..]))) => {
                 (pattern, text) = (rest, later);
                 retry = Some((pattern, text));
             }
-            (None, _) => return false,
+            (None, _) => return Some(false),
         }
     }
 }
 
-/// The rest of a pattern whose first item matches `letter`.
-fn step(pattern: &[u8], letter: u8) -> Option<&[u8]> {
-    let (is_match, rest) = match pattern {
-        [] => return None,
+/// The letters with which every match of a pattern begins: those before its first special one.
+#[must_use]
+pub fn plain_prefix(pattern: &[u8]) -> &[u8] {
+    pattern.split(|letter| b"*?[\\".contains(letter)).next().unwrap_or_default()
+}
+
+/// Whether the first item of a pattern matches `letter`, and the pattern after it.
+fn step(pattern: &[u8], letter: u8) -> (bool, &[u8]) {
+    match pattern {
+        [] => (false, pattern),
         [b'?', rest @ ..] => (true, rest),
         [b'[', b'^', class @ ..] => {
             let (is_member, rest) = in_class(class, letter);
@@ -54,8 +67,7 @@ fn step(pattern: &[u8], letter: u8) -> Option<&[u8]> {
         }
         [b'[', class @ ..] => in_class(class, letter),
         [b'\\', own, rest @ ..] | [own, rest @ ..] => (*own == letter, rest),
-    };
-    is_match.then_some(rest)
+    }
 }
 
 /// Whether a class has `letter`, and the pattern after it. A class without its `]` ends with the pattern.

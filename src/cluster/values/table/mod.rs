@@ -4,8 +4,11 @@
 //! This file has the columns, and those beside it the rows.
 
 mod data;
+mod pubsub;
 mod scripting;
 mod server;
+
+pub use pubsub::PubSub;
 
 use super::commands::Handler;
 use crate::access::Role;
@@ -71,6 +74,8 @@ pub enum Right {
     WriteDatabases,
     /// To read everything, since it shows the commands of others.
     ReadAll,
+    /// To write the channel that it publishes to, or to read those that it subscribes to or asks about.
+    Channels,
 }
 
 /// The commands on a whole database.
@@ -114,6 +119,7 @@ pub enum Own {
     Monitor,
     Multi,
     Ping,
+    PubSub(PubSub),
     Quit,
     ReadOnly,
     ReadWrite,
@@ -315,6 +321,7 @@ const GROUPS: &[(&str, &[Spec])] = &[
     ("set", data::SETS),
     ("sorted-set", data::SORTED_SETS),
     ("scripting", scripting::SCRIPTING),
+    ("pubsub", pubsub::PUBSUB),
     ("transactions", server::TRANSACTIONS),
     ("connection", server::CONNECTION),
     ("server", server::SERVER),

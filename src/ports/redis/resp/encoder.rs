@@ -51,6 +51,11 @@ pub fn encode(reply: &Reply, protocol: Protocol, out: &mut Writer) {
     }
 }
 
+/// Appends what a client has not asked for, or not as one reply: an array in RESP2, `>3 ...` in RESP3.
+pub fn encode_push(items: &[Reply], protocol: Protocol, out: &mut Writer) {
+    sequence(if protocol == Protocol::Three { b'>' } else { b'*' }, items, protocol, out);
+}
+
 fn sequence(kind: u8, items: &[Reply], protocol: Protocol, out: &mut Writer) {
     header(kind, items.len(), out);
     items.iter().for_each(|item| encode(item, protocol, out));

@@ -10,4 +10,4 @@ pub mod inline;
 mod tests;
 
 pub use decoder::{Decoder, Fault, Words};
-pub use encoder::{Protocol, encode};
+pub use encoder::{Protocol, encode, encode_push};

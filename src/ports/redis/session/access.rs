@@ -5,11 +5,13 @@
 //! ```
 //! A session without a caller is of a server without `--tls`, and nothing here concerns it.
 
+use super::pubsub;
 use super::state::{Attempt, Context, Session};
 use crate::redis::run::{DATABASES, Database};
 use bytes::Bytes;
 use gtstore_cluster::access::{Caller, Keys, Need, Refusal};
 use gtstore_cluster::values::call::{Access, Call};
+use gtstore_cluster::values::commands::glob;
 use gtstore_cluster::values::commands::scan::Scan;
 use gtstore_cluster::values::reply::{Fate, Reply};
 use gtstore_cluster::values::table::{Class, Database as Whole, Right};
@@ -37,8 +39,7 @@ pub(super) fn with_needs<T>(database: &Database, call: &Call, decide: impl FnOnc
         }
         Right::List => {
             pattern = pattern_of(call);
-            let plain = pattern.iter().take_while(|letter| !b"*?[\\".contains(letter)).count();
-            needs.push(Need::Read(Keys::Prefix(keyspace, &pattern[..plain])));
+            needs.push(Need::Read(Keys::Prefix(keyspace, glob::plain_prefix(&pattern))));
         }
         Right::ReadDatabase => needs.push(Need::Read(Keys::Prefix(keyspace, b""))),
         Right::WriteDatabase => needs.push(Need::Write(Keys::Prefix(keyspace, b""))),
@@ -46,6 +47,7 @@ pub(super) fn with_needs<T>(database: &Database, call: &Call, decide: impl FnOnc
             numbered = (0..DATABASES).map(Database::Numbered).collect();
             needs.extend(numbered.iter().map(|database| Need::Write(Keys::Prefix(database.keyspace(), b""))));
         }
+        Right::Channels => needs.extend(pubsub::needs(call)),
         Right::ReadAll => needs.push(Need::Read(Keys::All)),
     }
     decide(&needs)

@@ -34,6 +34,13 @@ pub struct Metrics {
     pub errors: u64,
     /// Connections that were closed for a request that was malformed, too large or too slow.
     pub protocol_errors: u64,
+    /// Connections that have a subscription.
+    pub subscribers: usize,
+    /// Calls of PUBLISH and SPUBLISH, and messages that were written to subscribers.
+    pub published: u64,
+    pub delivered: u64,
+    /// Subscribers that were closed, by the reason.
+    pub closed_subscribers: BTreeMap<&'static str, u64>,
     /// How long the cluster took for jobs.
     pub times: Histogram,
 }
@@ -75,6 +82,12 @@ impl Default for SlowLog {
     /// Redis' defaults.
     fn default() -> Self {
         Self { entries: VecDeque::new(), entries_max: 128, slower_than_us: 10_000, next_id: 0 }
+    }
+}
+
+impl Metrics {
+    pub(super) fn count_closed(&mut self, reason: &'static str, subscribers: u64) {
+        *self.closed_subscribers.entry(reason).or_default() += subscribers;
     }
 }
 

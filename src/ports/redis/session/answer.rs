@@ -4,6 +4,7 @@ use super::access;
 use super::activity::Shown;
 use super::commands;
 use super::pipeline::Flight;
+use super::pubsub;
 use super::state::{Context, Pop, Stage, Then};
 use crate::limits::REDIS_POP_PAUSE_MS;
 use crate::redis::resp::encode;
@@ -50,7 +51,11 @@ fn land(cx: &mut Context<'_>, flight: Flight<Then>, outcome: Outcome) {
     time(cx, took_us, || (command, None));
     cx.session.has_failed_watch |= matches!((&then, &reply), (Then::Watch, Reply::Error(_)));
     let reply = match (then, reply) {
-        (Then::Exec(own), Reply::Array(replies)) => add_own_replies(cx, replies, own),
+        (Then::Exec(own), Reply::Array(replies)) => {
+            let reply = add_own_replies(cx, replies, own);
+            let Some(reply) = pubsub::unless_deferred(cx, command.0, reply) else { return };
+            reply
+        }
         (Then::Pop(pop), reply) if now < pop.until && may_repeat(&reply) => {
             let pause_ms = (2 * pop.pause_ms).clamp(REDIS_POP_PAUSE_MS.0, REDIS_POP_PAUSE_MS.1);
             cx.session.pop = Some(Pop { retry_at: now.after_ms(pause_ms).min(pop.until), pause_ms, ..*pop });

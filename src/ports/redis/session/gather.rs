@@ -74,7 +74,9 @@ fn submit_commands(cx: &mut Context<'_>, reach: Reach, commands: Box<Commands>) 
 fn extend(cx: &mut Context<'_>, commands: &mut Commands, slots: Option<&[u16]>) {
     let (session, shared, now) = (&*cx.session, &*cx.shared, cx.now.mono);
     let is_paused = now < shared.pause.writes.max(shared.pause.all);
-    if session.multi.is_some() || session.is_backed_up || session.has_used_turn() || is_paused {
+    let only_listens = session.subscriber.only_listens(session.choices.protocol);
+    if session.multi.is_some() || only_listens || session.is_backed_up || session.has_used_turn() || is_paused
+    {
         return;
     }
     let is_quick = session.caller.is_none()

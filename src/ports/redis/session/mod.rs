@@ -17,6 +17,7 @@
 //! | `pipeline` | jobs in flight: which may overlap, and the order of their replies |
 //! | `multi` | MULTI's queue |
 //! | `commands` | the commands that need no cluster |
+//! | `pubsub` | subscriptions, and the messages for them |
 //! | `activity` | counters, the slow log, MONITOR's lines |
 //! | `host` | what sessions ask of their node |
 
@@ -28,6 +29,7 @@ mod gather;
 mod host;
 mod multi;
 mod pipeline;
+mod pubsub;
 mod serve;
 mod state;
 mod steps;
@@ -41,10 +43,15 @@ use crate::limits::REDIS_HELD_BYTES_MAX;
 use bytes::BytesMut;
 use core::net::SocketAddr;
 use gtstore_cluster::access::{Caller, Refusal};
+use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::limits::FRAME_BYTES_FREE;
+use gtstore_protocol::transport::Unsent;
 use gtstore_protocol::types::{ConnId, Instant, Now};
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::hello::Login;
+use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder};
+use gtstore_protocol::wire::peer::Publication;
+use pubsub::Readers;
 use state::{Attempt, Context, Session, Shared, Stage};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -144,6 +151,25 @@ impl Sessions {
         self.update(done.ticket.conn, |session| session.pipeline.finish(done.ticket.number, done.outcome));
     }
 
+    /// Publishes a message, and awaits nothing.
+    ///
+    /// # Errors
+    /// It is too large.
+    pub fn publish(&mut self, message: Publication) -> Result<(), Reply> {
+        self.shared.hub.publish(message)
+    }
+
+    /// What pub/sub has for the node, if anything. It is asked after each [`run`](Self::run).
+    #[inline]
+    pub fn take_orders(&mut self, now: Instant) -> Option<Vec<ChannelOrder>> {
+        Some(self.shared.hub.take_orders(now)).filter(|orders| !orders.is_empty())
+    }
+
+    /// The node has news of pub/sub.
+    pub fn on_channels(&mut self, events: Vec<ChannelEvent>) {
+        self.shared.hub.on_events(events);
+    }
+
     /// A connection has closed. As in Redis, the requests that have arrived still run, unless the client had stopped
     /// reading.
     pub fn close(&mut self, conn: ConnId) {
@@ -167,6 +193,12 @@ impl Sessions {
             self.timers.pop_first();
             self.update(conn, |session| session.wake_at = None);
         }
+        if self.shared.hub.has_events() {
+            let Self { sessions, touched, shared: Shared { hub, activity, .. }, .. } = self;
+            let woken =
+                hub.run(&mut Readers { now: now.mono, sessions, touched, metrics: &mut activity.metrics });
+            woken.into_iter().for_each(|conn| self.update(conn, |_| ()));
+        }
         while let Some(conn) = self.shared.runnable.pop_front() {
             // It is taken out, so that its commands can look at the others.
             let Some(mut session) = self.sessions.remove(&conn) else { continue };
@@ -176,9 +208,10 @@ impl Sessions {
         self.shared.jobs.drain(..)
     }
 
-    /// Ends the turn. `send` takes a connection's replies, and returns whether the client is far behind with reading.
-    /// That session then starts nothing until it has [`drained`](Self::drained).
-    pub fn flush(&mut self, mut send: impl FnMut(ConnId, &mut Writer, Wish) -> bool) {
+    /// Ends the turn. `send` takes a connection's replies, and returns how far behind the client is with reading.
+    /// A session that is backed up starts nothing until it has [`drained`](Self::drained).
+    pub fn flush(&mut self, mut send: impl FnMut(ConnId, &mut Writer, Wish) -> Unsent) {
+        self.shared.hub.end_turn();
         self.feed_monitors();
         let mut touched = std::mem::take(&mut self.touched);
         for conn in touched.drain(..) {
@@ -189,16 +222,27 @@ impl Sessions {
                 Stage::Ended => Wish::End,
                 Stage::Killed => Wish::Close,
             };
-            let has_more = session.has_used_turn() || (wish == Wish::Close && session.parked.is_some());
+            let is_held = session.subscriber.end_turn() && session.stage == Stage::Open;
+            let mut has_more =
+                (session.has_used_turn() && !is_held) || (wish == Wish::Close && session.parked.is_some());
             (session.is_touched, session.turn_requests) = (false, 0);
-            let replies =
-                if session.corked_until.is_some() { &mut Writer::default() } else { &mut session.out };
-            let is_backed_up = send(conn, replies, wish);
+            let is_kept = is_held || (session.corked_until.is_some() && session.stage == Stage::Open);
+            let replies = if is_kept { &mut Writer::default() } else { &mut session.out };
+            let (added, Unsent { bytes, is_backed_up }) = (replies.len(), send(conn, replies, wish));
+            let is_over = session.stage != Stage::Open;
+            if session.subscriber.overflows(added, bytes, session.out.len()) && !is_over {
+                log::warn!(
+                    "the Redis subscriber at {} is closed: it has not read {bytes} bytes",
+                    session.peer
+                );
+                self.shared.activity.metrics.count_closed("unread", 1);
+                (session.stage, has_more) = (Stage::Killed, true);
+            }
             if std::mem::replace(&mut session.is_backed_up, is_backed_up) != is_backed_up || has_more {
                 self.shared.wake(session);
             }
             // Until then its jobs count against the caps.
-            if session.stage != Stage::Open && session.pipeline.is_empty() {
+            if is_over && session.pipeline.is_empty() {
                 self.remove(conn);
             }
         }
@@ -209,7 +253,7 @@ impl Sessions {
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         if self.shared.runnable.is_empty() {
-            self.timers.first().map(|timer| timer.0)
+            self.timers.first().map(|timer| timer.0).into_iter().chain(self.shared.hub.deadline()).min()
         } else {
             Some(Instant(0))
         }
@@ -220,6 +264,7 @@ impl Sessions {
     pub fn metrics(&self) -> Metrics {
         Metrics {
             connections: self.sessions.len(),
+            subscribers: self.sessions.values().filter(|session| session.subscriber.is_subscribed()).count(),
             held_bytes: self.held_bytes,
             ..self.shared.activity.metrics.clone()
         }
@@ -234,7 +279,8 @@ impl Sessions {
 
     /// Removes a session that has no job in flight.
     fn remove(&mut self, conn: ConnId) {
-        let Some(session) = self.sessions.remove(&conn) else { return };
+        let Some(mut session) = self.sessions.remove(&conn) else { return };
+        self.shared.hub.forget(&mut session);
         self.held_bytes -= session.counted_bytes;
         self.shared.activity.monitors.remove(&conn);
         if let Some(at) = session.wake_at {

@@ -6,7 +6,7 @@ use crate::redis::run::Database;
 use bytes::Bytes;
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::table::{Class, Database as Whole, Flags};
+use gtstore_cluster::values::table::{Class, Database as Whole, Flags, Own, PubSub};
 use gtstore_protocol::limits::REQUESTS_PER_CONNECTION_PER_TURN;
 
 /// An open MULTI.
@@ -48,8 +48,9 @@ impl Multi {
         };
         if let Self::Queues(queue) = self {
             queue.bytes += weight(&call.args) + size_of::<(Database, Call)>();
-            // They all run in one turn.
-            queue.own_cost += if is_on_keys { 0 } else { cost(&call) };
+            // They all run in one turn. A PUBLISH is only queued in it.
+            let publishes = matches!(call.spec.own(), Some(Own::PubSub(PubSub::Publish(_))));
+            queue.own_cost += if is_on_keys || publishes { 0 } else { cost(&call) };
             if queue.bytes > REDIS_REQUEST_BYTES_MAX || queue.own_cost > REQUESTS_PER_CONNECTION_PER_TURN {
                 return self.doom("ERR the transaction is too large; split it into several");
             }

@@ -9,6 +9,7 @@ use super::commands;
 use super::gather;
 use super::multi::{Multi, Queue};
 use super::pipeline::{Reach, weight};
+use super::pubsub;
 use super::state::{Context, Pop, Request, Stage, Then};
 use super::steps::{About, begin, decode, is_strong, submit};
 use crate::limits::{REDIS_KEYS_IN_FLIGHT_MAX, REDIS_REQUEST_BYTES_MAX};
@@ -17,7 +18,7 @@ use crate::redis::run::Job;
 use bytes::Bytes;
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::table::{Class, Flags, Own};
+use gtstore_cluster::values::table::{Class, Flags, Own, PubSub};
 use gtstore_protocol::limits::{FRAME_TIMEOUT, REDIS_TRANSACTION_KEYS_MAX};
 use gtstore_protocol::types::Instant;
 
@@ -115,6 +116,13 @@ fn guard(cx: &mut Context<'_>, call: Call) -> Result<Option<Call>, Held> {
 fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
     let Some(call) = guard(cx, call)? else { return Ok(()) };
     let (now, own) = (cx.now.mono, call.spec.own());
+    if let Some(refusal) = pubsub::refusal(cx.session, &call) {
+        reject(cx, &refusal);
+        return Ok(());
+    }
+    if let Some(at) = own.and_then(|own| pubsub::wait(cx, own)) {
+        return Err((Request::Call(call), Some(at)));
+    }
     let writes = call.spec.flags.has(Flags::WRITE) && cx.session.multi.is_none();
     let paused_until =
         if writes || own == Some(Own::Exec) { cx.shared.pause.writes } else { cx.shared.pause.all };
@@ -126,7 +134,8 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
     let reach = if is_job && timeout_ms.is_none() { Reach::of(&call, gather::order(cx)) } else { Reach::ALL };
     // Each session may have one job, so that none waits for the jobs of others.
     let (pipeline, has_room) = (&cx.session.pipeline, cx.shared.keys_in_flight < REDIS_KEYS_IN_FLIGHT_MAX);
-    if !(pipeline.is_empty() || (has_room && pipeline.admits(&reach))) {
+    if !(pipeline.is_empty() || (has_room && (pipeline.admits(&reach) || pubsub::overlaps(cx.session, own))))
+    {
         return Err((Request::Call(call), None));
     }
     begin(cx, &call);
@@ -144,7 +153,7 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
     Ok(())
 }
 
-/// Starts a command of the session, or one inside MULTI. No job is in flight.
+/// Starts a command of the session, or one inside MULTI. No job is in flight, unless it is a PUBLISH.
 fn start_own(cx: &mut Context<'_>, call: Call) {
     let (name, own) = (call.spec.name, call.spec.own());
     let reply = match (own, &mut cx.session.multi) {
@@ -168,6 +177,12 @@ fn start_own(cx: &mut Context<'_>, call: Call) {
             cx.session.unwatch();
             Reply::OK
         }
+        (Some(Own::PubSub(command @ (PubSub::Subscribe(_) | PubSub::Unsubscribe(_)))), None) => {
+            match pubsub::subscribe(cx, command, &call.args[1..]) {
+                Ok(()) => return cx.shared.activity.count(name, 0, &Reply::OK),
+                Err(error) => error,
+            }
+        }
         (Some(Own::Quit | Own::Reset), _) | (_, None) => commands::run(cx, &call),
         (_, Some(multi)) => {
             if let (Some(Own::Select), Multi::Queues(queue), [_, word]) = (own, &mut *multi, &call.args[..])
@@ -178,6 +193,7 @@ fn start_own(cx: &mut Context<'_>, call: Call) {
             multi.queue(call)
         }
     };
+    let Some(reply) = pubsub::unless_deferred(cx, name, reply) else { return };
     cx.shared.activity.count(name, 0, &reply);
     answer(cx, &reply);
 }

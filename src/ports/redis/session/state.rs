@@ -4,6 +4,7 @@ use super::activity::Activity;
 use super::host::{Host, Options};
 use super::multi::Multi;
 use super::pipeline::{Pipeline, weight};
+use super::pubsub::{self, Hub, Subscriber};
 use crate::limits::{REDIS_CORK_MS, REDIS_READ_AHEAD_BYTES_MAX, REDIS_SPARE_COMMANDS};
 use crate::redis::resp::{Decoder, Fault, Protocol};
 use crate::redis::run::{Database, Job, Ticket, Watched};
@@ -13,6 +14,7 @@ use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::commands::Scripts;
 use gtstore_cluster::values::reply::Reply;
 use gtstore_cluster::values::runs::Commands;
+use gtstore_cluster::values::table::Own;
 use gtstore_protocol::limits::{FRAME_BYTES_FREE, READ_BYTES_PER_TURN, REQUESTS_PER_CONNECTION_PER_TURN};
 use gtstore_protocol::types::{ConnId, Instant, Now};
 use gtstore_protocol::wire::codec::Writer;
@@ -38,6 +40,7 @@ pub(super) struct Shared {
     pub(super) last_id: u64,
     pub(super) scripts: Scripts,
     pub(super) activity: Activity,
+    pub(super) hub: Hub,
     pub(super) pause: Pause,
     /// INFO's lines about large databases, and until when they are used.
     pub(super) key_counts: (Instant, Vec<String>),
@@ -90,6 +93,7 @@ pub(super) struct Session {
     /// What CLIENT SETINFO has given as the library's name and version.
     pub(super) library: [String; 2],
     pub(super) multi: Option<Multi>,
+    pub(super) subscriber: Subscriber,
     pub(super) watched: Vec<Watched>,
     /// Memory of the keys that were given to WATCH.
     pub(super) watched_bytes: usize,
@@ -196,6 +200,7 @@ impl Shared {
             last_id: 0,
             scripts: Scripts::default(),
             activity: Activity::default(),
+            hub: Hub::default(),
             pause: Pause::default(),
             key_counts: Default::default(),
             keys_in_flight: 0,
@@ -217,10 +222,21 @@ impl Shared {
         }
     }
 
-    /// Gives a session a new caller. MONITOR ends with the right to it, and a wait is looked at again.
+    /// Gives a session a new caller. MONITOR and subscriptions end with their rights, and a wait is looked at again.
     pub(super) fn set_caller(&mut self, session: &mut Session, caller: Arc<Caller>) {
         if !caller.meets(Need::Read(Keys::All)) {
             self.activity.monitors.remove(&session.conn);
+        }
+        if !pubsub::may_keep(&caller, session) {
+            self.hub.forget(session);
+            // RESET logs out first. Any other client must learn that it is no longer subscribed.
+            let resets =
+                matches!(&session.next, Some(Request::Call(call)) if call.spec.own() == Some(Own::Reset));
+            if !resets && session.stage == Stage::Open {
+                self.activity.metrics.count_closed("rights", 1);
+                session.stage = Stage::Ended;
+                self.wake(session);
+            }
         }
         session.caller = Some(caller);
         if session.next.is_some() {
@@ -251,6 +267,7 @@ impl Session {
             choices: Choices::default(),
             library: Default::default(),
             multi: None,
+            subscriber: Subscriber::default(),
             watched: Vec::new(),
             watched_bytes: 0,
             has_failed_watch: false,
@@ -325,9 +342,11 @@ impl Session {
         (self.decoder, self.next, self.multi) = Default::default();
     }
 
-    /// Whether it has had its share of this turn.
+    /// Whether it has had its share of this turn, or its output waits for other nodes.
     pub(super) fn has_used_turn(&self) -> bool {
-        self.turn_requests >= REQUESTS_PER_CONNECTION_PER_TURN || self.out.len() >= READ_BYTES_PER_TURN
+        self.turn_requests >= REQUESTS_PER_CONNECTION_PER_TURN
+            || self.out.len() >= READ_BYTES_PER_TURN
+            || self.subscriber.is_held()
     }
 
     /// Bytes of its requests that are in memory.
@@ -335,7 +354,13 @@ impl Session {
         let queued = self.multi.as_ref().map_or(0, Multi::bytes);
         let pop = self.pop.as_ref().map_or(0, |pop| weight(&pop.call.args));
         let next = if let Some(Request::Call(call)) = &self.next { weight(&call.args) } else { 0 };
-        self.decoder.held() + next + pop + self.pipeline.bytes() + queued + self.watched_bytes
+        self.decoder.held()
+            + next
+            + pop
+            + self.pipeline.bytes()
+            + queued
+            + self.watched_bytes
+            + self.subscriber.bytes()
     }
 }
 

@@ -62,6 +62,7 @@ messages! {
         0x5f => Frames { keyspace, sectors: List<SECTORS_MAX>, known: List<STRONG_FRAMES_MAX> },
         0x60 => ConfirmChosen { epoch, questions },
         0xd1 => Poll { ticket, poll },
+        0xd6 => Post(post),
     }
     PeerReply {
         0x61 as FORWARDED => Forwarded(reply),
@@ -108,6 +109,7 @@ messages! {
         0x7b => Time { asked, wall },
         0x7d => RedisAddr(addr: Optional<Max<ADDR_BYTES_MAX>>),
         0xd9 => Names { ticket, names },
+        0xdf => Posted(receipt),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Messages between storage nodes. A link's dialer sends the requests, and its listener replies.
 
+mod channels;
 mod encoding;
 mod feed;
 mod frame;
@@ -14,6 +15,7 @@ pub use encoding::{ABSENT, CONFIRM, CONFIRMED, FORWARD_REQUEST, HELD, READ, SAME
 pub use encoding::{FORWARDED, TRANSFER_ENTRIES_MAX};
 
 pub use super::time_left::TimeLeft;
+pub use channels::{Audience, Interest, Item, Post, Publication, Receipt, Tally, Topic};
 pub use feed::{Bookmark, Names, Poll, Since, Walk};
 pub use frame::{Entry, Envelope, Frame, FrameId, FrameWriter, is_pinned};
 pub use proposal::{Accepted, Led, Motion, Proposal, Report, Vote, Voting};
@@ -241,6 +243,8 @@ pub enum PeerRequest {
         /// The latest known heartbeat of each node.
         rumors: Vec<(NodeId, Heartbeat)>,
     },
+    /// Messages of Redis' pub/sub, and which of them the sender wants.
+    Post(Box<Post>),
     /// Asks where the receiver answers the Redis protocol. Only a node that answers it asks.
     AskRedisAddr,
     /// Asks for the names of changed keys, for a watch.
@@ -418,6 +422,8 @@ pub enum ClusterReply {
         /// The sender's wall clock.
         wall: WallMs,
     },
+    /// The reply to posts.
+    Posted(Receipt),
     /// Where Redis clients reach the sender; `None` if it has no Redis port.
     RedisAddr(Option<String>),
     Table(Bytes),

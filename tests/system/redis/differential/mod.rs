@@ -3,6 +3,7 @@
 //! The Redis is the first `redis-server` in `PATH`. `GTSTORE_REDIS_ROUNDS=1000` runs each command at least that often,
 //! and `GTSTORE_SEED` draws other commands. `--nocapture` shows the counts.
 
+mod channels;
 mod differences;
 mod grammar;
 mod large;
@@ -83,10 +84,12 @@ fn compare(nodes: usize) {
 
 /// The commands of the table that ran less often than once a round.
 fn rare(tally: &Tally, rounds: u64) -> Vec<&'static str> {
-    let specs = table::all().flat_map(|(_, spec)| match spec.subcommands {
-        [] => std::slice::from_ref(spec),
-        subcommands => subcommands,
-    });
+    // Pub/sub has pushes, and so a comparison of its own.
+    let specs =
+        table::all().filter(|(group, _)| *group != "pubsub").flat_map(|(_, spec)| match spec.subcommands {
+            [] => std::slice::from_ref(spec),
+            subcommands => subcommands,
+        });
     // A single Redis has no CLUSTER, only Valkey has DELIFEQ, and help is prose.
     let is_comparable =
         |name: &&str| !name.starts_with("cluster|") && *name != "delifeq" && !name.ends_with("|help");

@@ -3,7 +3,7 @@
 use super::words::map;
 use crate::redis::session::state::Context;
 use bytes::Bytes;
-use gtstore_cluster::access::{Rights, Role, User};
+use gtstore_cluster::access::{CHANNELS, Pattern, Rights, Role, User};
 use gtstore_cluster::values::reply::Reply;
 
 pub(super) fn run(cx: &Context<'_>, sub: &str, args: &[Bytes]) -> Reply {
@@ -26,7 +26,7 @@ pub(super) fn run(cx: &Context<'_>, sub: &str, args: &[Bytes]) -> Reply {
                 ("passwords", Reply::Array(Vec::new())),
                 ("commands", Reply::bulk(commands(&user.rights))),
                 ("keys", Reply::bulk(keys(&user.rights))),
-                ("channels", Reply::bulk("")),
+                ("channels", Reply::bulk(channels(&user.rights))),
                 ("selectors", Reply::Array(Vec::new())),
             ])
         }),
@@ -42,6 +42,19 @@ fn keys(rights: &Rights) -> String {
     let all = read.chain(rights.write.iter().map(|pattern| format!("%W~{pattern}")));
     // Clients split a line at its spaces.
     all.map(|word| word.replace(' ', "\\x20")).collect::<Vec<_>>().join(" ")
+}
+
+/// The channels that it may subscribe to. Redis has no notation for the right to publish alone.
+fn channels(rights: &Rights) -> String {
+    let word = |pattern: &Pattern| {
+        let text = pattern.keyspace().is_none_or(|name| name == CHANNELS).then(|| pattern.to_string())?;
+        Some(format!("&{}", text.split_once('/').map_or("*", |(_, names)| names).replace(' ', "\\x20")))
+    };
+    if rights.has(Role::Admin) {
+        "&*".to_owned()
+    } else {
+        rights.read.iter().filter_map(word).collect::<Vec<_>>().join(" ")
+    }
 }
 
 /// The roles, as categories of commands.

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::commands::glob;
 use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::table::{self, Flags, Keys, Spec};
+use gtstore_cluster::values::table::{self, Flags, Keys, Own, Spec};
 
 pub(super) fn run(sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {
     // More names than there are commands would only repeat themselves, in a reply of any size.
@@ -60,6 +60,7 @@ fn keys(name: &[u8], args: &[Bytes]) -> Result<Reply, Reply> {
         .map_err(|_| Reply::fixed_error("ERR Invalid number of arguments specified for command"))?;
     let keys_min = match call.spec.keys {
         Keys::None => return Err(Reply::fixed_error("ERR The command has no key arguments")),
+        _ if is_pubsub(call.spec) => return Err(Reply::fixed_error("ERR The command has no key arguments")),
         _ if call.spec.flags.has(Flags::SCRIPT) => 0,
         Keys::Range { .. } | Keys::Counted { .. } | Keys::CountedPairs => 1,
         Keys::TargetAndCounted => 2,
@@ -75,6 +76,11 @@ fn category(spec: &Spec) -> Option<&'static str> {
         .iter()
         .find(|row| spec.flags.has(row.0))
         .map(|row| row.1)
+        .or(is_pubsub(spec).then_some("@pubsub"))
+}
+
+fn is_pubsub(spec: &Spec) -> bool {
+    matches!(spec.own(), Some(Own::PubSub(_)))
 }
 
 /// Name, arity, flags, first key, last key, step, categories, tips, key specifications and subcommands.
@@ -89,6 +95,7 @@ fn info(spec: &Spec) -> Reply {
         ("write", spec.flags.has(Flags::WRITE)),
         ("readonly", spec.flags.has(Flags::READONLY)),
         ("blocking", spec.flags.has(Flags::BLOCKING)),
+        ("pubsub", is_pubsub(spec)),
         ("movablekeys", is_movable),
     ];
     let flags = flags.iter().filter(|flag| flag.1).map(|flag| Reply::Status(flag.0));

@@ -7,6 +7,7 @@ use crate::redis::session::state::{Context, Pause, Replies, Session, Stage};
 use bytes::Bytes;
 use gtstore_cluster::values::commands::integer;
 use gtstore_cluster::values::reply::Reply;
+use gtstore_protocol::wire::peer::Topic;
 use std::collections::BTreeSet;
 
 pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {
@@ -70,18 +71,20 @@ fn pause(cx: &mut Context<'_>, ms: &[u8], mode: &[u8]) -> Result<(), Reply> {
 
 /// `CLIENT LIST [TYPE type | ID id...]`.
 fn list(cx: &Context<'_>, args: &[Bytes]) -> Result<Reply, Reply> {
-    let ids: Option<BTreeSet<i64>> = match args {
-        [] => None,
-        [option, kind] if is(option, "type") => (!is_normal(kind)?).then(BTreeSet::new),
+    let (kind, ids): (_, Option<BTreeSet<i64>>) = match args {
+        [] => (None, None),
+        [option, kind] if is(option, "type") => (Some(kind_named(kind)?), None),
         [option, ids @ ..] if is(option, "id") && !ids.is_empty() => {
             let ids: Result<_, _> = ids.iter().map(|id| integer(id)).collect();
-            Some(ids.map_err(|_| Reply::fixed_error("ERR Invalid client ID"))?)
+            (None, Some(ids.map_err(|_| Reply::fixed_error("ERR Invalid client ID"))?))
         }
         _ => return Err(Reply::SYNTAX),
     };
     let all = cx.others.values().map(Box::as_ref).chain([&*cx.session]);
-    let is_meant =
-        |session: &&Session| ids.as_ref().is_none_or(|ids| ids.contains(&session.id.cast_signed()));
+    let is_meant = |session: &&Session| {
+        kind.is_none_or(|kind| kind == kind_of(session))
+            && ids.as_ref().is_none_or(|ids| ids.contains(&session.id.cast_signed()))
+    };
     let mut sessions: Vec<_> = all.filter(|session| session.stage == Stage::Open).filter(is_meant).collect();
     sessions.sort_by_key(|session| session.id);
     Ok(Reply::Text(sessions.into_iter().map(|session| line(cx, session)).collect()))
@@ -94,6 +97,7 @@ fn line(cx: &Context<'_>, session: &Session) -> String {
     let [age, idle] = [session.opened, *at].map(|since| cx.now.mono.micros_since(since) / 1_000_000);
     let flags = [
         ('O', cx.shared.activity.monitors.contains(&session.conn)),
+        ('P', session.subscriber.is_subscribed()),
         ('x', session.multi.is_some()),
         ('b', session.pop.is_some()),
         ('r', choices.reads_stale),
@@ -110,10 +114,13 @@ fn line(cx: &Context<'_>, session: &Session) -> String {
         Database::Numbered(number) => (i16::from(*number), String::new()),
         Database::Named(name) => (-1, format!(" keyspace={name}")),
     };
+    let [sub, psub, ssub] =
+        [Topic::Channel, Topic::Pattern, Topic::ShardChannel].map(|it| session.subscriber.count(it));
     format!(
-        "id={id} addr={peer} laddr={local} fd=0 name={} age={age} idle={idle} flags={flags} db={db} sub=0 psub=0 \
-         ssub=0 multi={multi} qbuf={} qbuf-free=0 argv-mem=0 multi-mem={} obl=0 oll=0 omem=0 tot-mem={} events=r \
-         cmd={command} user={} redir=-1 resp={} lib-name={library} lib-ver={version}{keyspace}\n",
+        "id={id} addr={peer} laddr={local} fd=0 name={} age={age} idle={idle} flags={flags} db={db} sub={sub} \
+         psub={psub} ssub={ssub} multi={multi} qbuf={} qbuf-free=0 argv-mem=0 multi-mem={} obl=0 oll=0 omem=0 \
+         tot-mem={} events=r cmd={command} user={} redir=-1 resp={} lib-name={library} \
+         lib-ver={version}{keyspace}\n",
         choices.name,
         session.decoder.held(),
         session.multi.as_ref().map_or(0, Multi::bytes),
@@ -145,8 +152,7 @@ struct Filter {
     peer: Option<Bytes>,
     local: Option<Bytes>,
     user: Option<Bytes>,
-    /// It names a type of client that does not exist here.
-    is_empty: bool,
+    kind: Option<&'static str>,
     spared: Option<u64>,
 }
 
@@ -162,7 +168,7 @@ impl Filter {
                 }
                 [option, addr] if is(option, "addr") => filter.peer = Some(addr.clone()),
                 [option, addr] if is(option, "laddr") => filter.local = Some(addr.clone()),
-                [option, kind] if is(option, "type") => filter.is_empty = !is_normal(kind)?,
+                [option, kind] if is(option, "type") => filter.kind = Some(kind_named(kind)?),
                 [option, user] if is(option, "user") && (user == "default" || own.caller.is_some()) => {
                     filter.user = Some(user.clone());
                 }
@@ -179,7 +185,7 @@ impl Filter {
     }
 
     fn admits(&self, session: &Session) -> bool {
-        !self.is_empty
+        self.kind.is_none_or(|kind| kind == kind_of(session))
             && self.spared != Some(session.id)
             && self.id.is_none_or(|id| id == session.id)
             && self.user.as_ref().is_none_or(|user| user == session.user())
@@ -188,10 +194,12 @@ impl Filter {
     }
 }
 
-/// Whether a type of client is the one that exists here.
-fn is_normal(kind: &[u8]) -> Result<bool, Reply> {
-    match ["normal", "master", "replica", "slave", "pubsub"].iter().position(|name| is(kind, name)) {
-        Some(at) => Ok(at == 0),
-        None => Err(Reply::error(format!("ERR Unknown client type '{}'", quote(kind)))),
-    }
+/// The type of client that a word names. Only those of [`kind_of`] exist here.
+fn kind_named(word: &[u8]) -> Result<&'static str, Reply> {
+    let kind = ["normal", "master", "replica", "slave", "pubsub"].into_iter().find(|name| is(word, name));
+    kind.ok_or_else(|| Reply::error(format!("ERR Unknown client type '{}'", quote(word))))
+}
+
+fn kind_of(session: &Session) -> &'static str {
+    if session.subscriber.is_subscribed() { "pubsub" } else { "normal" }
 }

@@ -134,6 +134,7 @@ pub(super) fn reset(cx: &mut Context<'_>) -> Reply {
     (cx.session.choices, cx.session.multi) = (Choices::default(), None);
     cx.session.attempt = Attempt::Idle;
     cx.session.unwatch();
+    cx.shared.hub.forget(cx.session);
     cx.shared.activity.monitors.remove(&cx.session.conn);
     Reply::Status("RESET")
 }

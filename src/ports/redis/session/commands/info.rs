@@ -6,6 +6,7 @@ use crate::redis::session::activity::Counts;
 use crate::redis::session::state::Context;
 use bytes::Bytes;
 use gtstore_cluster::values::reply::Reply;
+use gtstore_protocol::wire::peer::Topic;
 
 /// With more keys, their counts are kept for a second. Thousands of clients may connect at once.
 const FRESH_KEYS_MAX: u64 = 1000;
@@ -64,7 +65,12 @@ fn server(cx: &mut Context<'_>) -> Lines {
 
 fn clients(cx: &mut Context<'_>) -> Lines {
     let blocked = cx.others.values().filter(|session| session.pop.is_some()).count();
-    vec![format!("connected_clients:{}", cx.others.len() + 1), format!("blocked_clients:{blocked}")]
+    let all = cx.others.values().map(Box::as_ref).chain([&*cx.session]);
+    vec![
+        format!("connected_clients:{}", cx.others.len() + 1),
+        format!("blocked_clients:{blocked}"),
+        format!("pubsub_clients:{}", all.filter(|session| session.subscriber.is_subscribed()).count()),
+    ]
 }
 
 fn memory(cx: &mut Context<'_>) -> Lines {
@@ -87,6 +93,13 @@ fn stats(cx: &mut Context<'_>) -> Lines {
         format!("instantaneous_ops_per_sec:{}", activity.per_second(cx.now.mono)),
         "evicted_keys:0".to_owned(),
         format!("total_error_replies:{}", activity.metrics.errors),
+        format!("pubsub_channels:{}", cx.shared.hub.count(Topic::Channel)),
+        format!("pubsub_patterns:{}", cx.shared.hub.count(Topic::Pattern)),
+        format!("pubsubshard_channels:{}", cx.shared.hub.count(Topic::ShardChannel)),
+        format!(
+            "client_output_buffer_limit_disconnections:{}",
+            activity.metrics.closed_subscribers.get("unread").unwrap_or(&0)
+        ),
     ]
 }
 

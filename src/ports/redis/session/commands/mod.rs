@@ -12,10 +12,11 @@ mod words;
 pub(super) use connection::{database, login_in};
 
 use super::multi::cost;
+use super::pubsub;
 use super::state::{Context, Stage};
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::table::Own;
+use gtstore_cluster::values::table::{Own, PubSub};
 use words::{is, too_many_words};
 
 /// Runs a command of the session. MULTI, EXEC, DISCARD and WATCH are not among them.
@@ -27,6 +28,9 @@ pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
     let args = call.args.get(if sub.is_empty() { 1 } else { 2 }..).unwrap_or_default();
     cx.session.turn_requests += cost(call) - 1;
     let outcome = match (own, args) {
+        (Own::Ping, [] | [_]) if cx.session.subscriber.only_listens(cx.session.choices.protocol) => {
+            Ok(Reply::bulks(["pong".into(), args.first().cloned().unwrap_or_default()]))
+        }
         (Own::Ping, []) => Ok(Reply::Status("PONG")),
         (Own::Ping | Own::Echo, [text]) => Ok(Reply::Bulk(text.clone())),
         (Own::Hello, _) => connection::hello(cx, args),
@@ -52,6 +56,8 @@ pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
             Err(Reply::fixed_error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option"))
         }
         (Own::Help, _) => Ok(catalog::help(family)),
+        (Own::PubSub(PubSub::Names(_)), [_, _, ..]) => Err(too_many_words(name)),
+        (Own::PubSub(command), _) => pubsub::run(cx, command, args),
         (Own::Acl, _) => Ok(acl::run(cx, sub, args)),
         (Own::Client, _) => clients::run(cx, sub, args),
         (Own::Cluster, _) => cluster::run(cx, sub, args),

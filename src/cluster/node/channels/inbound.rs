@@ -1,0 +1,115 @@
+//! The stream from one other node to this one: it passes each item on once and in order, and collects the receipt.
+
+use super::filter::passes;
+use super::outbound::{ms_before, ms_since};
+use crate::node::base::{Asker, Base};
+use crate::node::io::Output;
+use gtstore_protocol::limits::channels::WINDOW_BYTES;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Incarnation, Instant, NodeId};
+use gtstore_protocol::wire::local::{ChannelEvent, Origin};
+use gtstore_protocol::wire::peer::{Interest, Item, Post, Receipt, Tally};
+use std::collections::VecDeque;
+
+#[derive(Debug)]
+pub(super) struct Inbound {
+    pub(super) life: Incarnation,
+    pub(super) starts: u32,
+    /// Where receipts go; none for this node's stream to itself.
+    pub(super) asker: Option<Asker>,
+    pub(super) interest: Option<Interest>,
+    /// When a message was last withheld from the sender before that came.
+    withheld_at: Option<Instant>,
+    /// The number of the next new item.
+    next: u64,
+    /// The items that the port has not answered.
+    open: VecDeque<u64>,
+    tallies: Vec<(u64, Tally)>,
+    tally_bytes: usize,
+    owes_receipt: bool,
+}
+
+impl Inbound {
+    pub(super) fn new(life: Incarnation) -> Self {
+        let (starts, asker, interest, withheld_at, next, open, tallies, tally_bytes, owes_receipt) =
+            Default::default();
+        Self { life, starts, asker, interest, withheld_at, next, open, tallies, tally_bytes, owes_receipt }
+    }
+
+    /// Takes a post. `filter` is this node's own, and `withheld_at` is when it last withheld a message from the sender.
+    pub(super) fn on_post(
+        &mut self,
+        (node, post): (NodeId, Post),
+        filter: &[u8],
+        withheld_at: Option<Instant>,
+        base: &mut Base,
+    ) {
+        let now = base.now.mono;
+        (self.starts, self.owes_receipt) = (self.starts.max(post.starts), true);
+        if post.interest.as_ref().map(|it| it.version) > self.version() {
+            (self.interest, self.withheld_at) = (post.interest, withheld_at);
+        }
+        let mut events = Vec::new();
+        if post.floor > self.next {
+            self.next = post.floor;
+            let dropped = post.dropped_ms_ago.filter(|_| !base.is_planted(Mutant::IgnoreDroppedMessages));
+            events
+                .extend(dropped.map(|ms| ChannelEvent::Missed { from: Instant(0), to: ms_before(now, ms) }));
+        }
+        if base.is_planted(Mutant::SkipLostPost) {
+            self.next = self.next.max(post.first);
+        }
+        for (number, (age_ms, item)) in (post.first..u64::MAX).zip(post.items) {
+            // Behind a lost post it waits for the sender to repeat them all.
+            if number != self.next && !base.is_planted(Mutant::TakePostTwice) {
+                continue;
+            }
+            self.next += u64::from(number == self.next);
+            if is_for(filter, &item) {
+                self.open.push_back(number);
+                let origin = Origin { node, life: self.life, number };
+                events.push(ChannelEvent::Item { origin, published: ms_before(now, age_ms), item });
+            }
+        }
+        base.out.extend((!events.is_empty()).then_some(Output::Channels(events)));
+    }
+
+    /// Takes the port's answer to the oldest open item. Returns whether the receipt is full.
+    pub(super) fn on_tally(&mut self, number: u64, tally: Tally) -> bool {
+        if self.open.pop_front_if(|open| *open == number).is_some() {
+            self.tally_bytes += match &tally {
+                Tally::Names(names) => names.iter().map(|name| 4 + name.len()).sum::<usize>(),
+                Tally::Counts(counts) => size_of_val(&counts[..]),
+                Tally::Delivered { .. } | Tally::TooMany => 0,
+            } + size_of::<(u64, Tally)>();
+            self.tallies.push((number, tally));
+            self.owes_receipt = true;
+        }
+        self.tally_bytes >= WINDOW_BYTES
+    }
+
+    pub(super) fn take_receipt(&mut self, now: Instant) -> Option<Receipt> {
+        std::mem::take(&mut self.owes_receipt).then(|| {
+            self.tally_bytes = 0;
+            Receipt {
+                life: self.life,
+                done: self.open.front().copied().unwrap_or(self.next),
+                tallies: std::mem::take(&mut self.tallies),
+                version: self.version(),
+                withheld_ms_ago: self.withheld_at.map(|at| ms_since(now, at)),
+            }
+        })
+    }
+
+    fn version(&self) -> Option<u64> {
+        self.interest.as_ref().map(|it| it.version)
+    }
+}
+
+/// Whether an item may concern a node with this filter.
+pub(super) fn is_for(filter: &[u8], item: &Item) -> bool {
+    match item {
+        Item::Message(message) => passes(filter, message),
+        Item::Names { .. } | Item::Counts { .. } => !filter.is_empty(),
+    }
+}

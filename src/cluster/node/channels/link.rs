@@ -1,0 +1,76 @@
+//! All that pub/sub keeps for one node: both streams, the orders that wait for it, and what may have been missed.
+
+use super::inbound::{Inbound, is_for};
+use super::outbound::{Outbound, ms_before};
+use super::waits::{Queue, Wait, Waits};
+use crate::limits::CHANNELS_WAIT_MS;
+use crate::node::base::Base;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::Instant;
+use gtstore_protocol::wire::local::ChannelEvent;
+use gtstore_protocol::wire::peer::{Item, Receipt};
+
+#[derive(Debug, Default)]
+pub(super) struct Link {
+    pub(super) outbound: Outbound,
+    pub(super) inbound: Option<Inbound>,
+    /// When a message was last not sent to the node, because of its interest.
+    pub(super) withheld_at: Option<Instant>,
+    /// The waits for items, and for versions of this node's interest.
+    pub(super) asked: Queue,
+    pub(super) told: Queue,
+    late: Option<Late>,
+}
+
+/// Subscriptions that were confirmed although the node had not acknowledged them.
+#[derive(Clone, Copy, Debug)]
+struct Late {
+    /// When the first was made, and when it was confirmed.
+    since: Instant,
+    confirmed: Instant,
+    /// The interest that has them all.
+    version: u64,
+}
+
+impl Link {
+    /// The link to a node that has been sent nothing of what was published until then.
+    pub(super) fn new(withheld_at: Option<Instant>) -> Self {
+        Self { withheld_at, ..Self::default() }
+    }
+
+    /// Whether an item is to be sent. Until the node has told its interest, all are.
+    pub(super) fn wants(&self, item: &Item) -> bool {
+        let interest = self.inbound.as_ref().and_then(|inbound| inbound.interest.as_ref());
+        interest.is_none_or(|interest| is_for(&interest.filter, item))
+    }
+
+    pub(super) fn on_receipt(&mut self, receipt: Receipt, waits: &mut Waits, base: &Base) {
+        let now = base.now.mono;
+        self.outbound.on_receipt(now, &receipt);
+        if let Some(late) = self.late.take_if(|late| receipt.version >= Some(late.version))
+            && let Some(to) = receipt.withheld_ms_ago.map(|ms| ms_before(now, ms))
+            && to >= late.confirmed
+            && !base.is_planted(Mutant::TrustLateInterest)
+        {
+            waits.events.push(ChannelEvent::Missed { from: late.since, to });
+        }
+        receipt.tallies.into_iter().for_each(|(number, tally)| waits.note(&self.asked, number, tally));
+        waits.end(&mut self.asked, |wait| self.outbound.is_over(wait.number));
+        waits.end(&mut self.told, |wait| self.outbound.has_told(wait.number));
+    }
+
+    /// Ends the waits that have lasted too long, or all if the node is not heard.
+    pub(super) fn give_up(&mut self, now: Instant, is_heard: bool, waits: &mut Waits) {
+        let is_over = |wait: &Wait| !is_heard || wait.since.after_ms(CHANNELS_WAIT_MS) <= now;
+        waits.end(&mut self.asked, is_over);
+        for wait in self.told.iter().take_while(|wait| is_over(wait)) {
+            let late = self.late.get_or_insert(Late { since: wait.since, confirmed: now, version: 0 });
+            late.version = wait.number;
+        }
+        waits.end(&mut self.told, is_over);
+    }
+
+    pub(super) fn is_awaited(&self) -> bool {
+        !(self.asked.is_empty() && self.told.is_empty())
+    }
+}

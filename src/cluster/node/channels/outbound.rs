@@ -1,0 +1,160 @@
+//! The stream from this node to one other: the items that it has not acknowledged, and which interest it has been told.
+//!
+//! ```text
+//! floor            floor + sent
+//!   | sent, in the window | waiting |        without progress, all from the floor on are sent again
+//! ```
+
+use crate::limits::{CHANNELS_KEPT_BYTES_MAX, CHANNELS_KEPT_MS, CHANNELS_RESEND_MS};
+use gtstore_protocol::limits::channels::WINDOW_BYTES;
+use gtstore_protocol::types::{Incarnation, Instant};
+use gtstore_protocol::wire::peer::{Interest, Item, Post, Receipt};
+use std::collections::VecDeque;
+
+#[derive(Debug, Default)]
+pub(super) struct Outbound {
+    /// Each with the time at which it was published.
+    items: VecDeque<(Instant, Item)>,
+    bytes: usize,
+    /// The number of the first.
+    floor: u64,
+    sent: usize,
+    sent_bytes: usize,
+    /// When the latest dropped message was published, until the receiver knows of it.
+    dropped_at: Option<Instant>,
+    is_drop_sent: bool,
+    /// The version of this node's interest that the receiver has, and the one that is on its way.
+    told: Option<u64>,
+    telling: Option<u64>,
+    /// When what is in flight is sent again, and how often that has happened without progress.
+    resend_at: Option<Instant>,
+    resends: u32,
+}
+
+impl Outbound {
+    /// Adds an item, and returns its number.
+    pub(super) fn push(&mut self, now: Instant, item: Item) -> u64 {
+        self.bytes += item.bytes();
+        self.items.push_back((now, item));
+        while self.bytes > CHANNELS_KEPT_BYTES_MAX {
+            self.drop_first();
+        }
+        self.floor + self.items.len() as u64 - 1
+    }
+
+    /// The next post, if there is anything to send. `interest` is this node's, if the receiver is to know it. One
+    /// that is not heard gets nothing else.
+    pub(super) fn post(
+        &mut self,
+        now: Instant,
+        (life, starts): (Incarnation, u32),
+        interest: Option<&Interest>,
+        is_heard: bool,
+    ) -> Option<Post> {
+        let interest = interest.filter(|it| self.telling.is_none() && self.told != Some(it.version));
+        let (first, mut items) = (self.floor + self.sent as u64, Vec::new());
+        while let Some((at, item)) =
+            self.items.get(self.sent).filter(|_| is_heard && self.sent_bytes < WINDOW_BYTES)
+        {
+            (self.sent, self.sent_bytes) = (self.sent + 1, self.sent_bytes + item.bytes());
+            items.push((ms_since(now, *at), item.clone()));
+        }
+        let has_drop = is_heard && self.dropped_at.is_some() && !self.is_drop_sent;
+        if items.is_empty() && interest.is_none() && !has_drop {
+            return None;
+        }
+        self.is_drop_sent = true;
+        self.telling = self.telling.or(interest.map(|it| it.version));
+        self.await_receipt(now);
+        let dropped_ms_ago = self.dropped_at.map(|at| ms_since(now, at));
+        Some(Post {
+            life,
+            starts,
+            floor: self.floor,
+            dropped_ms_ago,
+            interest: interest.cloned(),
+            first,
+            items,
+        })
+    }
+
+    pub(super) fn on_receipt(&mut self, now: Instant, receipt: &Receipt) {
+        let before = (self.floor, self.telling, self.dropped_at);
+        self.dropped_at.take_if(|_| receipt.done >= self.floor);
+        while self.floor < receipt.done && self.pop().is_some() {}
+        self.told = self.told.max(receipt.version);
+        self.telling.take_if(|&mut version| receipt.version >= Some(version));
+        if before != (self.floor, self.telling, self.dropped_at) {
+            (self.resend_at, self.resends) = (None, 0);
+            if self.sent > 0 || self.telling.is_some() || self.dropped_at.is_some() {
+                self.await_receipt(now);
+            }
+        }
+    }
+
+    /// Drops the items that are too old, and prepares to send again what a receiver that is heard has not acknowledged.
+    pub(super) fn tick(&mut self, now: Instant, is_heard: bool) {
+        while self.items.front().is_some_and(|(at, _)| at.after_ms(CHANNELS_KEPT_MS) <= now) {
+            self.drop_first();
+        }
+        if is_heard && self.resend_at.is_some_and(|at| at <= now) {
+            self.rewind();
+            self.resends += 1;
+        }
+    }
+
+    /// The receiver may have lost all that was in flight, and may have restarted.
+    pub(super) fn start_over(&mut self) {
+        self.rewind();
+        (self.told, self.resends) = (None, 0);
+    }
+
+    /// Whether the receiver has all that it should, with this version of the interest.
+    pub(super) fn is_idle(&self, interest: Option<&Interest>) -> bool {
+        self.items.is_empty()
+            && self.dropped_at.is_none()
+            && interest.is_none_or(|it| self.has_told(it.version))
+    }
+
+    pub(super) fn has_told(&self, version: u64) -> bool {
+        self.told >= Some(version)
+    }
+
+    /// Whether an item is acknowledged, or dropped.
+    pub(super) fn is_over(&self, number: u64) -> bool {
+        number < self.floor
+    }
+
+    fn await_receipt(&mut self, now: Instant) {
+        let pause_ms = (CHANNELS_RESEND_MS.0 << self.resends.min(8)).min(CHANNELS_RESEND_MS.1);
+        self.resend_at.get_or_insert(now.after_ms(pause_ms));
+    }
+
+    fn rewind(&mut self) {
+        (self.sent, self.sent_bytes, self.is_drop_sent, self.telling, self.resend_at) = Default::default();
+    }
+
+    fn drop_first(&mut self) {
+        if let Some((at, Item::Message(_))) = self.pop() {
+            (self.dropped_at, self.is_drop_sent) = (Some(at), false);
+        }
+    }
+
+    fn pop(&mut self) -> Option<(Instant, Item)> {
+        let (at, item) = self.items.pop_front()?;
+        (self.floor, self.bytes) = (self.floor + 1, self.bytes - item.bytes());
+        if self.sent > 0 {
+            (self.sent, self.sent_bytes) = (self.sent - 1, self.sent_bytes - item.bytes());
+        }
+        Some((at, item))
+    }
+}
+
+/// Rounded down, so that the receiver takes the event for later than it was.
+pub(super) fn ms_since(now: Instant, at: Instant) -> u32 {
+    u32::try_from(now.micros_since(at) / 1000).unwrap_or(u32::MAX)
+}
+
+pub(super) fn ms_before(now: Instant, ms: u32) -> Instant {
+    Instant(now.0.saturating_sub(1000 * u64::from(ms)))
+}

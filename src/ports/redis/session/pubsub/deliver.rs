@@ -1,0 +1,196 @@
+//! Gives an item from any node to this node's subscribers, in as many turns as that takes.
+
+use super::registry::{Name, Registry};
+use crate::limits::{REDIS_DELIVERY_STEPS, REDIS_MATCH_STEPS_MAX};
+use crate::redis::resp::{encode, encode_push};
+use crate::redis::session::activity::Metrics;
+use crate::redis::session::state::{Session, Stage};
+use bytes::Bytes;
+use gtstore_cluster::node::Bit;
+use gtstore_cluster::values::commands::glob;
+use gtstore_cluster::values::reply::Reply;
+use gtstore_protocol::limits::channels::{ITEM_BYTES_MAX, ITEM_OVERHEAD_BYTES};
+use gtstore_protocol::types::{ConnId, Instant};
+use gtstore_protocol::wire::codec::SHARED_BYTES_MIN;
+use gtstore_protocol::wire::peer::{Audience, Item, Publication, Tally, Topic};
+use smallvec::SmallVec;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+const SLOW_PATTERN: Reply = Reply::fixed_error(
+    "ERR a pattern of this connection takes too long to match; subscribe to a simpler one",
+);
+
+/// The sessions, and what may be done for them in this turn.
+pub(in crate::redis::session) struct Readers<'a> {
+    pub(in crate::redis::session) now: Instant,
+    pub(in crate::redis::session) sessions: &'a mut BTreeMap<ConnId, Box<Session>>,
+    pub(in crate::redis::session) touched: &'a mut Vec<ConnId>,
+    pub(in crate::redis::session) metrics: &'a mut Metrics,
+}
+
+/// How far the oldest item has come, and the work of this turn.
+#[derive(Debug, Default)]
+pub(super) struct Delivery {
+    pub(super) steps: usize,
+    /// The last name that was looked at, if a turn has ended within the item.
+    after: Option<Name>,
+    count: u32,
+    is_behind: bool,
+    names: Vec<Bytes>,
+    name_bytes: usize,
+}
+
+impl Delivery {
+    pub(super) fn has_used_turn(&self) -> bool {
+        self.steps >= REDIS_DELIVERY_STEPS.0
+    }
+
+    /// Goes on with an item. Returns its tally, unless the turn is used up first.
+    pub(super) fn advance(
+        &mut self,
+        (item, published): (&Item, Instant),
+        registry: &Registry,
+        readers: &mut Readers<'_>,
+    ) -> Option<Tally> {
+        self.steps += REDIS_DELIVERY_STEPS.1;
+        let tally = match item {
+            Item::Message(message) => self.publish((message, published), registry, readers)?,
+            Item::Names { topic, pattern } => self.list(*topic, pattern.as_deref(), registry)?,
+            Item::Counts { topic, names } => {
+                self.steps += names.len() * REDIS_DELIVERY_STEPS.1;
+                let count = |name| registry.subscribers(*topic, name).map_or(0, BTreeSet::len) as u32;
+                Tally::Counts(names.iter().map(count).collect())
+            }
+        };
+        *self = Self { steps: self.steps, ..Self::default() };
+        Some(tally)
+    }
+
+    fn publish(
+        &mut self,
+        sent @ (message, _): (&Publication, Instant),
+        registry: &Registry,
+        readers: &mut Readers<'_>,
+    ) -> Option<Tally> {
+        let (is_sharded, channel) = (message.audience == Audience::Shard, &message.channel);
+        let (topic, kind) =
+            if is_sharded { (Topic::ShardChannel, "smessage") } else { (Topic::Channel, "message") };
+        let after = self.after.take();
+        if let Some(conns) = registry.subscribers(topic, channel).filter(|_| after.is_none()) {
+            self.push((kind, None), sent, conns, readers);
+        }
+        let has_patterns = !is_sharded && registry.count(Topic::Pattern) > 0;
+        let mut bits: SmallVec<[Bit; 32]> =
+            Bit::of_patterns_for(channel).take_while(|_| has_patterns).collect();
+        bits.sort_unstable();
+        bits.dedup();
+        for bit in bits {
+            let first = (bit, Bytes::new());
+            let start = after
+                .as_ref()
+                .filter(|after| after.0 >= bit)
+                .map_or(Bound::Included(&first), Bound::Excluded);
+            for (name, conns) in registry.from(Topic::Pattern, start).take_while(|(name, _)| name.0 == bit) {
+                match self.matches(&name.1, channel) {
+                    Some(true) => self.push(("pmessage", Some(&name.1)), sent, conns, readers),
+                    Some(false) => {}
+                    None => conns.iter().for_each(|&conn| readers.end_for_pattern(conn)),
+                }
+                self.pause_after(name)?;
+            }
+        }
+        Some(Tally::Delivered { count: self.count, is_behind: self.is_behind })
+    }
+
+    fn list(&mut self, topic: Topic, pattern: Option<&[u8]>, registry: &Registry) -> Option<Tally> {
+        let after = self.after.take();
+        for (name, _) in registry.from(topic, after.as_ref().map_or(Bound::Unbounded, Bound::Excluded)) {
+            let Some(is_meant) = self.matches(pattern.unwrap_or(b"*"), &name.1) else {
+                return Some(Tally::TooMany);
+            };
+            if is_meant {
+                self.name_bytes += ITEM_OVERHEAD_BYTES + name.1.len();
+                self.names.push(name.1.clone());
+            }
+            if self.name_bytes > ITEM_BYTES_MAX {
+                return Some(Tally::TooMany);
+            }
+            self.pause_after(name)?;
+        }
+        Some(Tally::Names(std::mem::take(&mut self.names)))
+    }
+
+    /// None if the pattern takes too long.
+    fn matches(&mut self, pattern: &[u8], channel: &[u8]) -> Option<bool> {
+        let mut left = REDIS_MATCH_STEPS_MAX;
+        let is_match = glob::matches_within(pattern, channel, &mut left);
+        self.steps += REDIS_DELIVERY_STEPS.1 + REDIS_MATCH_STEPS_MAX - left;
+        is_match
+    }
+
+    /// None if the item must go on behind this name in the next turn.
+    fn pause_after(&mut self, name: &Name) -> Option<()> {
+        self.after = self.has_used_turn().then(|| name.clone());
+        self.after.is_none().then_some(())
+    }
+
+    /// Writes a message to the subscribers of its channel, or of a pattern.
+    fn push(
+        &mut self,
+        (kind, pattern): (&'static str, Option<&Bytes>),
+        (message, published): (&Publication, Instant),
+        conns: &BTreeSet<ConnId>,
+        readers: &mut Readers<'_>,
+    ) {
+        let words = pattern.into_iter().chain([&message.channel, &message.payload]).cloned().map(Reply::Bulk);
+        let words: SmallVec<[Reply; 4]> = std::iter::once(Reply::bulk(kind)).chain(words).collect();
+        let bytes = message.channel.len() + message.payload.len();
+        self.steps += conns.len() * (REDIS_DELIVERY_STEPS.1 + bytes.min(SHARED_BYTES_MIN) / 4);
+        for conn in conns {
+            let Some(session) = readers.sessions.get_mut(conn) else { continue };
+            // A message that has waited for this node is not for those who have come since.
+            if session.stage != Stage::Open || session.subscriber.subscribed.0 > published {
+                continue;
+            }
+            encode_push(&words, session.choices.protocol, &mut session.out);
+            session.caller.iter().for_each(|caller| caller.charge(readers.now, 0, bytes));
+            session.subscriber.fed_at = Some(readers.now);
+            session.touch(readers.touched);
+            self.is_behind |= session.subscriber.is_behind(readers.now);
+            self.count += 1;
+            readers.metrics.delivered += 1;
+        }
+    }
+}
+
+impl Readers<'_> {
+    /// Ends the sessions that have made a subscription since `from`, and had one at `to`. They get no error, because
+    /// clients subscribe again only after a lost connection.
+    pub(super) fn end_missed(&mut self, from: Instant, to: Instant) {
+        let mut count = 0;
+        for session in self.sessions.values_mut().filter(|it| it.stage == Stage::Open) {
+            let (first, latest) = session.subscriber.subscribed;
+            if session.subscriber.is_subscribed() && from <= latest && first <= to {
+                session.stage = Stage::Ended;
+                session.touch(self.touched);
+                count += 1;
+            }
+        }
+        if count > 0 {
+            log::warn!(
+                "{count} Redis subscribers are closed: they may have missed messages from another node"
+            );
+            self.metrics.count_closed("missed", count);
+        }
+    }
+
+    fn end_for_pattern(&mut self, conn: ConnId) {
+        let Some(session) = self.sessions.get_mut(&conn).filter(|it| it.stage == Stage::Open) else { return };
+        log::warn!("the Redis subscriber at {} is closed: its pattern takes too long to match", session.peer);
+        encode(&SLOW_PATTERN, session.choices.protocol, &mut session.out);
+        session.stage = Stage::Ended;
+        session.touch(self.touched);
+        self.metrics.count_closed("pattern", 1);
+    }
+}

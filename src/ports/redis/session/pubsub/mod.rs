@@ -1,0 +1,210 @@
+//! Pub/sub at the node that a client uses (`docs/design/pubsub.md`). The node carries messages between ports.
+//!
+//! | file | owns |
+//! |---|---|
+//! | this one | the commands, when they may start, and the rights that they need |
+//! | `hub` | orders for the node, and its events |
+//! | `registry`, `subscriber` | the subscriptions of all sessions; one session's state |
+//! | `deliver` | writing messages to subscribers |
+//! | `replies` | replies that are made of all nodes' tallies |
+
+mod deliver;
+mod hub;
+mod registry;
+mod replies;
+mod subscriber;
+
+pub(super) use deliver::Readers;
+pub(super) use hub::Hub;
+pub(super) use subscriber::Subscriber;
+
+use super::pipeline::{Flight, Reach};
+use super::state::{Context, Session, Then};
+use crate::limits::{REDIS_BATCH_WAIT_MS, REDIS_SUBSCRIPTIONS_MAX};
+use crate::redis::resp::encode_push;
+use crate::redis::run::{Outcome, Ticket};
+use bytes::Bytes;
+use gtstore_cluster::access::{CHANNELS, Caller, Keys, Need};
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::commands::glob;
+use gtstore_cluster::values::reply::{Fate, Reply};
+use gtstore_cluster::values::table::{Own, PubSub};
+use gtstore_protocol::types::Instant;
+use gtstore_protocol::wire::peer::{Audience, Item, Publication, Topic};
+use replies::Form;
+
+const NOT_JOINED: Reply = Fate::Transient.fixed_error("CLUSTERDOWN this node has not joined its cluster yet");
+
+/// Runs a command on the words behind its name. Its reply must pass [`unless_deferred`].
+pub(super) fn run(cx: &mut Context<'_>, command: PubSub, args: &[Bytes]) -> Result<Reply, Reply> {
+    cx.host.table().ok_or(NOT_JOINED)?;
+    let (item, form) = match (command, args) {
+        (PubSub::Publish(topic), [channel, payload]) => {
+            let audience = if topic == Topic::ShardChannel { Audience::Shard } else { Audience::All };
+            cx.shared.activity.metrics.published += 1;
+            let message = Publication { audience, channel: channel.clone(), payload: payload.clone() };
+            (Item::Message(message), Form::Receivers)
+        }
+        (PubSub::Names(topic @ Topic::Pattern), _) => (Item::Names { topic, pattern: None }, Form::NameCount),
+        (PubSub::Names(topic), _) => (
+            Item::Names { topic, pattern: args.first().cloned().map(glob::checked).transpose()? },
+            Form::Names,
+        ),
+        (PubSub::Counts(topic), _) => {
+            (Item::Counts { topic, names: args.to_vec() }, Form::Counts(args.to_vec()))
+        }
+        (PubSub::Publish(_) | PubSub::Subscribe(_) | PubSub::Unsubscribe(_), _) => return Err(Reply::SYNTAX),
+    };
+    cx.shared.hub.ask(item, form)
+}
+
+/// Runs SUBSCRIBE, UNSUBSCRIBE or the like. It has no reply, but writes a push for each name.
+pub(super) fn subscribe(cx: &mut Context<'_>, command: PubSub, names: &[Bytes]) -> Result<(), Reply> {
+    match command {
+        PubSub::Subscribe(topic) => add(cx, topic, names)?,
+        PubSub::Unsubscribe(topic) => remove(cx, topic, names),
+        PubSub::Publish(_) | PubSub::Names(_) | PubSub::Counts(_) => return Err(Reply::SYNTAX),
+    }
+    cx.session.choices.replies.take();
+    cx.session.turn_requests += names.len();
+    Ok(())
+}
+
+/// Returns a command's reply if it can be written now. Otherwise that takes a place in the pipeline: it waits for other
+/// nodes, or behind replies that do.
+#[inline]
+pub(super) fn unless_deferred(cx: &mut Context<'_>, name: &'static str, reply: Reply) -> Option<Reply> {
+    let is_awaited = cx.shared.hub.has_begun();
+    if !is_awaited && cx.session.pipeline.is_empty() {
+        return Some(reply);
+    }
+    let (reach, bytes, command) = (Reach::All(1), reply.weight(), (name, 0));
+    cx.shared.keys_in_flight += reach.keys();
+    let number =
+        cx.session.pipeline.push(Flight { reach, bytes, command, started: cx.now.mono, then: Then::Answer });
+    if is_awaited {
+        cx.session.subscriber.deferred += 1;
+        cx.shared.hub.defer(Ticket { conn: cx.session.conn, number }, reply);
+    } else {
+        cx.session.pipeline.finish(number, Outcome::Reply(reply));
+    }
+    None
+}
+
+/// Whether a command is a PUBLISH that may start behind the jobs in flight. Only such jobs can be among deferred
+/// replies, and the node keeps their order.
+pub(super) fn overlaps(session: &Session, own: Option<Own>) -> bool {
+    matches!(own, Some(Own::PubSub(PubSub::Publish(_))))
+        && session.subscriber.deferred > 0
+        && session.pipeline.room() > 0
+}
+
+/// Until when a command must wait, because it may publish.
+pub(super) fn wait(cx: &Context<'_>, own: Own) -> Option<Instant> {
+    let (now, paced) = (cx.now.mono, cx.session.subscriber.publish_at);
+    let at = match own {
+        Own::Exec => paced,
+        Own::PubSub(PubSub::Publish(_) | PubSub::Names(_) | PubSub::Counts(_))
+            if cx.session.multi.is_none() =>
+        {
+            let room_at = if cx.shared.hub.is_crowded() { now.after_ms(REDIS_BATCH_WAIT_MS) } else { now };
+            let is_write = matches!(own, Own::PubSub(PubSub::Publish(_)));
+            paced.max(room_at).max(if is_write { cx.shared.pause.writes } else { now })
+        }
+        _ => now,
+    };
+    (now < at).then_some(at)
+}
+
+/// The error for a command that a subscriber may not send in RESP2.
+#[inline]
+pub(super) fn refusal(session: &Session, call: &Call) -> Option<Reply> {
+    let is_allowed = || {
+        matches!(
+            call.spec.own(),
+            Some(
+                Own::Ping
+                    | Own::Quit
+                    | Own::Reset
+                    | Own::PubSub(PubSub::Subscribe(_) | PubSub::Unsubscribe(_))
+            )
+        )
+    };
+    (session.subscriber.only_listens(session.choices.protocol) && !is_allowed()).then(|| {
+        Reply::error(format!(
+            "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this \
+             context",
+            call.spec.name
+        ))
+    })
+}
+
+/// What a command needs of its caller beside a login.
+pub(super) fn needs(call: &Call) -> Vec<Need<'_>> {
+    let (Some(Own::PubSub(command)), [_, first, rest @ ..]) = (call.spec.own(), &call.args[..]) else {
+        return Vec::new();
+    };
+    match command {
+        PubSub::Publish(_) => vec![Need::Write(Keys::One(CHANNELS, first))],
+        PubSub::Subscribe(topic) => {
+            std::iter::once(first).chain(rest).map(|name| need_of(topic, name)).collect()
+        }
+        PubSub::Counts(topic) => rest.iter().map(|name| need_of(topic, name)).collect(),
+        PubSub::Unsubscribe(_) | PubSub::Names(Topic::Pattern) => Vec::new(),
+        PubSub::Names(_) => vec![need_of(Topic::Pattern, rest.first().map_or(&[][..], |pattern| pattern))],
+    }
+}
+
+/// Whether a caller may have all subscriptions of a session.
+pub(super) fn may_keep(caller: &Caller, session: &Session) -> bool {
+    session.subscriber.subscriptions.all().all(|(topic, name)| caller.meets(need_of(topic, name)))
+}
+
+fn need_of(topic: Topic, name: &[u8]) -> Need<'_> {
+    Need::Read(match topic {
+        Topic::Channel | Topic::ShardChannel => Keys::One(CHANNELS, name),
+        Topic::Pattern => Keys::Prefix(CHANNELS, glob::plain_prefix(name)),
+    })
+}
+
+fn add(cx: &mut Context<'_>, topic: Topic, names: &[Bytes]) -> Result<(), Reply> {
+    cx.host.table().ok_or(NOT_JOINED)?;
+    for name in names {
+        if topic == Topic::Pattern { glob::checked(name).map(drop) } else { hub::checked_name(name) }?;
+    }
+    if cx.session.subscriber.subscriptions.len() + names.len() > REDIS_SUBSCRIPTIONS_MAX {
+        return Err(Reply::error(format!(
+            "ERR a connection has at most {REDIS_SUBSCRIPTIONS_MAX} subscriptions"
+        )));
+    }
+    for name in names {
+        cx.shared.hub.subscribe(cx.now.mono, cx.session, topic, name);
+        confirm(cx.session, ["subscribe", "psubscribe", "ssubscribe"], topic, Some(name.clone()));
+    }
+    Ok(())
+}
+
+/// Without names it ends all subscriptions of its topic.
+fn remove(cx: &mut Context<'_>, topic: Topic, names: &[Bytes]) {
+    const KINDS: [&str; 3] = ["unsubscribe", "punsubscribe", "sunsubscribe"];
+    let own = cx.session.subscriber.subscriptions.of(topic);
+    let names = if names.is_empty() { own.iter().cloned().collect() } else { names.to_vec() };
+    if names.is_empty() {
+        confirm(cx.session, KINDS, topic, None);
+    }
+    for name in names {
+        cx.shared.hub.unsubscribe(cx.session.conn, &mut cx.session.subscriber, topic, &name);
+        confirm(cx.session, KINDS, topic, Some(name));
+    }
+}
+
+/// Writes the push that confirms a change. `kinds` has its first word for each topic.
+fn confirm(session: &mut Session, kinds: [&'static str; 3], topic: Topic, name: Option<Bytes>) {
+    let own = &session.subscriber;
+    let count = match topic {
+        Topic::Channel | Topic::Pattern => own.count(Topic::Channel) + own.count(Topic::Pattern),
+        Topic::ShardChannel => own.count(topic),
+    };
+    let words = [Reply::bulk(kinds[topic as usize]), name.into(), Reply::count(count)];
+    encode_push(&words, session.choices.protocol, &mut session.out);
+}

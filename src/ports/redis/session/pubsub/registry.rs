@@ -1,0 +1,111 @@
+//! Who is subscribed to what at this node, and the filter that follows from it.
+
+use crate::limits::REDIS_SUBSCRIPTION_BYTES;
+use bytes::Bytes;
+use gtstore_cluster::node::Bit;
+use gtstore_protocol::types::ConnId;
+use gtstore_protocol::wire::peer::Topic;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+pub(super) const TOPICS: [Topic; 3] = [Topic::Channel, Topic::Pattern, Topic::ShardChannel];
+
+/// A name behind its bit. So the patterns that may match a channel are in a few ranges.
+pub(super) type Name = (Bit, Bytes);
+
+/// The subscriptions of all sessions.
+#[derive(Debug, Default)]
+pub(super) struct Registry {
+    /// By topic.
+    names: [BTreeMap<Name, BTreeSet<ConnId>>; 3],
+    filter: Vec<u8>,
+}
+
+/// Those of one session.
+#[derive(Debug, Default)]
+pub(super) struct Subscriptions {
+    /// By topic.
+    names: [BTreeSet<Bytes>; 3],
+    /// Their memory, here and in the registry.
+    pub(super) bytes: usize,
+}
+
+impl Registry {
+    /// Adds a subscription, unless the session has it. Returns its bit.
+    pub(super) fn add(
+        &mut self,
+        (conn, own): (ConnId, &mut Subscriptions),
+        topic: Topic,
+        name: &[u8],
+    ) -> Bit {
+        // A slice would keep the whole receive buffer alive.
+        let (bit, name) = (Bit::of(topic, name), Bytes::copy_from_slice(name));
+        if own.names[topic as usize].insert(name.clone()) {
+            own.bytes += REDIS_SUBSCRIPTION_BYTES + name.len();
+            self.names[topic as usize].entry((bit, name)).or_default().insert(conn);
+            bit.put(&mut self.filter, true);
+        }
+        bit
+    }
+
+    /// Removes a subscription, if the session has it. Returns whether the filter has changed.
+    pub(super) fn remove(
+        &mut self,
+        (conn, own): (ConnId, &mut Subscriptions),
+        topic: Topic,
+        name: &[u8],
+    ) -> bool {
+        let Some(name) = own.names[topic as usize].take(name) else { return false };
+        own.bytes -= REDIS_SUBSCRIPTION_BYTES + name.len();
+        let (names, name) = (&mut self.names[topic as usize], (Bit::of(topic, &name), name));
+        if names.get_mut(&name).is_some_and(|conns| conns.remove(&conn) && conns.is_empty()) {
+            names.remove(&name);
+        }
+        let first = (name.0, Bytes::new());
+        let has_bit =
+            |topic| self.from(topic, Bound::Included(&first)).next().is_some_and(|it| it.0.0 == name.0);
+        let is_free = !TOPICS.into_iter().any(has_bit);
+        name.0.put(&mut self.filter, !is_free);
+        is_free
+    }
+
+    pub(super) fn subscribers(&self, topic: Topic, name: &Bytes) -> Option<&BTreeSet<ConnId>> {
+        self.names[topic as usize].get(&(Bit::of(topic, name), name.clone()))
+    }
+
+    /// The names of a topic with their subscribers, in order.
+    pub(super) fn from(
+        &self,
+        topic: Topic,
+        start: Bound<&Name>,
+    ) -> std::collections::btree_map::Range<'_, Name, BTreeSet<ConnId>> {
+        self.names[topic as usize].range((start, Bound::Unbounded))
+    }
+
+    /// The number of a topic's names that have subscribers.
+    pub(super) fn count(&self, topic: Topic) -> usize {
+        self.names[topic as usize].len()
+    }
+
+    pub(super) fn filter(&self) -> Bytes {
+        if self.names.iter().all(BTreeMap::is_empty) {
+            Bytes::new()
+        } else {
+            Bytes::copy_from_slice(&self.filter)
+        }
+    }
+}
+
+impl Subscriptions {
+    pub(super) fn of(&self, topic: Topic) -> &BTreeSet<Bytes> {
+        &self.names[topic as usize]
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = (Topic, &Bytes)> {
+        TOPICS.into_iter().flat_map(|topic| self.of(topic).iter().map(move |name| (topic, name)))
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.names.iter().map(BTreeSet::len).sum()
+    }
+}

@@ -1,0 +1,21 @@
+//! Subscriptions end with the right to them.
+
+use super::Closed;
+use crate::redis::pubsub::next;
+
+#[test]
+fn a_subscriber_is_closed_when_it_loses_the_right_to_one_of_its_channels() {
+    let mut closed = Closed::new();
+    let token = closed.user("ann", &["read @channels/chat:*", "read @channels/news", "write @channels/*"]);
+    let [mut chat, mut news, mut resets, mut publisher] = [(); 4].map(|()| closed.redis(&token));
+    assert!(chat.ask("PSUBSCRIBE cha*").starts_with("-NOPERM"));
+    chat.ask("PSUBSCRIBE chat:*");
+    news.ask("SUBSCRIBE news");
+    resets.ask("SUBSCRIBE news");
+    assert_eq!(resets.ask("RESET"), "RESET");
+
+    closed.set_rights("ann", &["read @channels/news", "write @channels/*"]);
+    assert!(chat.receive().is_err());
+    assert_eq!([publisher.ask("PUBLISH chat:1 a"), publisher.ask("PUBLISH news b")], ["0", "1"]);
+    assert_eq!(next(&mut news), r#"["message", "news", "b"]"#);
+}

@@ -1,0 +1,41 @@
+//! Samples of the messages of pub/sub.
+
+use gtstore_protocol::types::Incarnation;
+use gtstore_protocol::wire::peer::{
+    Audience, ClusterReply, Interest, Item, PeerReply, PeerRequest, Post, Publication, Receipt, Tally, Topic,
+};
+
+pub(super) fn posts() -> Vec<(&'static str, PeerRequest)> {
+    let message =
+        |audience| Item::Message(Publication { audience, channel: "news".into(), payload: "hi".into() });
+    let items = [
+        message(Audience::All),
+        message(Audience::Shard),
+        Item::Names { topic: Topic::Channel, pattern: Some("n*".into()) },
+        Item::Names { topic: Topic::Pattern, pattern: None },
+        Item::Counts { topic: Topic::ShardChannel, names: vec!["news".into()] },
+    ];
+    let post = Post {
+        life: Incarnation(1),
+        starts: 2,
+        floor: 3,
+        dropped_ms_ago: Some(4),
+        interest: Some(Interest { version: 5, filter: "bits".into() }),
+        first: 6,
+        items: (7..).zip(items).collect(),
+    };
+    vec![("", PeerRequest::Post(Box::new(post)))]
+}
+
+pub(super) fn receipts() -> Vec<(&'static str, PeerReply)> {
+    let tallies = [
+        Tally::Delivered { count: 1, is_behind: true },
+        Tally::Names(vec!["news".into()]),
+        Tally::Counts(vec![2]),
+        Tally::TooMany,
+    ];
+    let tallies = (3..).zip(tallies).collect();
+    let receipt =
+        Receipt { life: Incarnation(7), done: 8, tallies, version: Some(9), withheld_ms_ago: Some(10) };
+    vec![("", ClusterReply::Posted(receipt).into())]
+}
