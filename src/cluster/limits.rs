@@ -322,6 +322,14 @@ pub(crate) const PAGES_READ_BYTES_MAX: usize = 16 << 20;
 pub(crate) const PAGES_WRITTEN_BYTES_MAX: usize = 6 << 20;
 /// A removal of more than the first of these bytes that leaves at most the second copies the rest to new pages.
 pub(crate) const REBUILT_BYTES: (usize, usize) = (64 << 10, 1 << 20);
+/// The latest expiry of a field of a hash in milliseconds since 1970, as in Redis. It is stored in six bytes.
+pub const FIELD_EXPIRY_MS_MAX: u64 = (1 << 46) - 1;
+/// A write to a hash removes as many expired fields as it changes and so many more, so their backlog shrinks.
+pub(crate) const PURGED_FIELDS_MIN: usize = 4;
+/// It removes no more once its step has written so many bytes of pages, which leaves room for further commands.
+pub(crate) const PURGING_BYTES_MAX: usize = PAGES_WRITTEN_BYTES_MAX / 3;
+/// Expired fields that are removed between two looks at that bound.
+pub(crate) const PURGED_AT_ONCE: usize = 64;
 /// The tombstones of pages become due together at this interval, because each time costs a walk of their shard.
 pub(crate) const PAGES_REAPED_EVERY_MS: u64 = 5000;
 /// The highest COUNT of HSCAN and its kin that has an effect.

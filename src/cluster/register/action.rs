@@ -3,6 +3,7 @@
 use super::{Operation, Register, Rules};
 use crate::values::batch::{self, Held, Paging, Replies};
 use crate::values::commands::{Kind, Stored};
+use crate::values::expiring;
 use bytes::{Bytes, BytesMut};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Stamp, WallMs};
@@ -135,8 +136,8 @@ impl Register {
                 return Err(Status::Missing);
             }
             Action::Delete | Action::Expire(0) => self.delete(),
-            Action::Expire(ttl_ms) => (self.expiry, self.lease) = (Some(after(ttl_ms)), None),
-            Action::Persist => (self.expiry, self.lease) = (None, None),
+            Action::Expire(ttl_ms) => self.set_expiry(Some(after(ttl_ms)), stamp),
+            Action::Persist => self.set_expiry(None, stamp),
             Action::Ttl => {
                 let left_ms =
                     |expiry: WallMs| i64::try_from(expiry.0.saturating_sub(now)).unwrap_or(i64::MAX);
@@ -174,21 +175,41 @@ impl Register {
     #[must_use]
     #[inline]
     pub fn held(&self) -> Held {
-        let (kind, expiry_ms) = (self.kind, self.expiry.map(|expiry| expiry.0));
-        let stored = self.value.clone().map(|bytes| Stored { kind, bytes, expiry_ms });
+        let (kind, register_ms) = (self.kind, self.expiry.map(|expiry| expiry.0));
+        let stored = self.value.clone().map(|bytes| Stored {
+            kind,
+            expiry_ms: expiring::own_expiry_ms(kind, &bytes, register_ms),
+            bytes,
+        });
         Held { stored, version: self.version.max(self.last_version) }
     }
 
     /// Takes the value that Redis commands have left, or none.
     #[inline]
     pub(super) fn set_stored(&mut self, stored: Option<Stored>, stamp: Stamp) {
-        let Some(Stored { kind, bytes, expiry_ms }) = stored else {
+        let Some(Stored { kind, bytes, expiry_ms }) = stored.map(expiring::for_register) else {
             self.version = stamp.0;
             return self.delete();
         };
         // Earlier times are marks in the envelope.
         self.set_value(bytes, expiry_ms.map(|at| WallMs(at.max(WallMs::DELETED.0 + 1))), stamp);
         self.kind = kind;
+    }
+
+    /// Whether it holds a hash in which some field has an expiry.
+    pub(super) fn has_expiring_fields(&self) -> bool {
+        self.value.as_ref().is_some_and(|value| expiring::is_expiring(self.kind, value))
+    }
+
+    /// The version stays, unless the expiry is part of the value.
+    fn set_expiry(&mut self, expiry: Option<WallMs>, stamp: Stamp) {
+        self.lease = None;
+        if self.has_expiring_fields() {
+            let expiry_ms = expiry.map(|at| at.0);
+            self.set_stored(self.held().stored.map(|stored| Stored { expiry_ms, ..stored }), stamp);
+        } else {
+            self.expiry = expiry;
+        }
     }
 
     fn store(

@@ -23,6 +23,7 @@ impl Register {
     #[must_use]
     pub fn needs_time(&self) -> bool {
         (self.expiry.is_some() && self.lease.is_none())
+            || self.has_expiring_fields()
             || self.lock().is_some_and(|lock| lock.writes.ops().any(PartOp::sets_lifetime))
     }
 

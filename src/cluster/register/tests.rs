@@ -71,6 +71,33 @@ fn a_lifetime_keeps_the_version_outlasts_an_increment_and_never_ends_early() {
 }
 
 #[test]
+fn a_hash_ends_with_its_last_field_and_remembers_the_expiry_of_its_key() {
+    use crate::values::{batch, call::Call, reply::Reply};
+    let (mut register, rules) = (Register::default(), Rules { value_bytes_max: 100, ..at(0) });
+    // Returns the key's PTTL, and the lifetime of its register.
+    let mut after = |line: &str, native: Option<Action>| {
+        let call =
+            |line: &str| Call::parse(line.split(' ').map(|it| it.to_owned().into()).collect()).unwrap();
+        let redis = |line| batch::Head::default().run_all(&[call(line)], 1);
+        let [_, ran] = [native.unwrap_or_else(|| redis(line)), redis("PTTL h")].map(|action| {
+            register.run(&operation((9, register.changed.0), 0, Condition::Always, action), &rules, None)
+        });
+        let Ran::Replied { replies, .. } = ran else { panic!("{ran:?}") };
+        let Some(Reply::Integer(left_ms)) = batch::decode_replies(replies).next() else { panic!() };
+        (left_ms, register.expiry.map(|at| at.0 - rules.time.latest.0))
+    };
+    assert_eq!(after("HSETEX h PX 100 FIELDS 1 a 1", None), (-1, Some(100)));
+    assert_eq!(after("PEXPIRE h 500", None), (500, Some(100)));
+    assert_eq!(after("HSET h b 2", None), (500, Some(500)));
+    assert_eq!(after("HPEXPIRE h 200 FIELDS 1 b", None), (500, Some(200)));
+    assert_eq!(after("", Some(Action::Expire(150))), (150, Some(150)));
+    assert_eq!(after("", Some(Action::Expire(200))), (200, Some(200)));
+    assert_eq!(after("", Some(Action::Persist)), (-1, Some(200)));
+    assert_eq!(after("HDEL h b", None), (-1, Some(100)));
+    assert_eq!(after("HPERSIST h FIELDS 1 a", None), (-1, None));
+}
+
+#[test]
 fn a_delayed_attempt_at_a_refused_command_is_refused_again() {
     let (mut register, delete) =
         (Register::default(), operation((1, 1), 0, Condition::Exists, Action::Delete));

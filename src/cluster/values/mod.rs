@@ -6,12 +6,14 @@
 //! | `kind`, `prefixed` | the kinds of value that a key can hold; a byte string after its length |
 //! | [`commands`] | what commands on keys mean |
 //! | [`pages`] | large collections, as trees of registers |
+//! | `expiring` | the value of a hash whose fields expire |
 //! | [`batch`] | the commands for one key, as its leader runs them |
 //! | [`runs`] | the commands of many connections for one group, as its leader runs them |
 
 pub mod batch;
 pub mod call;
 pub mod commands;
+pub(crate) mod expiring;
 mod kind;
 pub mod pages;
 mod prefixed;

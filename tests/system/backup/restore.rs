@@ -17,7 +17,7 @@ use std::time::Duration;
 
 const ELEMENTS: usize = 3000;
 /// Commands whose replies describe all collections.
-const LOOKS: [&str; 9] = [
+const LOOKS: [&str; 11] = [
     "HGETALL redis:hash",
     "LRANGE redis:list 0 -1",
     "SMEMBERS redis:set",
@@ -26,6 +26,8 @@ const LOOKS: [&str; 9] = [
     "HSTRLEN redis:wide field",
     "PEXPIRETIME redis:list",
     "PEXPIRETIME redis:small",
+    "HPEXPIRETIME redis:hash FIELDS 2 field7 field8",
+    "HPEXPIRETIME redis:small FIELDS 1 a",
     "EXISTS redis:deleted",
 ];
 
@@ -65,6 +67,9 @@ fn fill_everything(cluster: &mut Cluster) {
         ["HSET redis:small a 1", "EXPIRE redis:small 3600", "EXPIRE redis:list 7200", "DEL redis:deleted"]
     {
         assert_eq!(redis.ask(command), "1", "{command}");
+    }
+    for command in ["HEXPIRE redis:hash 1800 FIELDS 1 field7", "HEXPIRE redis:small 1800 FIELDS 1 a"] {
+        assert_eq!(redis.ask(command), "[1]", "{command}");
     }
 }
 

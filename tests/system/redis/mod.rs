@@ -4,6 +4,7 @@ pub mod client;
 mod connections;
 mod differential;
 mod faults;
+mod fields;
 mod files;
 pub mod pubsub;
 mod stock;

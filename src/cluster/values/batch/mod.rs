@@ -288,9 +288,10 @@ pub fn run(
 /// A collection that is in pages as one value, if it fits one.
 fn flat(stored: &Stored, setting: Setting, Paging { key, book }: Paging<'_>) -> Option<Stored> {
     collection_id(stored.kind, &stored.bytes)?;
-    let mut view = View::new(0, 0, setting.value_bytes_max).with_book(Some(book));
-    view.load(key.clone(), Some(stored.clone()));
-    Some(view.portable(key).ok()??.stored())
+    let mut view = View::new(setting.now.0, 0, setting.value_bytes_max).with_book(Some(book));
+    // The time leaves out expired fields, but must not end the key.
+    view.load(key.clone(), Some(Stored { expiry_ms: None, ..stored.clone() }));
+    Some(Stored { expiry_ms: stored.expiry_ms, ..view.portable(key).ok()??.stored() })
 }
 
 fn run_calls(

@@ -87,6 +87,9 @@ fn a_command_that_would_pass_the_bound_changes_nothing() {
         "MSET new a s 1234567890123456789012345",
         "HSET h a 2 c 3",
         "HINCRBY h a 9",
+        "HEXPIRE h 9 FIELDS 1 a",
+        "BITFIELD s SET u8 0 1 INCRBY u8 #24 1",
+        "PFADD new a b c",
         "LPUSH l a",
         "LSET l 0 123456789012",
         "LINSERT l BEFORE 1234567890 a",
@@ -322,7 +325,8 @@ fn no_words_and_no_stored_bytes_cause_a_panic_or_a_change_that_is_not_declared()
 #[test]
 fn the_manual_lists_every_command_on_data() {
     let page = include_str!("../../../../docs/redis.md");
-    let listed: BTreeSet<_> = page.split(|letter: char| !letter.is_ascii_uppercase()).collect();
+    let listed: BTreeSet<_> =
+        page.split(|letter: char| !letter.is_ascii_uppercase() && letter != '_').collect();
     for (_, spec) in table::all().filter(|(_, spec)| !matches!(spec.class, Class::Session(_))) {
         assert!(listed.contains(&spec.name.to_uppercase()[..]), "docs/redis.md lacks {}", spec.name);
     }

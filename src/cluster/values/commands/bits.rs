@@ -7,10 +7,12 @@ use crate::values::reply::Reply;
 use bytes::Bytes;
 use std::ops::Range;
 
+pub(super) const BAD_OFFSET: Reply = Reply::fixed_error("ERR bit offset is not an integer or out of range");
+
 /// The byte of a bit, and its mask there.
 fn locate(word: &[u8]) -> Result<(usize, u8), Reply> {
     let offset = integer(word).ok().and_then(|offset| u32::try_from(offset).ok());
-    let offset = offset.ok_or(Reply::fixed_error("ERR bit offset is not an integer or out of range"))?;
+    let offset = offset.ok_or(BAD_OFFSET)?;
     Ok((offset as usize / 8, 0x80 >> (offset % 8)))
 }
 

@@ -29,6 +29,9 @@ impl From<Fault> for Reply {
 impl<'a> View<'a> {
     /// The number of entries; 0 if the key is missing.
     pub(super) fn len(&mut self, key: &[u8], kind: Kind) -> Result<usize, Reply> {
+        if let Some(mut hash) = self.expiring(key, kind)? {
+            return hash.len();
+        }
         match self.paged(key, kind)? {
             Some(paged) => Ok(paged.len()),
             None => Ok(self.entries(key, kind)?.len()),
@@ -37,6 +40,10 @@ impl<'a> View<'a> {
 
     /// The entries at positions below its length.
     pub(super) fn range(&mut self, key: &[u8], kind: Kind, range: Range<usize>) -> Result<Vec<Bytes>, Reply> {
+        if let Some(mut hash) = self.expiring(key, kind)? {
+            self.work().reserve(range.len().saturating_mul(2 * READ_ENTRY))?;
+            return hash.entries(&[range]);
+        }
         match self.paged(key, kind)? {
             Some(_) if range.is_empty() => Ok(Vec::new()),
             Some(mut paged) => {
@@ -54,15 +61,19 @@ impl<'a> View<'a> {
 
     /// The entries at positions below its length, which may repeat.
     pub(super) fn pick(&mut self, key: &[u8], kind: Kind, positions: &[usize]) -> Result<Vec<Bytes>, Reply> {
-        let Some(mut paged) = self.paged(key, kind)? else {
+        let (expiring, paged) = (self.expiring(key, kind)?, self.paged(key, kind)?);
+        if expiring.is_none() && paged.is_none() {
             return self
                 .entries(key, kind)
                 .map(|entries| positions.iter().map(|&at| entries.share(at)).collect());
-        };
+        }
         let mut distinct = positions.to_vec();
         distinct.sort_unstable();
         distinct.dedup();
-        let entries = paged.read(&runs(&distinct))?;
+        let entries = match expiring {
+            Some(mut hash) => hash.entries(&runs(&distinct))?,
+            None => paged.ok_or(DAMAGED)?.read(&runs(&distinct))?,
+        };
         let entry = |at: &usize| entries.get(distinct.binary_search(at).ok()?).cloned();
         positions.iter().map(entry).collect::<Option<_>>().ok_or(DAMAGED)
     }
@@ -99,6 +110,9 @@ impl<'a> View<'a> {
         kind: Kind,
         names: &[impl AsRef<[u8]>],
     ) -> Result<Vec<Option<Bytes>>, Reply> {
+        if self.is_expiring(key, kind) {
+            return Ok(self.fields(key, names)?.into_iter().map(|field| Some(field?.value)).collect());
+        }
         if let Some(mut paged) = self.paged(key, kind)? {
             self.work().reserve(names.len() * SORTED_ENTRY)?;
             return Ok(paged.find(&names.iter().map(AsRef::as_ref).collect::<Vec<_>>())?);
@@ -130,6 +144,9 @@ impl<'a> View<'a> {
         kind: Kind,
         (cursor, count): (u64, usize),
     ) -> Result<(Vec<[Bytes; 2]>, u64), Reply> {
+        if let Some(mut hash) = self.expiring(key, kind)? {
+            return hash.scan(cursor, count);
+        }
         if let Some(mut paged) = self.paged(key, kind)? {
             return Ok(paged.scan(cursor, count)?);
         }
@@ -144,6 +161,9 @@ impl<'a> View<'a> {
         kind: Kind,
         changes: &[(&[u8], Option<&[u8]>)],
     ) -> Result<usize, Reply> {
+        if self.is_expiring(key, kind) {
+            return self.update_fields(key, changes);
+        }
         // As in Redis, HSET counts as a change even if the value stays, and SADD does not.
         let replaces = kind != Kind::Set;
         if let Some(mut paged) = self.paged(key, kind)? {
@@ -248,6 +268,9 @@ impl<'a> View<'a> {
     pub(in crate::values) fn portable(&mut self, key: &[u8]) -> Result<Option<Item>, Reply> {
         let Some(item) = self.item(key).cloned() else { return Ok(None) };
         let Some(mut paged) = self.paged(key, item.kind)? else { return Ok(Some(item)) };
+        if item.expiring().is_some() {
+            return self.portable_fields(key, paged).map(Some);
+        }
         let (mut all, mut bytes) = (Vec::new(), Entries::new().bytes());
         for range in doubling(paged.len()) {
             let entries = paged.read(&[range])?;
@@ -318,13 +341,13 @@ impl<'a> View<'a> {
     }
 
     /// Takes back what a change has done to pages if it fails.
-    fn change_pages<T>(&self, change: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
+    pub(super) fn change_pages<T>(&self, change: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
         let mark = self.book().map(|book| (book, book.mark()));
         change().inspect_err(|_| mark.into_iter().for_each(|(book, mark)| book.undo(mark)))
     }
 
     /// A key's collection, if it is in pages.
-    fn paged(&self, key: &[u8], kind: Kind) -> Result<Option<Paged<'a>>, Reply> {
+    pub(super) fn paged(&self, key: &[u8], kind: Kind) -> Result<Option<Paged<'a>>, Reply> {
         match self.item(key).and_then(|item| Some((item.kind, item.head()?))) {
             None => Ok(None),
             Some((held, _)) if held != kind => Err(Reply::WRONG_TYPE),
@@ -357,7 +380,7 @@ fn gaps(ranges: &[Range<usize>], length: usize) -> Vec<Range<usize>> {
 }
 
 /// The positions below `length`, in ranges that double in size.
-fn doubling(length: usize) -> impl Iterator<Item = Range<usize>> {
+pub(super) fn doubling(length: usize) -> impl Iterator<Item = Range<usize>> {
     let after = move |end: usize| (end < length).then(|| end..length.min(2 * end + FIRST_READ));
     std::iter::successors(after(0), move |range| after(range.end))
 }

@@ -3,6 +3,7 @@
 use super::numbers::integer;
 use super::view::View;
 use super::words::{Outcome, is, name};
+use crate::limits::FIELD_EXPIRY_MS_MAX;
 use crate::values::reply::Reply;
 use bytes::Bytes;
 
@@ -24,6 +25,22 @@ impl Unit {
         let number = integer(word)?;
         let end_ms = self.end_ms(view, number).filter(|_| number > 0);
         end_ms.map(i64::unsigned_abs).ok_or_else(|| invalid(args))
+    }
+
+    /// The end that a command gives to fields of a hash. It may have passed.
+    pub(super) fn field_end_ms(self, view: &View<'_>, args: &[Bytes], word: &[u8]) -> Result<u64, Reply> {
+        let number = integer(word)?;
+        if number < 0 {
+            return Err(Reply::fixed_error("ERR invalid expire time, must be >= 0"));
+        }
+        let end_ms = self.end_ms(view, number).map(i64::unsigned_abs);
+        end_ms.filter(|&end_ms| end_ms <= FIELD_EXPIRY_MS_MAX).ok_or_else(|| invalid(args))
+    }
+
+    /// The end of a field in this unit.
+    pub(super) fn rounded_up(self, view: &View<'_>, end_ms: u64) -> Reply {
+        let units = end_ms.saturating_sub(self.origin_ms(view)).div_ceil(self.ms.unsigned_abs());
+        Reply::Integer(units.cast_signed())
     }
 
     /// Milliseconds since 1970, unless they overflow.

@@ -4,6 +4,7 @@ use super::numbers::{NOT_A_FLOAT, add_floats, add_integers, float, integer};
 use super::view::View;
 use super::words::{Outcome, wrong_arity};
 use super::{picks, scan};
+use crate::values::expiring::Field;
 use crate::values::kind::Kind;
 use crate::values::reply::Reply;
 use bytes::Bytes;
@@ -32,6 +33,12 @@ fn write(view: &mut View<'_>, key: &Bytes, pairs: &[[Bytes; 2]]) -> Result<usize
     Ok(fields.len().saturating_sub(view.update(key, Kind::Hash, &fields)?))
 }
 
+/// The field that a command's third word names, for an increment. A missing one is 0.
+fn counter(view: &mut View<'_>, args: &[Bytes]) -> Result<Field, Reply> {
+    let held = view.fields(&args[1], &args[2..3])?.pop().flatten();
+    Ok(held.unwrap_or(Field { value: Bytes::from_static(b"0"), expiry_ms: None }))
+}
+
 pub(in crate::values) fn hset(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (pairs, []) = args[2..].as_chunks() else { return Err(wrong_arity(args)) };
     write(view, &args[1], pairs).map(Reply::count)
@@ -51,9 +58,10 @@ pub(in crate::values) fn hdel(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
 
 pub(in crate::values) fn hincrby(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let by = integer(&args[3])?;
-    let held = named(view, args)?.map_or(Ok(0), |held| integer(&held));
-    let sum = add_integers(held.map_err(|_| Reply::fixed_error("ERR hash value is not an integer"))?, by)?;
-    write(view, &args[1], &[[args[2].clone(), sum.to_string().into()]])?;
+    let held = counter(view, args)?;
+    let number = integer(&held.value).map_err(|_| Reply::fixed_error("ERR hash value is not an integer"))?;
+    let sum = add_integers(number, by)?;
+    view.put_fields(&args[1], &[(args[2].clone(), Some(Field { value: sum.to_string().into(), ..held }))])?;
     Ok(Reply::Integer(sum))
 }
 
@@ -61,10 +69,10 @@ pub(in crate::values) fn hincrbyfloat(view: &mut View<'_>, args: &[Bytes]) -> Ou
     if float(&args[3]).ok_or(NOT_A_FLOAT)?.is_infinite() {
         return Err(Reply::fixed_error("ERR value is NaN or Infinity"));
     }
-    let held = named(view, args)?.unwrap_or(Bytes::from_static(b"0"));
-    float(&held).ok_or(Reply::fixed_error("ERR hash value is not a float"))?;
-    let sum = add_floats(&held, &args[3])?;
-    write(view, &args[1], &[[args[2].clone(), sum.clone()]])?;
+    let held = counter(view, args)?;
+    float(&held.value).ok_or(Reply::fixed_error("ERR hash value is not a float"))?;
+    let sum = add_floats(&held.value, &args[3])?;
+    view.put_fields(&args[1], &[(args[2].clone(), Some(Field { value: sum.clone(), ..held }))])?;
     Ok(Reply::Bulk(sum))
 }
 

@@ -4,12 +4,16 @@
 //! number. It checks all that can fail before it changes the view, and in Redis' order, which decides the error.
 
 pub(super) mod algebra;
+pub(super) mod bitfield;
 pub(super) mod bits;
 mod collection;
 pub(super) mod entries;
 pub(super) mod expiry;
+pub(super) mod field_expiry;
+mod fields;
 pub mod glob;
 pub(super) mod hashes;
+pub(super) mod hyperloglog;
 pub(super) mod keys;
 pub(super) mod lists;
 mod numbers;

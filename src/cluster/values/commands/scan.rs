@@ -22,6 +22,8 @@ pub struct Scan {
     pub kind: Option<Bytes>,
     /// NOVALUES, of a scan of a hash.
     is_names_only: bool,
+    /// WITHEXPIRIES, of a scan of a hash. Redis lacks it: exports read each field in one step with its expiry.
+    has_expiries: bool,
 }
 
 impl Scan {
@@ -32,11 +34,16 @@ impl Scan {
     pub fn parse(words: &[Bytes], is_of_keys: bool) -> Result<Self, Reply> {
         let (cursor, options) = words.split_first().ok_or(Reply::SYNTAX)?;
         let cursor = parse_cursor(cursor)?;
-        let mut scan = Self { cursor, pattern: None, count: 10, kind: None, is_names_only: false };
+        let mut scan =
+            Self { cursor, pattern: None, count: 10, kind: None, is_names_only: false, has_expiries: false };
         let mut options = options.iter();
         while let Some(option) = options.next() {
             if is(option, "novalues") {
                 scan.is_names_only = true;
+                continue;
+            }
+            if is(option, "withexpiries") && !is_of_keys {
+                scan.has_expiries = true;
                 continue;
             }
             match options.next() {
@@ -93,10 +100,29 @@ pub(super) fn collection(
     if scan.is_names_only && kind != Kind::Hash {
         return Err(ONLY_HASHES);
     }
+    if scan.has_expiries && (kind != Kind::Hash || scan.is_names_only) {
+        return Err(Reply::SYNTAX);
+    }
     let (pairs, cursor) = view.scan(&args[1], kind, (scan.cursor, scan.count.min(SCANNED_ENTRIES_MAX)))?;
     let name_bytes: usize = pairs.iter().map(|[name, _]| name.len() + 1).sum();
     view.work().reserve(name_bytes * scan.pattern.as_ref().map_or(1, Bytes::len))?;
     let pairs = pairs.into_iter().filter(|[name, _]| scan.matches(name));
+    if scan.has_expiries {
+        return Ok(Scan::reply(cursor, with_expiries(view, &args[1], pairs.collect())?));
+    }
     let items = pairs.flat_map(|[name, value]| [Some(name), shown(value).filter(|_| !scan.is_names_only)]);
     Ok(Scan::reply(cursor, items.flatten().map(Reply::Bulk).collect()))
+}
+
+/// Each name and value, and behind them what HPEXPIRETIME would answer.
+fn with_expiries(view: &mut View<'_>, key: &[u8], pairs: Vec<[Bytes; 2]>) -> Result<Vec<Reply>, Reply> {
+    let fields = match view.is_expiring(key, Kind::Hash) {
+        true => view.fields(key, &Vec::from_iter(pairs.iter().map(|[name, _]| name)))?,
+        false => vec![None; pairs.len()],
+    };
+    let items = pairs.into_iter().zip(fields).flat_map(|([name, value], field)| {
+        let expiry_ms = field.and_then(|field| field.expiry_ms).map_or(-1, u64::cast_signed);
+        [Reply::Bulk(name), Reply::Bulk(value), Reply::Integer(expiry_ms)]
+    });
+    Ok(items.collect())
 }

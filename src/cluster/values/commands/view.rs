@@ -4,6 +4,7 @@
 
 use super::entries::{self, Entries};
 use super::work::{self, Work};
+use crate::values::expiring::{self, is_expiring};
 use crate::values::kind::Kind;
 use crate::values::pages::{Book, Bookmark, Paged, is_head};
 use crate::values::reply::Reply;
@@ -99,7 +100,15 @@ impl Item {
     /// The value of a collection that is in pages.
     pub(super) fn head(&self) -> Option<&Bytes> {
         match &self.content {
-            Content::Encoded(bytes) if self.kind != Kind::String && is_head(bytes) => Some(bytes),
+            Content::Encoded(bytes) if is_head(self.kind, bytes) => Some(bytes),
+            Content::Encoded(_) | Content::Decoded(_) => None,
+        }
+    }
+
+    /// The value of a hash in which some field has an expiry.
+    pub(super) fn expiring(&self) -> Option<&Bytes> {
+        match &self.content {
+            Content::Encoded(bytes) if is_expiring(self.kind, bytes) => Some(bytes),
             Content::Encoded(_) | Content::Decoded(_) => None,
         }
     }
@@ -143,9 +152,10 @@ impl<'a> View<'a> {
         Self { book, ..self }
     }
 
-    /// Says what a key holds. A value that has expired counts as missing.
+    /// Says what a key holds. A value that has expired counts as missing, and so does a hash whose fields all have.
     pub fn load(&mut self, key: Bytes, stored: Option<Stored>) {
         let live = stored.filter(|stored| !self.is_past(stored.expiry_ms));
+        let live = live.filter(|stored| !self.is_past(expiring::last_ms(stored.kind, &stored.bytes)));
         let item = live.map(|Stored { kind, bytes, expiry_ms }| Item {
             kind,
             expiry_ms,

@@ -17,7 +17,8 @@ use super::edit::{Put, Splice};
 use super::name::{OWNER_BYTES_MAX, PageName};
 use super::node::{self, HASH_BYTES, HEIGHT_MAX, Node, Order, Sheaf, take_number, write_number};
 use super::read::overlapping;
-use super::{Book, Fault, Pages, Patience};
+use super::{Book, Fault, Pages, Patience, fields};
+use crate::values::expiring::{inner, is_expiring};
 use crate::values::kind::Kind;
 use crate::values::prefixed::{split_prefixed, write_prefixed};
 use bytes::Bytes;
@@ -29,7 +30,7 @@ const FORMAT: u8 = 2;
 /// The tree of a list that can have any height.
 const MIDDLE: usize = 2;
 /// The trees of a sorted set. A hash and a set have the first.
-const NAMES: usize = 0;
+pub(super) const NAMES: usize = 0;
 const SCORES: usize = 1;
 
 /// An opened collection. After a fault it must be dropped.
@@ -40,20 +41,20 @@ pub(in crate::values) struct Paged<'a> {
     kind: Kind,
     id: u64,
     /// About the bytes of its entries. Removed ones count as average, since they may not be read.
-    bytes: usize,
-    roots: SmallVec<[Node; 5]>,
-    sheaf: Sheaf<'a>,
+    pub(super) bytes: usize,
+    pub(super) roots: SmallVec<[Node; 5]>,
+    pub(super) sheaf: Sheaf<'a>,
 }
 
-/// Whether the value of a collection's key is a head.
-pub(in crate::values) fn is_head(value: &[u8]) -> bool {
-    value.first() == Some(&FORMAT)
+/// Whether a key's value is a head.
+pub(in crate::values) fn is_head(kind: Kind, value: &[u8]) -> bool {
+    kind != Kind::String && inner(kind, value).first() == Some(&FORMAT)
 }
 
 /// The id of the pages that a key's value needs, if it needs any.
 #[must_use]
 pub fn collection_id(kind: Kind, value: &[u8]) -> Option<u64> {
-    let id = value.strip_prefix(&[FORMAT]).filter(|_| kind != Kind::String)?.first_chunk()?;
+    let id = inner(kind, value).strip_prefix(&[FORMAT]).filter(|_| kind != Kind::String)?.first_chunk()?;
     Some(u64::from_be_bytes(*id))
 }
 
@@ -107,10 +108,11 @@ impl<'a> Paged<'a> {
         head: &Bytes,
     ) -> Result<Self, Fault> {
         let id = collection_id(kind, head).filter(|_| Self::suits(key)).ok_or(Fault::Damaged)?;
-        let mut rest = &head[1 + size_of::<u64>()..];
+        let mut rest = &inner(kind, head)[1 + size_of::<u64>()..];
         let (next, bytes) = (take_number(&mut rest)?, take_number(&mut rest)? as usize);
         let mut roots = SmallVec::new();
-        for (at, &least) in heights(kind).iter().enumerate() {
+        let heights = if is_expiring(kind, head) { fields::HEIGHTS } else { heights(kind) };
+        for (at, &least) in heights.iter().enumerate() {
             let (height, body);
             (height, rest) = rest.split_first().ok_or(Fault::Damaged)?;
             let count = take_number(&mut rest)? as usize;
@@ -163,11 +165,15 @@ impl<'a> Paged<'a> {
 
     /// The value of each name that it has: a field's, a member's score, or nothing in a set.
     pub(in crate::values) fn find(&mut self, names: &[&[u8]]) -> Result<Vec<Option<Bytes>>, Fault> {
+        self.find_in(NAMES, names)
+    }
+
+    pub(super) fn find_in(&mut self, tree: usize, names: &[&[u8]]) -> Result<Vec<Option<Bytes>>, Fault> {
         let mut keys: Vec<_> = names.iter().zip(0..).map(|(name, at)| (named(name, &[]), at)).collect();
         keys.sort_unstable();
         let (keys, places): (Vec<_>, Vec<usize>) = keys.into_iter().unzip();
         let (mut found, mut values) = (Vec::with_capacity(keys.len()), vec![None; keys.len()]);
-        self.sheaf.seek((&self.roots[NAMES], Order::Names), 0, &keys, &mut found)?;
+        self.sheaf.seek((&self.roots[tree], Order::Names), 0, &keys, &mut found)?;
         for (at, found) in places.into_iter().zip(found) {
             values[at] = found.entry.map(|entry| entry.slice_ref(pair(&entry).1));
         }
@@ -185,15 +191,24 @@ impl<'a> Paged<'a> {
         cursor: u64,
         count: usize,
     ) -> Result<(Vec<[Bytes; 2]>, u64), Fault> {
-        let length = self.roots[NAMES].count;
+        self.scan_in(NAMES, cursor, count)
+    }
+
+    pub(super) fn scan_in(
+        &mut self,
+        tree: usize,
+        cursor: u64,
+        count: usize,
+    ) -> Result<(Vec<[Bytes; 2]>, u64), Fault> {
+        let length = self.roots[tree].count;
         let rank = |this: &mut Self, cursor: u64| match u32::try_from(cursor) {
-            Ok(hash) => this.rank_in((NAMES, Order::Names), &hash.to_be_bytes()),
+            Ok(hash) => this.rank_in((tree, Order::Names), &hash.to_be_bytes()),
             Err(_) => Ok(length),
         };
         let (start, mut entries) = (rank(self, cursor)?, Vec::new());
         let read = |this: &mut Self, range: Range<usize>, entries: &mut Vec<Bytes>| match range.is_empty() {
             true => Ok(()),
-            false => this.sheaf.read(&this.roots[NAMES], 0, &[range], entries),
+            false => this.sheaf.read(&this.roots[tree], 0, &[range], entries),
         };
         read(self, start..start.saturating_add(count), &mut entries)?;
         let hash = entries.last().and_then(|entry| entry.first_chunk());
@@ -277,6 +292,9 @@ impl<'a> Paged<'a> {
 
     /// The trees that have the entries in the order of their positions.
     fn in_order(&self) -> Range<usize> {
+        if self.kind == Kind::Hash {
+            return 0..self.roots.len().min(fields::BY_TIME);
+        }
         (if self.kind == Kind::SortedSet { SCORES } else { 0 })..self.roots.len()
     }
 
@@ -292,14 +310,18 @@ impl<'a> Paged<'a> {
         patience.end().map(|()| entries)
     }
 
-    fn rank_in(&mut self, (tree, order): (usize, Order), bound: &[u8]) -> Result<usize, Fault> {
+    pub(super) fn rank_in(&mut self, (tree, order): (usize, Order), bound: &[u8]) -> Result<usize, Fault> {
         let mut found = Vec::new();
         self.sheaf.seek((self.roots.get(tree).ok_or(Fault::Damaged)?, order), 0, &[bound], &mut found)?;
         found.first().map(|found| found.rank).ok_or(Fault::Damaged)
     }
 
     /// Of changes with one key the first counts. Returns the entries that they have replaced.
-    fn put(&mut self, (tree, order): (usize, Order), puts: &mut Vec<Put>) -> Result<Vec<Bytes>, Fault> {
+    pub(super) fn put(
+        &mut self,
+        (tree, order): (usize, Order),
+        puts: &mut Vec<Put>,
+    ) -> Result<Vec<Bytes>, Fault> {
         puts.sort_by(|a, b| a.key.cmp(&b.key));
         puts.dedup_by(|a, b| a.key == b.key);
         let (root, mut old, mut patience) = (&mut self.roots[tree], Vec::new(), Patience::default());
@@ -370,16 +392,21 @@ fn heights(kind: Kind) -> &'static [u8] {
     }
 }
 
+/// The hash that orders names.
+pub(super) fn hash_of(name: &[u8]) -> u32 {
+    (XxHash3_64::oneshot(name) >> 32) as u32
+}
+
 /// An entry of [`Order::Names`].
-fn named(name: &[u8], value: &[u8]) -> Vec<u8> {
+pub(super) fn named(name: &[u8], value: &[u8]) -> Vec<u8> {
     let mut entry = Vec::with_capacity(HASH_BYTES + 3 + name.len() + value.len());
-    entry.extend_from_slice(&XxHash3_64::oneshot(name).to_be_bytes()[..HASH_BYTES]);
+    entry.extend_from_slice(&hash_of(name).to_be_bytes());
     write_prefixed(&mut entry, name);
     entry.extend_from_slice(value);
     entry
 }
 
 /// Its name and its value. Both are empty if it is damaged.
-fn pair(entry: &[u8]) -> (&[u8], &[u8]) {
+pub(super) fn pair(entry: &[u8]) -> (&[u8], &[u8]) {
     entry.get(HASH_BYTES..).and_then(split_prefixed).unwrap_or_default()
 }

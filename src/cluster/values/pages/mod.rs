@@ -7,11 +7,13 @@
 //! | `node` | a page's bytes |
 //! | `read`, `edit` | searching and changing one tree |
 //! | `head` | the key's own value, and the trees of each kind of collection |
+//! | `fields` | the trees of a hash whose fields expire |
 //!
 //! No command can store a head: [`batch::run`](super::batch::run) refuses one, since it could name pages that are gone.
 //! Heads and pages may still be damaged, or come from a forged backup, so no bytes may cause a panic or endless work.
 
 mod edit;
+mod fields;
 mod head;
 mod name;
 mod node;
@@ -19,6 +21,7 @@ mod read;
 #[cfg(test)]
 mod tests;
 
+pub(super) use fields::PagedFields;
 pub(super) use head::{Paged, is_head};
 pub use head::{collection_id, reachable};
 pub use name::{PageName, owner_of};

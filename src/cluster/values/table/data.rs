@@ -4,7 +4,10 @@ use super::{
     AFTER_SUBCOMMAND, ALL, Database, Flags, Keys, ONE, PAIRS, Right, Spec, TWO, blocking, container, counted,
     database, range, read, store, write,
 };
-use crate::values::commands::{algebra, bits, expiry, hashes, keys, lists, ranges, sets, sorted, strings};
+use crate::values::commands::{
+    algebra, bitfield, bits, expiry, field_expiry, hashes, hyperloglog, keys, lists, ranges, sets, sorted,
+    strings,
+};
 
 pub(super) const STRINGS: &[Spec] = &[
     write("append", 3, ONE, strings::append),
@@ -36,10 +39,18 @@ pub(super) const STRINGS: &[Spec] = &[
 
 pub(super) const BITS: &[Spec] = &[
     read("bitcount", -2, ONE, bits::bitcount),
+    write("bitfield", -2, ONE, bitfield::bitfield),
+    read("bitfield_ro", -2, ONE, bitfield::bitfield_ro),
     store("bitop", -4, range(2, -1, 1), bits::bitop),
     read("bitpos", -3, ONE, bits::bitpos),
     read("getbit", 3, ONE, bits::getbit),
     write("setbit", 4, ONE, bits::setbit),
+];
+
+pub(super) const HYPERLOGLOG: &[Spec] = &[
+    write("pfadd", -2, ONE, hyperloglog::pfadd),
+    read("pfcount", -2, ALL, hyperloglog::pfcount),
+    store("pfmerge", -2, ALL, hyperloglog::pfmerge),
 ];
 
 pub(super) const GENERIC: &[Spec] = &[
@@ -100,6 +111,18 @@ pub(super) const HASHES: &[Spec] = &[
     write("hsetnx", 4, ONE, hashes::hsetnx),
     read("hstrlen", 3, ONE, hashes::hstrlen),
     read("hvals", 2, ONE, hashes::hvals),
+    write("hexpire", -6, ONE, field_expiry::hexpire).with(Flags::SHRINKS),
+    write("hexpireat", -6, ONE, field_expiry::hexpireat).with(Flags::SHRINKS),
+    read("hexpiretime", -5, ONE, field_expiry::hexpiretime),
+    write("hgetdel", -5, ONE, field_expiry::hgetdel).with(Flags::SHRINKS),
+    write("hgetex", -5, ONE, field_expiry::hgetex),
+    write("hpersist", -5, ONE, field_expiry::hpersist),
+    write("hpexpire", -6, ONE, field_expiry::hpexpire).with(Flags::SHRINKS),
+    write("hpexpireat", -6, ONE, field_expiry::hpexpireat).with(Flags::SHRINKS),
+    read("hpexpiretime", -5, ONE, field_expiry::hpexpiretime),
+    read("hpttl", -5, ONE, field_expiry::hpttl),
+    write("hsetex", -6, ONE, field_expiry::hsetex),
+    read("httl", -5, ONE, field_expiry::httl),
 ];
 
 pub(super) const LISTS: &[Spec] = &[

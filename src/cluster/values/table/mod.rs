@@ -315,6 +315,7 @@ const AFTER_SUBCOMMAND: Keys = range(2, 2, 1);
 const GROUPS: &[(&str, &[Spec])] = &[
     ("string", data::STRINGS),
     ("bitmap", data::BITS),
+    ("hyperloglog", data::HYPERLOGLOG),
     ("generic", data::GENERIC),
     ("hash", data::HASHES),
     ("list", data::LISTS),

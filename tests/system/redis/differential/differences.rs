@@ -35,12 +35,12 @@ pub const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         reason: "the two servers run a command at different times",
-        commands: "ttl expiretime",
+        commands: "ttl expiretime httl hexpiretime",
         explains: |theirs, ours| is_near(theirs, ours, PATIENCE.as_secs()),
     },
     Difference {
         reason: "the two servers run a command at different times, in milliseconds",
-        commands: "pttl pexpiretime",
+        commands: "pttl pexpiretime hpttl hpexpiretime",
         explains: |theirs, ours| is_near(theirs, ours, 1000 * PATIENCE.as_secs()),
     },
     Difference {
@@ -120,7 +120,13 @@ fn is_same_type(theirs: &Value, ours: &Value) -> bool {
 
 /// Lifetimes are drawn from millions of seconds, so a wrong one is hardly near.
 fn is_near(theirs: &Value, ours: &Value, distance: u64) -> bool {
-    matches!((theirs, ours), (Value::Integer(a @ 1..), Value::Integer(b @ 1..)) if a.abs_diff(*b) <= distance)
+    match (theirs, ours) {
+        (Value::Integer(a @ 1..), Value::Integer(b @ 1..)) => a.abs_diff(*b) <= distance,
+        (Value::Array(a), Value::Array(b)) => {
+            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| is_near(a, b, distance))
+        }
+        _ => theirs == ours,
+    }
 }
 
 fn error(value: &Value) -> &str {

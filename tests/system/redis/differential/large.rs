@@ -1,7 +1,7 @@
 //! Collections that grow across hundreds of pages and shrink again, twice over.
 
 use super::pair::{Pair, Tally};
-use super::start_redis;
+use super::{start_redis, version_of};
 use crate::common::cluster::Cluster;
 use crate::common::from_env;
 use crate::redis::client::addr_of;
@@ -11,14 +11,18 @@ const STEPS: usize = 1200;
 
 // A word that begins with `*` is repeated. N is a name, S a score, I an index, and C a count.
 const GROWING: &str = "LPUSH l *N|RPUSH l *N|RPUSH l N|LINSERT l BEFORE N N|HSET h *N,N|HINCRBY h N 1|SADD t *N|\
-    SADD t2 N|ZADD z *S,N|ZADD z GT CH *S,N|ZINCRBY z S N";
+    SADD t2 N|ZADD z *S,N|ZADD z GT CH *S,N|ZINCRBY z S N|PFADD p *N";
 const SHRINKING: &str = "LPOP l|LPOP l C|RPOP l C|LREM l I N|LTRIM l C -2|LMOVE l l2 LEFT RIGHT|BRPOP none l 0.001|\
     HDEL h *N|HDEL h *N|SREM t *N|SREM t *N|SMOVE t t2 N|ZREM z *N|ZPOPMIN z C|ZPOPMAX z C|ZREMRANGEBYSCORE z S S";
 const OTHERS: &str = "LRANGE l I I|LINDEX l I|LSET l I N|LPOS l N RANK -1|LMOVE l l RIGHT LEFT|HMGET h *N|HLEN h|\
     SMISMEMBER t *N|SINTER t t2|SPOP t 3|ZRANK z N|ZCOUNT z S S|ZRANGE z I I REV|ZRANGE z S S BYSCORE LIMIT C C|\
     ZUNIONSTORE z2 2 z t|ZADD z2 S N|COPY h h2 REPLACE|RENAME h2 h";
 const WHOLE: &str = "LRANGE l 0 -1|LRANGE l2 0 -1|HGETALL h|HSCAN h 0 COUNT 300|SMEMBERS t|SSCAN t 0 COUNT 300|\
-    ZRANGE z 0 -1 WITHSCORES|ZSCAN z 0 COUNT 300|ZRANGE z2 0 -1 WITHSCORES|KEYS *|DBSIZE";
+    ZRANGE z 0 -1 WITHSCORES|ZSCAN z 0 COUNT 300|ZRANGE z2 0 -1 WITHSCORES|KEYS *|DBSIZE|GET p|PFCOUNT p|\
+    PFMERGE p2 p|GET p2";
+/// For a current Redis. T is a time in the future.
+const FIELDS: &str = "HPEXPIREAT h T FIELDS 3 N N N|HSETEX h PXAT T FIELDS 3 N N N N N N|HGETDEL h FIELDS 3 N N N|\
+    HGETEX h PERSIST FIELDS 3 N N N|HPEXPIRETIME h FIELDS 9 N N N N N N N N N";
 
 fn draw(pattern: &str, rng: &mut Rng) -> Vec<String> {
     let mut words = Vec::new();
@@ -31,6 +35,7 @@ fn draw(pattern: &str, rng: &mut Rng) -> Vec<String> {
                 }
                 ("S", number) => (number % 40).to_string(),
                 ("I", number) => (number as i64 - 1500).to_string(),
+                ("T", number) => format!("4{:04}00000000", number % 50),
                 ("C", number) => (1 + number / 10).to_string(),
                 _ => word.to_owned(),
             }));
@@ -42,6 +47,7 @@ fn draw(pattern: &str, rng: &mut Rng) -> Vec<String> {
 #[test]
 fn large_collections_answer_as_in_redis() {
     let Some((_redis, addr)) = start_redis() else { return };
+    let (_, is_current) = version_of(&addr);
     // On four nodes some keys have other owners than the rest.
     let mut cluster = Cluster::new(4, 3);
     let mut pair = Pair::connect("main", [addr, addr_of(&mut cluster.nodes[0])]);
@@ -57,6 +63,9 @@ fn large_collections_answer_as_in_redis() {
                 ["MULTI", first, second, "EXEC"].into_iter().for_each(|pattern| run(pattern, &mut rng));
             }
             choice => run(pick(if choice < 4 { OTHERS } else { phase }, &mut rng), &mut rng),
+        }
+        if is_current {
+            run(pick(FIELDS, &mut rng), &mut rng);
         }
         if step % 150 == 0 {
             WHOLE.split('|').for_each(|pattern| run(pattern, &mut rng));

@@ -49,12 +49,17 @@ fn start_redis() -> Option<(impl Sized, String)> {
     Some(((redis, port, dir), addr))
 }
 
-fn compare(nodes: usize) {
-    let Some((_redis, addr)) = start_redis() else { return };
-    let info = Client::connect(&addr).unwrap().run("INFO server").text();
+/// The version of a Redis, and whether that is [`CURRENT`].
+fn version_of(addr: &str) -> (String, bool) {
+    let info = Client::connect(addr).unwrap().run("INFO server").text();
     let version = info.lines().find_map(|line| line.strip_prefix("redis_version:")).unwrap();
     let mut numbers = version.split('.').map(|number| number.parse().unwrap());
-    let is_current = (numbers.next().unwrap(), numbers.next().unwrap()) >= CURRENT;
+    (version.to_owned(), (numbers.next().unwrap(), numbers.next().unwrap()) >= CURRENT)
+}
+
+fn compare(nodes: usize) {
+    let Some((_redis, addr)) = start_redis() else { return };
+    let (version, is_current) = version_of(&addr);
 
     let mut cluster = Cluster::new(nodes, nodes);
     let addrs: Vec<_> = cluster.nodes.iter_mut().map(addr_of).collect();
@@ -140,7 +145,7 @@ impl Round<'_> {
             table::find(name.as_bytes()).is_some_and(|spec| matches!(spec.class, Class::Keys(_)));
         // The pages of a scan cannot be followed there.
         is_on_keys
-            && !["spop", "incrbyfloat", "hincrbyfloat", "evalsha"].contains(&name)
+            && !["spop", "incrbyfloat", "hincrbyfloat", "pfcount", "evalsha"].contains(&name)
             && !name.ends_with("scan")
     }
 

@@ -93,11 +93,20 @@ impl Pair {
         match name {
             _ if matches!(theirs, Value::Error(_)) => {}
             "multi" => self.queued.clear(),
+            "pfcount" if words.len() == 2 => self.copy_cached_count(&words[1]),
             "quit" | "monitor" => *self = Self::connect(self.label, self.addrs.clone()),
             _ if theirs != ours => self.even_out(words, &theirs, &ours),
             _ => {}
         }
         theirs
+    }
+
+    /// Redis' PFCOUNT caches its count in the value, and ours is a read.
+    fn copy_cached_count(&mut self, key: &str) {
+        let [redis, store] = &mut self.clients;
+        if let Value::Bulk(count) = store.call(&["GETRANGE", key, "8", "15"]).unwrap() {
+            redis.call(&[b"SETRANGE", key.as_bytes(), b"8", &count]).unwrap();
+        }
     }
 
     /// Makes the data equal again after a command that may change it in different ways.

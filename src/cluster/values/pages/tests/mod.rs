@@ -10,6 +10,7 @@ use gtstore_protocol::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::ring::hash_slot;
 use std::collections::BTreeSet;
 
+mod fields;
 mod steps;
 
 /// A shard. Without a size of pages its collections are flat.
@@ -19,6 +20,8 @@ struct Shard {
     keys: BTreeMap<Bytes, Stored>,
     pages: BTreeMap<Bytes, Bytes>,
     ids: Cell<u64>,
+    /// Its time is 1 ms after 1970, and so much later.
+    later_ms: u64,
     /// The pages that are on disk, and those of them that have been asked for.
     cold: BTreeSet<Bytes>,
     asked: RefCell<Vec<Bytes>>,
@@ -55,7 +58,7 @@ impl Shard {
         loop {
             self.attempts += 1;
             let book = Book::new(self);
-            let mut view = View::new(1, self.attempts as u64, VALUE_BYTES_MAX)
+            let mut view = View::new(1 + self.later_ms, self.attempts as u64, VALUE_BYTES_MAX)
                 .with_book(Some(&book).filter(|_| self.page_bytes > 0));
             call.keys().for_each(|key| view.load(key.clone(), self.keys.get(key).cloned()));
             let (reply, heads) = (call.run(&mut view), view.take_changes().collect::<Vec<_>>());
@@ -95,6 +98,27 @@ impl Shard {
         self.cold = self.pages.keys().cloned().collect();
     }
 
+    /// Changes a byte of a head or a page.
+    fn damage(&mut self, rng: &mut Rng) {
+        let heads = self.keys.values_mut().map(|stored| &mut stored.bytes);
+        let mut all: Vec<_> = if rng.once_in(8) || self.pages.is_empty() {
+            heads.collect()
+        } else {
+            self.pages.values_mut().collect()
+        };
+        let choice = rng.index(all.len());
+        if let Some(target) = all.get_mut(choice).filter(|bytes| !bytes.is_empty()) {
+            let (mut bytes, at) = (target.to_vec(), rng.index(target.len()));
+            match rng.below(5) {
+                0 => bytes.truncate(at),
+                1 => bytes[at] = rng.below(4) as u8,
+                2 => bytes.insert(at, 0xff),
+                _ => bytes[at] = rng.any() as u8,
+            }
+            **target = bytes.into();
+        }
+    }
+
     /// Removes the pages of dead collections, and checks that the others are those that the heads need.
     fn sweep(&mut self) {
         self.cold.clear();
@@ -117,6 +141,10 @@ fn items(reply: Reply) -> Vec<Reply> {
 fn text(reply: &Reply) -> String {
     let Reply::Bulk(bytes) = reply else { panic!("{reply:?}") };
     String::from_utf8(bytes.to_vec()).unwrap()
+}
+
+fn is_damaged(reply: &Reply) -> bool {
+    matches!(reply, Reply::Error(it) if it.text.contains("damaged"))
 }
 
 /// A reply without the order that a hash or a set has by chance.
@@ -358,24 +386,10 @@ fn no_bytes_in_a_head_or_a_page_cause_a_panic() {
         let (mut rng, kind, mut shard) = (Rng::new(seed), seed as usize % 4, Shard::new(64));
         (0..6).for_each(|_| drop(shard.run(&draw(GROWING[kind], &mut rng))));
         for _ in 0..30 {
-            let heads = shard.keys.values_mut().map(|stored| &mut stored.bytes);
-            let mut all: Vec<_> =
-                if rng.once_in(8) { heads.collect() } else { shard.pages.values_mut().collect() };
-            let choice = rng.index(all.len());
-            if let Some(target) = all.get_mut(choice).filter(|bytes| !bytes.is_empty()) {
-                let (mut bytes, at) = (target.to_vec(), rng.index(target.len()));
-                match rng.below(5) {
-                    0 => bytes.truncate(at),
-                    1 => bytes[at] = rng.below(4) as u8,
-                    2 => bytes.insert(at, 0xff),
-                    _ => bytes[at] = rng.any() as u8,
-                }
-                **target = bytes.into();
-            }
+            shard.damage(&mut rng);
             let scans = ["LPOS l N", "HSCAN h C|HRANDFIELD h I", "SSCAN t C|SPOP t C", "ZSCAN z C"];
             let line = draw([GROWING, SHRINKING, OTHERS, WHOLE, scans][rng.index(5)][kind], &mut rng);
-            refusals +=
-                usize::from(matches!(shard.run(&line), Reply::Error(it) if it.text.contains("damaged")));
+            refusals += usize::from(is_damaged(&shard.run(&line)));
         }
     }
     assert!(refusals > 500, "{refusals}");

@@ -1,0 +1,158 @@
+//! A hash in pages whose fields may expire.
+//!
+//! ```text
+//! tree 0   | hash of the name | length | name | value |             the fields that last, as in any hash
+//! tree 1   | hash of the name | length | name | expiry | value |    the others
+//! tree 2   | expiry | name |                                        the same, in the order of their expiry
+//! ```
+//! The expired fields are a prefix of tree 2. So the others have positions without them, first those of tree 0 and then
+//! the rest of tree 2, and no read but a scan passes over an expired field.
+
+use super::edit::Put;
+use super::head::{NAMES, Paged, hash_of, named, pair};
+use super::node::{Node, Order};
+use super::{Fault, Patience};
+use crate::values::expiring::{self, Field, FieldChange, TIME_BYTES, time_bytes, time_of};
+use bytes::Bytes;
+use std::ops::Range;
+
+const TIMED: usize = 1;
+pub(super) const BY_TIME: usize = 2;
+/// The least height of each root.
+pub(super) const HEIGHTS: &[u8] = &[1, 1, 1];
+
+/// An opened hash, as it is at one time. After a fault it must be dropped.
+#[derive(Debug)]
+pub(in crate::values) struct PagedFields<'a> {
+    paged: Paged<'a>,
+    now_ms: u64,
+}
+
+impl<'a> PagedFields<'a> {
+    /// Takes any hash. One without expiring fields gets two empty trees.
+    pub(in crate::values) fn new(mut paged: Paged<'a>, now_ms: u64) -> Self {
+        paged.roots.resize(HEIGHTS.len(), Node::empty(1));
+        Self { paged, now_ms }
+    }
+
+    /// The key's value: an ordinary head if no field expires, and none if no field is alive.
+    pub(in crate::values) fn into_value(mut self) -> Result<Option<Bytes>, Fault> {
+        let (lasting, timed) = (self.paged.roots[NAMES].count, self.paged.roots[BY_TIME].count);
+        if timed == 0 {
+            self.paged.roots.truncate(1);
+            return Ok(self.paged.head());
+        }
+        let last = self.entries(BY_TIME, (lasting == 0).then(|| timed - 1..timed).as_slice())?;
+        let last_ms = last.first().and_then(|entry| time_of(entry));
+        let head = self.paged.head().filter(|_| last_ms.is_none_or(|last_ms| last_ms > self.now_ms));
+        Ok(head.map(|head| expiring::wrap(last_ms, &head)))
+    }
+
+    /// The number of fields that have expired and are still stored.
+    pub(in crate::values) fn expired(&mut self) -> Result<usize, Fault> {
+        let rank = self.paged.rank_in((BY_TIME, Order::Bytes), &time_bytes(self.now_ms.saturating_add(1)))?;
+        Ok(rank.min(self.paged.roots[BY_TIME].count))
+    }
+
+    /// The number of fields that are alive.
+    pub(in crate::values) fn len(&mut self) -> Result<usize, Fault> {
+        Ok(self.paged.roots[NAMES].count + self.paged.roots[BY_TIME].count - self.expired()?)
+    }
+
+    /// The fields at ascending, disjoint ranges of positions, none of which is empty.
+    pub(in crate::values) fn read(&mut self, ranges: &[Range<usize>]) -> Result<Vec<(Bytes, Field)>, Fault> {
+        let mut patience = Patience::default();
+        let lasting = patience.bear(self.entries(NAMES, ranges))?.unwrap_or_default();
+        let (start, expired) = (self.paged.roots[NAMES].count, self.expired()?);
+        let place = |at: usize| at.saturating_sub(start) + expired;
+        let later = ranges.iter().filter(|range| range.end > start);
+        let names = self.names_by_time(&Vec::from_iter(later.map(|it| place(it.start)..place(it.end))))?;
+        let timed = self.paged.find_in(TIMED, &Vec::from_iter(names.iter().map(|name| &name[..])))?;
+        patience.end()?;
+        let lasting = lasting.iter().map(|entry| {
+            let [name, value] = <[_; 2]>::from(pair(entry)).map(|part| entry.slice_ref(part));
+            Ok((name, Field { value, expiry_ms: None }))
+        });
+        let decoded =
+            |(name, bytes): (_, Option<_>)| Ok((name, Field::decode(&bytes.ok_or(Fault::Damaged)?)));
+        lasting.chain(names.into_iter().zip(timed).map(decoded)).collect()
+    }
+
+    /// The field of each name, if it is alive.
+    pub(in crate::values) fn find(&mut self, names: &[&[u8]]) -> Result<Vec<Option<Field>>, Fault> {
+        let [lasting, timed] = [NAMES, TIMED].map(|tree| self.paged.find_in(tree, names));
+        let field = |(lasting, timed): (Option<Bytes>, Option<Bytes>)| match lasting {
+            Some(value) => Some(Field { value, expiry_ms: None }),
+            None => timed.as_ref().map(Field::decode).filter(|field| field.is_alive(self.now_ms)),
+        };
+        Ok(lasting?.into_iter().zip(timed?).map(field).collect())
+    }
+
+    /// Names with their values from a cursor on, and the next cursor. Both trees have one order, so a field that
+    /// moves between them is returned once.
+    pub(in crate::values) fn scan(
+        &mut self,
+        cursor: u64,
+        count: usize,
+    ) -> Result<(Vec<[Bytes; 2]>, u64), Fault> {
+        let [lasting, timed] = [NAMES, TIMED].map(|tree| self.paged.scan_in(tree, cursor, count));
+        let ((mut pairs, first), (timed, second)) = (lasting?, timed?);
+        let timed = timed.into_iter().map(|[name, bytes]| (name, Field::decode(&bytes)));
+        pairs.extend(timed.filter(|(_, it)| it.is_alive(self.now_ms)).map(|(name, it)| [name, it.value]));
+        let next = [first, second].into_iter().filter(|&next| next > 0).min();
+        pairs.retain(|[name, _]| next.is_none_or(|next| u64::from(hash_of(name)) < next));
+        Ok((pairs, next.unwrap_or(0)))
+    }
+
+    /// Changes fields with distinct names, also those that have expired.
+    pub(in crate::values) fn update(&mut self, changes: &[FieldChange]) -> Result<(), Fault> {
+        let lasting = changes.iter().map(|(name, field)| {
+            (&name[..], field.as_ref().filter(|it| it.expiry_ms.is_none()).map(|it| &it.value[..]))
+        });
+        let mut patience = Patience::default();
+        patience.bear(self.paged.update(lasting))?;
+        patience.bear(self.update_timed(changes))?;
+        patience.end()
+    }
+
+    /// Removes the fields that expire first.
+    pub(in crate::values) fn remove_earliest(&mut self, count: usize) -> Result<(), Fault> {
+        let names = self.names_by_time(std::slice::from_ref(&(0..count)))?;
+        self.update_timed(&Vec::from_iter(names.into_iter().map(|name| (name, None))))
+    }
+
+    /// About the bytes of this many of its fields.
+    pub(in crate::values) fn bytes_of(&self, count: usize) -> usize {
+        self.paged.bytes_of(count)
+    }
+
+    fn update_timed(&mut self, changes: &[FieldChange]) -> Result<(), Fault> {
+        let put = |(name, field): &FieldChange| {
+            let bytes = field.as_ref().filter(|field| field.expiry_ms.is_some()).map(Field::encode);
+            let entry = Bytes::from(named(name, bytes.as_deref().unwrap_or_default()));
+            Put { key: entry.slice_ref(Order::Names.key(&entry)), entry: bytes.map(|_| entry) }
+        };
+        let mut puts: Vec<Put> = changes.iter().map(put).collect();
+        let old = self.paged.put((TIMED, Order::Names), &mut puts)?;
+        let new = || puts.iter().filter_map(|put| put.entry.as_ref());
+        let bytes = self.paged.bytes + new().map(Bytes::len).sum::<usize>();
+        self.paged.bytes = bytes.saturating_sub(old.iter().map(Bytes::len).sum());
+        let put = |entry: &Bytes, stays: bool| {
+            let (name, field) = pair(entry);
+            let key = Bytes::from([field.get(..TIME_BYTES).unwrap_or_default(), name].concat());
+            Put { entry: stays.then(|| key.clone()), key }
+        };
+        let both = new().map(|entry| put(entry, true)).chain(old.iter().map(|entry| put(entry, false)));
+        self.paged.put((BY_TIME, Order::Bytes), &mut both.collect()).map(drop)
+    }
+
+    fn names_by_time(&mut self, ranges: &[Range<usize>]) -> Result<Vec<Bytes>, Fault> {
+        let name = |entry: &Bytes| entry.slice(TIME_BYTES.min(entry.len())..);
+        Ok(self.entries(BY_TIME, ranges)?.iter().map(name).collect())
+    }
+
+    fn entries(&mut self, tree: usize, ranges: &[Range<usize>]) -> Result<Vec<Bytes>, Fault> {
+        let mut entries = Vec::new();
+        self.paged.sheaf.read(&self.paged.roots[tree], 0, ranges, &mut entries).map(|()| entries)
+    }
+}
