@@ -66,6 +66,8 @@ pub(crate) const IMPORT_PACKED_BYTES_MAX: usize = 64 << 20;
 pub(crate) const SLICE_ELEMENTS_MAX: usize = 1000;
 /// Their bytes. A larger element travels alone.
 pub(crate) const SLICE_BYTES: usize = 128 << 10;
+/// What a further command counts toward them, beside its key. Each walks the trees of its hash anew.
+pub(crate) const SLICE_COMMAND_BYTES: usize = 192;
 /// Bytes of records that an import reads ahead.
 pub(crate) const IMPORT_QUEUE_BYTES: usize = 512 << 10;
 /// Writes that an import keeps in flight. Each waits for a sync, so this many per sync bound its rate.

@@ -132,7 +132,7 @@ server answers any more, and says where to go on.
 
 Hashes, lists, sets and sorted sets, from an export or a dump.rdb, need a strong keyspace. Each
 replaces its key and counts as one value. A large one is written in slices: if the import is
-interrupted, repeat it. The fields of a hash lose their own TTLs.
+interrupted, repeat it.
 
 In an 'lww' keyspace a record replaces what is there, and of two with one key the later one
 wins. In a 'siblings' keyspace records with one key are its concurrent values, and a value that

@@ -8,7 +8,7 @@ use crate::common::{installed, wait_until};
 use gtstore_protocol::ring::Durability;
 
 /// The keys that [`fill`] writes.
-const KEYS: usize = 14;
+const KEYS: usize = 15;
 
 /// Runs `gtstore`. Returns its exit code, and all that it has printed.
 fn run(cluster: &Cluster, args: &[&str], input: &str) -> (i32, String) {
@@ -21,7 +21,7 @@ fn says((code, said): (i32, String), wanted: i32, words: &str) {
     assert!(code == wanted && said.contains(words), "exit code {code}: {said}");
 }
 
-/// Writes a string, and each kind of collection as a small one, a large one with a TTL, and one of numbers.
+/// Writes two strings, and each kind of collection as a small one, a large one with a TTL, and one of numbers.
 fn fill(client: &mut Client) {
     let mut send = |words: Vec<Vec<u8>>| assert!(matches!(client.call(&words).unwrap(), Value::Integer(_)));
     let bytes = |text: &str| text.as_bytes().to_vec();
@@ -55,6 +55,12 @@ fn fill(client: &mut Client) {
         bytes("end"),
     ]);
     send(["APPEND", "string", "text"].map(bytes).into());
+    client.ask("PFADD sketch a b c");
+    // Redis has this command since 7.4.
+    for at in (0..2500).step_by(50) {
+        client.ask(&format!("HPEXPIREAT HSET:large {} FIELDS 1 {at}", 4_000_000_000_000_u64 + at));
+    }
+    client.ask("HPEXPIREAT HSET:numbers 4000000000000 FIELDS 2 1 -7");
 }
 
 /// Every key with its type, expiry and elements, in a form that does not depend on the server.
@@ -81,6 +87,11 @@ fn content(client: &mut Client) -> Vec<String> {
         };
         lines.extend(elements.iter().map(|element| format!("{key} {kind} {expiry} {element}")));
     }
+    let expiries = ["HSET:large FIELDS 4 0 5 50 2450", "HSET:numbers FIELDS 3 1 -7 49"];
+    lines.extend(expiries.map(|fields| match client.run(&format!("HPEXPIRETIME {fields}")) {
+        Value::Array(times) if times[0] != Value::Integer(-1) => format!("{times:?}"),
+        _ => "no field expires".to_owned(),
+    }));
     lines.sort();
     lines
 }
@@ -119,7 +130,9 @@ fn collections_survive_export_and_import_and_replace_what_is_there() {
 
     let eventual = run(&cluster, &["import", text(&file)], "");
     assert!(eventual.1.contains("only a strong keyspace can hold a sorted set"), "{}", eventual.1);
-    says(eventual, 2, &format!("imported 1 value, {} failed", KEYS - 1));
+    says(eventual, 2, &format!("imported 2 values, {} failed", KEYS - 2));
+    // CSV would stop at its bytes.
+    client.ask("DEL sketch");
     for format in ["csv", "tsv"] {
         says(run(&cluster, &["export", "-", "-k", "copy", "--format", format], ""), 2, "use --format jsonl");
     }
@@ -156,9 +169,6 @@ fn a_snapshot_of_redis_brings_its_collections() {
     );
     let mut redis = wait_until("Redis listens", || Client::connect(&port.addr()).ok());
     fill(&mut redis);
-    // Only later versions know this command.
-    let has_field_ttls = redis.ask("HEXPIRE HSET:small 5000 FIELDS 1 0") == "[1]";
-    redis.ask("HEXPIRE HSET:large 5000 FIELDS 1 0");
     let wanted = content(&mut redis);
     redis.ask("XADD stream * f v");
     assert_eq!(redis.ask("SAVE"), "OK");
@@ -168,10 +178,7 @@ fn a_snapshot_of_redis_brings_its_collections() {
     assert_eq!(client.ask("SET HSET:small old"), "OK");
     let imported = run(&cluster, &["import", text(&dir.path().join("dump.rdb")), "-k", "redis-0"], "");
     assert!(imported.1.contains("\"stream\" is a stream"), "{}", imported.1);
-    assert_eq!(
-        imported.1.contains("lost its own TTL, and now lasts as long as its key (2 times)"),
-        has_field_ttls
-    );
     says(imported, 2, &format!("imported {KEYS} values, 1 failed"));
     assert!(content(&mut client) == wanted);
+    assert_eq!(["PFADD sketch a d", "PFCOUNT sketch"].map(|line| client.ask(line)), ["1", "4"]);
 }

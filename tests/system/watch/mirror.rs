@@ -36,6 +36,7 @@ fn strings_expiries_and_collections_arrive_and_a_restarted_mirror_goes_on() {
     first.wait();
     for line in [
         "HSET hash a 2",
+        "HSETEX hash EX 500 FIELDS 1 brief 3",
         "SET list now-a-string",
         "DEL string",
         "SADD string x",
@@ -53,6 +54,7 @@ fn strings_expiries_and_collections_arrive_and_a_restarted_mirror_goes_on() {
     let reads = [
         "HGETALL hash",
         "PEXPIRETIME hash",
+        "HPEXPIRETIME hash FIELDS 2 a brief",
         "PEXPIRETIME late",
         "GET list",
         "SMEMBERS string",

@@ -5,6 +5,7 @@ use crate::files::lifetime::Lifetime;
 use crate::limits::{SLICE_BYTES, SLICE_ELEMENTS_MAX};
 use bytes::Bytes;
 use gtstore_client::{Answer, Call, Command, Condition, Error, ErrorKind, Item, Store};
+use gtstore_cluster::limits::FIELD_EXPIRY_MS_MAX;
 use gtstore_cluster::values::batch::{Head, decode_replies};
 use gtstore_cluster::values::call::Call as RedisCall;
 use gtstore_cluster::values::reply::Reply;
@@ -35,6 +36,8 @@ pub(in crate::files) struct Scan {
     length: u64,
     /// Elements that a read asks for.
     count: usize,
+    /// It is a hash, and the server tells the expiries of its fields. An earlier release has none.
+    has_expiries: bool,
     /// The reply to the first read, until it is taken.
     first: Option<Reply>,
 }
@@ -78,19 +81,32 @@ fn unexpected(reply: Option<&Reply>) -> Error {
     }
 }
 
-/// The call that stores a slice, which must have elements. The first one replaces the key.
-pub(in crate::files) fn write(store: &Store, key: &[u8], slice: Slice, lifetime: Option<Lifetime>) -> Call {
-    let name = match slice.kind {
+/// The commands that add elements: one, or one for each row of fields with the same expiry.
+fn adds(key: &[u8], kind: Kind, elements: Vec<Element>) -> Vec<Words> {
+    let name = match kind {
         Kind::Hash => "HSET",
         Kind::List => "RPUSH",
         Kind::Set => "SADD",
         Kind::SortedSet => "ZADD",
     };
-    let mut add = words(name, key, &[]);
-    for Element { name, value } in slice.elements {
-        let pair = if slice.kind == Kind::SortedSet { [value, Some(name)] } else { [Some(name), value] };
-        add.extend(pair.into_iter().flatten().map(Bytes::from));
-    }
+    let rows = elements.chunk_by(|a, b| a.expiry == b.expiry).map(|row| (row[0].expiry, row.len()));
+    let (rows, mut elements) = (Vec::from_iter(rows), elements.into_iter());
+    let add = |(expiry, count): (Option<WallMs>, usize)| {
+        let mut add = match expiry {
+            Some(at) => words("HSETEX", key, &[&"PXAT", &at.0.min(FIELD_EXPIRY_MS_MAX), &"FIELDS", &count]),
+            None => words(name, key, &[]),
+        };
+        for Element { name, value, .. } in elements.by_ref().take(count) {
+            let pair = if kind == Kind::SortedSet { [value, Some(name)] } else { [Some(name), value] };
+            add.extend(pair.into_iter().flatten().map(Bytes::from));
+        }
+        add
+    };
+    rows.into_iter().map(add).collect()
+}
+
+/// The call that stores a slice, which must have elements. The first one replaces the key.
+pub(in crate::files) fn write(store: &Store, key: &[u8], slice: Slice, lifetime: Option<Lifetime>) -> Call {
     let expire = match lifetime {
         // With every slice, or one that comes after the expiry would bring back a part.
         Some(Lifetime::Until(at)) => Some(words("PEXPIREAT", key, &[&at.0.min(EXPIRY_MS_MAX)])),
@@ -98,7 +114,7 @@ pub(in crate::files) fn write(store: &Store, key: &[u8], slice: Slice, lifetime:
         Some(Lifetime::For(_)) | None => None,
     };
     let delete = (slice.offset == 0).then(|| words("DEL", key, &[]));
-    batch(store, key, [delete, Some(add), expire].into_iter().flatten())
+    batch(store, key, delete.into_iter().chain(adds(key, slice.kind, slice.elements)).chain(expire))
 }
 
 /// Checks the answer to [`write()`].
@@ -118,7 +134,13 @@ pub(in crate::files) fn open<'a>(
 ) -> Vec<Result<Found, Error>> {
     let call = |store: &Store, key: &[u8]| {
         let facts = ["TYPE", "PEXPIRETIME", "LLEN", "GET"].map(|name| words(name, key, &[]));
-        batch(store, key, facts.into_iter().chain(Kind::ALL.map(|kind| read(key, kind, 0, FIRST_COUNT))))
+        batch(
+            store,
+            key,
+            facts
+                .into_iter()
+                .chain(Kind::ALL.map(|kind| read(key, (kind, kind == Kind::Hash), 0, FIRST_COUNT))),
+        )
     };
     store.many(keys, call, |answer| found(replies(answer)?))
 }
@@ -135,7 +157,8 @@ fn found(replies: Vec<Reply>) -> Result<Found, Error> {
     match (Kind::ALL.into_iter().zip(replies).find(|(kind, _)| kind.name() == name), string) {
         (Some((kind, first)), _) => {
             let (position, count, first) = (Some(0), FIRST_COUNT, Some(first));
-            Ok(Found::Collection(Scan { kind, expiry, position, length, count, first }))
+            let has_expiries = kind == Kind::Hash;
+            Ok(Found::Collection(Scan { kind, expiry, position, length, count, has_expiries, first }))
         }
         (None, Reply::Bulk(value)) => Ok(Found::String(value, expiry)),
         (None, Reply::Nil) => Ok(Found::Nothing),
@@ -143,14 +166,16 @@ fn found(replies: Vec<Reply>) -> Result<Found, Error> {
     }
 }
 
-fn read(key: &[u8], kind: Kind, position: u64, count: usize) -> Words {
+fn read(key: &[u8], (kind, has_expiries): (Kind, bool), position: u64, count: usize) -> Words {
     let name = match kind {
         Kind::List => return words("LRANGE", key, &[&position, &(position + count as u64 - 1)]),
         Kind::Hash => "HSCAN",
         Kind::Set => "SSCAN",
         Kind::SortedSet => "ZSCAN",
     };
-    words(name, key, &[&position, &"COUNT", &count])
+    let mut scan = words(name, key, &[&position, &"COUNT", &count]);
+    scan.extend(has_expiries.then(|| "WITHEXPIRIES".into()));
+    scan
 }
 
 impl Scan {
@@ -164,10 +189,14 @@ impl Scan {
             let reply = match self.first.take() {
                 Some(first) => first,
                 None => {
-                    let call = batch(store, key, [read(key, self.kind, position, self.count)]);
+                    let call =
+                        batch(store, key, [read(key, (self.kind, self.has_expiries), position, self.count)]);
                     store.call(call).and_then(replies)?.pop().ok_or_else(|| unexpected(None))?
                 }
             };
+            if reply == Reply::SYNTAX && std::mem::take(&mut self.has_expiries) {
+                continue;
+            }
             // The elements are too large for so many in one reply.
             if reply.fate().is_some() && reply != Reply::WRONG_TYPE && self.count > 1 {
                 self.count = self.count.div_ceil(COUNT_FACTOR);
@@ -191,15 +220,18 @@ impl Scan {
             }
             (_, _) => return None,
         };
-        let element = |items: &[Reply]| match items {
-            [Reply::Bulk(name)] => Some(Element { name: name.to_vec(), value: None }),
-            [Reply::Bulk(name), Reply::Bulk(value)] => {
-                Some(Element { name: name.to_vec(), value: Some(value.to_vec()) })
-            }
-            _ => None,
+        let element = |items: &[Reply]| {
+            let (name, value, expiry_ms) = match items {
+                [Reply::Bulk(name)] => (name, None, -1),
+                [Reply::Bulk(name), Reply::Bulk(value)] => (name, Some(value), -1),
+                [Reply::Bulk(name), Reply::Bulk(value), Reply::Integer(ms)] => (name, Some(value), *ms),
+                _ => return None,
+            };
+            let expiry = u64::try_from(expiry_ms).ok().map(WallMs);
+            Some(Element { name: name.to_vec(), value: value.map(|value| value.to_vec()), expiry })
         };
-        let elements: Vec<_> =
-            items.chunks(1 + usize::from(self.kind.has_pairs())).map(element).collect::<Option<_>>()?;
+        let width = 1 + usize::from(self.kind.has_pairs()) + usize::from(self.has_expiries);
+        let elements: Vec<_> = items.chunks(width).map(element).collect::<Option<_>>()?;
         let weight: usize = elements.iter().map(Element::weight).sum();
         let fitting = elements.len().saturating_mul(SLICE_BYTES) / weight.max(1);
         (self.position, self.count) =

@@ -1,8 +1,8 @@
 //! Copies collections from one cluster to another, for a mirror.
 
-use super::Slice;
 use super::commands::{self, Found, Scan};
 use crate::files::lifetime::Lifetime;
+use crate::files::record::{Content, Record, Slicer};
 use gtstore_client::{Call, Error, Key, Store};
 
 /// Collections that are begun at once. Each may bring a slice into memory.
@@ -36,20 +36,17 @@ fn copy_all_but_last(
     (key, mut scan): (&Key, Scan),
     check: &dyn Fn() -> Result<(), Error>,
 ) -> Result<Option<Call>, Error> {
-    let (mut offset, mut last) = (0, None);
+    let mut slicer = Slicer::new(key.to_vec(), scan.kind, 0, scan.expiry.map(Lifetime::Until));
     while let Some(elements) = scan.next_elements(source, key)? {
-        if elements.is_empty() {
-            continue;
-        }
-        // Only a relative lifetime would wait for the last slice.
-        let slice = Slice { kind: scan.kind, offset, elements, has_more: true };
-        offset = slice.end();
-        if let Some(call) =
-            last.replace(commands::write(target, key, slice, scan.expiry.map(Lifetime::Until)))
-        {
+        for full in elements.into_iter().filter_map(|element| slicer.add(element)) {
             check()?;
-            target.call(call).and_then(commands::written)?;
+            write(target, full).map(|call| target.call(call).and_then(commands::written)).transpose()?;
         }
     }
-    Ok(last)
+    Ok(if slicer.is_empty() { None } else { write(target, slicer.finish(false)) })
+}
+
+fn write(target: &Store, Record { key, value, lifetime }: Record) -> Option<Call> {
+    let Content::Slice(slice) = value else { return None };
+    Some(commands::write(target, &key, slice, lifetime))
 }

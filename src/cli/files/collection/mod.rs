@@ -7,6 +7,7 @@ pub(crate) mod copy;
 use gtstore_cluster::values::commands::Kind as StoredKind;
 use gtstore_cluster::values::reply::double_text;
 use gtstore_protocol::text::counted;
+use gtstore_protocol::types::WallMs;
 use std::fmt::{self, Display};
 
 /// What an element weighs beside its bytes, so that short ones fill the queues of an import too.
@@ -26,6 +27,8 @@ pub(super) struct Element {
     pub(super) name: Vec<u8>,
     /// A field's value, or a score as Redis prints it. Lists and sets have none.
     pub(super) value: Option<Vec<u8>>,
+    /// Only a field can have one.
+    pub(super) expiry: Option<WallMs>,
 }
 
 /// Consecutive elements of a collection.

@@ -3,7 +3,8 @@
 //! ```text
 //! {"key":"k","type":"zset","offset":1000,"more":true,"elements":[["a",1.5],[{"base64":"/w=="},"inf"]],"expires_ms":9}
 //! ```
-//! It has no "value", so a release that knows no collections fails it and stores no string.
+//! It has no "value", so a release that knows no collections fails it and stores no string. A field of a hash that
+//! expires is `[field, value, milliseconds since 1970]`.
 
 use super::scan::{self, Member, find};
 use crate::files::collection::{Element, Kind, Slice, parse_score};
@@ -35,7 +36,7 @@ pub(in crate::files) fn write_line(
         out.extend(b",\"more\":true");
     }
     out.extend(b",\"elements\":[");
-    for (at, Element { name, value }) in slice.elements.iter().enumerate() {
+    for (at, Element { name, value, expiry }) in slice.elements.iter().enumerate() {
         out.extend((at > 0).then_some(b','));
         out.extend(value.as_ref().map(|_| b'['));
         write_bytes(out, name)?;
@@ -46,6 +47,9 @@ pub(in crate::files) fn write_line(
             out.extend(value);
         } else {
             write_bytes(out, value)?;
+        }
+        if let Some(at) = expiry {
+            write!(out, ",{}", at.0)?;
         }
         out.push(b']');
     }
@@ -94,7 +98,7 @@ pub(super) fn read(members: &[Member<'_>]) -> Result<Option<Slice>, String> {
 
 fn form_of(kind: Kind) -> &'static str {
     match kind {
-        Kind::Hash => "a pair of strings, [field, value]",
+        Kind::Hash => "a pair of strings, [field, value], or [field, value, expiry in milliseconds]",
         Kind::List | Kind::Set => "a string, or {\"base64\": string}",
         Kind::SortedSet => "a string and a number, [member, score]",
     }
@@ -102,12 +106,17 @@ fn form_of(kind: Kind) -> &'static str {
 
 fn element(kind: Kind, text: &[u8]) -> Option<Element> {
     if !kind.has_pairs() {
-        return Some(Element { name: bytes(text)?, value: None });
+        return Some(Element { name: bytes(text)?, value: None, expiry: None });
     }
     let mut parts = scan::elements(text);
-    let (Some(name), Some(value), None) = (parts.next(), parts.next(), parts.next()) else { return None };
+    let [Some(name), Some(value), expiry, None] = std::array::from_fn(|_| parts.next()) else { return None };
+    let expiry = match expiry {
+        Some(ms) if kind == Kind::Hash => Some(WallMs(serde_json::from_slice(ms).ok()?)),
+        Some(_) => return None,
+        None => None,
+    };
     let value = if kind == Kind::SortedSet { parse_score(&bytes(value)?) } else { bytes(value) };
-    Some(Element { name: bytes(name)?, value: Some(value?) })
+    Some(Element { name: bytes(name)?, value: Some(value?), expiry })
 }
 
 /// The bytes of a string, of an object with base64, or the digits of a number.

@@ -13,7 +13,6 @@ use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::types::WallMs;
 use std::io;
 
-const TTL_DROPPED: &str = "a field of a hash lost its own TTL, and now lasts as long as its key";
 const FIELD_EXPIRED: &str = "a field of a hash had expired, and was left out";
 
 /// How a type of the file holds its elements.
@@ -138,7 +137,7 @@ impl Snapshot<'_> {
             expiry = u64::try_from(i64::from_le_bytes(self.array()?)).ok().map(WallMs);
         }
         match name.zip(value) {
-            Some((name, value)) => to.add(Element { name, value }, expiry),
+            Some((name, value)) => to.add(Element { name, value, expiry }),
             None => to.fail(),
         }
     }
@@ -167,25 +166,21 @@ impl Snapshot<'_> {
             } else {
                 0
             };
-            to.add(Element { name, value }, (ms > 0).then_some(WallMs(ms)))?;
+            to.add(Element { name, value, expiry: (ms > 0).then_some(WallMs(ms)) })?;
         }
         Ok(())
     }
 }
 
 impl Target<'_, '_> {
-    /// `expiry` is that of a field.
-    fn add(&mut self, element: Element, expiry: Option<WallMs>) -> io::Result<()> {
+    fn add(&mut self, element: Element) -> io::Result<()> {
         if element.bytes() > VALUE_BYTES_MAX {
             return self.fail();
         }
         let Some(slicer) = &mut self.slicer else { return Ok(()) };
-        if let Some(expiry) = expiry {
-            if expiry <= clock::wall() {
-                self.sink.note(FIELD_EXPIRED);
-                return Ok(());
-            }
-            self.sink.note(TTL_DROPPED);
+        if element.expiry.is_some_and(|expiry| expiry <= clock::wall()) {
+            self.sink.note(FIELD_EXPIRED);
+            return Ok(());
         }
         slicer.add(element).map_or(Ok(()), |full| self.sink.at(self.place, Ok(full)))
     }

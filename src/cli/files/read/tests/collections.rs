@@ -81,11 +81,11 @@ pub(super) fn encodings() -> Vec<(Vec<u8>, &'static str)> {
             redis(20, &[&listed_numbers]),
             "set[127,-4096,4095,-32768,-8388608,2147483647,-9223372036854775808]",
         ),
-        (redis(22, &[&fields]), "hash[g:g,h:h]"),
-        (redis(23, &[&expiring]), "hash[g:g,h:h]"),
-        (redis(24, &[&LATER, b"\x02\x01\x01g\x01g\0\x01h\x01h"]), "hash[g:g,h:h]"),
-        (redis(25, &[&LATER, &expiring]), "hash[g:g,h:h]"),
-        (snapshot_of("VALKEY080", 22, &valkey), "hash[g:g,h:h]"),
+        (redis(22, &[&fields]), "hash[g:g@4102444800000,h:h]"),
+        (redis(23, &[&expiring]), "hash[g:g@4102444800000,h:h]"),
+        (redis(24, &[&LATER, b"\x02\x01\x01g\x01g\0\x01h\x01h"]), "hash[g:g@4102444800000,h:h]"),
+        (redis(25, &[&LATER, &expiring]), "hash[g:g@4102444800000,h:h]"),
+        (snapshot_of("VALKEY080", 22, &valkey), "hash[g:g@4102444800000,h:h]"),
     ]
 }
 
@@ -103,11 +103,7 @@ fn slices(told: &Told) -> Vec<(u64, usize, bool)> {
 #[test]
 fn every_encoding_of_a_snapshot_gives_its_elements() {
     for (snapshot, collection) in encodings() {
-        let told = piped(snapshot);
-        told.is(&format!("a=1|k={collection}|b=2"));
-        if collection == "hash[g:g,h:h]" {
-            told.says("lost its own TTL");
-        }
+        piped(snapshot).is(&format!("a=1|k={collection}|b=2"));
     }
 }
 
@@ -159,12 +155,12 @@ fn a_large_collection_comes_in_slices_and_an_oversized_element_fails_its_key_alo
 #[test]
 fn json_has_a_collection_where_it_has_no_value() {
     let told = piped(
-        r#"{"key":"h","type":"hash","elements":[["f",{"base64":"dg=="}], ["n", 1.10]],"ttl":5}
+        r#"{"key":"h","type":"hash","elements":[["f",{"base64":"dg=="}], ["n", 1.10, 7]],"ttl":5}
 {"key":"z","type":"zset","elements":[["m",1e3],["n","-inf"]]}
 {"key":"s","type":"set","elements":["x"],"value":"v"}"#,
     );
     assert_eq!(
-        told.is("h=hash[f:v,n:1.10]|z=zset[m:1000,n:-inf]|s=v").lifetimes()[0],
+        told.is("h=hash[f:v,n:1.10@7]|z=zset[m:1000,n:-inf]|s=v").lifetimes()[0],
         Some(Lifetime::For(5000))
     );
     for (fields, why) in [
@@ -173,6 +169,7 @@ fn json_has_a_collection_where_it_has_no_value() {
         (r#""type":"set","elements":["x" "y"]"#, "not a JSON array"),
         (r#""type":"set","elements":["x",null]"#, "element 2 is not a string"),
         (r#""type":"hash","elements":[["f","v","w"]]"#, "element 1 is not a pair"),
+        (r#""type":"zset","elements":[["m",1,7]]"#, "element 1 is not a string and a number"),
         (r#""type":"zset","elements":[["m","nan"]]"#, "element 1 is not a string and a number"),
         (r#""type":"set","offset":-1,"elements":["x"]"#, "\"offset\" is not"),
     ] {

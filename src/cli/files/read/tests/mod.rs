@@ -101,8 +101,10 @@ impl Told {
 /// A string as it is, and a slice as in `hash[f:v,g:w]`.
 fn shown(value: &Content) -> String {
     let text = |bytes: &Vec<u8>| String::from_utf8_lossy(bytes).into_owned();
-    let element =
-        |it: &Element| [&it.name].into_iter().chain(&it.value).map(text).collect::<Vec<_>>().join(":");
+    let element = |it: &Element| {
+        [&it.name].into_iter().chain(&it.value).map(text).collect::<Vec<_>>().join(":")
+            + &it.expiry.map(|at| format!("@{}", at.0)).unwrap_or_default()
+    };
     match value {
         Content::String(value) => text(value),
         Content::Slice(slice) => {

@@ -115,7 +115,8 @@ fn collection() -> impl Strategy<Value = Vec<Record>> {
                     Kind::List | Kind::Set => None,
                     Kind::SortedSet => score(number).or(score(f64::INFINITY)),
                 };
-                records.extend(slicer.add(Element { name, value }));
+                let expiry = Some(WallMs(number.to_bits())).filter(|_| kind == Kind::Hash && number > 0.0);
+                records.extend(slicer.add(Element { name, value, expiry }));
             }
             records.push(slicer.finish(false));
             records
