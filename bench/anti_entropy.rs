@@ -129,6 +129,8 @@ fn open(id: usize) -> (Node, (SimDisk, LogWriter)) {
         segment_bytes: 64 << 20,
         scrub_bytes_per_second: 0,
         page_bytes: gtstore_cluster::limits::PAGE_BYTES,
+        runs_scripts: true,
+        script_clock: None,
         hint_bytes_max: 1 << 20,
         compare_every_ms: 10_000,
         reap_after_ms: u64::MAX,

@@ -195,6 +195,8 @@ impl Cluster {
             segment_bytes: 1 << 40,
             scrub_bytes_per_second: 0,
             page_bytes: gtstore_cluster::limits::PAGE_BYTES,
+            runs_scripts: true,
+            script_clock: None,
             hint_bytes_max: 4096,
             compare_every_ms: 0,
             reap_after_ms: 600_000,

@@ -293,6 +293,8 @@ fn bugs_under_redis_commands_are_caught() {
         ListThroughLocks,
         NoReceipts,
         CutMulti,
+        Mutant::GuardOnlyChanges,
+        Mutant::KeepEndedScript,
         KeepTrialPages,
         TrustOrphans,
         WalkOnlyForDead,

@@ -338,10 +338,27 @@ pub(crate) const SCANNED_ENTRIES_MAX: usize = 10_000;
 pub(crate) const REDIS_PATTERN_BYTES_MAX: usize = KEY_BYTES_MAX;
 /// Most members that SRANDMEMBER and the like draw with repetition. A short request would otherwise fill the memory.
 pub(crate) const REDIS_PICKS_MAX: usize = 100_000;
-/// Longest lock script in bytes, comments included: five times the longest known one. Each EVAL reads all of it.
-pub(crate) const REDIS_SCRIPT_BYTES_MAX: usize = 4096;
-/// Most spellings of lock scripts that a node remembers for EVALSHA. A client sends a forgotten one again.
-pub(crate) const REDIS_SCRIPTS_MAX: usize = 256;
+/// Longest script in bytes. It must fit a batch.
+pub(crate) const REDIS_SCRIPT_BYTES_MAX: usize = gtstore_lua::limits::SCRIPT_BYTES_MAX;
+/// Bytes of scripts that a node keeps in memory, as texts and again compiled. One that was dropped is fetched again.
+pub(crate) const REDIS_SCRIPTS_BYTES: usize = 16 << 20;
+/// Most work of a script with the commands that it calls, in those steps. The node serves nobody else meanwhile.
+pub(crate) const REDIS_SCRIPT_STEPS_MAX: usize = 100_000_000;
+/// The most that one gap between two looks at the clock counts toward a script's time, in microseconds. So a few stalls
+/// of the process do not end a short script.
+pub(crate) const REDIS_SCRIPT_STALL_US: u64 = 40_000;
+/// Most memory that a script takes, in bytes.
+pub(crate) const REDIS_SCRIPT_MEMORY_BYTES_MAX: usize = 64 << 20;
+/// Most bytes of one command that a script calls. Its words may all be one long string, of which each is a copy.
+pub(crate) const REDIS_SCRIPT_CALL_BYTES_MAX: usize = 16 << 20;
+/// Most bytes of the messages that a script publishes. They travel with its reply.
+pub(crate) const REDIS_SCRIPT_PUBLISHED_BYTES_MAX: usize = 4 << 20;
+/// Most levels of arrays in a reply. Each takes a frame of the stack.
+pub(crate) const REDIS_REPLY_DEPTH_MAX: u8 = 64;
+/// How long a claim on a key lasts at least and at most, in milliseconds. A write waits no longer than that for claims.
+pub const CLAIM_MS: (u16, u16) = (50, 1000);
+/// Most keys that are claimed at one leader. Commands that come later go without.
+pub(crate) const CLAIMS_MAX: usize = 1 << 16;
 
 /// Most bytes of the encoded replies to one batch. They must fit a message between nodes.
 pub(crate) const REDIS_BATCH_REPLY_BYTES_MAX: usize = 8 << 20;

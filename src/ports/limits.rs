@@ -86,6 +86,10 @@ pub(crate) const REDIS_PAUSE_MS: (u64, u64) = (2, 64);
 /// How long after a batch of Redis commands the next may leave without its answer, in milliseconds. Distant nodes and
 /// slow disks then add no more wait.
 pub(crate) const REDIS_BATCH_WAIT_MS: u64 = 1;
+/// Most scripts and the like that share one commit across groups, and the work after which no further one joins them,
+/// in steps of about a nanosecond. They all run again for each round of keys and pages that they need.
+pub(crate) const REDIS_SHARED_WORKS_MAX: usize = 32;
+pub(crate) const REDIS_SHARED_STEPS: usize = 4_000_000;
 /// Values that one Redis command reads at once.
 pub(crate) const REDIS_FETCHES_MAX: usize = 64;
 /// Most bytes of values that a command combines. Decoded, a collection may take twelve times its bytes.

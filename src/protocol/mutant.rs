@@ -357,6 +357,10 @@ pub enum Mutant {
     CatchUpUnderOldTable,
     /// A MULTI is applied without the commands that a limit has refused.
     CutMulti,
+    /// A script across groups commits although a key that it has only read may have changed.
+    GuardOnlyChanges,
+    /// A script across groups that a limit has ended keeps its changes.
+    KeepEndedScript,
     /// The trial of a transaction keeps its changes to the pages of a collection.
     KeepTrialPages,
     /// The sweep deletes the pages that may be orphans without a look at their key.
@@ -607,6 +611,8 @@ impl Mutant {
         ("retry-across-rename", Mutant::RetryAcrossRename),
         ("catch-up-under-old-table", Mutant::CatchUpUnderOldTable),
         ("cut-multi", Mutant::CutMulti),
+        ("guard-only-changes", Mutant::GuardOnlyChanges),
+        ("keep-ended-script", Mutant::KeepEndedScript),
         ("keep-trial-pages", Mutant::KeepTrialPages),
         ("trust-orphans", Mutant::TrustOrphans),
         ("walk-only-for-dead", Mutant::WalkOnlyForDead),

@@ -63,6 +63,9 @@ impl Host for Nodes {
     fn keys_in_slot(&self, _: KeyspaceId, _: u16) -> Option<Vec<Key>> {
         None
     }
+    fn runs_scripts(&self) -> bool {
+        true
+    }
     fn cpu_us(&self) -> u64 {
         0
     }
@@ -188,6 +191,7 @@ impl Stage {
                 Outcome::Commands(commands, replies)
             }
             Job::Call(_, call) | Job::Stale(_, call) => Outcome::Reply(self.run(&call)),
+            Job::Script(..) => Outcome::Reply(Reply::Nil),
             Job::Watch(..) => Outcome::Watched(Vec::new()),
             Job::Exec(calls, _) => {
                 Outcome::Reply(Reply::Array(calls.iter().map(|(_, call)| self.run(call)).collect()))

@@ -42,6 +42,8 @@ fn open_node(process: &mut Process, setup: Setup, fresh: u128) -> Result<Running
         transfer_bytes_per_second: 0,
         cache_bytes: tuning.cache_bytes,
         page_bytes: tuning.page_bytes,
+        runs_scripts: true,
+        script_clock: None,
         segment_bytes: tuning.segment_bytes,
         scrub_bytes_per_second: tuning.scrub_bytes_per_second,
         hint_bytes_max: tuning.hint_bytes_max,

@@ -304,6 +304,7 @@ Quote patterns for your shell. The right to write does not include the right to 
   transactions   prepare, list and decide prepared transactions
   faults         inject faults
   backup         take backups, and thereby read every key
+  scripts        run Lua scripts in Redis, on the keys that it has rights to
   admin          manage users, tokens and certificates; includes every other right
 
 --requests-per-s and --bytes-per-s limit the user on each node; 'none' lifts a limit.

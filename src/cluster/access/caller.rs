@@ -8,7 +8,7 @@ use super::lately::Source;
 use super::list::AccessList;
 use super::meter::Meter;
 use super::need::{Keys, Need};
-use super::rights::{Pattern, Rights, Role};
+use super::rights::Role;
 use super::user::User;
 use crate::limits::AUDIT_KEYS_MAX;
 use core::net::SocketAddr;
@@ -139,7 +139,7 @@ impl Caller {
         match &self.principal {
             Principal::Stranger(_) => need == Need::Nothing,
             Principal::Anonymous | Principal::Member => need != Need::Role(Role::Admin),
-            Principal::User(user) => grants(&user.rights, need),
+            Principal::User(user) => user.rights.meet(need),
         }
     }
 
@@ -287,21 +287,6 @@ impl Principal {
             Self::User(user) => &user.name,
         }
     }
-}
-
-fn grants(rights: &Rights, need: Need<'_>) -> bool {
-    let (patterns, keys) = match need {
-        Need::Nothing | Need::Login => return true,
-        Need::Role(role) => return rights.has(role),
-        Need::Read(keys) => (&rights.read, keys),
-        Need::Write(keys) => (&rights.write, keys),
-    };
-    let covers = |pattern: &Pattern| match keys {
-        Keys::One(keyspace, key) => pattern.covers(keyspace, key),
-        Keys::Prefix(keyspace, prefix) => pattern.covers_prefix(keyspace, prefix),
-        Keys::All => pattern.covers_prefix(keys.keyspace(), b""),
-    };
-    rights.has(Role::Admin) || patterns.iter().any(covers)
 }
 
 impl Refusal {

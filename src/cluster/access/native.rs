@@ -7,6 +7,7 @@ use super::admin::AccessRequest;
 use super::caller::{Caller, Refusal};
 use super::need::{Keys, Need};
 use super::rights::Role;
+use crate::values::batch::Claim;
 use bytes::Bytes;
 use gtstore_protocol::ring::{Edit, Table};
 use gtstore_protocol::types::Key;
@@ -73,8 +74,10 @@ fn effects(action: &Action) -> (bool, bool) {
         Action::Put(_) | Action::Delete => (true, false),
         Action::Add(_) | Action::Append(_) | Action::Expire(_) | Action::Persist => (true, true),
         Action::Lease { .. } | Action::Restore { .. } => (true, true),
-        // The register drops the changes of Redis commands that claim to be reads.
-        Action::Redis { writes, .. } => (*writes, true),
+        // The register drops the changes of Redis commands that say that they only read. A claim delays writers.
+        Action::Redis { writes, .. } => {
+            (*writes || matches!(Claim::of(action), Some(Claim::Takes(..))), true)
+        }
         _ => (true, true),
     }
 }

@@ -9,6 +9,7 @@
 //! | `@channels/chat:*` | the channels of Redis' pub/sub that begin with `chat:` |
 //! | `*` | everything |
 
+use super::need::{Keys, Need};
 use bytes::Bytes;
 use gtstore_protocol::limits::access::PATTERNS_MAX;
 use gtstore_protocol::limits::{KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX};
@@ -46,6 +47,8 @@ pub enum Role {
     Faults,
     /// Take backups, and thereby read every key.
     Backup,
+    /// Run Lua scripts on the keys that it has rights to.
+    Scripts,
 }
 
 /// All rights of a user. The right to write does not include the right to read.
@@ -72,7 +75,7 @@ structs! {
 }
 
 enums! {
-    Role, "role" { 1 => Admin, 2 => Keyspaces, 3 => Cluster, 4 => Faults, 5 => Transactions, 6 => Backup }
+    Role, "role" { 1 => Admin, 2 => Keyspaces, 3 => Cluster, 4 => Faults, 5 => Transactions, 6 => Backup, 7 => Scripts }
 }
 
 impl Pattern {
@@ -141,8 +144,15 @@ pub(super) fn is_keyspace_name(name: &str) -> bool {
 
 impl Role {
     /// Every role.
-    pub const ALL: [Self; 6] =
-        [Self::Admin, Self::Keyspaces, Self::Cluster, Self::Transactions, Self::Faults, Self::Backup];
+    pub const ALL: [Self; 7] = [
+        Self::Admin,
+        Self::Keyspaces,
+        Self::Cluster,
+        Self::Transactions,
+        Self::Faults,
+        Self::Backup,
+        Self::Scripts,
+    ];
 
     /// Its name on the command line.
     #[must_use]
@@ -154,6 +164,7 @@ impl Role {
             Self::Transactions => "transactions",
             Self::Faults => "faults",
             Self::Backup => "backup",
+            Self::Scripts => "scripts",
         }
     }
 }
@@ -179,6 +190,23 @@ impl Rights {
     #[must_use]
     pub fn admin() -> Self {
         Self { roles: vec![Role::Admin], ..Self::default() }
+    }
+
+    /// Whether they meet a need of a user who has logged in.
+    #[must_use]
+    pub fn meet(&self, need: Need<'_>) -> bool {
+        let (patterns, keys) = match need {
+            Need::Nothing | Need::Login => return true,
+            Need::Role(role) => return self.has(role),
+            Need::Read(keys) => (&self.read, keys),
+            Need::Write(keys) => (&self.write, keys),
+        };
+        let covers = |pattern: &Pattern| match keys {
+            Keys::One(keyspace, key) => pattern.covers(keyspace, key),
+            Keys::Prefix(keyspace, prefix) => pattern.covers_prefix(keyspace, prefix),
+            Keys::All => pattern.covers_prefix(keys.keyspace(), b""),
+        };
+        self.has(Role::Admin) || patterns.iter().any(covers)
     }
 
     /// Whether it has a role, or that of the administrator.

@@ -1,6 +1,7 @@
 //! The settings that a storage node is started with.
 
 use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::types::Instant;
 
 /// How a node is started.
 #[derive(Clone, Debug)]
@@ -19,6 +20,10 @@ pub struct Options {
     pub cache_bytes: usize,
     /// The size of the pages of large collections. Only tests choose another than [`crate::limits::PAGE_BYTES`].
     pub page_bytes: usize,
+    /// It runs Lua scripts.
+    pub runs_scripts: bool,
+    /// Ends a script whose steps take far longer than they should. Without it, only the steps count.
+    pub script_clock: Option<fn() -> Instant>,
     /// A new node owns nothing until an operator admits it.
     pub manual: bool,
     /// When told to stop, the node first leaves the cluster.

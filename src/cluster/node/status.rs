@@ -85,6 +85,24 @@ impl Node {
         self.env.base.view.route(sector, n).group
     }
 
+    /// The size of the pages of large collections.
+    #[must_use]
+    pub fn page_bytes(&self) -> usize {
+        self.env.base.options.page_bytes
+    }
+
+    /// Whether Lua scripts may run in this process.
+    #[must_use]
+    pub fn runs_scripts(&self) -> bool {
+        self.env.base.options.runs_scripts
+    }
+
+    /// The clock for an interpreter of scripts.
+    #[must_use]
+    pub fn script_clock(&self) -> Option<fn() -> gtstore_protocol::types::Instant> {
+        self.env.base.options.script_clock
+    }
+
     /// Whether it has this planted bug, which may be one of its ports.
     #[inline]
     #[must_use]

@@ -5,6 +5,8 @@
 //! | [`table`], [`call`], [`reply`] | the table of all commands; one command with its arguments; its reply |
 //! | `kind`, `prefixed` | the kinds of value that a key can hold; a byte string after its length |
 //! | [`commands`] | what commands on keys mean |
+//! | `needs` | the rights that a command needs |
+//! | [`scripts`] | Lua scripts |
 //! | [`pages`] | large collections, as trees of registers |
 //! | `expiring` | the value of a hash whose fields expire |
 //! | [`batch`] | the commands for one key, as its leader runs them |
@@ -15,8 +17,15 @@ pub mod call;
 pub mod commands;
 pub(crate) mod expiring;
 mod kind;
+mod needs;
 pub mod pages;
 mod prefixed;
 pub mod reply;
 pub mod runs;
+pub mod scripts;
 pub mod table;
+
+pub use needs::{DATABASE_NAMES, need_to_hear};
+
+/// The version of Redis that clients are told. They choose their commands by it.
+pub const REDIS_VERSION: &str = "7.2.0";

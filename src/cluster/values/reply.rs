@@ -8,10 +8,14 @@ use std::borrow::Cow;
 pub enum Reply {
     /// `+OK`: one line.
     Status(&'static str),
+    /// Such a line from a script. It has no line end.
+    Line(String),
     /// `-ERR ...`: one line that begins with the error's word. Made by [`Reply::error`].
     Error(ErrorReply),
     /// `:1`.
     Integer(i64),
+    /// `:1` in RESP2, `#t` in RESP3.
+    Boolean(bool),
     /// `$3 abc`.
     Bulk(Bytes),
     /// Text for people, such as INFO's: a bulk string in RESP2, `=... txt:` in RESP3.
@@ -30,6 +34,9 @@ pub enum Reply {
     Map(Vec<(Reply, Reply)>),
     /// A flat array in RESP2, an array of arrays of two in RESP3.
     Pairs(Vec<(Reply, Reply)>),
+    /// The messages of a script, each as an array of whether it is sharded, its channel and its payload; and then its
+    /// reply. The session publishes the messages, and writes only that reply.
+    Publishing(Vec<Reply>),
 }
 
 /// An error, and what became of its command. Clients learn that from the first words of the text.
@@ -79,6 +86,13 @@ impl Reply {
         if let Self::Error(error) = self { Some(error.fate) } else { None }
     }
 
+    /// The reply to EXEC, if a limit has refused one of its commands with this error.
+    #[must_use]
+    pub fn discarding_multi(self) -> Self {
+        let Self::Error(error) = self else { return self };
+        error.fate.error(format!("{}; the whole MULTI was discarded", error.text))
+    }
+
     /// The error for a command, named in lower case, with too few or too many arguments.
     #[must_use]
     pub fn wrong_arity(name: &str) -> Self {
@@ -107,12 +121,14 @@ impl Reply {
     #[must_use]
     pub fn weight(&self) -> usize {
         let content = match self {
-            Self::Integer(_) | Self::Double(_) | Self::Nil | Self::NilArray => 0,
+            Self::Integer(_) | Self::Boolean(_) | Self::Double(_) | Self::Nil | Self::NilArray => 0,
             Self::Status(text) => text.len(),
             Self::Error(error) => error.text.len(),
-            Self::Text(text) => text.len(),
+            Self::Text(text) | Self::Line(text) => text.len(),
             Self::Bulk(bytes) => bytes.len(),
-            Self::Array(items) | Self::Set(items) => items.iter().map(Self::weight).sum(),
+            Self::Array(items) | Self::Set(items) | Self::Publishing(items) => {
+                items.iter().map(Self::weight).sum()
+            }
             Self::Map(pairs) | Self::Pairs(pairs) => pairs.iter().map(|(a, b)| a.weight() + b.weight()).sum(),
         };
         size_of::<Self>() + content

@@ -92,6 +92,10 @@ impl Host for NodeHost<'_> {
         self.0.keys_in_slot(keyspace, slot)
     }
 
+    fn runs_scripts(&self) -> bool {
+        self.0.runs_scripts()
+    }
+
     fn cpu_us(&self) -> u64 {
         (self.1.cpu_us)()
     }

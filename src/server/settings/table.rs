@@ -156,6 +156,8 @@ table! {
         "which commands of a Redis connection take effect in their order: all, or for faster pipelines only those \
          whose keys share a hash slot")
         .usually(Usual::Word("all"));
+    REDIS_SCRIPTS = node("redis-scripts", Choice(&["on", "off"]), "whether it runs Lua scripts")
+        .usually(Usual::Word("on"));
 
     ALLOW_FAULT_INJECTION = node("allow-fault-injection", Switch,
         "let clients cut this node off from others (`partition` of `gtstore dev`): for demonstrations, never where \

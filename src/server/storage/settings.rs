@@ -218,6 +218,8 @@ fn given_options(values: &Values) -> node::Options {
         cache_bytes: values.number(&table::CACHE_BYTES).unwrap_or_else(quarter),
         scrub_bytes_per_second: values.number(&table::SCRUB_BYTES_PER_SECOND).unwrap_or_default(),
         page_bytes: gtstore_cluster::limits::PAGE_BYTES,
+        runs_scripts: values.is(&table::REDIS_SCRIPTS, "on"),
+        script_clock: Some(gtstore_net::clock::mono),
         hint_bytes_max: values.number(&table::HINT_BYTES).unwrap_or_default(),
         compare_every_ms: values.ms(&table::COMPARE_EVERY).unwrap_or_default(),
         reap_after_ms: values.ms(&table::REAP_AFTER).unwrap_or_default(),

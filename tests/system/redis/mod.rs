@@ -7,5 +7,6 @@ mod faults;
 mod fields;
 mod files;
 pub mod pubsub;
+mod scripts;
 mod stock;
 mod store;

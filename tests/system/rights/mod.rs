@@ -5,6 +5,7 @@ mod channels;
 mod logins;
 mod probes;
 mod requests;
+mod scripts;
 mod table;
 
 use crate::common::client::Client;

@@ -4,10 +4,12 @@
 //! form --> clients' commands under the seed's weather --> heal --> a last look at all keys --> verdict
 //! ```
 //! This is a scenario of its own, without sockets or RESP. Its databases sync, and no fault destroys a copy, so no run
-//! is excused. `workload` draws the commands, `checks` judges their replies, and `pages` what is stored.
+//! is excused. `workload` draws the commands, `scripts` turns some into Lua, `checks` judges their replies, and `pages`
+//! what is stored.
 
 mod checks;
 mod pages;
+mod scripts;
 mod workload;
 
 use super::climate::Climate;
@@ -238,7 +240,7 @@ impl Run {
         let choice = self.rng.index(self.ports.len());
         let Some((&proc, port)) = self.ports.iter_mut().nth(choice) else { return };
         let Some(ops) = client.planned.pop_front() else { return };
-        let job = Op::job_of(&ops, self.rng.once_in(3), at, &mut client.watched);
+        let job = Op::job_of(&ops, (self.rng.once_in(3), self.rng.once_in(3)), at, &mut client.watched);
         if let Job::Commands(database, _) = &job {
             client.database = database.clone();
         }

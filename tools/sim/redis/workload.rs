@@ -3,6 +3,7 @@
 //! All share database 0, with lists that only grow, piles between which tokens move, and links that pipelines set.
 //! Each also has a database of its own, so that it knows which keys that has. No key is written there twice.
 
+use super::scripts::scripted;
 use bytes::Bytes;
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::runs::Commands;
@@ -161,13 +162,14 @@ impl Op {
     /// The job for a pipeline, as a session makes it. If `is_general`, a single command goes as one that is in no run.
     pub(super) fn job_of(
         pipeline: &[Op],
-        is_general: bool,
+        (is_general, is_scripted): (bool, bool),
         client: usize,
         watched: &mut Vec<Watched>,
     ) -> Job {
         let (mut database, mut commands) = (Database::default(), Box::<Commands>::default());
         for op in pipeline {
-            match op.job(client, watched) {
+            let job = op.job(client, watched);
+            match if is_scripted { scripted(job) } else { job } {
                 Job::Call(of, call)
                     if matches!(call.spec.class, Class::Keys(_)) && (pipeline.len() > 1 || !is_general) =>
                 {

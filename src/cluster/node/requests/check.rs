@@ -7,6 +7,7 @@ use crate::quorum::Tally;
 use crate::register::is_reserved;
 use crate::values::pages::PageName;
 use crate::values::runs::is_address;
+use crate::values::scripts::is_script_key;
 use gtstore_engine::HashedKey;
 use gtstore_protocol::limits::{KEY_BYTES_MAX, REPLICAS_MAX};
 use gtstore_protocol::mutant::Mutant;
@@ -39,7 +40,8 @@ pub struct Checked {
 }
 
 impl Checked {
-    /// Only a request that `is_internal`, from this process or a peer, may be a batch of Redis runs.
+    /// Only a request that `is_internal`, from this process or a peer, may be a batch of Redis runs, or use the
+    /// key of a script.
     #[inline(always)]
     pub(crate) fn new(
         request: &RequestRef<'_>,
@@ -231,7 +233,7 @@ impl Checked {
 }
 
 fn is_batch(request: &RequestRef<'_>) -> bool {
-    request.is_command() && is_address(request.key)
+    request.is_command() && (is_address(request.key) || is_script_key(request.key))
 }
 
 /// Whether it may restore a page. The call refuses any other action on that key.

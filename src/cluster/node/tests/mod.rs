@@ -235,6 +235,8 @@ pub(super) fn options(addr: &str) -> Options {
         segment_bytes: 64 << 10,
         scrub_bytes_per_second: 0,
         page_bytes: crate::limits::PAGE_BYTES,
+        runs_scripts: true,
+        script_clock: None,
         hint_bytes_max: 4096,
         compare_every_ms: 10_000,
         reap_after_ms: 3000,

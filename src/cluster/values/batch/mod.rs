@@ -7,10 +7,12 @@
 //! The node that was asked makes a batch, and the key's register calls [`run`]. Equal batches on equal keys have equal
 //! results, so a transaction can try one and apply it later. Any client can send one, so no bytes may cause a panic.
 
+mod copies;
 pub(super) mod replies;
 #[cfg(test)]
 mod tests;
 
+pub use copies::{Claim, FETCHED_PAGES_MAX, Fetched, PageCopy, Ticket};
 pub use replies::{REPLY_LOST, Replies, decode_replies, take_reply};
 
 use super::call::{Access, Call};
@@ -20,6 +22,7 @@ use super::reply::Reply;
 use super::table::Flags;
 use crate::limits::REDIS_WATCH_SLACK_MS;
 use bytes::Bytes;
+use copies::{PageCopies, PageKeys};
 use gtstore_protocol::limits::{CARRIED_BYTES_MAX, REDIS_TRIAL_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::types::{Stamp, WallMs};
@@ -74,7 +77,7 @@ pub struct Held {
 pub struct Seen {
     /// For a guard.
     pub mark: Mark,
-    /// The key's value. Its bytes are empty unless they were asked for. A collection is flat if that fits a value.
+    /// The key's value. Its bytes are empty unless they were asked for.
     pub stored: Option<Stored>,
 }
 
@@ -112,6 +115,17 @@ enum Order {
         with_value: bool,
     },
     Store(Change),
+    Fetch {
+        ticket: Ticket,
+        /// How long it claims the key; 0 if it does not.
+        claim_ms: u16,
+        pages: Vec<Bytes>,
+    },
+    Commit {
+        ticket: Ticket,
+        change: Change,
+        pages: Vec<PageCopy>,
+    },
 }
 
 structs! {
@@ -127,6 +141,8 @@ enums! {
         2 => Insist(reply: Optional<Max<VALUE_BYTES_MAX>>),
         3 => Look { with_value },
         4 => Store(change),
+        5 => Fetch { ticket, claim_ms, pages: PageKeys },
+        6 => Commit { ticket, change, pages: PageCopies },
     }
     Kind, "kind" { 0 => String, 1 => Hash, 2 => List, 3 => Set, 4 => SortedSet }
 }
@@ -267,7 +283,7 @@ pub fn run(
         }
         Order::Look { with_value } => {
             let shown = |stored: Stored| match with_value {
-                true => paging.and_then(|paging| flat(&stored, setting, paging)).unwrap_or(stored),
+                true => stored,
                 false => Stored { bytes: Bytes::new(), ..stored },
             };
             let mut out = Writer::default();
@@ -276,22 +292,20 @@ pub fn run(
         }
         Order::Store(Some(Some(Stored { kind, ref bytes, .. })))
             if collection_id(kind, bytes).is_some()
-                && held.stored.is_none_or(|held| (held.kind, &held.bytes) != (kind, bytes)) =>
+                && held.stored.as_ref().is_none_or(|held| (held.kind, &held.bytes) != (kind, bytes)) =>
         {
             // Only its expiry can change without its pages.
             Err(Status::Unmet)
         }
         Order::Store(change) => Ok((Replies::default(), change)),
+        Order::Fetch { pages, .. } => Ok((copies::fetch(held, pages, setting, paging)?, None)),
+        Order::Commit { .. } if head.guard.is_none() => Err(Status::Unmet),
+        Order::Commit { change, pages, .. } => {
+            // Pages change only with their head.
+            copies::store_pages(if setting.writes && change.is_some() { pages } else { Vec::new() }, paging)?;
+            Ok((Replies::default(), change))
+        }
     }
-}
-
-/// A collection that is in pages as one value, if it fits one.
-fn flat(stored: &Stored, setting: Setting, Paging { key, book }: Paging<'_>) -> Option<Stored> {
-    collection_id(stored.kind, &stored.bytes)?;
-    let mut view = View::new(setting.now.0, 0, setting.value_bytes_max).with_book(Some(book));
-    // The time leaves out expired fields, but must not end the key.
-    view.load(key.clone(), Some(Stored { expiry_ms: None, ..stored.clone() }));
-    Some(Stored { expiry_ms: stored.expiry_ms, ..view.portable(key).ok()??.stored() })
 }
 
 fn run_calls(

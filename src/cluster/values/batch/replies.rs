@@ -3,7 +3,7 @@
 //! Each is a tag, a number of seven bits a byte, and its bytes or its items. Receipts are written with every change of
 //! their key, so a count takes two bytes and an OK one.
 
-use crate::limits::{REDIS_BATCH_REPLY_BYTES_MAX, REDIS_RECEIPT_BYTES_MAX};
+use crate::limits::{REDIS_BATCH_REPLY_BYTES_MAX, REDIS_RECEIPT_BYTES_MAX, REDIS_REPLY_DEPTH_MAX};
 use crate::values::reply::{Fate, Reply};
 use bytes::{Buf, Bytes};
 use gtstore_protocol::limits::{REDIS_REPLY_BYTES_MAX, REDIS_TRIAL_BYTES_MAX};
@@ -24,6 +24,9 @@ const PAIRS: u8 = 12;
 const OK: u8 = 13;
 /// In a receipt, in the place of a write's reply that is too long.
 pub(in crate::values) const LOST: u8 = 14;
+const LINE: u8 = 20;
+const BOOLEAN: u8 = 21;
+const PUBLISHING: u8 = 22;
 
 /// For a write that a retry has found applied, while its reply was too long to be kept.
 pub const REPLY_LOST: Reply = Fate::Unknown.fixed_error(
@@ -36,8 +39,6 @@ const STATUSES: [&str; 7] = ["OK", "none", "string", "hash", "list", "set", "zse
 pub(in crate::values) const TOO_LARGE: Reply =
     Reply::fixed_error("ERR the replies for one key would exceed 8 MiB; ask for less at a time");
 const _: () = assert!(REDIS_BATCH_REPLY_BYTES_MAX == 8 << 20);
-/// More levels of arrays than any reply has.
-const DEPTH_MAX: u8 = 8;
 
 /// The encoded replies to a batch.
 #[derive(Clone, Debug, Default)]
@@ -94,7 +95,7 @@ pub fn decode_replies(mut encoded: Bytes) -> impl Iterator<Item = Reply> {
 /// Removes the first reply from these bytes.
 #[inline]
 pub fn take_reply(encoded: &mut Bytes) -> Reply {
-    decode(encoded, DEPTH_MAX).unwrap_or_else(|| {
+    decode(encoded, REDIS_REPLY_DEPTH_MAX + 2).unwrap_or_else(|| {
         encoded.clear();
         Fate::Unknown.fixed_error("ERR outcome unknown: a node's reply cannot be read")
     })
@@ -119,6 +120,12 @@ pub(in crate::values) fn encode(reply: &Reply, out: &mut Vec<u8>, bytes_max: usi
         }
         Reply::Bulk(value) => return string(BULK, value, out),
         Reply::Text(text) => return string(TEXT, text.as_bytes(), out),
+        Reply::Line(text) => return string(LINE, text.as_bytes(), out),
+        Reply::Boolean(is_so) => (BOOLEAN, (*is_so).into()),
+        Reply::Publishing(items) => {
+            head(PUBLISHING, items.len() as u64, out);
+            return items.iter().all(|item| encode(item, out, bytes_max));
+        }
         // The sign goes into the lowest bit, so that -1 is short.
         Reply::Integer(number) => (INTEGER, ((number << 1) ^ (number >> 63)).cast_unsigned()),
         Reply::Double(number) => (DOUBLE, number.to_bits().swap_bytes()),
@@ -186,6 +193,9 @@ fn decode(rest: &mut Bytes, depth: u8) -> Option<Reply> {
         ERROR => Reply::error(text(rest.split_to(length?))),
         BULK => Reply::Bulk(rest.split_to(length?)),
         TEXT => Reply::Text(text(rest.split_to(length?))),
+        LINE => Reply::Line(text(rest.split_to(length?)).replace(['\r', '\n'], " ")),
+        BOOLEAN => Reply::Boolean(number != 0),
+        PUBLISHING => Reply::Publishing((0..length?).map(|_| decode(rest, depth)).collect::<Option<_>>()?),
         INTEGER => Reply::Integer((number >> 1).cast_signed() ^ -(number & 1).cast_signed()),
         DOUBLE => Reply::Double(f64::from_bits(number.swap_bytes())),
         NIL => Reply::Nil,
@@ -235,11 +245,14 @@ mod tests {
             Reply::Array(others.into()),
             Reply::Map(pair()),
             Reply::Pairs(pair()),
+            Reply::Publishing(vec![Reply::Line("y".into()), Reply::Boolean(true)]),
         ];
         let reply = Reply::Array(nested.into());
         let all = collected(std::slice::from_ref(&reply)).all;
         assert_eq!(decode_replies(all.clone()).collect::<Vec<_>>(), [reply]);
-        assert!((0..all.len()).all(|length| decode(&mut all.slice(..length), DEPTH_MAX).is_none()));
+        assert!(
+            (0..all.len()).all(|length| decode(&mut all.slice(..length), REDIS_REPLY_DEPTH_MAX).is_none())
+        );
     }
 
     #[test]

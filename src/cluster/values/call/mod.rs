@@ -73,6 +73,12 @@ impl Call {
         target.into_iter().chain(self.args.get(range).unwrap_or_default().iter().step_by(step))
     }
 
+    /// Whether it may use keys that it does not name.
+    #[must_use]
+    pub fn reaches(&self) -> bool {
+        self.spec.flags.has(Flags::REACHES)
+    }
+
     /// What it does with its keys.
     #[must_use]
     pub fn access(&self) -> Access {
@@ -100,12 +106,18 @@ impl Call {
         commands::timeout_ms(seconds?).ok()
     }
 
-    /// Runs a command of [`Class::Keys`] on a view that has its [`Call::keys`]. After an error the view is unchanged.
+    /// Runs a command of [`Class::Keys`] on a view that has its [`Call::keys`]. After an error the view is unchanged,
+    /// unless the command is a script.
     pub fn run(&self, view: &mut View<'_>) -> Reply {
         let Class::Keys(handler) = self.spec.class else {
             return Reply::error(format!("ERR '{}' is not a command on keys", self.spec.name));
         };
+        if self.spec.flags.has(Flags::SCRIPT) {
+            // Each command that it calls comes here, too.
+            return handler(view, &self.args).unwrap_or_else(|error| error);
+        }
         let writes = self.spec.flags.has(Flags::WRITE);
+        view.needs_room |= writes && !self.spec.flags.has(Flags::SHRINKS);
         if writes && view.changed_bytes() > REDIS_CHANGED_BYTES_MAX {
             return view.note_over_limit(Reply::fixed_error(
                 "ERR the transaction has written too much; split it into several",

@@ -1,8 +1,8 @@
 //! What a comparison with Redis cannot show: the stored format, the bounds, time, chance, and damaged input.
 
 use super::Call;
-use crate::limits::{REDIS_PICKS_MAX, REDIS_SCRIPTS_MAX};
-use crate::values::commands::{Kind, Scripts, Stored, View, glob};
+use crate::limits::REDIS_PICKS_MAX;
+use crate::values::commands::{Kind, Stored, View, glob};
 use crate::values::reply::{Reply, double_text};
 use crate::values::table::{self, Class, Flags};
 use bytes::Bytes;
@@ -11,8 +11,6 @@ use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 
 const NOW_MS: u64 = 1_000_000;
-const RELEASE: &str =
-    "if redis.call('get',KEYS[1]) == ARGV[1] then return redis.call('del',KEYS[1]) else return 0 end";
 
 fn words(words: &[&str]) -> Vec<Bytes> {
     words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
@@ -251,39 +249,6 @@ fn a_key_is_deleted_only_with_its_value() {
     let mut view = view_after(VALUE_BYTES_MAX, &["SET k mine"]);
     let replies = ["DELIFEQ k other", "DELIFEQ k mine", "EXISTS k"].map(|line| run(&mut view, line));
     assert_eq!(replies, [0, 1, 0].map(Reply::Integer));
-}
-
-#[test]
-fn a_script_is_recognised_in_any_layout_but_not_with_another_meaning() {
-    let eval = |script: &str| {
-        let mut view = view_after(VALUE_BYTES_MAX, &["SET k mine"]);
-        Call::parse(words(&["EVAL", script, "1", "k", "mine"])).unwrap().run(&mut view)
-    };
-    let laid_out =
-        RELEASE.replace("'get',", "\"GET\" , ").replace(" then ", "\n\tthen -- it's ours\r\n") + ";";
-    assert_eq!(eval(&laid_out), Reply::Integer(1));
-    for other in [
-        RELEASE.replace("==", "~="),
-        RELEASE.replace("KEYS", "keys"),
-        RELEASE.replace("return 0", "return0"),
-        format!("--[[ ]] do return 7 end\n{RELEASE}"),
-        format!("{RELEASE} '"),
-    ] {
-        assert!(is_error(&eval(&other), "runs no Lua"), "{other}");
-    }
-}
-
-#[test]
-fn a_node_remembers_a_bounded_number_of_scripts() {
-    let mut scripts = Scripts::default();
-    let mut load = |number| scripts.command(&words(&["SCRIPT", "LOAD", &format!("{RELEASE} -- {number}")]));
-    let hashes = members(Reply::Array((0..=REDIS_SCRIPTS_MAX).map(&mut load).collect()));
-    let is_known = |hash: &&Bytes| {
-        let mut args = ["EVALSHA".into(), (*hash).clone(), "0".into()];
-        scripts.prepare(&mut args);
-        args[0] == "eval"
-    };
-    assert_eq!(hashes.iter().filter(is_known).count(), REDIS_SCRIPTS_MAX);
 }
 
 #[test]

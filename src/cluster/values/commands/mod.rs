@@ -19,8 +19,8 @@ pub(super) mod lists;
 mod numbers;
 mod picks;
 pub(super) mod ranges;
+mod reach;
 pub mod scan;
-pub(super) mod scripts;
 pub(super) mod sets;
 pub(super) mod sorted;
 pub(super) mod strings;
@@ -31,11 +31,11 @@ mod work;
 pub use super::kind::Kind;
 pub(super) use numbers::add_integers;
 pub use numbers::integer;
-pub use scripts::Scripts;
+pub use reach::Surroundings;
 pub use view::{NOT_PORTABLE, Stored, View};
 pub use words::reply_too_large;
 pub(super) use words::timeout_ms;
-pub(super) use work::{TOO_MANY_PAGES, TOO_MUCH_WORK, is_over_budget};
+pub(super) use work::{TOO_MANY_PAGES, TOO_MUCH_WORK, Work, is_over_budget};
 
 /// Carries out one command. Its words begin with its name, and `Err` is its error reply.
 pub type Handler = fn(&mut View<'_>, &[bytes::Bytes]) -> words::Outcome;

@@ -3,6 +3,7 @@
 //! A flat collection is decoded by the first command that needs it, and encoded once by [`View::take_changes`].
 
 use super::entries::{self, Entries};
+use super::reach::Surroundings;
 use super::work::{self, Work};
 use crate::values::expiring::{self, is_expiring};
 use crate::values::kind::Kind;
@@ -36,6 +37,10 @@ pub struct Stored {
 pub struct View<'a> {
     /// Without one, all collections are flat.
     book: Option<&'a Book<'a>>,
+    /// Without them, commands can use only the keys that are loaded.
+    surroundings: Option<&'a dyn Surroundings>,
+    /// It has run a command that a disk without room refuses.
+    pub(in crate::values) needs_room: bool,
     now_ms: u64,
     random: u64,
     value_bytes_max: usize,
@@ -136,6 +141,8 @@ impl<'a> View<'a> {
     pub fn new(now_ms: u64, seed: u64, value_bytes_max: usize) -> Self {
         Self {
             book: None,
+            surroundings: None,
+            needs_room: false,
             now_ms,
             random: seed,
             value_bytes_max,
@@ -150,6 +157,18 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn with_book(self, book: Option<&'a Book<'a>>) -> Self {
         Self { book, ..self }
+    }
+
+    /// Lets commands [reach](View::reach) other keys, and run scripts.
+    #[must_use]
+    pub fn within(self, surroundings: Option<&'a dyn Surroundings>) -> Self {
+        Self { surroundings, ..self }
+    }
+
+    /// Whether a disk without room would have refused one of its commands.
+    #[must_use]
+    pub fn needs_room(&self) -> bool {
+        self.needs_room
     }
 
     /// Says what a key holds. A value that has expired counts as missing, and so does a hash whose fields all have.
@@ -326,11 +345,24 @@ impl<'a> View<'a> {
 
     /// A random number below `bound`, which is not 0.
     pub(super) fn random_below(&mut self, bound: usize) -> usize {
-        self.random = self.random.wrapping_add(1);
-        (XxHash3_64::oneshot(&self.random.to_le_bytes()) % bound as u64) as usize
+        (self.draw() % bound as u64) as usize
     }
 
-    pub(super) fn now_ms(&self) -> u64 {
+    pub(in crate::values) fn draw(&mut self) -> u64 {
+        self.random = self.random.wrapping_add(1);
+        XxHash3_64::oneshot(&self.random.to_le_bytes())
+    }
+
+    pub(super) fn surroundings(&self) -> Option<&'a dyn Surroundings> {
+        self.surroundings
+    }
+
+    /// The number of its keys, absent ones included.
+    pub(super) fn key_count(&self) -> usize {
+        self.slots.len()
+    }
+
+    pub(in crate::values) fn now_ms(&self) -> u64 {
         self.now_ms
     }
 
@@ -387,7 +419,7 @@ impl<'a> View<'a> {
         expiry_ms.is_some_and(|expiry_ms| expiry_ms <= self.now_ms)
     }
 
-    fn place(&self, key: &[u8]) -> Result<usize, usize> {
+    pub(super) fn place(&self, key: &[u8]) -> Result<usize, usize> {
         self.slots.binary_search_by(|slot| slot.key[..].cmp(key))
     }
 

@@ -79,7 +79,8 @@ pub fn reachable(key: &[u8], kind: Kind, value: &Bytes, source: &dyn Pages) -> O
 impl<'a> Paged<'a> {
     /// Whether the keys of its pages would be short enough.
     pub(in crate::values) fn suits(key: &[u8]) -> bool {
-        key.len() <= OWNER_BYTES_MAX
+        // The empty key is stored under another name.
+        (1..=OWNER_BYTES_MAX).contains(&key.len())
     }
 
     /// A new collection with these entries.

@@ -9,8 +9,7 @@
 //! | `head` | the key's own value, and the trees of each kind of collection |
 //! | `fields` | the trees of a hash whose fields expire |
 //!
-//! No command can store a head: [`batch::run`](super::batch::run) refuses one, since it could name pages that are gone.
-//! Heads and pages may still be damaged, or come from a forged backup, so no bytes may cause a panic or endless work.
+//! Heads and pages may be damaged, or come from a forged backup or batch, so no bytes may cause a panic or endless work.
 
 mod edit;
 mod fields;
@@ -24,6 +23,7 @@ mod tests;
 pub(super) use fields::PagedFields;
 pub(super) use head::{Paged, is_head};
 pub use head::{collection_id, reachable};
+pub(super) use name::is_page_of;
 pub use name::{PageName, owner_of};
 
 use crate::limits::{PAGES_READ_BYTES_MAX, PAGES_WRITTEN_BYTES_MAX};
@@ -158,6 +158,17 @@ impl<'a> Book<'a> {
     /// The changed pages by their keys; none for one that is deleted.
     pub fn into_changes(self) -> impl Iterator<Item = (Bytes, Option<Bytes>)> + use<> {
         self.changes.into_inner().pages.into_iter().map(|(key, change)| (key, change.page))
+    }
+
+    /// A page for another node; none if it is missing, or if the book [is late](Self::is_late).
+    pub(super) fn copy(&self, key: &[u8]) -> Option<Bytes> {
+        self.begin_command();
+        self.get(key).ok()
+    }
+
+    /// Takes another node's change to a page. Returns whether there is room for it.
+    pub(super) fn replace(&self, key: Bytes, page: Option<Bytes>) -> bool {
+        self.set(key, page, false).is_ok()
     }
 
     pub(super) fn page_bytes(&self) -> usize {

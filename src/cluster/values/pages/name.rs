@@ -45,6 +45,12 @@ pub fn owner_of(key: &[u8]) -> &[u8] {
     PageName::of(key).map_or(key, |name| name.owner)
 }
 
+/// Whether a key could be that of a page of this client's key.
+pub(in crate::values) fn is_page_of(key: &[u8], owner: &[u8]) -> bool {
+    let is_beside = |name: PageName<'_>| name.first_key()[..NUMBER_AT] == key[..NUMBER_AT];
+    PageName::of(key).is_some_and(|name| name.owner == owner && is_beside(name))
+}
+
 /// Turns the key of a page into that of another page of its collection.
 pub(super) fn renumber(key: &mut [u8], number: u64) {
     key[NUMBER_AT..][..NUMBER_BYTES].copy_from_slice(&number.to_le_bytes()[..NUMBER_BYTES]);

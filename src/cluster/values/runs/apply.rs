@@ -5,6 +5,7 @@
 
 use super::Verb;
 use super::decode::{Batch, Mention, Multi, Step, What};
+use super::others::{Joined, Lent, Others, Outside};
 use super::progress::Collector;
 use crate::limits::{
     REDIS_BATCH_REPLY_BYTES_MAX, REDIS_BATCH_RUNS_MAX, REDIS_RUNS_BYTES, REDIS_RUNS_CHANGED_BYTES_MAX,
@@ -15,9 +16,12 @@ use crate::values::call::Call;
 use crate::values::commands::{Kind, Stored, TOO_MANY_PAGES, View, add_integers, integer, is_over_budget};
 use crate::values::pages::Book;
 use crate::values::reply::Reply;
+use crate::values::scripts::{Digest, NO_SCRIPT};
 use bytes::BytesMut;
 use gtstore_protocol::limits::REDIS_BATCH_STEPS;
 use gtstore_protocol::mutant::Mutant;
+use std::cell::RefCell;
+use std::mem::take;
 
 /// What a changed key takes in a frame beside its name and its value, about.
 const ENTRY_BYTES: usize = 64;
@@ -29,7 +33,8 @@ const REPLY_BYTES_MAX: usize = REDIS_BATCH_REPLY_BYTES_MAX - 8 * REDIS_BATCH_RUN
 pub struct Ran {
     /// For [`decode_progress`](super::decode_progress).
     pub replies: Replies,
-    /// Each changed key once: its position in [`Batch::keys`], and its value or none if it is deleted.
+    /// Each changed key once: its position in [`Batch::keys`] or among the fetched keys behind those, and its
+    /// value or none if it is deleted.
     pub changes: Vec<(usize, Option<Stored>)>,
 }
 
@@ -47,6 +52,8 @@ struct State<'a> {
     batch: &'a Batch,
     setting: Setting,
     book: Option<&'a Book<'a>>,
+    outside: Option<Outside<'a>>,
+    joined: Joined,
     /// By place. A value is out of date while its key has an open view.
     held: Vec<Option<Held>>,
     notes: Vec<Note>,
@@ -59,6 +66,7 @@ struct State<'a> {
     /// An upper bound.
     changed_bytes: usize,
     /// The error of the limit that has barred the present run's MULTI, or its command on several keys.
+    /// [`NO_SCRIPT`] asks for the texts of its scripts.
     refusal: Option<Reply>,
 }
 
@@ -75,12 +83,30 @@ impl Batch {
     /// Changes to pages are in the book. If that [is late](Book::is_late), nothing counts. The commands go on all the
     /// same, so that one attempt asks for the pages of them all.
     #[must_use]
-    pub fn run(&self, mut held: Vec<Option<Held>>, setting: Setting, book: Option<&Book<'_>>) -> Ran {
+    pub fn run(&self, held: Vec<Option<Held>>, setting: Setting, book: Option<&Book<'_>>) -> Ran {
+        self.run_with(held, setting, book, None)
+    }
+
+    /// Like [`Batch::run`]. Without an `outside`, commands that may use other keys are barred.
+    #[must_use]
+    pub fn run_with(
+        &self,
+        mut held: Vec<Option<Held>>,
+        setting: Setting,
+        book: Option<&Book<'_>>,
+        outside: Option<Outside<'_>>,
+    ) -> Ran {
+        if let Some(scripts) = outside.and_then(|outside| outside.scripts) {
+            // A text that is no script gives its error when it is run.
+            self.texts.iter().for_each(|text| drop(scripts.learn(text)));
+        }
         held.resize(self.keys.len(), None);
         let mut state = State {
             batch: self,
             setting,
             book,
+            outside,
+            joined: Joined::default(),
             notes: vec![Note::default(); held.len()],
             held,
             views: Vec::new(),
@@ -133,8 +159,8 @@ impl<'a> State<'a> {
         }
         match (&step.what, mentions) {
             (What::Quick(verb), _) => self.quick(*verb, mentions),
-            (What::Call(call), [only]) => self.call(call, only.place, step.writes),
-            (What::Call(call), _) => self.together(std::slice::from_ref(call), mentions, false),
+            (What::Call(call), [only]) if !call.reaches() => self.call(call, only.place, step.writes),
+            (What::Call(call), _) => self.together(std::slice::from_ref(call), mentions, (false, false)),
             (What::Multi(multi), _) => self.multi(multi, mentions, step.writes),
         }
     }
@@ -160,7 +186,7 @@ impl<'a> State<'a> {
             Verb::Incr => self.add(first.place, 1),
             Verb::IncrBy => integer(&bytes[first.value.clone()]).and_then(|by| self.add(first.place, by)),
             Verb::Del => Ok(Reply::count(mentions.iter().filter(|it| self.delete(it.place)).count())),
-            Verb::Call | Verb::Multi | Verb::Guard => return Err(Stop::Barred),
+            Verb::Call | Verb::Multi | Verb::Guard | Verb::Text => return Err(Stop::Barred),
         };
         let (Ok(reply) | Err(reply)) = reply;
         self.answer(&reply)
@@ -256,26 +282,40 @@ impl<'a> State<'a> {
             }
         }
         encode_array(multi.calls.len(), self.replies.out());
-        self.together(&multi.calls, mentions, writes && !planted.is(Mutant::CutMulti))
+        self.together(&multi.calls, mentions, (true, writes && !planted.is(Mutant::CutMulti)))
     }
 
     /// Runs commands on one view of all their keys. If `is_whole`, none counts unless no limit has refused any.
-    fn together(&mut self, calls: &[Call], mentions: &[Mention], is_whole: bool) -> Result<(), Stop> {
-        let (keys, mut view) = (&self.batch.keys, self.view());
+    fn together(
+        &mut self,
+        calls: &[Call],
+        mentions: &[Mention],
+        (is_multi, is_whole): (bool, bool),
+    ) -> Result<(), Stop> {
+        let outside =
+            if calls.iter().any(Call::reaches) { Some(self.prepare_to_reach(calls)?) } else { None };
+        let mut view = self.view();
         let mut places: Vec<_> = mentions.iter().map(|it| (it.place, Reprieve::default())).collect();
         // A view takes its keys fastest in their order.
-        places.sort_unstable_by_key(|&(place, _)| &keys[place].key);
+        places.sort_unstable_by_key(|&(place, _)| self.key(place));
         places.dedup_by_key(|&mut (place, _)| place);
         for (place, reprieve) in &mut places {
             self.close(*place);
             *reprieve = self.load(*place, &mut view);
         }
+        let others = outside.map(|outside| {
+            let lent = Lent { held: take(&mut self.held), joined: take(&mut self.joined), ..Lent::default() };
+            Others { outside, batch: self.batch, now: self.setting.now, keys: RefCell::new(lent) }
+        });
+        let (mut view, is_whole) =
+            (view.within(others.as_ref().map(|it| it as _)), is_whole || others.is_some());
         let (before, page_bytes) =
             (self.book.map(|book| (book, book.mark(), book.is_used())), self.page_bytes());
         let refusal = calls.iter().find_map(|call| {
             let answered = self.answer(&call.run(&mut view));
             view.over_limit().filter(|_| is_whole).cloned().or(answered.err().map(|_| TOO_LARGE))
         });
+        let is_barred = others.as_ref().is_some_and(|others| self.take_back(others.keys.take(), &mut places));
         self.steps += view.work().steps();
         let bytes = view.changed_bytes() + places.iter().map(|it| self.entry_bytes(it.0)).sum::<usize>();
         let is_too_large = bytes + self.page_bytes().saturating_sub(page_bytes)
@@ -283,16 +323,55 @@ impl<'a> State<'a> {
         let refusal = refusal.or(is_too_large.then_some(TOO_MANY_PAGES));
         let is_full = before.is_some_and(|it| it.2) && view.over_limit().is_some_and(is_over_budget);
         if refusal.is_some() || is_full {
-            self.refusal = refusal.filter(|_| !is_full);
             before.into_iter().for_each(|(book, mark, _)| book.undo(mark));
-            return Err(if is_full { Stop::Full } else { Stop::Barred });
+            return match refusal {
+                _ if is_barred => Err(Stop::Barred),
+                // Any other way would only spend as much again.
+                Some(error) if others.is_some() && !is_full => {
+                    self.replies.discard();
+                    self.answer(&if is_multi { error.discarding_multi() } else { error })
+                }
+                refusal => {
+                    self.refusal = refusal.filter(|_| !is_full);
+                    Err(if is_full { Stop::Full } else { Stop::Barred })
+                }
+            };
         }
         for (key, stored) in view.take_changes() {
-            if let Ok(at) = places.binary_search_by_key(&&key, |&(place, _)| &keys[place].key) {
+            if let Ok(at) = places.binary_search_by_key(&&key, |&(place, _)| self.key(place)) {
                 self.store(places[at].0, places[at].1.revoke(stored));
             }
         }
         Ok(())
+    }
+
+    /// Checks that commands which may use any key can run, and brings all keys up to date for them.
+    fn prepare_to_reach(&mut self, calls: &[Call]) -> Result<Outside<'a>, Stop> {
+        let outside = self.outside.ok_or(Stop::Barred)?;
+        for digest in calls.iter().filter_map(Digest::in_call) {
+            if !outside.scripts.ok_or(Stop::Barred)?.knows(digest) {
+                self.refusal = Some(NO_SCRIPT);
+                return Err(Stop::Full);
+            }
+        }
+        self.close_all();
+        Ok(outside)
+    }
+
+    /// Takes the keys back from a view's surroundings, and adds those that it has fetched to its `places`. Returns
+    /// whether it was barred.
+    fn take_back(
+        &mut self,
+        Lent { held, joined, fetched, is_barred }: Lent,
+        places: &mut Vec<(usize, Reprieve)>,
+    ) -> bool {
+        (self.held, self.joined) = (held, joined);
+        self.notes.resize(self.held.len(), Note::default());
+        if !fetched.is_empty() {
+            places.extend(fetched);
+            places.sort_unstable_by_key(|&(place, _)| self.key(place));
+        }
+        is_barred
     }
 
     #[inline]
@@ -319,7 +398,7 @@ impl<'a> State<'a> {
     fn load(&self, place: usize, view: &mut View<'_>) -> Reprieve {
         let mut value = stored(&self.held[place]).cloned();
         let reprieve = Reprieve::grant(&mut value, self.setting.now);
-        view.load(self.batch.keys[place].key.clone(), value);
+        view.load(self.key(place).clone(), value);
         reprieve
     }
 
@@ -345,13 +424,23 @@ impl<'a> State<'a> {
 
     #[inline]
     fn entry_bytes(&self, place: usize) -> usize {
-        ENTRY_BYTES + self.batch.keys[place].key.len()
+        ENTRY_BYTES + self.key(place).len()
+    }
+
+    #[inline]
+    fn key(&self, place: usize) -> &bytes::Bytes {
+        self.joined.key(self.batch, place)
+    }
+
+    fn close_all(&mut self) {
+        if !self.views.is_empty() {
+            (0..self.notes.len()).for_each(|place| self.close(place));
+            self.views.clear();
+        }
     }
 
     fn finish(mut self) -> Ran {
-        if !self.views.is_empty() {
-            (0..self.notes.len()).for_each(|place| self.close(place));
-        }
+        self.close_all();
         let mut changes = Vec::with_capacity(if self.setting.writes { self.held.len() } else { 0 });
         let keys = self.held.into_iter().zip(self.notes).enumerate();
         changes.extend(

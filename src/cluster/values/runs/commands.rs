@@ -4,6 +4,7 @@ use super::{KeyAccess, Verb, is_plain_key};
 use crate::limits::{REDIS_BATCH_KEYS, REDIS_BATCH_RUNS_MAX, REDIS_LARGE_SET_BYTES};
 use crate::values::batch::{Mark, needs_room};
 use crate::values::call::{Access, Call};
+use crate::values::table::Flags;
 use bytes::Bytes;
 use gtstore_protocol::limits::{REDIS_BATCH_BYTES, REDIS_TRANSACTION_KEYS_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::ring::hash_slot;
@@ -22,6 +23,8 @@ pub struct Commands {
     /// The hash slot of each key that they name.
     slots: Vec<u16>,
     entries: Vec<Entry>,
+    /// The text of each script, with the position of its entry. A run names a script by its digest alone.
+    texts: Vec<(usize, Bytes)>,
     /// The entries before this one are done.
     first: usize,
 }
@@ -141,11 +144,31 @@ impl Commands {
         }
     }
 
+    /// Sends the texts of the first command's scripts with it. Returns whether it has any that were not sent yet.
+    pub fn spell_out(&mut self) -> bool {
+        let (mut spelled, start, first) = (Self::default(), self.start().0, self.first);
+        let mut texts: Vec<&Bytes> = self.texts.iter().filter(|it| it.0 == first).map(|it| &it.1).collect();
+        texts.sort_unstable();
+        texts.dedup();
+        for text in texts {
+            spelled.put_head(Verb::Text, 1);
+            spelled.put_word(text);
+        }
+        let added = spelled.bytes.len();
+        if added == 0 || self.bytes.get(start) == Some(&(Verb::Text as u8)) {
+            return false;
+        }
+        self.bytes.splice(start..start, spelled.bytes);
+        self.entries[first..].iter_mut().for_each(|entry| entry.end.0 += added);
+        true
+    }
+
     /// Removes all commands, and keeps their memory.
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.slots.clear();
         self.entries.clear();
+        self.texts.clear();
         self.first = 0;
     }
 
@@ -188,14 +211,23 @@ impl Commands {
     pub fn first_call(&self) -> Option<Call> {
         let bytes = Bytes::copy_from_slice(&self.bytes[self.start().0..self.entries.get(self.first)?.end.0]);
         let mut cursor = Cursor::over(&bytes);
-        let (verb, count) = (Verb::of(cursor.u8().ok()?)?, cursor.u32().ok()?);
+        let (verb, count) = loop {
+            match (Verb::of(cursor.u8().ok()?)?, cursor.u32().ok()?) {
+                (Verb::Text, _) => cursor.slice("text", usize::MAX).ok()?,
+                head => break head,
+            };
+        };
         let name = match verb {
-            Verb::Multi | Verb::Guard => return None,
+            Verb::Multi | Verb::Guard | Verb::Text => return None,
             Verb::Call => None,
             quick => Some(Some(Bytes::from_static(quick.name().as_bytes()))),
         };
         let words = (0..count).map(|_| Some(bytes.slice_ref(cursor.slice("word", usize::MAX).ok()?)));
-        Call::parse(name.into_iter().chain(words).collect::<Option<_>>()?).ok()
+        let mut args: Vec<Bytes> = name.into_iter().chain(words).collect::<Option<_>>()?;
+        if let Some((_, text)) = self.texts.iter().find(|it| it.0 == self.first) {
+            args.last_mut()?.clone_from(text);
+        }
+        Call::parse(args).ok()
     }
 
     /// The longest run that they begin with. There is none if the first command must go another way.
@@ -237,7 +269,17 @@ impl Commands {
 
     fn put_call(&mut self, call: &Call, entry: &mut Entry) {
         self.put_head(Verb::Call, call.args.len());
-        call.args.iter().for_each(|word| self.put_word(word));
+        match call.args.split_last().filter(|_| call.spec.flags.has(Flags::SCRIPT)) {
+            Some((text, words)) => {
+                words.iter().chain([&Bytes::new()]).for_each(|word| self.put_word(word));
+                self.texts.push((self.entries.len(), text.clone()));
+                // One that names no key is tried in any group, which is right if there is only one.
+                if call.keys().next().is_none() {
+                    self.slots.push(0);
+                }
+            }
+            None => call.args.iter().for_each(|word| self.put_word(word)),
+        }
         call.keys().for_each(|key| entry.key_bytes = entry.key_bytes.max(self.note_key(key)));
         entry.writes |= call.access() != Access::Read;
         entry.grows |= needs_room(call);

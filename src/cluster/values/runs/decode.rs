@@ -22,7 +22,10 @@ pub struct Batch {
     pub(super) steps: Vec<Step>,
     /// Where each run ends in `steps`.
     pub(super) run_ends: Vec<usize>,
+    /// Of scripts that the leader is to learn first.
+    pub(super) texts: Vec<Bytes>,
     needs_time: bool,
+    reaches: bool,
 }
 
 /// A key that a batch names.
@@ -55,7 +58,7 @@ pub(super) struct Mention {
     pub(super) value: Range<usize>,
 }
 
-/// One command, or one MULTI. It names at least one key.
+/// One command, or one MULTI. It names at least one key, unless it may use others.
 #[derive(Debug)]
 pub(super) struct Step {
     pub(super) what: What,
@@ -101,20 +104,33 @@ impl Batch {
             mentions: Vec::with_capacity(named),
             steps: Vec::with_capacity(named),
             run_ends: Vec::with_capacity(named.min(REDIS_BATCH_RUNS_MAX)),
+            texts: Vec::new(),
             needs_time: false,
+            reaches: false,
         };
         let table = vec![0; (2 * named).next_power_of_two()];
         let mut decoder = Decoder { bytes, cursor, batch, mentions_max: named, table };
         while decoder.cursor.left() > 0 {
             decoder.run()?;
         }
-        Some(decoder.batch)
+        let mut batch = decoder.batch;
+        if batch.reaches {
+            // A script may read any of them before it is overwritten.
+            batch.keys.iter_mut().for_each(|key| key.access = KeyAccess::Write);
+        }
+        Some(batch)
     }
 
     /// Its distinct keys.
     #[must_use]
     pub fn keys(&self) -> &[BatchKey] {
         &self.keys
+    }
+
+    /// Whether it may use keys that it does not name.
+    #[must_use]
+    pub fn reaches(&self) -> bool {
+        self.reaches
     }
 
     /// Whether it may set a TTL.
@@ -138,6 +154,9 @@ impl<'a> Decoder<'a> {
     fn step(&mut self) -> Option<()> {
         let (first, writes) = (self.batch.mentions.len(), |call: &Call| call.access() != Access::Read);
         let (writes, what) = match self.head()? {
+            (Verb::Text, 1) => {
+                return self.word().map(|text| self.batch.texts.push(self.bytes.slice_ref(text)));
+            }
             (Verb::Call, count) => self.call(count).map(|call| (writes(&call), What::Call(call)))?,
             (Verb::Multi, count) => {
                 self.multi(count).map(|multi| (multi.calls.iter().any(writes), What::Multi(multi.into())))?
@@ -148,7 +167,8 @@ impl<'a> Decoder<'a> {
             }
         };
         let mentions = first..self.batch.mentions.len();
-        (!mentions.is_empty()).then(|| self.batch.steps.push(Step { what, mentions, writes }))
+        (!mentions.is_empty() || self.batch.reaches)
+            .then(|| self.batch.steps.push(Step { what, mentions, writes }))
     }
 
     fn quick(&mut self, verb: Verb, count: usize) -> Option<()> {
@@ -174,6 +194,7 @@ impl<'a> Decoder<'a> {
             Access::Update => KeyAccess::Write,
         };
         self.batch.needs_time |= access != KeyAccess::Read;
+        self.batch.reaches |= call.reaches();
         call.keys().try_for_each(|key| self.mention(key, access, 0..0).map(drop))?;
         Some(call)
     }

@@ -13,11 +13,13 @@
 //! | `commands` | a connection's commands, and the batch that is made of them, at the node that was asked |
 //! | `decode` | reading a batch, and finding its keys |
 //! | `apply` | running it |
+//! | `others` | the keys that its scripts use without naming them |
 //! | `progress` | its replies, and how far each run has come |
 
 mod apply;
 mod commands;
 mod decode;
+mod others;
 mod progress;
 #[cfg(test)]
 mod tests;
@@ -25,6 +27,7 @@ mod tests;
 pub use apply::Ran;
 pub use commands::{Commands, Draft, Run, Terms};
 pub use decode::{Batch, BatchKey, KeyAccess};
+pub use others::Outside;
 pub use progress::{Progress, decode_progress};
 
 use gtstore_protocol::limits::KEY_BYTES_MAX;
@@ -50,12 +53,14 @@ enum Verb {
     Multi,
     /// In a MULTI: a watched key and its mark.
     Guard,
+    /// Before a command: the text of a script that the leader did not know.
+    Text,
 }
 
 impl Verb {
     fn of(number: u8) -> Option<Self> {
-        use Verb::{Call, Del, Get, Guard, Incr, IncrBy, MGet, MSet, Multi, Set};
-        [Get, Set, Incr, IncrBy, MGet, MSet, Del, Call, Multi, Guard].get(usize::from(number)).copied()
+        use Verb::{Call, Del, Get, Guard, Incr, IncrBy, MGet, MSet, Multi, Set, Text};
+        [Get, Set, Incr, IncrBy, MGet, MSet, Del, Call, Multi, Guard, Text].get(usize::from(number)).copied()
     }
 
     /// The quick verb for a name in any case, with this many words behind it.
@@ -85,7 +90,7 @@ impl Verb {
             Verb::Set | Verb::IncrBy => words == 2,
             Verb::MGet | Verb::Del => words > 0,
             Verb::MSet => words > 0 && words.is_multiple_of(2),
-            Verb::Call | Verb::Multi | Verb::Guard => false,
+            Verb::Call | Verb::Multi | Verb::Guard | Verb::Text => false,
         }
     }
 
@@ -97,7 +102,7 @@ impl Verb {
     /// What a quick command does with its keys.
     fn access(self) -> KeyAccess {
         match self {
-            Verb::Get | Verb::MGet | Verb::Guard => KeyAccess::Read,
+            Verb::Get | Verb::MGet | Verb::Guard | Verb::Text => KeyAccess::Read,
             Verb::Set | Verb::MSet => KeyAccess::Overwrite,
             Verb::Incr | Verb::IncrBy | Verb::Del | Verb::Call | Verb::Multi => KeyAccess::Write,
         }
@@ -113,7 +118,7 @@ impl Verb {
             Verb::MGet => "mget",
             Verb::MSet => "mset",
             Verb::Del => "del",
-            Verb::Call | Verb::Multi | Verb::Guard => "exec",
+            Verb::Call | Verb::Multi | Verb::Guard | Verb::Text => "exec",
         }
     }
 }

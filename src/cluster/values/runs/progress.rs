@@ -22,7 +22,8 @@ pub struct Progress {
     /// Its commands that have run. The others have had no effect.
     pub count: usize,
     /// Their replies, for [`decode_replies`](crate::values::batch::decode_replies). If there are none
-    /// because a limit has barred a MULTI or a command on several keys, it has that limit's error.
+    /// because a limit has barred a MULTI or a command on several keys, it has that limit's error. If there
+    /// are none and it is not barred, any bytes ask for the texts of the next command's scripts.
     pub replies: Bytes,
     /// The next command cannot run in a batch now. Otherwise the batch only had no room for it.
     pub is_barred: bool,

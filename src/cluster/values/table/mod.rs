@@ -170,7 +170,7 @@ impl Flags {
     pub const READONLY: Self = Self(2);
     /// It may wait for an element.
     pub const BLOCKING: Self = Self(4);
-    /// A disk without room still takes it, so that its data can be consumed. Scripts only handle locks.
+    /// A disk without room still takes it, so that its data can be consumed.
     pub const SHRINKS: Self = Self(1 << 3);
     /// Neither its reply nor its changes depend on what the keys hold.
     pub const OVERWRITES: Self = Self(1 << 4);
@@ -196,6 +196,10 @@ impl Flags {
     pub const UNPAUSES: Self = Self(1 << 14);
     /// An operator's command that is not audited, because it changes nothing.
     pub const OBSERVES: Self = Self(1 << 15);
+    /// It may use keys that it does not name.
+    pub const REACHES: Self = Self(1 << 30);
+    /// It names its script by the digest.
+    pub const BY_DIGEST: Self = Self(1 << 31);
 
     /// Whether `flag` is in the set.
     #[must_use]

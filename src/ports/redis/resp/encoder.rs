@@ -17,6 +17,10 @@ pub fn encode(reply: &Reply, protocol: Protocol, out: &mut Writer) {
     match (reply, protocol) {
         (Reply::Status("OK"), _) => out.raw(b"+OK\r\n"),
         (Reply::Status(text), _) => line(b'+', text.as_bytes(), out),
+        (Reply::Line(text), _) => line(b'+', text.as_bytes(), out),
+        (Reply::Boolean(is_so), Two) => out.raw(if *is_so { b":1\r\n" } else { b":0\r\n" }),
+        (Reply::Boolean(is_so), Three) => out.raw(if *is_so { b"#t\r\n" } else { b"#f\r\n" }),
+        (Reply::Publishing(items), _) => encode(items.last().unwrap_or(&Reply::Nil), protocol, out),
         (Reply::Error(error), _) => line(b'-', error.text.as_bytes(), out),
         (Reply::Integer(number), _) => {
             out.raw(if *number < 0 { b":-" } else { b":" });

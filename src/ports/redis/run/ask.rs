@@ -41,6 +41,11 @@ pub(super) enum What {
         writes: bool,
         others: Vec<Database>,
     },
+    /// An encoded command for a reserved key, which no client has named.
+    Reserved {
+        encoded: Bytes,
+        writes: bool,
+    },
     Scan {
         from: Position,
         count: u16,
@@ -85,6 +90,12 @@ impl Ask {
         Self::new(database, key, What::Command { encoded, writes, others: Vec::new() })
     }
 
+    /// Like [`Ask::batch`], for an address or the key of a script.
+    pub(super) fn reserved(database: &Database, key: &Key, action: Action) -> Self {
+        let (writes, encoded) = (!action.is_read(), Command::new(Condition::Always, action).encoded());
+        Self::new(database, key, What::Reserved { encoded, writes })
+    }
+
     /// Runs batches for distinct keys in one atomic step. There is at least one.
     pub(super) fn atomic<'a>(
         mut batches: impl ExactSizeIterator<Item = (&'a Database, &'a Key, Action)>,
@@ -124,7 +135,10 @@ impl Ask {
     }
 
     pub(super) fn writes(&self) -> bool {
-        matches!(self.what, What::Put { .. } | What::Command { writes: true, .. })
+        matches!(
+            self.what,
+            What::Put { .. } | What::Command { writes: true, .. } | What::Reserved { writes: true, .. }
+        )
     }
 }
 
@@ -154,9 +168,14 @@ impl Answer {
 
     /// Reads the answer to a look at one key; none if its guard does not hold.
     pub(super) fn seen(self) -> Result<Option<Seen>, Rejection> {
+        self.decoded(Seen::decode)
+    }
+
+    /// Reads the answer to a look or a fetch; none if its guard does not hold.
+    pub(super) fn decoded<T>(self, decode: fn(Bytes) -> Option<T>) -> Result<Option<T>, Rejection> {
         match self.ran()? {
             Ran::Replies(mut replies) => {
-                replies.pop().and_then(Seen::decode).map(Some).ok_or(Rejection::BadCommand)
+                replies.pop().and_then(decode).map(Some).ok_or(Rejection::BadCommand)
             }
             Ran::Unmet(_) => Ok(None),
             Ran::OverShare | Ran::TooManyReplies => Err(Rejection::BadCommand),

@@ -115,6 +115,11 @@ impl Batches {
                 replies = Bytes::copy_from_slice(&replies);
             }
             match count {
+                // The leader does not know its script.
+                0 if !is_barred && !replies.is_empty() => match rider.commands.spell_out() {
+                    true => self.arrived.push(rider),
+                    false => self.ended.push((rider, None)),
+                },
                 0 if matches!(rider.sender, Sender::LastRun(_)) && !replies.is_empty() => {
                     self.ended.push((rider, Some(Replies::Encoded(1, replies))));
                 }
@@ -207,7 +212,7 @@ impl Queue {
         let sectors = local.table.map_or(1, |table| table.sectors.len());
         let key = address(route.1, sectors, id_of(local.node), lane as u32);
         let batch = std::mem::take(&mut self.draft).seal(dock.random.draw());
-        dock.flights.start(Ask::batch(&first.database, &key, batch), Owner::Batch(lane));
+        dock.flights.start(Ask::reserved(&first.database, &key, batch), Owner::Batch(lane));
         in_flight.insert((route, std::mem::take(&mut self.riders)));
         (self.in_flight, self.wait_until) =
             (self.in_flight + 1, local.now.mono.after_ms(REDIS_BATCH_WAIT_MS));

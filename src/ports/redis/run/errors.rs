@@ -19,10 +19,10 @@ pub(super) const CONTENDED: Reply = Fate::Transient
     .fixed_error("TRYAGAIN the keys were changed by other clients during every attempt; nothing was changed");
 pub(super) const UNUSABLE: Reply = Fate::Transient
     .fixed_error("TRYAGAIN a key was locked or moving during every attempt; nothing was changed");
-/// For a MULTI that is too much for a transaction, and whose collections are too large to be read first.
-pub(super) const OVER_SHARE: Reply = Reply::fixed_error(
-    "ERR too much work or too large replies for one atomic step on large collections; split the transaction, or \
-     give its keys one hash tag",
+/// For a script that finds its keys one by one, each of which takes a round trip.
+pub(super) const TOO_MANY_ROUNDS: Reply = Reply::fixed_error(
+    "ERR the keys could not be fetched from their owners within four seconds; nothing was changed; use fewer keys, \
+     declare them, or give them one hash tag",
 );
 
 /// The reply for a refusal.

@@ -122,7 +122,7 @@ impl Flights {
     /// The keyspace of a flight, if all that it names exist. A numbered database that does not is asked for.
     fn find_keyspace(&mut self, at: usize, table: Option<&Table>) -> Result<KeyspaceId, Rejection> {
         let table = table.ok_or(Rejection::NotServing { members: 0, needed: 1 })?;
-        let Flight { ask: Ask { database, key, what }, owner, .. } = &self.flights[at];
+        let Flight { ask: Ask { database, key, what }, .. } = &self.flights[at];
         let mut find = |database: &Database| {
             let found = table.keyspace(database.keyspace()).map(|(id, _)| id);
             if found.is_none() && matches!(database, Database::Numbered(_)) {
@@ -136,7 +136,7 @@ impl Flights {
         }
         let keyspace = find(database)?;
         // The node lets this port send to addresses, so it cannot tell a client's key from one.
-        let is_forbidden = keyspace.is_strong() && is_reserved(key) && !matches!(owner, Owner::Batch(_));
+        let is_forbidden = keyspace.is_strong() && is_reserved(key) && !matches!(what, What::Reserved { .. });
         if is_forbidden { Err(Rejection::ReservedKey) } else { Ok(keyspace) }
     }
 
@@ -168,7 +168,7 @@ impl Flights {
             What::Put { ref content, ref context, ttl_ms } => {
                 (terms(0), content.clone(), context.as_deref().cloned(), ttl_ms)
             }
-            What::Command { ref encoded, .. } => {
+            What::Command { ref encoded, .. } | What::Reserved { ref encoded, .. } => {
                 (terms(0).for_command(), Content::Value(encoded.clone()), None, None)
             }
         };

@@ -1,5 +1,6 @@
 //! Chooses the task for commands that are in no run: their keys span groups, one is locked, or they are over a limit.
 
+use super::across::Across;
 use super::multi::Multi;
 use super::plain::Plain;
 use super::pop::Pop;
@@ -8,6 +9,9 @@ use super::task::Task;
 use super::work::{Form, Work, only_key};
 
 pub(super) fn general_task(mut work: Work) -> Box<dyn Task> {
+    if work.reaches() {
+        return Box::new(Across::new(work));
+    }
     let Some((database, call)) = work.calls.pop_if(|_| work.form == Form::Single) else {
         return Box::new(Multi::new(work));
     };

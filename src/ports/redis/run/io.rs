@@ -2,23 +2,19 @@
 
 use bytes::Bytes;
 use gtstore_cluster::node::Node;
+use gtstore_cluster::values::DATABASE_NAMES;
 use gtstore_cluster::values::batch::{Mark, take_reply};
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::reply::Reply;
 use gtstore_cluster::values::runs::Commands;
+use gtstore_cluster::values::scripts::{Digest, Script};
 use gtstore_protocol::ring::{Durability, Table};
 use gtstore_protocol::types::{ClientId, ConnId, NodeId, Now, WallMs};
 use gtstore_protocol::wire::hello::Server;
 use std::sync::Arc;
 
 /// The numbered databases, as in Redis.
-pub const DATABASES: u8 = 16;
-
-/// The names of their keyspaces.
-const NAMES: [&str; DATABASES as usize] = [
-    "redis-0", "redis-1", "redis-2", "redis-3", "redis-4", "redis-5", "redis-6", "redis-7", "redis-8",
-    "redis-9", "redis-10", "redis-11", "redis-12", "redis-13", "redis-14", "redis-15",
-];
+pub const DATABASES: u8 = DATABASE_NAMES.len() as u8;
 
 /// The runner's configuration.
 #[derive(Clone, Copy, Debug)]
@@ -69,10 +65,27 @@ pub enum Job {
     Call(Database, Call),
     /// A read of one copy, after READONLY: a GET, or any read in an eventual keyspace.
     Stale(Database, Call),
+    /// Work on the stored scripts, for a connection that has selected this database.
+    Script(Database, ScriptJob),
     /// WATCH of these keys.
     Watch(Database, Vec<Bytes>),
     /// EXEC of commands on keys. The reply is an array with one element for each, nil, or an error.
     Exec(Vec<(Database, Call)>, Vec<Watched>),
+}
+
+/// What is asked of the stored scripts.
+#[derive(Debug)]
+pub enum ScriptJob {
+    /// Checks a script, and stores it if it `is_stored`. The reply is its digest.
+    Load {
+        script: Script,
+        is_stored: bool,
+    },
+    /// The reply is its text, or nil.
+    Find(Digest),
+    /// For each script, the answer if this node has it, or else its digest. The reply is an array of the answers.
+    Exists(Vec<Result<bool, Digest>>),
+    Flush,
 }
 
 /// A key with its state at WATCH.
@@ -168,7 +181,7 @@ impl Database {
     /// The database whose keyspace has this name.
     #[must_use]
     pub fn named(name: &str) -> Self {
-        let number = (0..DATABASES).zip(NAMES).find(|&(_, numbered)| numbered == name);
+        let number = (0..DATABASES).zip(DATABASE_NAMES).find(|&(_, numbered)| numbered == name);
         number.map_or_else(|| Self::Named(name.into()), |(number, _)| Self::Numbered(number))
     }
 
@@ -176,7 +189,7 @@ impl Database {
     #[must_use]
     pub fn keyspace(&self) -> &str {
         match self {
-            Self::Numbered(number) => NAMES[usize::from(number % DATABASES)],
+            Self::Numbered(number) => DATABASE_NAMES[usize::from(number % DATABASES)],
             Self::Named(name) => name,
         }
     }

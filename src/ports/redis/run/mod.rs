@@ -15,8 +15,10 @@
 //! | `general` | which of the next four tasks carries out commands that are in no run |
 //! | `plain` | GET and SET as a native get or put |
 //! | `multi` | MULTI, MSET and the like: a batch for each key, in one transaction |
-//! | `across` | commands that combine keys: read, run here, and commit if nothing has changed |
-//! | `rerun` | such commands as a run again, if a collection is too large to be read |
+//! | `across` | scripts, and commands that combine keys: read, run here, and commit if nothing has changed |
+//! | `copies`, `trial` | the keys and pages that it has read; one run on those |
+//! | `rerun` | such commands as a run again, if they are too large for that |
+//! | `scripts` | the stored texts of scripts |
 //! | `pop`, `shift` | blocking pops; LMOVE |
 //! | `watch` | WATCH and WAIT |
 //! | `listing` | SCAN, KEYS, DBSIZE, RANDOMKEY and FLUSHDB |
@@ -28,6 +30,7 @@
 mod across;
 mod ask;
 mod batches;
+mod copies;
 mod direct;
 mod errors;
 mod eventual;
@@ -40,16 +43,18 @@ mod plain;
 mod pop;
 mod random;
 mod rerun;
+mod scripts;
 mod shift;
 mod task;
+mod trial;
 mod turns;
 mod watch;
 mod work;
 
 pub(super) use io::id_of;
-pub use io::{DATABASES, Database, Done, Job, Local, Options, Outcome, Replies, Ticket, Watched};
+pub use io::{DATABASES, Database, Done, Job, Local, Options, Outcome, Replies, ScriptJob, Ticket, Watched};
 
-use crate::limits::{REDIS_FAN_OUT_MAX, REDIS_FETCHES_MAX};
+use crate::limits::{REDIS_FAN_OUT_MAX, REDIS_FETCHES_MAX, REDIS_SHARED_WORKS_MAX};
 use ask::{Answer, Ask};
 use batches::{Batches, Dock, Rider, Sender};
 use direct::Direct;
@@ -60,6 +65,7 @@ use general::general_task;
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::reply::Reply;
 use gtstore_cluster::values::runs::Commands;
+use gtstore_cluster::values::scripts::Interpreter;
 use gtstore_cluster::values::table::{Class, Database as Whole, Flags};
 use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
 use gtstore_protocol::types::{Instant, RequestId};
@@ -68,6 +74,7 @@ use gtstore_protocol::wire::local::{KeyPage, LocalRequest};
 use listing::Listing;
 use plain::Plain;
 use random::Random;
+use scripts::Scripts;
 use slab::Slab;
 use std::collections::{BTreeSet, VecDeque};
 use task::{Next, Scene, Task};
@@ -86,6 +93,7 @@ pub struct Runner {
     paused: BTreeSet<(Instant, usize)>,
     done: Vec<Done>,
     random: Random,
+    scripts: Interpreter,
 }
 
 /// A task with the requests of its present step.
@@ -118,6 +126,7 @@ impl Runner {
             ready,
             paused,
             done,
+            scripts: Interpreter::default(),
             random: Random((options.id.0 >> 64) as u64),
         }
     }
@@ -133,6 +142,7 @@ impl Runner {
             }
             Job::Stale(database, call) => Ok(Box::new(Eventual::new(database, call, true))),
             Job::Call(database, call) => task_of(database, call),
+            Job::Script(database, job) => Ok(Box::new(Scripts::new(database, job))),
             Job::Watch(database, keys) => Ok(Box::new(Watch::new(database, keys))),
             Job::Exec(calls, watched) => Ok(Direct::task(Work { calls, watched, form: Form::Exec })),
         };
@@ -249,7 +259,8 @@ impl Runner {
         let age_ms = now.micros_since(*running.started.get_or_insert(now)) / 1000;
         let answers = running.answers.drain(..).flatten().collect();
         let answers = running.failure.take().map_or(Ok(answers), Err);
-        match running.task.step(answers, &Scene { local: *local, seed, age_ms }) {
+        let scripts = self.scripts.watch(local.node.script_clock());
+        match running.task.step(answers, &Scene { local: *local, scripts, seed, age_ms }) {
             Ok(Next::Ask(asks)) => self.ask(id, asks, REDIS_FAN_OUT_MAX),
             Ok(Next::Fetch(asks)) => self.ask(id, asks, REDIS_FETCHES_MAX),
             Ok(Next::Run(database, commands)) => {
@@ -263,6 +274,12 @@ impl Runner {
                 let name = running.turn.insert((database, key)).clone();
                 self.ready.extend(self.turns.enter(name, id).then_some(id));
             }
+            Ok(Next::Share) => self.share(id),
+            Ok(Next::Shared(replies)) => {
+                let end = |id: Option<usize>, reply| self.remove(id?, Outcome::Reply(reply));
+                let next = replies.into_iter().fold(Some(id), end);
+                self.ready.extend(next);
+            }
             Ok(Next::Pause(ms)) => drop(self.paused.insert((now.after_ms(ms), id))),
             Ok(Next::Become(task)) => {
                 running.task = task;
@@ -271,6 +288,15 @@ impl Runner {
             Ok(Next::Watched(watched)) => self.end(id, Outcome::Watched(watched)),
             Ok(Next::Done(reply)) | Err(reply) => self.end(id, Outcome::Reply(reply)),
         }
+    }
+
+    /// Gives a task the work of those that wait for its turn.
+    fn share(&mut self, id: usize) {
+        let waiting = self.tasks[id].turn.iter().flat_map(|name| self.turns.waiting(name));
+        let works = waiting.take(REDIS_SHARED_WORKS_MAX - 1).map_while(|next| self.tasks[next].task.lend());
+        let works = works.cloned().collect();
+        self.tasks[id].task.borrow(works);
+        self.ready.push_front(id);
     }
 
     /// Begins the run of a task's step.
@@ -315,13 +341,19 @@ impl Runner {
     }
 
     fn end(&mut self, id: usize, outcome: Outcome) {
+        let next = self.remove(id, outcome);
+        self.ready.extend(next);
+    }
+
+    /// Returns the task that gets its turn.
+    fn remove(&mut self, id: usize, outcome: Outcome) -> Option<usize> {
         let Running { ticket, commands, turn, .. } = self.tasks.remove(id);
-        self.ready.extend(turn.and_then(|name| self.turns.leave(&name)));
         let outcome = match (commands, outcome) {
             (Some(commands), Outcome::Reply(reply)) => Outcome::Commands(commands, Replies::Same(1, reply)),
             (_, outcome) => outcome,
         };
         self.done.push(Done { ticket, outcome });
+        self.turns.leave(&turn?)
     }
 }
 

@@ -8,14 +8,13 @@
 
 use super::across::Across;
 use super::ask::{Ask, Ran};
-use super::errors::{CONTENDED, OVER_SHARE, REPLY_LOST, needs_strong, partly_done, refusal};
+use super::errors::{CONTENDED, REPLY_LOST, needs_strong, partly_done, refusal};
 use super::eventual::Eventual;
 use super::task::{Answers, Next, Scene, Task};
 use super::work::{Form, Name, Work, only_key};
 use bytes::Bytes;
 use gtstore_cluster::values::batch::{Head, Mark, decode_replies, sharers};
 use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::commands::NOT_PORTABLE;
 use gtstore_cluster::values::reply::Reply;
 use gtstore_cluster::values::table::{Flags, Keys};
 use gtstore_protocol::limits::{REDIS_RETRY_MS, REDIS_TRIAL_BYTES_MAX, VALUE_BYTES_MAX};
@@ -69,7 +68,7 @@ impl Task for Multi {
             match (answer.ran().map_err(failed)?, self.work.form) {
                 (Ran::Replies(replies), _) => batches.extend(replies),
                 (Ran::Unmet(_), _) => return Ok(Next::Done(Reply::NilArray)),
-                (Ran::OverShare | Ran::TooManyReplies, Form::Exec) => return Ok(self.read_first(OVER_SHARE)),
+                (Ran::OverShare | Ran::TooManyReplies, Form::Exec) => return Ok(self.read_first()),
                 (Ran::OverShare, Form::Single) if scene.age_ms >= REDIS_RETRY_MS => return Err(CONTENDED),
                 (Ran::OverShare, Form::Single) if !self.work.writes() => {
                     return self.begin(Way::Measuring, scene);
@@ -104,7 +103,7 @@ impl Multi {
             let (database, call) = only.ok_or_else(|| needs_strong("multi"))?;
             return Ok(Next::Become(Box::new(Eventual::new(database, call, false))));
         }
-        let Some((parts, routes)) = self.split(scene) else { return Ok(self.read_first(NOT_PORTABLE)) };
+        let Some((parts, routes)) = self.split(scene) else { return Ok(self.read_first()) };
         let together = if way == Way::Together { parts.len() } else { 1 };
         // All keys go by one time, and a commit must do what its trial did.
         let time = (together > 1).then(|| scene.time());
@@ -158,8 +157,8 @@ impl Multi {
         Some((parts, routes))
     }
 
-    fn read_first(&mut self, if_paged: Reply) -> Next {
-        Next::Become(Box::new(Across::new(std::mem::take(&mut self.work), if_paged)))
+    fn read_first(&mut self) -> Next {
+        Next::Become(Box::new(Across::new(std::mem::take(&mut self.work))))
     }
 }
 

@@ -1,5 +1,5 @@
 //! The task for commands that have left their run, and that only a run can carry out: they combine keys of one group,
-//! and a collection among those is too large to be copied.
+//! and read or change more than a transaction holds.
 //!
 //! It repeats the run while a key is locked or moving, or the time is not known. A limit's error is final.
 
@@ -41,6 +41,7 @@ impl Rerun {
 
     /// The database of some work, if that can be a run.
     pub(super) fn database_of(work: &Work, scene: &Scene<'_>) -> Option<Database> {
-        work.only_database().filter(|database| is_one_run(database, &work.commands(), &scene.local)).cloned()
+        let database = work.only_database().filter(|_| !work.reaches());
+        database.filter(|database| is_one_run(database, &work.commands(), &scene.local)).cloned()
     }
 }

@@ -16,7 +16,6 @@ use super::work::Work;
 use bytes::Bytes;
 use gtstore_cluster::values::batch::{Head, decode_replies};
 use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::commands::NOT_PORTABLE;
 use gtstore_cluster::values::reply::Reply;
 use gtstore_cluster::values::table::Flags;
 use gtstore_protocol::limits::REDIS_RETRY_MS;
@@ -123,7 +122,7 @@ impl Shift {
 
     /// For a target that refuses the element, or one too long to be sent twice.
     fn read_whole(&self) -> Next {
-        Next::Become(Box::new(Across::new(Work::of(self.database.clone(), self.call.clone()), NOT_PORTABLE)))
+        Next::Become(Box::new(Across::new(Work::of(self.database.clone(), self.call.clone()))))
     }
 
     /// Whether it pops, and whether it pushes, at the left end.

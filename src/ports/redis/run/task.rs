@@ -3,9 +3,11 @@
 
 use super::ask::{Answer, Ask};
 use super::io::{Database, Local, Watched};
+use super::work::Work;
 use gtstore_cluster::values::commands::View;
 use gtstore_cluster::values::reply::Reply;
 use gtstore_cluster::values::runs::Commands;
+use gtstore_cluster::values::scripts::Interpreter;
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::ring::KeyspaceSettings;
 use gtstore_protocol::types::{Key, WallMs};
@@ -18,6 +20,14 @@ pub(super) trait Task: std::fmt::Debug {
     /// Takes the next step. There are no answers at the start, after a pause and after a wait for a turn. `Err` is the
     /// job's error reply.
     fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply>;
+
+    /// Its work, if the task before it at its turn may do that too.
+    fn lend(&self) -> Option<&Work> {
+        None
+    }
+
+    /// Takes the work that it has asked for with [`Next::Share`].
+    fn borrow(&mut self, _works: Vec<Work>) {}
 }
 
 /// How a task goes on.
@@ -29,6 +39,10 @@ pub(super) enum Next {
     Fetch(Vec<Ask>),
     /// Wait for its turn at this key, which lasts until its end. A task that has a turn goes on at once.
     Queue(Database, Key),
+    /// It has its turn, and asks for the work of the tasks that wait for that.
+    Share,
+    /// It is done. So are the first of those tasks, if there are further replies.
+    Shared(Vec<Reply>),
     /// One command or one MULTI, as a run.
     Run(Database, Box<Commands>),
     /// Like [`Next::Run`], where there is no other way. A limit or a full disk answers with its error.
@@ -46,6 +60,7 @@ pub(super) enum Next {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Scene<'a> {
     pub(super) local: Local<'a>,
+    pub(super) scripts: &'a Interpreter,
     /// A new random number.
     pub(super) seed: u64,
     /// The time since the task began.

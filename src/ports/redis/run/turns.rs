@@ -20,6 +20,11 @@ impl Turns {
         }
     }
 
+    /// The tasks behind the one that has its turn.
+    pub(super) fn waiting(&self, name: &Name) -> impl Iterator<Item = usize> {
+        self.0.get(name).into_iter().flatten().copied()
+    }
+
     /// Ends a turn. Returns the task that has the next one.
     pub(super) fn leave(&mut self, name: &Name) -> Option<usize> {
         let next = self.0.get_mut(name)?.pop_front();

@@ -10,14 +10,15 @@ use gtstore_cluster::values::call::{Access, Call};
 use gtstore_cluster::values::commands::reply_too_large;
 use gtstore_cluster::values::reply::Reply;
 use gtstore_cluster::values::runs::Commands;
+use gtstore_cluster::values::table::Flags;
 use gtstore_protocol::limits::{REDIS_REPLY_BYTES_MAX, REDIS_RETRY_MS};
 use gtstore_protocol::types::Key;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A key in its database.
 pub(super) type Name = (Database, Key);
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Work {
     pub(super) calls: Vec<(Database, Call)>,
     pub(super) watched: Vec<Watched>,
@@ -78,6 +79,23 @@ impl Work {
         self.calls.iter().any(|(_, call)| call.access() != Access::Read)
     }
 
+    /// Whether it may use keys that it does not name.
+    pub(super) fn reaches(&self) -> bool {
+        self.calls.iter().any(|(_, call)| call.reaches())
+    }
+
+    /// Whether it may share a commit with other work in its database.
+    pub(super) fn may_share(&self) -> bool {
+        self.watched.is_empty() && self.only_database().is_some()
+    }
+
+    /// The keys that its commands name, with or without those that scripts declare.
+    pub(super) fn named_keys(&self, with_declared: bool) -> BTreeSet<(&Database, &Key)> {
+        let calls =
+            self.calls.iter().filter(|(_, call)| with_declared || !call.spec.flags.has(Flags::SCRIPT));
+        calls.flat_map(|(database, call)| call.keys().map(move |key| (database, key))).collect()
+    }
+
     /// A wait if it may start a lifetime, and the cluster's time is not known.
     ///
     /// A cluster reads its clocks seldom until it has a strong keyspace. So any request must create the database first.
@@ -118,12 +136,7 @@ impl Work {
 
     /// The reply if nothing is applied, because a limit has refused one command with this error.
     pub(super) fn discarded(&self, error: Reply) -> Reply {
-        match (self.form, error) {
-            (Form::Exec, Reply::Error(error)) => {
-                error.fate.error(format!("{}; the whole MULTI was discarded", error.text))
-            }
-            (Form::Single | Form::Exec, error) => error,
-        }
+        if self.form == Form::Exec { error.discarding_multi() } else { error }
     }
 }
 

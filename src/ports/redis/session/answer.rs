@@ -5,6 +5,7 @@ use super::activity::Shown;
 use super::commands;
 use super::pipeline::Flight;
 use super::pubsub;
+use super::scripts;
 use super::state::{Context, Pop, Stage, Then};
 use crate::limits::REDIS_POP_PAUSE_MS;
 use crate::redis::resp::encode;
@@ -46,6 +47,9 @@ fn land(cx: &mut Context<'_>, flight: Flight<Then>, outcome: Outcome) {
             Reply::OK
         }
     };
+    if let Then::Learn(digest) = flight.then {
+        return scripts::learn(cx, digest, &reply);
+    }
     let (Flight { command, started, then, .. }, now) = (flight, cx.now.mono);
     let took_us = now.micros_since(started);
     time(cx, took_us, || (command, None));
@@ -62,7 +66,9 @@ fn land(cx: &mut Context<'_>, flight: Flight<Then>, outcome: Outcome) {
             return;
         }
         (Then::Pop(_), Reply::Nil | Reply::NilArray) => Reply::NilArray,
-        (Then::Answer | Then::Rest | Then::Watch | Then::Exec(_) | Then::Pop(_), reply) => reply,
+        (Then::Answer | Then::Rest | Then::Watch | Then::Learn(_) | Then::Exec(_) | Then::Pop(_), reply) => {
+            reply
+        }
     };
     answer_all(cx, took_us, std::iter::once((command.0, reply)));
 }
@@ -119,6 +125,7 @@ fn answer_all(cx: &mut Context<'_>, took_us: u64, replies: impl Iterator<Item = 
 #[inline]
 pub(super) fn answer(cx: &mut Context<'_>, reply: &Reply) {
     cx.shared.activity.metrics.errors += u64::from(matches!(reply, Reply::Error(_)));
+    pubsub::publish_for_scripts(cx, reply);
     if cx.session.choices.replies.take() {
         encode(reply, cx.session.choices.protocol, &mut cx.session.out);
     }

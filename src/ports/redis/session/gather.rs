@@ -6,6 +6,7 @@
 use super::access;
 use super::host::Order;
 use super::pipeline::Reach;
+use super::scripts;
 use super::state::{Context, Request, Then};
 use super::steps::{begin, decode, is_strong, submit};
 use crate::limits::REDIS_GATHERED_KEYS_MAX;
@@ -95,8 +96,12 @@ fn extend(cx: &mut Context<'_>, commands: &mut Commands, slots: Option<&[u16]>) 
             continue;
         }
         match cx.session.next.take().or_else(|| decode(cx)) {
-            Some(Request::Call(call)) if may_join(cx, &call, slots) => {
+            Some(Request::Call(mut call))
+                if may_join(cx, &call, slots)
+                    && let Ok(script) = scripts::find(cx, &call) =>
+            {
                 begin(cx, &call);
+                scripts::bind(cx, &cx.session.choices.database, &mut call, script);
                 commands.push(&call);
             }
             other => {
@@ -112,7 +117,7 @@ fn extend(cx: &mut Context<'_>, commands: &mut Commands, slots: Option<&[u16]>) 
 fn may_join(cx: &Context<'_>, call: &Call, slots: Option<&[u16]>) -> bool {
     let (session, caller) = (&*cx.session, cx.session.caller.as_deref());
     takes(cx, call)
-        && slots.is_none_or(|slots| call.keys().all(|key| slots.contains(&hash_slot(key))))
+        && slots.is_none_or(|slots| !call.reaches() && call.keys().all(|key| slots.contains(&hash_slot(key))))
         && caller.is_none_or(|caller| caller.wait(cx.now.mono).is_none())
         && access::allows(caller, &session.choices.database, call)
 }

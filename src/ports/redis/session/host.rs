@@ -50,6 +50,9 @@ pub trait Host {
     /// The keys of a hash slot in this node's copy; `None` if its sector has too many to look through.
     fn keys_in_slot(&self, keyspace: KeyspaceId, slot: u16) -> Option<Vec<Key>>;
 
+    /// Whether it runs Lua scripts.
+    fn runs_scripts(&self) -> bool;
+
     /// Processor time of the process, in microseconds.
     fn cpu_us(&self) -> u64;
 

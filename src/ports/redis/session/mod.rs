@@ -16,6 +16,7 @@
 //! | `access` | what a command needs of its caller; logins |
 //! | `pipeline` | jobs in flight: which may overlap, and the order of their replies |
 //! | `multi` | MULTI's queue |
+//! | `scripts` | finding the script of an EVAL or EVALSHA; SCRIPT |
 //! | `commands` | the commands that need no cluster |
 //! | `pubsub` | subscriptions, and the messages for them |
 //! | `activity` | counters, the slow log, MONITOR's lines |
@@ -30,6 +31,7 @@ mod host;
 mod multi;
 mod pipeline;
 mod pubsub;
+mod scripts;
 mod serve;
 mod state;
 mod steps;

@@ -35,10 +35,10 @@ impl Multi {
         Self::Queues(Queue { database, calls: Vec::new(), own: Vec::new(), bytes: 0, own_cost: 0 })
     }
 
-    /// Queues a command, and returns the reply to it.
-    pub(super) fn queue(&mut self, mut call: Call) -> Reply {
+    /// Queues a command, and returns the reply to it. If its script `is_refused`, it gets its error at EXEC.
+    pub(super) fn queue(&mut self, mut call: Call, is_refused: bool) -> Reply {
         let is_on_keys = match call.spec.class {
-            Class::Keys(_) => true,
+            Class::Keys(_) => !is_refused,
             Class::Database(Whole::Wait) => false,
             Class::Session(_) if !call.spec.flags.has(Flags::NO_MULTI) => false,
             Class::Database(

@@ -54,7 +54,7 @@ impl Reach {
 
     pub(super) fn of(call: &Call, order: Order) -> Self {
         match (order, call.spec.class, call.keys().count()) {
-            (Order::Slot, Class::Keys(_), keys @ 1..=REDIS_OVERLAPPING_KEYS_MAX) => {
+            (Order::Slot, Class::Keys(_), keys @ 1..=REDIS_OVERLAPPING_KEYS_MAX) if !call.reaches() => {
                 Self::Slots(call.keys().map(|key| hash_slot(key)).collect(), keys)
             }
             (Order::All | Order::Slot, ..) => Self::ALL,

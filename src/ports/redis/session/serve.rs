@@ -10,6 +10,7 @@ use super::gather;
 use super::multi::{Multi, Queue};
 use super::pipeline::{Reach, weight};
 use super::pubsub;
+use super::scripts;
 use super::state::{Context, Pop, Request, Stage, Then};
 use super::steps::{About, begin, decode, is_strong, submit};
 use crate::limits::{REDIS_KEYS_IN_FLIGHT_MAX, REDIS_REQUEST_BYTES_MAX};
@@ -18,6 +19,7 @@ use crate::redis::run::Job;
 use bytes::Bytes;
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::reply::Reply;
+use gtstore_cluster::values::scripts::NO_SCRIPT;
 use gtstore_cluster::values::table::{Class, Flags, Own, PubSub};
 use gtstore_protocol::limits::{FRAME_TIMEOUT, REDIS_TRANSACTION_KEYS_MAX};
 use gtstore_protocol::types::Instant;
@@ -114,7 +116,7 @@ fn guard(cx: &mut Context<'_>, call: Call) -> Result<Option<Call>, Held> {
 }
 
 fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
-    let Some(call) = guard(cx, call)? else { return Ok(()) };
+    let Some(mut call) = guard(cx, call)? else { return Ok(()) };
     let (now, own) = (cx.now.mono, call.spec.own());
     if let Some(refusal) = pubsub::refusal(cx.session, &call) {
         reject(cx, &refusal);
@@ -129,7 +131,8 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
     if now < paused_until && !call.spec.flags.has(Flags::UNPAUSES) {
         return Err((Request::Call(call), Some(paused_until)));
     }
-    let is_job = cx.session.multi.is_none() && own.is_none();
+    let script = scripts::find(cx, &call);
+    let is_job = cx.session.multi.is_none() && own.is_none() && script.is_ok();
     let timeout_ms = call.timeout_ms();
     let reach = if is_job && timeout_ms.is_none() { Reach::of(&call, gather::order(cx)) } else { Reach::ALL };
     // Each session may have one job, so that none waits for the jobs of others.
@@ -138,9 +141,16 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
     {
         return Err((Request::Call(call), None));
     }
+    if script.as_ref().is_err_and(|error| *error == NO_SCRIPT) && scripts::look_up(cx, &call) {
+        return Err((Request::Call(call), None));
+    }
     begin(cx, &call);
+    let is_refused = script.is_err();
+    if is_job {
+        scripts::bind(cx, &cx.session.choices.database, &mut call, script.ok().flatten());
+    }
     match timeout_ms {
-        _ if !is_job => start_own(cx, call),
+        _ if !is_job => start_own(cx, call, is_refused),
         Some(ms) => try_pop(cx, Pop { call, until: now.after_ms(ms), retry_at: now, pause_ms: 0 }),
         None if gather::takes(cx, &call) => gather::start_with(cx, &call, reach),
         None => {
@@ -153,8 +163,9 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
     Ok(())
 }
 
-/// Starts a command of the session, or one inside MULTI. No job is in flight, unless it is a PUBLISH.
-fn start_own(cx: &mut Context<'_>, call: Call) {
+/// Starts a command of the session, one inside MULTI, or one whose script `is_refused`. No job is in flight, unless it
+/// is a PUBLISH.
+fn start_own(cx: &mut Context<'_>, call: Call, is_refused: bool) {
     let (name, own) = (call.spec.name, call.spec.own());
     let reply = match (own, &mut cx.session.multi) {
         (Some(Own::Exec), _) => match exec(cx, &call) {
@@ -164,6 +175,13 @@ fn start_own(cx: &mut Context<'_>, call: Call) {
         (Some(Own::Watch), None) => match watch(cx, &call) {
             Some(reply) => reply,
             None => return,
+        },
+        (Some(Own::Script), None) => match scripts::begin(cx, &call) {
+            Ok(job) => {
+                let job = Job::Script(cx.session.choices.database.clone(), job);
+                return submit(cx, job, (Reach::ALL, about(&call)), Then::Answer);
+            }
+            Err(reply) => reply,
         },
         (Some(Own::Watch), Some(_)) => Reply::fixed_error("ERR WATCH inside MULTI is not allowed"),
         (Some(Own::Multi), Some(_)) => Reply::fixed_error("ERR MULTI calls can not be nested"),
@@ -190,7 +208,7 @@ fn start_own(cx: &mut Context<'_>, call: Call) {
             {
                 queue.database = database;
             }
-            multi.queue(call)
+            multi.queue(call, is_refused)
         }
     };
     let Some(reply) = pubsub::unless_deferred(cx, name, reply) else { return };
@@ -227,7 +245,7 @@ fn exec(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
         return Some(Reply::fixed_error("ERR EXEC without MULTI"));
     };
     let (has_failed_watch, watched) = (cx.session.has_failed_watch, cx.session.unwatch());
-    let Multi::Queues(Queue { calls, own, bytes, .. }) = multi else {
+    let Multi::Queues(Queue { mut calls, own, bytes, .. }) = multi else {
         return Some(Reply::fixed_error("EXECABORT Transaction discarded because of previous errors."));
     };
     // The rights may have changed since the commands were queued.
@@ -235,6 +253,10 @@ fn exec(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
         calls.iter().find_map(|(database, call)| access::refusal(cx.session, database, call))
     {
         return Some(refusal);
+    }
+    for (database, call) in &mut calls {
+        let Ok(script) = scripts::find(cx, call) else { return Some(scripts::refusal(cx, call)) };
+        scripts::bind(cx, database, call, script);
     }
     // Nil asks the client to try again, which is of no use in an eventual keyspace.
     if has_failed_watch && is_strong(cx) {

@@ -11,9 +11,9 @@ use crate::redis::run::{Database, Job, Ticket, Watched};
 use core::net::SocketAddr;
 use gtstore_cluster::access::{Caller, Keys, Need, Refusal};
 use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::commands::Scripts;
 use gtstore_cluster::values::reply::Reply;
 use gtstore_cluster::values::runs::Commands;
+use gtstore_cluster::values::scripts::{Digest, Library};
 use gtstore_cluster::values::table::Own;
 use gtstore_protocol::limits::{FRAME_BYTES_FREE, READ_BYTES_PER_TURN, REQUESTS_PER_CONNECTION_PER_TURN};
 use gtstore_protocol::types::{ConnId, Instant, Now};
@@ -38,7 +38,7 @@ pub(super) struct Shared {
     pub(super) started: Instant,
     /// The latest CLIENT ID.
     pub(super) last_id: u64,
-    pub(super) scripts: Scripts,
+    pub(super) scripts: Library,
     pub(super) activity: Activity,
     pub(super) hub: Hub,
     pub(super) pause: Pause,
@@ -99,6 +99,8 @@ pub(super) struct Session {
     pub(super) watched_bytes: usize,
     /// A WATCH has failed, so the next EXEC cannot tell that its keys are unchanged.
     pub(super) has_failed_watch: bool,
+    /// The script of its next command, if that is not among the stored ones either.
+    pub(super) missing_script: Option<Digest>,
 
     pub(super) decoder: Decoder,
     /// Since when the rest of a request is awaited.
@@ -177,6 +179,8 @@ pub(super) enum Then {
     Watch,
     /// It is joined by the replies to these commands, each at its place.
     Exec(Vec<(usize, Call)>),
+    /// It is the text of this script, for which the next command waits.
+    Learn(Digest),
     /// It is sent. Earlier commands of its job have their replies already.
     Rest,
     /// If it has no element, the pop is repeated.
@@ -198,7 +202,7 @@ impl Shared {
             options,
             started: now,
             last_id: 0,
-            scripts: Scripts::default(),
+            scripts: Library::default(),
             activity: Activity::default(),
             hub: Hub::default(),
             pause: Pause::default(),
@@ -271,6 +275,7 @@ impl Session {
             watched: Vec::new(),
             watched_bytes: 0,
             has_failed_watch: false,
+            missing_script: None,
             decoder: Decoder::default(),
             arriving_since: None,
             next: None,

@@ -1,6 +1,5 @@
 //! The steps of starting a request that `serve` and `gather` share: decoding it, noting it, and submitting its job.
 
-use super::access;
 use super::pipeline::{Flight, Reach};
 use super::state::{Context, Request, Then};
 use crate::redis::resp::Fault;
@@ -19,12 +18,7 @@ pub(super) fn decode(cx: &mut Context<'_>) -> Option<Request> {
     let (session, now) = (&mut *cx.session, cx.now.mono);
     let since = session.arriving_since.take().unwrap_or(now);
     match session.decoder.next_request() {
-        Ok(Some(mut args)) => {
-            if session.caller.as_ref().is_none_or(|caller| caller.refusal().is_none()) {
-                cx.shared.scripts.prepare(&mut args);
-            }
-            Some(Call::parse(args).map_or_else(Request::Invalid, Request::Call))
-        }
+        Ok(Some(args)) => Some(Call::parse(args).map_or_else(Request::Invalid, Request::Call)),
         Ok(None) if session.decoder.held() == 0 => None,
         Ok(None) if now >= since.after(FRAME_TIMEOUT) => Some(Request::Fault(Fault::TooSlow)),
         Ok(None) => {
@@ -50,7 +44,7 @@ pub(super) fn begin(cx: &mut Context<'_>, call: &Call) {
     cx.session.latest = (call.spec.name, cx.now.mono);
     cx.shared.activity.begin(cx.now, (&cx.session.choices.database, cx.session.peer), call);
     if let Some(caller) = &cx.session.caller {
-        access::with_needs(cx.session.next_database(), call, |needs| caller.note(call.spec.name, needs));
+        call.with_needs(cx.session.next_database().keyspace(), |needs| caller.note(call.spec.name, needs));
         caller.charge(cx.now.mono, call.keys().count().max(1), call.args.iter().map(Bytes::len).sum());
         if let Right::Role(Role::Cluster) = call.spec.right
             && !call.spec.flags.has(Flags::OBSERVES)

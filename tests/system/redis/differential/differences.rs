@@ -79,11 +79,6 @@ pub const DIFFERENCES: &[Difference] = &[
         explains: is_same_type,
     },
     Difference {
-        reason: "an error in a script does not name a line of Lua",
-        commands: "eval evalsha",
-        explains: |theirs, ours| !error(ours).is_empty() && error(theirs).starts_with(error(ours)),
-    },
-    Difference {
         reason: "DEBUG cannot be allowed, so its error does not say how",
         commands: "debug",
         explains: |theirs, ours| !error(ours).is_empty() && error(theirs).starts_with(error(ours)),

@@ -52,7 +52,7 @@ impl Grammar {
     pub fn words(&mut self, template: &str) -> Words {
         self.expand(template)
             .split_whitespace()
-            .map(|word| word.replace("''", "").replace('~', " "))
+            .map(|word| word.replace("''", "").replace('~', " ").replace("<<", "{").replace(">>", "}"))
             .collect()
     }
 

@@ -35,6 +35,11 @@ fn three_nodes_answer_as_redis_does() {
     compare(3);
 }
 
+#[test]
+fn five_nodes_with_different_keys_answer_as_redis_does() {
+    compare(5);
+}
+
 /// A Redis, if one is installed, with what it needs while it runs; and its address.
 fn start_redis() -> Option<(impl Sized, String)> {
     let program = installed("redis-server")?;
@@ -61,7 +66,7 @@ fn compare(nodes: usize) {
     let Some((_redis, addr)) = start_redis() else { return };
     let (version, is_current) = version_of(&addr);
 
-    let mut cluster = Cluster::new(nodes, nodes);
+    let mut cluster = Cluster::new(nodes, nodes.min(3));
     let addrs: Vec<_> = cluster.nodes.iter_mut().map(addr_of).collect();
     let seed = from_env("GTSTORE_SEED").unwrap_or(nodes as u64);
     let rounds = from_env("GTSTORE_REDIS_ROUNDS").unwrap_or(ROUNDS_DEFAULT);
@@ -114,7 +119,7 @@ struct Round<'a> {
 impl Round<'_> {
     fn run(&mut self, protocol: usize) {
         self.on_main(&format!("HELLO {protocol}"));
-        // Each node has its own scripts and settings.
+        // Each node has its own settings, and its own copies of scripts.
         self.on_main("SCRIPT FLUSH");
         self.on_main("CONFIG SET slowlog-max-len 128");
         let lines = self.grammar.shuffled();
@@ -145,7 +150,7 @@ impl Round<'_> {
             table::find(name.as_bytes()).is_some_and(|spec| matches!(spec.class, Class::Keys(_)));
         // The pages of a scan cannot be followed there.
         is_on_keys
-            && !["spop", "incrbyfloat", "hincrbyfloat", "pfcount", "evalsha"].contains(&name)
+            && !["spop", "incrbyfloat", "hincrbyfloat", "pfcount", "evalsha", "evalsha_ro"].contains(&name)
             && !name.ends_with("scan")
     }
 

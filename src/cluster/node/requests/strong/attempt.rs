@@ -11,16 +11,20 @@ use super::flight::Kind;
 use super::job::{Job, Later};
 use super::latest::{self, Miss, Reads};
 use super::leader::{Leader, Needs, wait_for_time};
-use super::paging::PageChanges;
+use super::paging::{PageChanges, Source};
 use crate::limits::{JOB_BYTES_MAX, JOB_PATIENCE, JOB_READ_BYTES_MAX};
 use crate::node::env::Env;
 use crate::register::{Register, Rules};
+use crate::values::batch::Held;
 use crate::values::pages::Book;
+use crate::values::runs::Outside;
 use gtstore_engine::{HashedKey, Prefetch};
 use gtstore_protocol::limits::PREFETCHED_KEYS;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Instant, Key, Shard};
 use smallvec::{SmallVec, smallvec};
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
 
 pub(super) struct Attempt<'a> {
     leader: &'a mut Leader,
@@ -29,7 +33,7 @@ pub(super) struct Attempt<'a> {
     /// The shard of the job's own key, whose group all others must have.
     home: Shard,
     writes: bool,
-    /// Until then it waits for a lock. Afterwards it does without that key.
+    /// Until then it waits for a lock or a claim. Afterwards it does without that key.
     patient_until: Instant,
     /// The bytes of registers that it may still read.
     room: usize,
@@ -53,6 +57,21 @@ pub(super) struct Used<'k> {
     pub(super) shard: Shard,
     pub(super) register: Register,
     pub(super) is_changed: bool,
+}
+
+/// A key that a job has got while its commands ran, with what a [`Used`] has.
+pub(super) struct Reached {
+    key: Key,
+    shard: Shard,
+    register: Register,
+    is_changed: bool,
+}
+
+impl Reached {
+    pub(super) fn take(&mut self) -> Used<'_> {
+        let register = std::mem::take(&mut self.register);
+        Used { asked: Asked::new(&self.key), shard: self.shard, register, is_changed: self.is_changed }
+    }
 }
 
 impl<'k> Used<'k> {
@@ -96,7 +115,7 @@ impl<'a> Attempt<'a> {
         self.check().and(used.ok_or(Later::Pause))
     }
 
-    /// Gets keys. One is missing if it is of another group, stays locked, or is too large. All are tried, so that their
+    /// Gets keys. One is missing if it is of another group, stays locked or claimed, or is too large. All are tried, so that their
     /// waits overlap.
     pub(super) fn get_all<'k>(
         &mut self,
@@ -134,6 +153,59 @@ impl<'a> Attempt<'a> {
         let result;
         (result, self.pages) =
             self.leader.with_pages((self.home.0, self.writes, self.reads), self.rules, env, run)?;
+        Ok(result)
+    }
+
+    /// Runs Redis commands that may use further keys. Those are added to `reached`, in the order of their first use.
+    pub(super) fn with_any_key<T>(
+        &mut self,
+        reached: &mut Vec<Reached>,
+        env: &mut Env,
+        run: impl FnOnce(&Book<'_>, Outside<'_>) -> T,
+    ) -> Result<T, Later> {
+        let Self { rules, home, writes, patient_until, .. } = *self;
+        let (room, reached) = (Cell::new(self.room), RefCell::new(reached));
+        self.leader.scripts.watch(env.base.options.script_clock);
+        let scripts = env.base.options.runs_scripts.then(|| Rc::clone(&self.leader.scripts));
+        let fetch = |source: &mut Source<'_>, key: &Key| {
+            let (leader, reads, pages) = (&mut *source.leader, &mut *source.reads, PageChanges::default());
+            let mut attempt = Attempt {
+                leader,
+                reads,
+                rules,
+                home,
+                writes,
+                patient_until,
+                room: room.get(),
+                later: None,
+                pages,
+            };
+            let got = attempt.get_all(std::iter::once(Asked::new(key)), source.env);
+            room.set(attempt.room);
+            match got {
+                Ok(mut got) => got.pop().flatten().map(|Used { shard, register, is_changed, .. }| {
+                    let held = register.held();
+                    reached.borrow_mut().push(Reached { key: key.clone(), shard, register, is_changed });
+                    held
+                }),
+                // The commands go on, so that one attempt waits for many keys.
+                Err(later) => {
+                    source.later.get_or_insert(later);
+                    Some(Held { stored: None, version: 0 })
+                }
+            }
+        };
+        let result;
+        (result, self.pages) =
+            self.leader.with_source((home.0, writes, self.reads), rules, env, |book, source| {
+                run(
+                    book,
+                    Outside {
+                        fetch: &|key| fetch(&mut source.borrow_mut(), key),
+                        scripts: scripts.as_deref(),
+                    },
+                )
+            })?;
         Ok(result)
     }
 
@@ -206,6 +278,9 @@ impl<'a> Attempt<'a> {
     ) -> Result<Option<Used<'k>>, Later> {
         let (leader, rules, key) = (&mut *self.leader, self.rules, asked.within(shard));
         let (term, cell) = (leader.stand(shard, env)?, leader.cells.find(key));
+        if self.writes && leader.claims.holder((shard.0, key.hash), env.now()).is_some() {
+            return if env.now() < self.patient_until { Err(Later::Pause) } else { Ok(None) };
+        }
         // A read sees what is in the engine, and that must be chosen.
         let open = match cell.map(|id| (id, &leader.cells[id].state)) {
             Some((_, State::Idle)) | None => None,

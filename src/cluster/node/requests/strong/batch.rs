@@ -1,7 +1,7 @@
 //! Runs a batch of Redis runs ([`values::runs`](crate::values::runs)) on its keys. Its receipt goes into the register
 //! of its address, in the same frame.
 
-use super::attempt::{Asked, Attempt};
+use super::attempt::{Asked, Attempt, Reached};
 use super::job::{Job, Later, Work};
 use super::leader::{Boarded, Leader, wait_for_time};
 use crate::node::env::Env;
@@ -29,9 +29,17 @@ impl Leader {
         if batch.needs_time() && !rules.has_time() {
             return Err(wait_for_time());
         }
+        let mut reached = Vec::new();
         let mut keys = attempt.get_all(batch.keys().iter().map(asked), env)?;
         let held = keys.iter().map(|used| used.as_ref().map(|used| used.register.held())).collect();
-        let mut ran = attempt.with_pages(env, |book| batch.run(held, rules.setting(writes), Some(book)))?;
+        let setting = rules.setting(writes);
+        let mut ran = match batch.reaches() {
+            true => attempt.with_any_key(&mut reached, env, |book, outside| {
+                batch.run_with(held, setting, Some(book), Some(outside))
+            })?,
+            false => attempt.with_pages(env, |book| batch.run(held, setting, Some(book)))?,
+        };
+        keys.extend(reached.iter_mut().map(Reached::take).map(Some));
         for (at, stored) in ran.changes {
             if let Some(Some(used)) = keys.get_mut(at) {
                 used.register.replace(stored, operation.stamp, rules);
@@ -41,7 +49,7 @@ impl Leader {
         if !attempt.fits(keys.iter().flatten()) {
             keys.clear();
             attempt.pages = Default::default();
-            ran.replies = batch.run(Vec::new(), rules.setting(writes), None).replies;
+            ran.replies = batch.run(Vec::new(), setting, None).replies;
         }
         for used in keys.iter().flatten() {
             env.traffic.heat.count(env.base.now.mono, used.shard.1);

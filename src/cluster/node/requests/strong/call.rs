@@ -9,6 +9,7 @@ use crate::values::batch::Paging;
 use crate::values::commands::Kind;
 use crate::values::pages::PageName;
 use crate::values::runs::{Batch, is_address};
+use crate::values::scripts::is_script_key;
 use bytes::{Bytes, BytesMut};
 use gtstore_engine::{Fetched, Loaded};
 use gtstore_protocol::mutant::Mutant;
@@ -129,7 +130,7 @@ impl Call {
                 return Err(Rejection::BadCommand);
             }
         }
-        if is_reserved(request.key) && !call.is_for_page {
+        if is_reserved(request.key) && !call.is_for_page && !is_script_key(request.key) {
             let batch = match &command.action {
                 Action::Redis { batch, .. } if is_address(request.key) => batch,
                 _ => return Err(Rejection::ReservedKey),

@@ -2,6 +2,7 @@
 
 use super::call::Copies;
 use super::cell::{Cells, Open, State};
+use super::claims::Claims;
 use super::fetch::Takeovers;
 use super::flight::Flights;
 use super::ids::{CellId, FlightId};
@@ -10,9 +11,11 @@ use super::lead::{Leads, Standing};
 use super::round::Rounds;
 use crate::node::env::Env;
 use crate::register::{Register, Rules};
+use crate::values::scripts::Interpreter;
 use gtstore_protocol::types::{KeyspaceId, SectorId, Shard, Term};
 use gtstore_protocol::wire::peer::{Entry, Led, Step};
 use smallvec::SmallVec;
+use std::rc::Rc;
 use std::sync::Arc;
 
 #[derive(Debug, Default)]
@@ -23,6 +26,9 @@ pub(super) struct Leader {
     pub(super) flights: Flights,
     pub(super) rounds: Rounds,
     pub(super) copies: Copies,
+    pub(super) claims: Claims,
+    /// A script needs it while the leader gets keys for that script.
+    pub(super) scripts: Rc<Interpreter>,
     /// Makes the ids of collections differ.
     pub(super) collections_made: u64,
 }
@@ -50,6 +56,7 @@ impl Leader {
     #[inline]
     pub(super) fn run(&mut self, job: &mut Job, rules: &Rules, env: &mut Env) -> Boarded {
         let term = self.stand(job.shard, env)?;
+        self.heed_claims(job, env)?;
         match &job.work {
             Work::Call(call) if call.batch.is_some() => self.run_batch(job, rules, env),
             Work::Step(call) if matches!(call.step, Step::Whole { .. }) => self.run_whole(job, rules, env),

@@ -12,7 +12,7 @@
 //! | [`leader`], [`single`] | what jobs run against, and running one on one key |
 //! | [`attempt`], [`batch`], [`whole`] | running one on several: Redis runs, and transactions |
 //! | [`paging`], [`orphans`], [`reclaim`] | the pages of large collections; deleting those that no key needs |
-//! | [`cell`] | the keys that are being changed or waited for |
+//! | [`cell`], [`claims`] | the keys that are being changed or waited for; those that a script has claimed |
 //! | [`latest`], [`takeover`], [`fetch`] | finding the register to build on: of this term, and of an earlier one |
 //! | [`loads`] | jobs that wait for the disk |
 //! | [`flight`], [`propose`], [`own_frames`] | the changes and reads of one turn, as a proposal |
@@ -26,6 +26,7 @@ mod attempt;
 mod batch;
 mod call;
 mod cell;
+mod claims;
 mod copy;
 mod count;
 mod dead;
@@ -330,6 +331,9 @@ impl Strong {
                 self.stepped.extend(self.jobs.remove(id).and_then(|job| job.answer(None, env)));
             }
             Err(later) => self.put_off(id, later, env),
+        }
+        if std::mem::take(&mut self.leader.claims.has_freed) {
+            self.jobs.end_pauses();
         }
     }
 

@@ -27,15 +27,15 @@ pub(super) struct PageChanges {
 }
 
 /// The pages of a keyspace, as one job sees them.
-struct Source<'a> {
-    leader: &'a mut Leader,
-    reads: &'a mut Reads,
+pub(super) struct Source<'a> {
+    pub(super) leader: &'a mut Leader,
+    pub(super) reads: &'a mut Reads,
     keyspace: KeyspaceId,
     /// The job's heads may be those of a draft. Otherwise they are from the engine, and so must its pages be.
     sees_drafts: bool,
     rules: &'a Rules,
-    env: &'a mut Env,
-    later: Option<Later>,
+    pub(super) env: &'a mut Env,
+    pub(super) later: Option<Later>,
     takeovers: usize,
 }
 
@@ -50,10 +50,22 @@ impl Leader {
     #[inline]
     pub(super) fn with_pages<T>(
         &mut self,
-        (keyspace, sees_drafts, reads): (KeyspaceId, bool, &mut Reads),
+        terms: (KeyspaceId, bool, &mut Reads),
         rules: &Rules,
         env: &mut Env,
         run: impl FnOnce(&Book<'_>) -> T,
+    ) -> Result<(T, PageChanges), Later> {
+        self.with_source(terms, rules, env, |book, _| run(book))
+    }
+
+    /// Like [`with_pages`](Self::with_pages), for something that gets further keys between its pages.
+    #[inline]
+    pub(super) fn with_source<T>(
+        &mut self,
+        (keyspace, sees_drafts, reads): (KeyspaceId, bool, &mut Reads),
+        rules: &Rules,
+        env: &mut Env,
+        run: impl FnOnce(&Book<'_>, &RefCell<Source<'_>>) -> T,
     ) -> Result<(T, PageChanges), Later> {
         let source = RefCell::new(Source {
             leader: self,
@@ -66,7 +78,7 @@ impl Leader {
             takeovers: 0,
         });
         let book = Book::new(&source);
-        let (result, bytes, pages) = (run(&book), book.written_bytes(), book.into_changes());
+        let (result, bytes, pages) = (run(&book, &source), book.written_bytes(), book.into_changes());
         let Source { reads, later, .. } = source.into_inner();
         match later {
             // Reads that have been begun are waited for in any case, or their values would be lost.

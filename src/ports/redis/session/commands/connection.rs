@@ -1,6 +1,6 @@
 //! HELLO, AUTH, SELECT and RESET.
 
-use super::words::{REDIS_VERSION, is, label, map, number, quote};
+use super::words::{is, label, map, number, quote};
 use crate::redis::resp::Protocol;
 use crate::redis::run::{DATABASES, Database};
 use crate::redis::session::access;
@@ -8,6 +8,7 @@ use crate::redis::session::host::Host;
 use crate::redis::session::state::{Attempt, Choices, Context, Session};
 use bytes::Bytes;
 use gtstore_cluster::access::{Need, login_of};
+use gtstore_cluster::values::REDIS_VERSION;
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::commands::integer;
 use gtstore_cluster::values::reply::Reply;

@@ -1,10 +1,11 @@
 //! INFO. Clients send it when they connect, so it asks no other node.
 
-use super::words::{REDIS_VERSION, is};
+use super::words::is;
 use crate::redis::run::{DATABASES, Database};
 use crate::redis::session::activity::Counts;
 use crate::redis::session::state::Context;
 use bytes::Bytes;
+use gtstore_cluster::values::REDIS_VERSION;
 use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::wire::peer::Topic;
 

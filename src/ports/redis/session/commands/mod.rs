@@ -13,14 +13,18 @@ pub(super) use connection::{database, login_in};
 
 use super::multi::cost;
 use super::pubsub;
+use super::scripts;
 use super::state::{Context, Stage};
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::table::{Own, PubSub};
+use gtstore_cluster::values::table::{Flags, Own, PubSub};
 use words::{is, too_many_words};
 
 /// Runs a command of the session. MULTI, EXEC, DISCARD and WATCH are not among them.
 pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
+    if call.spec.flags.has(Flags::SCRIPT) {
+        return scripts::refusal(cx, call);
+    }
     // Any other is a WAIT inside MULTI, where it does not wait.
     let Some(own) = call.spec.own() else { return Reply::Integer(0) };
     let name = call.spec.name;
@@ -64,7 +68,7 @@ pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
         (Own::Command, _) => catalog::run(sub, args),
         (Own::Config, _) => config::run(cx, sub, args),
         (Own::SlowLog, _) => config::slowlog(cx, sub, args),
-        (Own::Script, _) => Ok(cx.shared.scripts.command(&call.args)),
+        (Own::Script, _) => scripts::run_here(cx, call),
         (Own::Ping | Own::Echo | Own::Select | Own::Multi | Own::Exec | Own::Discard | Own::Watch, _) => {
             Err(Reply::wrong_arity(name))
         }

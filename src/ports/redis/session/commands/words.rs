@@ -3,9 +3,6 @@
 use crate::limits::REDIS_NAME_BYTES_MAX;
 use gtstore_cluster::values::reply::Reply;
 
-/// The version of Redis whose behaviour clients may expect. They choose commands by it.
-pub(super) const REDIS_VERSION: &str = "7.2.0";
-
 /// Bytes of a client's word that an error quotes.
 const QUOTED_BYTES_MAX: usize = 128;
 

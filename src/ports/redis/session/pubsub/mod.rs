@@ -2,7 +2,7 @@
 //!
 //! | file | owns |
 //! |---|---|
-//! | this one | the commands, when they may start, and the rights that they need |
+//! | this one | the commands, and when they may start |
 //! | `hub` | orders for the node, and its events |
 //! | `registry`, `subscriber` | the subscriptions of all sessions; one session's state |
 //! | `deliver` | writing messages to subscribers |
@@ -24,9 +24,10 @@ use crate::limits::{REDIS_BATCH_WAIT_MS, REDIS_SUBSCRIPTIONS_MAX};
 use crate::redis::resp::encode_push;
 use crate::redis::run::{Outcome, Ticket};
 use bytes::Bytes;
-use gtstore_cluster::access::{CHANNELS, Caller, Keys, Need};
+use gtstore_cluster::access::Caller;
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::commands::glob;
+use gtstore_cluster::values::need_to_hear;
 use gtstore_cluster::values::reply::{Fate, Reply};
 use gtstore_cluster::values::table::{Own, PubSub};
 use gtstore_protocol::types::Instant;
@@ -40,10 +41,7 @@ pub(super) fn run(cx: &mut Context<'_>, command: PubSub, args: &[Bytes]) -> Resu
     cx.host.table().ok_or(NOT_JOINED)?;
     let (item, form) = match (command, args) {
         (PubSub::Publish(topic), [channel, payload]) => {
-            let audience = if topic == Topic::ShardChannel { Audience::Shard } else { Audience::All };
-            cx.shared.activity.metrics.published += 1;
-            let message = Publication { audience, channel: channel.clone(), payload: payload.clone() };
-            (Item::Message(message), Form::Receivers)
+            (Item::Message(publication(cx, topic, channel, payload)), Form::Receivers)
         }
         (PubSub::Names(topic @ Topic::Pattern), _) => (Item::Names { topic, pattern: None }, Form::NameCount),
         (PubSub::Names(topic), _) => (
@@ -139,32 +137,35 @@ pub(super) fn refusal(session: &Session, call: &Call) -> Option<Reply> {
     })
 }
 
-/// What a command needs of its caller beside a login.
-pub(super) fn needs(call: &Call) -> Vec<Need<'_>> {
-    let (Some(Own::PubSub(command)), [_, first, rest @ ..]) = (call.spec.own(), &call.args[..]) else {
-        return Vec::new();
-    };
-    match command {
-        PubSub::Publish(_) => vec![Need::Write(Keys::One(CHANNELS, first))],
-        PubSub::Subscribe(topic) => {
-            std::iter::once(first).chain(rest).map(|name| need_of(topic, name)).collect()
+/// Whether a caller may have all subscriptions of a session.
+pub(super) fn may_keep(caller: &Caller, session: &Session) -> bool {
+    session.subscriber.subscriptions.all().all(|(topic, name)| caller.meets(need_to_hear(topic, name)))
+}
+
+/// Sends what the scripts behind a reply have published.
+#[inline]
+pub(super) fn publish_for_scripts(cx: &mut Context<'_>, reply: &Reply) {
+    let replies = if let Reply::Array(replies) = reply { replies } else { std::slice::from_ref(reply) };
+    for reply in replies {
+        let Reply::Publishing(parts) = reply else { continue };
+        for words in parts.split_last().map_or(&[][..], |(_, messages)| messages) {
+            if let Reply::Array(words) = words
+                && let [Reply::Boolean(is_sharded), Reply::Bulk(channel), Reply::Bulk(payload)] = &words[..]
+            {
+                let topic = if *is_sharded { Topic::ShardChannel } else { Topic::Channel };
+                let message = publication(cx, topic, channel, payload);
+                // The script has checked the sizes.
+                let _ = cx.shared.hub.publish(message);
+            }
         }
-        PubSub::Counts(topic) => rest.iter().map(|name| need_of(topic, name)).collect(),
-        PubSub::Unsubscribe(_) | PubSub::Names(Topic::Pattern) => Vec::new(),
-        PubSub::Names(_) => vec![need_of(Topic::Pattern, rest.first().map_or(&[][..], |pattern| pattern))],
     }
 }
 
-/// Whether a caller may have all subscriptions of a session.
-pub(super) fn may_keep(caller: &Caller, session: &Session) -> bool {
-    session.subscriber.subscriptions.all().all(|(topic, name)| caller.meets(need_of(topic, name)))
-}
-
-fn need_of(topic: Topic, name: &[u8]) -> Need<'_> {
-    Need::Read(match topic {
-        Topic::Channel | Topic::ShardChannel => Keys::One(CHANNELS, name),
-        Topic::Pattern => Keys::Prefix(CHANNELS, glob::plain_prefix(name)),
-    })
+/// A client's message. It counts as published.
+fn publication(cx: &mut Context<'_>, topic: Topic, channel: &Bytes, payload: &Bytes) -> Publication {
+    let audience = if topic == Topic::ShardChannel { Audience::Shard } else { Audience::All };
+    cx.shared.activity.metrics.published += 1;
+    Publication { audience, channel: channel.clone(), payload: payload.clone() }
 }
 
 fn add(cx: &mut Context<'_>, topic: Topic, names: &[Bytes]) -> Result<(), Reply> {

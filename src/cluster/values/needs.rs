@@ -1,0 +1,99 @@
+//! The rights that a command needs. A session asks for its clients' commands, and a script for those that it calls.
+
+use super::call::{Access, Call};
+use super::commands::glob;
+use super::commands::scan::Scan;
+use super::table::{Class, Database, Flags, Own, PubSub, Right};
+use crate::access::{CHANNELS, Keys, Need};
+use bytes::Bytes;
+use gtstore_protocol::wire::peer::Topic;
+use smallvec::{SmallVec, smallvec};
+
+/// The keyspaces of the numbered databases.
+pub const DATABASE_NAMES: [&str; 16] = [
+    "redis-0", "redis-1", "redis-2", "redis-3", "redis-4", "redis-5", "redis-6", "redis-7", "redis-8",
+    "redis-9", "redis-10", "redis-11", "redis-12", "redis-13", "redis-14", "redis-15",
+];
+
+impl Call {
+    /// Passes what it needs in a keyspace to `decide`.
+    pub fn with_needs<T>(&self, keyspace: &str, decide: impl FnOnce(&[Need<'_>]) -> T) -> T {
+        let named = || self.keys().map(|key| Keys::One(keyspace, key));
+        let pattern: Bytes;
+        let mut needs: SmallVec<[Need<'_>; 4]> = smallvec![Need::Login];
+        match self.spec.right {
+            Right::Nothing => needs[0] = Need::Nothing,
+            Right::Login => {}
+            Right::Role(role) => needs.push(Need::Role(role)),
+            Right::Read => needs.extend(named().map(Need::Read)),
+            Right::Delete => needs.extend(named().map(Need::Write)),
+            Right::Change if self.access() == Access::Overwrite => needs.extend(named().map(Need::Write)),
+            Right::Change => needs.extend(named().flat_map(|keys| [Need::Write(keys), Need::Read(keys)])),
+            Right::Store { target } => {
+                let need =
+                    |(at, keys)| if at == usize::from(target) { Need::Write(keys) } else { Need::Read(keys) };
+                needs.extend(named().enumerate().map(need));
+            }
+            Right::List => {
+                pattern = self.pattern();
+                needs.push(Need::Read(Keys::Prefix(keyspace, glob::plain_prefix(&pattern))));
+            }
+            Right::ReadDatabase => needs.push(Need::Read(Keys::Prefix(keyspace, b""))),
+            Right::WriteDatabase => needs.push(Need::Write(Keys::Prefix(keyspace, b""))),
+            Right::WriteDatabases => {
+                needs.extend(DATABASE_NAMES.map(|name| Need::Write(Keys::Prefix(name, b""))));
+            }
+            Right::Channels => needs.extend(self.channel_needs()),
+            Right::ReadAll => needs.push(Need::Read(Keys::All)),
+        }
+        if self.reaches() && !self.spec.flags.has(Flags::SCRIPT) {
+            needs.extend(self.reached_prefixes().map(|prefix| Need::Read(Keys::Prefix(keyspace, prefix))));
+        }
+        decide(&needs)
+    }
+
+    fn channel_needs(&self) -> Vec<Need<'_>> {
+        let (Some(Own::PubSub(command)), [_, first, rest @ ..]) = (self.spec.own(), &self.args[..]) else {
+            return Vec::new();
+        };
+        match command {
+            PubSub::Publish(_) => vec![Need::Write(Keys::One(CHANNELS, first))],
+            PubSub::Subscribe(topic) => {
+                std::iter::once(first).chain(rest).map(|name| need_to_hear(topic, name)).collect()
+            }
+            PubSub::Counts(topic) => rest.iter().map(|name| need_to_hear(topic, name)).collect(),
+            PubSub::Unsubscribe(_) | PubSub::Names(Topic::Pattern) => Vec::new(),
+            PubSub::Names(_) => {
+                vec![need_to_hear(Topic::Pattern, rest.first().map_or(&[][..], |pattern| pattern))]
+            }
+        }
+    }
+
+    /// The pattern of KEYS or SCAN; empty if there is none.
+    fn pattern(&self) -> Bytes {
+        let words = self.args.get(1..).unwrap_or_default();
+        let pattern = match self.spec.class {
+            Class::Database(Database::Keys) => words.first().cloned(),
+            _ => Scan::parse(words, true).ok().and_then(|scan| scan.pattern),
+        };
+        pattern.unwrap_or_default()
+    }
+
+    /// What the keys begin with that SORT reads by its patterns.
+    fn reached_prefixes(&self) -> impl Iterator<Item = &[u8]> {
+        let has_pattern =
+            |word: &Bytes| word.eq_ignore_ascii_case(b"by") || word.eq_ignore_ascii_case(b"get");
+        let options =
+            self.args.get(2..).unwrap_or_default().windows(2).filter(move |pair| has_pattern(&pair[0]));
+        options.filter_map(|pair| Some(&pair[1][..pair[1].iter().position(|&letter| letter == b'*')?]))
+    }
+}
+
+/// What a subscription to a channel or a pattern needs.
+#[must_use]
+pub fn need_to_hear(topic: Topic, name: &[u8]) -> Need<'_> {
+    Need::Read(match topic {
+        Topic::Channel | Topic::ShardChannel => Keys::One(CHANNELS, name),
+        Topic::Pattern => Keys::Prefix(CHANNELS, glob::plain_prefix(name)),
+    })
+}

@@ -1,0 +1,97 @@
+//! The keys that a batch's commands use without naming them. They join the batch's own, behind those.
+
+use super::decode::Batch;
+use crate::values::batch::{Held, Reprieve};
+use crate::values::call::Call;
+use crate::values::commands::{Stored, Surroundings};
+use crate::values::reply::Reply;
+use crate::values::scripts::Interpreter;
+use bytes::Bytes;
+use gtstore_protocol::types::WallMs;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+/// What the leader lends to a batch that has scripts or the like.
+#[derive(Clone, Copy)]
+pub struct Outside<'a> {
+    /// Gets a key that the batch does not have; none if it cannot be used now.
+    pub fetch: &'a dyn Fn(&Bytes) -> Option<Held>,
+    /// None if this node runs no scripts.
+    pub scripts: Option<&'a Interpreter>,
+}
+
+/// The keys that have joined a batch.
+#[derive(Debug, Default)]
+pub(super) struct Joined {
+    keys: Vec<Bytes>,
+    /// The places of these and of the batch's own. It is filled when a command first uses a key that it does not name.
+    places: BTreeMap<Bytes, usize>,
+}
+
+/// The surroundings of one view. They have the batch's keys while its commands run.
+pub(super) struct Others<'a> {
+    pub(super) outside: Outside<'a>,
+    pub(super) batch: &'a Batch,
+    pub(super) now: WallMs,
+    pub(super) keys: RefCell<Lent>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Lent {
+    /// By place.
+    pub(super) held: Vec<Option<Held>>,
+    pub(super) joined: Joined,
+    /// The places that the view has fetched.
+    pub(super) fetched: Vec<(usize, Reprieve)>,
+    /// A command has needed what the batch cannot give.
+    pub(super) is_barred: bool,
+}
+
+impl Joined {
+    /// The key at a place.
+    #[inline]
+    pub(super) fn key<'a>(&'a self, batch: &'a Batch, place: usize) -> &'a Bytes {
+        batch.keys.get(place).map_or_else(|| &self.keys[place - batch.keys.len()], |it| &it.key)
+    }
+}
+
+impl Others<'_> {
+    fn place(&self, key: &Bytes, Lent { held, joined, .. }: &mut Lent) -> Option<usize> {
+        if joined.places.is_empty() {
+            joined.places.extend(self.batch.keys.iter().map(|it| it.key.clone()).zip(0..));
+        }
+        if let Some(&place) = joined.places.get(key) {
+            return Some(place);
+        }
+        held.push(Some(super::is_plain_key(key).then(|| (self.outside.fetch)(key))??));
+        joined.keys.push(key.clone());
+        joined.places.insert(key.clone(), held.len() - 1);
+        Some(held.len() - 1)
+    }
+}
+
+impl Surroundings for Others<'_> {
+    fn fetch(&self, key: &Bytes) -> Option<Option<Stored>> {
+        let keys = &mut *self.keys.borrow_mut();
+        let found = self.place(key, keys).and_then(|place| Some((place, keys.held[place].clone()?.stored)));
+        keys.is_barred |= found.is_none();
+        let (place, mut stored) = found?;
+        keys.fetched.push((place, Reprieve::grant(&mut stored, self.now)));
+        Some(stored)
+    }
+
+    fn list(&self, _: &Call) -> Option<Reply> {
+        self.keys.borrow_mut().is_barred = true;
+        None
+    }
+
+    fn interpreter(&self) -> Option<&Interpreter> {
+        self.outside.scripts
+    }
+}
+
+impl std::fmt::Debug for Others<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Others").field("keys", &self.keys).finish_non_exhaustive()
+    }
+}

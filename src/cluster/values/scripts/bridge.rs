@@ -1,0 +1,194 @@
+//! Serves the commands that one run of a script calls: checks each, and runs it on the view.
+
+use super::Grants;
+use super::convert::{Protocol, to_lua, to_word};
+use crate::access::{Need, Refusal};
+use crate::limits::{REDIS_SCRIPT_CALL_BYTES_MAX, REDIS_SCRIPT_PUBLISHED_BYTES_MAX};
+use crate::values::call::{Access, Call};
+use crate::values::commands::{View, integer};
+use crate::values::pages::Book;
+use crate::values::reply::Reply;
+use crate::values::table::{self, Class, Database, Flags, Own, PubSub};
+use bytes::Bytes;
+use gtstore_lua::Budget;
+use gtstore_lua::mlua::{Lua, Result as LuaResult, Table, Value};
+use gtstore_protocol::limits::channels::CHANNEL_BYTES_MAX;
+use gtstore_protocol::wire::peer::Topic;
+
+/// Steps to pass one command from Lua, and each of its words.
+const CALL_STEPS: usize = 1000;
+const WORD_STEPS: usize = 100;
+
+const NOT_ALLOWED: Reply = Reply::fixed_error("ERR This Redis command is not allowed from script");
+
+pub(super) struct Bridge<'b, 'v> {
+    pub(super) view: &'b mut View<'v>,
+    /// In which replies reach the script.
+    pub(super) protocol: Protocol,
+    budget: &'b Budget,
+    grants: Option<&'b Grants>,
+    may_write: bool,
+    /// The steps that both the budget and the view have counted.
+    shared_steps: usize,
+    /// Its messages as a [`Reply::Publishing`] has them, and their bytes.
+    published: Vec<Reply>,
+    published_bytes: usize,
+}
+
+impl<'b, 'v> Bridge<'b, 'v> {
+    pub(super) fn new(
+        view: &'b mut View<'v>,
+        budget: &'b Budget,
+        grants: Option<&'b Grants>,
+        may_write: bool,
+    ) -> Self {
+        let (protocol, shared_steps, published, published_bytes) = Default::default();
+        Self { view, protocol, budget, grants, may_write, shared_steps, published, published_bytes }
+    }
+
+    /// Runs a command, or else chooses the protocol. Returns whether that has succeeded, and the reply.
+    pub(super) fn serve(
+        &mut self,
+        lua: &Lua,
+        (is_command, count, args): (bool, usize, Table),
+    ) -> LuaResult<(bool, Value)> {
+        self.budget.charge(CALL_STEPS + count * WORD_STEPS)?;
+        let before = self.view.work().steps();
+        let (Ok(reply) | Err(reply)) = match is_command {
+            true => self.words(count, &args).and_then(parse).and_then(|call| self.run(&call)),
+            false => self.choose_protocol(count, &args),
+        };
+        if self.view.over_limit().is_some() {
+            return Err(self.budget.abort());
+        }
+        let steps = self.view.work().steps() - before;
+        self.shared_steps += steps;
+        self.budget.charge(steps)?;
+        let has_failed = matches!(reply, Reply::Error(_));
+        // This run does not count. If it goes on, it may name further pages that the next one needs.
+        if has_failed && self.view.book().is_some_and(Book::is_late) {
+            return Ok((true, Value::Boolean(false)));
+        }
+        Ok((!has_failed, to_lua(lua, &reply, self.protocol)?))
+    }
+
+    /// The script's reply, with what it has published. `Err` is the error of a limit.
+    pub(super) fn finish(self, reply: Result<Reply, Reply>) -> Result<Reply, Reply> {
+        self.view.work().charge(self.budget.spent().saturating_sub(self.shared_steps));
+        match self.view.over_limit().cloned().map_or(reply, Err) {
+            Err(error) => Err(self.view.note_over_limit(error)),
+            Ok(reply) if self.published.is_empty() => Ok(reply),
+            Ok(reply) => Ok(Reply::Publishing(self.published.into_iter().chain([reply]).collect())),
+        }
+    }
+
+    fn words(&self, count: usize, args: &Table) -> Result<Vec<Bytes>, Reply> {
+        let (mut words, mut bytes) = (Vec::with_capacity(count), 0);
+        for at in 1..=count {
+            let word = args.raw_get(at).ok().as_ref().and_then(to_word);
+            words.push(word.ok_or(Reply::fixed_error(
+                "ERR Lua redis lib command arguments must be strings or integers",
+            ))?);
+            bytes += words[at - 1].len();
+            self.view.work().charge(words[at - 1].len());
+            if bytes > REDIS_SCRIPT_CALL_BYTES_MAX {
+                return Err(self.view.note_over_limit(Reply::fixed_error(
+                    "ERR the script has called a command of over 16 MiB; nothing was changed",
+                )));
+            }
+        }
+        Ok(words)
+    }
+
+    fn run(&mut self, call: &Call) -> Result<Reply, Reply> {
+        if call.access() != Access::Read && !self.may_write {
+            return Err(Reply::fixed_error("ERR Write commands are not allowed from read-only scripts."));
+        }
+        self.check_rights(call)?;
+        match call.spec.class {
+            Class::Keys(_) if call.spec.flags.has(Flags::SCRIPT) => Err(NOT_ALLOWED),
+            Class::Keys(_) => {
+                call.keys().try_for_each(|key| self.view.reach(key))?;
+                Ok(call.run(self.view))
+            }
+            Class::Database(Database::Keys | Database::Scan | Database::Size | Database::RandomKey) => {
+                self.view.list(call)
+            }
+            Class::Database(Database::Wait) => Ok(Reply::Integer(0)),
+            Class::Database(Database::Flush | Database::FlushAll) => Err(NOT_ALLOWED),
+            Class::Session(own) => self.run_own(own, &call.args),
+        }
+    }
+
+    /// The few commands of a session that make sense without one.
+    fn run_own(&mut self, own: Own, words: &[Bytes]) -> Result<Reply, Reply> {
+        let now_ms = self.view.now_ms();
+        match (own, &words[1..]) {
+            (Own::Ping, []) => Ok(Reply::Status("PONG")),
+            (Own::Ping | Own::Echo, [text]) => Ok(Reply::Bulk(text.clone())),
+            (Own::Time, _) => {
+                Ok(Reply::bulks([now_ms / 1000, now_ms % 1000 * 1000].map(|it| it.to_string().into())))
+            }
+            (Own::Info, _) => {
+                Ok(Reply::Text(format!("# Server\r\nredis_version:{}\r\n", crate::values::REDIS_VERSION)))
+            }
+            (Own::Select, [number]) => integer(number)
+                .and(Err(Reply::fixed_error("ERR a script runs in one database; SELECT it before EVAL"))),
+            (Own::PubSub(PubSub::Publish(topic)), [channel, payload]) => {
+                self.publish(topic, channel, payload)
+            }
+            _ => Err(NOT_ALLOWED),
+        }
+    }
+
+    /// Keeps a message until the commit, so nobody has received it yet.
+    fn publish(&mut self, topic: Topic, channel: &Bytes, payload: &Bytes) -> Result<Reply, Reply> {
+        if channel.len() > CHANNEL_BYTES_MAX {
+            return Err(Reply::error(format!(
+                "ERR channel name too long: at most {CHANNEL_BYTES_MAX} bytes"
+            )));
+        }
+        let is_sharded = Reply::Boolean(topic == Topic::ShardChannel);
+        let message =
+            Reply::Array(vec![is_sharded, Reply::Bulk(channel.clone()), Reply::Bulk(payload.clone())]);
+        self.published_bytes += message.weight();
+        if self.published_bytes > REDIS_SCRIPT_PUBLISHED_BYTES_MAX {
+            return Err(self.view.note_over_limit(Reply::fixed_error(
+                "ERR the script has published over 4 MiB; nothing was changed or sent",
+            )));
+        }
+        self.published.push(message);
+        Ok(Reply::Integer(0))
+    }
+
+    fn check_rights(&self, call: &Call) -> Result<(), Reply> {
+        let Some(Grants { user, keyspace, rights }) = self.grants else { return Ok(()) };
+        let first_unmet =
+            |needs: &[Need<'_>]| needs.iter().find(|&&need| !rights.meet(need)).map(Need::to_string);
+        call.with_needs(keyspace, first_unmet).map_or(Ok(()), |need| {
+            Err(Reply::error(format!("NOPERM {}", Refusal::Lacks { user: user.clone(), need })))
+        })
+    }
+
+    fn choose_protocol(&mut self, count: usize, args: &Table) -> Result<Reply, Reply> {
+        self.protocol = match (args.raw_get(1), count) {
+            (Ok(Value::Integer(2)), 1) => Protocol::Two,
+            (Ok(Value::Integer(3)), 1) => Protocol::Three,
+            (_, 1) => return Err(Reply::fixed_error("ERR RESP version must be 2 or 3.")),
+            _ => return Err(Reply::fixed_error("ERR redis.setresp() requires one argument.")),
+        };
+        Ok(Reply::Nil)
+    }
+}
+
+const _: () = assert!(REDIS_SCRIPT_CALL_BYTES_MAX == 16 << 20 && REDIS_SCRIPT_PUBLISHED_BYTES_MAX == 4 << 20);
+
+fn parse(words: Vec<Bytes>) -> Result<Call, Reply> {
+    let name = words.first().cloned();
+    let name =
+        name.ok_or(Reply::fixed_error("ERR Please specify at least one argument for this redis lib call"))?;
+    Call::parse(words).map_err(|_| match table::find(&name) {
+        Some(_) => Reply::fixed_error("ERR Wrong number of args calling Redis command from script"),
+        None => Reply::fixed_error("ERR Unknown Redis command called from script"),
+    })
+}

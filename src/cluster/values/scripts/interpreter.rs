@@ -1,0 +1,184 @@
+//! Compiles scripts, and runs one on a view. The Lua state is made when the first script comes.
+
+use super::bridge::Bridge;
+use super::library::Recent;
+use super::{Bound, Digest, NO_SCRIPT, api, convert};
+use crate::limits::{
+    REDIS_SCRIPT_BYTES_MAX, REDIS_SCRIPT_MEMORY_BYTES_MAX, REDIS_SCRIPT_STALL_US, REDIS_SCRIPT_STEPS_MAX,
+};
+use crate::values::commands::View;
+use crate::values::reply::Reply;
+use gtstore_lua::mlua::{self, Table, Value};
+use gtstore_lua::{Failure, Limits, Sandbox};
+use gtstore_protocol::types::Instant;
+use std::cell::{Cell, OnceCell, RefCell};
+use std::rc::Rc;
+
+const TOO_LONG: Reply = Reply::fixed_error(
+    "ERR the script was ended, because it ran for too long; nothing was changed; do less in one call",
+);
+const TOO_LARGE: Reply = Reply::fixed_error(
+    "ERR the script was ended, because it needed over 64 MiB of memory; nothing was changed; do less in one call",
+);
+const _: () = assert!(REDIS_SCRIPT_MEMORY_BYTES_MAX == 64 << 20);
+
+/// Runs scripts, and keeps those compiled that were used lately. Nothing that one script does is seen by the next.
+#[derive(Default)]
+pub struct Interpreter {
+    machine: OnceCell<Result<Machine, Reply>>,
+    clock: Cell<Option<fn() -> Instant>>,
+    /// For a text that is no script, the error.
+    compiled: RefCell<Recent<Result<Rc<Compiled>, Reply>>>,
+}
+
+struct Machine {
+    sandbox: Sandbox,
+    /// Its first item is the function behind `redis.call`, which each run replaces.
+    hook: Table,
+}
+
+struct Compiled {
+    script: gtstore_lua::Script,
+    /// Unless its first line says `no-writes`.
+    may_write: bool,
+}
+
+impl Interpreter {
+    /// Gives it a clock before its first script. That ends a script whose work is far more than was counted.
+    pub fn watch(&self, clock: Option<fn() -> Instant>) -> &Self {
+        self.clock.set(clock);
+        self
+    }
+
+    /// Compiles a script, unless it has.
+    ///
+    /// # Errors
+    /// The text is no script. Running it then gives this error, too.
+    pub fn learn(&self, text: &[u8]) -> Result<(), Reply> {
+        self.find(Digest::of(text), text).map(drop)
+    }
+
+    /// Whether it can run a script without its text.
+    pub(in crate::values) fn knows(&self, digest: Digest) -> bool {
+        self.compiled.borrow_mut().get(digest).is_some()
+    }
+
+    /// An error of the script is its reply, and what it has changed before stays. After a limit's error the view
+    /// must be dropped.
+    pub(super) fn run(
+        &self,
+        view: &mut View<'_>,
+        bound: &Bound<'_>,
+        may_write: bool,
+    ) -> Result<Reply, Reply> {
+        let (compiled, Machine { sandbox, hook }) = (self.find(bound.digest, bound.text)?, self.machine()?);
+        // The scripts of a MULTI share the limit.
+        let steps = REDIS_SCRIPT_STEPS_MAX.saturating_sub(view.work().steps());
+        let (limits, seed) = (Limits { steps, memory_bytes: REDIS_SCRIPT_MEMORY_BYTES_MAX }, view.draw());
+        let may_write = may_write && compiled.may_write;
+        let mut bridge = Bridge::new(view, sandbox.budget(), bound.grants.as_ref(), may_write);
+        let ran = sandbox.lua().scope(|scope| {
+            hook.raw_set(1, scope.create_function_mut(|lua, words| bridge.serve(lua, words))?)?;
+            Ok(sandbox.run(&compiled.script, bound.keys, bound.args, seed, limits))
+        });
+        let reply = match ran.map_err(broken)? {
+            Ok(value) => convert::to_reply(&value, bridge.protocol, bridge.view.work()),
+            Err(Failure::Raised { value, line }) => Ok(raised(&value, bound.digest, line)),
+            Err(Failure::TooLong) => Err(TOO_LONG),
+            Err(Failure::TooLarge) => Err(TOO_LARGE),
+        };
+        bridge.finish(reply)
+    }
+
+    fn find(&self, digest: Digest, text: &[u8]) -> Result<Rc<Compiled>, Reply> {
+        if let Some(found) = self.compiled.borrow_mut().get(digest) {
+            return found;
+        }
+        if text.len() > REDIS_SCRIPT_BYTES_MAX || Digest::of(text) != digest {
+            return Err(NO_SCRIPT);
+        }
+        let compiled = self.compile(text);
+        self.compiled.borrow_mut().insert(digest, compiled.clone(), text.len());
+        compiled
+    }
+
+    fn compile(&self, text: &[u8]) -> Result<Rc<Compiled>, Reply> {
+        let (may_write, code) = read_shebang(text)?;
+        let script = self.machine()?.sandbox.compile(code);
+        let script = script
+            .map_err(|why| Reply::error(format!("ERR Error compiling script (new function): {why}")))?;
+        Ok(Rc::new(Compiled { script, may_write }))
+    }
+
+    fn machine(&self) -> Result<&Machine, Reply> {
+        let make = || {
+            let mut hook = None;
+            let sandbox =
+                Sandbox::new(|lua, budget| api::table(lua, budget, hook.insert(lua.create_table()?)));
+            let sandbox = sandbox.map_err(broken)?;
+            self.clock.get().into_iter().for_each(|clock| sandbox.watch(running_ns(clock)));
+            Ok(Machine { sandbox, hook: hook.ok_or(NO_SCRIPT)? })
+        };
+        self.machine.get_or_init(make).as_ref().map_err(Reply::clone)
+    }
+}
+
+impl std::fmt::Debug for Interpreter {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Interpreter").finish_non_exhaustive()
+    }
+}
+
+/// A clock that leaves out most of each long gap between two readings, in which the process may have stood still.
+fn running_ns(clock: fn() -> Instant) -> impl Fn() -> u64 {
+    let (last, total_us) = (Cell::new(clock()), Cell::new(0));
+    move || {
+        let now = clock();
+        total_us.set(total_us.get() + now.micros_since(last.replace(now)).min(REDIS_SCRIPT_STALL_US));
+        1000 * total_us.get()
+    }
+}
+
+/// Whether a first line such as `#!lua flags=no-writes` lets the script write, and the code behind that line.
+fn read_shebang(text: &[u8]) -> Result<(bool, &[u8]), Reply> {
+    if !text.starts_with(b"#!") {
+        return Ok((true, text));
+    }
+    let end = text.iter().position(|&letter| letter == b'\n');
+    let (line, code) = text.split_at(end.ok_or(Reply::fixed_error("ERR Invalid script shebang"))?);
+    let (line, mut may_write) = (String::from_utf8_lossy(line), true);
+    let mut words = line.split_ascii_whitespace();
+    if let Some(engine) = words.next().filter(|&engine| engine != "#!lua") {
+        return Err(Reply::error(format!("ERR Unexpected engine in script shebang: {engine}")));
+    }
+    for word in words {
+        let flags = word.strip_prefix("flags=");
+        for flag in
+            flags.ok_or_else(|| Reply::error(format!("ERR Unknown lua shebang option: {word}")))?.split(',')
+        {
+            match flag {
+                "no-writes" => may_write = false,
+                "" | "allow-oom" | "allow-stale" | "no-cluster" | "allow-cross-slot-keys" => {}
+                _ => return Err(Reply::error(format!("ERR Unexpected flag in script shebang: {flag}"))),
+            }
+        }
+    }
+    Ok((may_write, code))
+}
+
+/// The reply for an error that no `pcall` has caught.
+fn raised(value: &Value, digest: Digest, line: Option<u32>) -> Reply {
+    let text = match value {
+        Value::Table(table) => convert::error_text(table).unwrap_or_else(|| "ERR unknown error".to_owned()),
+        Value::String(text) => format!("ERR {}", convert::line_of(&text.as_bytes())),
+        Value::Integer(number) => format!("ERR {number}"),
+        Value::Number(number) => format!("ERR {number}"),
+        other => format!("ERR {}", other.type_name()),
+    };
+    let place = line.map(|line| format!(" script: {digest}, on @user_script:{line}."));
+    Reply::error(text + &place.unwrap_or_default())
+}
+
+fn broken(error: mlua::Error) -> Reply {
+    Reply::error(format!("ERR the Lua interpreter has failed: {error}"))
+}

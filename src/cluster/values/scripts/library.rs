@@ -1,0 +1,105 @@
+//! The scripts that a node has in memory, and the keys under which SCRIPT LOAD stores them for all nodes.
+
+use super::{Digest, Script};
+use crate::limits::{REDIS_SCRIPT_BYTES_MAX, REDIS_SCRIPTS_BYTES};
+use crate::values::reply::Reply;
+use bytes::Bytes;
+use gtstore_protocol::types::Key;
+use gtstore_protocol::wire::peer::Address;
+use std::collections::BTreeMap;
+
+/// What follows [`Address::PREFIX`] in the keys of scripts and of their index.
+const MARK: &[u8] = b"-s";
+/// What a short script counts for, in bytes. Compiled, it takes about that.
+const SCRIPT_BYTES_MIN: usize = 2048;
+
+/// The texts of the scripts that a node's clients have used lately.
+#[derive(Debug, Default)]
+pub struct Library(Recent<Bytes>);
+
+/// Something for each script that was used lately. Once the new ones fill their half, the others are dropped.
+#[derive(Debug)]
+pub(super) struct Recent<T> {
+    /// Each with the bytes that it counts for.
+    new: BTreeMap<Digest, (T, usize)>,
+    old: BTreeMap<Digest, (T, usize)>,
+    new_bytes: usize,
+}
+
+impl Library {
+    /// Keeps a script.
+    ///
+    /// # Errors
+    /// It is too long.
+    pub fn add(&mut self, text: &[u8]) -> Result<Script, Reply> {
+        if text.len() > REDIS_SCRIPT_BYTES_MAX {
+            return Err(Reply::error(format!(
+                "ERR a script may have at most {REDIS_SCRIPT_BYTES_MAX} bytes"
+            )));
+        }
+        let digest = Digest::of(text);
+        Ok(self.find(digest).unwrap_or_else(|| {
+            // A slice would keep the whole receive buffer alive.
+            let text = Bytes::copy_from_slice(text);
+            self.0.insert(digest, text.clone(), text.len());
+            Script { digest, text }
+        }))
+    }
+
+    pub fn find(&mut self, digest: Digest) -> Option<Script> {
+        self.0.get(digest).map(|text| Script { digest, text })
+    }
+
+    /// The number of its scripts.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.0.new.len() + self.0.old.len()
+    }
+}
+
+impl<T> Default for Recent<T> {
+    fn default() -> Self {
+        Self { new: BTreeMap::new(), old: BTreeMap::new(), new_bytes: 0 }
+    }
+}
+
+impl<T: Clone> Recent<T> {
+    /// Adds one that it does not have.
+    pub(super) fn insert(&mut self, digest: Digest, item: T, text_bytes: usize) {
+        if self.new_bytes >= REDIS_SCRIPTS_BYTES / 2 {
+            (self.old, self.new_bytes) = (std::mem::take(&mut self.new), 0);
+        }
+        self.new_bytes += text_bytes.max(SCRIPT_BYTES_MIN);
+        self.new.insert(digest, (item, text_bytes));
+    }
+
+    pub(super) fn get(&mut self, digest: Digest) -> Option<T> {
+        if let Some((item, _)) = self.new.get(&digest) {
+            return Some(item.clone());
+        }
+        let (item, text_bytes) = self.old.remove(&digest)?;
+        self.insert(digest, item.clone(), text_bytes);
+        Some(item)
+    }
+}
+
+impl Digest {
+    /// The reserved key whose value is the script's text.
+    #[must_use]
+    pub fn key(self) -> Key {
+        [Address::PREFIX, MARK, &self.0].concat().into()
+    }
+}
+
+/// The reserved key whose value is the digests of a database's scripts, one after the other.
+#[must_use]
+pub fn index_key() -> Key {
+    [Address::PREFIX, MARK].concat().into()
+}
+
+/// Whether a key of a strong keyspace is that of a script, or the index.
+#[must_use]
+pub fn is_script_key(key: &[u8]) -> bool {
+    let digest = key.strip_prefix(Address::PREFIX).and_then(|rest| rest.strip_prefix(MARK));
+    digest.is_some_and(|digest| [0, size_of::<Digest>()].contains(&digest.len()))
+}

@@ -1,0 +1,199 @@
+//! What a comparison with Redis cannot show: scripts in batches, their limits, and the rights of their callers.
+
+use super::*;
+use crate::limits::{REDIS_SCRIPT_BYTES_MAX, REDIS_SCRIPTS_BYTES};
+use crate::values::batch::{Held, Setting, decode_replies};
+use crate::values::commands::{Kind, Stored};
+use crate::values::runs::{Batch, Commands, Draft, Outside, Progress, Terms, decode_progress};
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::types::{SectorId, WallMs};
+use gtstore_protocol::wire::client::Action;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+const RELEASE: &str =
+    "if redis.call('get',KEYS[1]) == ARGV[1] then return redis.call('del',KEYS[1]) else return 0 end";
+
+/// A leader with strings. It cannot use the key `far`.
+#[derive(Default)]
+struct Leader {
+    scripts: Interpreter,
+    keys: BTreeMap<Bytes, Bytes>,
+}
+
+fn call(words: &[&str]) -> Call {
+    Call::parse(words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()).unwrap()
+}
+
+fn eval_as(grants: Option<&Grants>, text: &str, rest: &[&str]) -> Call {
+    let mut call = call(&[&["eval", text], rest].concat());
+    Library::default().add(text.as_bytes()).unwrap().bind(&mut call, grants);
+    call
+}
+
+fn eval(text: &str) -> Call {
+    eval_as(None, text, &["0"])
+}
+
+fn commands(calls: &[Call]) -> Commands {
+    let mut commands = Commands::default();
+    calls.iter().for_each(|call| commands.push(call));
+    commands
+}
+
+impl Leader {
+    fn run(&mut self, commands: &Commands) -> Progress {
+        let (mut draft, terms) = (Draft::default(), Terms { key_bytes_max: KEY_BYTES_MAX, knows_time: true });
+        draft.add(commands, &commands.run(terms, |_| SectorId(0)).unwrap());
+        let Action::Redis { batch, .. } = draft.seal(7) else { panic!() };
+        let (batch, names) = (Batch::decode(&batch).unwrap(), RefCell::new(Vec::new()));
+        let fetch = |key: &Bytes| {
+            let stored = self.keys.get(key).cloned().map(|bytes| Stored {
+                kind: Kind::String,
+                bytes,
+                expiry_ms: None,
+            });
+            (key != "far")
+                .then(|| Held { stored, version: 1 })
+                .inspect(|_| names.borrow_mut().push(key.clone()))
+        };
+        let held = batch.keys().iter().map(|it| fetch(&it.key)).collect();
+        let setting =
+            Setting { now: WallMs(1000), value_bytes_max: 1 << 20, writes: true, planted: Planted::NONE };
+        let ran = batch.run_with(
+            held,
+            setting,
+            None,
+            Some(Outside { fetch: &fetch, scripts: Some(&self.scripts) }),
+        );
+        for (at, stored) in ran.changes {
+            let key = names.borrow()[at].clone();
+            match stored {
+                Some(stored) => self.keys.insert(key, stored.bytes),
+                None => self.keys.remove(&key),
+            };
+        }
+        decode_progress(ran.replies.all).unwrap().remove(0)
+    }
+
+    /// The reply to a script that it has learned.
+    fn ask(&mut self, call: Call) -> Reply {
+        let _ = self.scripts.learn(call.args.last().unwrap());
+        decode_replies(self.run(&commands(&[call])).replies).next().unwrap()
+    }
+
+    fn error(&mut self, call: Call) -> String {
+        let Reply::Error(error) = self.ask(call) else { panic!("no error") };
+        error.text.into_owned()
+    }
+}
+
+#[test]
+fn a_script_travels_by_its_digest_until_the_leader_asks_for_its_text() {
+    let (mut leader, text) = (Leader::default(), "return redis.call('incr', 'n')");
+    let mut commands = commands(&[eval(text), eval(text)]);
+    let asked = leader.run(&commands);
+    assert!(asked.count == 0 && !asked.is_barred && !asked.replies.is_empty());
+    assert!(commands.spell_out() && !commands.spell_out());
+    assert_eq!(commands.first_call().unwrap().args, eval(text).args);
+    assert_eq!(decode_replies(leader.run(&commands).replies).collect::<Vec<_>>(), [1, 2].map(Reply::Integer));
+}
+
+#[test]
+fn a_script_sees_the_commands_before_it_also_on_keys_that_it_does_not_name() {
+    let (mut leader, text) = (Leader::default(), "return redis.call('mget', 'a', 'b', 'c')");
+    leader.keys.insert("c".into(), "old".into());
+    leader.scripts.learn(text.as_bytes()).unwrap();
+    let calls =
+        [call(&["set", "a", "1"]), call(&["append", "b", "2"]), eval(text), call(&["set", "c", "new"])];
+    let reply = decode_replies(leader.run(&commands(&calls)).replies).nth(2);
+    assert_eq!(reply, Some(Reply::bulks(["1", "2", "old"].map(Bytes::from))));
+}
+
+#[test]
+fn a_script_that_needs_a_key_of_another_group_changes_nothing_even_if_it_catches_the_error() {
+    let (mut leader, text) = (Leader::default(), "redis.call('set', 'a', 1) pcall(redis.call, 'get', 'far')");
+    leader.scripts.learn(text.as_bytes()).unwrap();
+    let ran = leader.run(&commands(&[eval(text)]));
+    assert!(ran.count == 0 && ran.is_barred && leader.keys.is_empty());
+}
+
+#[test]
+fn writes_stay_after_an_error_of_the_script_and_not_after_one_of_a_limit() {
+    let mut leader = Leader::default();
+    for (ending, why) in [
+        ("while true do pcall(function() while true do end end) end", "too long"),
+        ("local t = {} for i = 1, 1e9 do t[i] = string.rep('x', 1e6) .. i end", "was ended"),
+        ("for i = 1, 1e9 do redis.call('get', 'k' .. i) end", "too "),
+        (
+            "redis.pcall('setrange', 'b', 2^40, 'x') redis.pcall('setrange', 'b', 2^28, 'x')",
+            "maximum allowed size",
+        ),
+        ("local t = {} t[1] = t return t", "nested too deeply"),
+        ("local t = {} for i = 1, 50 do t = {t, t} end return t", "too large"),
+    ] {
+        let error = leader.error(eval(&format!("redis.call('set', 'a', 1) {ending}")));
+        assert!(error.contains(why) && leader.keys.is_empty(), "{ending}: {error}");
+    }
+    let error = leader.error(eval("redis.call('set', 'a', 'x')\nredis.call('incr', 'a')"));
+    assert!(
+        error.starts_with("ERR value is not an integer") && error.ends_with("on @user_script:2."),
+        "{error}"
+    );
+    assert_eq!(leader.keys[&Bytes::from("a")], "x");
+}
+
+#[test]
+fn each_command_of_a_script_needs_the_rights_of_its_caller() {
+    let (read, write) = (vec!["db/*".parse().unwrap()], vec!["db/ann:*".parse().unwrap()]);
+    let grants = Grants {
+        user: "ann".into(),
+        keyspace: "db".into(),
+        rights: Rights { read, write, roles: Vec::new() },
+    };
+    let (mut leader, copy) = (Leader::default(), "return redis.call('copy', 'bob:1', ARGV[1])");
+    leader.keys.insert("bob:1".into(), "x".into());
+    assert_eq!(leader.ask(eval_as(Some(&grants), copy, &["0", "ann:1"])), Reply::Integer(1));
+    let error = leader.error(eval_as(Some(&grants), copy, &["0", "bob:2"]));
+    assert!(
+        error.starts_with("NOPERM ann lacks a right: write db/bob:2") && leader.keys.len() == 2,
+        "{error}"
+    );
+}
+
+#[test]
+fn a_first_line_can_forbid_writes() {
+    let mut leader = Leader::default();
+    assert!(
+        leader.error(eval("#!lua flags=no-writes\nredis.call('del', 'a')")).contains("read-only scripts")
+    );
+    assert_eq!(leader.ask(eval("#!lua flags=allow-oom\nreturn redis.call('del', 'a')")), Reply::Integer(0));
+}
+
+#[test]
+fn a_lock_script_is_recognised_in_any_layout_but_not_with_another_meaning() {
+    let laid_out =
+        RELEASE.replace("'get',", "\"GET\" , ").replace(" then ", "\n\tthen -- it's ours\r\n") + ";";
+    assert!(is_lock_script(laid_out.as_bytes()));
+    for other in [
+        RELEASE.replace("==", "~="),
+        RELEASE.replace("KEYS", "keys"),
+        RELEASE.replace("return 0", "return0"),
+        format!("--[[ ]] do return 7 end\n{RELEASE}"),
+        format!("{RELEASE} '"),
+    ] {
+        assert!(!is_lock_script(other.as_bytes()), "{other}");
+    }
+}
+
+#[test]
+fn a_node_keeps_the_scripts_in_use_and_a_bounded_number_of_others() {
+    let mut library = Library::default();
+    let used = library.add(b"return 0").unwrap().digest;
+    for number in 1..20_000 {
+        library.add(format!("return {number}").as_bytes()).unwrap();
+        assert!(number % 1000 != 0 || library.find(used).is_some());
+    }
+    assert!(library.count() <= REDIS_SCRIPTS_BYTES / 2048 && library.find(Digest::of(b"return 1")).is_none());
+    assert!(library.add(&vec![b' '; REDIS_SCRIPT_BYTES_MAX + 1]).is_err());
+}
