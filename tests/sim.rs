@@ -379,6 +379,17 @@ fn bugs_under_troubles_are_caught() {
 }
 
 #[test]
+fn bugs_of_bounded_keyspaces_are_caught() {
+    use Mutant::*;
+    let bugs = [(EvictLocally, "a copy has"), (EvictPinned, "a lock was"), (BoundByHandAlone, "a copy has")];
+    for (mutant, sign) in bugs {
+        let mut seeds = (0..TROUBLE_ROUNDS).map(|round| round * TROUBLE_COUNT + 16);
+        let catches = |seed| run_trouble(seed, Planted::one(mutant)).is_err_and(|text| text.contains(sign));
+        assert!(seeds.any(catches), "{mutant:?} was planted and nothing noticed");
+    }
+}
+
+#[test]
 fn every_backup_is_of_one_instant_and_is_restored() {
     for seed in 0..BACKUP_SEEDS {
         assert_eq!(run_backups(seed, Planted::NONE), Ok(()), "replay: gtstore-sim --backups --seed {seed}");

@@ -93,6 +93,12 @@ impl Arguments<'_> {
         span.map_err(|why| Failure::usage(format!("--{option}: {why}")))
     }
 
+    /// The option's number of bytes.
+    pub(super) fn size(&self, option: &str) -> Result<Option<u64>, Failure> {
+        let size = self.text(option).map(|text| args::size(&text)).transpose();
+        size.map_err(|why| Failure::usage(format!("--{option}: {why}")))
+    }
+
     /// Requires that no two of these options were given.
     pub(super) fn at_most_one(&self, options: &[&str]) -> Result<(), Failure> {
         let mut given = options.iter().filter(|option| self.has(option));

@@ -3,8 +3,9 @@
 use gtstore_protocol::limits::certs::DAY_MS;
 use gtstore_protocol::limits::erasure::REST_MS;
 use gtstore_protocol::limits::{
-    ACTORS_MAX, CLIENT_REQUESTS_PER_TURN, KEY_BYTES_MAX, LINK_BYTES_MAX, PEER_BODY_BYTES_MAX,
-    PENDING_ROWS_MAX, REAPED_AT_ONCE, REPLICAS_MAX, STRONG_FRAME_BYTES_MAX, VALUE_BYTES_MAX,
+    ACTORS_MAX, CLIENT_REQUESTS_PER_TURN, KEY_BYTES_MAX, LARGE_VALUE_BYTES_MAX, LINK_BYTES_MAX,
+    PEER_BODY_BYTES_MAX, PENDING_ROWS_MAX, REAPED_AT_ONCE, REPLICAS_MAX, STRONG_FRAME_BYTES_MAX,
+    VALUE_BYTES_MAX,
 };
 
 /// Most actors in a key's context after a put. An actor is one incarnation of a node; trimming keeps their number low.
@@ -216,6 +217,30 @@ pub(crate) const REPORT_MS: u64 = 500;
 /// How long a node may be silent before the manager shows it as down, in milliseconds.
 pub const REPORT_STALE_MS: u64 = 2000;
 
+/// How long an owner still votes on what was proposed before a keyspace's deletion, in milliseconds. Writes that are in
+/// flight end by then.
+pub(crate) const FLUSH_GRACE_MS: u64 = 400;
+/// A node asks for a flush only if the manager has told it the time this lately, in milliseconds.
+pub(crate) const FLUSH_HEARD_MS: u64 = 2 * CLOCK_ASK_MS;
+/// How long a node waits for the manager's reply to a flush, in milliseconds. Many clients give up after five seconds.
+pub(crate) const FLUSH_WAIT_MS: u64 = 4000;
+
+/// How far a keyspace may be above its bound before writes wait for evictions, in percent.
+pub(crate) const BOUND_SLACK_PERCENT: u64 = 5;
+/// How far evictions go below the bound, in percent, so that they come in batches. A change of this size is also
+/// reported to the other nodes at once.
+pub(crate) const BOUND_STEP_PERCENT: u64 = 1;
+/// How often a node looks which shards of a bounded keyspace it leads, and reports their bytes, in milliseconds.
+pub(crate) const BOUND_LOOK_MS: u64 = 250;
+/// Least time between two reports of the keys that were read, in milliseconds.
+pub(crate) const READS_TOLD_EVERY_MS: u64 = 5;
+/// Keys that the hand of a bounded keyspace passes in one turn: under a millisecond.
+pub(crate) const EVICT_LOOKS_PER_TURN: usize = 8192;
+/// Most keys that it evicts at once: a few milliseconds.
+pub(crate) const EVICTED_AT_ONCE: usize = 2048;
+/// The pause after evictions that have had no effect, in milliseconds.
+pub(crate) const EVICT_REST_MS: u64 = 50;
+
 /// A leader that looks at a lease writes what is left of it once this many milliseconds have passed. The next leader
 /// goes on from there.
 pub(crate) const LEASE_COUNTED_MS: u64 = 1000;
@@ -247,7 +272,7 @@ pub(crate) const SETTLED_AT_ONCE: (usize, usize) = (LINK_BYTES_MAX / 16, 4096);
 /// Bytes at which a frame takes no further job.
 pub(crate) const FRAME_BYTES_FULL: usize = 2 << 20;
 /// Most bytes that one job on several keys may change. A larger one takes the way of locks.
-pub(crate) const JOB_BYTES_MAX: usize = 8 << 20;
+pub(crate) const JOB_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + (8 << 20);
 const _: () = assert!(FRAME_BYTES_FULL + JOB_BYTES_MAX + (2 << 20) <= STRONG_FRAME_BYTES_MAX);
 /// Most bytes of registers that such a job may read.
 pub(crate) const JOB_READ_BYTES_MAX: usize = 2 * JOB_BYTES_MAX;
@@ -309,8 +334,8 @@ pub(crate) const FINISH_MS: u64 = 2000;
 /// Most aborted runs that a transaction's record lists. One more ends the transaction.
 pub(crate) const ABORTED_RUNS_MAX: usize = 128;
 
-/// Bytes of new values after which the commands of one MULTI may write no more. So much could not be committed, and
-/// each short COPY would take more memory.
+/// Bytes of new values after which the commands of one MULTI may write no more, unless one value may be longer. So much
+/// could not be committed, and each short COPY would take more memory.
 pub(crate) const REDIS_CHANGED_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
 /// Most work of one Redis command or MULTI, in those steps. Peers take a node for dead that is busy much longer.
 pub(crate) const REDIS_STEPS_MAX: usize = 250_000_000;
@@ -360,7 +385,7 @@ pub const CLAIM_MS: (u16, u16) = (50, 1000);
 /// Most keys that are claimed at one leader. Commands that come later go without.
 pub(crate) const CLAIMS_MAX: usize = 1 << 16;
 
-/// Most bytes of the encoded replies to one batch. They must fit a message between nodes.
+/// Most bytes of the encoded replies to one batch, unless one value may be longer. They must fit a message.
 pub(crate) const REDIS_BATCH_REPLY_BYTES_MAX: usize = 8 << 20;
 const _: () = assert!(REDIS_BATCH_REPLY_BYTES_MAX + VALUE_BYTES_MAX < PEER_BODY_BYTES_MAX);
 /// Most bytes of replies that a key keeps for retries. They are written with each change of the key.
@@ -374,7 +399,7 @@ pub(crate) const REDIS_BATCH_KEYS: usize = 4096;
 /// Bytes of replies, or of changed keys, at which the remaining commands of runs are left to the next batch.
 pub(crate) const REDIS_RUNS_BYTES: usize = 2 << 20;
 /// Most bytes of the keys that one batch of runs changes. They must fit a frame.
-pub(crate) const REDIS_RUNS_CHANGED_BYTES_MAX: usize = 6 << 20;
+pub(crate) const REDIS_RUNS_CHANGED_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + (4 << 20);
 /// A SET of a value this long goes as a put of its own, so that it is not copied with a batch.
 pub(crate) const REDIS_LARGE_SET_BYTES: usize = 16 << 10;
 /// How far the cluster's time may go back without WATCH missing a key that came and went, in milliseconds.

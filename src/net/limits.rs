@@ -36,7 +36,7 @@ pub(crate) const LOOKUPS_MAX: usize = 32;
 /// File descriptors reserved for uses other than connections: open segments and files being written.
 pub(crate) const OPEN_FILES_RESERVE: u64 = OPEN_SEGMENTS_MAX as u64 + 128;
 /// Most bytes of partly received large frames, for clients and for nodes separately. Further frames wait in their
-/// sockets. This is over two hundred of the largest values; receiving more at once would not be faster.
+/// sockets. This is over two hundred values of 1 MiB; receiving more at once would not be faster.
 pub(crate) const ARRIVING_BYTES_MAX: usize = 256 << 20;
 /// Most bytes of replies that all clients together may leave unread. Above it, clients with unread replies are not
 /// read from, and very slow readers are disconnected. At twice the cap, the client with the largest backlog is

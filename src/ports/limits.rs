@@ -1,6 +1,6 @@
 //! The limits and intervals of the HTTP and Redis ports, each with its reason.
 
-use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::limits::LARGE_VALUE_BYTES_MAX;
 
 /// Most open event streams.
 pub(crate) const HTTP_STREAMS_MAX: usize = 64;
@@ -17,7 +17,7 @@ pub(crate) const HTTP_VALUE_BYTES_MAX: usize = 8 << 20;
 
 /// Most bytes of one Redis request, and of the commands of one MULTI. It is well above the largest value, so that one
 /// that is too large gets an error and keeps its connection.
-pub(crate) const REDIS_REQUEST_BYTES_MAX: usize = 8 << 20;
+pub(crate) const REDIS_REQUEST_BYTES_MAX: usize = 2 * LARGE_VALUE_BYTES_MAX;
 /// Most arguments of a Redis request. Each takes 32 bytes of memory besides its own.
 pub(crate) const REDIS_ARGUMENTS_MAX: usize = 1 << 18;
 /// Longest inline command in bytes, as in Redis.
@@ -93,7 +93,9 @@ pub(crate) const REDIS_SHARED_STEPS: usize = 4_000_000;
 /// Values that one Redis command reads at once.
 pub(crate) const REDIS_FETCHES_MAX: usize = 64;
 /// Most bytes of values that a command combines. Decoded, a collection may take twelve times its bytes.
-pub(crate) const REDIS_COMBINED_BYTES_MAX: usize = 16 * VALUE_BYTES_MAX;
+pub(crate) const REDIS_COMBINED_BYTES_MAX: usize = 2 * LARGE_VALUE_BYTES_MAX;
+/// Keys from which FLUSHDB has its keyspace replaced. Fewer are deleted faster than all nodes learn of a new table.
+pub(crate) const REDIS_REPLACED_KEYS_MIN: u64 = 10_000;
 /// Requests for single keys that one Redis command has in flight, as FLUSHDB does.
 pub(crate) const REDIS_FAN_OUT_MAX: usize = 1000;
 /// Pages that one SCAN fetches before it answers with fewer keys than were asked for.

@@ -45,7 +45,7 @@ pub(crate) struct Attempts {
     name: Option<(OpId, Stamp)>,
     /// The stamp that a key has asked for in the place of this node's.
     corrected: Option<Stamp>,
-    may_be_applied: bool,
+    pub(crate) may_be_applied: bool,
     pauses: u8,
 }
 

@@ -353,6 +353,16 @@ pub enum Mutant {
     TtlFromUnlock,
     /// A retry is applied although its keyspace's name has passed on.
     RetryAcrossRename,
+    /// An owner votes for a leader that has missed the deletion of its keyspace.
+    VoteAfterFlush,
+    /// An eviction drops a key from the evicting node's copy alone.
+    EvictLocally,
+    /// An eviction also deletes a write that its node has not seen.
+    EvictBlindly,
+    /// Locks are evicted like other keys.
+    EvictPinned,
+    /// Writes go on however far the evictions are behind.
+    BoundByHandAlone,
     /// A restored node decides by its restored table that it has caught up with a peer.
     CatchUpUnderOldTable,
     /// A MULTI is applied without the commands that a limit has refused.
@@ -609,6 +619,11 @@ impl Mutant {
         ("lease-by-wall-clock", Mutant::LeaseByWallClock),
         ("ttl-from-unlock", Mutant::TtlFromUnlock),
         ("retry-across-rename", Mutant::RetryAcrossRename),
+        ("vote-after-flush", Mutant::VoteAfterFlush),
+        ("evict-locally", Mutant::EvictLocally),
+        ("evict-blindly", Mutant::EvictBlindly),
+        ("evict-pinned", Mutant::EvictPinned),
+        ("bound-by-hand-alone", Mutant::BoundByHandAlone),
         ("catch-up-under-old-table", Mutant::CatchUpUnderOldTable),
         ("cut-multi", Mutant::CutMulti),
         ("guard-only-changes", Mutant::GuardOnlyChanges),

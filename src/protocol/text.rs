@@ -186,6 +186,24 @@ pub fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
+/// A number of bytes: plain, or with `K`, `M` or `G` (also `KiB`, `MiB`, `GiB`) for powers of 1024.
+///
+/// # Errors
+/// The text is not a size.
+pub fn size(text: &str) -> Result<u64, String> {
+    let letters = text.strip_suffix("iB").unwrap_or(text);
+    let (digits, shift) = match letters.as_bytes().last() {
+        Some(b'k' | b'K') => (&letters[..letters.len() - 1], 10),
+        Some(b'm' | b'M') => (&letters[..letters.len() - 1], 20),
+        Some(b'g' | b'G') => (&letters[..letters.len() - 1], 30),
+        Some(_) | None => (text, 0),
+    };
+    let count: Option<u64> = digits.parse().ok();
+    count
+        .and_then(|count| count.checked_mul(1 << shift))
+        .ok_or_else(|| format!("'{text}' is not a size: use a number of bytes, or 64KiB, 16MiB, 1GiB"))
+}
+
 /// A number of bytes for a person: `0 B`, `12.3 KiB`.
 pub fn human_bytes(bytes: u64) -> String {
     const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];

@@ -1,6 +1,8 @@
 //! What the binaries' command lines have in common: `--help`, `--version`, usage errors, and
 //! values such as addresses and sizes.
 
+pub use gtstore_protocol::text::size;
+
 use super::console::say;
 use getopts::{Matches, Options};
 pub use gtstore_net::sockets::{MANAGER_PORT, check_addr, with_default_port};
@@ -112,24 +114,6 @@ pub fn given<T: FromStr>(matches: &Matches, option: &str) -> Result<Option<T>, S
 /// Names the first malformed address.
 pub fn addr_list(text: &str) -> Result<Vec<String>, String> {
     text.split(',').map(|addr| with_default_port(addr.trim(), MANAGER_PORT)).collect()
-}
-
-/// A number of bytes: plain, or with `K`, `M` or `G` (also `KiB`, `MiB`, `GiB`) for powers of 1024.
-///
-/// # Errors
-/// The text is not a size.
-pub fn size(text: &str) -> Result<u64, String> {
-    let letters = text.strip_suffix("iB").unwrap_or(text);
-    let (digits, shift) = match letters.as_bytes().last() {
-        Some(b'k' | b'K') => (&letters[..letters.len() - 1], 10),
-        Some(b'm' | b'M') => (&letters[..letters.len() - 1], 20),
-        Some(b'g' | b'G') => (&letters[..letters.len() - 1], 30),
-        Some(_) | None => (text, 0),
-    };
-    let count: Option<u64> = digits.parse().ok();
-    count
-        .and_then(|count| count.checked_mul(1 << shift))
-        .ok_or_else(|| format!("'{text}' is not a size: use a number of bytes, or 64KiB, 16MiB, 1GiB"))
 }
 
 /// Parses a duration into milliseconds: `1500ms`, `10s`, `5m`, `2h`, `1d`.

@@ -66,6 +66,9 @@ impl Host for Nodes {
     fn runs_scripts(&self) -> bool {
         true
     }
+    fn usage(&self, _: KeyspaceId) -> Option<(u64, u64)> {
+        None
+    }
     fn cpu_us(&self) -> u64 {
         0
     }
@@ -212,8 +215,13 @@ impl Stage {
         let Action::Redis { batch, writes, .. } = draft.seal(self.now.mono.0) else { return None };
         let batch = Batch::decode(&batch).unwrap();
         let held = batch.keys().iter().map(|it| Some(Held { stored: self.stored(&it.key), version: 0 }));
-        let setting =
-            Setting { now: self.now.wall, value_bytes_max: VALUE_BYTES, writes, planted: Planted::NONE };
+        let setting = Setting {
+            now: self.now.wall,
+            value_bytes_max: VALUE_BYTES,
+            is_full: false,
+            writes,
+            planted: Planted::NONE,
+        };
         let ran = batch.run(held.collect(), setting, None);
         ran.changes.into_iter().for_each(|(at, stored)| self.store(batch.keys()[at].key.clone(), stored));
         let progress = decode_progress(ran.replies.all).unwrap().remove(0);

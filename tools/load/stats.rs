@@ -34,7 +34,7 @@ pub enum Trouble {
     Stopping,
     /// Too few owners could be reached, and their fallbacks have no room for more hints.
     HintsFull,
-    /// No owner has room on its disk.
+    /// No owner has room on its disk, or the keyspace is at its bound.
     DiskFull,
     /// Too few copies are readable.
     Unreadable,
@@ -88,7 +88,7 @@ impl Trouble {
             (Rejection::NotOwner(_), _) => Trouble::NotOwner,
             (Rejection::Stopping, _) => Trouble::Stopping,
             (Rejection::HintsFull, _) => Trouble::HintsFull,
-            (Rejection::DiskFull { .. }, _) => Trouble::DiskFull,
+            (Rejection::DiskFull { .. } | Rejection::KeyspaceFull, _) => Trouble::DiskFull,
             (Rejection::Unreadable { .. }, _) => Trouble::Unreadable,
             (Rejection::TooManySiblings { .. } | Rejection::Changed | Rejection::Held, _) => {
                 Trouble::Conflict

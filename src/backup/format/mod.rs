@@ -16,12 +16,12 @@ use gtstore_protocol::limits::{
     KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX, PREPARED_MAX, SECTORS_MAX,
     SIBLINGS_DECODED_MAX, STORED_VALUE_BYTES_MAX,
 };
-use gtstore_protocol::ring::KeyspaceSettings;
+use gtstore_protocol::ring::{KeyspaceLimits, KeyspaceSettings};
 use gtstore_protocol::types::{ClusterId, KeyspaceId, NodeId, WallMs};
 use gtstore_protocol::wire::backup::CutId;
 use gtstore_protocol::wire::client::TransactionId;
 use gtstore_protocol::wire::codec::{DecodeError, Reader, Writer};
-use gtstore_protocol::wire::field::{Field, List, Max, NoneIsZero, Optional, decode, encode};
+use gtstore_protocol::wire::field::{Field, List, Max, NoneIsZero, Optional, Trailing, decode, encode};
 use gtstore_protocol::wire::layout::structs;
 use std::io::{Read, Seek, Write};
 
@@ -43,6 +43,8 @@ pub struct Head {
     pub prepared: Vec<TransactionId>,
     /// The encoded users and tokens.
     pub logins: Option<Bytes>,
+    /// The limits of the keyspaces that do not have the defaults, if there are any.
+    pub limits: Option<Vec<(KeyspaceId, KeyspaceLimits)>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -79,12 +81,21 @@ structs! {
     Head {
         id, base: NoneIsZero, cluster, at, sectors, keyspaces: List<KEYSPACES_MAX>,
         prepared: List<{ KEYSPACES_MAX * PREPARED_MAX }>, logins: Optional<Max<BLOCK_BYTES_MAX>>,
+        limits: Trailing<List<KEYSPACES_MAX>>,
     }
     SavedKeyspace { id, name: Max<KEYSPACE_NAME_BYTES_MAX>, settings }
     Entry { keyspace, key: Max<KEY_BYTES_MAX>, values: List<SIBLINGS_DECODED_MAX> }
     Value { kind, version, expiry: NoneIsZero, bytes: Max<STORED_VALUE_BYTES_MAX> }
     Tail { totals: List<KEYSPACES_MAX>, written, deleted, missed: List<MEMBERS_MAX> }
     Totals { keys, bytes, digests }
+}
+
+impl Head {
+    /// The limits that a keyspace had.
+    #[must_use]
+    pub fn limits_of(&self, keyspace: KeyspaceId) -> KeyspaceLimits {
+        self.limits.iter().flatten().find(|it| it.0 == keyspace).map_or(KeyspaceLimits::DEFAULT, |it| it.1)
+    }
 }
 
 impl Tail {

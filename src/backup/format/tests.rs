@@ -35,6 +35,7 @@ fn save(state: &State, base: &[Vec<u8>]) -> (Vec<u8>, Tail) {
         keyspaces: vec![SavedKeyspace { id: KeyspaceId(0), name: "default".to_owned(), settings }],
         prepared: Vec::new(),
         logins: None,
+        limits: None,
     };
     let mut run = Vec::new();
     let mut saving = Saving::new((&mut run, "new"), &head, open(base).ok()).unwrap();

@@ -96,12 +96,15 @@ impl Source<'_> {
     }
 
     fn rules(&self) -> Rules {
-        Rules {
+        let rules = Rules {
             time: ClusterTime { earliest: self.cut.earliest, latest: self.cut.at },
             clock: LeaderClock::default(),
             value_bytes_max: self.cut.table.profile.value_bytes_max(),
+            redis_bytes_max: 0,
+            is_full: false,
             planted: Planted::NONE,
-        }
+        };
+        rules.unlimited()
     }
 }
 

@@ -97,6 +97,7 @@ impl<'a> Walk<'a> {
             keyspaces: saved_keyspaces(self.source.cut).collect(),
             prepared: self.source.undecided()?,
             logins: None,
+            limits: Some(Vec::from_iter(table.limits.clone())).filter(|all| !all.is_empty()),
         })
     }
 

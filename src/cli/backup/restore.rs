@@ -92,7 +92,12 @@ fn plan(store: &mut Store, asked: &Restore, head: &Head, tail: &Tail) -> Result<
         head.keyspaces.iter().filter(|it| asked.keyspace.as_ref().is_none_or(|name| *name == it.name))
     {
         let name = asked.name.as_ref().unwrap_or(&saved.name);
-        stagings.extend(Staging::plan(store, &table, (saved, tail.of(saved.id).keys > 0), name)?);
+        stagings.extend(Staging::plan(
+            store,
+            &table,
+            (saved, head.limits_of(saved.id), tail.of(saved.id).keys > 0),
+            name,
+        )?);
         if saved.settings.n > table.n {
             say(format_args!(
                 "note: the keyspace {name:?} had {} copies, and this cluster has {}",

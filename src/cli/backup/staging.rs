@@ -7,8 +7,9 @@ use crate::exit::{Exit, Failure};
 use crate::interrupt;
 use gtstore_backup::SavedKeyspace;
 use gtstore_client::{Error, KeyspaceId, KeyspaceSettings, Store, StoreOptions, Target};
+use gtstore_protocol::client::keyspaces::KeyspaceCall;
 use gtstore_protocol::limits::KEYSPACE_NAME_BYTES_MAX;
-use gtstore_protocol::ring::{Keyspace, Table, tag_of};
+use gtstore_protocol::ring::{Edit, Keyspace, KeyspaceLimits, Table, tag_of};
 use gtstore_protocol::wire::backup::RESTORING;
 use gtstore_server::console::say;
 
@@ -25,6 +26,8 @@ pub(super) struct Staging {
     /// Its name while it is filled.
     pub(super) hidden: String,
     settings: KeyspaceSettings,
+    /// It gets them once it is filled, so that nothing is refused or evicted on the way.
+    limits: KeyspaceLimits,
     pub(super) stage: Stage,
 }
 
@@ -45,7 +48,7 @@ impl Staging {
     pub(super) fn plan(
         store: &Store,
         table: &Table,
-        (saved, has_keys): (&SavedKeyspace, bool),
+        (saved, limits, has_keys): (&SavedKeyspace, KeyspaceLimits, bool),
         name: &str,
     ) -> Result<Option<Self>, Failure> {
         let settings = fitted(saved.id, saved.settings, table.n);
@@ -85,6 +88,7 @@ impl Staging {
                 name: name.to_owned(),
                 hidden,
                 settings,
+                limits,
                 stage: Stage::Planned,
             })),
         }
@@ -110,6 +114,7 @@ impl Staging {
     /// Gives the keyspace its name.
     pub(super) fn publish(&mut self, store: &mut Store) -> Result<(), Failure> {
         if self.is_in_place() {
+            self.set_limits(store)?;
             return self.set_default(store);
         }
         if Stage::Hidden(id_of(store, &self.hidden)?) != self.stage {
@@ -118,6 +123,7 @@ impl Staging {
                 format!("another restore has replaced {:?}", self.hidden),
             ));
         }
+        self.set_limits(store)?;
         if id_of(store, &self.name)?.is_some() {
             self.remove_empty(store)?;
         }
@@ -151,6 +157,14 @@ impl Staging {
             self.name
         );
         Err(found.err().unwrap_or_else(|| Failure::new(Exit::Conflict, text)))
+    }
+
+    fn set_limits(&self, store: &mut Store) -> Result<(), Failure> {
+        if self.limits != KeyspaceLimits::DEFAULT {
+            let table = store.table(Target::Manager)?;
+            store.keyspace_call(KeyspaceCall::edit(table, &self.hidden, &Edit::Limit(self.limits))?)?;
+        }
+        Ok(())
     }
 
     /// The cluster decides on the copies of `default`, and on whether it is in memory.

@@ -10,7 +10,10 @@ use crate::{suggest, terminal};
 use gtstore_client::{KeyspaceInfo, Store, Target};
 use gtstore_ports::report::json::json_keyspace;
 use gtstore_protocol::client::keyspaces::KeyspaceCall;
-use gtstore_protocol::ring::{Edit, Keyspace, KeyspaceSettings, NameError, SettingsChoice, Table};
+use gtstore_protocol::ring::{
+    Edit, Keyspace, KeyspaceLimits, KeyspaceSettings, LimitsChoice, NameError, SettingsChoice, Table,
+};
+use gtstore_protocol::text::human_bytes;
 use serde_json::Value;
 use std::io::Write;
 
@@ -19,14 +22,14 @@ pub(crate) fn create(
     out: &mut Output<'_>,
     name: &str,
     choice: SettingsChoice,
+    limits: LimitsChoice,
 ) -> CommandResult {
     let table = store.table(Target::Manager)?;
     let usual = KeyspaceSettings::majority(choice.n.unwrap_or(table.n));
     let settings = SettingsChoice { strong: false, ..choice }.over(usual);
     check(name, &settings, &table)?;
     check_existing(&table, name, (&settings, choice.strong))?;
-    let created = store.keyspace_call(KeyspaceCall::create(table, name, choice.over(usual))?)?;
-    print(out, &created)
+    carry_out(store, out, KeyspaceCall::create(table, name, choice.over(usual))?.limited(limits)?)
 }
 
 pub(crate) fn set(
@@ -34,17 +37,16 @@ pub(crate) fn set(
     out: &mut Output<'_>,
     name: &str,
     choice: SettingsChoice,
+    limits: LimitsChoice,
 ) -> CommandResult {
     let (table, before) = find(store, name)?;
     check(name, &SettingsChoice { n: None, strong: false, ..choice }.over(before), &table)?;
-    let changed = store.keyspace_call(KeyspaceCall::edit(table, name, &Edit::Set(choice.over(before)))?)?;
-    print(out, &changed)
+    carry_out(store, out, KeyspaceCall::edit(table, name, &Edit::Set(choice.over(before)))?.limited(limits)?)
 }
 
 pub(crate) fn rename(store: &mut Store, out: &mut Output<'_>, name: &str, new: &str) -> CommandResult {
     let (table, _) = find(store, name)?;
-    let renamed = store.keyspace_call(KeyspaceCall::edit(table, name, &Edit::Rename(new.to_owned()))?)?;
-    print(out, &renamed)
+    carry_out(store, out, KeyspaceCall::edit(table, name, &Edit::Rename(new.to_owned()))?)
 }
 
 /// `keyspace delete NAME`. The call is made for the keyspace that has the name before the question.
@@ -52,10 +54,10 @@ pub(crate) fn delete(store: &mut Store, out: &mut Output<'_>, name: &str, yes: b
     let (table, _) = find(store, name)?;
     let call = KeyspaceCall::edit(table, name, &Edit::Delete)?;
     terminal::confirm(&format!("Delete the keyspace {name:?} with all its keys, for good?"), yes)?;
-    let deleted = store.keyspace_call(call)?;
     if out.format != Format::Table {
-        return print(out, &deleted);
+        return carry_out(store, out, call);
     }
+    let deleted = store.keyspace_call(call)?;
     let later =
         if deleted.id.is_strong() { "; its disk space returns once its transactions have ended" } else { "" };
     Ok(writeln!(out, "OK, deleted keyspace {name}{later}")?)
@@ -68,10 +70,14 @@ fn find(store: &mut Store, name: &str) -> Result<(Table, KeyspaceSettings), Fail
     Ok((table, settings))
 }
 
-fn print(out: &mut Output<'_>, keyspace: &KeyspaceInfo) -> CommandResult {
-    let KeyspaceInfo { id, name, settings, .. } = keyspace;
-    let text = format!("OK, keyspace {name} ({})\n", settings_words(settings, id.is_strong()).join(", "));
-    out.report(&text, &[cells(&[&"OK", name, &id.0])], json_keyspace(id.0, name, settings))
+/// Makes a call, and prints the keyspace.
+fn carry_out(store: &mut Store, out: &mut Output<'_>, call: KeyspaceCall) -> CommandResult {
+    let limits = call.limits();
+    let KeyspaceInfo { id, name, settings, .. } = &store.keyspace_call(call)?;
+    let mut words = settings_words(settings, id.is_strong()).to_vec();
+    words.extend((limits != KeyspaceLimits::DEFAULT).then(|| limits.to_string()));
+    let text = format!("OK, keyspace {name} ({})\n", words.join(", "));
+    out.report(&text, &[cells(&[&"OK", name, &id.0])], json_keyspace(id.0, name, settings, limits))
 }
 
 fn check(name: &str, settings: &KeyspaceSettings, table: &Table) -> CommandResult {
@@ -128,14 +134,28 @@ fn conflict_word(settings: &KeyspaceSettings, strong: bool) -> String {
 }
 
 pub(crate) fn list(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
-    let keyspaces = store.table(Target::Any)?.keyspaces.into_iter();
+    let table = store.table(Target::Any)?;
+    let keyspaces = table.keyspaces.iter().map(|(&id, keyspace)| (id, keyspace, table.limits_of(id)));
     if out.format == Format::Json {
-        let all = keyspaces.map(|(id, keyspace)| json_keyspace(id.0, &keyspace.name, &keyspace.settings));
+        let all = keyspaces.map(|(id, it, limits)| json_keyspace(id.0, &it.name, &it.settings, limits));
         return out.json(all.collect::<Value>());
     }
-    let rows = keyspaces.map(|(id, Keyspace { name, settings })| {
-        let conflict = conflict_word(&settings, id.is_strong());
-        cells(&[&name, &settings.n, &settings.r, &settings.w, &conflict, &settings.durability])
+    let titles = ["Keyspace", "N", "R", "W", "Conflict", "Durability", "Max bytes", "When full", "Max value"];
+    // The limits are shown once a keyspace has some.
+    let columns = if table.limits.is_empty() { 6 } else { titles.len() };
+    let size = |bytes: u64| match bytes {
+        0 => "-".to_owned(),
+        _ if out.format == Format::Table => human_bytes(bytes),
+        _ => bytes.to_string(),
+    };
+    let rows = keyspaces.map(|(id, Keyspace { name, settings }, limits)| {
+        let conflict = conflict_word(settings, id.is_strong());
+        let value_bytes = size(if id.is_strong() { limits.value_bytes_max } else { 0 });
+        let mut row = cells(&[name, &settings.n, &settings.r, &settings.w, &conflict, &settings.durability]);
+        row.extend(cells(&[&size(limits.bytes_max), &limits.when_full, &value_bytes]));
+        row.truncate(columns);
+        row
     });
-    out.rows(&["Keyspace", "N", "R", "W", "Conflict", "Durability"], &[1, 2, 3], rows.collect())
+    let rows = rows.collect();
+    out.rows(&titles[..columns], &[1, 2, 3], rows)
 }

@@ -5,9 +5,19 @@ use crate::arguments::Arguments;
 use crate::cluster::keyspace;
 use crate::execute::Command;
 use crate::exit::Failure;
-use gtstore_protocol::ring::{Durability, SettingsChoice};
+use gtstore_protocol::ring::{Durability, LimitsChoice, SettingsChoice};
 
-const SETTINGS: &[Opt] = &[N, R, W, value("conflict"), value("durability"), flag("strong")];
+const SETTINGS: &[Opt] = &[
+    N,
+    R,
+    W,
+    value("conflict"),
+    value("durability"),
+    flag("strong"),
+    value("max-bytes"),
+    value("when-full"),
+    value("max-value-bytes"),
+];
 
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {
@@ -29,7 +39,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "keyspace set",
         usage: "NAME",
-        summary: "change its R, W or durability",
+        summary: "change its R, W, durability or limits",
         options: SETTINGS,
         parse: set,
         help: KEYSPACE_HELP,
@@ -59,22 +69,23 @@ pub(super) const COMMANDS: &[Spec] = &[
 ];
 
 fn create(given: &Arguments<'_>) -> Result<Command, Failure> {
-    let ([name], choice) = (given.exactly()?, choice(given)?);
+    let ([name], choice, limits) = (given.exactly()?, choice(given)?, limits(given)?);
     if choice.strong && choice.durability == Some(Durability::Memory) {
         return Err(Failure::usage_of(
             "keyspace",
             "a strong keyspace needs the disk: --durability sync or os",
         ));
     }
-    Ok(Command::change(move |store, out| keyspace::create(store, out, &name, choice)))
+    Ok(Command::change(move |store, out| keyspace::create(store, out, &name, choice, limits)))
 }
 
 fn set(given: &Arguments<'_>) -> Result<Command, Failure> {
-    let ([name], choice) = (given.exactly()?, choice(given)?);
-    if choice == SettingsChoice::default() {
-        return Err(Failure::usage_of("keyspace", "say what to change: --r, --w or --durability"));
+    let ([name], choice, limits) = (given.exactly()?, choice(given)?, limits(given)?);
+    if choice == SettingsChoice::default() && limits == LimitsChoice::default() {
+        let text = "say what to change: --r, --w, --durability or a limit such as --max-bytes";
+        return Err(Failure::usage_of("keyspace", text));
     }
-    Ok(Command::change(move |store, out| keyspace::set(store, out, &name, choice)))
+    Ok(Command::change(move |store, out| keyspace::set(store, out, &name, choice, limits)))
 }
 
 /// R and W are checked against N later, since N comes from the cluster.
@@ -95,12 +106,20 @@ fn choice(given: &Arguments<'_>) -> Result<SettingsChoice, Failure> {
     })
 }
 
+fn limits(given: &Arguments<'_>) -> Result<LimitsChoice, Failure> {
+    Ok(LimitsChoice {
+        bytes_max: given.size("max-bytes")?,
+        when_full: given.value("when-full", "refuse or evict")?,
+        value_bytes_max: given.size("max-value-bytes")?,
+    })
+}
+
 const KEYSPACE_HELP: &str = "\
 gtstore keyspace create NAME [--n N --r R --w W --conflict lww|siblings
-                              --durability sync|os|memory]
-gtstore keyspace create NAME --strong [--n N --durability sync|os]
+                              --durability sync|os|memory] [LIMITS]
+gtstore keyspace create NAME --strong [--n N --durability sync|os] [LIMITS]
 gtstore keyspace list
-gtstore keyspace set NAME [--r R --w W --durability sync|os]
+gtstore keyspace set NAME [--r R --w W --durability sync|os] [LIMITS]
 gtstore keyspace rename NAME NEW
 gtstore keyspace delete NAME [--yes]
 
@@ -113,8 +132,13 @@ there with other settings: exit code 6, and it stays as it is. All but 'list' ne
 With --strong its keys are linearizable, and it has conditional writes, cas, incr, append, ttl,
 expire, persist and lock. A key is then available only while a majority of its owners is.
 
-'set' changes an eventual keyspace for later requests. Other changes are not safe for stored
-keys, and are refused: create another keyspace, and copy the keys with export and import.
+LIMITS:
+  --max-bytes SIZE          bound on one copy of its keys and values, such as 2GiB; 0 for none
+  --when-full refuse|evict  refuse writes that add data (default), or delete keys not used lately
+  --max-value-bytes SIZE    longest string or MULTI of Redis clients: 1MiB to 16MiB (8MiB)
+
+'set' changes the limits, and an eventual keyspace for later requests. Other changes are not safe
+for stored keys, and are refused: create another keyspace, and copy with export and import.
 
 'rename' keeps the keys, and requests with the old name are refused. A name that is taken: exit
 code 6.

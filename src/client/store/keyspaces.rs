@@ -56,7 +56,8 @@ impl Store {
     #[doc(hidden)]
     pub fn keyspace_call(&mut self, call: KeyspaceCall) -> Result<KeyspaceInfo, Error> {
         let outcome = self.call(call.call());
-        call.finish(outcome)
+        let done = call.clone().finish(outcome)?;
+        call.sequel(&done).map_or(Ok(done), |sequel| self.keyspace_call(sequel))
     }
 
     fn edit_keyspace(&mut self, name: &str, edit: &Edit) -> Result<KeyspaceInfo, Error> {

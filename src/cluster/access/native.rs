@@ -123,9 +123,8 @@ pub fn permit(caller: &Caller, request: &Request<'_>) -> Result<(), Refusal> {
         Request::EditKeyspace(_, Edit::Rename(_)) => {
             role("keyspace", Role::Keyspaces).and_then(|()| caller.require("keyspace", &EVERYTHING))
         }
-        Request::EditKeyspace(_, Edit::Delete | Edit::Set(_)) | Request::CreateKeyspace(..) => {
-            role("keyspace", Role::Keyspaces)
-        }
+        Request::EditKeyspace(_, Edit::Delete | Edit::Set(_) | Edit::Limit(_))
+        | Request::CreateKeyspace(..) => role("keyspace", Role::Keyspaces),
         Request::Erasure(request) => match request.as_ref().map(|request| &request.ask) {
             Ok(erasure::Ask::Select(part)) => {
                 permit_erasure(caller, &part.keyspace, &part.keys, &part.prefixes)
@@ -220,6 +219,7 @@ pub fn change(request: &Request<'_>, table: Option<&Table>) -> Option<(&'static 
             let detail = match edit {
                 Edit::Delete => format!("delete {name}"),
                 Edit::Rename(new) => format!("rename {name} to {new}"),
+                Edit::Limit(limits) => format!("set {name}: {limits}"),
                 Edit::Set(set) => {
                     format!("set {name}: n {}, r {}, w {}, {}", set.n, set.r, set.w, set.durability)
                 }

@@ -3,6 +3,7 @@
 //! `ring::keyspaces` has the rules. A reply waits until the nodes have the new table, so that the client's next request
 //! finds the change on any of them.
 
+use super::flush::Wanted;
 use super::io::Output;
 use super::{Asker, Manager, TOO_LATE};
 use crate::limits::WISHES_MAX;
@@ -21,6 +22,7 @@ pub(super) enum KeyspaceWish {
     EndDraining(KeyspaceId),
     /// A node needs it for a Redis database.
     Provide(String, Durability),
+    Flush(Wanted),
 }
 
 /// A granted request whose reply waits until the nodes know about it.
@@ -36,7 +38,7 @@ impl KeyspaceWish {
     pub(super) fn asker(&self) -> Option<Asker> {
         match self {
             Self::Create(asker, ..) | Self::Edit(asker, ..) => Some(*asker),
-            Self::EndDraining(_) | Self::Provide(..) => None,
+            Self::EndDraining(_) | Self::Provide(..) | Self::Flush(_) => None,
         }
     }
 }
@@ -92,6 +94,10 @@ impl Manager {
                 }
                 KeyspaceWish::Provide(name, durability) => {
                     provide(next, &name, durability);
+                    continue;
+                }
+                KeyspaceWish::Flush(wanted) => {
+                    tell.extend(self.grant_flush(now, wanted, next));
                     continue;
                 }
                 KeyspaceWish::Create(asker, ..) | KeyspaceWish::Edit(asker, ..)
@@ -166,6 +172,7 @@ fn edit_logged(table: &mut Table, id: KeyspaceId, edit: &Edit) -> Result<Keyspac
     match edit {
         Edit::Delete => log::info!("keyspace {}, {name:?}, is deleted", id.0),
         Edit::Rename(new) => log::info!("keyspace {}, {name:?}, is renamed to {new:?}", id.0),
+        Edit::Limit(limits) => log::info!("keyspace {}, {name:?}, now has {limits}", id.0),
         Edit::Set(KeyspaceSettings { r, w, durability, .. }) => {
             log::info!("keyspace {}, {name:?}, now has r {r}, w {w}, {durability}", id.0);
         }

@@ -164,6 +164,9 @@ impl Manager {
             NodeToManager::WantKeyspace { name, durability } => {
                 self.note_wanted(now.mono, conn, name, durability);
             }
+            NodeToManager::WantFlush { keyspace, seen } => {
+                self.note_flush(now.mono, conn, (keyspace, seen), out);
+            }
             NodeToManager::HandedOver => self.note_handed_over(conn),
             NodeToManager::Table(bytes) => self.adopt(now, bytes, out),
         }

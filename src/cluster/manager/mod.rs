@@ -15,6 +15,7 @@
 mod absence;
 pub mod access;
 mod eviction;
+mod flush;
 pub mod io;
 mod keyspaces;
 mod members;
@@ -32,6 +33,7 @@ use crate::limits::{EPOCH_GAP_MS, PLAN_SETTLE_MS, REPLICAS_DEFAULT, WISHES_MAX};
 use access::Access;
 use bytes::Bytes;
 use eviction::Silences;
+use flush::Flush;
 use gtstore_engine::{DiskEvent, DiskRequest, FileName, Storage, Ticket, replace};
 use gtstore_protocol::clock::HybridClock;
 use gtstore_protocol::limits::{REQUEST_TTL_MS_MAX, SECTORS_DEFAULT};
@@ -121,6 +123,7 @@ pub struct Manager {
     /// Set while a member holds a newer table. No table is made until that one has been fetched.
     behind: Option<(ConnId, Epoch)>,
     granted: Vec<Granted>,
+    flushes: Vec<Flush>,
     /// The nodes that have found a draining keyspace free of open transactions, and under which epoch.
     drained: BTreeMap<(KeyspaceId, NodeId), Epoch>,
     clock: HybridClock,
@@ -306,6 +309,7 @@ impl Manager {
             plan_at: is_unfinished.then(Instant::default),
             behind: None,
             granted: Vec::new(),
+            flushes: Vec::new(),
             drained: BTreeMap::new(),
             clock: HybridClock::default(),
             contacts: 0,
@@ -533,6 +537,7 @@ impl Machine for Manager {
         // Again, because `work` may have admitted a node that has rivals.
         self.settle_rivals(now.mono, out);
         self.answer_granted(now, out);
+        self.answer_flushes(now.mono, out);
         self.follow_members(now.mono, first, out);
         if self.stopping && self.storing.is_none() {
             out.push(Output::Stopped);
@@ -542,6 +547,7 @@ impl Machine for Manager {
     fn deadline(&self) -> Option<Instant> {
         let stored = self.granted.iter().filter(|wait| wait.epoch <= self.durable.0);
         let granted = stored.map(|wait| wait.until).min();
-        [granted, self.next_table_at(), self.rivals_at()].into_iter().flatten().min()
+        let flushed = self.flushes.iter().filter_map(|flush| flush.safe_at).min();
+        [granted, flushed, self.next_table_at(), self.rivals_at()].into_iter().flatten().min()
     }
 }

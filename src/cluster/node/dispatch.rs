@@ -18,7 +18,7 @@ use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection, Requ
 use gtstore_protocol::wire::local::LocalRequest;
 use gtstore_protocol::wire::manager::NodeToManager;
 use gtstore_protocol::wire::peer::{
-    ClusterReply, CompareReply, PeerReply, PeerRequest, ReapReply, Refusal, TimeLeft,
+    ClusterReply, CompareReply, PeerReply, PeerRequest, ReapReply, Refusal, TimeLeft, Vote,
 };
 
 impl Node {
@@ -54,7 +54,10 @@ impl Node {
                 self.lose(peer, lane);
             }
             Input::ManagerUp => self.on_manager_up(),
-            Input::ManagerDown => self.is_manager_up = false,
+            Input::ManagerDown => {
+                self.is_manager_up = false;
+                self.expire_flushes();
+            }
             Input::Manager(message) => self.on_manager(message),
             Input::Access(input) => {
                 env.base.out.extend(self.access.handle(now, input).into_iter().map(Output::Access));
@@ -119,10 +122,16 @@ impl Node {
                 self.tell_manager(NodeToManager::WantKeyspace { name, durability });
             }
             LocalRequest::Keyspace(..) => {}
+            LocalRequest::Flush(id, keyspace) => self.begin_flush(id, keyspace),
         }
     }
 
     fn on_peer(&mut self, asker: Asker, from: NodeId, message: PeerRequest) -> Result<(), Refusal> {
+        if let PeerRequest::Confirm(questions) = &message
+            && self.env.sealed_in(questions.keyspace).is_some()
+        {
+            return Err(Refusal::Stale(self.env.base.view.epoch()));
+        }
         let now = self.env.now();
         let Env { base, replica, peers, traffic } = &mut self.env;
         let mut deadline_of = |time_left| traffic.freshness.deadline(asker.conn, now, time_left);
@@ -188,7 +197,14 @@ impl Node {
             PeerRequest::Transfer { role, place, fence, entries } => {
                 replica.store_bulk(asker, (place, fence), &entries, role, base)?;
             }
-            PeerRequest::Propose(proposals) => replica.vote_all(asker, &proposals, base),
+            PeerRequest::Propose(proposals) => {
+                if proposals.iter().any(|proposal| self.env.is_outdated(from, proposal)) {
+                    let refusal = Vote::Refused(Refusal::Stale(self.env.base.view.epoch()));
+                    self.env.base.reply(asker, PeerReply::Voted(vec![refusal.into(); proposals.len()]));
+                } else {
+                    self.env.replica.vote_all(asker, &proposals, &mut self.env.base);
+                }
+            }
             PeerRequest::Frames { keyspace, sectors, known } => {
                 base.reply(asker, replica.frames.page(keyspace, &sectors, &known));
             }
@@ -244,6 +260,10 @@ impl Node {
             }
             PeerRequest::Poll { ticket, poll } => {
                 self.feed.serve(Asked { peer: Some(asker), ticket, poll }, &mut self.env);
+            }
+            PeerRequest::Usage { keyspace, share, read } => {
+                traffic.usage.note_share(keyspace, from, share);
+                read.into_iter().for_each(|(sector, tag)| replica.engine.touch((keyspace, sector), tag));
             }
             PeerRequest::FetchTable => self.send_table(asker, None),
             PeerRequest::FetchChanges { since } => self.send_table(asker, Some(since)),
@@ -342,6 +362,7 @@ impl Node {
         let store = self.access.store_when_due(self.env.now());
         self.env.base.out.extend(store.map(Output::Access));
         self.drain();
+        self.expire_flushes();
         if self.env.now() >= self.report_at {
             self.report();
         }
@@ -357,6 +378,7 @@ impl Node {
             self.store_incarnations();
         }
         self.ask_clocks();
+        self.requests.keep_bounds(&mut self.env);
         self.upkeep.erasures.follow_writes(&mut self.env);
         self.upkeep.backups.end_turn(|| self.requests.strong.is_quiet(), &mut self.env);
         self.feed.end_turn(&mut self.env);
@@ -442,6 +464,7 @@ fn is_request_traffic(input: &Input) -> bool {
                     | Request::Steps(_)
                     | Request::Post(_)
                     | Request::Tend { .. }
+                    | Request::Usage { .. }
                     | Request::Forget { .. },
                 ..
             }

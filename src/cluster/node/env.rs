@@ -174,6 +174,12 @@ impl Env {
             && !self.is_planted(Mutant::RetryAcrossRename)
     }
 
+    /// A client has used a key, which keeps it from being evicted for a while.
+    #[inline]
+    pub fn note_use(&mut self, shard: Shard, key: &[u8]) {
+        self.traffic.usage.note_read(shard, key, self.base.view.me(), &mut self.replica.engine);
+    }
+
     /// The cluster's time, or else this node's. For ages, on which no promise rests.
     pub fn cluster_now(&self) -> WallMs {
         self.cluster_time().map_or(self.base.now.wall, |time| time.latest)

@@ -80,6 +80,7 @@ impl Faults {
             | Output::Page { .. }
             | Output::Channels(_)
             | Output::Names { .. }
+            | Output::Flushed { .. }
             | Output::Reject { .. }
             | Output::Connect { .. }
             | Output::Disconnect { .. }

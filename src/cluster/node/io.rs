@@ -10,7 +10,7 @@ use gtstore_protocol::wire::backup::{BackupReply, BackupRequest};
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection};
 use gtstore_protocol::wire::codec::DecodeError;
 use gtstore_protocol::wire::frame::Frame;
-use gtstore_protocol::wire::local::{ChannelEvent, KeyPage, LocalRequest};
+use gtstore_protocol::wire::local::{ChannelEvent, Flushed, KeyPage, LocalRequest};
 use gtstore_protocol::wire::manager::{ManagerToNode, NodeToManager};
 use gtstore_protocol::wire::peer::{FORWARDED, Names, PeerReply, PeerRequest};
 use std::ops::Range;
@@ -69,6 +69,8 @@ pub enum Output {
     Answers(Answers),
     /// Reply to a [`LocalRequest::Scan`] with the keys, or why they cannot be listed now.
     Page { request: RequestId, page: Result<KeyPage, Rejection> },
+    /// The reply to a flush of the Redis port.
+    Flushed { request: RequestId, outcome: Flushed },
     /// Reply to a [`LocalRequest::Poll`].
     Names { request: RequestId, names: Names },
     /// Tell the Redis port of pub/sub.

@@ -64,7 +64,9 @@ impl Node {
                 false => self.tell_manager(NodeToManager::WantTable),
             },
             ManagerToNode::CannotLeave { text } => self.on_leave_refused(&text),
+            ManagerToNode::Flushed { keyspace, is_replaced } => self.on_flushed(keyspace, is_replaced),
             ManagerToNode::Time { asked, wall } => {
+                self.flushes.manager_time = Some((wall, asked));
                 self.env.peers.clocks.note(NodeId(0), asked, wall, self.env.base.now.mono);
             }
             ManagerToNode::OfferTable => {

@@ -23,6 +23,7 @@ mod drain;
 mod env;
 mod faults;
 mod feed;
+mod flush;
 mod handover;
 pub mod identity;
 mod intake;
@@ -49,7 +50,7 @@ pub use options::Options;
 pub use peers::lives_fault;
 pub use replica::DiskFigures;
 pub use replica::{fence_fault, is_accounted_for};
-pub use status::NodeMetrics;
+pub use status::{BoundMetrics, NodeMetrics};
 pub use traffic::StrongCounts;
 pub use traffic::is_late;
 
@@ -62,6 +63,7 @@ use drain::Drain;
 use env::Env;
 use faults::Faults;
 use feed::Feed;
+use flush::Flushes;
 use gtstore_engine::{Engine, Storage};
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::mutant::Mutant;
@@ -95,6 +97,7 @@ pub struct Node {
     stage: Stage,
     departure: Departure,
     drain: Drain,
+    flushes: Flushes,
     lasting: Lasting,
     handover: Handover,
     is_manager_up: bool,
@@ -133,6 +136,7 @@ impl Node {
             stage: Stage::Opened,
             departure: Departure::default(),
             drain: Drain::default(),
+            flushes: Flushes::default(),
             lasting: Lasting::default(),
             handover: Handover::default(),
             is_manager_up: false,
@@ -331,6 +335,8 @@ impl Machine for Node {
             self.env.base.pending.next_wake(),
             self.engine().deadline(),
             self.drain.look_at,
+            self.flushes.deadline(),
+            self.requests.bounds.look_at,
             self.feed.deadline(),
             self.channels.deadline(),
             self.access.deadline(),

@@ -13,7 +13,9 @@ use gtstore_protocol::limits::DUMP_ENTRIES_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Slot;
 use gtstore_protocol::ring::tag_of;
-use gtstore_protocol::types::{Epoch, Health, Incarnation, Key, Lived, NodeId, SectorId, Shard, WallMs};
+use gtstore_protocol::types::{
+    Epoch, Health, Incarnation, Key, KeyspaceId, Lived, NodeId, SectorId, Shard, WallMs,
+};
 use gtstore_protocol::wire::client::{
     ClientReply, ClusterStatus, ContactInfo, DumpEntry, Figures, HintStatus, NodeStatus, cursor,
 };
@@ -24,7 +26,7 @@ use gtstore_protocol::wire::{Backlog, Condition, SelfReport, Vitals, client_tabl
 const _: () = assert!(FIRST_SHELF.0.0 == FIRST_UNCOUNTED.0, "the engine must not count hints as keys");
 
 /// What `/metrics` reports of a node beyond what the client protocol carries.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct NodeMetrics {
     /// Its work on strong keyspaces.
     pub strong: StrongCounts,
@@ -34,6 +36,21 @@ pub struct NodeMetrics {
     pub refused: u64,
     /// The age of the last backup that it took part in, in milliseconds.
     pub backup_age_ms: Option<u64>,
+    /// The keyspaces with a bound.
+    pub bounds: Vec<BoundMetrics>,
+}
+
+/// What a node knows of a keyspace with a bound.
+#[derive(Clone, Debug)]
+pub struct BoundMetrics {
+    /// The keyspace's name.
+    pub keyspace: String,
+    /// Its bound.
+    pub bytes_max: u64,
+    /// What counts toward that, in the whole cluster.
+    pub bytes: u64,
+    /// The keys that this node has evicted.
+    pub evicted: u64,
 }
 
 impl Node {
@@ -69,7 +86,18 @@ impl Node {
     pub fn metrics(&self) -> NodeMetrics {
         let (disk, refused) = (self.env.replica.disk_figures(), self.env.traffic.admission.refused_total());
         let backup_age_ms = self.upkeep.backups.age_ms(&self.env);
-        NodeMetrics { strong: self.strong_counts(), disk, refused, backup_age_ms }
+        let bounds = self.env.traffic.usage.gauges.iter().filter_map(|(id, gauge)| {
+            let keyspace = self.table()?.keyspaces.get(id)?.name.clone();
+            let (bytes_max, bytes, evicted) = (gauge.limits.bytes_max, gauge.used, gauge.own.evicted);
+            Some(BoundMetrics { keyspace, bytes_max, bytes, evicted })
+        });
+        NodeMetrics { strong: self.strong_counts(), disk, refused, backup_age_ms, bounds: bounds.collect() }
+    }
+
+    /// Of a keyspace with a bound: the bytes that count toward it, and the keys that all nodes have evicted.
+    #[must_use]
+    pub fn usage(&self, keyspace: KeyspaceId) -> Option<(u64, u64)> {
+        self.env.traffic.usage.gauges.get(&keyspace).map(|gauge| (gauge.used, gauge.evicted()))
     }
 
     /// The owner that should lead a strong shard, as far as this node knows.
@@ -347,7 +375,7 @@ fn position_of(sector: SectorId, key: &[u8]) -> (SectorId, u32, &[u8]) {
 /// A value in a held frame, which may be acknowledged. A delete there hides nothing, because it may never be chosen.
 fn held_entry(Entry { sector, ballot, key, envelope }: Entry<'_>) -> Option<DumpEntry> {
     let Envelope { stamp, bytes, .. } = envelope.filter(|envelope| !envelope.is_tombstone())?;
-    let length = register::value_bytes(stamp, bytes.len() as u32);
+    let length = Envelope::value_bytes(stamp, bytes.len() as u32);
     Some(DumpEntry {
         sector,
         key: Key::copy_from_slice(key),
@@ -364,7 +392,7 @@ fn dump_entry((keyspace, sector): Shard, key: &[u8], outline: &Outline, wall: Wa
         let length = match sibling.content.kind {
             // An expired value is shown as deleted.
             Kind::Value(_) if sibling.has_expired(wall) => None,
-            Kind::Value(bytes) if keyspace.is_strong() => Some(register::value_bytes(sibling.stamp, bytes)),
+            Kind::Value(bytes) if keyspace.is_strong() => Some(Envelope::value_bytes(sibling.stamp, bytes)),
             Kind::Value(bytes) => Some(bytes),
             Kind::Tombstone | Kind::Emptied => None,
         };

@@ -111,10 +111,10 @@ impl Register {
                     return Err(Status::Unmet);
                 }
                 // A page has no version, and no profile limits it.
-                match version {
-                    0 => self.set_value(value.clone(), fresh, stamp),
-                    _ => self.store(value.clone(), fresh, stamp, rules)?,
+                if version != 0 && value.len() > rules.unlimited().redis_bytes_max {
+                    return Err(Status::TooLarge);
                 }
+                self.set_value(value.clone(), fresh, stamp);
                 (self.kind, self.lease) = (kind, None);
             }
             Action::Add(by) => {
@@ -143,8 +143,9 @@ impl Register {
                     |expiry: WallMs| i64::try_from(expiry.0.saturating_sub(now)).unwrap_or(i64::MAX);
                 return Ok(Acted::Number(self.expiry.map_or(-1, left_ms)));
             }
-            Action::Redis { ref batch, writes, .. } => {
-                return self.run_batch(batch, writes, stamp, rules, paging).map(Acted::Replies);
+            Action::Redis { ref batch, writes, grows } => {
+                let rules = Rules { is_full: rules.is_full && grows, ..*rules };
+                return self.run_batch(batch, writes, stamp, &rules, paging).map(Acted::Replies);
             }
             // `Action` may grow. Not `Unmet`, which callers answer with another try.
             _ => return Err(Status::WrongKind),
@@ -163,7 +164,9 @@ impl Register {
     ) -> Result<Replies, Status> {
         let (replies, change) = batch::run(batch, self.held(), rules.setting(writes), paging)?;
         if let Some(stored) = change.filter(|_| writes) {
-            if stored.as_ref().is_some_and(|stored| stored.bytes.len() > rules.value_bytes_max) {
+            // A value from before the limit was lowered can still get another TTL.
+            let bytes_max = rules.redis_bytes_max.max(self.value.as_ref().map_or(0, Bytes::len));
+            if stored.as_ref().is_some_and(|stored| stored.bytes.len() > bytes_max) {
                 return Err(Status::TooLarge);
             }
             self.set_stored(stored, stamp);

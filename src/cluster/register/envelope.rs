@@ -26,15 +26,15 @@ use super::{Kept, Receipt, Register};
 use crate::limits::{RECEIPTS_MAX, REDIS_RECEIPT_BYTES_MAX};
 use crate::values::commands::Kind;
 use bytes::Bytes;
-use gtstore_protocol::limits::{COMMAND_BYTES_MAX, STORED_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::limits::{LARGE_COMMAND_BYTES_MAX, LARGE_VALUE_BYTES_MAX, STORED_VALUE_BYTES_MAX};
 use gtstore_protocol::types::{Stamp, WallMs};
 use gtstore_protocol::version::{Content, Object, Sibling};
 use gtstore_protocol::wire::client::{Effect, Status};
 use gtstore_protocol::wire::codec::{DecodeError, Reader, Writer};
 use gtstore_protocol::wire::field::{Field, NoneIsZero};
-use gtstore_protocol::wire::peer::{Envelope, is_pinned};
+use gtstore_protocol::wire::peer::Envelope;
 
-const HEAD_BYTES: usize = 24;
+const HEAD_BYTES: usize = Envelope::HEAD_BYTES;
 const RECEIPT_BYTES_MIN: usize = 25;
 const RECEIPT_BYTES_MAX: usize = RECEIPT_BYTES_MIN + <Effect as Field>::BYTES_MIN;
 /// Enough for a lock with a small value, or the record of a few keys.
@@ -54,8 +54,9 @@ const RECEIPTS_BYTES_MAX: usize =
 const _: () = assert!(TRAILER_BYTES_MAX < RECEIPT_BYTES_MIN);
 const _: () = assert!(RECEIPTS_BYTES_MAX < UNPINNED as usize);
 // A lock has less than its transaction's request, and a few fixed fields.
-const _: () =
-    assert!(RECEIPTS_BYTES_MAX + VALUE_BYTES_MAX + COMMAND_BYTES_MAX + 1024 <= STORED_VALUE_BYTES_MAX);
+const _: () = assert!(
+    RECEIPTS_BYTES_MAX + LARGE_VALUE_BYTES_MAX + LARGE_COMMAND_BYTES_MAX + 1024 <= STORED_VALUE_BYTES_MAX
+);
 
 impl Receipt {
     fn bytes(&self) -> usize {
@@ -220,11 +221,4 @@ pub fn plain_string(envelope: &[u8], stamp: Stamp) -> Option<(u64, &[u8])> {
 #[must_use]
 pub fn last_change(stamp: Stamp) -> Stamp {
     Stamp(stamp.0 | COUNT)
-}
-
-/// The length of the client's value, from the stamp and the length of its sibling. A lock counts as part of it.
-#[must_use]
-pub fn value_bytes(stamp: Stamp, stored_bytes: u32) -> u32 {
-    let receipt_bytes = if is_pinned(stamp) { 0 } else { stamp.0 & COUNT };
-    stored_bytes.saturating_sub(HEAD_BYTES as u32 + receipt_bytes as u32)
 }

@@ -93,7 +93,7 @@ impl Register {
             self.run_ops(
                 lock.writes.branch(commit.succeeded),
                 commit.version,
-                &Rules { time, ..*rules },
+                &Rules { time, ..rules.unlimited() },
                 paging,
             );
             floor = commit.version;

@@ -25,7 +25,7 @@ mod results;
 #[cfg(test)]
 mod tests;
 
-pub use envelope::{last_change, plain_string, value_bytes};
+pub use envelope::{last_change, plain_string};
 pub use gtstore_protocol::wire::peer::is_pinned;
 pub use hold::{Holder, Lock, is_reserved, transaction_of};
 pub use lease::LeaderClock;
@@ -37,7 +37,7 @@ use crate::values::batch::{Paging, Setting};
 use crate::values::commands::Kind;
 use action::Applied;
 use bytes::Bytes;
-use gtstore_protocol::limits::RECEIPT_MS;
+use gtstore_protocol::limits::{LARGE_VALUE_BYTES_MAX, RECEIPT_MS, VALUE_BYTES_MAX};
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::types::{OpId, Stamp, WallMs};
 use gtstore_protocol::wire::client::{Command, Effect, Status};
@@ -114,6 +114,10 @@ pub struct Rules {
     pub clock: LeaderClock,
     /// The cluster's limit on values.
     pub value_bytes_max: usize,
+    /// The keyspace's limit on those that Redis commands make.
+    pub redis_bytes_max: usize,
+    /// The keyspace is at its bound, so Redis commands may add no data.
+    pub is_full: bool,
     pub planted: Planted,
 }
 
@@ -286,12 +290,21 @@ impl Rules {
         self.time.known().is_some()
     }
 
+    /// These rules without the keyspace's limits, for writes that are decided already. Those may have changed since.
+    #[must_use]
+    pub fn unlimited(self) -> Self {
+        let is_small = self.value_bytes_max < VALUE_BYTES_MAX;
+        let redis_bytes_max = if is_small { self.value_bytes_max } else { LARGE_VALUE_BYTES_MAX };
+        Self { redis_bytes_max, is_full: false, ..self }
+    }
+
     /// What a batch of Redis commands needs of them.
     #[must_use]
     pub fn setting(&self, writes: bool) -> Setting {
         Setting {
             now: self.time.latest,
-            value_bytes_max: self.value_bytes_max,
+            value_bytes_max: self.redis_bytes_max,
+            is_full: self.is_full,
             writes,
             planted: self.planted,
         }

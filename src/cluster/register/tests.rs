@@ -6,13 +6,21 @@ use gtstore_protocol::types::{Ballot, ClientId, Epoch, NodeId};
 use gtstore_protocol::version::{Content, Sibling};
 use gtstore_protocol::wire::client::{Action, Condition};
 use gtstore_protocol::wire::codec::Writer;
+use gtstore_protocol::wire::peer::Envelope;
 use proptest::prelude::*;
 
 const NOON: u64 = 1_800_000_000_000;
 
 fn at(ms: u64) -> Rules {
     let time = ClusterTime { earliest: WallMs(NOON + ms), latest: WallMs(NOON + ms + 5) };
-    Rules { time, clock: LeaderClock::default(), value_bytes_max: 20, planted: Planted::NONE }
+    Rules {
+        time,
+        clock: LeaderClock::default(),
+        value_bytes_max: 20,
+        redis_bytes_max: 20,
+        is_full: false,
+        planted: Planted::NONE,
+    }
 }
 
 fn operation((client, seq): (u128, u64), ms: u64, condition: Condition, action: Action) -> Operation {
@@ -73,7 +81,7 @@ fn a_lifetime_keeps_the_version_outlasts_an_increment_and_never_ends_early() {
 #[test]
 fn a_hash_ends_with_its_last_field_and_remembers_the_expiry_of_its_key() {
     use crate::values::{batch, call::Call, reply::Reply};
-    let (mut register, rules) = (Register::default(), Rules { value_bytes_max: 100, ..at(0) });
+    let (mut register, rules) = (Register::default(), Rules { redis_bytes_max: 100, ..at(0) });
     // Returns the key's PTTL, and the lifetime of its register.
     let mut after = |line: &str, native: Option<Action>| {
         let call =
@@ -164,7 +172,7 @@ proptest! {
             register.drop_receipts(at(now_ms).time);
             let sibling = stored(&register);
             prop_assert_eq!(&Register::open(&sibling).unwrap(), &register);
-            let length = value_bytes(sibling.stamp, sibling.value_bytes() as u32);
+            let length = Envelope::value_bytes(sibling.stamp, sibling.value_bytes() as u32);
             prop_assert_eq!(length as usize, register.value.as_ref().map_or(0, Bytes::len));
             if chance == 0 {
                 register = Register::absent(last_change(sibling.stamp));

@@ -33,6 +33,8 @@ const DAMAGED: u8 = 1 << 3;
 const EXPIRES: u8 = 1 << 4;
 /// The sibling has a log location.
 const LOGGED: u8 = 1 << 5;
+/// Only in the head, and never in a new entry: see [`recency`](super::recency).
+const IDLE: u8 = 1 << 6;
 
 const SLOT_BYTES: usize = 6;
 const VARINT_BYTES_MAX: usize = 10;
@@ -149,6 +151,13 @@ pub fn set_slot(entry: &mut [u8], slot_at: usize, slot: Option<CacheSlot>) -> bo
     place.map(|place| place.copy_from_slice(&slot_bytes(slot))).is_some()
 }
 
+/// Sets or clears an entry's mark that it was not used lately.
+pub fn set_idle(entry: &mut [u8], is_idle: bool) {
+    if let Some(head) = entry.first_mut() {
+        *head = if is_idle { *head | IDLE } else { *head & !IDLE };
+    }
+}
+
 /// A packed entry.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry<'a> {
@@ -173,6 +182,12 @@ impl<'a> Entry<'a> {
     #[must_use]
     pub fn key(&self) -> &'a [u8] {
         self.key
+    }
+
+    /// See [`set_idle`].
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.head & IDLE != 0
     }
 
     /// Decodes the context and all siblings.

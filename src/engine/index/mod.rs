@@ -12,8 +12,10 @@ mod footprint;
 pub(super) mod outline;
 pub(super) mod pins;
 pub(super) mod prefetch;
+pub(super) mod recency;
 pub(super) mod shelf;
 pub(super) mod tree;
+pub(super) mod weight;
 
 use self::arena::{Arena, Handle};
 use self::cache::{Cache, Owners, PINNED, Pinned};
@@ -178,12 +180,9 @@ impl Index {
         self.bytes = self.bytes + bytes - old_bytes;
         let expiry = before.map(|before| Expiry::of(before.siblings()));
         self.census.note((spot.shard.0, key), expiry, Some(Expiry::of(after.1)));
-        self.swap(spot, old_hash, hash_of_parts(spot.tag, after));
-    }
-
-    /// Replaces one object's hash in the hash tree.
-    fn swap(&mut self, spot: Spot, before: u64, after: u64) {
-        shelf_mut(&mut self.shelves, spot.shard).tree.swap(spot.tag, before, after);
+        let shelf = shelf_mut(&mut self.shelves, spot.shard);
+        shelf.tree.swap(spot.tag, old_hash, hash_of_parts(spot.tag, after));
+        shelf.weight.note((spot.shard.0, key), before.map(Outline::siblings).unwrap_or_default(), after.1);
     }
 
     /// A key's outline.
@@ -410,8 +409,10 @@ impl Index {
         let spot = self.seek(shard, key);
         let Some(handle) = spot.handle else { return };
         self.pins.save((shard, spot.tag, key), Some(outline));
-        self.swap(spot, hash_of(spot.tag, outline), 0);
-        shelf_mut(&mut self.shelves, shard).remove(spot.tag, handle);
+        let shelf = shelf_mut(&mut self.shelves, shard);
+        shelf.tree.swap(spot.tag, hash_of(spot.tag, outline), 0);
+        shelf.weight.note((shard.0, key), outline.siblings(), &[]);
+        shelf.remove(spot.tag, handle);
         self.forget(handle, (shard.0, key), outline);
     }
 

@@ -9,6 +9,7 @@
 
 use super::arena::Handle;
 use super::tree::Tree;
+use super::weight::Weight;
 use std::cmp::Ordering;
 
 /// An empty slot. No handle is `u32::MAX`, so no used slot has this value.
@@ -29,6 +30,8 @@ pub struct Shelf {
     crowded_at: usize,
     /// The shard's hash tree. The caller updates it along with the keys.
     pub(crate) tree: Tree,
+    /// Likewise its bytes.
+    pub(super) weight: Weight,
 }
 
 impl Shelf {

@@ -21,8 +21,9 @@ use crate::limits::{
 use bytes::{Buf, Bytes};
 use gtstore_protocol::certificate::Certificate;
 use gtstore_protocol::limits::{
-    CLIENT_BODY_BYTES_MAX, FRAME_BYTES_FREE, LARGE_WRITE_BYTES_MIN, MANAGER_BODY_BYTES_MAX,
-    PEER_BODY_BYTES_MAX, READ_BYTES_PER_TURN, REPLY_BYTES_HIGH, REQUESTS_PER_CONNECTION_PER_TURN,
+    CLIENT_BODY_BYTES_MAX, FRAME_BYTES_FREE, LARGE_CLIENT_BODY_BYTES_MAX, LARGE_WRITE_BYTES_MIN,
+    MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX, READ_BYTES_PER_TURN, REPLY_BYTES_HIGH,
+    REQUESTS_PER_CONNECTION_PER_TURN,
 };
 use gtstore_protocol::types::RequestId;
 use gtstore_protocol::wire::Message;
@@ -68,6 +69,8 @@ pub(super) struct Conn {
     pub(super) awaits_writable: bool,
     /// We dialed it.
     pub(super) is_dialed: bool,
+    /// Both sides know the limits of keyspaces, so a request may have a large value.
+    takes_large: bool,
     decoder: Decoder,
     /// Packs of this kind of message are not taken apart.
     pub(super) packed_kind: Option<u8>,
@@ -236,6 +239,7 @@ impl Conn {
             is_dirty: false,
             awaits_room: false,
             awaits_writable: false,
+            takes_large: false,
             decoder: Decoder::default(),
             packed_kind: None,
             writer: Writer::default(),
@@ -339,6 +343,7 @@ impl Conn {
 
     /// Enables the negotiated capabilities for messages queued from now on.
     pub(super) fn agree_on(&mut self, capabilities: u64) {
+        self.takes_large = capabilities & hello::LIMITS != 0;
         if capabilities & hello::PACKS != 0 {
             self.packer.turn_on();
         }
@@ -506,6 +511,7 @@ impl Conn {
     fn body_cap(&self) -> usize {
         match self.phase {
             Phase::Asking { body_cap } => body_cap,
+            Phase::Serving { role: Role::Client(_) } if self.takes_large => LARGE_CLIENT_BODY_BYTES_MAX,
             Phase::Serving { role } => request_cap(role),
             Phase::Connecting { .. }
             | Phase::AwaitsWelcome { .. }

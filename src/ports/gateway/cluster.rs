@@ -46,7 +46,9 @@ pub(super) fn status() -> Answered {
 pub(super) fn keyspaces() -> Answered {
     ask_table(|_, _, table| {
         let all = table.keyspaces.iter();
-        let all = all.map(|(id, keyspace)| json_keyspace(id.0, &keyspace.name, &keyspace.settings).into());
+        let all = all.map(|(id, keyspace)| {
+            json_keyspace(id.0, &keyspace.name, &keyspace.settings, table.limits_of(*id)).into()
+        });
         respond(all.collect::<Vec<Value>>())
     })
 }

@@ -10,7 +10,10 @@ use gtstore_protocol::client::keyspaces::KeyspaceCall;
 use gtstore_protocol::client::{Error, KeyspaceInfo, Target};
 use gtstore_protocol::http::{Method, Request, Response};
 use gtstore_protocol::limits::REPLICAS_MAX;
-use gtstore_protocol::ring::{Conflict, Durability, Edit, KeyspaceSettings, SettingsChoice, Table};
+use gtstore_protocol::ring::{
+    Conflict, Durability, Edit, KeyspaceLimits, KeyspaceSettings, LimitsChoice, SettingsChoice, Table,
+};
+use gtstore_protocol::text::size;
 
 /// Answers a request for the path after `/v1/keyspaces/`.
 pub(super) fn keyspace(request: &Request, path: &[u8], mut params: Params) -> Answered {
@@ -30,13 +33,13 @@ pub(super) fn keyspace(request: &Request, path: &[u8], mut params: Params) -> An
     match action {
         None if matches!(method, Method::Get | Method::Head) => {
             params.finish()?;
-            ask_table(move |_, _, table| tell(KeyspaceInfo::named(&table, &name)))
+            ask_table(move |_, _, table| tell(KeyspaceInfo::named(&table, &name), table.limits_named(&name)))
         }
         None if method == Method::Put => {
-            let choice = choice(&mut params)?;
+            let (choice, limits) = (choice(&mut params)?, limits(&mut params)?);
             change(params, move |table| {
                 let settings = choice.over(KeyspaceSettings::majority(choice.n.unwrap_or(table.n)));
-                KeyspaceCall::create(table, &name, settings)
+                KeyspaceCall::create(table, &name, settings)?.limited(limits)
             })
         }
         None if method == Method::Delete => {
@@ -49,10 +52,10 @@ pub(super) fn keyspace(request: &Request, path: &[u8], mut params: Params) -> An
             change(params, move |table| KeyspaceCall::edit(table, &name, &Edit::Rename(new)))
         }
         Some(_) => {
-            let choice = choice(&mut params)?;
+            let (choice, limits) = (choice(&mut params)?, limits(&mut params)?);
             change(params, move |table| {
                 let settings = choice.over(KeyspaceInfo::named(&table, &name)?.settings);
-                KeyspaceCall::edit(table, &name, &Edit::Set(settings))
+                KeyspaceCall::edit(table, &name, &Edit::Set(settings))?.limited(limits)
             })
         }
     }
@@ -73,6 +76,15 @@ fn choice(params: &mut Params) -> Result<SettingsChoice, Response> {
     Ok(SettingsChoice { n, r, w, conflict, durability, strong })
 }
 
+fn limits(params: &mut Params) -> Result<LimitsChoice, Response> {
+    let mut bytes = |name| {
+        let text = params.parsed::<String>(name)?;
+        text.map(|text| size(&text).map_err(|why| wrong(&format!("{name}: {why}")))).transpose()
+    };
+    let (bytes_max, value_bytes_max) = (bytes("max_bytes")?, bytes("max_value_bytes")?);
+    Ok(LimitsChoice { bytes_max, when_full: params.parsed("when_full")?, value_bytes_max })
+}
+
 /// Plans a change on the manager's table, and asks the manager for it.
 fn change(
     params: Params,
@@ -80,18 +92,28 @@ fn change(
 ) -> Answered {
     params.finish()?;
     ask_table_of(Target::Manager, move |_, _, table| {
-        let call = plan(table.clone()).map_err(|error| failed(&error))?;
-        let change = access::change(&call.call(), Some(&table));
-        Next::with_caller(move |caller| {
-            if let Some((caller, (action, detail))) = caller.zip(change) {
-                caller.changed_cluster(action, detail);
+        carry_out(plan(table.clone()).map_err(|error| failed(&error))?, table)
+    })
+}
+
+/// Makes a call, and then its sequel.
+fn carry_out(call: KeyspaceCall, table: Table) -> Answered {
+    let change = access::change(&call.call(), Some(&table));
+    Next::with_caller(move |caller| {
+        if let Some((caller, (action, detail))) = caller.zip(change) {
+            caller.changed_cluster(action, detail);
+        }
+        Next::ask(call.call(), 0, move |_, _, outcome| {
+            let done = call.clone().finish(outcome);
+            match done.as_ref().ok().and_then(|done| call.sequel(done)) {
+                Some(sequel) => carry_out(sequel, table),
+                None => tell(done, call.limits()),
             }
-            Next::ask(call.call(), 0, move |_, _, outcome| tell(call.finish(outcome)))
         })
     })
 }
 
-fn tell(keyspace: Result<KeyspaceInfo, Error>) -> Answered {
+fn tell(keyspace: Result<KeyspaceInfo, Error>, limits: KeyspaceLimits) -> Answered {
     let KeyspaceInfo { id, name, settings, .. } = keyspace.map_err(|error| failed(&error))?;
-    respond(json_keyspace(id.0, &name, &settings))
+    respond(json_keyspace(id.0, &name, &settings, limits))
 }

@@ -13,7 +13,7 @@ use crate::report::rounds::Listing;
 use crate::report::service::{Keys, Side};
 use crate::report::survey;
 use gtstore_cluster::access::admin::Report;
-use gtstore_cluster::node::{DiskFigures, NodeMetrics, StrongCounts};
+use gtstore_cluster::node::{BoundMetrics, DiskFigures, NodeMetrics, StrongCounts};
 use gtstore_protocol::client::{Answer, Call, Target};
 use gtstore_protocol::histogram::{Histogram, end_us};
 use gtstore_protocol::http::Response;
@@ -160,6 +160,7 @@ impl Text {
     fn node(&mut self, node: &NodeMetrics, troubles: &Troubles) {
         self.strong(&node.strong);
         self.disk(&node.disk);
+        self.bounds(&node.bounds);
         if let Some(age_ms) = node.backup_age_ms {
             let help = "Age of the last whole backup that this node took part in. Absent until there is one.";
             self.one("gtstore_backup_age_seconds", help, age_ms as f64 / 1e3);
@@ -170,6 +171,19 @@ impl Text {
         self.one("gtstore_disk_full_total", help, troubles.disk_full.count);
         let help = "Times that this node found its log damaged.";
         self.one("gtstore_damage_found_total", help, troubles.damage_found.count);
+    }
+
+    fn bounds(&mut self, bounds: &[BoundMetrics]) {
+        if bounds.is_empty() {
+            return;
+        }
+        let rows = |of: fn(&BoundMetrics) -> u64| bounds.iter().map(move |it| (&it.keyspace, of(it)));
+        let help = "The bound of each keyspace that has one.";
+        self.by("gtstore_keyspace_max_bytes", help, "keyspace", rows(|it| it.bytes_max));
+        let help = "Bytes that count towards that bound, in the whole cluster.";
+        self.by("gtstore_keyspace_bytes", help, "keyspace", rows(|it| it.bytes));
+        let help = "Keys that this node has evicted.";
+        self.by("gtstore_evicted_keys_total", help, "keyspace", rows(|it| it.evicted));
     }
 
     fn redis(&mut self, redis: &session::Metrics) {

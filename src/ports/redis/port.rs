@@ -88,6 +88,10 @@ impl Host for NodeHost<'_> {
         self.0.estimate_keys(keyspace)
     }
 
+    fn usage(&self, keyspace: KeyspaceId) -> Option<(u64, u64)> {
+        self.0.usage(keyspace)
+    }
+
     fn keys_in_slot(&self, keyspace: KeyspaceId, slot: u16) -> Option<Vec<Key>> {
         self.0.keys_in_slot(keyspace, slot)
     }

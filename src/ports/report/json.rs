@@ -7,7 +7,7 @@ use super::standing::state_letters;
 use super::status::Known;
 use super::survey::{Replies, answered, silent};
 use gtstore_protocol::client::{Entry, ErasedNode, Receipt};
-use gtstore_protocol::ring::{KeyspaceSettings, Slot, Table, hash_slot};
+use gtstore_protocol::ring::{KeyspaceLimits, KeyspaceSettings, Slot, Table, hash_slot};
 use gtstore_protocol::text::{context_hex, json_bytes, utc};
 use gtstore_protocol::types::{KeyspaceId, NodeId};
 use gtstore_protocol::version::Context;
@@ -96,6 +96,7 @@ pub(crate) fn refusal(status: Status) -> Option<(u16, &'static str, &'static str
         Status::TooLarge => {
             (413, "value_too_large", "the value would be over the limit; nothing was changed")
         }
+        Status::Full => (503, "keyspace_full", "the keyspace is at its bound; nothing was changed"),
         _ => (409, "refused", "the command was refused; nothing was changed"),
     })
 }
@@ -276,8 +277,14 @@ pub fn json_owners(table: &Table, n: u8, key: &[u8]) -> Map<String, Value> {
     line
 }
 
-/// A keyspace and its settings.
-pub fn json_keyspace(id: u16, name: &str, settings: &KeyspaceSettings) -> Map<String, Value> {
+/// A keyspace with its settings and limits.
+pub fn json_keyspace(
+    id: u16,
+    name: &str,
+    settings: &KeyspaceSettings,
+    limits: KeyspaceLimits,
+) -> Map<String, Value> {
+    let is_strong = KeyspaceId(id).is_strong();
     object([
         ("id", id.into()),
         ("name", name.into()),
@@ -286,7 +293,10 @@ pub fn json_keyspace(id: u16, name: &str, settings: &KeyspaceSettings) -> Map<St
         ("w", settings.w.into()),
         ("conflict", settings.conflict.to_string().into()),
         ("durability", settings.durability.to_string().into()),
-        ("strong", KeyspaceId(id).is_strong().into()),
+        ("strong", is_strong.into()),
+        ("max_bytes", Some(limits.bytes_max).filter(|&bytes| bytes > 0).into()),
+        ("when_full", limits.when_full.to_string().into()),
+        ("max_value_bytes", is_strong.then_some(limits.value_bytes_max).into()),
     ])
 }
 

@@ -38,8 +38,8 @@ use gtstore_protocol::wire::backup::BackupRequest;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection, Request as Meant, v1};
 use gtstore_protocol::wire::codec::{DecodeError, Writer};
 use gtstore_protocol::wire::frame::Frame;
-use gtstore_protocol::wire::hello::{Hello, Role};
-use gtstore_protocol::wire::local::{self, ChannelEvent, KeyPage, LocalRequest};
+use gtstore_protocol::wire::hello::{Hello, LIMITS, Role};
+use gtstore_protocol::wire::local::{self, ChannelEvent, Flushed, KeyPage, LocalRequest};
 use gtstore_protocol::wire::watch::{WatchReply, WatchRequest};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -55,8 +55,8 @@ pub struct Service {
     http: Option<SocketAddr>,
     redis: Option<redis::Port>,
     watches: Watches,
-    /// Accepted native connections: the role of each, and whether it is the gateway of a server.
-    accepted: AHashMap<ConnId, (Role, bool)>,
+    /// Accepted native connections: what each has said of itself.
+    accepted: AHashMap<ConnId, Hello>,
     /// The gateway's outputs, kept for its allocation.
     wanted: Vec<gateway::Output>,
     /// Upper bound on how long this turn's requests waited during a stall.
@@ -175,7 +175,7 @@ impl Service {
 
     /// An accepted native connection has completed its handshake.
     pub fn opened(&mut self, conn: ConnId, hello: &Hello) {
-        self.accepted.insert(conn, (hello.role, hello.is_inside()));
+        self.accepted.insert(conn, *hello);
     }
 
     /// Forgets a closed connection. Returns whether it was an accepted native one.
@@ -188,7 +188,7 @@ impl Service {
     #[inline]
     #[must_use]
     pub fn role(&self, conn: ConnId) -> Option<Role> {
-        self.accepted.get(&conn).map(|&(role, _)| role)
+        self.accepted.get(&conn).map(|hello| hello.role)
     }
 
     /// A native client's request has passed the door. Returns it unless it is answered here.
@@ -213,7 +213,7 @@ impl Service {
     }
 
     /// What a native client gets in the place of a reply, if that differs. Clients outside the cluster get the
-    /// addresses that `table` has for them.
+    /// addresses that `table` has for them, and released ones get a table that they can read.
     #[inline]
     #[must_use]
     pub fn for_client(
@@ -226,7 +226,10 @@ impl Service {
         let screened =
             self.door.options.holds_keys.then(|| self.door.screen_reply(now, conn, reply)).flatten();
         let outer = table.and_then(|table| reply.for_clients(table));
-        outer.filter(|_| !self.accepted.get(&conn).is_some_and(|&(_, is_inside)| is_inside)).or(screened)
+        let hello = || self.accepted.get(&conn);
+        let changed = outer.filter(|_| !hello().is_some_and(Hello::is_inside)).or(screened);
+        let plain = changed.as_ref().unwrap_or(reply).without_limits();
+        plain.filter(|_| hello().is_some_and(|hello| hello.capabilities & LIMITS == 0)).or(changed)
     }
 
     /// An HTTP request has passed the door.
@@ -311,6 +314,11 @@ impl Service {
         if let Some(redis) = &mut self.redis {
             redis.sessions.on_channels(events);
         }
+    }
+
+    /// The node has answered a flush of the Redis port.
+    pub fn flushed(&mut self, request: RequestId, outcome: Flushed) {
+        self.redis.iter_mut().for_each(|redis| redis.runner.on_flushed(request, outcome));
     }
 
     /// Sends the watches' batches, and passes the logins of Redis sessions to the door. [`flush`](Self::flush) follows.

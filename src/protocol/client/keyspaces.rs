@@ -4,7 +4,7 @@
 //! the manager's own is only a text.
 
 use super::{Answer, Call, Error, ErrorKind, Outcome, Target};
-use crate::ring::{Edit, Keyspace, KeyspaceError, KeyspaceSettings, Table};
+use crate::ring::{Edit, Keyspace, KeyspaceError, KeyspaceLimits, KeyspaceSettings, LimitsChoice, Table};
 use crate::types::KeyspaceId;
 use crate::wire::client::{ClientReply, ClientRequest, Reason};
 
@@ -21,11 +21,15 @@ pub struct KeyspaceInfo {
 }
 
 /// A request for the manager that has passed the table's rules.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct KeyspaceCall {
     request: ClientRequest,
     /// The keyspace afterwards, or before its deletion.
     keyspace: KeyspaceInfo,
+    /// Its limits after this request, and after the [sequel](Self::sequel).
+    limits: [KeyspaceLimits; 2],
+    /// It is a creation of a keyspace that exists.
+    is_repeat: bool,
 }
 
 impl KeyspaceInfo {
@@ -46,9 +50,10 @@ impl KeyspaceInfo {
 impl KeyspaceCall {
     /// Creates a keyspace, if `table` allows it.
     pub fn create(mut table: Table, name: &str, settings: KeyspaceSettings) -> Result<Self, Error> {
+        let (is_repeat, limits) = (table.keyspace(name).is_some(), [table.limits_named(name); 2]);
         table.create_keyspace(name, settings).map_err(refusal)?;
         let request = ClientRequest::CreateKeyspace { name: name.to_owned(), settings };
-        Ok(Self { request, keyspace: KeyspaceInfo::named(&table, name)? })
+        Ok(Self { request, keyspace: KeyspaceInfo::named(&table, name)?, limits, is_repeat })
     }
 
     /// Changes a keyspace, if `table` allows it.
@@ -57,7 +62,39 @@ impl KeyspaceCall {
         table.edit_keyspace(before.id, edit).map_err(refusal)?;
         let after = table.keyspaces.get(&before.id).filter(|after| !after.is_draining());
         let after = after.map(|after| KeyspaceInfo::new((before.id, after)));
-        Ok(Self { request: edit.request(before.id), keyspace: after.unwrap_or(before) })
+        let (request, limits) = (edit.request(before.id), [table.limits_of(before.id); 2]);
+        Ok(Self { request, keyspace: after.unwrap_or(before), limits, is_repeat: false })
+    }
+
+    /// Has the keyspace get these limits too. A creation changes nothing that exists.
+    pub fn limited(mut self, choice: LimitsChoice) -> Result<Self, Error> {
+        let [present, wanted] = [self.limits[0], choice.over(self.limits[0])];
+        wanted.check(self.keyspace.id).map_err(|text| refusal(KeyspaceError::Invalid(text)))?;
+        if self.is_repeat && wanted != present {
+            let name = &self.keyspace.name;
+            let text =
+                format!("keyspace {name:?} exists with other limits: {present}; see `gtstore keyspace set`");
+            return Err(refusal(KeyspaceError::Exists(text)));
+        }
+        self.limits[1] = wanted;
+        Ok(self)
+    }
+
+    /// The keyspace's limits in the end.
+    pub fn limits(&self) -> KeyspaceLimits {
+        self.limits[1]
+    }
+
+    /// The call that must follow once this one has returned `done`. The messages of released clients have no place
+    /// for limits, so those take one of their own.
+    pub fn sequel(&self, done: &KeyspaceInfo) -> Option<Self> {
+        let [present, wanted] = self.limits;
+        (present != wanted).then(|| Self {
+            request: Edit::Limit(wanted).request(done.id),
+            keyspace: done.clone(),
+            limits: [wanted; 2],
+            is_repeat: false,
+        })
     }
 
     /// The call to the manager.

@@ -16,6 +16,15 @@ use std::time::Duration;
 pub const KEY_BYTES_MAX: usize = 1024;
 /// Longest value in bytes, by default. Larger ones would hold up a link for too long.
 pub const VALUE_BYTES_MAX: usize = 1 << 20;
+/// Longest string, command and MULTI of Redis clients in bytes, unless their keyspace sets another limit. It takes the
+/// pages that web frameworks cache.
+pub const LARGE_VALUE_BYTES_DEFAULT: usize = 8 << 20;
+/// The highest such limit. Each write of so long a value holds up the loop and a link for some 100 ms.
+pub const LARGE_VALUE_BYTES_MAX: usize = 16 << 20;
+/// Room for the key and the options beside the longest value, in a command or a reply.
+pub const BESIDE_VALUE_BYTES: usize = 16 << 10;
+/// Largest encoded batch of Redis commands, and largest restored value.
+pub const LARGE_COMMAND_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + BESIDE_VALUE_BYTES;
 /// Longest key in bytes in a cluster of [`Profile::Gtstore`](crate::ring::Profile).
 pub const PROFILE_KEY_BYTES_MAX: usize = 20;
 /// Longest value in bytes in a cluster of [`Profile::Gtstore`](crate::ring::Profile).
@@ -50,6 +59,12 @@ pub const KEYSPACES_MAX: usize = 256;
 /// Most keyspaces of one kind, eventual or strong, that a cluster can ever create. Ids are not used again, and have
 /// three bits fewer than 16: those mark strong keyspaces and the two kinds of hints.
 pub const KEYSPACE_IDS_MAX: usize = 1 << 13;
+/// Ids of strong keyspaces beyond which a flush takes no new one. The rest is left to operators.
+pub const FLUSH_IDS_MAX: usize = KEYSPACE_IDS_MAX / 4 * 3;
+/// Draining keyspaces at which a flush adds none. They keep their data for as long as an owner is away.
+pub const FLUSH_DRAINING_MAX: usize = 16;
+/// Most keys that one message reports as read: 24 KiB. Further reads of that moment do not delay an eviction.
+pub const READS_TOLD_MAX: usize = 4096;
 /// Longest keyspace name in bytes.
 pub const KEYSPACE_NAME_BYTES_MAX: usize = 64;
 /// Longest address in bytes: a host name of 255 and a port.
@@ -61,9 +76,12 @@ pub const TEXT_BYTES_MAX: usize = 512;
 
 /// Body cap of a client's frame: a value, its key, a context and room for the rest.
 pub const CLIENT_BODY_BYTES_MAX: usize = VALUE_BYTES_MAX + KEY_BYTES_MAX + CONTEXT_BYTES_MAX + 4096;
-/// Body cap of a frame between nodes: a merged object, [`REPLICAS_MAX`] times the object cap.
-pub const PEER_BODY_BYTES_MAX: usize =
-    REPLICAS_MAX * (SIBLING_BYTES_MAX + VALUE_BYTES_MAX) + CLIENT_BODY_BYTES_MAX;
+/// That cap for a client that knows the limits of keyspaces, and so may restore or copy a large value.
+pub const LARGE_CLIENT_BODY_BYTES_MAX: usize = CLIENT_BODY_BYTES_MAX + LARGE_VALUE_BYTES_MAX;
+/// Body cap of a frame between nodes: a strong keyspace's frame beside a few megabytes of others.
+pub const PEER_BODY_BYTES_MAX: usize = STRONG_FRAME_BYTES_MAX + (4 << 20);
+// A merged object, which has up to the cap of each copy, fits too.
+const _: () = assert!((REPLICAS_MAX + 1) * (SIBLING_BYTES_MAX + VALUE_BYTES_MAX) < PEER_BODY_BYTES_MAX);
 /// Most bytes of an encoded context.
 pub const CONTEXT_BYTES_MAX: usize = 32 + ACTORS_MAX * 16;
 /// Body cap of a frame between a node and the manager: the largest table.
@@ -202,16 +220,19 @@ pub const CLIENT_EXPLORE_ONE_IN: u64 = 32;
 pub const ZONE_BYTES_MAX: usize = 64;
 
 /// Largest value in the log: a strong key's, its receipts, and the writes of the transaction that has locked it.
-pub const STORED_VALUE_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX + (64 << 10);
-/// Largest frame of a strong keyspace. A message has room for one beside a few megabytes of others.
-pub const STRONG_FRAME_BYTES_MAX: usize = 12 << 20;
-const _: () = assert!(STRONG_FRAME_BYTES_MAX + (2 << 20) < PEER_BODY_BYTES_MAX);
+pub const STORED_VALUE_BYTES_MAX: usize = 2 * LARGE_COMMAND_BYTES_MAX + (64 << 10);
+/// Largest frame of a strong keyspace: the largest value in the log, beside the keys of other requests.
+pub const STRONG_FRAME_BYTES_MAX: usize = STORED_VALUE_BYTES_MAX + (8 << 20);
+/// Bytes of proposals, or of forwarded Redis commands, in flight at which further large ones wait. The largest frame
+/// must still fit on the link.
+pub const LARGE_IN_FLIGHT_BYTES_MAX: usize = LINK_BYTES_MAX / 4;
+const _: () = assert!(LARGE_IN_FLIGHT_BYTES_MAX + PEER_BODY_BYTES_MAX < LINK_BYTES_MAX);
 /// Most frames that a message names: more than a leader has rows for.
 pub const STRONG_FRAMES_MAX: usize = 8 * PENDING_ROWS_MAX;
 /// Largest encoded command. An expected and a new value share it.
 pub const COMMAND_BYTES_MAX: usize = VALUE_BYTES_MAX + 16;
 /// Largest value in a reply: a client's, or the values that a transaction has read with the rest of its results.
-pub const CARRIED_BYTES_MAX: usize = VALUE_BYTES_MAX + (16 << 10);
+pub const CARRIED_BYTES_MAX: usize = VALUE_BYTES_MAX + BESIDE_VALUE_BYTES;
 /// How long a strong key remembers a command, so that a retry is applied once. Five times the default deadline.
 pub const RECEIPT_MS: u64 = 10_000;
 

@@ -11,7 +11,7 @@ mod validate;
 pub use change::ChangeError;
 pub use changes::{Ages, Changes};
 pub use hash::{HASH_SLOTS, hash_slot, sector_of, sector_of_slot, tag_beside, tag_for_slot, tag_of};
-pub use keyspaces::{Edit, KeyspaceError, SettingsChoice};
+pub use keyspaces::{Edit, KeyspaceError, KeyspaceLimits, LimitsChoice, SettingsChoice, WhenFull};
 pub use plan::{MoveError, Plan, move_sectors, plan, plan_around};
 pub use table::{
     Change, Conflict, Durability, Keyspace, KeyspaceSettings, Member, MemberState, NameError, Profile,

@@ -34,8 +34,10 @@ pub const EXPIRY_TIMES: u64 = 4;
 pub const BACKUPS: u64 = 16;
 /// The bit of `capabilities` for the messages of [watches](super::watch).
 pub const WATCHES: u64 = 32;
+/// The bit of `capabilities` for the limits of keyspaces in tables, and for requests with large values.
+pub const LIMITS: u64 = 64;
 /// All capabilities of this build.
-const CAPABILITIES: u64 = PACKS | EXPIRY_TIMES | BACKUPS | WATCHES;
+const CAPABILITIES: u64 = PACKS | EXPIRY_TIMES | BACKUPS | WATCHES | LIMITS;
 
 /// Marks the text of a failed dial that a repeat cannot mend: a wrong login, or a certificate that is not trusted.
 pub const DENIED: &str = "access denied";

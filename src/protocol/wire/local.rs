@@ -3,11 +3,13 @@
 use super::client::DataRequest;
 use super::peer::{Item, Poll, Position, Scan, Tally};
 use crate::ring::Durability;
-use crate::types::{ConnId, Incarnation, Instant, Key, NodeId, RequestId};
+use crate::types::{ConnId, Incarnation, Instant, Key, KeyspaceId, NodeId, RequestId};
 use bytes::Bytes;
 
 /// The pseudo-connection on which the node answers their reads and writes. No real one has this id.
 pub const CONN: ConnId = ConnId(u64::MAX - 1);
+/// The id of the deletes that the node makes itself. Nobody on that connection awaits their replies.
+pub const UNAWAITED: RequestId = RequestId(u32::MAX as u64);
 
 /// A request from the Redis port or a watch to the node in its own process.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -22,6 +24,19 @@ pub enum LocalRequest {
     Poll(RequestId, NodeId, Poll),
     /// Have the manager create this strong keyspace. The only reply is a table that has it.
     Keyspace(String, Durability),
+    /// Have the manager replace this strong keyspace by an empty one.
+    Flush(RequestId, KeyspaceId),
+}
+
+/// The reply to [`LocalRequest::Flush`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Flushed {
+    /// No request that begins from now on reaches the old keys.
+    Replaced,
+    /// Nothing has been done, or will be. The keys must be deleted one by one.
+    Declined,
+    /// The keyspace may have been replaced, or may be yet.
+    Unknown,
 }
 
 /// The reply to a scan: all keys from a position up to another. An empty page need not be the last.

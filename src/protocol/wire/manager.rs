@@ -55,6 +55,12 @@ pub enum NodeToManager {
     },
     /// Create this strong keyspace for a Redis database, unless one has its name. Repeated while commands wait.
     WantKeyspace { name: String, durability: Durability },
+    /// Replace this strong keyspace by an empty one, for FLUSHDB. It is sent once.
+    WantFlush {
+        keyspace: KeyspaceId,
+        /// The manager's wall clock in its latest `Time`, by which it tells a request that has waited too long.
+        seen: WallMs,
+    },
     /// The node's table, in reply to `OfferTable`.
     Table(Bytes),
 }
@@ -139,6 +145,12 @@ pub enum ManagerToNode {
         /// The sender's wall clock.
         wall: WallMs,
     },
+    /// The reply to `WantFlush`.
+    Flushed {
+        keyspace: KeyspaceId,
+        /// No request can succeed in that keyspace any more. Otherwise nothing has been done, or will be.
+        is_replaced: bool,
+    },
 }
 
 messages! {
@@ -156,6 +168,7 @@ messages! {
         0x8b => Space(space),
         0x8c => Drained { epoch, keyspaces: List<KEYSPACES_MAX> },
         0x8d => WantKeyspace { name: Max<KEYSPACE_NAME_BYTES_MAX>, durability },
+        0x8e => WantFlush { keyspace, seen },
     }
     ManagerToNode {
         0x91 => Joined { node, cluster_id },
@@ -167,6 +180,7 @@ messages! {
         0x97 => Taken { first: Address, life },
         0x98 => Contested { rival },
         0x99 => Time { asked, wall },
+        0x9a => Flushed { keyspace, is_replaced },
     }
 }
 

@@ -25,6 +25,7 @@ pub mod field;
 pub mod frame;
 #[allow(missing_docs)]
 pub mod hello;
+mod keyspace_limits;
 pub mod layout;
 #[allow(missing_docs)]
 pub mod local;

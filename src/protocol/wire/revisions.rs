@@ -3,7 +3,7 @@
 //! ```text
 //! | format u16 | the table without its draining keyspaces | revisions | draining keyspaces | CRC-32C |
 //! ```
-//! Only servers need revisions. Clients get the inner table, which every release of the library reads. A table without
+//! Only servers need revisions. Clients get the inner table. A table without
 //! revisions has no wrapper.
 
 use super::codec::{DecodeError, Reader, Writer};

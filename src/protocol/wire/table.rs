@@ -12,7 +12,7 @@
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Ascending, Field, List, Max, NoneIsZero};
 use super::layout::{enums, structs};
-use super::revisions;
+use super::{keyspace_limits, revisions};
 use crate::limits::{
     ADDR_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX, REPLICAS_MAX, SECTORS_MAX,
     STAGED_MAX, ZONE_BYTES_MAX,
@@ -56,7 +56,7 @@ pub fn encode_table(table: &Table) -> Bytes {
     if !table.client_addrs.is_empty() {
         Field::<ClientAddrs>::write(&table.client_addrs, &mut out);
     }
-    revisions::wrap(table, revisions::summed(out))
+    revisions::wrap(table, keyspace_limits::wrap(table, revisions::summed(out)))
 }
 
 /// Reads a table and checks it.
@@ -71,6 +71,10 @@ pub fn decode_table(bytes: Bytes) -> Result<Table, DecodeError> {
 }
 
 fn decode_unrevised(bytes: Bytes) -> Result<Table, DecodeError> {
+    keyspace_limits::unwrap(bytes, decode_plain)
+}
+
+fn decode_plain(bytes: Bytes) -> Result<Table, DecodeError> {
     let is_extended = has_client_addrs(&bytes);
     let format = if is_extended { FORMAT } else { Reader::new(bytes.clone()).u16()? };
     let mut reader = match format {
@@ -129,6 +133,7 @@ fn decode_unrevised(bytes: Bytes) -> Result<Table, DecodeError> {
         client_addrs,
         keyspaces,
         revisions: BTreeMap::new(),
+        limits: BTreeMap::new(),
         sectors,
         staged,
         holders: Default::default(),
@@ -141,7 +146,7 @@ pub(super) fn has_client_addrs(bytes: &Bytes) -> bool {
 }
 
 /// Verifies the trailing checksum and returns the bytes before it.
-fn checked(bytes: &Bytes) -> Result<Bytes, DecodeError> {
+pub(super) fn checked(bytes: &Bytes) -> Result<Bytes, DecodeError> {
     let length = bytes.len().checked_sub(4).ok_or(DecodeError::Truncated)?;
     let sum = Reader::new(bytes.slice(length..)).u32()?;
     let fields = bytes.slice(..length);

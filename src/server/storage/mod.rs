@@ -395,6 +395,7 @@ impl Process<'_> {
             Output::Page { request, page } => server.service.listed(now, *request, page.clone()),
             Output::Names { request, names } => server.service.named(now, *request, names),
             Output::Channels(events) => server.service.heard(events.clone()),
+            Output::Flushed { request, outcome } => server.service.flushed(*request, *outcome),
             Output::Reaped { .. } => {}
             Output::IdentityChanged => self.introduce(server),
             Output::Stopped => (self.taken, server.is_ended) = (None, true),

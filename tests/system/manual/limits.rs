@@ -8,7 +8,7 @@ use std::fs;
 use std::process::Command;
 
 /// The start of a row of the page of limits, and the constants whose values it must have.
-const ROWS: [(&str, &[&str]); 38] = [
+const ROWS: [(&str, &[&str]); 39] = [
     ("Key |", &["KEY_BYTES_MAX"]),
     ("Value |", &["VALUE_BYTES_MAX"]),
     ("Siblings of a key", &["SIBLINGS_MAX", "SIBLING_BYTES_MAX"]),
@@ -27,6 +27,7 @@ const ROWS: [(&str, &[&str]); 38] = [
     ("Prepared transactions", &["PREPARED_MAX"]),
     ("Writes that a key remembers", &["RECEIPTS_MAX", "RECEIPT_MS"]),
     ("A collection", &["VALUE_BYTES_MAX"]),
+    ("A string", &["LARGE_VALUE_BYTES_DEFAULT", "LARGE_VALUE_BYTES_MAX"]),
     ("A MULTI", &["REDIS_TRANSACTION_KEYS_MAX"]),
     ("The replies about one key", &["REDIS_BATCH_REPLY_BYTES_MAX", "REDIS_REPLY_BYTES_MAX"]),
     ("A pattern", &["REDIS_PATTERN_BYTES_MAX"]),

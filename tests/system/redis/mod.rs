@@ -1,11 +1,14 @@
 //! The Redis protocol, spoken to real processes.
 
+mod bounds;
 pub mod client;
 mod connections;
 mod differential;
 mod faults;
 mod fields;
 mod files;
+mod flush;
+mod large;
 pub mod pubsub;
 mod scripts;
 mod stock;

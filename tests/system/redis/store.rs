@@ -1,5 +1,6 @@
 //! What commands do to the cluster: their keys beside other protocols, their limits, transactions, and listings.
 
+use super::bounds::keyspace;
 use super::client::{Client, Value, encode};
 use crate::common::cluster::Cluster;
 use crate::common::{PATIENCE, Stop, wait_out, wait_until};
@@ -36,7 +37,7 @@ pub fn scan(clients: &mut [Client], options: &str) -> Vec<String> {
     keys
 }
 
-fn exec(client: &mut Client, lines: &[&str]) -> String {
+pub fn exec(client: &mut Client, lines: &[&str]) -> String {
     pipeline(client, &[&["MULTI"], lines, &["EXEC"]].concat()).pop().unwrap()
 }
 
@@ -131,6 +132,7 @@ fn a_busy_key_ends_at_its_time() {
 fn commands_beyond_the_limits_work_or_say_why_not() {
     let mut cluster = Cluster::new(3, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);
+    keyspace(&cluster, "create redis-0 --strong --max-value-bytes 1MiB");
     let (largest, half) = ("x".repeat(1 << 20), "y".repeat(600_000));
     assert_eq!(
         pipeline(&mut client, &["SET  empty", "GET ", "KEYS *", "DEL "]),
@@ -138,7 +140,8 @@ fn commands_beyond_the_limits_work_or_say_why_not() {
     );
     assert_eq!(client.ask(&format!("SET big {largest} NX EX 100")), "OK");
     assert_eq!(client.run("GETDEL big").text(), largest);
-    for line in [format!("SET big {largest}x"), format!("GET {half}"), format!("MSET a 1 {half} 2")] {
+    assert!(client.ask(&format!("SET big {largest}x")).starts_with("-ERR value exceeds"));
+    for line in [format!("GET {half}"), format!("MSET a 1 {half} 2")] {
         assert!(client.ask(&line).starts_with("-ERR the "), "{}", &line[..10]);
     }
     assert!(client.ask(&format!("MSET a 1 b {largest}x")).starts_with("-ERR"));

@@ -29,6 +29,7 @@ pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
         ("", NodeToManager::HandedOver),
         ("", NodeToManager::Drained { epoch: Epoch(9), keyspaces: vec![KeyspaceId(0x2001)] }),
         ("", NodeToManager::WantKeyspace { name: "redis-0".to_owned(), durability: Durability::Os }),
+        ("", NodeToManager::WantFlush { keyspace: KeyspaceId(92), seen: WallMs(93) }),
         ("", NodeToManager::Leave),
         ("", NodeToManager::Here { rival: Incarnation(84) }),
         ("", NodeToManager::WantTable),
@@ -48,5 +49,6 @@ pub(super) fn from_manager() -> Vec<(&'static str, ManagerToNode)> {
         ("", ManagerToNode::Changes(changes())),
         ("", ManagerToNode::OfferTable),
         ("", ManagerToNode::Time { asked: Instant(90), wall: WallMs(91) }),
+        ("", ManagerToNode::Flushed { keyspace: KeyspaceId(92), is_replaced: true }),
     ]
 }

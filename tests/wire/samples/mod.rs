@@ -180,6 +180,7 @@ family!(PeerRequest {
     AskAfter,
     Post,
     AskRedisAddr,
+    Usage,
     Poll,
     AskSums,
     Compare,
@@ -210,9 +211,21 @@ family!(NodeToManager {
     AskTime,
     Space,
     Drained,
-    WantKeyspace
+    WantKeyspace,
+    WantFlush
 });
-family!(ManagerToNode { Joined, Rejected, Contested, Taken, CannotLeave, Table, Changes, OfferTable, Time });
+family!(ManagerToNode {
+    Joined,
+    Rejected,
+    Contested,
+    Taken,
+    CannotLeave,
+    Table,
+    Changes,
+    OfferTable,
+    Time,
+    Flushed
+});
 
 /// Every sample of every family.
 pub fn all() -> Vec<Sample> {

@@ -4,7 +4,7 @@ use super::*;
 use gtstore_protocol::types::{Ballot, Instant, Term};
 use gtstore_protocol::wire::peer::{
     Accepted, CopyPage, Entry, Envelope, Frame, FrameWriter, KeyCopy, Led, Motion, Position, Proposal,
-    Report, Scan, Vote, Voting,
+    Report, Scan, Share, Vote, Voting,
 };
 
 fn relics() -> Vec<(Place, Vec<ReapCandidate>)> {
@@ -139,6 +139,14 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("", PeerRequest::Probe { epoch: Epoch(20) }),
         ("", PeerRequest::AskAfter { node: NodeId(26) }),
         ("", PeerRequest::AskRedisAddr),
+        (
+            "",
+            PeerRequest::Usage {
+                keyspace: KeyspaceId(92),
+                share: Share { sectors: 93, bytes: 94, evicted: 95 },
+                read: vec![(SectorId(96), 97)],
+            },
+        ),
         ("", PeerRequest::AskSums(vec![place().keyspace])),
         ("", PeerRequest::Compare { places: vec![(place(), 31), (place(), 32)], enforced: Fence(58) }),
         ("", PeerRequest::List { place: place(), leaves: vec![0, 255], listed }),

@@ -125,6 +125,8 @@ impl Hunt {
             | Mutant::CoverRefusal
             | Mutant::RetryAcrossRename
             | Mutant::CatchUpUnderOldTable
+            | Mutant::VoteAfterFlush
+            | Mutant::EvictBlindly
             | Mutant::YieldAnyLock => Hunt::SCENARIO,
             Mutant::IgnoreGuard
             | Mutant::WatchOnlyValues
@@ -145,6 +147,9 @@ impl Hunt {
             | Mutant::SilentRound
             | Mutant::ReapByStamps
             | Mutant::LeaseByWallClock
+            | Mutant::EvictLocally
+            | Mutant::EvictPinned
+            | Mutant::BoundByHandAlone
             | Mutant::TtlFromUnlock => Hunt::TROUBLES,
             Mutant::SealBeforeReaped
             | Mutant::SealBeforeRecords

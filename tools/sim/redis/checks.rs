@@ -38,6 +38,8 @@ pub(super) struct Checks {
     keys: BTreeMap<(usize, u64), Key>,
     /// The watched keys, and whether each has been set since.
     watches: BTreeMap<u64, bool>,
+    /// If flushes replace keyspaces: the clients with one that may yet take effect, and take later keys with it.
+    flushing: Option<BTreeSet<usize>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -64,6 +66,10 @@ impl Told {
 }
 
 impl Checks {
+    pub(super) fn new(replaces: bool) -> Self {
+        Self { flushing: replaces.then(BTreeSet::new), ..Self::default() }
+    }
+
     pub(super) fn blame(&mut self, text: String) {
         self.report.broken.push(text);
     }
@@ -157,10 +163,16 @@ impl Checks {
     }
 
     fn note_write(&mut self, client: usize, op: &Op, is_done: bool) {
+        if let (Some(flushing), Op::Flush, false) = (&mut self.flushing, op, is_done) {
+            flushing.insert(client);
+        }
         if let Op::Set(keys) = op {
-            self.keys.extend(
-                keys.iter().map(|&key| ((client, key), if is_done { Key::Exists } else { Key::MayCome })),
-            );
+            let state = match &self.flushing {
+                _ if !is_done => Key::MayCome,
+                Some(flushing) if flushing.contains(&client) => Key::MayGo,
+                Some(_) | None => Key::Exists,
+            };
+            self.keys.extend(keys.iter().map(|&key| ((client, key), state)));
             self.watches
                 .iter_mut()
                 .filter(|watch| keys.contains(watch.0))

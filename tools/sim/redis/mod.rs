@@ -54,6 +54,8 @@ struct Run {
     /// Commands that are yet to be drawn.
     left: usize,
     checks: Checks,
+    /// Whether a flush of two keys has their keyspace replaced.
+    replaces: bool,
 }
 
 /// The runner of one incarnation of a node.
@@ -85,6 +87,7 @@ pub fn run_redis(seed: u64, ops: usize, planted: Planted) -> RedisReport {
     let weather = Weather::draw(&mut rng, LeftOut { kinds: LEFT_OUT.into(), but: None });
     let (tuning, sectors) = (Tuning::draw(&mut rng), 1 << rng.range(1, 4));
     let tuning = Tuning { page_bytes: 8 << rng.below(4), ..tuning };
+    let replaces = seed % 4 == 3;
     let mut run = Run {
         world: World::new(world_seed, fair, Setup { sectors, tuning, planted, ..Setup::default() }),
         weather,
@@ -92,7 +95,8 @@ pub fn run_redis(seed: u64, ops: usize, planted: Planted) -> RedisReport {
         clients: (0..CLIENTS).map(|_| Client::default()).collect(),
         workload: Workload::new(rng.any()),
         left: 0,
-        checks: Checks::default(),
+        checks: Checks::new(replaces),
+        replaces,
         rng,
     };
     let nodes = run.form();
@@ -251,7 +255,9 @@ impl Run {
     fn advance(&mut self, proc: ProcId) {
         let (process, now_us) = (&self.world.procs[proc.0], self.world.now_us);
         let (Some(port), Running::Node(node)) = (self.ports.get_mut(&proc), &process.running) else { return };
-        let request = port.runner.advance(&Local::of(node, process.now(now_us)));
+        let usual = Local::of(node, process.now(now_us));
+        let request =
+            port.runner.advance(&if self.replaces { Local { replaced_keys_min: 2, ..usual } } else { usual });
         if let Some(due_us) =
             port.runner.deadline().map(|at| process.at_us(at)).filter(|&at| at != port.wake_us)
         {
@@ -269,6 +275,9 @@ impl Run {
                     port.runner.on_reply(request, &reply);
                 }
                 (Some(port), Output::Page { request, page }) => port.runner.on_page(request, page),
+                (Some(port), Output::Flushed { request, outcome }) => {
+                    port.runner.on_flushed(request, outcome);
+                }
                 _ => {}
             }
         }

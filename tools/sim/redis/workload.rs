@@ -10,7 +10,7 @@ use gtstore_cluster::values::runs::Commands;
 use gtstore_cluster::values::table::Class;
 use gtstore_engine::testing::Rng;
 use gtstore_ports::redis::run::{Database, Job, Watched};
-use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::limits::LARGE_VALUE_BYTES_MAX;
 use std::collections::{BTreeMap, VecDeque};
 
 pub(super) const LISTS: u64 = 2;
@@ -209,7 +209,7 @@ impl Op {
             Op::Spill { source, is_one_key } => {
                 let pile = format!("pile{source}");
                 let target = if *is_one_key { &pile } else { "spilled" };
-                let last = format!("SETRANGE {target} {VALUE_BYTES_MAX} x");
+                let last = format!("SETRANGE {target} {LARGE_VALUE_BYTES_MAX} x");
                 return all(vec![format!("LPOP {pile}"), format!("DEL {target}"), last]);
             }
             Op::Churn(lines) if lines.len() == 1 => (shared, lines.concat()),

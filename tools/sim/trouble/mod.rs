@@ -9,11 +9,13 @@
 //! | `slowness` | far nodes, slow and stalled disks, hot keys, lost leaders |
 //! | `upkeep` | the removal of dead keys, and moves, under such troubles |
 //! | `clocks` | steps of all wall clocks at once |
+//! | `bounds` | a keyspace that is written to ten times its bound |
 //! | `erasure` | erasures under faults, with seeds of their own |
 //! | `backup/` | backups and restores under faults, likewise |
 //! | `watch/` | watches under faults, likewise |
 
 mod backup;
+mod bounds;
 mod clocks;
 mod erasure;
 mod slowness;
@@ -32,7 +34,7 @@ use stage::Stage;
 type Script = fn(&mut Stage) -> Result<(), String>;
 
 /// Each trouble, with the number of its nodes. Seeds take them in turn.
-const TROUBLES: [(&str, usize, Script); 16] = [
+const TROUBLES: [(&str, usize, Script); 18] = [
     ("far nodes", 3, slowness::far_nodes),
     ("slow disks", 3, slowness::slow_disks),
     ("a stall", 3, slowness::stall),
@@ -49,6 +51,8 @@ const TROUBLES: [(&str, usize, Script); 16] = [
     ("a lock under stepping clocks", 3, clocks::lock),
     ("clocks that were ahead", 3, clocks::dead_keys),
     ("a TTL in a transaction", 3, clocks::ttl_of_commit),
+    ("a strong keyspace at its bound", 3, bounds::strong),
+    ("an eventual keyspace at its bound", 3, bounds::eventual),
 ];
 
 /// Seeds that cover each trouble once.

@@ -7,10 +7,10 @@ use crate::swarm::{Setup, Tuning};
 use crate::workload::{create_keyspace, put};
 use crate::world::{Outside, World};
 use gtstore_engine::testing::Rng;
-use gtstore_protocol::client::{Call, CallId, ErrorKind, Item, Outcome};
+use gtstore_protocol::client::{Call, CallId, ErrorKind, Item, Outcome, Target};
 use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::ring::{Durability, KeyspaceSettings};
-use gtstore_protocol::types::Shard;
+use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings};
+use gtstore_protocol::types::{KeyspaceId, Shard};
 use gtstore_protocol::wire::client::{Action, Command, Condition, Op, Transaction, TransactionCall};
 use std::ops::Range;
 
@@ -65,9 +65,19 @@ impl Stage {
     }
 
     pub(super) fn create_with(&mut self, keyspace: &str, settings: KeyspaceSettings) -> Result<(), String> {
+        self.administer(create_keyspace(keyspace, settings))
+    }
+
+    /// Changes a keyspace, and returns its id.
+    pub(super) fn edit(&mut self, keyspace: &str, edit: &Edit) -> Result<KeyspaceId, String> {
+        let found = self.world.nodes().find_map(|(_, node)| Some(node.table()?.keyspace(keyspace)?.0));
+        let id = found.ok_or("no such keyspace")?;
+        self.administer(Call::Ask { to: Target::Manager, request: edit.request(id) }).map(|()| id)
+    }
+
+    fn administer(&mut self, call: Call) -> Result<(), String> {
         self.clients.push(self.admin);
-        let create = create_keyspace(keyspace, settings);
-        self.ask(self.clients.len() - 1, create).map_err(|error| error.text)?;
+        self.ask(self.clients.len() - 1, call).map_err(|error| error.text)?;
         self.clients.pop();
         self.pass(3000);
         Ok(())

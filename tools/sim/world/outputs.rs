@@ -20,6 +20,7 @@ impl World {
             | Output::Page { .. }
             | Output::Channels(_)
             | Output::Names { .. }
+            | Output::Flushed { .. }
             | Output::Backup { .. } => {
                 self.local.push((proc, output));
             }

@@ -253,6 +253,7 @@ impl World {
             | PeerRequest::Steps(_)
             | PeerRequest::Scan { .. }
             | PeerRequest::ConfirmArrival(_)
+            | PeerRequest::Usage { .. }
             | PeerRequest::AskTime(_) => {}
         }
     }

@@ -117,10 +117,18 @@ pub(in crate::files) fn write(store: &Store, key: &[u8], slice: Slice, lifetime:
     batch(store, key, delete.into_iter().chain(adds(key, slice.kind, slice.elements)).chain(expire))
 }
 
-/// Checks the answer to [`write()`].
+/// The call that stores a string which is too long for a put.
+pub(super) fn write_string(store: &Store, key: &[u8], value: Bytes, expiry: Option<WallMs>) -> Call {
+    let mut set = words("SET", key, &[]);
+    set.push(value);
+    set.extend(expiry.into_iter().flat_map(|at| ["PXAT".into(), at.0.min(EXPIRY_MS_MAX).to_string().into()]));
+    batch(store, key, [set])
+}
+
+/// Checks the answer to [`write()`] or [`write_string`].
 pub(in crate::files) fn written(answer: Answer) -> Result<(), Error> {
     let replies = replies(answer)?;
-    let wrong = replies.iter().find(|reply| !matches!(reply, Reply::Integer(_)));
+    let wrong = replies.iter().find(|reply| !matches!(reply, Reply::Integer(_) | Reply::Status(_)));
     wrong.map_or(Ok(()), |reply| Err(unexpected(Some(reply))))
 }
 

@@ -1,14 +1,15 @@
-//! Copies collections from one cluster to another, for a mirror.
+//! Copies collections and long strings from one cluster to another, for a mirror.
 
 use super::commands::{self, Found, Scan};
 use crate::files::lifetime::Lifetime;
 use crate::files::record::{Content, Record, Slicer};
 use gtstore_client::{Call, Error, Key, Store};
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
 
 /// Collections that are begun at once. Each may bring a slice into memory.
 const AT_ONCE: usize = 32;
 
-/// Replaces these keys at the target. One that is no longer a collection is left alone. A collection of one slice
+/// Replaces these keys at the target. One that is neither any more is left alone. A collection of one slice
 /// arrives in one step, and a larger one slice by slice. `check` may fail before each step.
 pub(crate) fn copy(
     source: &mut Store,
@@ -19,8 +20,17 @@ pub(crate) fn copy(
     for keys in keys.chunks(AT_ONCE) {
         let mut last_calls = Vec::new();
         for (key, found) in keys.iter().zip(commands::open(source, keys.iter().map(AsRef::as_ref))) {
-            if let Found::Collection(scan) = found? {
-                last_calls.extend(copy_all_but_last(source, target, (key, scan), check)?);
+            match found? {
+                Found::Collection(scan) => {
+                    last_calls.extend(copy_all_but_last(source, target, (key, scan), check)?);
+                }
+                Found::String(value, expiry) if value.len() > VALUE_BYTES_MAX => {
+                    check()?;
+                    target
+                        .call(commands::write_string(target, key, value, expiry))
+                        .and_then(commands::written)?;
+                }
+                Found::String(..) | Found::Nothing => {}
             }
         }
         check()?;

@@ -14,7 +14,6 @@ use bytes::Bytes;
 use gtstore_engine::{
     Engine, Fetched, HashedKey, Loaded, ReadDone, ReadRequest, Storage, Ticket, read_stretch,
 };
-use gtstore_protocol::limits::STORED_VALUE_BYTES_MAX;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Ballot, Instant, Key, KeyspaceId, SectorId, Shard, Stamp};
 use gtstore_protocol::version::{Content, Few, Object, Sibling};
@@ -24,7 +23,8 @@ use std::collections::BTreeMap;
 
 /// No keyspace and no shelf of hints has this number.
 pub const FRAME_SHELF: Shard = (KeyspaceId(0xe000), SectorId(0));
-const CHUNK_BYTES: usize = STORED_VALUE_BYTES_MAX;
+/// Part of the log's format: the chunks of a frame are forgotten by their number.
+const CHUNK_BYTES: usize = (2 << 20) + (64 << 10);
 /// A chunk is forgotten before its key is written again, so all have one version.
 const VERSION: Ballot = Ballot(1);
 

@@ -9,9 +9,9 @@ use crate::values::pages::PageName;
 use crate::values::runs::is_address;
 use crate::values::scripts::is_script_key;
 use gtstore_engine::HashedKey;
-use gtstore_protocol::limits::{KEY_BYTES_MAX, REPLICAS_MAX};
+use gtstore_protocol::limits::{BESIDE_VALUE_BYTES, KEY_BYTES_MAX, REPLICAS_MAX};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::{KeyspaceSettings, Profile, Slot};
+use gtstore_protocol::ring::{KeyspaceSettings, Profile, Slot, Table};
 use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, Stamp, WallMs};
 use gtstore_protocol::version::Context;
 use gtstore_protocol::wire::backup::RESTORING;
@@ -50,7 +50,7 @@ impl Checked {
         env: &Env,
     ) -> Result<Self, Rejection> {
         let table = env.serving_table()?;
-        check_sizes(request, table.profile)?;
+        check_sizes(request, table)?;
         let (keyspace, entry) = table.keyspace(request.keyspace).ok_or(Rejection::UnknownKeyspace)?;
         if let Some(WriteRef { context: Some(context), .. }) = &request.write
             && !is_genuine(context, env.replica.key_marks(keyspace).of(request.key))
@@ -109,6 +109,9 @@ impl Checked {
         let checked = Self::new(request, true, deadline, env)?;
         if checked.place.keyspace == keyspace {
             Ok(Self { only_recalls, ..checked })
+        } else if env.table().is_some_and(|table| table.is_draining(keyspace) || table.is_deleted(keyspace)) {
+            // It was flushed, so the client's next attempt finds the keyspace that has its name now.
+            Err(Rejection::Contended)
         } else {
             Err(Rejection::UnknownKeyspace)
         }
@@ -256,17 +259,23 @@ pub(super) fn check_key(key: &[u8], profile: Profile) -> Result<(), Rejection> {
 }
 
 #[inline]
-fn check_sizes(request: &RequestRef<'_>, profile: Profile) -> Result<(), Rejection> {
+fn check_sizes(request: &RequestRef<'_>, table: &Table) -> Result<(), Rejection> {
+    let profile = table.profile;
     // An address and a page's key may be longer than a profile's keys.
     check_key(request.key, profile)
         .or_else(|reason| if is_batch(request) || is_page(request) { Ok(()) } else { Err(reason) })?;
-    if let Some(WriteRef { value: Some(value), .. }) = request.write
-        && value.len()
-            > if request.is_command() { Command::bytes_max(value) } else { profile.value_bytes_max() }
-    {
-        return Err(Rejection::ValueTooLarge { max: profile.value_bytes_max() as u32 });
-    }
-    Ok(())
+    let mut max = profile.value_bytes_max();
+    let Some(value) = request.write.as_ref().and_then(|write| write.value).filter(|it| it.len() > max) else {
+        return Ok(());
+    };
+    let fits = request.is_command()
+        && if Command::is_redis(value) {
+            max = table.limits_named(request.keyspace).command_bytes_max();
+            value.len() <= max + BESIDE_VALUE_BYTES
+        } else {
+            value.len() <= Command::bytes_max(value)
+        };
+    if fits { Ok(()) } else { Err(Rejection::ValueTooLarge { max: max as u32 }) }
 }
 
 /// Whether this cluster can have given out a context for the key with this mark.

@@ -7,6 +7,7 @@
 //!             '--this node does not hold the key, or cannot serve it--> forward --> begin, on an owner
 //! a transaction --> transaction --steps--> strong, at the leader of each key and of its record
 //! a page of keys for the Redis port --> scan --> the copies of all nodes
+//! a keyspace that is over its bound --> bounds --deletes--> write, or strong
 //! ```
 //! A draft collects the requests of one turn that have the same owners. It is no row yet and gets no events, so the
 //! node [seals](Requests::seal) all drafts before anything else happens.
@@ -14,6 +15,7 @@
 //! A new kind of request is a file that implements [`Request`] and a variant of [`Row`], begun in
 //! [`Requests::coordinate`].
 
+mod bounds;
 mod check;
 mod confirm;
 mod forward;
@@ -36,6 +38,7 @@ use super::pending::{Event, Owner, RowId};
 use super::replica::WriteName;
 use crate::limits::PENDING_BYTES_MAX;
 use crate::register::is_reserved;
+use bounds::Bounds;
 use confirm::{Added, Confirm};
 use forward::Forward;
 use gtstore_engine::Loaded;
@@ -43,6 +46,7 @@ use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId, RequestId};
 use gtstore_protocol::wire::client::{DataRequest, Rejection, RequestRef, WriteRef};
+use gtstore_protocol::wire::local;
 use gtstore_protocol::wire::peer::{Scan, StepId, StepReply, StepRequest};
 use read::Read;
 use request::{NotBegun, Request, Step};
@@ -61,6 +65,7 @@ pub struct Requests {
     pub strong: Strong,
     transactions: Transactions,
     pub lister: Lister,
+    pub bounds: Bounds,
     /// Requests that begin once their values have come from the disk.
     deferred: BTreeMap<RowId, Deferred>,
     /// Bytes of keys and values in forwarded and deferred requests.
@@ -164,6 +169,9 @@ impl Requests {
             }
             return to.send(checked.refusal(Rejection::NotOwner(env.base.view.epoch()), env), env);
         }
+        if request.write.is_none() {
+            env.note_use(checked.place.shard(), request.key);
+        }
         if checked.needs_leader() && request.write.is_none() && self.batch_get(to, request, checked, env) {
             return;
         }
@@ -245,11 +253,14 @@ impl Requests {
         deadline: Result<Instant, Rejection>,
         env: &mut Env,
     ) {
+        let is_of_redis = matches!(to, ReplyTo::Client { asker, .. } if asker.conn == local::CONN);
+        let limits = env.table().filter(|_| is_of_redis).map(|table| table.limits_named(request.keyspace));
+        let bytes_max = limits.map_or(VALUE_BYTES_MAX, |limits| limits.command_bytes_max());
         let begun = deadline.and_then(|deadline| match request.transaction() {
             _ if self.is_full(env) || env.base.pending.owed_bytes() > PENDING_BYTES_MAX => {
                 Err(Rejection::Overloaded)
             }
-            Some((_, value)) if value.len() > VALUE_BYTES_MAX => Err(Rejection::TransactionTooLarge),
+            Some((_, value)) if value.len() > bytes_max => Err(Rejection::TransactionTooLarge),
             Some(call) => self.transactions.begin(to, call, deadline, &mut self.strong, env),
             None => Err(Rejection::BadCommand),
         });
@@ -398,6 +409,9 @@ impl Requests {
         let name = WriteName::new(write.op, checked.key(request.key));
         let Some(applied) = env.replica.recent.find(name).filter(|_| !env.is_planted(Mutant::BlindRetry))
         else {
+            if write.value.is_some() {
+                bounds::check_room(checked.place.keyspace, env)?;
+            }
             return self.writes.add(to, (request, write), checked, loaded, env);
         };
         if let Some(first) = applied.row.and_then(|row| self.unanswered(row, name, env)) {

@@ -7,6 +7,7 @@
 //! | [`latencies`] | how long does work take just now, and so when has it failed? |
 //! | [`pace`] | how fast may sectors be streamed without slowing clients down? |
 //! | [`statistics`], [`heat`] | how many requests were served, how fast, and of which sectors? |
+//! | [`usage`] | how full is a keyspace with a bound? |
 //!
 //! None of them sends a message or knows of the rest of the node.
 
@@ -16,6 +17,7 @@ mod heat;
 mod latencies;
 mod pace;
 mod statistics;
+mod usage;
 
 use super::options::Options;
 use admission::Admission;
@@ -28,6 +30,8 @@ use pace::Pace;
 use statistics::Statistics;
 pub use statistics::{Served, StrongCounts};
 use std::collections::BTreeMap;
+use usage::Usage;
+pub use usage::{Gauge, Level};
 
 #[derive(Debug)]
 pub struct Traffic {
@@ -41,6 +45,7 @@ pub struct Traffic {
     /// Dead keys of the strong shards that this node leads, which were due and could not be removed.
     pub strong_backlog: u64,
     pub heat: Heat,
+    pub usage: Usage,
     pub pace: Pace,
     /// Sectors are being streamed from here. Only then does `pace` measure latencies.
     pub is_streaming: bool,
@@ -57,6 +62,7 @@ impl Traffic {
             prepared: BTreeMap::new(),
             strong_backlog: 0,
             heat: Heat::default(),
+            usage: Usage::default(),
             pace: Pace::new(options.transfer_bytes_per_second),
             is_streaming: false,
         }

@@ -3,13 +3,13 @@
 //! A client names keyspaces, and its receipts and records are kept under their ids. So a retry whose first attempt is
 //! older than such a change may not find them, and must not be applied. Without them its outcome is unknown.
 
-use crate::limits::STRONG_STAMP_AHEAD_MS;
+use crate::limits::{FLUSH_GRACE_MS, STRONG_STAMP_AHEAD_MS};
 use gtstore_protocol::limits::REQUEST_TTL_MS_MAX;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{Instant, KeyspaceId, Stamp, WallMs};
 use std::collections::BTreeMap;
 
-/// By strong keyspace: when it was new or changed in this node's table.
+/// By strong keyspace: when it was new or changed in this node's table, or began to drain there.
 #[derive(Debug, Default)]
 pub struct Renames(BTreeMap<KeyspaceId, Instant>);
 
@@ -22,10 +22,17 @@ impl Renames {
         let Some((&first, _)) = table.revisions.range(KeyspaceId::FIRST_STRONG..).next() else { return };
         // Ids rise, so a lower one has had its name since before any was given up.
         for (&id, keyspace) in table.keyspaces.range(first..) {
-            if before.and_then(|before| before.keyspaces.get(&id)) != Some(keyspace) {
+            // A node that starts may have reported a deletion before, so it gives no new grace.
+            let is_old = before.is_none() && keyspace.is_draining();
+            if before.and_then(|before| before.keyspaces.get(&id)) != Some(keyspace) && !is_old {
                 self.0.insert(id, now);
             }
         }
+    }
+
+    /// Whether a keyspace that drains has done so for longer than the writes in flight are given.
+    pub fn is_past_grace(&self, keyspace: KeyspaceId, now: Instant) -> bool {
+        self.0.get(&keyspace).is_none_or(|seen| now >= seen.after_ms(FLUSH_GRACE_MS))
     }
 
     /// Whether a write with this stamp may be older than the keyspace's name. `time` is the cluster's at `now`.

@@ -16,14 +16,16 @@ pub use copies::{Claim, FETCHED_PAGES_MAX, Fetched, PageCopy, Ticket};
 pub use replies::{REPLY_LOST, Replies, decode_replies, take_reply};
 
 use super::call::{Access, Call};
-use super::commands::{Kind, Stored, TOO_MUCH_WORK, View};
+use super::commands::{KEYSPACE_FULL, Kind, Stored, TOO_MUCH_WORK, View};
 use super::pages::{Book, collection_id};
 use super::reply::Reply;
 use super::table::Flags;
 use crate::limits::REDIS_WATCH_SLACK_MS;
 use bytes::Bytes;
 use copies::{PageCopies, PageKeys};
-use gtstore_protocol::limits::{CARRIED_BYTES_MAX, REDIS_TRIAL_BYTES_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::limits::{
+    CARRIED_BYTES_MAX, LARGE_COMMAND_BYTES_MAX, LARGE_VALUE_BYTES_MAX, REDIS_TRIAL_BYTES_MAX,
+};
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::types::{Stamp, WallMs};
 use gtstore_protocol::wire::client::{Action, Status};
@@ -33,7 +35,7 @@ use gtstore_protocol::wire::layout::{enums, structs};
 use replies::Collector;
 
 /// The words of one command.
-type Words = List<CARRIED_BYTES_MAX, Max<CARRIED_BYTES_MAX>>;
+type Words = List<CARRIED_BYTES_MAX, Max<LARGE_COMMAND_BYTES_MAX>>;
 
 /// A batch without its commands or its value, at most.
 const HEAD_BYTES: usize = 56;
@@ -86,8 +88,10 @@ pub struct Seen {
 pub struct Setting {
     /// An upper bound on the cluster's time.
     pub now: WallMs,
-    /// The cluster's limit on values.
+    /// The keyspace's limit on values.
     pub value_bytes_max: usize,
+    /// The keyspace is at its bound, so commands may add no data.
+    pub is_full: bool,
     /// The batch was sent as a write, and so gets a receipt.
     pub writes: bool,
     /// A planted bug, for the simulator.
@@ -131,14 +135,14 @@ enum Order {
 structs! {
     Head { time: NoneIsZero, seed, guard }
     Seen { mark, stored }
-    Stored { kind, bytes: Max<VALUE_BYTES_MAX>, expiry_ms }
+    Stored { kind, bytes: Max<LARGE_VALUE_BYTES_MAX>, expiry_ms }
 }
 
 enums! {
     Mark, "mark" { 0 => Value { version, expiry_ms }, 1 => Absent(version) }
     Order, "order" {
         1 => All(keys),
-        2 => Insist(reply: Optional<Max<VALUE_BYTES_MAX>>),
+        2 => Insist(reply: Optional<Max<LARGE_VALUE_BYTES_MAX>>),
         3 => Look { with_value },
         4 => Store(change),
         5 => Fetch { ticket, claim_ms, pages: PageKeys },
@@ -248,7 +252,7 @@ fn call_bytes(call: &Call) -> usize {
     4 + call.args.iter().map(|word| 4 + word.len()).sum::<usize>()
 }
 
-/// Whether a disk without room refuses a command.
+/// Whether a disk or a keyspace without room refuses a command.
 pub(super) fn needs_room(call: &Call) -> bool {
     call.access() != Access::Read && !call.spec.flags.has(Flags::SHRINKS)
 }
@@ -256,7 +260,8 @@ pub(super) fn needs_room(call: &Call) -> bool {
 /// Runs a batch on its key. Its changes to pages are in the book. If that [is late](Book::is_late), nothing counts.
 ///
 /// # Errors
-/// [`Status::Unmet`] if its guard does not hold or it is malformed, and as its order says.
+/// [`Status::Unmet`] if its guard does not hold or it is malformed, [`Status::Full`] if it would add data to a full
+/// keyspace, and as its order says.
 pub fn run(
     batch: &Bytes,
     held: Held,
@@ -297,9 +302,16 @@ pub fn run(
             // Only its expiry can change without its pages.
             Err(Status::Unmet)
         }
+        Order::Store(Some(Some(ref stored)))
+            if setting.is_full
+                && held.stored.as_ref().is_none_or(|held| held.bytes.len() < stored.bytes.len()) =>
+        {
+            Err(Status::Full)
+        }
         Order::Store(change) => Ok((Replies::default(), change)),
         Order::Fetch { pages, .. } => Ok((copies::fetch(held, pages, setting, paging)?, None)),
         Order::Commit { .. } if head.guard.is_none() => Err(Status::Unmet),
+        Order::Commit { .. } if setting.is_full => Err(Status::Full),
         Order::Commit { change, pages, .. } => {
             // Pages change only with their head.
             copies::store_pages(if setting.writes && change.is_some() { pages } else { Vec::new() }, paging)?;
@@ -316,9 +328,10 @@ fn run_calls(
     paging: Option<Paging<'_>>,
 ) -> Result<(Replies, Change), Status> {
     let keys = if let Order::All(keys) = *order { usize::from(keys) } else { 1 };
-    let mut collector = Collector::new(keys);
+    let mut collector = Collector::new(keys, setting.value_bytes_max);
     let now = head.time.unwrap_or(setting.now);
-    let (mut view, mut key) = (View::new(now.0, head.seed, setting.value_bytes_max), None);
+    let (mut view, mut key) =
+        (View::new(now.0, head.seed, setting.value_bytes_max).full_if(setting.is_full), None);
     let reprieve = Reprieve::grant(&mut stored, now);
     let bytes_max = stored.as_ref().map_or(0, |stored| stored.bytes.len())
         + reader.left()
@@ -339,6 +352,9 @@ fn run_calls(
             return Err(Status::Unmet);
         }
         let reply = call.run(&mut view);
+        if view.over_limit() == Some(&KEYSPACE_FULL) {
+            return Err(Status::Full);
+        }
         if let Order::Insist(wanted) = order
             && wanted.clone().map_or(matches!(reply, Reply::Error(_)), |wanted| reply != Reply::Bulk(wanted))
         {

@@ -6,7 +6,7 @@
 use crate::limits::{REDIS_BATCH_REPLY_BYTES_MAX, REDIS_RECEIPT_BYTES_MAX, REDIS_REPLY_DEPTH_MAX};
 use crate::values::reply::{Fate, Reply};
 use bytes::{Buf, Bytes};
-use gtstore_protocol::limits::{REDIS_REPLY_BYTES_MAX, REDIS_TRIAL_BYTES_MAX};
+use gtstore_protocol::limits::{BESIDE_VALUE_BYTES, REDIS_REPLY_BYTES_MAX, REDIS_TRIAL_BYTES_MAX};
 
 const STATUS: u8 = 1;
 const ERROR: u8 = 2;
@@ -60,9 +60,12 @@ pub(super) struct Collector {
 
 impl Collector {
     /// For a batch of a transaction with this many keys, or with 1 for one that is alone.
-    pub(super) fn new(keys: usize) -> Self {
+    pub(super) fn new(keys: usize, value_bytes_max: usize) -> Self {
         Self {
-            bytes_max: REDIS_BATCH_REPLY_BYTES_MAX.min(REDIS_TRIAL_BYTES_MAX / keys.max(1)),
+            bytes_max: match keys {
+                0 | 1 => REDIS_BATCH_REPLY_BYTES_MAX.max(value_bytes_max + BESIDE_VALUE_BYTES),
+                _ => REDIS_BATCH_REPLY_BYTES_MAX.min(REDIS_TRIAL_BYTES_MAX / keys),
+            },
             weight: 0,
             all: Vec::new(),
         }
@@ -230,7 +233,7 @@ mod tests {
     use super::*;
 
     fn collected(replies: &[Reply]) -> Replies {
-        let mut collector = Collector::new(1);
+        let mut collector = Collector::new(1, 0);
         assert!(replies.iter().all(|reply| collector.add(reply)));
         collector.finish()
     }

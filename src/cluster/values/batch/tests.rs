@@ -4,7 +4,7 @@ use super::*;
 use crate::limits::REDIS_RECEIPT_BYTES_MAX;
 use crate::register::LeaderClock;
 use crate::register::{ClusterTime, Operation, Ran, Register, Rules};
-use gtstore_protocol::limits::STORED_VALUE_BYTES_MAX;
+use gtstore_protocol::limits::{STORED_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::types::{Actor, Ballot, ClientId, Incarnation, Instant, NodeId, OpId};
 use gtstore_protocol::version::{Content, Sibling};
 use gtstore_protocol::wire::client::{Command, Condition};
@@ -15,6 +15,8 @@ const RULES: Rules = Rules {
     time: ClusterTime { earliest: WallMs(NOON), latest: WallMs(NOON + 5) },
     clock: LeaderClock { id: Actor { node: NodeId(1), incarnation: Incarnation(1) }, now: Instant(0) },
     value_bytes_max: VALUE_BYTES_MAX,
+    redis_bytes_max: VALUE_BYTES_MAX,
+    is_full: false,
     planted: Planted::NONE,
 };
 

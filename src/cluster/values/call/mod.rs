@@ -1,5 +1,6 @@
 //! One command with its arguments: found in the table, and asked what it needs before it is run.
 
+use super::batch::needs_room;
 use super::commands::{self, View};
 use super::pages::Book;
 use super::reply::Reply;
@@ -117,8 +118,13 @@ impl Call {
             return handler(view, &self.args).unwrap_or_else(|error| error);
         }
         let writes = self.spec.flags.has(Flags::WRITE);
-        view.needs_room |= writes && !self.spec.flags.has(Flags::SHRINKS);
-        if writes && view.changed_bytes() > REDIS_CHANGED_BYTES_MAX {
+        if needs_room(self) {
+            view.needs_room = true;
+            if view.is_full() {
+                return view.note_over_limit(commands::KEYSPACE_FULL);
+            }
+        }
+        if writes && view.changed_bytes() > REDIS_CHANGED_BYTES_MAX.max(view.value_bytes_max()) {
             return view.note_over_limit(Reply::fixed_error(
                 "ERR the transaction has written too much; split it into several",
             ));

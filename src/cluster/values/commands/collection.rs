@@ -318,7 +318,7 @@ impl<'a> View<'a> {
             return self.put_in_pages(key, kind, &entries);
         }
         if growth > 0 {
-            self.check_size(bytes)?;
+            self.check_flat(bytes)?;
         }
         let (mut entries, expiry_ms) = self.take_entries(key);
         change(&mut entries);

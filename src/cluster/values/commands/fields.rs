@@ -219,7 +219,7 @@ impl<'a> View<'a> {
                     hash.update(&changes).and_then(|()| hash.into_value())
                 })?;
             }
-            None => self.check_size(bytes)?,
+            None => self.check_flat(bytes)?,
         }
         self.put_hash(key, value);
         Ok(())

@@ -32,7 +32,7 @@ pub use super::kind::Kind;
 pub(super) use numbers::add_integers;
 pub use numbers::integer;
 pub use reach::Surroundings;
-pub use view::{NOT_PORTABLE, Stored, View};
+pub use view::{KEYSPACE_FULL, NOT_PORTABLE, Stored, View};
 pub use words::reply_too_large;
 pub(super) use words::timeout_ms;
 pub(super) use work::{TOO_MANY_PAGES, TOO_MUCH_WORK, Work, is_over_budget};

@@ -10,6 +10,7 @@ use crate::values::kind::Kind;
 use crate::values::pages::{Book, Bookmark, Paged, is_head};
 use crate::values::reply::Reply;
 use bytes::{Bytes, BytesMut};
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use smallvec::SmallVec;
 use std::cell::OnceCell;
 use twox_hash::XxHash3_64;
@@ -20,6 +21,10 @@ pub(super) const DAMAGED: Reply = Reply::fixed_error("ERR the key's stored value
 pub const NOT_PORTABLE: Reply = Reply::fixed_error(
     "ERR this command must copy a whole collection, which may then have at most 1 MiB; move its elements in parts",
 );
+
+/// The error for a command that would add data to a keyspace that is at its bound.
+pub const KEYSPACE_FULL: Reply =
+    Reply::fixed_error("OOM command not allowed when used memory > 'maxmemory'.");
 
 /// A key's value as it is stored.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -43,7 +48,10 @@ pub struct View<'a> {
     pub(in crate::values) needs_room: bool,
     now_ms: u64,
     random: u64,
+    /// Of a string.
     value_bytes_max: usize,
+    /// The keyspace is at its bound.
+    is_full: bool,
     /// The bytes of the values that have changed.
     changed_bytes: usize,
     work: Work,
@@ -146,6 +154,7 @@ impl<'a> View<'a> {
             now_ms,
             random: seed,
             value_bytes_max,
+            is_full: false,
             changed_bytes: 0,
             work: Work::default(),
             over_limit: OnceCell::new(),
@@ -157,6 +166,20 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn with_book(self, book: Option<&'a Book<'a>>) -> Self {
         Self { book, ..self }
+    }
+
+    /// Has the commands that add data refused, if the keyspace is at its bound.
+    #[must_use]
+    pub fn full_if(self, is_full: bool) -> Self {
+        Self { is_full, ..self }
+    }
+
+    pub(in crate::values) fn is_full(&self) -> bool {
+        self.is_full
+    }
+
+    pub(in crate::values) fn value_bytes_max(&self) -> usize {
+        self.value_bytes_max
     }
 
     /// Lets commands [reach](View::reach) other keys, and run scripts.
@@ -333,10 +356,15 @@ impl<'a> View<'a> {
         self.item(key).and_then(Item::head).is_some()
     }
 
+    /// Whether a key holds a collection in pages, or a long string.
+    pub(in crate::values) fn is_large(&self, key: &[u8]) -> bool {
+        self.item(key).is_some_and(|item| item.head().is_some() || item.bytes() > VALUE_BYTES_MAX)
+    }
+
     /// Replaces a key by a sorted collection of distinct entries. Answers their number.
     pub(super) fn store(&mut self, key: &Bytes, kind: Kind, added: Vec<Bytes>) -> Result<Reply, Reply> {
         let (mut entries, count) = (Entries::new(), added.len());
-        self.check_size(entries.bytes().saturating_add_signed(entries::cost(&added)))?;
+        self.check_flat(entries.bytes().saturating_add_signed(entries::cost(&added)))?;
         self.work.charge(count * work::SORTED_ENTRY);
         entries.insert_sorted(added);
         self.put(key, Item::collection(kind, entries, None));
@@ -401,16 +429,30 @@ impl<'a> View<'a> {
 
     /// Checks the size of a collection that is to become one value.
     pub(super) fn check_portable(&self, bytes: usize) -> Result<(), Reply> {
-        if bytes <= self.value_bytes_max { Ok(()) } else { Err(self.note_over_limit(NOT_PORTABLE)) }
+        if bytes <= self.flat_bytes_max() { Ok(()) } else { Err(self.note_over_limit(NOT_PORTABLE)) }
     }
 
+    /// Checks the size of a string.
     pub(super) fn check_size(&self, bytes: usize) -> Result<(), Reply> {
-        match bytes <= self.value_bytes_max {
+        self.check_within(bytes, self.value_bytes_max)
+    }
+
+    /// Checks the size of a collection that stays in one value.
+    pub(super) fn check_flat(&self, bytes: usize) -> Result<(), Reply> {
+        self.check_within(bytes, self.flat_bytes_max())
+    }
+
+    /// A larger flat collection might not turn into pages in one step, and could then never change.
+    fn flat_bytes_max(&self) -> usize {
+        self.value_bytes_max.min(VALUE_BYTES_MAX)
+    }
+
+    fn check_within(&self, bytes: usize, bytes_max: usize) -> Result<(), Reply> {
+        match bytes <= bytes_max {
             true => Ok(()),
             false => Err(self.note_over_limit(Reply::error(format!(
-                "ERR value exceeds maximum allowed size: a key holds at most {} bytes, and this one would have \
-                 {bytes}; split it over several keys",
-                self.value_bytes_max
+                "ERR value exceeds maximum allowed size: a key holds at most {bytes_max} bytes, and this one would \
+                 have {bytes}; split it over several keys"
             )))),
         }
     }

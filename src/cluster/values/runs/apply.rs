@@ -13,7 +13,9 @@ use crate::limits::{
 use crate::values::batch::replies::{LOST, TOO_LARGE, encode, encode_array, encode_bulk};
 use crate::values::batch::{Held, Replies, Reprieve, Setting};
 use crate::values::call::Call;
-use crate::values::commands::{Kind, Stored, TOO_MANY_PAGES, View, add_integers, integer, is_over_budget};
+use crate::values::commands::{
+    KEYSPACE_FULL, Kind, Stored, TOO_MANY_PAGES, View, add_integers, integer, is_over_budget,
+};
 use crate::values::pages::Book;
 use crate::values::reply::Reply;
 use crate::values::scripts::{Digest, NO_SCRIPT};
@@ -173,6 +175,7 @@ impl<'a> State<'a> {
         let (bytes, first) = (&self.batch.bytes, &mentions[0]);
         let reply = match verb {
             Verb::Get | Verb::MGet => return self.get(mentions, verb == Verb::MGet),
+            Verb::Set | Verb::MSet | Verb::Incr | Verb::IncrBy if self.setting.is_full => Err(KEYSPACE_FULL),
             Verb::Set | Verb::MSet => {
                 if mentions.iter().any(|mention| mention.value.len() > self.setting.value_bytes_max) {
                     return Err(Stop::Barred);
@@ -245,8 +248,8 @@ impl<'a> State<'a> {
         });
         self.notes[place].view = Some(at);
         let (key, view) = (&self.batch.keys[place].key, &mut self.views[at as usize].0);
-        // A reply has room for several times the largest value, so only one from pages can be too large.
-        let checkpoint = (writes && view.is_paged(key)).then(|| view.checkpoint(key));
+        // Only a reply from pages or from a long string can be too large.
+        let checkpoint = (writes && view.is_large(key)).then(|| view.checkpoint(key));
         let before = (view.work().steps(), view.changed_bytes());
         let shares_budget = self.book.is_some_and(Book::is_used);
         let reply = call.run(view);
@@ -387,7 +390,9 @@ impl<'a> State<'a> {
     /// An empty view, with random numbers of its own.
     fn view(&mut self) -> View<'a> {
         self.seed = self.seed.wrapping_add(1 << 32);
-        View::new(self.setting.now.0, self.seed, self.setting.value_bytes_max).with_book(self.book)
+        View::new(self.setting.now.0, self.seed, self.setting.value_bytes_max)
+            .with_book(self.book)
+            .full_if(self.setting.is_full)
     }
 
     #[inline]

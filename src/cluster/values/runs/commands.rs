@@ -6,7 +6,7 @@ use crate::values::batch::{Mark, needs_room};
 use crate::values::call::{Access, Call};
 use crate::values::table::Flags;
 use bytes::Bytes;
-use gtstore_protocol::limits::{REDIS_BATCH_BYTES, REDIS_TRANSACTION_KEYS_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::limits::{LARGE_VALUE_BYTES_MAX, REDIS_BATCH_BYTES, REDIS_TRANSACTION_KEYS_MAX};
 use gtstore_protocol::ring::hash_slot;
 use gtstore_protocol::types::SectorId;
 use gtstore_protocol::wire::client::Action;
@@ -239,7 +239,7 @@ impl Commands {
             let slots = &self.slots[start.1..entry.end.1];
             let (bytes, keys) = (run.bytes + entry.end.0 - start.0, run.keys + slots.len());
             let fits = match run.count {
-                0 => bytes <= VALUE_BYTES_MAX && keys <= REDIS_TRANSACTION_KEYS_MAX,
+                0 => bytes <= LARGE_VALUE_BYTES_MAX && keys <= REDIS_TRANSACTION_KEYS_MAX,
                 _ => bytes <= REDIS_BATCH_BYTES && keys <= REDIS_BATCH_KEYS,
             };
             let is_plain = entry.key_bytes <= terms.key_bytes_max && (terms.knows_time || !entry.needs_time);

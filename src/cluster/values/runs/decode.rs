@@ -6,7 +6,7 @@ use crate::values::batch::Mark;
 use crate::values::call::{Access, Call};
 use crate::values::table::Class;
 use bytes::Bytes;
-use gtstore_protocol::limits::{CARRIED_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX};
+use gtstore_protocol::limits::{LARGE_COMMAND_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX};
 use gtstore_protocol::wire::codec::{Cursor, Reader};
 use gtstore_protocol::wire::field::Field;
 use std::ops::Range;
@@ -95,7 +95,8 @@ impl Batch {
     /// Reads a batch; none if it is malformed, is over a cap, or names a key that clients cannot use.
     #[must_use]
     pub fn decode(bytes: &Bytes) -> Option<Self> {
-        let mut cursor = Cursor::over(Some(&bytes[..]).filter(|bytes| bytes.len() <= CARRIED_BYTES_MAX)?);
+        let mut cursor =
+            Cursor::over(Some(&bytes[..]).filter(|bytes| bytes.len() <= LARGE_COMMAND_BYTES_MAX)?);
         let (seed, named) = (cursor.u64().ok()?, cursor.count("keys", REDIS_TRANSACTION_KEYS_MAX, 5).ok()?);
         let batch = Self {
             bytes: bytes.clone(),
@@ -222,7 +223,7 @@ impl<'a> Decoder<'a> {
 
     #[inline]
     fn word(&mut self) -> Option<&'a [u8]> {
-        self.cursor.slice("word", CARRIED_BYTES_MAX).ok()
+        self.cursor.slice("word", LARGE_COMMAND_BYTES_MAX).ok()
     }
 
     /// Notes a key, which is a part of the batch's bytes. Returns its place.

@@ -17,8 +17,13 @@ use proptest::prelude::*;
 use std::collections::BTreeMap;
 
 const TERMS: Terms = Terms { key_bytes_max: KEY_BYTES_MAX, knows_time: true };
-const SETTING: Setting =
-    Setting { now: WallMs(1000), value_bytes_max: 1 << 20, writes: true, planted: Planted::NONE };
+const SETTING: Setting = Setting {
+    now: WallMs(1000),
+    value_bytes_max: 1 << 20,
+    is_full: false,
+    writes: true,
+    planted: Planted::NONE,
+};
 
 fn call(line: &str) -> Call {
     Call::parse(line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()).unwrap()

@@ -58,8 +58,13 @@ impl Leader {
                 .inspect(|_| names.borrow_mut().push(key.clone()))
         };
         let held = batch.keys().iter().map(|it| fetch(&it.key)).collect();
-        let setting =
-            Setting { now: WallMs(1000), value_bytes_max: 1 << 20, writes: true, planted: Planted::NONE };
+        let setting = Setting {
+            now: WallMs(1000),
+            value_bytes_max: 1 << 20,
+            is_full: false,
+            writes: true,
+            planted: Planted::NONE,
+        };
         let ran = batch.run_with(
             held,
             setting,

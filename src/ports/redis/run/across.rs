@@ -257,8 +257,10 @@ impl Across {
             return Ok(Next::Shared(replies));
         }
         let (names, actions): (Vec<Name>, Vec<_>) = batches.into_iter().unzip();
-        match Ask::atomic(names.iter().zip(actions).map(|((database, key), action)| (database, key, action)))
-        {
+        match Ask::atomic(
+            names.iter().zip(actions).map(|((database, key), action)| (database, key, action)),
+            scene,
+        ) {
             Ok(commit) => {
                 self.stage = Stage::Committing(replies, names);
                 Ok(Next::Ask(vec![commit]))

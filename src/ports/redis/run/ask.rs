@@ -1,17 +1,18 @@
 //! One request to the local node, before it has an id, and its answer.
 
 use super::io::Database;
+use super::task::Scene;
 use bytes::Bytes;
 use gtstore_cluster::values::batch::Seen;
 use gtstore_cluster::values::reply::Reply;
-use gtstore_protocol::limits::{KEY_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::limits::{KEY_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX};
 use gtstore_protocol::types::Key;
 use gtstore_protocol::version::{Content, Context};
 use gtstore_protocol::wire::client::{
     Action, Command, Condition, DataResult, KeyResult, Op, Rejection, Status, Transaction, TransactionCall,
     TransactionReply,
 };
-use gtstore_protocol::wire::local::KeyPage;
+use gtstore_protocol::wire::local::{Flushed, KeyPage};
 use gtstore_protocol::wire::peer::Position;
 
 /// Stands for Redis' empty key, which the store does not have. It is not text in UTF-8.
@@ -51,6 +52,8 @@ pub(super) enum What {
         count: u16,
         with_expired: bool,
     },
+    /// Replace the database's keyspace by an empty one.
+    Flush,
 }
 
 /// The answer to an [`Ask`] that was not refused.
@@ -58,6 +61,7 @@ pub(super) enum What {
 pub(super) enum Answer {
     Data(DataResult),
     Page(KeyPage),
+    Flushed(Flushed),
     /// The reply to a task's run; none if it must go another way.
     Run(Option<Reply>),
 }
@@ -96,9 +100,10 @@ impl Ask {
         Self::new(database, key, What::Reserved { encoded, writes })
     }
 
-    /// Runs batches for distinct keys in one atomic step. There is at least one.
+    /// Runs batches for distinct keys in one atomic step. There is at least one, and its database limits their bytes.
     pub(super) fn atomic<'a>(
         mut batches: impl ExactSizeIterator<Item = (&'a Database, &'a Key, Action)>,
+        scene: &Scene<'_>,
     ) -> Result<Self, Rejection> {
         if batches.len() > REDIS_TRANSACTION_KEYS_MAX {
             return Err(Rejection::TransactionTooLarge);
@@ -108,12 +113,13 @@ impl Ask {
             return Ok(Self::batch(first.0, first.1, first.2));
         }
         let (database, mut others, mut transaction, mut bytes) = (first.0, Vec::new(), Transaction::new(), 0);
+        let bytes_max = scene.limits(database).command_bytes_max();
         for (of, key, action) in std::iter::once(first).chain(batches) {
             if key.len() > KEY_BYTES_MAX {
                 return Err(Rejection::KeyTooLong { max: KEY_BYTES_MAX as u32 });
             }
             bytes += if let Action::Redis { batch, .. } = &action { batch.len() } else { 0 };
-            if bytes > VALUE_BYTES_MAX {
+            if bytes > bytes_max {
                 return Err(Rejection::TransactionTooLarge);
             }
             if of != database && !others.contains(of) {
@@ -124,7 +130,7 @@ impl Ask {
         }
         let call = TransactionCall::Run(transaction);
         let (encoded, writes) = (call.encoded(), !call.is_read());
-        if encoded.len() > VALUE_BYTES_MAX {
+        if encoded.len() > bytes_max {
             return Err(Rejection::TransactionTooLarge);
         }
         Ok(Self {
@@ -132,6 +138,15 @@ impl Ask {
             key: Key::new(),
             what: What::Command { encoded, writes, others },
         })
+    }
+
+    /// The bytes of its commands.
+    pub(super) fn command_bytes(&self) -> usize {
+        if let What::Command { encoded, .. } | What::Reserved { encoded, .. } = &self.what {
+            encoded.len()
+        } else {
+            0
+        }
     }
 
     pub(super) fn writes(&self) -> bool {
@@ -150,6 +165,10 @@ impl Answer {
             KeyResult::Redis(replies) => Ok(Ran::Replies(vec![replies.encoded()])),
             KeyResult::Effect(effect) if effect.status == Status::Unmet => Ok(Ran::Unmet(0)),
             KeyResult::Effect(effect) if effect.status == Status::TooLarge => Ok(Ran::OverShare),
+            KeyResult::Effect(effect) if effect.status == Status::Full => Err(Rejection::KeyspaceFull),
+            KeyResult::Transaction(TransactionReply::Rejected { status: Status::Full, .. }) => {
+                Err(Rejection::KeyspaceFull)
+            }
             KeyResult::Transaction(TransactionReply::Applied(results)) => {
                 Ok(Ran::Replies(results.ops.into_iter().map(|op| op.value.unwrap_or_default()).collect()))
             }

@@ -139,8 +139,9 @@ impl Batches {
     pub(super) fn refuse(&mut self, lane: usize, reason: Rejection) {
         let riders = self.land(lane);
         match reason {
-            // A full disk still takes the reads and pops that have shared a batch with a push.
-            Rejection::DiskFull { .. } => {
+            // A full disk still takes the reads and pops that have shared a batch with a push. A limit is
+            // likewise for each command by itself.
+            Rejection::DiskFull { .. } | Rejection::ValueTooLarge { .. } => {
                 let (last, others): (Vec<_>, Vec<_>) =
                     riders.into_iter().partition(|(rider, _)| matches!(rider.sender, Sender::LastRun(_)));
                 self.ended.extend(others.into_iter().map(|(rider, _)| (rider, None)));

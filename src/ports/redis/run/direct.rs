@@ -41,6 +41,7 @@ impl Task for Direct {
                     Err(_) => self.run(),
                 })
             }
+            (Stage::New, _, None) if self.work.is_flushed(scene) => Ok(Next::Done(Reply::NilArray)),
             (Stage::New, _, None) => Ok(self.run()),
             (_, Some(Answer::Run(None)), _) => Ok(Next::Become(general_task(std::mem::take(&mut self.work)))),
             (Stage::Looking, Some(Answer::Run(Some(Reply::Integer(0)))), Some(call)) => {
@@ -48,7 +49,7 @@ impl Task for Direct {
             }
             (Stage::Looking, Some(Answer::Run(Some(Reply::Integer(_)))), _) => Ok(self.run()),
             (_, Some(Answer::Run(Some(reply))), _) => Ok(Next::Done(reply)),
-            (_, Some(Answer::Data(_) | Answer::Page(_)) | None, _) => Err(UNEXPECTED),
+            (_, Some(Answer::Data(_) | Answer::Page(_) | Answer::Flushed(_)) | None, _) => Err(UNEXPECTED),
         }
     }
 }

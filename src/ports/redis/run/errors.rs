@@ -4,8 +4,9 @@
 //! only for commands that have certainly had no effect.
 
 pub(super) use gtstore_cluster::values::batch::REPLY_LOST;
+use gtstore_cluster::values::commands::KEYSPACE_FULL;
 use gtstore_cluster::values::reply::{Fate, Reply};
-use gtstore_protocol::limits::{REDIS_TRANSACTION_KEYS_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::limits::REDIS_TRANSACTION_KEYS_MAX;
 use gtstore_protocol::wire::client::Rejection;
 
 /// For an answer that this node's request cannot have.
@@ -25,15 +26,20 @@ pub(super) const TOO_MANY_ROUNDS: Reply = Reply::fixed_error(
      declare them, or give them one hash tag",
 );
 
+pub(super) const FLUSH_UNKNOWN: Reply = Fate::Unknown.fixed_error(
+    "ERR outcome unknown: the manager has not confirmed the flush, and may yet carry it out; see `gtstore health`",
+);
+
 /// The reply for a refusal.
 pub(super) fn refusal(reason: Rejection) -> Reply {
     let (fate, word) = match reason {
         Rejection::WrongKind => return Reply::WRONG_TYPE,
+        Rejection::KeyspaceFull => return KEYSPACE_FULL,
         Rejection::TransactionTooLarge => {
             return Reply::error(format!(
-                "ERR too large for one atomic step, which has at most {REDIS_TRANSACTION_KEYS_MAX} keys and \
-                 {VALUE_BYTES_MAX} bytes of commands or new values, counting each key twice and 70 bytes more; nothing \
-                 was changed; split it, or use a pipeline without MULTI"
+                "ERR too large for one atomic step, which has at most {REDIS_TRANSACTION_KEYS_MAX} keys, and the \
+                 keyspace's --max-value-bytes of commands or new values, counting each key twice and 70 bytes more; \
+                 nothing was changed; split it, or use a pipeline without MULTI"
             ));
         }
         Rejection::ValueTooLarge { max } => {

@@ -11,6 +11,7 @@ use super::ask::{Ask, What};
 use super::io::{Database, Local, Options};
 use crate::local::{self, Attempts};
 use gtstore_cluster::register::is_reserved;
+use gtstore_protocol::limits::{LARGE_IN_FLIGHT_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::ring::{Durability, Table};
 use gtstore_protocol::types::{Instant, KeyspaceId, RequestId, Stamp};
 use gtstore_protocol::version::Content;
@@ -36,6 +37,9 @@ pub(super) struct Flights {
     durability: Durability,
     flights: Slab<Flight>,
     unsent: Vec<usize>,
+    /// Large flights that wait for others to end, so that the links are not overfilled; and the bytes of those others.
+    held_back: VecDeque<usize>,
+    large_bytes: usize,
     /// Refused since the last [`take_request`](Self::take_request), which has the time.
     refused: Vec<(usize, Rejection)>,
     paused: BTreeSet<(Instant, usize)>,
@@ -52,6 +56,8 @@ struct Flight {
     owner: Owner,
     /// Its id while it is at the node: the number of that send, and its place here.
     id: Option<RequestId>,
+    /// Where it was last sent.
+    keyspace: Option<KeyspaceId>,
     attempts: Attempts,
 }
 
@@ -59,17 +65,62 @@ impl Flights {
     pub(super) fn new(options: Options) -> Self {
         let (client, durability) = (local::Client::new(options.id), options.durability);
         let (flights, unsent, refused, paused, others, failed, sends) = Default::default();
-        Self { client, durability, flights, unsent, refused, paused, others, failed, sends }
+        let (held_back, large_bytes) = Default::default();
+        Self {
+            client,
+            durability,
+            flights,
+            unsent,
+            held_back,
+            large_bytes,
+            refused,
+            paused,
+            others,
+            failed,
+            sends,
+        }
     }
 
     pub(super) fn start(&mut self, ask: Ask, owner: Owner) {
-        let flight = Flight { ask, owner, id: None, attempts: Attempts::default() };
-        self.unsent.push(self.flights.insert(flight));
+        let is_large = ask.command_bytes() > VALUE_BYTES_MAX;
+        let at = self.flights.insert(Flight {
+            ask,
+            owner,
+            id: None,
+            keyspace: None,
+            attempts: Attempts::default(),
+        });
+        if is_large {
+            self.held_back.push_back(at);
+            self.release();
+        } else {
+            self.unsent.push(at);
+        }
+    }
+
+    fn release(&mut self) {
+        while let Some(&at) = self.held_back.front() {
+            let bytes = self.flights[at].ask.command_bytes();
+            if self.large_bytes > 0 && self.large_bytes + bytes > LARGE_IN_FLIGHT_BYTES_MAX {
+                return;
+            }
+            self.large_bytes += bytes;
+            self.unsent.extend(self.held_back.pop_front());
+        }
+    }
+
+    fn remove(&mut self, at: usize) -> Owner {
+        let Flight { ask, owner, .. } = self.flights.remove(at);
+        if ask.command_bytes() > VALUE_BYTES_MAX {
+            self.large_bytes -= ask.command_bytes();
+            self.release();
+        }
+        owner
     }
 
     /// Ends a flight that was answered.
     pub(super) fn finish(&mut self, id: RequestId) -> Option<Owner> {
-        self.take_place(id).map(|at| self.flights.remove(at).owner)
+        self.take_place(id).map(|at| self.remove(at))
     }
 
     /// Takes a refusal, which may come with the stamp to use.
@@ -83,7 +134,8 @@ impl Flights {
     /// The next request for the node. All reads and writes that are due are one.
     pub(super) fn take_request(&mut self, local: &Local<'_>) -> Option<LocalRequest> {
         while let Some((at, reason)) = self.refused.pop() {
-            self.pause_or_fail(at, reason, local.now.mono);
+            // This node knows the keyspace, so the one that does not is behind, or a flush is replacing it.
+            self.pause_or_fail(at, reason, true, local.now.mono);
         }
         while let Some(&(_, at)) = self.paused.first().filter(|&&(until, _)| until <= local.now.mono) {
             self.paused.pop_first();
@@ -95,9 +147,10 @@ impl Flights {
             self.flights[at].attempts.started.get_or_insert(local.now.mono);
             match self.find_keyspace(at, local.table) {
                 Ok(keyspace) => requests.extend(self.request(at, keyspace, local)),
-                Err(reason) => self.pause_or_fail(at, reason, local.now.mono),
+                Err(reason) => self.pause_or_fail(at, reason, false, local.now.mono),
             }
         }
+        unsent.append(&mut self.unsent);
         self.unsent = unsent;
         if requests.is_empty() { self.others.pop_front() } else { Some(LocalRequest::Data(requests)) }
     }
@@ -122,7 +175,7 @@ impl Flights {
     /// The keyspace of a flight, if all that it names exist. A numbered database that does not is asked for.
     fn find_keyspace(&mut self, at: usize, table: Option<&Table>) -> Result<KeyspaceId, Rejection> {
         let table = table.ok_or(Rejection::NotServing { members: 0, needed: 1 })?;
-        let Flight { ask: Ask { database, key, what }, .. } = &self.flights[at];
+        let Flight { ask: Ask { database, key, what }, keyspace: last, attempts, .. } = &self.flights[at];
         let mut find = |database: &Database| {
             let found = table.keyspace(database.keyspace()).map(|(id, _)| id);
             if found.is_none() && matches!(database, Database::Numbered(_)) {
@@ -135,12 +188,16 @@ impl Flights {
             others.iter().try_for_each(|other| find(other).map(drop))?;
         }
         let keyspace = find(database)?;
+        // The receipt of a write that may have been applied has gone with its keyspace.
+        if *last != Some(keyspace) && attempts.may_be_applied {
+            return Err(Rejection::Stopping);
+        }
         // The node lets this port send to addresses, so it cannot tell a client's key from one.
         let is_forbidden = keyspace.is_strong() && is_reserved(key) && !matches!(what, What::Reserved { .. });
         if is_forbidden { Err(Rejection::ReservedKey) } else { Ok(keyspace) }
     }
 
-    /// The read or write of a flight. A scan is queued instead.
+    /// The read or write of a flight. A scan or a flush is queued instead.
     fn request(
         &mut self,
         at: usize,
@@ -149,7 +206,8 @@ impl Flights {
     ) -> Option<(RequestId, DataRequest)> {
         self.sends = self.sends.wrapping_add(1);
         let (flight, id) = (&mut self.flights[at], RequestId(u64::from(self.sends) << 32 | at as u64));
-        (flight.id, flight.attempts.is_strong) = (Some(id), keyspace.is_strong());
+        (flight.id, flight.keyspace, flight.attempts.is_strong) =
+            (Some(id), Some(keyspace), keyspace.is_strong());
         let Ask { database, key, what } = &flight.ask;
         let terms = |quorum| Terms {
             keyspace: database.keyspace().to_owned(),
@@ -163,6 +221,10 @@ impl Flights {
             }
             What::Scan { from, count, with_expired } => {
                 self.others.push_back(LocalRequest::Scan(id, Scan { keyspace, from, count, with_expired }));
+                return None;
+            }
+            What::Flush => {
+                self.others.push_back(LocalRequest::Flush(id, keyspace));
                 return None;
             }
             What::Put { ref content, ref context, ttl_ms } => {
@@ -179,13 +241,16 @@ impl Flights {
         Some((id, DataRequest::Put { terms, write }))
     }
 
-    fn pause_or_fail(&mut self, at: usize, reason: Rejection, now: Instant) {
+    fn pause_or_fail(&mut self, at: usize, reason: Rejection, is_known: bool, now: Instant) {
         let Flight { ask, attempts, .. } = &mut self.flights[at];
         let others = if let What::Command { others, .. } = &ask.what { &others[..] } else { &[] };
         let creates = others.iter().chain([&ask.database]).any(|it| matches!(it, Database::Numbered(_)));
-        match attempts.next(now, reason, creates) {
+        match attempts.next(now, reason, is_known || creates) {
             Ok(until) => drop(self.paused.insert((until, at))),
-            Err(reason) => self.failed.push((self.flights.remove(at).owner, reason)),
+            Err(reason) => {
+                let owner = self.remove(at);
+                self.failed.push((owner, reason));
+            }
         }
     }
 }

@@ -1,5 +1,6 @@
 //! What sessions ask of the [`Runner`](super::Runner), and what it gives back.
 
+use crate::limits::REDIS_REPLACED_KEYS_MIN;
 use bytes::Bytes;
 use gtstore_cluster::node::Node;
 use gtstore_cluster::values::DATABASE_NAMES;
@@ -9,7 +10,7 @@ use gtstore_cluster::values::reply::Reply;
 use gtstore_cluster::values::runs::Commands;
 use gtstore_cluster::values::scripts::{Digest, Script};
 use gtstore_protocol::ring::{Durability, Table};
-use gtstore_protocol::types::{ClientId, ConnId, NodeId, Now, WallMs};
+use gtstore_protocol::types::{ClientId, ConnId, KeyspaceId, NodeId, Now, WallMs};
 use gtstore_protocol::wire::hello::Server;
 use std::sync::Arc;
 
@@ -36,6 +37,8 @@ pub struct Local<'a> {
     pub table: Option<&'a Table>,
     /// An upper bound on the cluster's time, if that is known.
     pub time: Option<WallMs>,
+    /// Keys from which a flush replaces the keyspace. The simulator lowers it.
+    pub replaced_keys_min: u64,
 }
 
 /// The keyspace that a connection has selected.
@@ -96,6 +99,8 @@ pub struct Watched {
     /// The key.
     pub key: Bytes,
     pub(super) mark: Mark,
+    /// The keyspace that had the database's name. A mark means nothing in another.
+    pub(super) keyspace: Option<KeyspaceId>,
 }
 
 /// A finished job.
@@ -131,7 +136,8 @@ impl<'a> Local<'a> {
     /// What a node knows at this time.
     #[must_use]
     pub fn of(node: &'a Node, now: Now) -> Self {
-        Self { node, now, table: node.table().map(AsRef::as_ref), time: node.cluster_time(now) }
+        let (table, time) = (node.table().map(AsRef::as_ref), node.cluster_time(now));
+        Self { node, now, table, time, replaced_keys_min: REDIS_REPLACED_KEYS_MIN }
     }
 }
 

@@ -2,11 +2,12 @@
 //!
 //! ```text
 //! a page --> read the keys that it is not sure of, or delete all --> the next page, or the reply
+//!    '-----> a flush of many keys: have the keyspace replaced --declined--> the first page again
 //! ```
 //! A key that exists during the whole task is met once. Keys that come or go meanwhile may or may not be.
 
 use super::ask::{Answer, Ask, What, client_name};
-use super::errors::{UNEXPECTED, partly_done, refusal};
+use super::errors::{FLUSH_UNKNOWN, UNEXPECTED, partly_done, refusal};
 use super::io::{DATABASES, Database};
 use super::task::{Answers, Next, Scene, Task};
 use crate::limits::SCAN_PAGES_MAX;
@@ -20,7 +21,7 @@ use gtstore_protocol::limits::{REDIS_BATCH_STEPS, REDIS_REPLY_BYTES_MAX, SCAN_KE
 use gtstore_protocol::types::{Key, SectorId};
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::DataResult;
-use gtstore_protocol::wire::local::{KeyPage, ListedKey};
+use gtstore_protocol::wire::local::{Flushed, KeyPage, ListedKey};
 use gtstore_protocol::wire::peer::Position;
 
 /// RANDOMKEY chooses among this many keys that follow a random position.
@@ -40,6 +41,8 @@ pub(super) struct Listing {
     /// The names of the latter unless they are only counted, and their bytes in a reply.
     names: Vec<Reply>,
     bytes: usize,
+    /// For a flush: the keys that were listed in earlier databases. None once this one cannot be replaced.
+    listed_before: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -61,6 +64,7 @@ enum Stage {
     Matching(std::vec::IntoIter<ListedKey>, Vec<Key>),
     Checking(Vec<Key>),
     Deleting,
+    Replacing,
 }
 
 impl Task for Listing {
@@ -81,6 +85,13 @@ impl Task for Listing {
                 }
             }
             Stage::Deleting => {}
+            Stage::Replacing => match answers.pop() {
+                Some(Answer::Flushed(Flushed::Replaced)) => self.next = None,
+                Some(Answer::Flushed(Flushed::Declined)) => {
+                    (self.next, self.listed_before) = (Some(Position::default()), None);
+                }
+                _ => return Err(FLUSH_UNKNOWN),
+            },
         }
         Ok(self.go_on(scene))
     }
@@ -104,7 +115,8 @@ impl Listing {
             (Whole::Keys | Whole::Flush | Whole::FlushAll | Whole::Wait, _) => return Err(Reply::SYNTAX),
         };
         let (pages, listed, found, names, bytes) = Default::default();
-        Ok(Self { database, goal, stage: Stage::New, next: None, pages, listed, found, names, bytes })
+        let (stage, next, listed_before) = (Stage::New, None, Some(0));
+        Ok(Self { database, goal, stage, next, pages, listed, found, names, bytes, listed_before })
     }
 
     fn begin(&mut self, scene: &Scene<'_>) -> Result<Next, Reply> {
@@ -140,9 +152,25 @@ impl Listing {
         if !matches!(self.goal, Goal::Flush(_)) {
             return self.sift(page.keys.into_iter(), Vec::new(), scene);
         }
+        if !page.keys.is_empty() && self.is_worth_replacing(scene) {
+            self.stage = Stage::Replacing;
+            return Ok(Next::Ask(vec![Ask {
+                database: self.database.clone(),
+                key: Key::new(),
+                what: What::Flush,
+            }]));
+        }
         self.stage = Stage::Deleting;
         let deletes = page.keys.iter().map(|it| Ask::overwrite(&self.database, &it.key, Content::Tombstone));
         Ok(Next::Ask(deletes.collect()))
+    }
+
+    /// Whether a flush has many keys to go. The estimate is from this node's copies, which it may not have yet.
+    fn is_worth_replacing(&self, scene: &Scene<'_>) -> bool {
+        let Some(before) = self.listed_before.filter(|_| self.next.is_some()) else { return false };
+        let estimate =
+            scene.local.keyspace_of(&self.database).map_or(0, |id| scene.local.node.estimate_keys(id).0);
+        estimate.max((self.listed - before) as u64) >= scene.local.replaced_keys_min
     }
 
     /// Takes the keys of a page that match, and reads those that it is not sure of. A long pattern takes several turns.
@@ -218,7 +246,7 @@ impl Listing {
                 return self.ask_page(Position::default());
             }
             Goal::Flush(true) if let Some(database) = self.next_database(scene) => {
-                self.database = database;
+                (self.database, self.listed_before) = (database, Some(self.listed));
                 return self.ask_page(Position::default());
             }
             Goal::Flush(_) => Reply::OK,

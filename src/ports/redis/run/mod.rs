@@ -70,7 +70,7 @@ use gtstore_cluster::values::table::{Class, Database as Whole, Flags};
 use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
 use gtstore_protocol::types::{Instant, RequestId};
 use gtstore_protocol::wire::client::{DataReply, DataResult, Rejection};
-use gtstore_protocol::wire::local::{KeyPage, LocalRequest};
+use gtstore_protocol::wire::local::{Flushed, KeyPage, LocalRequest};
 use listing::Listing;
 use plain::Plain;
 use random::Random;
@@ -201,6 +201,13 @@ impl Runner {
                 }
             }
             Err(reason) => self.flights.refuse(request, reason, None),
+        }
+    }
+
+    /// Takes the node's reply to a flush.
+    pub fn on_flushed(&mut self, request: RequestId, outcome: Flushed) {
+        if let Some(Owner::Task(id, place)) = self.flights.finish(request) {
+            self.collect(id, place, Ok(Answer::Flushed(outcome)));
         }
     }
 

@@ -103,6 +103,9 @@ impl Multi {
             let (database, call) = only.ok_or_else(|| needs_strong("multi"))?;
             return Ok(Next::Become(Box::new(Eventual::new(database, call, false))));
         }
+        if self.work.is_flushed(scene) {
+            return Ok(Next::Done(Reply::NilArray));
+        }
         let Some((parts, routes)) = self.split(scene) else { return Ok(self.read_first()) };
         let together = if way == Way::Together { parts.len() } else { 1 };
         // All keys go by one time, and a commit must do what its trial did.
@@ -123,7 +126,7 @@ impl Multi {
             (&name.0, &name.1, head.run_all(calls, sharers))
         });
         let next = if together > 1 {
-            match Ask::atomic(batches) {
+            match Ask::atomic(batches, scene) {
                 Ok(ask) => Next::Ask(vec![ask]),
                 Err(Rejection::TransactionTooLarge) if self.work.form == Form::Single => {
                     return self.begin(Way::Apart, scene);
@@ -144,7 +147,7 @@ impl Multi {
         let mut places: BTreeMap<Name, usize> = parts.iter().map(|part| part.name.clone()).zip(0..).collect();
         let mut routes = Vec::with_capacity(self.work.calls.len());
         for (database, call) in &self.work.calls {
-            let route = pieces(call, scene.value_bytes_max())?.into_iter().map(|(key, piece)| {
+            let route = pieces(call, scene.string_bytes_max(database))?.into_iter().map(|(key, piece)| {
                 let at = *places.entry((database.clone(), key)).or_insert_with_key(|name| {
                     parts.push(Part { name: name.clone(), guard: None, calls: Vec::new() });
                     parts.len() - 1

@@ -4,12 +4,15 @@ use super::ask::{Answer, Ask, What};
 use super::errors::{UNEXPECTED, refusal};
 use super::eventual::Eventual;
 use super::io::Database;
+use super::multi::Multi;
 use super::task::{Answers, Next, Scene, Task};
+use super::work::Work;
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::reply::Reply;
 use gtstore_cluster::values::table::Flags;
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::version::Content;
-use gtstore_protocol::wire::client::KeyResult;
+use gtstore_protocol::wire::client::{KeyResult, Rejection};
 
 #[derive(Debug)]
 pub(super) struct Plain {
@@ -22,6 +25,10 @@ pub(super) struct Plain {
 impl Task for Plain {
     fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
         let Self { database, call, is_stale } = self;
+        // A native get refuses a long string like a collection.
+        if matches!(answers, Err(Rejection::WrongKind)) {
+            return Ok(Next::Become(Box::new(Multi::new(Work::of(database.clone(), call.clone())))));
+        }
         let Some(Answer::Data(result)) = answers.map_err(refusal)?.pop() else {
             return Ok(match &call.args[..] {
                 _ if scene.local.is_eventual(database) => {
@@ -51,6 +58,7 @@ impl Task for Plain {
 
 impl Plain {
     pub(super) fn takes(call: &Call) -> bool {
-        call.spec.flags.has(Flags::GET) || (call.spec.flags.has(Flags::SET) && call.args.len() == 3)
+        let is_short = matches!(&call.args[..], [_, _, value] if value.len() <= VALUE_BYTES_MAX);
+        call.spec.flags.has(Flags::GET) || (call.spec.flags.has(Flags::SET) && is_short)
     }
 }

@@ -96,7 +96,7 @@ impl Pop {
             let head = Head { time: Some(scene.time()), ..Head::default() };
             batches.push((&self.database, key, head.run_all(&[pop], 1)));
             self.stage = Stage::Popping;
-            return Ok(Next::Ask(vec![Ask::atomic(batches.into_iter()).map_err(refusal)?]));
+            return Ok(Next::Ask(vec![Ask::atomic(batches.into_iter(), scene).map_err(refusal)?]));
         }
         Ok(Next::Done(self.call.run(&mut scene.view(scene.time()))))
     }

@@ -29,7 +29,7 @@ impl Task for Rerun {
             Some(Answer::Run(Some(reply))) => Ok(Next::Done(reply)),
             Some(Answer::Run(None)) if scene.age_ms < REDIS_RETRY_MS => Ok(Next::Pause(REDIS_PAUSE_MS.1)),
             Some(Answer::Run(None)) => Err(if scene.local.time.is_some() { UNUSABLE } else { NO_TIME }),
-            Some(Answer::Data(_) | Answer::Page(_)) => Err(UNEXPECTED),
+            Some(Answer::Data(_) | Answer::Page(_) | Answer::Flushed(_)) => Err(UNEXPECTED),
         }
     }
 }

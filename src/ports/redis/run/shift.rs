@@ -107,7 +107,8 @@ impl Shift {
         let head = Head { time: Some(scene.time()), ..Head::default() };
         let batches =
             [(source, head.insist(&pop, Some(element.clone()))), (target, head.insist(&push, None))];
-        let commit = Ask::atomic(batches.into_iter().map(|(key, action)| (&self.database, key, action)));
+        let commit =
+            Ask::atomic(batches.into_iter().map(|(key, action)| (&self.database, key, action)), scene);
         self.stage = Stage::Moving(element);
         commit.map_or_else(|_| self.check_target(), |ask| Ok(Next::Ask(vec![ask])))
     }

@@ -8,9 +8,9 @@ use gtstore_cluster::values::commands::View;
 use gtstore_cluster::values::reply::Reply;
 use gtstore_cluster::values::runs::Commands;
 use gtstore_cluster::values::scripts::Interpreter;
-use gtstore_protocol::limits::VALUE_BYTES_MAX;
-use gtstore_protocol::ring::KeyspaceSettings;
-use gtstore_protocol::types::{Key, WallMs};
+use gtstore_protocol::limits::LARGE_VALUE_BYTES_MAX;
+use gtstore_protocol::ring::{KeyspaceLimits, KeyspaceSettings, Profile};
+use gtstore_protocol::types::{Key, KeyspaceId, WallMs};
 use gtstore_protocol::wire::client::Rejection;
 
 /// The answers in the order of their requests, or why one has none. Any of the requests may have been applied.
@@ -78,8 +78,24 @@ impl Scene<'_> {
         View::new(time.0, self.seed, self.value_bytes_max())
     }
 
+    /// For commands that run here. The leader that stores what they make holds that to the keyspace's own limit.
     pub(super) fn value_bytes_max(&self) -> usize {
-        self.local.table.map_or(VALUE_BYTES_MAX, |table| table.profile.value_bytes_max())
+        let widest =
+            KeyspaceLimits { value_bytes_max: LARGE_VALUE_BYTES_MAX as u64, ..KeyspaceLimits::DEFAULT };
+        widest.string_bytes_max(self.profile())
+    }
+
+    /// The longest string of a database.
+    pub(super) fn string_bytes_max(&self, database: &Database) -> usize {
+        self.limits(database).string_bytes_max(self.profile())
+    }
+
+    pub(super) fn limits(&self, database: &Database) -> KeyspaceLimits {
+        self.local.table.map_or(KeyspaceLimits::DEFAULT, |table| table.limits_named(database.keyspace()))
+    }
+
+    fn profile(&self) -> Profile {
+        self.local.table.map_or(Profile::Default, |table| table.profile)
     }
 
     /// The settings of a database whose keyspace exists.
@@ -91,8 +107,10 @@ impl Scene<'_> {
 impl Local<'_> {
     /// Whether a database's keyspace exists, and is not strong.
     pub(super) fn is_eventual(&self, database: &Database) -> bool {
-        self.table
-            .and_then(|table| table.keyspace(database.keyspace()))
-            .is_some_and(|(id, _)| !id.is_strong())
+        self.keyspace_of(database).is_some_and(|id| !id.is_strong())
+    }
+
+    pub(super) fn keyspace_of(&self, database: &Database) -> Option<KeyspaceId> {
+        Some(self.table?.keyspace(database.keyspace())?.0)
     }
 }

@@ -8,7 +8,7 @@ use gtstore_cluster::values::batch::Head;
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::commands::integer;
 use gtstore_cluster::values::reply::Reply;
-use gtstore_protocol::types::Key;
+use gtstore_protocol::types::{Key, KeyspaceId};
 
 /// WATCH.
 #[derive(Debug)]
@@ -16,6 +16,8 @@ pub(super) struct Watch {
     database: Database,
     keys: Vec<Key>,
     is_sent: bool,
+    /// The database's keyspace when the keys were asked for, if it existed.
+    keyspace: Option<KeyspaceId>,
 }
 
 /// WAIT. A write is acknowledged only once W copies have it, so there is nothing to wait for.
@@ -27,7 +29,7 @@ pub(super) struct Wait {
 
 impl Watch {
     pub(super) fn new(database: Database, keys: Vec<Key>) -> Self {
-        Self { database, keys, is_sent: false }
+        Self { database, keys, is_sent: false, keyspace: None }
     }
 }
 
@@ -36,6 +38,7 @@ impl Task for Watch {
         if scene.local.is_eventual(&self.database) {
             return Err(needs_strong("watch"));
         }
+        self.keyspace = self.keyspace.or(scene.local.keyspace_of(&self.database));
         if !std::mem::replace(&mut self.is_sent, true) {
             let look = |key| Ask::batch(&self.database, key, Head::default().look(false));
             return Ok(Next::Ask(self.keys.iter().map(look).collect()));
@@ -43,7 +46,8 @@ impl Task for Watch {
         let watched = self.keys.iter().zip(answers.map_err(refusal)?).map(|(key, answer)| {
             let mark = answer.seen().map_err(refusal)?.ok_or(UNEXPECTED)?.mark;
             // The session keeps it, so it must not pin the receive buffer.
-            Ok(Watched { database: self.database.clone(), key: Key::copy_from_slice(key), mark })
+            let key = Key::copy_from_slice(key);
+            Ok(Watched { database: self.database.clone(), key, mark, keyspace: self.keyspace })
         });
         watched.collect::<Result<_, _>>().map(Next::Watched)
     }

@@ -69,10 +69,15 @@ impl Work {
     /// The watched keys. Of several marks of one key the first counts.
     pub(super) fn guards(&self) -> BTreeMap<Name, Mark> {
         let mut guards = BTreeMap::new();
-        for Watched { database, key, mark } in &self.watched {
+        for Watched { database, key, mark, .. } in &self.watched {
             guards.entry((database.clone(), key.clone())).or_insert(*mark);
         }
         guards
+    }
+
+    /// Whether the database of a watched key has been replaced since, as by a large flush.
+    pub(super) fn is_flushed(&self, scene: &Scene<'_>) -> bool {
+        self.watched.iter().any(|watched| watched.keyspace != scene.local.keyspace_of(&watched.database))
     }
 
     pub(super) fn writes(&self) -> bool {

@@ -47,6 +47,9 @@ pub trait Host {
     /// About how many keys a keyspace has in the cluster, and how many of them expire.
     fn estimate_keys(&self, keyspace: KeyspaceId) -> (u64, u64);
 
+    /// About how many bytes a keyspace has in the cluster, and how many keys were evicted; `None` without a bound.
+    fn usage(&self, keyspace: KeyspaceId) -> Option<(u64, u64)>;
+
     /// The keys of a hash slot in this node's copy; `None` if its sector has too many to look through.
     fn keys_in_slot(&self, keyspace: KeyspaceId, slot: u16) -> Option<Vec<Key>>;
 

@@ -5,7 +5,7 @@
 
 use crate::client::error::{Error, ErrorKind, Intent};
 use crate::client::io::{Call, Item};
-use crate::limits::{COMMAND_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, MEMBERS_MAX, VALUE_BYTES_MAX};
+use crate::limits::{KEYSPACE_NAME_BYTES_MAX, MEMBERS_MAX, VALUE_BYTES_MAX};
 use crate::wire::client::{ClientRequest, Command, Payload, Provenance, Rejection};
 
 /// Refuses a call that no server could take.
@@ -18,7 +18,7 @@ pub(super) fn check(call: &Call) -> Result<(), Error> {
         Call::Put { item, value, .. } if Payload::of(item.quorum, Some(value)).needs_strong() => {
             // A value just over the limit fits in an encoded command, but the command does not decode.
             let fits = value.len() <= VALUE_BYTES_MAX
-                || (value.len() <= COMMAND_BYTES_MAX && Command::decode(value.clone()).is_ok());
+                || (value.len() <= Command::bytes_max(value) && Command::decode(value.clone()).is_ok());
             (Intent::WriteUnapplied, over_limit(item, if fits { 0 } else { value.len() }))
         }
         Call::Put { item, value, .. } => (Intent::WriteUnapplied, over_limit(item, value.len())),

@@ -8,11 +8,14 @@
 //! cannot see its data, whatever is left of that on some disk. The manager applies these rules to its table; clients
 //! try them on a copy first, to learn the kind of a refusal.
 
+mod limits;
 #[cfg(test)]
 mod tests;
 
+pub use limits::{KeyspaceLimits, LimitsChoice, WhenFull};
+
 use super::{Conflict, Durability, Keyspace, KeyspaceSettings, NameError, Revision, Table};
-use crate::limits::{KEYSPACE_IDS_MAX, KEYSPACES_MAX};
+use crate::limits::{FLUSH_DRAINING_MAX, FLUSH_IDS_MAX, KEYSPACE_IDS_MAX, KEYSPACES_MAX};
 use crate::types::{Epoch, KeyspaceId};
 use std::fmt;
 
@@ -25,6 +28,8 @@ pub enum Edit {
     Rename(String),
     /// Give it these settings.
     Set(KeyspaceSettings),
+    /// Give it these limits.
+    Limit(KeyspaceLimits),
 }
 
 /// The settings that a command line or an HTTP query names.
@@ -140,9 +145,34 @@ impl Table {
                 self.check_keyspace(&before.name, &settings)?;
                 Some(Keyspace { settings, ..before })
             }
+            Edit::Limit(limits) => {
+                limits.check(id).map_err(KeyspaceError::Invalid)?;
+                if *limits != self.limits_of(id) {
+                    self.note_revision(id, &before);
+                    self.set_limits(id, *limits);
+                }
+                return Ok(());
+            }
         };
         self.revise(id, after);
         Ok(())
+    }
+
+    /// Deletes a strong keyspace, and gives its name, settings and limits to an empty one. Returns that one's id. None
+    /// is made if ids or places for keyspaces are getting scarce.
+    pub fn replace_keyspace(&mut self, id: KeyspaceId) -> Option<KeyspaceId> {
+        let keyspace = self.keyspaces.get(&id).filter(|it| id.is_strong() && !it.is_draining())?.clone();
+        let (successor, limits) = (self.unused_id(true).ok()?, self.limits_of(id));
+        if usize::from(successor.0 - KeyspaceId::FIRST_STRONG.0) >= FLUSH_IDS_MAX
+            || self.draining().count() >= FLUSH_DRAINING_MAX
+            || self.keyspaces.len() >= KEYSPACES_MAX
+        {
+            return None;
+        }
+        self.edit_keyspace(id, &Edit::Delete).ok()?;
+        self.keyspaces.insert(successor, keyspace);
+        self.set_limits(successor, limits);
+        Some(successor)
     }
 
     /// Deletes a keyspace that has drained.
@@ -199,16 +229,29 @@ impl Table {
 
     /// Replaces or removes a keyspace, and records that.
     fn revise(&mut self, id: KeyspaceId, after: Option<Keyspace>) {
-        let Some(before) = self.keyspaces.get(&id).filter(|&before| Some(before) != after.as_ref()) else {
-            return;
+        let before = self.keyspaces.get(&id).filter(|&before| Some(before) != after.as_ref()).cloned();
+        let Some(before) = before else { return };
+        self.note_revision(id, &before);
+        if after.as_ref().is_none_or(Keyspace::is_draining) {
+            self.limits.remove(&id);
+        }
+        match after {
+            Some(after) => self.keyspaces.insert(id, after),
+            None => self.keyspaces.remove(&id),
         };
+    }
+
+    fn note_revision(&mut self, id: KeyspaceId, before: &Keyspace) {
         let was_unsynced = before.settings.durability == Durability::Os
             || self.revisions.get(&id).is_some_and(|earlier| earlier.was_unsynced);
         self.revisions
             .insert(id, Revision { origin: self.origin(id, before), epoch: self.epoch, was_unsynced });
-        match after {
-            Some(after) => self.keyspaces.insert(id, after),
-            None => self.keyspaces.remove(&id),
+    }
+
+    fn set_limits(&mut self, id: KeyspaceId, limits: KeyspaceLimits) {
+        match limits {
+            KeyspaceLimits::DEFAULT => self.limits.remove(&id),
+            _ => self.limits.insert(id, limits),
         };
     }
 

@@ -8,6 +8,7 @@ mod staged;
 
 pub use staged::Change;
 
+use super::KeyspaceLimits;
 use super::hash::sector_of;
 use crate::limits::{
     KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, PROFILE_KEY_BYTES_MAX, PROFILE_VALUE_BYTES_MAX, REPLICAS_MAX,
@@ -191,6 +192,8 @@ pub struct Table {
     pub keyspaces: BTreeMap<KeyspaceId, Keyspace>,
     /// The keyspaces that were renamed, changed or deleted. Clients are not sent these.
     pub revisions: BTreeMap<KeyspaceId, Revision>,
+    /// The limits of those named keyspaces that do not have the defaults.
+    pub limits: BTreeMap<KeyspaceId, KeyspaceLimits>,
     /// Q sectors, Q a power of two.
     pub sectors: Vec<Sector>,
     /// Changes that an operator has staged, in order.
@@ -369,6 +372,7 @@ impl Table {
             client_addrs: BTreeMap::new(),
             keyspaces: BTreeMap::from([(KeyspaceId(0), default)]),
             revisions: BTreeMap::new(),
+            limits: BTreeMap::new(),
             sectors: vec![Sector::default(); count],
             staged: Vec::new(),
             holders: Holders::default(),

@@ -6,6 +6,7 @@
 use super::ClientReply;
 use crate::ring::Table;
 use crate::types::NodeId;
+use crate::wire::keyspace_limits;
 use crate::wire::table::{decode_table, encode_table, has_client_addrs};
 
 impl ClientReply {
@@ -17,7 +18,8 @@ impl ClientReply {
         };
         if let ClientReply::Table(bytes) = self {
             // It may be older than `table`, and have addresses that are gone there.
-            return has_client_addrs(bytes).then(|| decode_table(bytes.clone()).ok()).flatten().map(
+            let plain = keyspace_limits::inner(bytes).unwrap_or_else(|| bytes.clone());
+            return has_client_addrs(&plain).then(|| decode_table(bytes.clone()).ok()).flatten().map(
                 |mut told| {
                     for (node, addr) in std::mem::take(&mut told.client_addrs) {
                         told.members.entry(node).and_modify(|member| member.addr = addr);
@@ -38,6 +40,15 @@ impl ClientReply {
         let mut status = status.clone();
         status.nodes.iter_mut().for_each(|row| replace(row.node, &mut row.addr));
         Some(ClientReply::Status(status))
+    }
+
+    /// This reply for a client that cannot read the limits of keyspaces, if that differs.
+    #[inline]
+    #[must_use]
+    #[doc(hidden)]
+    pub fn without_limits(&self) -> Option<Self> {
+        let ClientReply::Table(bytes) = self else { return None };
+        keyspace_limits::inner(bytes).map(ClientReply::Table)
     }
 }
 

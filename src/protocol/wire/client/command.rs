@@ -1,6 +1,6 @@
 //! Commands for the keys of strong keyspaces, and their effects. [`v1`](super::v1) says how they travel.
 
-use crate::limits::{CARRIED_BYTES_MAX, COMMAND_BYTES_MAX, VALUE_BYTES_MAX};
+use crate::limits::{COMMAND_BYTES_MAX, LARGE_COMMAND_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::wire::codec::DecodeError;
 use crate::wire::field::{Max, decode, encode};
 use crate::wire::layout::{enums, structs};
@@ -112,6 +112,9 @@ pub enum Status {
     TooLarge,
     /// The key holds a Redis hash, list, set or sorted set.
     WrongKind,
+    /// Redis commands would add data to a keyspace that is at its bound.
+    #[doc(hidden)]
+    Full,
 }
 
 structs! {
@@ -131,12 +134,13 @@ enums! {
         4 => Expire(ttl_ms),
         5 => Persist,
         6 => Ttl,
-        7 => Redis { batch: Max<CARRIED_BYTES_MAX>, writes, grows },
+        7 => Redis { batch: Max<LARGE_COMMAND_BYTES_MAX>, writes, grows },
         8 => Lease { holder: Max<VALUE_BYTES_MAX>, ms },
-        9 => Restore { kind, value: Max<CARRIED_BYTES_MAX>, version },
+        9 => Restore { kind, value: Max<LARGE_COMMAND_BYTES_MAX>, version },
     }
     Status, "status" {
         0 => Applied, 1 => Unmet, 2 => Missing, 3 => NotANumber, 4 => Overflow, 5 => TooLarge, 6 => WrongKind,
+        7 => Full,
     }
 }
 
@@ -167,7 +171,13 @@ impl Command {
     #[inline]
     #[doc(hidden)]
     pub fn bytes_max(encoded: &[u8]) -> usize {
-        if matches!(encoded, [0, 7 | 9, ..]) { CARRIED_BYTES_MAX } else { COMMAND_BYTES_MAX }
+        if matches!(encoded, [0, 7 | 9, ..]) { LARGE_COMMAND_BYTES_MAX } else { COMMAND_BYTES_MAX }
+    }
+
+    /// Whether a command that is encoded like this runs Redis commands.
+    #[doc(hidden)]
+    pub fn is_redis(encoded: &[u8]) -> bool {
+        matches!(encoded, [0, 7, ..])
     }
 
     #[doc(hidden)]
@@ -238,6 +248,7 @@ impl fmt::Display for Status {
             Status::NotANumber => "the value is not a decimal 64-bit integer",
             Status::Overflow => "the sum does not fit in a signed 64-bit integer",
             Status::WrongKind => "the key holds a Redis hash, list, set or sorted set",
+            Status::Full => return super::Rejection::KeyspaceFull.fmt(f),
             Status::TooLarge => {
                 return write!(f, "the value would be over the limit of {VALUE_BYTES_MAX} bytes");
             }

@@ -9,8 +9,8 @@ use super::{
 use crate::limits::access::ACCESS_REQUEST_BYTES_MAX;
 use crate::limits::{
     ADDR_BYTES_MAX, CARRIED_BYTES_MAX, DUMP_ENTRIES_MAX, KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX,
-    MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX, SIBLINGS_DECODED_MAX, TEXT_BYTES_MAX,
-    TRANSFERS_TOLD_MAX, VALUE_BYTES_MAX, ZONE_BYTES_MAX,
+    LARGE_VALUE_BYTES_MAX, MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX, SIBLINGS_DECODED_MAX,
+    TEXT_BYTES_MAX, TRANSFERS_TOLD_MAX, VALUE_BYTES_MAX, ZONE_BYTES_MAX,
 };
 use crate::ring::Edit;
 use crate::types::{Epoch, Health, NodeId, OpId};
@@ -24,7 +24,7 @@ const TRACE_STEPS_MAX: usize = 64;
 /// The decoder's caps on keys and values are well above the limits, so that a request over a limit gets a
 /// refusal instead of a closed connection.
 pub(super) const KEY_DECODED_BYTES_MAX: usize = 64 * KEY_BYTES_MAX;
-pub(super) const VALUE_DECODED_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
+pub(super) const VALUE_DECODED_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + VALUE_BYTES_MAX;
 
 /// The form of a position in a dump: a sector and a key.
 type Cursor = Optional<(Plain, Max<KEY_BYTES_MAX>)>;
@@ -77,7 +77,9 @@ enums! {
         3 => Missing { context },
         4 => Refused(reason),
     }
-    Edit, "keyspace edit" { 1 => Delete, 2 => Rename(name: Max<KEYSPACE_NAME_BYTES_MAX>), 3 => Set(settings) }
+    Edit, "keyspace edit" {
+        1 => Delete, 2 => Rename(name: Max<KEYSPACE_NAME_BYTES_MAX>), 3 => Set(settings), 4 => Limit(limits),
+    }
     TraceRole, "trace role" { 1 => Forwarder, 2 => Coordinator, 3 => Replica, 4 => Fallback }
     Health, "health" { 1 => Up, 2 => Suspected, 3 => CutOff, 4 => Down }
 }

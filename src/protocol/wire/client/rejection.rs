@@ -39,6 +39,7 @@ pub enum Rejection {
     ReservedKey,
     WrongKind,
     OverLimit,
+    KeyspaceFull,
 }
 
 /// What became of a refused write.
@@ -128,7 +129,7 @@ impl Rejection {
             Self::HintsFull | Self::DiskFull { .. } => (Fault::Cluster, Retry::WithSpace, Outcome::Failed),
             Self::Unconfirmed => (Fault::Cluster, Retry::WithTime, Outcome::Unknown),
             Self::Expired => (Fault::Cluster, Retry::WithTime, Outcome::Failed),
-            Self::HistoryFull { .. } => (Fault::Cluster, Retry::Never, Outcome::Failed),
+            Self::HistoryFull { .. } | Self::KeyspaceFull => (Fault::Cluster, Retry::Never, Outcome::Failed),
             Self::EmptyKey
             | Self::KeyTooLong { .. }
             | Self::ValueTooLarge { .. }
@@ -183,6 +184,10 @@ impl fmt::Display for Rejection {
             ),
             Self::OverLimit => f.write_str(
                 "the user is over its limit of requests or bytes a second; nothing was begun; try again later",
+            ),
+            Self::KeyspaceFull => f.write_str(
+                "the keyspace is at its bound; nothing was written; delete keys, or raise the bound with \
+                 `gtstore keyspace set NAME --max-bytes SIZE`; reads and deletes go on",
             ),
             Self::BadCommand => f.write_str("the node does not know this command; upgrade the servers"),
             Self::NotServing { members: 0, .. } => {

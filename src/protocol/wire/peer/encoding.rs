@@ -3,12 +3,12 @@
 
 use super::{
     ClusterReply, CompareReply, Exception, Heartbeat, Introduction, LEAVES, Listed, PeerReply, PeerRequest,
-    Place, Questions, ReadReply, ReapCandidate, ReapReply, Records, Refusal, TransferRole,
+    Place, Questions, ReadReply, ReapCandidate, ReapReply, Records, Refusal, Share, TransferRole,
 };
 use crate::limits::{
     ADDR_BYTES_MAX, BATCH_REQUESTS_MAX, COMPARE_PLACES_MAX, FORMER_LIVES_MAX, GOSSIP_RUMORS_MAX,
     KEY_BYTES_MAX, KEYSPACES_MAX, LISTED_KEYS_MAX, MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX,
-    REAPED_AT_ONCE, SECTORS_MAX, STRONG_FRAMES_MAX,
+    READS_TOLD_MAX, REAPED_AT_ONCE, SECTORS_MAX, STRONG_FRAMES_MAX,
 };
 use crate::types::Lived;
 use crate::wire::codec::{DecodeError, Reader, Writer};
@@ -63,6 +63,7 @@ messages! {
         0x60 => ConfirmChosen { epoch, questions },
         0xd1 => Poll { ticket, poll },
         0xd6 => Post(post),
+        0xd7 => Usage { keyspace, share, read: List<READS_TOLD_MAX> },
     }
     PeerReply {
         0x61 as FORWARDED => Forwarded(reply),
@@ -121,6 +122,7 @@ structs! {
     Heartbeat { starts, beat, lived, long_past, enforced, reaped, outdated_since, vitals }
     Introduction { lives: Incarnations, is_sound, missed, common: NoneIsZero, reaped, epoch }
     Listed { key, object }
+    Share { sectors, bytes, evicted }
 }
 
 enums! {

@@ -127,12 +127,23 @@ impl<'a> Entry<'a> {
 impl Envelope<'_> {
     /// The low 16 bits of the stamp while a transaction needs the register.
     pub const PINNED: u64 = 0xffff;
+    /// The fields that every register begins with.
+    pub const HEAD_BYTES: usize = 24;
 
     /// Whether the register has no value.
     #[inline]
     #[must_use]
     pub fn is_tombstone(&self) -> bool {
         self.expiry == Some(WallMs::DELETED)
+    }
+
+    /// The length of the client's value, from the stamp and the length of its sibling. A lock counts as part of it.
+    #[inline]
+    #[must_use]
+    pub fn value_bytes(stamp: Stamp, stored_bytes: u32) -> u32 {
+        let receipt_bytes = if is_pinned(stamp) { 0 } else { stamp.0 & Self::PINNED };
+        stored_bytes
+            .saturating_sub(u32::try_from(Self::HEAD_BYTES as u64 + receipt_bytes).unwrap_or(u32::MAX))
     }
 }
 

@@ -253,6 +253,20 @@ pub enum PeerRequest {
         ticket: RequestId,
         poll: Poll,
     },
+    /// The sender's part of a bounded keyspace, and the keys that it has read and that the receiver may evict, each by
+    /// its sector and tag. There is no reply.
+    Usage { keyspace: KeyspaceId, share: Share, read: Vec<(SectorId, u32)> },
+}
+
+/// What a node has of a bounded keyspace, in the shards that it leads.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Share {
+    /// The number of those shards.
+    pub sectors: u32,
+    /// Of their keys and values.
+    pub bytes: u64,
+    /// The keys that it has evicted since its start.
+    pub evicted: u64,
 }
 
 /// The role in which a node receives transferred objects.

@@ -243,7 +243,13 @@ fn saved_list(state: &State, key: &str) -> Option<Reply> {
         .and_then(|it| Some(Stored { kind: Kind::of(it.kind)?, bytes: it.bytes.clone(), expiry_ms: None }));
     let Action::Redis { batch, .. } = whole_list(key.as_bytes()) else { return None };
     let (pages, key) = (Saved(state), Bytes::from(key.to_owned()));
-    let setting = Setting { now: WallMs(0), value_bytes_max: 1 << 20, writes: false, planted: Planted::NONE };
+    let setting = Setting {
+        now: WallMs(0),
+        value_bytes_max: 1 << 20,
+        is_full: false,
+        writes: false,
+        planted: Planted::NONE,
+    };
     let book = Book::new(&pages);
     let (replies, _) =
         batch::run(&batch, Held { stored, version: 0 }, setting, Some(Paging { key: &key, book: &book }))

@@ -53,6 +53,7 @@ impl Leader {
         }
         for used in keys.iter().flatten() {
             env.traffic.heat.count(env.base.now.mono, used.shard.1);
+            env.note_use(used.shard, used.key());
         }
         let needs = match own {
             Some(mut own) => {

@@ -12,6 +12,7 @@ use crate::values::runs::{Batch, is_address};
 use crate::values::scripts::is_script_key;
 use bytes::{Bytes, BytesMut};
 use gtstore_engine::{Fetched, Loaded};
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Slot;
 use gtstore_protocol::types::{Actor, Dot, Instant, Key, NodeId, Room, Shard, Stamp, WallMs};
@@ -343,11 +344,12 @@ pub(super) fn check_room(shard: Shard, env: &Env) -> Result<(), Rejection> {
     if fit.count() > holders().count() / 2 { Ok(()) } else { Err(Rejection::DiskFull { node }) }
 }
 
-/// What a get learns of a collection: the number of its kind, its version and its expiry.
+/// What a get learns of a collection, or of a string that is too long for its reply:
+/// the number of its kind, its version and its expiry.
 type Collection = (u8, u64, Option<WallMs>);
 
 fn shown(register: &Register) -> Result<Option<Version>, Collection> {
-    if register.kind != Kind::String {
+    if register.kind != Kind::String || register.value.as_ref().is_some_and(|it| it.len() > VALUE_BYTES_MAX) {
         return Err((register.kind as u8, register.version, register.expiry));
     }
     let (dot, stamp) = (Dot { actor: Actor::default(), seq: register.version }, Stamp(register.version));

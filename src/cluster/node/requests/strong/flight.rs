@@ -85,6 +85,12 @@ impl Flights {
         id
     }
 
+    /// The bytes of the registers that are drafted or proposed in some keyspaces, and not decided yet.
+    pub(super) fn bytes(&self, is_meant: impl Fn(KeyspaceId) -> bool) -> usize {
+        let open = self.all.iter().filter(|(_, it)| it.kind != Kind::Merge && is_meant(it.keyspace));
+        open.map(|(_, flight)| flight.bytes).sum()
+    }
+
     #[inline]
     pub(super) fn board(&mut self, flight: FlightId, id: JobId, job: &Job) {
         self.all[flight].jobs.push(id);

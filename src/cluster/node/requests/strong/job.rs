@@ -8,10 +8,11 @@ use super::call::{Behind, Call};
 use super::count::Decision;
 use super::ids::{CellId, JobId, Rank};
 use super::latest::Reads;
-use super::orphans::Suspects;
+use super::reclaim::Removal;
 use super::step::{StepAsker, StepCall};
 use crate::node::env::Env;
 use crate::node::pending::Event;
+use crate::node::requests::bounds::note_evicted;
 use crate::node::requests::request::ReplyTo;
 use crate::register::{Lock, Operation, Register};
 use gtstore_engine::HashedKey;
@@ -64,8 +65,8 @@ pub(super) enum Work {
     Step(StepCall),
     /// An owner has a stale copy, so the register is to be written again, by this time.
     Rewrite(Instant),
-    /// Pages are to be deleted if they are orphans, by this time.
-    Reclaim(Suspects, Instant),
+    /// Orphans are to be deleted or keys evicted, by this time.
+    Reclaim(Removal, Instant),
 }
 
 /// What a job must wait for.
@@ -368,6 +369,9 @@ impl Job {
         match self.work {
             Work::Call(call) => call.to.send(call.reply(&self.key, &decision?.by, env)?, env),
             Work::Step(step) => return Some((step.to, step.reply?)),
+            Work::Reclaim(Removal::Victims { taken, .. }, _) if decision.is_some() => {
+                note_evicted(self.shard.0, &taken, env);
+            }
             Work::Rewrite(_) | Work::Reclaim(..) => {}
         }
         None

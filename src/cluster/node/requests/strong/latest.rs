@@ -5,6 +5,7 @@ use crate::limits::JOB_LOADS_MAX;
 use crate::node::env::Env;
 use crate::register::{ClusterTime, LeaderClock, Register, Rules, is_pinned, last_change};
 use gtstore_engine::{Fetched, HashedKey, Kind, Loaded, Wanted};
+use gtstore_protocol::ring::KeyspaceLimits;
 use gtstore_protocol::types::{Stamp, Term, WallMs};
 
 /// Longer registers are shared with the cache, and not copied.
@@ -31,13 +32,15 @@ pub(super) enum Miss {
     TooLarge,
 }
 
-/// What jobs run under in this turn.
+/// What jobs run under in this turn, unless their keyspace has limits of its own.
 pub(super) fn rules(env: &Env) -> Rules {
     let unknown = || ClusterTime { earliest: WallMs(0), latest: env.peers.clocks.own_time(env.base.now) };
     Rules {
         time: env.cluster_time().unwrap_or_else(unknown),
         clock: LeaderClock { id: env.replica.identity.actor(), now: env.now() },
         value_bytes_max: env.table().map_or(0, |table| table.profile.value_bytes_max()),
+        redis_bytes_max: env.table().map_or(0, |it| KeyspaceLimits::DEFAULT.string_bytes_max(it.profile)),
+        is_full: false,
         planted: env.base.options.planted,
     }
 }

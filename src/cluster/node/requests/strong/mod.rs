@@ -11,7 +11,8 @@
 //! | [`job`], [`ids`] | a call or a step, and where it waits |
 //! | [`leader`], [`single`] | what jobs run against, and running one on one key |
 //! | [`attempt`], [`batch`], [`whole`] | running one on several: Redis runs, and transactions |
-//! | [`paging`], [`orphans`], [`reclaim`] | the pages of large collections; deleting those that no key needs |
+//! | [`paging`], [`orphans`], [`reclaim`] | the pages of large collections; deleting unused ones, and evicted keys |
+//! | [`vet`] | what a job's keyspace demands before it runs |
 //! | [`cell`], [`claims`] | the keys that are being changed or waited for; those that a script has claimed |
 //! | [`latest`], [`takeover`], [`fetch`] | finding the register to build on: of this term, and of an earlier one |
 //! | [`loads`] | jobs that wait for the disk |
@@ -49,9 +50,12 @@ mod single;
 mod step;
 mod sweep;
 mod takeover;
+mod vet;
 mod whole;
 
 pub(super) use copy::write_register;
+pub(super) use orphans::Suspects;
+pub(super) use reclaim::Removal;
 pub(super) use step::Inquiry;
 
 use super::check::Checked;
@@ -64,7 +68,7 @@ use crate::register::{Holder, Rules};
 use call::{Behind, Call};
 use count::{Decision, Proposer};
 use gtstore_engine::{HashedKey, Loaded, Prefetch};
-use gtstore_protocol::limits::{PENDING_ROWS_MAX, PREFETCHED_KEYS, REQUEST_TTL_MS};
+use gtstore_protocol::limits::{PENDING_ROWS_MAX, PREFETCHED_KEYS, REQUEST_TTL_MS, VALUE_BYTES_MAX};
 use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId, Shard};
 use gtstore_protocol::wire::client::{Rejection, RequestRef};
 use gtstore_protocol::wire::peer::{Address, PeerRequest, Step, StepReply, StepRequest};
@@ -75,6 +79,7 @@ use loads::Loads;
 use settle::Settlements;
 use step::{StepAsker, StepCall};
 use sweep::Sweep;
+use vet::Cautions;
 
 #[derive(Debug, Default)]
 pub struct Strong {
@@ -84,6 +89,9 @@ pub struct Strong {
     sweep: Sweep,
     /// The jobs that the sweep has begun, some of which may have ended.
     reclaiming: Vec<JobId>,
+    /// Likewise those that keep keyspaces within their bounds.
+    removing: Vec<JobId>,
+    cautions: Cautions,
     loads: Loads,
     /// The row that counts the jobs, and whose timer is the next look at their deadlines and pauses.
     row: Option<RowId>,
@@ -179,6 +187,7 @@ impl Strong {
         self.take_decisions(env);
         while !self.jobs.ready.is_empty() || self.leader.has_work(env) {
             let rules = latest::rules(env);
+            env.traffic.usage.weigh(&env.replica.engine);
             self.leader.open_taken_over(env);
             self.run_ready(&rules, env);
             self.leader.propose_drafts(&rules, env);
@@ -233,6 +242,7 @@ impl Strong {
 
     /// Frees what is kept for the shards of deleted keyspaces.
     pub fn forget_deleted(&mut self, env: &mut Env) {
+        self.drop_outdated_reads(env);
         self.leader.leads.forget_deleted(env);
         env.traffic.prepared.retain(|&id, _| !env.base.view.is_deleted(id));
     }
@@ -255,18 +265,34 @@ impl Strong {
             self.sweep.tick(&mut self.leader.leads, &mut self.leader.rounds, env);
             self.stuck.append(&mut self.sweep.stuck);
             for suspects in std::mem::take(&mut self.sweep.suspects) {
-                let (shard, key, until) =
-                    (suspects.shard, suspects.owner.clone(), env.now().after_ms(REQUEST_TTL_MS.into()));
-                let hash = HashedKey::new(shard, &key).hash;
-                self.reclaiming.push(self.jobs.add((shard, key, hash), Work::Reclaim(suspects, until), env));
-                self.look_by(until);
+                let id = self.add_removal(Removal::Orphans(suspects), env);
+                self.reclaiming.push(id);
             }
         }
+    }
+
+    /// Queues deletes that make room in a bounded keyspace.
+    pub(super) fn begin_removal(&mut self, removal: Removal, env: &Env) {
+        let id = self.add_removal(removal, env);
+        self.removing.push(id);
+    }
+
+    /// Whether some of those have not ended in this keyspace.
+    pub(super) fn is_removing(&mut self, keyspace: KeyspaceId) -> bool {
+        self.removing.retain(|&id| self.jobs.get(id).is_some());
+        self.removing.iter().filter_map(|&id| self.jobs.get(id)).any(|job| job.shard.0 == keyspace)
     }
 
     /// When [`tick`](Self::tick) or [`seal`](Self::seal) is next due.
     pub fn wake(&self, env: &Env) -> Option<Instant> {
         sweep::is_needed(env).then_some(self.sweep.look_at).into_iter().chain(self.leader.rounds.wake()).min()
+    }
+
+    fn add_removal(&mut self, removal: Removal, env: &Env) -> JobId {
+        let ((shard, key), until) = (removal.home(), env.now().after_ms(REQUEST_TTL_MS.into()));
+        let hash = HashedKey::new(shard, &key).hash;
+        self.look_by(until);
+        self.jobs.add((shard, key, hash), Work::Reclaim(removal, until), env)
     }
 
     fn admit_step(&self, from: Option<ConnId>, request: &StepRequest, env: &Env) -> Result<Shard, Rejection> {
@@ -309,12 +335,16 @@ impl Strong {
             self.has_held = true;
             return self.put_off(id, Later::Pause, env);
         }
+        let Some(rules) = &self.vet(id, rules, env) else { return };
         let Some(job) = self.jobs.pass_gates(id, env) else { return };
         if self.loads.join(job) {
             return;
         }
         match self.leader.run(job, rules, env) {
-            Ok(Needs::Flight(flight)) => self.leader.flights.board(flight, id, job),
+            Ok(Needs::Flight(flight)) => {
+                self.cautions.has_large |= self.leader.flights[flight].bytes > VALUE_BYTES_MAX;
+                self.leader.flights.board(flight, id, job);
+            }
             Ok(Needs::Confirmation(mut sectors)) => {
                 if job.is_confirmed_by_forwarder()
                     && let Some(shards) = self.leader.confirm_alone(job.shard.0, &mut sectors, env)

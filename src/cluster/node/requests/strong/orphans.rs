@@ -40,11 +40,11 @@ pub(super) struct Orphans {
 
 /// Pages of one collection that may have ended.
 #[derive(Debug)]
-pub(super) struct Suspects {
-    pub(super) shard: Shard,
-    pub(super) owner: Key,
-    pub(super) id: u64,
-    pub(super) pages: Vec<Key>,
+pub(in crate::node::requests) struct Suspects {
+    pub(in crate::node::requests) shard: Shard,
+    pub(in crate::node::requests) owner: Key,
+    pub(in crate::node::requests) id: u64,
+    pub(in crate::node::requests) pages: Vec<Key>,
 }
 
 impl Orphans {

@@ -41,6 +41,7 @@ impl Leader {
             call.keep(StepReply::Busy, false);
             return Ok(Needs::Nothing);
         };
+        keys.iter().for_each(|used| env.note_use(used.shard, used.key()));
         let needs = match record.take() {
             Some(mut record) => {
                 record.register.conclude(Arc::clone(&verdict), rules);

@@ -104,7 +104,9 @@ impl Phase {
         }
         match reply {
             StepReply::Refused(_) if !is_awaited => return false,
-            StepReply::Refused(Rejection::UnknownKeyspace) => self.fail(Rejection::UnknownKeyspace),
+            StepReply::Refused(reason @ (Rejection::UnknownKeyspace | Rejection::KeyspaceFull)) => {
+                self.fail(reason);
+            }
             StepReply::Refused(reason) => self.pause(at, reason, env),
             // It would say that the verdict was never stored, but another copy of the step may have stored it.
             StepReply::WrongClock(_) if errand.sends > 1 && matches!(errand.step, Step::Decide(_)) => {

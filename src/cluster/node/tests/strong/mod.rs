@@ -8,6 +8,7 @@ mod frames;
 mod gets;
 mod keyspaces;
 mod lifetimes;
+mod limits;
 mod listing;
 mod losses;
 mod moves;

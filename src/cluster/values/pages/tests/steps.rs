@@ -9,8 +9,13 @@ use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::types::{SectorId, WallMs};
 use gtstore_protocol::wire::client::{Action, Status};
 
-const SETTING: Setting =
-    Setting { now: WallMs(1), value_bytes_max: VALUE_BYTES_MAX, writes: true, planted: Planted::NONE };
+const SETTING: Setting = Setting {
+    now: WallMs(1),
+    value_bytes_max: VALUE_BYTES_MAX,
+    is_full: false,
+    writes: true,
+    planted: Planted::NONE,
+};
 
 /// What a step would do. It is not stored.
 #[derive(Debug)]

@@ -1,10 +1,11 @@
 //! CONFIG and SLOWLOG. Only the slow log's settings can be changed. The others are there because tools read them.
 
+use super::memory::Memory;
 use super::words::{is, quote};
 use crate::limits::{REDIS_REQUEST_BYTES_MAX, REDIS_SLOWLOG_ENTRIES_MAX};
 use crate::redis::run::DATABASES;
 use crate::redis::session::activity::Metrics;
-use crate::redis::session::state::{Context, Shared};
+use crate::redis::session::state::Context;
 use bytes::Bytes;
 use gtstore_cluster::values::commands::{glob, integer};
 use gtstore_cluster::values::reply::Reply;
@@ -20,27 +21,27 @@ pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Rep
             let patterns: Vec<_> = args.iter().map(|pattern| pattern.to_ascii_lowercase()).collect();
             let is_meant =
                 |name: &str| patterns.iter().any(|pattern| glob::matches(pattern, name.as_bytes()));
-            let meant = settings(cx.shared).into_iter().filter(|(name, _)| is_meant(name));
+            let meant = settings(cx).into_iter().filter(|(name, _)| is_meant(name));
             return Ok(Reply::Map(
                 meant.map(|(name, value)| (Reply::bulk(name), Reply::bulk(value))).collect(),
             ));
         }
-        "set" => set(cx.shared, args)?,
+        "set" => set(cx, args)?,
         _ => cx.shared.activity.metrics = Metrics::default(),
     }
     Ok(Reply::OK)
 }
 
-fn settings(shared: &Shared) -> [(&'static str, String); 14] {
-    let (options, slow) = (&shared.options, &shared.activity.slow);
+fn settings(cx: &Context<'_>) -> [(&'static str, String); 14] {
+    let (options, slow, memory) = (&cx.shared.options, &cx.shared.activity.slow, Memory::of(cx));
     [
         ("appendfsync", if options.durability == Durability::Sync { "always" } else { "no" }.to_owned()),
         ("appendonly", "yes".to_owned()),
         ("bind", options.bound.ip().to_string()),
         ("cluster-require-full-coverage", "no".to_owned()),
         ("databases", DATABASES.to_string()),
-        ("maxmemory", "0".to_owned()),
-        ("maxmemory-policy", "noeviction".to_owned()),
+        ("maxmemory", memory.max.to_string()),
+        ("maxmemory-policy", memory.policy.to_owned()),
         ("notify-keyspace-events", String::new()),
         ("port", options.bound.port().to_string()),
         ("proto-max-bulk-len", REDIS_REQUEST_BYTES_MAX.to_string()),
@@ -52,8 +53,8 @@ fn settings(shared: &Shared) -> [(&'static str, String); 14] {
 }
 
 /// Sets all or nothing. A fixed setting may be set to the value that it has.
-fn set(shared: &mut Shared, args: &[Bytes]) -> Result<(), Reply> {
-    let (settings, slow) = (settings(shared), &mut shared.activity.slow);
+fn set(cx: &mut Context<'_>, args: &[Bytes]) -> Result<(), Reply> {
+    let (settings, slow) = (settings(cx), &mut cx.shared.activity.slow);
     let (mut slower_than_us, mut entries_max) = (slow.slower_than_us, slow.entries_max);
     let (pairs, []) = args.as_chunks() else { return Err(Reply::SYNTAX) };
     for [name, value] in pairs {
@@ -75,6 +76,9 @@ fn set(shared: &mut Shared, args: &[Bytes]) -> Result<(), Reply> {
                 entries_max = count.min(REDIS_SLOWLOG_ENTRIES_MAX);
             }
             _ if is(value, now) => {}
+            "maxmemory" | "maxmemory-policy" => {
+                return Err(failed("use `gtstore keyspace set NAME --max-bytes SIZE --when-full evict`"));
+            }
             _ => return Err(failed("can't set immutable config")),
         }
     }

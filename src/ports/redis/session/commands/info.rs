@@ -1,5 +1,6 @@
 //! INFO. Clients send it when they connect, so it asks no other node.
 
+use super::memory::Memory;
 use super::words::is;
 use crate::redis::run::{DATABASES, Database};
 use crate::redis::session::activity::Counts;
@@ -75,13 +76,13 @@ fn clients(cx: &mut Context<'_>) -> Lines {
 }
 
 fn memory(cx: &mut Context<'_>) -> Lines {
-    let bytes = cx.host.resident_bytes();
+    let Memory { max, policy, used, .. } = Memory::of(cx);
     vec![
-        format!("used_memory:{bytes}"),
-        format!("used_memory_human:{:.2}M", bytes as f64 / f64::from(1 << 20)),
-        format!("used_memory_rss:{bytes}"),
-        "maxmemory:0".to_owned(),
-        "maxmemory_policy:noeviction".to_owned(),
+        format!("used_memory:{used}"),
+        format!("used_memory_human:{:.2}M", used as f64 / f64::from(1 << 20)),
+        format!("used_memory_rss:{}", cx.host.resident_bytes()),
+        format!("maxmemory:{max}"),
+        format!("maxmemory_policy:{policy}"),
     ]
 }
 
@@ -92,7 +93,7 @@ fn stats(cx: &mut Context<'_>) -> Lines {
         format!("total_connections_received:{}", activity.metrics.accepted),
         format!("total_commands_processed:{commands}"),
         format!("instantaneous_ops_per_sec:{}", activity.per_second(cx.now.mono)),
-        "evicted_keys:0".to_owned(),
+        format!("evicted_keys:{}", Memory::of(cx).evicted),
         format!("total_error_replies:{}", activity.metrics.errors),
         format!("pubsub_channels:{}", cx.shared.hub.count(Topic::Channel)),
         format!("pubsub_patterns:{}", cx.shared.hub.count(Topic::Pattern)),

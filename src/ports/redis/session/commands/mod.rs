@@ -7,6 +7,7 @@ mod cluster;
 mod config;
 mod connection;
 mod info;
+mod memory;
 mod words;
 
 pub(super) use connection::{database, login_in};

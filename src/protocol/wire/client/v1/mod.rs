@@ -12,7 +12,7 @@
 //! | a keyspace's edit | a command without a key, to the manager |
 //! | a request about access, an erasure, a node's report or the HTTP port | a dump of a keyspace with an invalid name |
 //! | their replies | a value that was found, a table, a table, and the only key of a dump |
-//! | ten later refusals | older ones with impossible numbers, and with details as dots in the trace |
+//! | eleven later refusals | older ones with impossible numbers, and with details as dots in the trace |
 //! | why another request or a dial has failed | fixed words in the error's text |
 //!
 //! Add nothing here. A new message takes a new kind number behind a capability bit.

@@ -29,6 +29,8 @@ impl Reason {
     pub const WRONG_KIND: Self = Self::BadQuorum { n: u8::MAX - 1 };
     /// The user is over its limit of requests or bytes a second at this node.
     pub const OVER_LIMIT: Self = Self::Unreadable { copies: u8::MAX };
+    /// The keyspace is at its bound on bytes.
+    pub const KEYSPACE_FULL: Self = Self::DiskFull { node: NodeId(0) };
 }
 
 /// Derives both directions from one table: the variants that both enums have, then those that travel as a constant.
@@ -61,7 +63,7 @@ reasons! {
     BadQuorum { n }, NotOwner(epoch), NotOnDataPath, Stopping, DiskFull { node }, Unreadable { copies };
     Changed => CHANGED, WrongClock => WRONG_CLOCK, NotStrong => NOT_STRONG, BadCommand => BAD_COMMAND, Held => HELD,
     Contended => CONTENDED, TransactionTooLarge => TRANSACTION_TOO_LARGE, ReservedKey => RESERVED_KEY,
-    WrongKind => WRONG_KIND, OverLimit => OVER_LIMIT
+    WrongKind => WRONG_KIND, OverLimit => OVER_LIMIT, KeyspaceFull => KEYSPACE_FULL
 }
 
 impl Field for Rejection {
@@ -83,7 +85,7 @@ impl DataReply {
         Self::refused_with(Reason::WRONG_CLOCK, by, vec![Dot { actor: Actor::default(), seq: time.0 }])
     }
 
-    /// Refuses to read a Redis collection as a value. `kind` is the number under which its kind is stored.
+    /// Refuses to read a Redis collection or long string. `kind` is the number under which its kind is stored.
     #[doc(hidden)]
     pub fn wrong_kind(by: Provenance, (kind, version, expiry): (u8, u64, Option<WallMs>)) -> Self {
         let numbers = [kind.into(), version, expiry.unwrap_or_default().0];
@@ -136,6 +138,7 @@ impl DataReply {
 pub(crate) fn collection_in(trace: &[TraceStep]) -> Option<(&'static str, &'static str)> {
     let [TraceStep { dots, answered_us: None, .. }] = trace else { return None };
     match dots.first()?.seq {
+        0 => Some(("string of over 1 MiB", "GET")),
         1 => Some(("hash", "HGETALL")),
         2 => Some(("list", "LRANGE")),
         3 => Some(("set", "SMEMBERS")),

@@ -1,0 +1,123 @@
+//! The clock hand of one keyspace: it goes round the shards that this node leads, and picks the keys that nobody has
+//! used since it last came by. It also finds the pages that deleted keys have left. It changes no key itself.
+
+use crate::limits::{EVICT_LOOKS_PER_TURN, EVICTED_AT_ONCE, STRONG_SWEEP_KEYS};
+use crate::node::env::Env;
+use crate::node::requests::strong::Suspects;
+use crate::register::is_pinned;
+use crate::values::pages::PageName;
+use gtstore_engine::{IdleKey, Outline};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard, WallMs};
+use std::collections::BTreeMap;
+
+/// The rest of one lap, one that marks all keys, and one that finds them marked.
+const LAPS_TO_FIND: u8 = 3;
+
+#[derive(Debug, Default)]
+pub(super) struct Hand {
+    /// The sector and the tag of the next key.
+    at: (SectorId, u32),
+    /// The laps that have ended since it last picked a key; none before the first.
+    laps: Option<u8>,
+    /// Shards with pages in which a key has gone, each with the tag at which its search goes on.
+    bereft: BTreeMap<SectorId, u32>,
+}
+
+/// The keys of one shard that are to be evicted, with their versions.
+pub(super) type Picked = (Shard, Vec<(Key, Outline)>);
+
+impl Hand {
+    /// Goes on until it has keys of `wanted_bytes`, its turn is over, or its lap. Without any it only marks keys.
+    pub(super) fn pick(
+        &mut self,
+        keyspace: KeyspaceId,
+        led: &[SectorId],
+        wanted_bytes: u64,
+        env: &mut Env,
+    ) -> Vec<Picked> {
+        let (mut picked, mut looks) = (Vec::new(), EVICT_LOOKS_PER_TURN);
+        let (mut count, mut bytes, spares_locks) = (0, 0, !env.is_planted(Mutant::EvictPinned));
+        let wants_more =
+            |count, bytes| wanted_bytes == 0 || (bytes < wanted_bytes && count < EVICTED_AT_ONCE);
+        for &sector in &led[led.partition_point(|&sector| sector < self.at.0)..] {
+            let (shard, from) = ((keyspace, sector), if sector == self.at.0 { self.at.1 } else { 0 });
+            // Taking a term from another leader would cost more than the keys do.
+            if env.leader_of(shard) != Some(env.me()) || env.replica.withholds(shard) {
+                continue;
+            }
+            // Only its head tells which pages a key has, so each key is taken to have its part of them.
+            let (weight, mut victims) = (env.replica.engine.weight(shard), Vec::new());
+            let factor = weight.bytes as f64 / (weight.bytes - weight.page_bytes).max(1) as f64;
+            let next = env.replica.engine.pass((shard, from), &mut looks, |idle: IdleKey<'_>| {
+                let is_lock = keyspace.is_strong() && is_pinned(idle.outline.highest_stamp()) && spares_locks;
+                if wanted_bytes > 0 && !is_lock {
+                    (count, bytes) = (count + 1, bytes + (idle.bytes as f64 * factor) as u64);
+                    victims.push((Key::copy_from_slice(idle.key), idle.outline));
+                }
+                wants_more(count, bytes)
+            });
+            if !victims.is_empty() {
+                self.laps = Some(0);
+                self.bereft.extend((weight.page_bytes > 0).then_some((sector, 0)));
+                picked.push((shard, victims));
+            }
+            looks = looks.saturating_sub(1);
+            self.at = next.map_or((SectorId(sector.0 + 1), 0), |tag| (sector, tag));
+            if next.is_some() || looks == 0 || !wants_more(count, bytes) {
+                return picked;
+            }
+        }
+        (self.at, self.laps) = (Default::default(), Some(self.laps.unwrap_or(0).saturating_add(1)));
+        picked
+    }
+
+    /// A key of this shard has gone, and may have left pages.
+    pub(super) fn note_bereft(&mut self, sector: SectorId) {
+        self.bereft.insert(sector, 0);
+    }
+
+    /// Searches on for pages whose key has no value here. The sweep would leave them for ten seconds, in which live
+    /// keys would be evicted or refused in their place.
+    pub(super) fn find_orphans(&mut self, keyspace: KeyspaceId, env: &Env) -> Vec<Suspects> {
+        let (engine, mut looks) = (&env.replica.engine, STRONG_SWEEP_KEYS);
+        let has_value =
+            |outline: &Outline| outline.winner().is_some_and(|it| it.expiry != Some(WallMs::DELETED));
+        let mut found: BTreeMap<(Shard, &[u8], u64), Vec<Key>> = BTreeMap::new();
+        while let Some((sector, from)) =
+            self.bereft.first_entry().filter(|_| looks > 0).map(|it| it.remove_entry())
+        {
+            let shard = (keyspace, sector);
+            let leads = env.leader_of(shard) == Some(env.me());
+            for (tag, key, outline) in engine.walk_from(shard, from).take_while(|_| leads) {
+                if looks == 0 {
+                    self.bereft.insert(sector, tag);
+                    break;
+                }
+                looks -= 1;
+                if let Some(PageName { owner, id }) = PageName::of(key).filter(|_| has_value(&outline))
+                    && !engine.outline(shard, owner).is_some_and(|head| has_value(&head))
+                {
+                    found.entry((shard, owner, id)).or_default().push(Key::copy_from_slice(key));
+                }
+            }
+        }
+        let suspects =
+            |((shard, owner, id), pages)| Suspects { shard, owner: Key::copy_from_slice(owner), id, pages };
+        found.into_iter().map(suspects).collect()
+    }
+
+    pub(super) fn has_bereft(&self) -> bool {
+        !self.bereft.is_empty()
+    }
+
+    /// Whether it has yet to end its first lap.
+    pub(super) fn is_new(&self) -> bool {
+        self.laps.is_none()
+    }
+
+    /// Whether no key can be evicted: all are locks, or are used all the time.
+    pub(super) fn is_stuck(&self) -> bool {
+        self.laps >= Some(LAPS_TO_FIND)
+    }
+}

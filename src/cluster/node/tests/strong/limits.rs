@@ -1,0 +1,69 @@
+//! A flush that replaces a keyspace, and an eviction beside a write. The simulator has the other rules of bounds.
+
+use super::cluster::{CALLER, Kind};
+use super::*;
+use crate::node::io::Input;
+use crate::node::tests::{get, put};
+use gtstore_protocol::ring::{Edit, KeyspaceLimits, WhenFull};
+use gtstore_protocol::types::{KeyspaceId, RequestId, Stamp};
+use gtstore_protocol::wire::client::{ClientRequest, DataRequest};
+use gtstore_protocol::wire::peer::TimeLeft;
+
+impl Cluster {
+    fn ask_eventual(&mut self, at: u32, mut request: DataRequest) -> RequestId {
+        if let DataRequest::Put { write, .. } = &mut request {
+            write.stamp = Stamp::at(self.now().wall);
+        }
+        self.calls += 1;
+        let (id, time_left) = (RequestId(self.calls), TimeLeft { ttl_ms: 2000, sent_us: self.now().mono.0 });
+        self.tell(
+            at,
+            Input::Client { conn: CALLER, request: id, message: ClientRequest::Data { time_left, request } },
+        );
+        self.until(|cluster| cluster.results.contains_key(&id));
+        id
+    }
+
+    fn bound_eventual(&mut self, bytes_max: u64) {
+        let limits = KeyspaceLimits { bytes_max, when_full: WhenFull::Evict, ..KeyspaceLimits::DEFAULT };
+        self.change_table(|table| table.edit_keyspace(KeyspaceId(0), &Edit::Limit(limits)).unwrap());
+    }
+}
+
+#[test]
+fn a_leader_that_has_missed_a_flush_serves_nobody() {
+    shows(Mutant::VoteAfterFlush, ["failed", "unknown"], ["b", "applied"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        assert_eq!(cluster.put(1, "a"), "applied");
+        cluster.hold(|(kind, _, to)| kind == Kind::Other && to == 1);
+        cluster.change_table_at(&[2, 3], |table| {
+            assert!(table.replace_keyspace(KeyspaceId::FIRST_STRONG).is_some());
+        });
+        cluster.pass(500);
+        let write = cluster.command(Condition::Always, Action::Put("b".into()));
+        let read = cluster.begin_get_through(1);
+        cluster.pass(10);
+        let written = cluster.begin(1, &write);
+        [cluster.answer(read), cluster.answer(written)]
+    });
+}
+
+#[test]
+fn an_eviction_spares_a_write_that_its_node_has_not_seen() {
+    shows(Mutant::EvictBlindly, ["b"], ["missing"], |planted| {
+        // Node 3 leads the default keyspace.
+        let mut cluster = Cluster::of_three(planted);
+        cluster.ask_eventual(1, put(1, None, "a"));
+        cluster.pass(100);
+        cluster.hold(|(_, _, to)| to == 3);
+        cluster.ask_eventual(1, put(2, None, "b"));
+        cluster.pass(20);
+        cluster.bound_eventual(1);
+        cluster.pass(100);
+        cluster.bound_eventual(0);
+        cluster.hold(|_| false);
+        cluster.pass(100);
+        let read = cluster.ask_eventual(1, get());
+        [cluster.answer(read)]
+    });
+}

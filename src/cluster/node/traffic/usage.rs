@@ -1,0 +1,162 @@
+//! How full the bounded keyspaces are (`docs/design/bounds.md`).
+//!
+//! Each node weighs the shards that it leads, and hears the other leaders' sums. So every key counts once, wherever the
+//! keys crowd. The node's *share* is the part of the bound that goes with its number of shards.
+
+use crate::limits::{BOUND_SLACK_PERCENT, BOUND_STEP_PERCENT};
+use gtstore_engine::Engine;
+use gtstore_protocol::limits::READS_TOLD_MAX;
+use gtstore_protocol::ring::{KeyspaceLimits, WhenFull, tag_of};
+use gtstore_protocol::types::{KeyspaceId, NodeId, SectorId, Shard};
+use gtstore_protocol::wire::peer::Share;
+use std::collections::BTreeMap;
+
+#[derive(Debug, Default)]
+pub struct Usage {
+    /// One for each keyspace with a bound.
+    pub gauges: BTreeMap<KeyspaceId, Gauge>,
+    /// The engine's size when the shards were last weighed.
+    weighed: (u64, u64),
+}
+
+/// What is known of one bounded keyspace.
+#[derive(Debug)]
+pub struct Gauge {
+    pub limits: KeyspaceLimits,
+    /// By sector.
+    leaders: Vec<Option<NodeId>>,
+    /// The sectors that this node leads, in order.
+    pub led: Vec<SectorId>,
+    pub own: Share,
+    peers: BTreeMap<NodeId, Share>,
+    /// The bytes of the whole keyspace.
+    pub used: u64,
+    /// This node finds nothing to evict.
+    pub is_stuck: bool,
+    /// The keys that were read here, for the nodes that lead them.
+    pub read: BTreeMap<NodeId, Vec<(SectorId, u32)>>,
+}
+
+/// What becomes of a write that adds data.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Level {
+    Room,
+    /// It must wait for evictions, or until the writes before it can be weighed.
+    Behind,
+    Full,
+}
+
+impl Usage {
+    /// Weighs this node's shards again, if any key has changed its size.
+    #[inline]
+    pub fn weigh(&mut self, engine: &Engine) {
+        if !self.gauges.is_empty() && std::mem::replace(&mut self.weighed, engine.size()) != self.weighed {
+            self.gauges.iter_mut().for_each(|(&keyspace, gauge)| gauge.weigh(keyspace, engine));
+        }
+    }
+
+    /// Takes a peer's report.
+    pub fn note_share(&mut self, keyspace: KeyspaceId, from: NodeId, share: Share) {
+        if let Some(gauge) = self.gauges.get_mut(&keyspace) {
+            gauge.peers.insert(from, share);
+            gauge.add_up();
+        }
+    }
+
+    /// A client has read a key. If it can be evicted, the node that would do that must know.
+    #[inline]
+    pub fn note_read(&mut self, (keyspace, sector): Shard, key: &[u8], me: NodeId, engine: &mut Engine) {
+        let Some(gauge) = self.gauges.get_mut(&keyspace).filter(|it| it.limits.when_full == WhenFull::Evict)
+        else {
+            return;
+        };
+        match gauge.leaders.get(usize::from(sector.0)).copied().flatten() {
+            Some(leader) if leader != me => {
+                let read = gauge.read.entry(leader).or_default();
+                read.extend((read.len() < READS_TOLD_MAX).then(|| (sector, tag_of(key))));
+            }
+            Some(_) | None => engine.touch((keyspace, sector), tag_of(key)),
+        }
+    }
+}
+
+impl Gauge {
+    pub fn new(limits: KeyspaceLimits) -> Self {
+        let (leaders, led, own, peers, used, is_stuck, read) = Default::default();
+        Self { limits, leaders, led, own, peers, used, is_stuck, read }
+    }
+
+    /// Takes the leader of each sector. What a former leader has reported no longer counts.
+    pub fn follow(
+        &mut self,
+        keyspace: KeyspaceId,
+        leaders: Vec<Option<NodeId>>,
+        me: NodeId,
+        engine: &Engine,
+    ) {
+        self.led =
+            (0..=u16::MAX).zip(&leaders).filter(|it| *it.1 == Some(me)).map(|it| SectorId(it.0)).collect();
+        for (_, share) in self.peers.iter_mut().filter(|(peer, _)| !leaders.contains(&Some(**peer))) {
+            *share = Share { evicted: share.evicted, ..Share::default() };
+        }
+        self.leaders = leaders;
+        self.weigh(keyspace, engine);
+    }
+
+    /// The keys that all nodes have evicted since their starts.
+    pub fn evicted(&self) -> u64 {
+        self.shares().fold(0, |sum, share| sum.saturating_add(share.evicted))
+    }
+
+    /// One step of [`BOUND_STEP_PERCENT`] of this node's share, in bytes.
+    pub fn step_bytes(&self) -> u64 {
+        self.share_bytes() / 100 * BOUND_STEP_PERCENT
+    }
+
+    /// The bytes that this node should evict. One that is within its share leaves that to the others.
+    pub fn excess_bytes(&self) -> u64 {
+        let over_share = self.own.bytes.saturating_sub(self.share_bytes());
+        match over_share.min(self.used.saturating_sub(self.limits.bytes_max)) {
+            0 => 0,
+            excess => excess + self.step_bytes(),
+        }
+    }
+
+    /// The level for a write. `coming_bytes` are in flight, and not weighed yet.
+    pub fn level(&self, coming_bytes: u64) -> Level {
+        let bound = self.limits.bytes_max;
+        let high = bound.saturating_add(bound / 100 * BOUND_SLACK_PERCENT);
+        match self.limits.when_full {
+            WhenFull::Refuse if self.used >= bound => Level::Full,
+            WhenFull::Evict if self.used > high && self.is_stuck => Level::Full,
+            WhenFull::Refuse | WhenFull::Evict if self.used.saturating_add(coming_bytes) > high => {
+                Level::Behind
+            }
+            WhenFull::Refuse | WhenFull::Evict => Level::Room,
+        }
+    }
+
+    fn share_bytes(&self) -> u64 {
+        scaled(self.limits.bytes_max, self.led.len() as u64, self.leaders.len() as u64)
+    }
+
+    fn shares(&self) -> impl Iterator<Item = &Share> {
+        self.peers.values().chain([&self.own])
+    }
+
+    fn weigh(&mut self, keyspace: KeyspaceId, engine: &Engine) {
+        (self.own.sectors, self.own.bytes) = (self.led.len() as u32, engine.weigh(keyspace, &self.led));
+        self.add_up();
+    }
+
+    /// While leaders change, some sectors are reported twice or not at all.
+    fn add_up(&mut self) {
+        let bytes = self.shares().fold(0, |sum: u64, share| sum.saturating_add(share.bytes));
+        let sectors = self.shares().map(|share| u64::from(share.sectors)).sum();
+        self.used = scaled(bytes, self.leaders.len() as u64, sectors);
+    }
+}
+
+fn scaled(bytes: u64, times: u64, parts: u64) -> u64 {
+    u64::try_from(u128::from(bytes) * u128::from(times) / u128::from(parts.max(1))).unwrap_or(u64::MAX)
+}

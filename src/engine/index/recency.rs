@@ -1,0 +1,97 @@
+//! What an eviction needs of the index: the [weights](super::weight) of shards, and which keys were not used lately.
+//!
+//! A pass marks entries as *idle*, by one bit. A write replaces the entry and so clears the bit at no cost, and a read
+//! clears it through [`Engine::touch`]. The bits are not stored, so after a start no key is idle.
+
+use super::entry::{self, Entry};
+use super::outline::Outline;
+use super::shelf::Shelf;
+use super::weight::{self, Weight};
+use super::{HashedKey, Index};
+use crate::Engine;
+use gtstore_protocol::types::{KeyspaceId, SectorId, Shard};
+use std::cmp::Ordering;
+
+/// A client's key that has a value, and has not been used since the pass before.
+#[derive(Debug)]
+pub struct IdleKey<'a> {
+    /// The key.
+    pub key: &'a [u8],
+    /// Its versions.
+    pub outline: Outline,
+    /// What it counts toward its keyspace's bound, without any pages.
+    pub bytes: u64,
+}
+
+impl Engine {
+    /// What a shard counts toward its keyspace's bound.
+    #[must_use]
+    pub fn weight(&self, shard: Shard) -> Weight {
+        self.index.shelf(shard).map(|shelf| shelf.weight).unwrap_or_default()
+    }
+
+    /// The bytes that these shards count together.
+    #[must_use]
+    pub fn weigh(&self, keyspace: KeyspaceId, sectors: &[SectorId]) -> u64 {
+        let shelves = self.index.shelves.get(&keyspace).map_or(&[][..], Vec::as_slice);
+        sectors.iter().filter_map(|sector| shelves.get(usize::from(sector.0))).map(|it| it.weight.bytes).sum()
+    }
+
+    /// Whether a key of a shard with pages has lost its value since the last call.
+    pub fn take_bereft(&mut self, shard: Shard) -> bool {
+        self.index.shelf_if_any(shard).is_some_and(|shelf| std::mem::take(&mut shelf.weight.is_bereft))
+    }
+
+    /// The keys of a shard with this [tag](gtstore_protocol::ring::tag_of) have been read.
+    pub fn touch(&mut self, shard: Shard, tag: u32) {
+        let Index { shelves, arena, .. } = &mut self.index;
+        let Some(shelf) = shelves.get(&shard.0).and_then(|all| all.get(usize::from(shard.1.0))) else {
+            return;
+        };
+        for (_, handle) in shelf.after(tag, |_| Ordering::Greater).take_while(|slot| slot.0 == tag) {
+            entry::set_idle(arena.get_mut(handle), false);
+        }
+    }
+
+    /// Whether a key has been neither read nor written since a pass came by.
+    #[must_use]
+    pub fn is_idle(&self, key: HashedKey<'_>) -> bool {
+        self.index.seek_hashed(key).handle.is_some_and(|it| Entry::new(self.index.arena.get(it)).is_idle())
+    }
+
+    /// Marks a shard's keys from a tag on as idle, and shows those that were. It stops when `looks` are spent, or
+    /// `show` returns false. Returns the tag at which to go on; none at the end of the shard.
+    pub fn pass(
+        &mut self,
+        (shard, from): (Shard, u32),
+        looks: &mut usize,
+        mut show: impl FnMut(IdleKey<'_>) -> bool,
+    ) -> Option<u32> {
+        let Index { shelves, arena, actors, .. } = &mut self.index;
+        let (mut last, mut goes_on) = (None, true);
+        for (tag, handle) in
+            shelves.get(&shard.0)?.get(usize::from(shard.1.0))?.after(from, |_| Ordering::Greater)
+        {
+            // A tag cannot name the place between two keys that share it.
+            if last.replace(tag) != Some(tag) && (*looks == 0 || !goes_on) {
+                return Some(tag);
+            }
+            *looks = looks.saturating_sub(1);
+            let entry = Entry::new(arena.get(handle));
+            if !entry.is_idle() {
+                entry::set_idle(arena.get_mut(handle), true);
+            } else if !weight::is_page((shard.0, entry.key())) {
+                let (key, outline) = (entry.key(), entry.outline(actors));
+                let bytes = weight::bytes_of((shard.0, key), outline.siblings());
+                goes_on &= bytes == 0 || show(IdleKey { key, outline, bytes });
+            }
+        }
+        None
+    }
+}
+
+impl Index {
+    fn shelf_if_any(&mut self, shard: Shard) -> Option<&mut Shelf> {
+        self.shelves.get_mut(&shard.0)?.get_mut(usize::from(shard.1.0))
+    }
+}

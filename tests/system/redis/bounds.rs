@@ -1,0 +1,108 @@
+//! Keyspaces with a bound on their bytes, as Redis clients and others see them.
+
+use super::client::{Client, Value};
+use super::store::{clients, exec, pipeline};
+use crate::common::cluster::Cluster;
+use crate::common::secure::{gtstore, printed};
+use crate::common::wait_until;
+use crate::http::http;
+use gtstore::client::Reason;
+use gtstore_engine::testing::Rng;
+
+const BOUND: u64 = 200 << 10;
+
+/// Runs `gtstore keyspace`, which must succeed, and returns what it prints.
+pub fn keyspace(cluster: &Cluster, line: &str) -> String {
+    let manager = cluster.manager.addr();
+    let args: Vec<&str> = ["--manager", &manager, "keyspace"].into_iter().chain(line.split(' ')).collect();
+    printed(gtstore(&[], &args, ""))
+}
+
+fn info(client: &mut Client, field: &str) -> u64 {
+    let text = client.run("INFO memory stats").text();
+    text.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':')?.parse().ok()).unwrap()
+}
+
+#[test]
+fn a_cache_stays_within_its_bound_and_hits_as_often_as_lru() {
+    let mut cluster = Cluster::new(3, 3);
+    keyspace(&cluster, "create redis-0 --strong --durability os --max-bytes 200KiB --when-full evict");
+    let (mut clients, mut rng, value) = (clients(&mut cluster), Rng::new(1), "v".repeat(1000));
+    assert_eq!(
+        clients[1].ask("CONFIG GET maxmemory*"),
+        r#"["maxmemory", "204800", "maxmemory-policy", "allkeys-lru"]"#
+    );
+    // The keys of an exact LRU cache of that size, the latest first.
+    let (mut lru, mut hits, mut lru_hits, mut reads, mut written) = (Vec::new(), 0, 0, 0, 0);
+    for round in 0.. {
+        // Zipf's law with the exponent 1, over 4,000 keys.
+        let keys: Vec<u64> =
+            (0..8).map(|_| 4000f64.powf(rng.below(1 << 20) as f64 / 1_048_576.0) as u64).collect();
+        let client = &mut clients[round % 3];
+        let replies = pipeline(client, &keys.iter().map(|key| format!("GET k{key}")).collect::<Vec<_>>());
+        let missed = keys.iter().zip(&replies).filter(|it| it.1 == "nil");
+        let sets: Vec<String> = missed.map(|(key, _)| format!("SET k{key} {value}")).collect();
+        assert!(pipeline(client, &sets).iter().all(|reply| reply == "OK"));
+        (hits, reads, written) = (hits + keys.len() - sets.len(), reads + keys.len(), written + sets.len());
+        lru_hits += keys.iter().filter(|key| lru.contains(*key)).count();
+        for key in keys {
+            lru.retain(|&it| it != key);
+            lru.insert(0, key);
+        }
+        lru.truncate(BOUND as usize / 1005);
+        assert!(info(client, "used_memory") <= BOUND + BOUND / 10);
+        if written as u64 * 1000 > 10 * BOUND {
+            break;
+        }
+    }
+    assert!(hits + reads / 20 >= lru_hits, "{hits} hits of {reads}, and LRU has {lru_hits}");
+    assert!(matches!(clients[2].run("DBSIZE"), Value::Integer(180..=224)));
+    assert!(info(&mut clients[0], "evicted_keys") > 1500);
+    let metrics = http(&mut cluster.nodes[0]).get("/metrics").text();
+    assert!(metrics.contains("gtstore_keyspace_max_bytes{keyspace=\"redis-0\"} 204800\n"), "{metrics}");
+}
+
+#[test]
+fn the_pages_of_a_collection_count_and_go_with_their_key() {
+    let mut cluster = Cluster::new(3, 3);
+    keyspace(&cluster, "create redis-0 --strong --durability os --max-bytes 200KiB --when-full evict");
+    let (mut client, elements) =
+        (Client::of(&mut cluster.nodes[0]), format!(" {}", "e".repeat(100)).repeat(100));
+    for key in 0..100 {
+        assert_eq!(client.ask(&format!("RPUSH k{key}{elements}")), "100");
+    }
+    wait_until("the pages to go", || (info(&mut client, "used_memory") <= BOUND).then_some(()));
+    let lengths = pipeline(&mut client, &(0..100).map(|key| format!("LLEN k{key}")).collect::<Vec<_>>());
+    let whole = lengths.iter().filter(|length| *length == "100").count();
+    assert!((14..=20).contains(&whole) && lengths.iter().all(|it| it == "0" || it == "100"), "{lengths:?}");
+}
+
+#[test]
+fn a_full_keyspace_refuses_what_grows_and_takes_the_rest() {
+    let mut cluster = Cluster::new(3, 3);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    let big = format!("SET big {}", "b".repeat(20_000));
+    assert_eq!(pipeline(&mut client, &[&big, "RPUSH list a b c", "SET n 1"]), ["OK", "3", "OK"]);
+    cluster.store().put("big", "b".repeat(20_000)).unwrap();
+    assert!(
+        keyspace(&cluster, "set redis-0 --max-bytes 10KiB").contains("at most 10.0 KiB, refuse when full")
+    );
+    let set =
+        http(&mut cluster.nodes[1]).ask("POST", "/v1/keyspaces/default/set?max_bytes=10KiB", "", b"").text();
+    assert!(set.contains("\"max_bytes\":10240"), "{set}");
+    assert!(keyspace(&cluster, "list -o json").contains("\"when_full\":\"refuse\""));
+
+    wait_until("the bound", || client.ask("SET n 1").starts_with("-OOM").then_some(()));
+    for line in ["INCR n", "MSET a 1 b 2", "RPUSH list d", "APPEND n 0", "COPY n m", &big] {
+        assert!(client.ask(line).starts_with("-OOM"), "{}", &line[..6]);
+    }
+    assert!(exec(&mut client, &["LPOP list", "SET a 1"]).starts_with("-OOM"));
+    let replies = pipeline(&mut client, &["GET n", "LPOP list", "SET a 1", "BRPOP list 1", "EXPIRE n 100"]);
+    assert_eq!([&replies[0], &replies[1], &replies[2][..4], &replies[4]], ["\"1\"", "\"a\"", "-OOM", "1"]);
+    for name in ["default", "redis-0"] {
+        let mut store = cluster.store_in(name, 1);
+        assert_eq!(wait_until("a refusal", || store.put("a", "1").err()).reason, Some(Reason::KEYSPACE_FULL));
+        store.delete("big").unwrap();
+        wait_until("room", || store.put("a", "1").ok());
+    }
+}

@@ -1,0 +1,51 @@
+//! A flush of many keys, which replaces the database's keyspace.
+
+use super::bounds::keyspace;
+use super::client::{Client, encode};
+use super::store::{clients, exec, pipeline};
+use crate::common::cluster::Cluster;
+use gtstore::client::{KeyspaceId, WatchEvent, WatchFrom, Watched};
+
+fn fill(client: &mut Client) {
+    for first in (0..12_000).step_by(200) {
+        let pairs: String = (first..first + 200).map(|at| format!(" {{{first}}}{at} v")).collect();
+        assert_eq!(client.ask(&format!("MSET{pairs}")), "OK");
+    }
+}
+
+fn id(cluster: &Cluster) -> KeyspaceId {
+    cluster.store().keyspaces().unwrap().into_iter().find(|it| it.name == "redis-0").unwrap().id
+}
+
+#[test]
+fn a_large_flush_replaces_the_keyspace_and_its_clients_go_on() {
+    let mut cluster = Cluster::new(3, 3);
+    keyspace(&cluster, "create redis-0 --strong --durability os --max-bytes 1GiB");
+    let (mut clients, mut store, first) =
+        (clients(&mut cluster), cluster.store_in("redis-0", 1), id(&cluster));
+    assert_eq!(pipeline(&mut clients[0], &["SET few 1", "FLUSHDB", "DBSIZE"]), ["OK", "OK", "0"]);
+    assert_eq!(id(&cluster), first, "a small flush needs no new table");
+
+    fill(&mut clients[0]);
+    assert_eq!(clients[0].ask("MSET k1 v k2 v"), "OK");
+    let mut watch = store.watch(Watched::prefix("news"), WatchFrom::Changes).unwrap();
+    let mut blocked = Client::of(&mut cluster.nodes[2]);
+    blocked.send(&encode(&["BLPOP", "jobs", "0"])).unwrap();
+    assert_eq!(clients[1].ask("WATCH k1"), "OK");
+    assert!(!store.get("k1").unwrap().values.is_empty());
+    assert_eq!(clients[0].ask("FLUSHALL ASYNC"), "OK");
+    assert_eq!(pipeline(&mut clients[2], &["GET k2", "SET k1 v", "DBSIZE"]), ["nil", "OK", "1"]);
+    assert!(store.get("k2").unwrap().values.is_empty());
+    assert_ne!(id(&cluster), first);
+    assert_eq!(exec(&mut clients[1], &["SET k3 v"]), "nil[]");
+    assert_eq!(clients[1].ask("CONFIG GET maxmemory"), r#"["maxmemory", "1073741824"]"#);
+    assert_eq!(clients[1].ask("RPUSH jobs a"), "1");
+    assert_eq!(blocked.receive().unwrap().to_string(), r#"["jobs", "a"]"#);
+    assert!(watch.any(|event| matches!(event.unwrap(), WatchEvent::Reset)));
+    store.put("news:1", "new").unwrap();
+    assert!(watch.any(|event| matches!(event.unwrap(), WatchEvent::Put { .. })));
+
+    cluster.manager.kill();
+    fill(&mut clients[0]);
+    assert_eq!(pipeline(&mut clients[0], &["FLUSHDB", "DBSIZE"]), ["OK", "0"]);
+}
