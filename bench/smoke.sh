@@ -44,6 +44,7 @@ benchmarks=(
   "bench/import-export.sh --records 1000 --nodes 1"
   "bench/against.sh $bin --rounds 1 --keys 1000 --rate 500 --seconds 0.3"
   "bench/redis.sh --rounds 1 --keys 300 --requests 480 --pipelines 2 --tests set,get,lpush"
+  "bench/eviction.sh --keys 200"
   "bench/collections.sh --elements 1000 --changes 10 --rounds 1 --seconds 0"
   "bench/more-nodes.sh --nodes 4 --requests 960 --rounds 1 --keyspaces 2 --seconds 0.1"
   "bench/routing.sh --nodes 4 --rounds 1 --seconds 0.3 --keys 1000"
@@ -68,6 +69,7 @@ run() {
   case ${words[0]} in
     --bench) words=("$(sed -n "s|.*(\(.*/deps/${words[1]}-[0-9a-f]*\))\$|\1|p" <<<"$built")" "${words[@]:2}") ;;
     bench/redis.sh | bench/more-nodes.sh) needs=(redis-server redis-benchmark) ;;
+    bench/eviction.sh) needs=(redis-server) ;;
     bench/watch.sh) needs=(etcd) ;;
     bench/instructions.sh) needs=(valgrind) ;;
     bench/open-page.sh) needs=(chromium curl) ;;
