@@ -73,7 +73,9 @@ pub fn all() -> Vec<Probe> {
             add(&spec.name.replace('|', " ").to_uppercase(), Request::Redis(words(spec)), &[false]);
         }
     }
-    for line in ["SET KEY x NX", "SET KEY x GET", "KEYS PREFIX*", "SCAN 0 MATCH PREFIX?x*"] {
+    for line in
+        ["SET KEY x NX", "SET KEY x GET", "SORT KEY BY PREFIX*", "KEYS PREFIX*", "SCAN 0 MATCH PREFIX?x*"]
+    {
         add(&format!("`{line}`"), Request::Redis(line.split(' ').map(str::to_owned).collect()), &[false]);
     }
     probes
@@ -326,6 +328,7 @@ fn words(spec: &Spec) -> Vec<String> {
         Keys::Range { first, .. } => fill_to(first.into(), &["KEY", "x", "KEY2", "x"]),
         Keys::Counted { at } => fill_to(at.into(), &["2", "KEY", "KEY2"]),
         Keys::TargetAndCounted => fill_to(1, &["KEY", "1", "KEY2"]),
+        Keys::SourceAndStore => fill_to(1, &["KEY2", "STORE", "KEY"]),
         Keys::CountedPairs => fill_to(1, &["2", "KEY", "x", "KEY2", "x"]),
     }
     let ends_with_timeout = matches!(spec.keys, Keys::Range { last: -2, .. });

@@ -1,7 +1,7 @@
 //! One command with its arguments: found in the table, and asked what it needs before it is run.
 
 use super::batch::needs_room;
-use super::commands::{self, View};
+use super::commands::{self, View, sort};
 use super::pages::Book;
 use super::reply::Reply;
 use super::table::{self, Class, Flags, Keys, Spec};
@@ -69,6 +69,9 @@ impl Call {
             }
             Keys::Counted { at } => (None, counted(at.into()), 1),
             Keys::TargetAndCounted => (self.args.get(1), counted(2), 1),
+            Keys::SourceAndStore => {
+                (self.args.get(1), sort::target(&self.args).map_or(0..0, |at| at..at + 1), 1)
+            }
             Keys::CountedPairs => (None, 2..counted(1).len().saturating_mul(2).saturating_add(2), 2),
         };
         target.into_iter().chain(self.args.get(range).unwrap_or_default().iter().step_by(step))
@@ -77,14 +80,15 @@ impl Call {
     /// Whether it may use keys that it does not name.
     #[must_use]
     pub fn reaches(&self) -> bool {
-        self.spec.flags.has(Flags::REACHES)
+        let flags = self.spec.flags;
+        flags.has(Flags::REACHES) && (flags.has(Flags::SCRIPT) || sort::has_patterns(&self.args))
     }
 
     /// What it does with its keys.
     #[must_use]
     pub fn access(&self) -> Access {
         match self.spec.flags {
-            flags if !flags.has(Flags::WRITE) => Access::Read,
+            _ if !self.writes() => Access::Read,
             flags if flags.has(Flags::OVERWRITES) => Access::Overwrite,
             flags if flags.has(Flags::SET) && commands::strings::is_plain_set(&self.args) => {
                 Access::Overwrite
@@ -102,7 +106,11 @@ impl Call {
         let seconds = match self.spec.keys {
             _ if !self.spec.flags.has(Flags::BLOCKING) => None,
             Keys::Counted { .. } => self.args.get(1),
-            Keys::None | Keys::Range { .. } | Keys::TargetAndCounted | Keys::CountedPairs => self.args.last(),
+            Keys::None
+            | Keys::Range { .. }
+            | Keys::SourceAndStore
+            | Keys::TargetAndCounted
+            | Keys::CountedPairs => self.args.last(),
         };
         commands::timeout_ms(seconds?).ok()
     }
@@ -117,7 +125,7 @@ impl Call {
             // Each command that it calls comes here, too.
             return handler(view, &self.args).unwrap_or_else(|error| error);
         }
-        let writes = self.spec.flags.has(Flags::WRITE);
+        let writes = self.writes();
         if needs_room(self) {
             view.needs_room = true;
             if view.is_full() {
@@ -143,6 +151,11 @@ impl Call {
                 || [commands::reply_too_large(), commands::glob::too_long()].contains(reply)
         };
         if matches!(reply, Reply::Error(_)) && is_limit(&reply) { view.note_over_limit(reply) } else { reply }
+    }
+
+    fn writes(&self) -> bool {
+        self.spec.flags.has(Flags::WRITE)
+            && (self.spec.keys != Keys::SourceAndStore || sort::target(&self.args).is_some())
     }
 }
 

@@ -1,6 +1,6 @@
 //! What a comparison with Redis cannot show: the stored format, the bounds, time, chance, and damaged input.
 
-use super::Call;
+use super::{Access, Call};
 use crate::limits::REDIS_PICKS_MAX;
 use crate::values::commands::{Kind, Stored, View, glob};
 use crate::values::reply::{Reply, double_text};
@@ -92,6 +92,7 @@ fn a_command_that_would_pass_the_bound_changes_nothing() {
         "LSET l 0 123456789012",
         "LINSERT l BEFORE 1234567890 a",
         "LMOVE l2 l LEFT LEFT",
+        "SORT l GET # GET # STORE new",
         "SADD t a",
         "SMOVE t2 t a",
         "SUNIONSTORE t2 t t2",
@@ -239,6 +240,20 @@ fn a_pattern_of_many_stars_takes_no_exponential_time() {
 }
 
 #[test]
+fn a_sort_writes_only_with_store_and_reaches_keys_only_with_a_pattern() {
+    for (line, keys, access, reaches) in [
+        ("SORT a BY store LIMIT 0 1 GET #", "a", Access::Read, false),
+        ("SORT a BY w* BY nosort", "a", Access::Read, false),
+        ("SORT a STORE b GET h*->f STORE c", "a c", Access::Update, true),
+        ("SORT_RO a BY w*", "a", Access::Read, true),
+    ] {
+        let call = call(line);
+        assert!(call.keys().eq(keys.split(' ')), "{line}");
+        assert_eq!((call.access(), call.reaches()), (access, reaches), "{line}");
+    }
+}
+
+#[test]
 fn a_blocking_pop_tells_its_timeout() {
     let lines = ["BLPOP a b 1.5", "BZMPOP 0.0001 1 a MIN", "BLMOVE a b LEFT LEFT 0", "BLPOP a x", "LPOP a 1"];
     assert_eq!(lines.map(|line| call(line).timeout_ms()), [Some(1500), Some(1), Some(u64::MAX), None, None]);
@@ -254,7 +269,8 @@ fn a_key_is_deleted_only_with_its_value() {
 #[test]
 fn no_words_and_no_stored_bytes_cause_a_panic_or_a_change_that_is_not_declared() {
     const WORDS: &str = "h l t z s h l t z s 0 1 1 2 -1 9223372036854775807 -9223372036854775808 -9223372036854775807 \
-        inf a (1 [a - + left min count limit rank weights withscores byscore rev match bit and px nx  after";
+        inf a (1 [a - + left min count limit rank weights withscores byscore rev match bit and px nx  after \
+        store alpha by";
     let words_of_all: Vec<_> = WORDS.split(' ').collect();
     let lines = ["HSET h a 1 bb 22", "RPUSH l a 1 a", "SADD t a 1", "ZADD z 1 a inf b", "SET s 1"];
     let stored = lines.map(|line| (call(line).args[1].clone(), stored_by(line)));

@@ -22,6 +22,7 @@ pub(super) mod ranges;
 mod reach;
 pub mod scan;
 pub(super) mod sets;
+pub(super) mod sort;
 pub(super) mod sorted;
 pub(super) mod strings;
 mod view;

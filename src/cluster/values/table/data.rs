@@ -5,8 +5,8 @@ use super::{
     database, range, read, store, write,
 };
 use crate::values::commands::{
-    algebra, bitfield, bits, expiry, field_expiry, hashes, hyperloglog, keys, lists, ranges, sets, sorted,
-    strings,
+    algebra, bitfield, bits, expiry, field_expiry, hashes, hyperloglog, keys, lists, ranges, sets, sort,
+    sorted, strings,
 };
 
 pub(super) const STRINGS: &[Spec] = &[
@@ -63,6 +63,10 @@ pub(super) const GENERIC: &[Spec] = &[
     read("exists", -2, ALL, keys::exists).with(Flags::SPLITS),
     write("rename", 3, TWO, keys::rename),
     write("renamenx", 3, TWO, keys::renamenx),
+    write("sort", -2, Keys::SourceAndStore, sort::sort)
+        .with(Flags::REACHES)
+        .needing(Right::Store { target: 1 }),
+    read("sort_ro", -2, ONE, sort::sort_ro).with(Flags::REACHES),
     read("touch", -2, ALL, keys::exists).with(Flags::SPLITS),
     read("type", 2, ONE, keys::kind),
     write("unlink", -2, ALL, keys::del)

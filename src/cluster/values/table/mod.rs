@@ -155,6 +155,8 @@ pub enum Keys {
     TargetAndCounted,
     /// A count, and that many keys with a value each.
     CountedPairs,
+    /// A key, and the one behind the option STORE. Without that option the command only reads.
+    SourceAndStore,
 }
 
 /// A set of properties of a command.

@@ -11,7 +11,7 @@ const STEPS: usize = 1200;
 
 // A word that begins with `*` is repeated. N is a name, S a score, I an index, and C a count.
 const GROWING: &str = "LPUSH l *N|RPUSH l *N|RPUSH l N|LINSERT l BEFORE N N|HSET h *N,N|HINCRBY h N 1|SADD t *N|\
-    SADD t2 N|ZADD z *S,N|ZADD z GT CH *S,N|ZINCRBY z S N|PFADD p *N";
+    SADD t2 N|ZADD z *S,N|ZADD z GT CH *S,N|ZINCRBY z S N|PFADD p *N|SET N C";
 const SHRINKING: &str = "LPOP l|LPOP l C|RPOP l C|LREM l I N|LTRIM l C -2|LMOVE l l2 LEFT RIGHT|BRPOP none l 0.001|\
     HDEL h *N|HDEL h *N|SREM t *N|SREM t *N|SMOVE t t2 N|ZREM z *N|ZPOPMIN z C|ZPOPMAX z C|ZREMRANGEBYSCORE z S S";
 const OTHERS: &str = "LRANGE l I I|LINDEX l I|LSET l I N|LPOS l N RANK -1|LMOVE l l RIGHT LEFT|HMGET h *N|HLEN h|\
@@ -19,7 +19,8 @@ const OTHERS: &str = "LRANGE l I I|LINDEX l I|LSET l I N|LPOS l N RANK -1|LMOVE 
     ZUNIONSTORE z2 2 z t|ZADD z2 S N|COPY h h2 REPLACE|RENAME h2 h";
 const WHOLE: &str = "LRANGE l 0 -1|LRANGE l2 0 -1|HGETALL h|HSCAN h 0 COUNT 300|SMEMBERS t|SSCAN t 0 COUNT 300|\
     ZRANGE z 0 -1 WITHSCORES|ZSCAN z 0 COUNT 300|ZRANGE z2 0 -1 WITHSCORES|KEYS *|DBSIZE|GET p|PFCOUNT p|\
-    PFMERGE p2 p|GET p2";
+    PFMERGE p2 p|GET p2|SORT t2 BY * DESC GET * GET #|SORT z BY no LIMIT 9 90 STORE s|LRANGE s 0 -1|\
+    SORT t ALPHA LIMIT 0 50 GET *";
 /// For a current Redis. T is a time in the future.
 const FIELDS: &str = "HPEXPIREAT h T FIELDS 3 N N N|HSETEX h PXAT T FIELDS 3 N N N N N N|HGETDEL h FIELDS 3 N N N|\
     HGETEX h PERSIST FIELDS 3 N N N|HPEXPIRETIME h FIELDS 9 N N N N N N N N N";
