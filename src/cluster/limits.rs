@@ -357,6 +357,16 @@ pub(crate) const PURGING_BYTES_MAX: usize = PAGES_WRITTEN_BYTES_MAX / 3;
 pub(crate) const PURGED_AT_ONCE: usize = 64;
 /// The tombstones of pages become due together at this interval, because each time costs a walk of their shard.
 pub(crate) const PAGES_REAPED_EVERY_MS: u64 = 5000;
+/// A stream is trimmed in steps of at most this many entries and about this many bytes, as in Redis.
+pub(crate) const STREAM_TRIM_STEP: (usize, usize) = (100, 4096);
+/// Most entries that a trim with `~` removes unless it has a LIMIT, as in Redis.
+pub(crate) const STREAM_TRIM_LIMIT: usize = 10_000;
+/// Bytes of trimmed entries, and of a destroyed group's records, that one write deletes. They leave room in its frame.
+pub(crate) const STREAM_RECLAIMED_BYTES: usize = 2 << 20;
+/// Bytes of entries and new records at which XREAD and XREADGROUP end their reply, so that any backlog can be read.
+pub(crate) const STREAM_READ_BYTES: usize = 3 << 20;
+/// Longest name of a group or a consumer in bytes. Each pending entry has its consumer's twice.
+pub(crate) const STREAM_NAME_BYTES_MAX: usize = 1024;
 /// The highest COUNT of HSCAN and its kin that has an effect.
 pub(crate) const SCANNED_ENTRIES_MAX: usize = 10_000;
 /// Longest pattern of KEYS, MATCH and the like, in bytes. A match may take this many steps for each byte of a name.

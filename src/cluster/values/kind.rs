@@ -14,13 +14,17 @@ pub enum Kind {
     Set = 3,
     /// Distinct members with scores.
     SortedSet = 4,
+    /// Entries in the order of their ids, with groups of consumers. It may be empty.
+    Stream = 5,
 }
 
 impl Kind {
     /// The kind with this stored number.
     #[must_use]
     pub fn of(number: u8) -> Option<Self> {
-        [Self::String, Self::Hash, Self::List, Self::Set, Self::SortedSet].get(usize::from(number)).copied()
+        [Self::String, Self::Hash, Self::List, Self::Set, Self::SortedSet, Self::Stream]
+            .get(usize::from(number))
+            .copied()
     }
 
     /// What TYPE answers.
@@ -32,6 +36,7 @@ impl Kind {
             Self::List => "list",
             Self::Set => "set",
             Self::SortedSet => "zset",
+            Self::Stream => "stream",
         }
     }
 }

@@ -34,6 +34,8 @@ pub enum Reply {
     Map(Vec<(Reply, Reply)>),
     /// A flat array in RESP2, an array of arrays of two in RESP3.
     Pairs(Vec<(Reply, Reply)>),
+    /// The entries of streams by their keys: an array of arrays of two in RESP2, `%2 ...` in RESP3.
+    Keyed(Vec<(Reply, Reply)>),
     /// The messages of a script, each as an array of whether it is sharded, its channel and its payload; and then its
     /// reply. The session publishes the messages, and writes only that reply.
     Publishing(Vec<Reply>),
@@ -129,7 +131,9 @@ impl Reply {
             Self::Array(items) | Self::Set(items) | Self::Publishing(items) => {
                 items.iter().map(Self::weight).sum()
             }
-            Self::Map(pairs) | Self::Pairs(pairs) => pairs.iter().map(|(a, b)| a.weight() + b.weight()).sum(),
+            Self::Map(pairs) | Self::Pairs(pairs) | Self::Keyed(pairs) => {
+                pairs.iter().map(|(a, b)| a.weight() + b.weight()).sum()
+            }
         };
         size_of::<Self>() + content
     }

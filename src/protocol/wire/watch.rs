@@ -60,7 +60,7 @@ pub enum WatchEvent {
     Collection {
         /// The key.
         key: Key,
-        /// `hash`, `list`, `set` or `zset`.
+        /// `hash`, `list`, `set`, `zset` or `stream`.
         kind: String,
         /// The key's version.
         version: u64,

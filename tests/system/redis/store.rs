@@ -57,7 +57,10 @@ fn a_string_is_shared_with_other_protocols_and_a_collection_is_never_taken_for_o
 
     assert_eq!(store.get("list").unwrap_err().reason, Some(Reason::WRONG_KIND));
     assert_eq!(pipeline(&mut client, &["HSET hash f v", "SADD set m", "ZADD sorted 1 m"]), ["1"; 3]);
-    for (key, kind) in [("hash", "hash"), ("list", "list"), ("set", "set"), ("sorted", "sorted set")] {
+    assert_eq!(client.ask("XADD stream 1 f v"), "\"1-0\"");
+    let kinds =
+        [("hash", "hash"), ("list", "list"), ("set", "set"), ("sorted", "sorted set"), ("stream", "stream")];
+    for (key, kind) in kinds {
         for error in [store.get(key).unwrap_err(), wait_until("a copy", || store.get_local(key).err())] {
             assert!(
                 error.to_string().starts_with(&format!("not accepted: the key holds a Redis {kind};")),

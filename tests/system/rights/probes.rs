@@ -327,6 +327,8 @@ fn words(spec: &Spec) -> Vec<String> {
         Keys::Range { first, step: 1, .. } => fill_to(first.into(), &["KEY", "KEY2"]),
         Keys::Range { first, .. } => fill_to(first.into(), &["KEY", "x", "KEY2", "x"]),
         Keys::Counted { at } => fill_to(at.into(), &["2", "KEY", "KEY2"]),
+        Keys::Streams if spec.name == "xread" => fill_to(1, &["STREAMS", "KEY", "KEY2", "x", "x"]),
+        Keys::Streams => fill_to(1, &["GROUP", "x", "x", "STREAMS", "KEY", "KEY2", "x", "x"]),
         Keys::TargetAndCounted => fill_to(1, &["KEY", "1", "KEY2"]),
         Keys::SourceAndStore => fill_to(1, &["KEY2", "STORE", "KEY"]),
         Keys::CountedPairs => fill_to(1, &["2", "KEY", "x", "KEY2", "x"]),

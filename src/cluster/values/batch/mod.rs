@@ -148,7 +148,7 @@ enums! {
         5 => Fetch { ticket, claim_ms, pages: PageKeys },
         6 => Commit { ticket, change, pages: PageCopies },
     }
-    Kind, "kind" { 0 => String, 1 => Hash, 2 => List, 3 => Set, 4 => SortedSet }
+    Kind, "kind" { 0 => String, 1 => Hash, 2 => List, 3 => Set, 4 => SortedSet, 5 => Stream }
 }
 
 impl Head {

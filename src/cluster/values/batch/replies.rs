@@ -24,6 +24,7 @@ const PAIRS: u8 = 12;
 const OK: u8 = 13;
 /// In a receipt, in the place of a write's reply that is too long.
 pub(in crate::values) const LOST: u8 = 14;
+const KEYED: u8 = 15;
 const LINE: u8 = 20;
 const BOOLEAN: u8 = 21;
 const PUBLISHING: u8 = 22;
@@ -35,7 +36,7 @@ pub const REPLY_LOST: Reply = Fate::Unknown.fixed_error(
 );
 
 /// The statuses of commands on keys. Their positions are stored.
-const STATUSES: [&str; 7] = ["OK", "none", "string", "hash", "list", "set", "zset"];
+const STATUSES: [&str; 8] = ["OK", "none", "string", "hash", "list", "set", "zset", "stream"];
 pub(in crate::values) const TOO_LARGE: Reply =
     Reply::fixed_error("ERR the replies for one key would exceed 8 MiB; ask for less at a time");
 const _: () = assert!(REDIS_BATCH_REPLY_BYTES_MAX == 8 << 20);
@@ -138,8 +139,9 @@ pub(in crate::values) fn encode(reply: &Reply, out: &mut Vec<u8>, bytes_max: usi
             head(if matches!(reply, Reply::Set(_)) { SET } else { ARRAY }, items.len() as u64, out);
             return items.iter().all(|item| encode(item, out, bytes_max)) && out.len() <= bytes_max;
         }
-        Reply::Map(pairs) | Reply::Pairs(pairs) => {
-            head(if matches!(reply, Reply::Map(_)) { MAP } else { PAIRS }, pairs.len() as u64, out);
+        Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Keyed(pairs) => {
+            let tag = if matches!(reply, Reply::Map(_)) { MAP } else { PAIRS };
+            head(if matches!(reply, Reply::Keyed(_)) { KEYED } else { tag }, pairs.len() as u64, out);
             return pairs
                 .iter()
                 .all(|(name, value)| encode(name, out, bytes_max) && encode(value, out, bytes_max));
@@ -207,10 +209,14 @@ fn decode(rest: &mut Bytes, depth: u8) -> Option<Reply> {
             let items = (0..length?).map(|_| decode(rest, depth)).collect::<Option<_>>()?;
             if tag == SET { Reply::Set(items) } else { Reply::Array(items) }
         }
-        MAP | PAIRS => {
+        MAP | PAIRS | KEYED => {
             let pairs =
                 (0..length?).map(|_| decode(rest, depth).zip(decode(rest, depth))).collect::<Option<_>>()?;
-            if tag == MAP { Reply::Map(pairs) } else { Reply::Pairs(pairs) }
+            match tag {
+                MAP => Reply::Map(pairs),
+                PAIRS => Reply::Pairs(pairs),
+                _ => Reply::Keyed(pairs),
+            }
         }
         _ => return None,
     })
@@ -249,6 +255,7 @@ mod tests {
             Reply::Map(pair()),
             Reply::Pairs(pair()),
             Reply::Publishing(vec![Reply::Line("y".into()), Reply::Boolean(true)]),
+            Reply::Keyed(pair()),
         ];
         let reply = Reply::Array(nested.into());
         let all = collected(std::slice::from_ref(&reply)).all;

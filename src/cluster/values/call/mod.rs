@@ -1,5 +1,7 @@
 //! One command with its arguments: found in the table, and asked what it needs before it is run.
 
+mod streams;
+
 use super::batch::needs_room;
 use super::commands::{self, View, sort};
 use super::pages::Book;
@@ -73,6 +75,7 @@ impl Call {
                 (self.args.get(1), sort::target(&self.args).map_or(0..0, |at| at..at + 1), 1)
             }
             Keys::CountedPairs => (None, 2..counted(1).len().saturating_mul(2).saturating_add(2), 2),
+            Keys::Streams => (None, self.stream_request().map_or(0..0, |request| request.keys), 1),
         };
         target.into_iter().chain(self.args.get(range).unwrap_or_default().iter().step_by(step))
     }
@@ -97,7 +100,7 @@ impl Call {
         }
     }
 
-    /// For a blocking pop, how long it waits for an element, in milliseconds; `u64::MAX` is for ever.
+    /// For a blocking pop or read, how long it waits for an element, in milliseconds; `u64::MAX` is for ever.
     ///
     /// [`Call::run`] never waits. Outside MULTI the caller runs it again while the reply is [`Reply::Nil`] or
     /// [`Reply::NilArray`], and answers [`Reply::NilArray`] when the time is over.
@@ -105,6 +108,7 @@ impl Call {
     pub fn timeout_ms(&self) -> Option<u64> {
         let seconds = match self.spec.keys {
             _ if !self.spec.flags.has(Flags::BLOCKING) => None,
+            Keys::Streams => return self.stream_request()?.timeout_ms,
             Keys::Counted { .. } => self.args.get(1),
             Keys::None
             | Keys::Range { .. }

@@ -267,6 +267,9 @@ impl<'a> View<'a> {
     /// What a key holds, in a form that another key or node can take. Pages belong to their key, so it is flat.
     pub(in crate::values) fn portable(&mut self, key: &[u8]) -> Result<Option<Item>, Reply> {
         let Some(item) = self.item(key).cloned() else { return Ok(None) };
+        if let Some(head) = self.stream_head(key) {
+            return Ok(Some(Item::encoded(Kind::Stream, self.flat_stream(key, head)?, item.expiry_ms)));
+        }
         let Some(mut paged) = self.paged(key, item.kind)? else { return Ok(Some(item)) };
         if item.expiring().is_some() {
             return self.portable_fields(key, paged).map(Some);
@@ -282,14 +285,18 @@ impl<'a> View<'a> {
         let mut entries = Entries::new();
         match item.kind {
             Kind::List => all.into_iter().for_each(|element| entries.insert(entries.len(), element)),
-            Kind::Hash | Kind::Set | Kind::SortedSet | Kind::String => entries.insert_sorted(all),
+            Kind::Hash | Kind::Set | Kind::SortedSet | Kind::String | Kind::Stream => {
+                entries.insert_sorted(all);
+            }
         }
         Ok(Item::collection(item.kind, entries, item.expiry_ms))
     }
 
     /// Deletes the pages of a key whose value is about to go. If the step has no room for that, the sweep does it.
     pub(super) fn delete_pages(&self, key: &[u8]) {
-        if let Some(Ok(Some(paged))) = self.item(key).map(|item| self.paged(key, item.kind)) {
+        if let Some(head) = self.stream_head(key) {
+            let _ = self.paged_stream(key, head).map(|trees| self.change_pages(|| trees.delete()));
+        } else if let Some(Ok(Some(paged))) = self.item(key).map(|item| self.paged(key, item.kind)) {
             let _ = self.change_pages(|| paged.delete());
         }
     }
@@ -299,6 +306,9 @@ impl<'a> View<'a> {
         let Some((kind, bytes)) = self.item(key).map(|item| (item.kind, item.bytes())) else {
             return Ok(None);
         };
+        if let Some(head) = self.stream_head(key) {
+            return Ok(Some(bytes + self.paged_stream(key, head)?.bytes()));
+        }
         Ok(Some(bytes + self.paged(key, kind)?.map_or(0, |paged| paged.bytes_of(paged.len()))))
     }
 

@@ -68,6 +68,7 @@ pub(in crate::values) fn object_encoding(view: &mut View<'_>, args: &[Bytes]) ->
         Kind::String if view.string(&args[2])?.is_some_and(|value| integer(value).is_ok()) => "int",
         Kind::String if item.bytes() <= EMBEDDED_BYTES_MAX => "embstr",
         Kind::String => "raw",
+        Kind::Stream => "stream",
         _ if item.head().is_none() && item.expiring().is_some() => "listpackex",
         _ if item.head().is_none() => "listpack",
         Kind::Hash | Kind::Set => "hashtable",

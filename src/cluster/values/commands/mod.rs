@@ -24,6 +24,7 @@ pub mod scan;
 pub(super) mod sets;
 pub(super) mod sort;
 pub(super) mod sorted;
+pub(super) mod streams;
 pub(super) mod strings;
 mod view;
 mod words;

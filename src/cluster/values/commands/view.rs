@@ -443,7 +443,7 @@ impl<'a> View<'a> {
     }
 
     /// A larger flat collection might not turn into pages in one step, and could then never change.
-    fn flat_bytes_max(&self) -> usize {
+    pub(super) fn flat_bytes_max(&self) -> usize {
         self.value_bytes_max.min(VALUE_BYTES_MAX)
     }
 

@@ -199,6 +199,14 @@ impl Sheaf<'_> {
         Ok(body)
     }
 
+    /// Deletes all pages below some roots.
+    pub(super) fn delete_trees(&mut self, roots: &[Node]) -> Result<(), Fault> {
+        for root in roots.iter().filter(|root| root.height > 0) {
+            root.items()?.iter().try_for_each(|item| self.delete_tree(root.height, item, 0))?;
+        }
+        Ok(())
+    }
+
     /// Deletes a child of a node of this height, and the pages below it down to `lowest`. Those are not read.
     pub(super) fn delete_tree(&mut self, height: u8, item: &Item<'_>, lowest: u8) -> Result<(), Fault> {
         let mut patience = Patience::default();

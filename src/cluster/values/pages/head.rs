@@ -17,16 +17,17 @@ use super::edit::{Put, Splice};
 use super::name::{OWNER_BYTES_MAX, PageName};
 use super::node::{self, HASH_BYTES, HEIGHT_MAX, Node, Order, Sheaf, take_number, write_number};
 use super::read::overlapping;
+use super::stream::Trees;
 use super::{Book, Fault, Pages, Patience, fields};
 use crate::values::expiring::{inner, is_expiring};
 use crate::values::kind::Kind;
 use crate::values::prefixed::{split_prefixed, write_prefixed};
 use bytes::Bytes;
 use smallvec::SmallVec;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use twox_hash::XxHash3_64;
 
-const FORMAT: u8 = 2;
+pub(super) const FORMAT: u8 = 2;
 /// The tree of a list that can have any height.
 const MIDDLE: usize = 2;
 /// The trees of a sorted set. A hash and a set have the first.
@@ -63,8 +64,10 @@ pub fn collection_id(kind: Kind, value: &[u8]) -> Option<u64> {
 pub fn reachable(key: &[u8], kind: Kind, value: &Bytes, source: &dyn Pages) -> Option<Vec<Bytes>> {
     let (book, mut keys) = (Book::new(source), Vec::new());
     if collection_id(kind, value).is_some() {
-        let Paged { roots, mut sheaf, .. } = Paged::open(&book, key, kind, value).ok()?;
-        let mut nodes = roots.into_vec();
+        let (mut nodes, mut sheaf) = match kind == Kind::Stream {
+            true => Trees::open(&book, key, Some(value)).ok()?.into_parts(),
+            false => Paged::open(&book, key, kind, value).map(|it| (it.roots.into_vec(), it.sheaf)).ok()?,
+        };
         while let Some(node) = nodes.pop() {
             for item in node.items().ok()?.iter().filter(|_| node.height > 0) {
                 book.start_over();
@@ -114,15 +117,8 @@ impl<'a> Paged<'a> {
         let mut roots = SmallVec::new();
         let heights = if is_expiring(kind, head) { fields::HEIGHTS } else { heights(kind) };
         for (at, &least) in heights.iter().enumerate() {
-            let (height, body);
-            (height, rest) = rest.split_first().ok_or(Fault::Damaged)?;
-            let count = take_number(&mut rest)? as usize;
-            (body, rest) = split_prefixed(rest).ok_or(Fault::Damaged)?;
             let most = if kind == Kind::List && at != MIDDLE { least } else { HEIGHT_MAX };
-            if !(least..=most).contains(height) {
-                return Err(Fault::Damaged);
-            }
-            roots.push(Node { height: *height, count, body: head.slice_ref(body) });
+            roots.push(take_root(head, &mut rest, least..=most)?);
         }
         let paged =
             Self { kind, id, bytes, roots, sheaf: Sheaf::new(book, PageName { owner: key, id }, next) };
@@ -135,11 +131,7 @@ impl<'a> Paged<'a> {
         out.push(FORMAT);
         out.extend_from_slice(&self.id.to_be_bytes());
         [self.sheaf.next, self.bytes as u64].into_iter().for_each(|number| write_number(&mut out, number));
-        for root in &self.roots {
-            out.push(root.height);
-            write_number(&mut out, root.count as u64);
-            write_prefixed(&mut out, &root.body);
-        }
+        self.roots.iter().for_each(|root| write_root(&mut out, root));
         (self.len() > 0).then(|| out.into())
     }
 
@@ -285,10 +277,7 @@ impl<'a> Paged<'a> {
 
     /// Deletes all its pages.
     pub(in crate::values) fn delete(mut self) -> Result<(), Fault> {
-        for root in self.roots.iter().filter(|root| root.height > 0) {
-            root.items()?.iter().try_for_each(|item| self.sheaf.delete_tree(root.height, item, 0))?;
-        }
-        Ok(())
+        self.sheaf.delete_trees(&self.roots)
     }
 
     /// The trees that have the entries in the order of their positions.
@@ -384,12 +373,27 @@ impl<'a> Paged<'a> {
     }
 }
 
+/// Takes a root off the rest of a head.
+pub(super) fn take_root(head: &Bytes, rest: &mut &[u8], heights: RangeInclusive<u8>) -> Result<Node, Fault> {
+    let height = *rest.split_off_first().filter(|height| heights.contains(height)).ok_or(Fault::Damaged)?;
+    let count = take_number(rest)? as usize;
+    let body;
+    (body, *rest) = split_prefixed(rest).ok_or(Fault::Damaged)?;
+    Ok(Node { height, count, body: head.slice_ref(body) })
+}
+
+pub(super) fn write_root(out: &mut Vec<u8>, root: &Node) {
+    out.push(root.height);
+    write_number(out, root.count as u64);
+    write_prefixed(out, &root.body);
+}
+
 /// The least height of each root of a kind.
 fn heights(kind: Kind) -> &'static [u8] {
     match kind {
         Kind::List => &[0, 1, 1, 1, 0],
         Kind::SortedSet => &[1, 1],
-        Kind::Hash | Kind::Set | Kind::String => &[1],
+        Kind::Hash | Kind::Set | Kind::String | Kind::Stream => &[1],
     }
 }
 

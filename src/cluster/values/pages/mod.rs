@@ -7,9 +7,10 @@
 //! | `node` | a page's bytes |
 //! | `read`, `edit` | searching and changing one tree |
 //! | `head` | the key's own value, and the trees of each kind of collection |
+//! | `stream` | the same for a stream |
 //! | `fields` | the trees of a hash whose fields expire |
 //!
-//! Heads and pages may be damaged, or come from a forged backup or batch, so no bytes may cause a panic or endless work.
+//! Heads and pages may be damaged or forged, in a backup or a batch, so no bytes may cause a panic or endless work.
 
 mod edit;
 mod fields;
@@ -17,6 +18,7 @@ mod head;
 mod name;
 mod node;
 mod read;
+pub(super) mod stream;
 #[cfg(test)]
 mod tests;
 
@@ -111,7 +113,7 @@ struct Change {
 }
 
 /// A state of a [`Book`] to which it can return.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Bookmark(usize);
 
 impl<'a> Book<'a> {

@@ -31,6 +31,8 @@ pub(super) enum Order {
     Bytes,
     /// As bytes, where an entry is `hash | length | name | value` and no name occurs twice.
     Names,
+    /// As bytes, where an entry is `key | value | length of the key, u16` and no key begins with another.
+    Keyed,
 }
 
 /// A page, or a root in a head.
@@ -78,6 +80,12 @@ pub(super) struct Sheaf<'a> {
 impl Order {
     /// The part of an entry that decides its place.
     pub(super) fn key(self, entry: &[u8]) -> &[u8] {
+        if self == Self::Keyed {
+            let key = entry
+                .split_last_chunk()
+                .and_then(|(rest, &length)| rest.get(..u16::from_be_bytes(length).into()));
+            return key.unwrap_or_default();
+        }
         let value = entry.get(HASH_BYTES..).filter(|_| self == Self::Names).and_then(split_prefixed);
         &entry[..entry.len() - value.map_or(0, |(_, value)| value.len())]
     }

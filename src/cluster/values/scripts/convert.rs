@@ -64,10 +64,10 @@ pub(super) fn to_lua(lua: &Lua, reply: &Reply, protocol: Protocol) -> mlua::Resu
         (Reply::Map(pairs) | Reply::Pairs(pairs), Two) => {
             sequence(lua, 2 * pairs.len(), pairs.iter().flat_map(|(name, item)| [name, item]).map(value))
         }
-        (Reply::Map(pairs), Three) => {
+        (Reply::Map(pairs) | Reply::Keyed(pairs), Three) => {
             wrap(lua, "map", mapping(lua, pairs.iter().map(|(name, item)| Ok((value(name)?, value(item)?))))?)
         }
-        (Reply::Pairs(pairs), Three) => {
+        (Reply::Pairs(pairs), Three) | (Reply::Keyed(pairs), Two) => {
             let pair = |(name, item): &(Reply, Reply)| sequence(lua, 2, [name, item].into_iter().map(value));
             sequence(lua, pairs.len(), pairs.iter().map(pair))
         }

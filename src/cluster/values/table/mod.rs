@@ -7,6 +7,7 @@ mod data;
 mod pubsub;
 mod scripting;
 mod server;
+mod streams;
 
 pub use pubsub::PubSub;
 
@@ -157,6 +158,8 @@ pub enum Keys {
     CountedPairs,
     /// A key, and the one behind the option STORE. Without that option the command only reads.
     SourceAndStore,
+    /// Options, `STREAMS`, some keys, and an id for each.
+    Streams,
 }
 
 /// A set of properties of a command.
@@ -327,6 +330,7 @@ const GROUPS: &[(&str, &[Spec])] = &[
     ("list", data::LISTS),
     ("set", data::SETS),
     ("sorted-set", data::SORTED_SETS),
+    ("stream", streams::STREAMS),
     ("scripting", scripting::SCRIPTING),
     ("pubsub", pubsub::PUBSUB),
     ("transactions", server::TRANSACTIONS),

@@ -44,11 +44,11 @@ pub fn encode(reply: &Reply, protocol: Protocol, out: &mut Writer) {
             header(b'*', 2 * pairs.len(), out);
             each_pair(b"", pairs, protocol, out);
         }
-        (Reply::Map(pairs), Three) => {
+        (Reply::Map(pairs) | Reply::Keyed(pairs), Three) => {
             header(b'%', pairs.len(), out);
             each_pair(b"", pairs, protocol, out);
         }
-        (Reply::Pairs(pairs), Three) => {
+        (Reply::Pairs(pairs), Three) | (Reply::Keyed(pairs), Two) => {
             header(b'*', pairs.len(), out);
             each_pair(b"*2\r\n", pairs, protocol, out);
         }

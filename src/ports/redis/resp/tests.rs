@@ -67,6 +67,7 @@ fn each_type_is_written_as_its_protocol_has_it() {
         (Reply::Array(vec![Reply::Nil, Reply::NilArray]), "*2 $-1 *-1 ", "*2 _ _ "),
         (Reply::Set(vec![Reply::Integer(0)]), "*1 :0 ", "~1 :0 "),
         (Reply::Map(pair()), "*2 $1 a $3 1.5 ", "%1 $1 a ,1.5 "),
+        (Reply::Keyed(pair()), "*1 *2 $1 a $3 1.5 ", "%1 $1 a ,1.5 "),
         (Reply::Pairs(pair()), "*2 $1 a $3 1.5 ", "*1 *2 $1 a ,1.5 "),
     ];
     for (reply, two, three) in cases {

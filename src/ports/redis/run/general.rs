@@ -5,6 +5,7 @@ use super::multi::Multi;
 use super::plain::Plain;
 use super::pop::Pop;
 use super::shift::Shift;
+use super::streams::GroupRead;
 use super::task::Task;
 use super::work::{Form, Work, only_key};
 
@@ -17,6 +18,8 @@ pub(super) fn general_task(mut work: Work) -> Box<dyn Task> {
     };
     if Plain::takes(&call) {
         Box::new(Plain { database, call, is_stale: false })
+    } else if GroupRead::takes(&call) {
+        Box::new(GroupRead { database, call })
     } else if Pop::takes(&call) {
         Box::new(Pop::new(database, call))
     } else if Shift::takes(&call) && only_key(&call).is_none() {

@@ -45,6 +45,7 @@ mod random;
 mod rerun;
 mod scripts;
 mod shift;
+mod streams;
 mod task;
 mod trial;
 mod turns;

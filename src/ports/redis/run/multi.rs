@@ -1,7 +1,8 @@
 //! The task for commands that can be split by key: each key's leader runs its batch, and a transaction joins them.
 //!
-//! Nothing is read first, so there are no conflicts but those with WATCH. One key needs no transaction. MGET, MSET, DEL
-//! and EXISTS are split into one command for each key; if they are too large for a transaction, those run separately.
+//! Nothing is read first, so there are no conflicts but those with WATCH. One key needs no transaction. MGET, MSET,
+//! DEL, EXISTS and reads of streams are split into one command for each key. If they are too large for a transaction,
+//! those run separately.
 //!
 //! Each key has a share of a transaction's work and replies. An MGET that passes one reads its keys separately, to
 //! learn their sizes, and then again together with shares that fit.
@@ -84,7 +85,11 @@ impl Task for Multi {
         let mut replies = Vec::with_capacity(routes.len());
         for ((_, call), route) in self.work.calls.iter().zip(routes) {
             let pieces = route.iter().map(|&at| batches.get_mut(at)?.next());
-            let joined = pieces.collect::<Option<Vec<_>>>().ok_or(REPLY_LOST)?.into_iter().reduce(join);
+            let joined = pieces
+                .collect::<Option<Vec<_>>>()
+                .ok_or(REPLY_LOST)?
+                .into_iter()
+                .reduce(|first, second| join(call, first, second));
             replies.push(joined.unwrap_or_else(|| call.run(&mut scene.view(scene.time()))));
         }
         Ok(Next::Done(self.work.reply(replies.into_iter()).0))
@@ -173,6 +178,7 @@ fn pieces(call: &Call, value_bytes_max: usize) -> Option<Vec<(Key, Call)>> {
     let (name, rest) = call.args.split_first()?;
     let width = match call.spec.keys {
         _ if call.keys().next().is_none() => return Some(Vec::new()),
+        Keys::Streams => return call.by_stream(),
         _ if !call.spec.flags.has(Flags::SPLITS) => return None,
         Keys::Range { step: 1, .. } => 1,
         _ if rest.len() % 2 == 0 && rest.iter().all(|word| word.len() <= value_bytes_max) => 2,
@@ -184,8 +190,19 @@ fn pieces(call: &Call, value_bytes_max: usize) -> Option<Vec<(Key, Call)>> {
 }
 
 /// Joins the replies to two pieces of a command.
-fn join(first: Reply, second: Reply) -> Reply {
+fn join(call: &Call, first: Reply, second: Reply) -> Reply {
     match (first, second) {
+        (Reply::Keyed(mut first), Reply::Keyed(second)) => {
+            first.extend(second);
+            Reply::Keyed(first)
+        }
+        (entries @ Reply::Keyed(_), Reply::NilArray) => entries,
+        // The error of one stream must not hide the entries that another has delivered.
+        (entries @ Reply::Keyed(_), _) | (_, entries @ Reply::Keyed(_))
+            if call.spec.flags.has(Flags::WRITE) =>
+        {
+            entries
+        }
         (Reply::Integer(first), Reply::Integer(second)) => Reply::Integer(first.saturating_add(second)),
         (Reply::Array(mut first), Reply::Array(second)) => {
             first.extend(second);

@@ -61,6 +61,7 @@ impl Pop {
     /// Whether a command blocks, and has one key or else pops from the first of several.
     pub(super) fn takes(call: &Call) -> bool {
         call.spec.flags.has(Flags::BLOCKING)
+            && call.spec.keys != Keys::Streams
             && (only_key(call).is_some() || !call.spec.flags.has(Flags::MOVES))
     }
 

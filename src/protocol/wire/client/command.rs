@@ -110,7 +110,7 @@ pub enum Status {
     Overflow,
     /// The value would be over the limit.
     TooLarge,
-    /// The key holds a Redis hash, list, set or sorted set.
+    /// The key holds a Redis hash, list, set, sorted set or stream.
     WrongKind,
     /// Redis commands would add data to a keyspace that is at its bound.
     #[doc(hidden)]
@@ -247,7 +247,7 @@ impl fmt::Display for Status {
             Status::Missing => "the key does not exist",
             Status::NotANumber => "the value is not a decimal 64-bit integer",
             Status::Overflow => "the sum does not fit in a signed 64-bit integer",
-            Status::WrongKind => "the key holds a Redis hash, list, set or sorted set",
+            Status::WrongKind => "the key holds a Redis hash, list, set, sorted set or stream",
             Status::Full => return super::Rejection::KeyspaceFull.fmt(f),
             Status::TooLarge => {
                 return write!(f, "the value would be over the limit of {VALUE_BYTES_MAX} bytes");

@@ -176,7 +176,8 @@ impl fmt::Display for Rejection {
                 f.write_str("keys that begin with the bytes ff fe 00 74 78 are reserved in strong keyspaces")
             }
             Self::WrongKind => {
-                f.write_str("the key holds a Redis hash, list, set or sorted set; read it through the Redis port")
+                f.write_str(
+"the key holds a Redis hash, list, set, sorted set or stream; read it through the Redis port")
             }
             Self::NotStrong => f.write_str(
                 "this needs a strong keyspace, and the keyspace is eventual; make one with \

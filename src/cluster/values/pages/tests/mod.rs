@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 
 mod fields;
 mod steps;
+mod streams;
 
 /// A shard. Without a size of pages its collections are flat.
 #[derive(Default)]

@@ -62,7 +62,11 @@ fn keys(name: &[u8], args: &[Bytes]) -> Result<Reply, Reply> {
         Keys::None => return Err(Reply::fixed_error("ERR The command has no key arguments")),
         _ if is_pubsub(call.spec) => return Err(Reply::fixed_error("ERR The command has no key arguments")),
         _ if call.spec.flags.has(Flags::SCRIPT) => 0,
-        Keys::Range { .. } | Keys::Counted { .. } | Keys::CountedPairs | Keys::SourceAndStore => 1,
+        Keys::Range { .. }
+        | Keys::Counted { .. }
+        | Keys::CountedPairs
+        | Keys::SourceAndStore
+        | Keys::Streams => 1,
         Keys::TargetAndCounted => 2,
     };
     match call.keys().count() >= keys_min {
@@ -89,7 +93,7 @@ fn info(spec: &Spec) -> Reply {
         Keys::None => ([0; 3], false),
         Keys::Range { first, last, step } => ([first.into(), last.into(), step.into()], false),
         Keys::TargetAndCounted | Keys::SourceAndStore => ([1; 3], true),
-        Keys::Counted { .. } | Keys::CountedPairs => ([0; 3], true),
+        Keys::Counted { .. } | Keys::CountedPairs | Keys::Streams => ([0; 3], true),
     };
     let flags = [
         ("write", spec.flags.has(Flags::WRITE)),

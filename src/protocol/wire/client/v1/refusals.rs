@@ -143,6 +143,7 @@ pub(crate) fn collection_in(trace: &[TraceStep]) -> Option<(&'static str, &'stat
         2 => Some(("list", "LRANGE")),
         3 => Some(("set", "SMEMBERS")),
         4 => Some(("sorted set", "ZRANGE")),
+        5 => Some(("stream", "XRANGE")),
         _ => None,
     }
 }

@@ -1,0 +1,58 @@
+//! What a node needs to wait for an XREAD or an XREADGROUP, and to send one to the leaders of several streams.
+
+use super::Call;
+use crate::values::commands::streams::read::{ANCHOR, PROBE, Request};
+use crate::values::reply::Reply;
+use crate::values::table::Keys;
+use bytes::Bytes;
+
+impl Call {
+    /// For an XREAD with `$` or `+`, a read whose reply is for [`Call::anchored`]. A wait must begin with it, or each
+    /// attempt would look behind the entries that it has waited for.
+    #[must_use]
+    pub fn anchor(&self) -> Option<Self> {
+        let request = self.stream_request().filter(|request| request.reader.is_none())?;
+        let is_relative = self.args[request.keys.end..].iter().any(|id| id == "$" || id == "+");
+        is_relative.then(|| self.as_xread(&request, [ANCHOR.into()])).flatten()
+    }
+
+    /// The command with the ids that its [`Call::anchor`] has answered. None if the reply has none, as an error.
+    #[must_use]
+    pub fn anchored(&self, reply: &Reply) -> Option<Self> {
+        let (Reply::Keyed(ids), keys) = (reply, self.stream_request()?.keys) else { return None };
+        let id = |(_, id): &(Reply, Reply)| if let Reply::Bulk(id) = id { Some(id.clone()) } else { None };
+        let args: Vec<Bytes> =
+            self.args[..keys.end].iter().cloned().chain(ids.iter().filter_map(id)).collect();
+        (args.len() == self.args.len()).then_some(Self { spec: self.spec, args })
+    }
+
+    /// For an XREADGROUP, a read that answers its error, or [`Reply::NilArray`] if it would only note that the consumer
+    /// was seen. So a consumer that waits need not write.
+    #[must_use]
+    pub fn probe(&self) -> Option<Self> {
+        let request = self.stream_request()?;
+        let (group, consumer) = request.reader?;
+        self.as_xread(&request, [PROBE.into(), group.clone(), consumer.clone()])
+    }
+
+    /// An XREAD or an XREADGROUP as one command for each stream that it names, with that key.
+    #[must_use]
+    pub fn by_stream(&self) -> Option<Vec<(Bytes, Self)>> {
+        let keys = self.stream_request()?.keys;
+        let piece = |(key, id): (&Bytes, &Bytes)| {
+            let args = self.args[..keys.start].iter().chain([key, id]).cloned().collect();
+            (key.clone(), Self { spec: self.spec, args })
+        };
+        Some(self.args[keys.clone()].iter().zip(&self.args[keys.end..]).map(piece).collect())
+    }
+
+    /// None for other commands, and for a malformed one.
+    pub(super) fn stream_request(&self) -> Option<Request<'_>> {
+        (self.spec.keys == Keys::Streams).then(|| Request::parse(&self.args).ok()).flatten()
+    }
+
+    fn as_xread(&self, request: &Request<'_>, options: impl IntoIterator<Item = Bytes>) -> Option<Self> {
+        let streams = self.args[request.keys.start - 1..].iter().cloned();
+        Self::parse(["xread".into()].into_iter().chain(options).chain(streams).collect()).ok()
+    }
+}

@@ -1,0 +1,129 @@
+//! What ends each write of a stream: it deletes a bounded part of what is marked, and moves what has gathered in the
+//! head into pages. So no trim fails for its size, and a stream that is trimmed with each entry seldom writes a page.
+
+use super::{LEAVES, NEWEST, OLDER, RECORD_BYTES, RECORDS, State, Trees, doubling, join};
+use crate::limits::{PAGES_WRITTEN_BYTES_MAX, REBUILT_BYTES, STREAM_RECLAIMED_BYTES};
+use crate::values::pages::edit::Splice;
+use crate::values::pages::node::{self, Node, Order, Sheaf};
+use crate::values::pages::{Fault, PageName};
+use crate::values::prefixed::write_prefixed;
+use bytes::Bytes;
+
+impl Trees<'_> {
+    /// Ends a change, and returns the key's new value.
+    pub(in crate::values) fn finish(mut self, key: &[u8]) -> Result<Bytes, Fault> {
+        let book = self.sheaf.book;
+        if self.state.id.is_none() {
+            self.reclaim(usize::MAX)?;
+        } else if self.has_waste() && book.written_bytes() < PAGES_WRITTEN_BYTES_MAX / 4 {
+            let (mark, state) = (book.mark(), self.state.clone());
+            match self.shrink() {
+                // The command needs none of that, so it must not fail for it.
+                Err(Fault::ReadsTooMuch | Fault::WritesTooMuch) => {
+                    book.undo(mark);
+                    self.state = state;
+                }
+                shrunk => shrunk?,
+            }
+        }
+        if self.state.id.is_none() && self.head_bytes() > book.page_bytes() {
+            let id = book.source.new_id();
+            (self.state.id, self.sheaf) = (Some(id), Sheaf::new(book, PageName { owner: key, id }, 0));
+        }
+        if self.state.id.is_some() {
+            self.pass_on()?;
+        }
+        Ok(self.encode())
+    }
+
+    /// As a flat value, unless that would have far more than `bytes_max`. Its pages stay.
+    pub(in crate::values) fn into_flat(mut self, bytes_max: usize) -> Result<Option<Bytes>, Fault> {
+        Ok(self.flatten(bytes_max)?.then(|| self.encode()))
+    }
+
+    /// Deletes a part of what is marked. If that is much and little stays, it leaves the old pages to the sweep.
+    fn shrink(&mut self) -> Result<(), Fault> {
+        let is_mostly_gone = self.state.bytes_of(self.state.trimmed) > STREAM_RECLAIMED_BYTES
+            && self.bytes() <= REBUILT_BYTES.1;
+        if is_mostly_gone && self.flatten(REBUILT_BYTES.1)? {
+            Ok(())
+        } else {
+            self.reclaim(STREAM_RECLAIMED_BYTES)
+        }
+    }
+
+    /// Deletes about this many bytes of the trimmed entries, and of the dropped records.
+    fn reclaim(&mut self, bytes: usize) -> Result<(), Fault> {
+        self.delete_trimmed(self.state.trimmed.min((bytes / self.state.bytes_of(1).max(1)).max(1)))?;
+        let mut room = bytes / RECORD_BYTES;
+        while room > 0
+            && let Some(prefix) = self.state.dropped.last()
+        {
+            let places = self.find_records(&[prefix.to_vec(), [prefix, &[u8::MAX][..]].concat()])?;
+            let all = places[0].0..places[1].0;
+            let count = all.len().min(room);
+            if count > 0 {
+                self.splice(RECORDS, 0, std::slice::from_ref(&(all.start..all.start + count)))?;
+            }
+            self.state.dropped.pop_if(|_| count == all.len());
+            room -= count.max(1);
+        }
+        Ok(())
+    }
+
+    /// Moves what has gathered in the head into pages.
+    fn pass_on(&mut self) -> Result<(), Fault> {
+        let (page_bytes, roots) = (self.sheaf.book.page_bytes(), &mut self.state.roots);
+        if roots[RECORDS].height == 0 && roots[RECORDS].body.len() > page_bytes / 2 {
+            let body = self.sheaf.lift(Order::Keyed, 0..1, roots[RECORDS].body.to_vec())?;
+            roots[RECORDS] = self.sheaf.root((1, Order::Keyed), body)?;
+        }
+        if roots[NEWEST].body.len() > page_bytes / 2 {
+            let entries = std::mem::replace(&mut roots[NEWEST], Node::empty(0)).body;
+            let (leaves, mut body) =
+                (self.sheaf.lift(Order::Keyed, 0..1, entries.to_vec())?, roots[LEAVES].body.to_vec());
+            let entry = node::take_item(0, &mut &entries[..])?.ok_or(Fault::Damaged)?;
+            let leaf = node::take_item(1, &mut &leaves[..])?.ok_or(Fault::Damaged)?;
+            // It follows other leaves, so it needs a separator.
+            node::write_child(&mut body, leaf.count, leaf.page, Order::Keyed.key(entry.text));
+            body.extend_from_slice(&leaves[leaf.raw.len()..]);
+            roots[LEAVES] = Node::of(1, body)?;
+        }
+        if roots[LEAVES].body.len() > page_bytes / 8 {
+            let leaves = std::mem::replace(&mut roots[LEAVES], Node::empty(1)).body;
+            let splice = Splice { height: 1, removed: &[], added: Some((roots[OLDER].count, &leaves)) };
+            let body = self.sheaf.splice((&roots[OLDER], Order::Keyed), 0, splice)?;
+            self.replace(OLDER, body)?;
+        }
+        Ok(())
+    }
+
+    /// Reads all that it has into the head. Returns false, and changes nothing, if that is more than `bytes_max`.
+    fn flatten(&mut self, bytes_max: usize) -> Result<bool, Fault> {
+        let (mut entries, mut records) = (Vec::new(), Vec::new());
+        for range in doubling(0..self.len()) {
+            self.read_entries(range)?.iter().for_each(|entry| write_prefixed(&mut entries, entry));
+            if entries.len() > bytes_max {
+                return Ok(false);
+            }
+        }
+        for range in doubling(0..self.state.roots[RECORDS].count) {
+            for (key, value) in self.records(&[range])? {
+                if !self.state.dropped.iter().any(|prefix| key.starts_with(prefix)) {
+                    write_prefixed(&mut records, &join(&key, &value));
+                }
+            }
+            if entries.len() + records.len() > bytes_max {
+                return Ok(false);
+            }
+        }
+        self.state = State { bytes: entries.len(), ..State::empty() };
+        (self.state.roots[NEWEST], self.state.roots[RECORDS]) =
+            (Node::of(0, entries)?, Node::of(0, records)?);
+        Ok(true)
+    }
+
+    fn has_waste(&self) -> bool {
+        !self.state.dropped.is_empty() || self.state.trimmed >= self.trim_step().min(self.len().max(1))
+    }
+}
