@@ -64,6 +64,8 @@ pub(crate) const IMPORT_PACKED_BYTES_MAX: usize = 64 << 20;
 /// Most elements of a collection that an import or export moves at once. One command can change so many anywhere in a
 /// large sorted set.
 pub(crate) const SLICE_ELEMENTS_MAX: usize = 1000;
+/// Most elements of a slice of a stream. Each is a command with the key in it, and a node runs them in one turn.
+pub(crate) const SLICE_STREAM_ELEMENTS_MAX: usize = 100;
 /// Their bytes. A larger element travels alone.
 pub(crate) const SLICE_BYTES: usize = 128 << 10;
 /// What a further command counts toward them, beside its key. Each walks the trees of its hash anew.

@@ -77,7 +77,7 @@ in between may be skipped, and a state may come twice. It goes on through lost c
 nodes and moves.
 
   put KEY VALUE...     the key has this value, or these siblings
-  collection KEY TYPE  the key is a Redis hash, list, set or zset
+  collection KEY TYPE  the key is a Redis hash, list, set, zset or stream
   deleted KEY          the key does not exist
   reset                all keys with the prefix follow; at the next 'synced', any other is gone
   synced               the watch has caught up

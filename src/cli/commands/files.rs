@@ -130,7 +130,7 @@ the others are stored, and the exit code is that of the first failure. A write t
 because nodes are away or overloaded is tried again for ten seconds. The import stops when no
 server answers any more, and says where to go on.
 
-Hashes, lists, sets and sorted sets, from an export or a dump.rdb, need a strong keyspace. Each
+Redis collections and streams, from an export or a dump.rdb, need a strong keyspace. Each
 replaces its key and counts as one value. A large one is written in slices: if the import is
 interrupted, repeat it.
 
@@ -155,7 +155,7 @@ name tells the format: .csv, .tsv (also .tab and .txt), and otherwise JSON Lines
 values are written as several records. tsv cannot carry TTLs, and says how many are lost;
 csv cannot carry bytes that are not UTF-8, and fails at them.
 
-Redis hashes, lists, sets and sorted sets need JSON. A large one is read in slices, each a
+Redis collections and streams need JSON. A large one is read in slices, each a
 record, so one that changes meanwhile is no snapshot.
 
 A cell that a spreadsheet would run as a formula, such as =1+1, is written so that it stays

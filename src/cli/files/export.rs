@@ -24,7 +24,7 @@ const EXPORT_BATCH: usize = 2 * IN_FLIGHT;
 /// Collections that an export begins to read at once. A listing does not tell their size.
 const COLLECTIONS_AT_ONCE: usize = 64;
 /// Why CSV and TSV fail a collection.
-const NO_COLLECTIONS: &str = "the key holds a Redis hash, list, set or sorted set, which csv and tsv cannot carry, \
+const NO_COLLECTIONS: &str = "the key holds a Redis collection or stream, which csv and tsv cannot carry, \
                               or a string of over 1 MiB; use --format jsonl";
 /// The export stops after this many consecutive keys without a quorum, since each further key would probably use
 /// up its whole timeout too. A single sector whose owners are down rarely has this many keys.

@@ -2,7 +2,7 @@
 
 use super::collection::{Element, Kind, Slice};
 use super::lifetime::Lifetime;
-use crate::limits::{SLICE_BYTES, SLICE_COMMAND_BYTES, SLICE_ELEMENTS_MAX};
+use crate::limits::{SLICE_BYTES, SLICE_COMMAND_BYTES, SLICE_ELEMENTS_MAX, SLICE_STREAM_ELEMENTS_MAX};
 use gtstore_protocol::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::text::{counted, quoted};
 use std::collections::BTreeMap;
@@ -115,7 +115,9 @@ impl Slicer {
         let count = self.slice.elements.len();
         // A field with an expiry may need a command of its own, which repeats the key.
         let weight = element.weight() + element.expiry.map_or(0, |_| self.key.len() + SLICE_COMMAND_BYTES);
-        let is_full = count >= SLICE_ELEMENTS_MAX || count > 0 && self.weight + weight > SLICE_BYTES;
+        let count_max =
+            if self.slice.kind == Kind::Stream { SLICE_STREAM_ELEMENTS_MAX } else { SLICE_ELEMENTS_MAX };
+        let is_full = count >= count_max || count > 0 && self.weight + weight > SLICE_BYTES;
         let full = is_full.then(|| {
             let next = Self::new(self.key.clone(), self.slice.kind, self.slice.end(), self.lifetime);
             std::mem::replace(self, next).finish(true)

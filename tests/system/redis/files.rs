@@ -1,6 +1,6 @@
 //! Collections through `gtstore export` and `gtstore import`, and from the snapshot of a real Redis.
 
-use super::client::{Client, Value};
+use super::client::{Client, Value, encode};
 use crate::common::cluster::Cluster;
 use crate::common::process::{Port, Process};
 use crate::common::secure::{gtstore, text};
@@ -8,7 +8,7 @@ use crate::common::{installed, wait_until};
 use gtstore_protocol::ring::Durability;
 
 /// The keys that [`fill`] writes.
-const KEYS: usize = 15;
+const KEYS: usize = 17;
 
 /// Runs `gtstore`. Returns its exit code, and all that it has printed.
 fn run(cluster: &Cluster, args: &[&str], input: &str) -> (i32, String) {
@@ -61,6 +61,40 @@ fn fill(client: &mut Client) {
         client.ask(&format!("HPEXPIREAT HSET:large {} FIELDS 1 {at}", 4_000_000_000_000_u64 + at));
     }
     client.ask("HPEXPIREAT HSET:numbers 4000000000000 FIELDS 2 1 -7");
+    fill_streams(client);
+}
+
+/// Writes an empty stream, and one with gaps, groups, and more entries and pending ones than a slice has.
+fn fill_streams(client: &mut Client) {
+    let adds = (1..1200)
+        .map(|at| format!("XADD stream {}-{} f{} {at} é -{at}", at / 3, 5000 * (at % 3), at % 50 / 49));
+    let others = [
+        "XDEL stream 7-0 399-10000",
+        "XGROUP CREATE stream busy 0",
+        "XREADGROUP GROUP busy ann COUNT 1100 STREAMS stream >",
+        "XCLAIM stream busy bob 0 9-0 RETRYCOUNT 7",
+        "XGROUP CREATECONSUMER stream busy carl",
+        "XGROUP CREATE stream late $",
+        "XADD empty MAXLEN 0 5 f v",
+    ];
+    let lines: Vec<String> = adds.chain(others.map(str::to_owned)).collect();
+    let commands = lines.iter().flat_map(|line| encode(&Vec::from_iter(line.split(' '))));
+    client.send(&Vec::from_iter(commands)).unwrap();
+    lines.iter().for_each(|line| assert!(!matches!(client.receive().unwrap(), Value::Error(_)), "{line}"));
+}
+
+/// All that a stream has but its times, and what versions of Redis differ in.
+fn stream_content(client: &mut Client, key: &str) -> Vec<String> {
+    let cells =
+        |row: &Value, places: &[usize]| places.iter().map(|&at| row.items()[at].to_string() + " ").collect();
+    let mut lines = vec![client.ask(&format!("XRANGE {key} - +"))];
+    lines.push(cells(&client.run(&format!("XINFO STREAM {key}")), &[1, 7, 9, 11, 13]));
+    for group in client.run(&format!("XINFO GROUPS {key}")).items() {
+        lines.push(cells(group, &[1, 3, 5, 7, 9]));
+        let pending = client.run(&format!("XPENDING {key} {} - + 9999", group.items()[1].text()));
+        lines.extend(pending.items().iter().map(|row| cells(row, &[0, 1, 3])));
+    }
+    lines
 }
 
 /// Every key with its type, expiry and elements, in a form that does not depend on the server.
@@ -82,6 +116,7 @@ fn content(client: &mut Client) -> Vec<String> {
                     |pair: &[Value]| format!("{} {}", pair[0], pair[1].text().parse::<f64>().unwrap());
                 ask("ZRANGE 0 -1 WITHSCORES").items().chunks(2).map(scored).collect()
             }
+            "stream" => stream_content(client, &key.text()),
             "list" => vec![ask("LRANGE 0 -1").to_string()],
             _ => vec![ask("GET").to_string()],
         };
@@ -170,15 +205,13 @@ fn a_snapshot_of_redis_brings_its_collections() {
     let mut redis = wait_until("Redis listens", || Client::connect(&port.addr()).ok());
     fill(&mut redis);
     let wanted = content(&mut redis);
-    redis.ask("XADD stream * f v");
     assert_eq!(redis.ask("SAVE"), "OK");
 
     let mut cluster = Cluster::new(1, 1);
     let mut client = Client::of(&mut cluster.nodes[0]);
     assert_eq!(client.ask("SET HSET:small old"), "OK");
     let imported = run(&cluster, &["import", text(&dir.path().join("dump.rdb")), "-k", "redis-0"], "");
-    assert!(imported.1.contains("\"stream\" is a stream"), "{}", imported.1);
-    says(imported, 2, &format!("imported {KEYS} values, 1 failed"));
+    says(imported, 0, &format!("imported {KEYS} values, 0 failed"));
     assert!(content(&mut client) == wanted);
     assert_eq!(["PFADD sketch a d", "PFCOUNT sketch"].map(|line| client.ask(line)), ["1", "4"]);
 }

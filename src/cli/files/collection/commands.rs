@@ -1,5 +1,6 @@
 //! Reads and writes slices of collections with ordinary Redis commands, which travel as strong commands.
 
+use super::stream::{self, Reading};
 use super::{Element, Kind, Slice};
 use crate::files::lifetime::Lifetime;
 use crate::limits::{SLICE_BYTES, SLICE_ELEMENTS_MAX};
@@ -40,10 +41,12 @@ pub(in crate::files) struct Scan {
     has_expiries: bool,
     /// The reply to the first read, until it is taken.
     first: Option<Reply>,
+    /// A stream is read by this alone.
+    stream: Option<Reading>,
 }
 
 /// The words of a command.
-type Words = Vec<Bytes>;
+pub(super) type Words = Vec<Bytes>;
 
 fn words(name: &'static str, key: &[u8], rest: &[&dyn ToString]) -> Words {
     let rest = rest.iter().map(|word| word.to_string().into());
@@ -51,14 +54,14 @@ fn words(name: &'static str, key: &[u8], rest: &[&dyn ToString]) -> Words {
 }
 
 /// The call that runs commands on one key in one atomic step.
-fn batch(store: &Store, key: &[u8], commands: impl IntoIterator<Item = Words>) -> Call {
+pub(super) fn batch(store: &Store, key: &[u8], commands: impl IntoIterator<Item = Words>) -> Call {
     // Only a wrong name or number of words fails to parse, and both are fixed in this file.
     let calls: Vec<_> = commands.into_iter().filter_map(|words| RedisCall::parse(words).ok()).collect();
     let item = Item { ttl_ms: None, ..store.item(key, 0) };
     Command::new(Condition::Always, Head::default().run_all(&calls, 1)).call(item)
 }
 
-fn replies(answer: Answer) -> Result<Vec<Reply>, Error> {
+pub(super) fn replies(answer: Answer) -> Result<Vec<Reply>, Error> {
     let Answer::Found { values, .. } = answer else { return Err(unexpected(None)) };
     match KeyResult::of_values(&values) {
         KeyResult::Redis(replies) => Ok(decode_replies(replies.encoded()).collect()),
@@ -71,7 +74,7 @@ fn replies(answer: Answer) -> Result<Vec<Reply>, Error> {
     }
 }
 
-fn unexpected(reply: Option<&Reply>) -> Error {
+pub(super) fn unexpected(reply: Option<&Reply>) -> Error {
     match reply {
         Some(reply) if *reply == Reply::WRONG_TYPE => {
             Error::new(ErrorKind::Conflict, "another client has replaced the key meanwhile")
@@ -81,13 +84,14 @@ fn unexpected(reply: Option<&Reply>) -> Error {
     }
 }
 
-/// The commands that add elements: one, or one for each row of fields with the same expiry.
+/// The commands that add elements: one, or one for each row of fields with the same expiry or each element of a stream.
 fn adds(key: &[u8], kind: Kind, elements: Vec<Element>) -> Vec<Words> {
     let name = match kind {
         Kind::Hash => "HSET",
         Kind::List => "RPUSH",
         Kind::Set => "SADD",
         Kind::SortedSet => "ZADD",
+        Kind::Stream => return elements.iter().filter_map(|element| stream::restore(key, element)).collect(),
     };
     let rows = elements.chunk_by(|a, b| a.expiry == b.expiry).map(|row| (row[0].expiry, row.len()));
     let (rows, mut elements) = (Vec::from_iter(rows), elements.into_iter());
@@ -114,7 +118,13 @@ pub(in crate::files) fn write(store: &Store, key: &[u8], slice: Slice, lifetime:
         Some(Lifetime::For(_)) | None => None,
     };
     let delete = (slice.offset == 0).then(|| words("DEL", key, &[]));
-    batch(store, key, delete.into_iter().chain(adds(key, slice.kind, slice.elements)).chain(expire))
+    let create =
+        (slice.offset == 0 && slice.kind == Kind::Stream).then(|| stream::create(key)).into_iter().flatten();
+    batch(
+        store,
+        key,
+        delete.into_iter().chain(create).chain(adds(key, slice.kind, slice.elements)).chain(expire),
+    )
 }
 
 /// The call that stores a string which is too long for a put.
@@ -128,7 +138,7 @@ pub(super) fn write_string(store: &Store, key: &[u8], value: Bytes, expiry: Opti
 /// Checks the answer to [`write()`] or [`write_string`].
 pub(in crate::files) fn written(answer: Answer) -> Result<(), Error> {
     let replies = replies(answer)?;
-    let wrong = replies.iter().find(|reply| !matches!(reply, Reply::Integer(_) | Reply::Status(_)));
+    let wrong = replies.iter().find(|reply| reply.fate().is_some());
     wrong.map_or(Ok(()), |reply| Err(unexpected(Some(reply))))
 }
 
@@ -165,8 +175,8 @@ fn found(replies: Vec<Reply>) -> Result<Found, Error> {
     match (Kind::ALL.into_iter().zip(replies).find(|(kind, _)| kind.name() == name), string) {
         (Some((kind, first)), _) => {
             let (position, count, first) = (Some(0), FIRST_COUNT, Some(first));
-            let has_expiries = kind == Kind::Hash;
-            Ok(Found::Collection(Scan { kind, expiry, position, length, count, has_expiries, first }))
+            let (has_expiries, stream) = (kind == Kind::Hash, (kind == Kind::Stream).then(Reading::new));
+            Ok(Found::Collection(Scan { kind, expiry, position, length, count, has_expiries, first, stream }))
         }
         (None, Reply::Bulk(value)) => Ok(Found::String(value, expiry)),
         (None, Reply::Nil) => Ok(Found::Nothing),
@@ -179,6 +189,8 @@ fn read(key: &[u8], (kind, has_expiries): (Kind, bool), position: u64, count: us
         Kind::List => return words("LRANGE", key, &[&position, &(position + count as u64 - 1)]),
         Kind::Hash => "HSCAN",
         Kind::Set => "SSCAN",
+        // An earlier release would refuse the whole batch for a command on streams.
+        Kind::Stream => return words("EXISTS", key, &[]),
         Kind::SortedSet => "ZSCAN",
     };
     let mut scan = words(name, key, &[&position, &"COUNT", &count]);
@@ -193,6 +205,9 @@ impl Scan {
         store: &mut Store,
         key: &[u8],
     ) -> Result<Option<Vec<Element>>, Error> {
+        if let Some(stream) = &mut self.stream {
+            return stream.next_elements(store, key);
+        }
         while let Some(position) = self.position {
             let reply = match self.first.take() {
                 Some(first) => first,

@@ -1,8 +1,9 @@
-//! Hashes, lists, sets and sorted sets on their way between a file and the cluster. They travel in slices of bounded
-//! size, so that none is ever held whole. `commands` reads and writes them, and `copy` joins the two.
+//! Redis' collections on their way between a file and the cluster. They travel in slices of bounded size, so that none
+//! is ever held whole. `commands` reads and writes them, with `stream` for streams, and `copy` joins the two.
 
 pub(super) mod commands;
 pub(crate) mod copy;
+pub(super) mod stream;
 
 use gtstore_cluster::values::commands::Kind as StoredKind;
 use gtstore_cluster::values::reply::double_text;
@@ -19,13 +20,14 @@ pub(super) enum Kind {
     List,
     Set,
     SortedSet,
+    Stream,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Element {
     /// A field, an element of a list, or a member.
     pub(super) name: Vec<u8>,
-    /// A field's value, or a score as Redis prints it. Lists and sets have none.
+    /// A field's value, or a score as Redis prints it. Lists and sets have none. A stream has further words.
     pub(super) value: Option<Vec<u8>>,
     /// Only a field can have one.
     pub(super) expiry: Option<WallMs>,
@@ -43,7 +45,7 @@ pub(super) struct Slice {
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 4] = [Kind::Hash, Kind::List, Kind::Set, Kind::SortedSet];
+    pub(super) const ALL: [Self; 5] = [Kind::Hash, Kind::List, Kind::Set, Kind::SortedSet, Kind::Stream];
 
     /// What TYPE answers, and what files call it.
     pub(super) fn name(self) -> &'static str {
@@ -52,6 +54,7 @@ impl Kind {
             Kind::List => StoredKind::List,
             Kind::Set => StoredKind::Set,
             Kind::SortedSet => StoredKind::SortedSet,
+            Kind::Stream => StoredKind::Stream,
         })
     }
 

@@ -7,7 +7,7 @@
 //! expires is `[field, value, milliseconds since 1970]`.
 
 use super::scan::{self, Member, find};
-use crate::files::collection::{Element, Kind, Slice, parse_score};
+use crate::files::collection::{Element, Kind, Slice, parse_score, stream};
 use crate::limits::IMPORT_ELEMENTS_MAX;
 use gtstore_protocol::text::{EXPIRY, base64, from_base64, printable_json};
 use gtstore_protocol::types::WallMs;
@@ -36,8 +36,16 @@ pub(in crate::files) fn write_line(
         out.extend(b",\"more\":true");
     }
     out.extend(b",\"elements\":[");
-    for (at, Element { name, value, expiry }) in slice.elements.iter().enumerate() {
+    for (at, element @ Element { name, value, expiry }) in slice.elements.iter().enumerate() {
         out.extend((at > 0).then_some(b','));
+        if slice.kind == Kind::Stream {
+            for (at, word) in element.words().into_iter().enumerate() {
+                out.push(if at == 0 { b'[' } else { b',' });
+                write_bytes(out, word)?;
+            }
+            out.push(b']');
+            continue;
+        }
         out.extend(value.as_ref().map(|_| b'['));
         write_bytes(out, name)?;
         let Some(value) = value else { continue };
@@ -72,7 +80,7 @@ pub(super) fn read(members: &[Member<'_>]) -> Result<Option<Slice>, String> {
         return Ok(None);
     };
     let kind = Kind::named(&scan::string(kind).unwrap_or_default());
-    let kind = kind.ok_or("\"type\" is not hash, list, set or zset")?;
+    let kind = kind.ok_or("\"type\" is not hash, list, set, zset or stream")?;
     let offset = find(members, "offset")?.map_or(Ok(0), serde_json::from_slice);
     let offset = offset.map_err(|_| "\"offset\" is not a count")?;
     let has_more = find(members, "more")?.map_or(Ok(false), serde_json::from_slice);
@@ -101,10 +109,19 @@ fn form_of(kind: Kind) -> &'static str {
         Kind::Hash => "a pair of strings, [field, value], or [field, value, expiry in milliseconds]",
         Kind::List | Kind::Set => "a string, or {\"base64\": string}",
         Kind::SortedSet => "a string and a number, [member, score]",
+        Kind::Stream => {
+            "an entry, [id, field, value, ...], or a stream's ids, group, consumer or pending entry"
+        }
     }
 }
 
 fn element(kind: Kind, text: &[u8]) -> Option<Element> {
+    if kind == Kind::Stream {
+        let words =
+            scan::elements(text).take(IMPORT_ELEMENTS_MAX + 1).map(bytes).collect::<Option<Vec<_>>>()?;
+        let element = Some(Element::of_words(&words)).filter(|_| words.len() <= IMPORT_ELEMENTS_MAX);
+        return element.filter(|element| stream::restore(b"", element).is_some());
+    }
     if !kind.has_pairs() {
         return Some(Element { name: bytes(text)?, value: None, expiry: None });
     }

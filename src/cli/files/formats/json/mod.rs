@@ -1,7 +1,7 @@
 //! JSON in its layouts: an object per line, objects in a row, an array, one object of keys, and the answer of etcd.
 //!
 //! `scan` cuts a document into records, so that no layout is held in memory. `fields` reads one record, and
-//! `collection` one that holds a hash, list, set or sorted set.
+//! `collection` one that holds a collection of Redis.
 
 pub(in crate::files) mod collection;
 mod fields;

@@ -30,6 +30,8 @@ pub(super) enum Encoding {
     ExpiringListpack { has_earliest: bool },
     /// Like a plain hash with a time before each field. In releases of Redis the times count from the earliest.
     ExpiringTable { has_earliest: bool },
+    /// A version of the encoding of streams.
+    Stream(u8),
 }
 
 /// What follows the name of an element that is not packed.
@@ -44,7 +46,7 @@ pub(super) enum Shape {
 }
 
 /// The collection that is being read.
-struct Target<'a, 'b> {
+pub(super) struct Target<'a, 'b> {
     key: &'a [u8],
     kind: Kind,
     /// `None` once the key has failed. The remaining elements are then skipped.
@@ -75,6 +77,10 @@ pub(super) fn of_type(server: Server, number: u8) -> Option<(Kind, Encoding)> {
         (Server::Redis, 22 | 24) => (Kind::Hash, ExpiringTable { has_earliest: number == 24 }),
         (Server::Redis, 23 | 25) => (Kind::Hash, ExpiringListpack { has_earliest: number == 25 }),
         (Server::Valkey, 22) => (Kind::Hash, Plain(Shape::ExpiringValue)),
+        (_, 15) => (Kind::Stream, Encoding::Stream(1)),
+        (_, 19) => (Kind::Stream, Encoding::Stream(2)),
+        (_, 21) => (Kind::Stream, Encoding::Stream(3)),
+        (Server::Redis, 26 | 27) => (Kind::Stream, Encoding::Stream(number - 22)),
         (_, _) => return None,
     })
 }
@@ -95,6 +101,7 @@ impl Snapshot<'_> {
                 (0..self.length()?).try_for_each(|_| self.element(shape, None, &mut to))
             }
             Encoding::Packed(packing) => self.packed(packing, false, &mut to),
+            Encoding::Stream(version) => self.stream(version, &mut to),
             Encoding::Quicklist => {
                 (0..self.length()?).try_for_each(|_| self.packed(Packing::Ziplist, false, &mut to))
             }
@@ -157,7 +164,7 @@ impl Snapshot<'_> {
         while let Some(name) = entries.next_entry()? {
             let mut next = || entries.next_entry()?.ok_or_else(damaged);
             let value = match to.kind {
-                Kind::List | Kind::Set => None,
+                Kind::List | Kind::Set | Kind::Stream => None,
                 Kind::Hash => Some(next()?),
                 Kind::SortedSet => Some(parse_score(&next()?).ok_or_else(damaged)?),
             };
@@ -173,7 +180,7 @@ impl Snapshot<'_> {
 }
 
 impl Target<'_, '_> {
-    fn add(&mut self, element: Element) -> io::Result<()> {
+    pub(super) fn add(&mut self, element: Element) -> io::Result<()> {
         if element.bytes() > VALUE_BYTES_MAX {
             return self.fail();
         }
@@ -186,7 +193,7 @@ impl Target<'_, '_> {
     }
 
     /// Fails the key for an element that is too long.
-    fn fail(&mut self) -> io::Result<()> {
+    pub(super) fn fail(&mut self) -> io::Result<()> {
         self.slicer.take().map_or(Ok(()), |_| self.sink.at(self.place, Err(element_too_large(self.key))))
     }
 

@@ -7,6 +7,7 @@
 mod collection;
 mod packed;
 mod skip;
+mod stream;
 
 use super::input::Input;
 use super::redis::OTHER_DATABASE;

@@ -1,4 +1,4 @@
-//! Finds the end of what a snapshot has besides strings and collections: streams, arrays and the data of modules.
+//! Finds the end of what a snapshot has besides strings and collections: arrays, and the data of modules.
 //!
 //! Each element takes at least a byte, so a false count ends with the input.
 
@@ -23,17 +23,11 @@ enum Part {
     Each(&'static [Part]),
 }
 
-const TIME: Part = Fixed(8);
-const STREAM_ID: Part = Fixed(16);
-/// The types of streams, oldest first. Each adds parts to the one before.
-const STREAMS: [u8; 5] = [15, 19, 21, 26, 27];
-
 impl Snapshot<'_> {
     /// Skips a value that is neither a string nor a collection. Returns why its key fails.
     pub(super) fn skip_value(&mut self, kind: u8, key: &[u8]) -> io::Result<String> {
         let what = match (self.server, kind) {
             (_, 7) => self.skip_module().map(|()| "data of a module"),
-            (_, 15 | 19 | 21) | (Server::Redis, 26 | 27) => self.skip_stream(kind).map(|()| "a stream"),
             (Server::Redis, 28) => self.skip_array().map(|()| "an array"),
             (_, _) => Err(refusal(format!("it has data of an unknown type ({kind}); {WAY_OUT}"))),
         }?;
@@ -56,6 +50,11 @@ impl Snapshot<'_> {
         self.skip_parts(&[Text, Each(&[Length, Length])])
     }
 
+    /// Skips two settings of a stream, the ids that its idempotent producers have used, and two counters.
+    pub(super) fn skip_producers(&mut self) -> io::Result<()> {
+        self.skip_parts(&[Length, Length, Each(&[Text, Each(&[Text, Length, Length])]), Length, Length])
+    }
+
     /// Modules save each number and string behind a tag that gives its type.
     fn skip_tagged(&mut self) -> io::Result<()> {
         loop {
@@ -69,32 +68,6 @@ impl Snapshot<'_> {
             };
             self.skip_parts(&[part])?;
         }
-    }
-
-    fn skip_stream(&mut self, kind: u8) -> io::Result<()> {
-        let since =
-            |version: usize, parts: &'static [Part]| if kind >= STREAMS[version - 1] { parts } else { &[] };
-        // The entries, their count and the last id; the first id, the last deleted one, and how many were added.
-        self.skip_parts(&[Each(&[Text, Text]), Length, Length, Length])?;
-        self.skip_parts(since(2, &[Length; 5]))?;
-        for _group in 0..self.length()? {
-            // The name and the last id, how many entries were read, and the pending ones.
-            self.skip_parts(&[Text, Length, Length])?;
-            self.skip_parts(since(2, &[Length]))?;
-            self.skip_parts(&[Each(&[STREAM_ID, TIME, Length])])?;
-            for _consumer in 0..self.length()? {
-                self.skip_parts(&[Text, TIME])?;
-                self.skip_parts(since(3, &[TIME]))?;
-                self.skip_parts(&[Each(&[STREAM_ID])])?;
-            }
-            // Pending entries without a consumer.
-            self.skip_parts(since(5, &[Each(&[STREAM_ID])]))?;
-        }
-        // Two settings, the ids that idempotent producers have used, and two counters.
-        self.skip_parts(since(
-            4,
-            &[Length, Length, Each(&[Text, Each(&[Text, Length, Length])]), Length, Length],
-        ))
     }
 
     fn skip_array(&mut self) -> io::Result<()> {

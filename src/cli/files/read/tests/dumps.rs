@@ -101,17 +101,9 @@ pub(super) fn snapshot_around(header: &str, between: &[&[u8]]) -> Vec<u8> {
 #[test]
 fn a_key_of_any_other_type_fails_alone() {
     const TIME: &[u8] = &[9; 8];
-    const ID: &[u8] = &[9; 16];
-    const PAIR: &[u8] = b"\x01f\x01v";
     const TAGGED: &[u8] = b"\x02\x07\x031234\x0412345678\x05\x01s\0";
-    let group = [b"\x01\x01g\x01\x01\x01\x01", ID, TIME, b"\x01\x01\x01c", TIME, TIME, b"\x01", ID].concat();
-    let producers = b"\x09\x09\x01\x01p\x01\x01i\x01\x01\x01\0";
-    let values: [(&str, u8, &[&[u8]]); 6] = [
+    let values: [(&str, u8, &[&[u8]]); 2] = [
         ("REDIS0012", 7, &[b"\x81", TIME, TAGGED]),
-        ("REDIS0009", 15, &[b"\x01", PAIR, &[1; 3], b"\x01\x01g\x01\x01\0\x01\x01c", TIME, b"\0"]),
-        ("VALKEY080", 21, &[b"\x01", PAIR, &[1; 8], &group]),
-        ("REDIS0013", 26, &[b"\x01", PAIR, &[1; 8], &group, producers]),
-        ("REDIS0014", 27, &[b"\x01", PAIR, &[1; 8], &group, b"\x01", ID, producers]),
         ("REDIS0014", 28, &[b"\x02\x01\x07\x05\x03\x01x\x06\x01", TIME]),
     ];
     for (header, kind, value) in values {
@@ -123,6 +115,31 @@ fn a_key_of_any_other_type_fails_alone() {
     piped(snapshot_around("VALKEY080", &[b"\xf3\x01j\x01\0\x05"])).is("a=1|b=2").says("Valkey").says("slots");
     piped(snapshot_around("VALKEY080", &[b"\x19\x01k"])).is_refused("unknown type (25)");
     piped(snapshot_around("VALKEY099", &[])).is_refused("of Valkey snapshots is not supported");
+}
+
+#[test]
+fn a_stream_is_read_in_each_version_of_its_encoding() {
+    const TIME: &[u8] = &[9, 0, 0, 0, 0, 0, 0, 0];
+    const ID: &[u8] = &[0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0, 0];
+    // One entry and no deleted one, with the field `f`; then that entry, with the first id and the value `v`.
+    let listpack =
+        b"\x1d\x1d\0\0\0\x0a\0\x01\x01\0\x01\x01\x01\x81f\x02\0\x01\x02\x01\0\x01\0\x01\x81v\x02\x04\x01\xff";
+    let entries = &[b"\x01\x10", ID, listpack, b"\x01\x05\0"].concat();
+    let group = &[b"\x05\0\0\0\x01\x01\x01g\x05\0\x01\x01", ID, TIME, b"\x03\x01\x01c", TIME, TIME].concat();
+    let producers = b"\x09\x09\x01\x01p\x01\x01i\x01\x01\x01\0";
+    let values: [(&str, u8, &[&[u8]]); 4] = [
+        ("REDIS0009", 15, &[entries, b"\x01\x01g\x05\0\x01", ID, TIME, b"\x03\x01\x01c", TIME, b"\x01", ID]),
+        ("VALKEY080", 21, &[entries, group, b"\x01", ID]),
+        ("REDIS0013", 26, &[entries, group, b"\x01", ID, producers]),
+        ("REDIS0014", 27, &[entries, group, b"\0\x01", ID, producers]),
+    ];
+    for (header, kind, value) in values {
+        let (read, owner) = (if kind == 15 { -1 } else { 1 }, if kind == 27 { "" } else { "c" });
+        let pairs = piped(snapshot_around(header, &[&[kind], b"\x01k", &value.concat()])).pairs();
+        let elements = ["5-0:f:v", "ids:5-0:1:0-0", &format!("group:g:5-0:{read}"), "consumer:g:c"];
+        assert!(elements.iter().all(|element| pairs.contains(element)), "type {kind}: {pairs}");
+        assert!(pairs.contains(&format!("pending:g:{owner}:5-0:9:3")) && pairs.ends_with("|b=2"), "{pairs}");
+    }
 }
 
 #[test]

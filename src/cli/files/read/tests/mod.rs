@@ -6,7 +6,7 @@ mod properties;
 mod tables;
 
 use super::*;
-use crate::files::collection::Element;
+use crate::files::collection::{Element, Kind};
 use crate::files::lifetime::Lifetime;
 use crate::files::record::{Content, Record};
 use std::io::{ErrorKind, Write};
@@ -102,6 +102,9 @@ impl Told {
 fn shown(value: &Content) -> String {
     let text = |bytes: &Vec<u8>| String::from_utf8_lossy(bytes).into_owned();
     let element = |it: &Element| {
+        if matches!(value, Content::Slice(slice) if slice.kind == Kind::Stream) {
+            return text(&it.words().join(&b':'));
+        }
         [&it.name].into_iter().chain(&it.value).map(text).collect::<Vec<_>>().join(":")
             + &it.expiry.map(|at| format!("@{}", at.0)).unwrap_or_default()
     };

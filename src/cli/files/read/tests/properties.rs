@@ -111,6 +111,10 @@ fn collection() -> impl Strategy<Value = Vec<Record>> {
             let mut records = Vec::new();
             for (name, value, number) in elements.iter().cycle().take(times * elements.len()).cloned() {
                 let value = match kind {
+                    Kind::Stream => {
+                        records.extend(slicer.add(Element::of_words(&[b"1-2".to_vec(), name, value])));
+                        continue;
+                    }
                     Kind::Hash => Some(value),
                     Kind::List | Kind::Set => None,
                     Kind::SortedSet => score(number).or(score(f64::INFINITY)),

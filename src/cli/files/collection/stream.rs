@@ -1,0 +1,240 @@
+//! A stream as elements, each of which is some words and is restored by one Redis command. They come in this order:
+//!
+//! ```text
+//! id, field, value, ...                                       each entry
+//! "ids", last id, entries added, highest deleted id           once, so an empty stream has an element too
+//! "group", name, last delivered id, entries read or -1        each group, followed by:
+//! "consumer", group, name                                       each of its consumers
+//! "pending", group, consumer, id, delivered at, deliveries      each of its pending entries
+//! ```
+//! No command restores when a consumer was seen, or a pending entry that the stream no longer has.
+
+use super::Element;
+use super::commands::{Words, batch, replies, unexpected};
+use crate::limits::SLICE_ELEMENTS_MAX;
+use bytes::Bytes;
+use gtstore_client::{Error, Store};
+use gtstore_cluster::values::reply::Reply;
+use gtstore_net::clock;
+use std::collections::VecDeque;
+
+/// A stream that is being read. It ends with the entries and groups that it had at the first read.
+pub(super) struct Reading {
+    last: (u64, u64),
+    steps: VecDeque<Step>,
+}
+
+enum Step {
+    /// The ids and the groups.
+    Begin,
+    /// The entries behind an id.
+    Entries(Bytes),
+    Known(Element),
+    /// Those of a group.
+    Consumers(Bytes),
+    /// Those of a group, from a bound on.
+    Pending(Bytes, Bytes),
+}
+
+impl Element {
+    /// The element of a stream with these words. The first is its name.
+    pub(in crate::files) fn of_words(words: &[impl AsRef<[u8]>]) -> Self {
+        let (mut words, mut rest) = (words.iter().map(AsRef::as_ref), Vec::new());
+        let name = words.next().unwrap_or_default().to_vec();
+        for word in words {
+            rest.extend((word.len() as u32).to_le_bytes());
+            rest.extend(word);
+        }
+        Self { name, value: Some(rest), expiry: None }
+    }
+
+    /// What [`Element::of_words`] was given.
+    pub(in crate::files) fn words(&self) -> Vec<&[u8]> {
+        let mut rest = self.value.as_deref().unwrap_or_default();
+        let next = || {
+            let length = u32::from_le_bytes(rest.split_off(..size_of::<u32>())?.try_into().ok()?);
+            rest.split_off(..length as usize)
+        };
+        [&self.name[..]].into_iter().chain(std::iter::from_fn(next)).collect()
+    }
+}
+
+/// The command that restores an element; `None` if that has none of the forms.
+pub(in crate::files) fn restore(key: &[u8], element: &Element) -> Option<Words> {
+    Some(match element.words()[..] {
+        [b"ids", last, added, deleted] => {
+            command(&[b"XSETID", key, last, b"ENTRIESADDED", added, b"MAXDELETEDID", deleted])
+        }
+        [b"group", name, last, read] => {
+            command(&[b"XGROUP", b"CREATE", key, name, last, b"ENTRIESREAD", read])
+        }
+        [b"consumer", group, name] => command(&[b"XGROUP", b"CREATECONSUMER", key, group, name]),
+        [b"pending", group, consumer, id, ms, count] => command(&[
+            b"XCLAIM",
+            key,
+            group,
+            consumer,
+            b"0",
+            id,
+            b"TIME",
+            ms,
+            b"RETRYCOUNT",
+            count,
+            b"FORCE",
+            b"JUSTID",
+        ]),
+        ref words @ [id, _, _, ..] if words.len() % 2 == 1 && parse_id(id).is_some() => {
+            command(&[&[b"XADD", key], words].concat())
+        }
+        _ => return None,
+    })
+}
+
+/// The commands that make an empty stream under a free key.
+pub(super) fn create(key: &[u8]) -> [Words; 2] {
+    [
+        command(&[b"XGROUP", b"CREATE", key, b"", b"0", b"MKSTREAM"]),
+        command(&[b"XGROUP", b"DESTROY", key, b""]),
+    ]
+}
+
+impl Reading {
+    pub(super) fn new() -> Self {
+        Self { last: (0, 0), steps: [Step::Begin].into() }
+    }
+
+    /// The next elements; `None` after the last.
+    pub(super) fn next_elements(
+        &mut self,
+        store: &mut Store,
+        key: &[u8],
+    ) -> Result<Option<Vec<Element>>, Error> {
+        let count = SLICE_ELEMENTS_MAX.to_string().into_bytes();
+        let Some(step) = self.steps.pop_front() else { return Ok(None) };
+        let read = match &step {
+            Step::Begin => {
+                let call = batch(
+                    store,
+                    key,
+                    [&b"STREAM"[..], b"GROUPS"].map(|what| command(&[b"XINFO", what, key])),
+                );
+                return match &store.call(call).and_then(replies)?[..] {
+                    [stream, _] if is_gone(stream) => Ok(None),
+                    [stream, groups] if self.begin(stream, groups).is_some() => Ok(Some(Vec::new())),
+                    others => Err(unexpected(others.iter().find(|reply| reply.fate().is_some()))),
+                };
+            }
+            Step::Known(element) => return Ok(Some(vec![element.clone()])),
+            Step::Entries(after) => command(&[b"XREAD", b"COUNT", &count, b"STREAMS", key, after]),
+            Step::Consumers(group) => command(&[b"XINFO", b"CONSUMERS", key, group]),
+            Step::Pending(group, start) => command(&[b"XPENDING", key, group, start, b"+", &count]),
+        };
+        let call = batch(store, key, [read]);
+        let reply = store.call(call).and_then(replies)?.pop().ok_or_else(|| unexpected(None))?;
+        self.take(step, &reply).map(Some).ok_or_else(|| unexpected(Some(&reply)))
+    }
+
+    /// Takes the replies to XINFO STREAM and XINFO GROUPS. `None` if they have another form.
+    fn begin(&mut self, stream: &Reply, groups: &Reply) -> Option<()> {
+        let [last, added, deleted] =
+            fields(stream, ["last-generated-id", "entries-added", "max-deleted-entry-id"])?;
+        let ids = Element::of_words(&[b"ids", &last[..], &added, &deleted]);
+        self.last = parse_id(&last)?;
+        self.steps.extend([Step::Entries("0".into()), Step::Known(ids)]);
+        for group in items(groups)? {
+            let [name, last, read] = fields(group, ["name", "last-delivered-id", "entries-read"])?;
+            let group = Element::of_words(&[b"group", &name[..], &last, &read]);
+            self.steps.extend([
+                Step::Known(group),
+                Step::Consumers(name.clone()),
+                Step::Pending(name, "-".into()),
+            ]);
+        }
+        Some(())
+    }
+
+    /// Takes the reply to a step's read. `None` if it has another form.
+    fn take(&mut self, step: Step, reply: &Reply) -> Option<Vec<Element>> {
+        let mut elements = Vec::new();
+        match (step, reply) {
+            _ if is_gone(reply) => {}
+            (Step::Entries(_), Reply::NilArray) => {}
+            (Step::Entries(_), Reply::Keyed(streams)) => {
+                for entry in items(&streams.first()?.1)? {
+                    let [id, fields] = items(entry)? else { return None };
+                    let words: Vec<Bytes> =
+                        [id].into_iter().chain(items(fields)?).map(word).collect::<Option<_>>()?;
+                    if parse_id(&words[0])? > self.last {
+                        return Some(elements);
+                    }
+                    elements.push(Element::of_words(&words));
+                }
+                let last = &elements.last()?.name;
+                if parse_id(last)? < self.last {
+                    self.steps.push_front(Step::Entries(last.clone().into()));
+                }
+            }
+            (Step::Consumers(group), Reply::Array(rows)) => {
+                for row in rows {
+                    elements.push(Element::of_words(&[b"consumer", &group[..], &fields(row, ["name"])?[0]]));
+                }
+            }
+            (Step::Pending(group, _), Reply::Array(rows)) => {
+                for (row, number) in rows.iter().zip(1..) {
+                    let [Reply::Bulk(id), Reply::Bulk(name), Reply::Integer(idle_ms), count] = items(row)?
+                    else {
+                        return None;
+                    };
+                    let ms = clock::wall().0.saturating_sub(idle_ms.unsigned_abs()).to_string();
+                    elements.push(Element::of_words(&[
+                        &b"pending"[..],
+                        &group[..],
+                        name,
+                        id,
+                        ms.as_bytes(),
+                        &word(count)?,
+                    ]));
+                    if number == SLICE_ELEMENTS_MAX {
+                        self.steps.push_front(Step::Pending(group.clone(), [b"(", &id[..]].concat().into()));
+                    }
+                }
+            }
+            (_, _) => return None,
+        }
+        Some(elements)
+    }
+}
+
+/// Whether the stream or the group has been deleted meanwhile.
+fn is_gone(reply: &Reply) -> bool {
+    matches!(reply, Reply::Error(error) if error.text.starts_with("NOGROUP") || error.text == "ERR no such key")
+}
+
+fn command(words: &[&[u8]]) -> Words {
+    words.iter().map(|word| Bytes::copy_from_slice(word)).collect()
+}
+
+fn parse_id(word: &[u8]) -> Option<(u64, u64)> {
+    let (ms, sequence) = str::from_utf8(word).ok()?.split_once('-')?;
+    ms.parse().ok().zip(sequence.parse().ok())
+}
+
+fn items(reply: &Reply) -> Option<&[Reply]> {
+    if let Reply::Array(items) = reply { Some(items) } else { None }
+}
+
+/// The values of some fields of a map.
+fn fields<const N: usize>(map: &Reply, names: [&'static str; N]) -> Option<[Bytes; N]> {
+    let Reply::Map(pairs) = map else { return None };
+    let value = |name| word(&pairs.iter().find(|pair| pair.0 == Reply::bulk(name))?.1);
+    names.into_iter().map(value).collect::<Option<Vec<_>>>()?.try_into().ok()
+}
+
+/// A count that is not known becomes -1.
+fn word(reply: &Reply) -> Option<Bytes> {
+    match reply {
+        Reply::Bulk(bytes) => Some(bytes.clone()),
+        Reply::Integer(number) => Some(number.to_string().into()),
+        _ => (*reply == Reply::Nil).then(|| "-1".into()),
+    }
+}
