@@ -4,9 +4,9 @@
 #
 #   bench/collections.sh [--elements 1000000] [--changes 2000] [--rounds 5] [--seconds 300]
 #
-# A list, a hash and a sorted set each come in three sizes: empty, a tenth of --elements, and all. The sizes take turns,
-# with one command in flight at the leader. Log bytes include what compaction writes meanwhile, so the least of all
-# rounds is shown too. --seconds bounds each wait for compaction.
+# A list, a hash, a sorted set and a stream each come in three sizes: empty, a tenth of --elements, and all. The sizes
+# take turns, with one command in flight at the leader. Log bytes include what compaction writes meanwhile, so the least
+# of all rounds is shown too. --seconds bounds each wait for compaction.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh

@@ -107,6 +107,7 @@ KINDS: dict[str, tuple[str, Callable[[int], str], Callable[[str, int], list[str]
         lambda at: f"{rng.randrange(10**9)} member:{at:09}",
         lambda key, size: [f"ZADD {key} {rng.randrange(10**9)} {member(size)}"],
     ),
+    "stream": ("XADD", lambda _: f"* job {JOB}", lambda key, size: [f"XADD {key} MAXLEN ~ {size} * job {JOB}"]),
 }
 
 
@@ -115,6 +116,8 @@ def fill(redis: Redis, kind: str, size: int) -> None:
     starts = range(0, size, FILLED_AT_ONCE)
     for at in range(0, len(starts), FILLS_IN_FLIGHT):
         parts = (range(start, min(start + FILLED_AT_ONCE, size)) for start in starts[at : at + FILLS_IN_FLIGHT])
+        if kind == "stream":
+            parts = (range(number, number + 1) for part in parts for number in part)
         redis.run(*(f"{command} {kind}{size} {' '.join(map(words, part))}" for part in parts))
 
 

@@ -10,6 +10,7 @@
 //! - EXEC fails if a watched key was set, although it is absent again.
 
 use super::RedisReport;
+use super::streams::Streams;
 use super::workload::{LISTS, Op, TOKENS};
 use crate::Outcomes;
 use gtstore_cluster::values::reply::Reply;
@@ -29,6 +30,7 @@ type Span = (u64, u64);
 #[derive(Debug, Default)]
 pub(super) struct Checks {
     report: RedisReport,
+    pub(super) streams: Streams,
     /// By element: the list or else all, the span, and the outcome.
     pushes: BTreeMap<u64, (Option<u64>, Span, Told)>,
     reads: Vec<(u64, Span, Vec<u64>)>,
@@ -88,6 +90,7 @@ impl Checks {
         let is_right = match (&op, &told) {
             (Op::Churn(_), Told::Reply(reply)) => is_intact(reply),
             (Op::Churn(_), _) => true,
+            (Op::Stream(op), _) => self.streams.note(op, span, &told),
             (_, Told::Reply(Reply::Error(_))) => false,
             (&Op::Push { list, element }, _) => {
                 self.pushes.insert(element, (list, span, told.clone())).is_none()

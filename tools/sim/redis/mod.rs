@@ -5,11 +5,12 @@
 //! ```
 //! This is a scenario of its own, without sockets or RESP. Its databases sync, and no fault destroys a copy, so no run
 //! is excused. `workload` draws the commands, `scripts` turns some into Lua, `checks` judges their replies, and `pages`
-//! what is stored.
+//! what is stored. `streams` has both the commands and the checks for streams.
 
 mod checks;
 mod pages;
 mod scripts;
+mod streams;
 mod workload;
 
 use super::climate::Climate;
@@ -28,6 +29,7 @@ use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{ClientId, ConnId};
 use gtstore_protocol::wire::client::ClientReply;
 use std::collections::{BTreeMap, VecDeque};
+use streams::{STREAMS, StreamOp};
 use workload::{Op, Workload};
 
 const CLIENTS: usize = 4;
@@ -101,6 +103,7 @@ pub fn run_redis(seed: u64, ops: usize, planted: Planted) -> RedisReport {
     };
     let nodes = run.form();
     run.demand(0, Op::Deal);
+    (0..STREAMS).for_each(|stream| run.demand(0, Op::Stream(StreamOp::Create(stream))));
     (run.world.climate, run.left) = (storm, ops);
     run.weather.schedule(&mut run.world);
     while run.left > 0 || run.is_busy() {
@@ -108,6 +111,7 @@ pub fn run_redis(seed: u64, ops: usize, planted: Planted) -> RedisReport {
     }
     run.heal(nodes);
     run.workload.last_looks(CLIENTS).into_iter().for_each(|(client, op)| run.demand(client, op));
+    (0..STREAMS).for_each(|stream| run.demand(0, Op::Stream(StreamOp::Audit(stream))));
     // The last orphans are left by an overwrite in a quiet shard, where nothing else calls for a walk.
     run.demand(0, Op::Churn(vec![format!("SADD last a {}", "b".repeat(100))]));
     run.idle(SETTLE_US / 4);
@@ -240,6 +244,10 @@ impl Run {
         if client.planned.is_empty() && self.left > 0 {
             client.planned = self.workload.draw(at);
             self.left = self.left.saturating_sub(client.planned.iter().map(Vec::len).sum());
+            if self.rng.once_in(4) {
+                let pipelines = self.checks.streams.draw(&mut self.rng).into_iter();
+                client.planned.extend(pipelines.map(|ops| ops.into_iter().map(Op::Stream).collect()));
+            }
         }
         let choice = self.rng.index(self.ports.len());
         let Some((&proc, port)) = self.ports.iter_mut().nth(choice) else { return };

@@ -4,6 +4,7 @@
 //! Each also has a database of its own, so that it knows which keys that has. No key is written there twice.
 
 use super::scripts::scripted;
+use super::streams::StreamOp;
 use bytes::Bytes;
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::runs::Commands;
@@ -42,6 +43,7 @@ pub(super) enum Op {
     },
     /// Changes, replaces or ends a sorted set, in one command or in a MULTI. Only its pages are judged.
     Churn(Vec<String>),
+    Stream(StreamOp),
     /// Reads all piles in a MULTI.
     Count,
     /// Sets a new key to its number, in a pipeline that sets several.
@@ -214,6 +216,8 @@ impl Op {
             }
             Op::Churn(lines) if lines.len() == 1 => (shared, lines.concat()),
             Op::Churn(lines) => return all(lines.clone()),
+            Op::Stream(op) if op.lines().len() == 1 => (shared, op.lines().concat()),
+            Op::Stream(op) => return all(op.lines()),
             Op::Count => return all((0..PILES).map(|pile| format!("LRANGE pile{pile} 0 -1")).collect()),
             Op::Link(link) => (shared, format!("SET {} {link}", key_of(*link))),
             Op::Peek(link) => (shared, format!("GET {}", key_of(*link))),

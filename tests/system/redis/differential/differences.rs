@@ -1,5 +1,6 @@
 //! All the ways in which a reply may differ from Redis'. `docs/reference/compatibility.md` lists them for users.
 
+use super::streams::timeless;
 use crate::common::PATIENCE;
 use crate::redis::client::Value;
 
@@ -42,6 +43,11 @@ pub const DIFFERENCES: &[Difference] = &[
         reason: "the two servers run a command at different times, in milliseconds",
         commands: "pttl pexpiretime hpttl hpexpiretime",
         explains: |theirs, ours| is_near(theirs, ours, 1000 * PATIENCE.as_secs()),
+    },
+    Difference {
+        reason: "entries are delivered at different times, and streams are stored in another way",
+        commands: "xinfo|* xpending",
+        explains: |theirs, ours| timeless(theirs) == timeless(ours),
     },
     Difference {
         reason: "floats are added in decimal, where Redis has the processor's long double",

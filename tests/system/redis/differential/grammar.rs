@@ -53,6 +53,7 @@ impl Grammar {
         self.expand(template)
             .split_whitespace()
             .map(|word| word.replace("''", "").replace('~', " ").replace("<<", "{").replace(">>", "}"))
+            .map(|word| word.replace('≈', "~").replace('§', "$"))
             .collect()
     }
 

@@ -8,6 +8,7 @@ mod differences;
 mod grammar;
 mod large;
 mod pair;
+mod streams;
 
 use super::client::{Client, addr_of};
 use crate::common::cluster::Cluster;
@@ -128,6 +129,9 @@ impl Round<'_> {
             if self.grammar.rng.once_in(2) {
                 self.on_main("$fill");
             }
+            if line.trim_start_matches('!').starts_with('X') {
+                (0..4).for_each(|_| self.on_main("$flow"));
+            }
             let words = self.grammar.command(line);
             if name_of(&words).starts_with("flush") {
                 self.compare_data();
@@ -188,6 +192,7 @@ impl Round<'_> {
                 "hash" => "HGETALL",
                 "list" => "LRANGE 0 -1",
                 "set" => "SMEMBERS",
+                "stream" => "XRANGE - +",
                 _ => "ZRANGE 0 -1 WITHSCORES",
             };
             run(read);
