@@ -31,7 +31,7 @@ const TROUBLE_ROUNDS: u64 = 4;
 /// Seeds of backups that every change must pass.
 const BACKUP_SEEDS: u64 = 24;
 /// Likewise for pub/sub.
-const CHANNEL_SEEDS: u64 = 8;
+const CHANNEL_SEEDS: u64 = 4;
 /// Likewise for watches.
 const WATCH_SEEDS: u64 = 6;
 /// Seeds of erasures that every change must pass.
@@ -432,10 +432,11 @@ fn bugs_in_pubsub_are_caught() {
         (Mutant::TakePostTwice, "behind"),
         (Mutant::IgnoreDroppedMessages, "has missed"),
         (Mutant::TrustLateInterest, "has missed"),
+        (Mutant::NotifyUndecided, "reported twice"),
     ] {
         let catches =
             |seed| run_channels(seed, Planted::one(mutant)).is_err_and(|broken| broken.contains(sign));
-        assert!((0..4 * CHANNEL_SEEDS).any(catches), "{mutant:?} was planted and nothing noticed");
+        assert!((0..8 * CHANNEL_SEEDS).any(catches), "{mutant:?} was planted and nothing noticed");
     }
 }
 

@@ -391,6 +391,8 @@ pub enum Mutant {
     IgnoreDroppedMessages,
     /// A subscriber is kept although a node has learnt of it late, and has withheld messages.
     TrustLateInterest,
+    /// Keyspace events are sent although their proposal has failed.
+    NotifyUndecided,
     /// An erasure rewrites the logs while its keys' tombstones are still there.
     SealBeforeReaped,
     /// An erasure rewrites the logs without waiting for the records of earlier transactions.
@@ -638,6 +640,7 @@ impl Mutant {
         ("take-post-twice", Mutant::TakePostTwice),
         ("ignore-dropped-messages", Mutant::IgnoreDroppedMessages),
         ("trust-late-interest", Mutant::TrustLateInterest),
+        ("notify-undecided", Mutant::NotifyUndecided),
         ("seal-before-reaped", Mutant::SealBeforeReaped),
         ("seal-before-records", Mutant::SealBeforeRecords),
         ("purge-any-order", Mutant::PurgeAnyOrder),

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use gtstore_cluster::values::batch::{Held, Setting};
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::commands::{Stored, View};
+use gtstore_cluster::values::events::Classes;
 use gtstore_cluster::values::reply::{Fate, Reply};
 use gtstore_cluster::values::runs::{Batch, Commands, Draft, Run, Terms, decode_progress};
 use gtstore_ports::redis::run::{Done, Job, Outcome, Replies, Ticket};
@@ -68,6 +69,10 @@ impl Host for Nodes {
     }
     fn usage(&self, _: KeyspaceId) -> Option<(u64, u64)> {
         None
+    }
+
+    fn classes(&self) -> Classes {
+        Classes::default()
     }
     fn cpu_us(&self) -> u64 {
         0
@@ -151,6 +156,9 @@ impl Stage {
             }
             ChannelOrder::Listen { ticket, .. } => {
                 Some(ChannelEvent::Done { ticket: ticket?, tallies: Vec::new() })
+            }
+            ChannelOrder::Configure { ticket, .. } => {
+                Some(ChannelEvent::Done { ticket, tallies: Vec::new() })
             }
             ChannelOrder::Answer(origin, tally) => {
                 Some(ChannelEvent::Done { ticket: origin.number, tallies: vec![tally] })

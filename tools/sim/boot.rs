@@ -41,6 +41,7 @@ fn open_node(process: &mut Process, setup: Setup, fresh: u128) -> Result<Running
         leave_on_stop: false,
         transfer_bytes_per_second: 0,
         cache_bytes: tuning.cache_bytes,
+        classes: gtstore_cluster::values::events::Classes::default(),
         page_bytes: tuning.page_bytes,
         runs_scripts: true,
         script_clock: None,

@@ -6,9 +6,10 @@ use super::options::Options;
 use super::pending::{Owner, Pending, RowId, Wait};
 use super::view::{Renames, View};
 use crate::limits::{REPAIR_STEP_MS_MAX, REQUESTS_BEFORE_REPAIR, UNOWED_ROWS_MAX};
+use crate::values::events::{Classes, Event};
 use gtstore_protocol::limits::PENDING_ROWS_MAX;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::types::{ConnId, Instant, KeyspaceId, NodeId, Now, RequestId};
+use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId, Now, RequestId};
 use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, TimeLeft};
 
 /// The request id of messages whose reply needs no row.
@@ -31,6 +32,9 @@ pub struct Base {
     pub table_checked_at: Instant,
     /// Until then a backup holds all strong requests, so that the copies become equal.
     pub held_until: Instant,
+    /// The keyspace notifications that are sent, and the events for them that this turn has committed.
+    pub classes: Classes,
+    pub events: Vec<(KeyspaceId, Key, Event)>,
 }
 
 /// Where the reply to a request goes.
@@ -46,6 +50,8 @@ impl Base {
         let pending = Pending::new(PENDING_ROWS_MAX, UNOWED_ROWS_MAX, reuse_ids);
         let (now, out, renames, disk_waits, table_checked_at, held_until) = Default::default();
         Self {
+            classes: options.classes,
+            events: Vec::new(),
             now,
             out,
             options,

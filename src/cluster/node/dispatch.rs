@@ -382,6 +382,7 @@ impl Node {
         self.upkeep.erasures.follow_writes(&mut self.env);
         self.upkeep.backups.end_turn(|| self.requests.strong.is_quiet(), &mut self.env);
         self.feed.end_turn(&mut self.env);
+        self.channels.end_turn(&mut self.env);
         let wake = self.deadline();
         let Env { base, replica, traffic, .. } = &mut self.env;
         traffic.freshness.turn_ended(base.now.mono, is_calm, wake);

@@ -57,6 +57,7 @@ pub use traffic::is_late;
 use crate::access::AccessList;
 use crate::access::copy::NodeCopy;
 use crate::limits::{OWED_BYTES_MAX, TABLE_CHECK_MS};
+use crate::values::events::Classes;
 use base::Base;
 use channels::Channels;
 use drain::Drain;
@@ -197,6 +198,12 @@ impl Node {
     #[must_use]
     pub fn link_to(&self, node: NodeId) -> Option<u32> {
         self.env.reaches(node).then(|| self.feed.losses_of(node))
+    }
+
+    /// The keyspace notifications that are sent.
+    #[must_use]
+    pub fn classes(&self) -> Classes {
+        self.env.base.classes
     }
 
     /// The milliseconds since a member last replied; 0 for this node.

@@ -1,5 +1,6 @@
 //! The settings that a storage node is started with.
 
+use crate::values::events::Classes;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::types::Instant;
 
@@ -24,6 +25,8 @@ pub struct Options {
     pub runs_scripts: bool,
     /// Ends a script whose steps take far longer than they should. Without it, only the steps count.
     pub script_clock: Option<fn() -> Instant>,
+    /// The keyspace notifications that are sent until a client sets others.
+    pub classes: Classes,
     /// A new node owns nothing until an operator admits it.
     pub manual: bool,
     /// When told to stop, the node first leaves the cluster.

@@ -92,9 +92,18 @@ impl Node {
             let common = peers.incarnations.latest_common(peer, named);
             let (reaped, epoch) = (replica.reaped_stamp(), base.view.epoch());
             let (lives, is_sound) = (replica.incarnations_for(peer), replica.is_sound());
+            let notify = self.channels.notify();
             base.reply(
                 asker,
-                ClusterReply::Introduced(Introduction { lives, missed, common, is_sound, reaped, epoch }),
+                ClusterReply::Introduced(Introduction {
+                    lives,
+                    missed,
+                    common,
+                    is_sound,
+                    reaped,
+                    epoch,
+                    notify,
+                }),
             );
             if missed.is_none() {
                 self.upkeep.anti_entropy.peer_linked(peer, &self.env);
@@ -104,8 +113,10 @@ impl Node {
 
     /// A peer names its incarnations on a link that this node dialed, and any of ours that this directory has missed.
     pub(super) fn on_introduced(&mut self, peer: NodeId, introduction: &Introduction) {
-        let &Introduction { lives: ref named, missed, common, is_sound, reaped, epoch } = introduction;
+        let &Introduction { lives: ref named, missed, common, is_sound, reaped, epoch, notify } =
+            introduction;
         let env = &mut self.env;
+        self.channels.adopt(notify, env);
         env.replica.learn_reaped(reaped, &mut env.base);
         let is_current = env.peers.find_missed(peer, named, env.base.options.planted).is_none();
         let met = if missed.is_some() { common } else { Some(env.replica.identity.incarnation) };

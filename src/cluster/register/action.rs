@@ -82,7 +82,7 @@ impl Register {
     }
 
     #[deny(clippy::wildcard_enum_match_arm)]
-    pub(super) fn act(
+    pub(super) fn take_action(
         &mut self,
         action: &Action,
         ttl_ms: Option<u64>,

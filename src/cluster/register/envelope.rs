@@ -194,7 +194,19 @@ impl Register {
         let hold = has_hold.then(|| Field::read(&mut reader, "hold")).transpose()?;
         let value = (!is_deleted).then(|| reader.into_rest());
         let (version, last_version) = if is_deleted { (0, version) } else { (version, 0) };
-        Ok(Self { value, kind, expiry, version, last_version, changed, horizon, receipts, hold, lease })
+        Ok(Self {
+            value,
+            kind,
+            expiry,
+            version,
+            last_version,
+            changed,
+            horizon,
+            receipts,
+            hold,
+            lease,
+            has_expired: false,
+        })
     }
 }
 

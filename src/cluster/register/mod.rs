@@ -4,6 +4,7 @@
 //! |---|---|
 //! | this one | applying a command exactly once |
 //! | `action` | what each command does to the value. `values::batch` runs those of Redis |
+//! | `events` | what keyspace notifications say of those |
 //! | `lease` | the lease of a lock's key, which goes by no wall clock |
 //! | `hold`, `lock`, `record` | the steps of transactions: on a key, and on the registers that decide and list them |
 //! | `results` | joining the trials of a transaction's keys |
@@ -15,6 +16,7 @@
 
 mod action;
 mod envelope;
+mod events;
 mod group;
 mod hold;
 mod lease;
@@ -66,6 +68,8 @@ pub struct Register {
     hold: Option<Box<Hold>>,
     /// If the value has one, it ends by that, and `expiry` is only an estimate.
     lease: Option<Lease>,
+    /// Its value has just ended by its expiry. This is not stored: the leader takes it for the event.
+    pub has_expired: bool,
 }
 
 /// The result of one client's latest command, kept to answer a retry.
@@ -164,6 +168,7 @@ impl Register {
         let is_due = self.expiry.is_some_and(|expiry| expiry <= time.earliest) && self.lease.is_none();
         let is_over = is_due && self.lock().is_none();
         if is_over {
+            self.has_expired = self.value.is_some();
             self.delete();
         }
         is_over

@@ -7,6 +7,7 @@
 //! | [`commands`] | what commands on keys mean |
 //! | `needs` | the rights that a command needs |
 //! | [`scripts`] | Lua scripts |
+//! | [`events`] | what keyspace notifications say of a change |
 //! | [`pages`] | large collections, as trees of registers |
 //! | `expiring` | the value of a hash whose fields expire |
 //! | [`batch`] | the commands for one key, as its leader runs them |
@@ -15,6 +16,7 @@
 pub mod batch;
 pub mod call;
 pub mod commands;
+pub mod events;
 pub(crate) mod expiring;
 mod kind;
 mod needs;

@@ -3,6 +3,7 @@
 use super::run::{Local, Runner, id_of};
 use super::session::{Host, Sessions};
 use gtstore_cluster::node::Node;
+use gtstore_cluster::values::events::Classes;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, Now, Shard};
 use gtstore_protocol::wire::local::LocalRequest;
@@ -98,6 +99,10 @@ impl Host for NodeHost<'_> {
 
     fn runs_scripts(&self) -> bool {
         self.0.runs_scripts()
+    }
+
+    fn classes(&self) -> Classes {
+        self.0.classes()
     }
 
     fn cpu_us(&self) -> u64 {

@@ -63,6 +63,8 @@ pub enum ChannelOrder {
     Send { ticket: Option<u64>, item: Item },
     /// Tell all nodes this node's new filter.
     Listen { ticket: Option<u64>, filter: Bytes },
+    /// Set the classes of keyspace notifications at all nodes.
+    Configure { ticket: u64, classes: u16 },
     /// The answer to the oldest [`ChannelEvent::Item`] without one.
     Answer(Origin, Tally),
 }

@@ -152,6 +152,7 @@ table! {
     REDIS_DURABILITY = node("redis-durability", Choice(&["os", "sync"]),
         "durability of the numbered Redis databases that are first used through this node")
         .usually(Usual::Word("os"));
+    REDIS_NOTIFY = node("redis-notify", Text("LETTERS", classes), "`notify-keyspace-events`, until a client sets it");
     REDIS_ORDER = node("redis-order", Choice(&["all", "slot"]),
         "which commands of a Redis connection take effect in their order: all, or for faster pipelines only those \
          whose keys share a hash slot")
@@ -223,4 +224,8 @@ fn origins(text: &str) -> Result<Vec<String>, String> {
 
 fn items(text: &str) -> Vec<String> {
     text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()
+}
+
+fn classes(letters: &str) -> Result<String, String> {
+    Ok(gtstore_cluster::values::events::Classes::parse(letters.as_bytes())?.to_string())
 }

@@ -12,6 +12,7 @@ use crate::ports::web;
 use crate::settings::{self, Addr, Configured, Server, Setting, Values, table};
 use gtstore_cluster::access::certs::Invitation;
 use gtstore_cluster::node;
+use gtstore_cluster::values::events::Classes;
 use gtstore_net::{random, tls};
 use gtstore_ports::gateway::Hosts;
 use gtstore_protocol::mutant::Planted;
@@ -217,6 +218,8 @@ fn given_options(values: &Values) -> node::Options {
         transfer_bytes_per_second: values.number(&table::TRANSFER_BYTES_PER_SECOND).unwrap_or_default(),
         cache_bytes: values.number(&table::CACHE_BYTES).unwrap_or_else(quarter),
         scrub_bytes_per_second: values.number(&table::SCRUB_BYTES_PER_SECOND).unwrap_or_default(),
+        classes: Classes::parse(values.text(&table::REDIS_NOTIFY).unwrap_or_default().as_bytes())
+            .unwrap_or_default(),
         page_bytes: gtstore_cluster::limits::PAGE_BYTES,
         runs_scripts: values.is(&table::REDIS_SCRIPTS, "on"),
         script_clock: Some(gtstore_net::clock::mono),

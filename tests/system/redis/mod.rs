@@ -9,6 +9,7 @@ mod fields;
 mod files;
 mod flush;
 mod large;
+mod notifications;
 pub mod pubsub;
 mod scripts;
 mod stock;

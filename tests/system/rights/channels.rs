@@ -19,3 +19,15 @@ fn a_subscriber_is_closed_when_it_loses_the_right_to_one_of_its_channels() {
     assert_eq!([publisher.ask("PUBLISH chat:1 a"), publisher.ask("PUBLISH news b")], ["0", "1"]);
     assert_eq!(next(&mut news), r#"["message", "news", "b"]"#);
 }
+
+#[test]
+fn the_events_of_a_key_need_the_right_to_read_it() {
+    let mut closed = Closed::new();
+    let token = closed.user("ann", &["read @channels/*", "read redis-0/open:*", "write *", "role cluster"]);
+    let [mut subscriber, mut client] = [(); 2].map(|()| closed.redis(&token));
+    client.ask("SELECT 0");
+    assert_eq!(client.ask("CONFIG SET notify-keyspace-events E$"), "OK");
+    subscriber.ask("SUBSCRIBE __keyevent@0__:set");
+    assert_eq!([client.ask("SET {open:}secret 1"), client.ask("SET open: 1")], ["OK"; 2]);
+    assert_eq!(next(&mut subscriber), r#"["message", "__keyevent@0__:set", "open:"]"#);
+}

@@ -2,7 +2,8 @@
 
 use gtstore_protocol::types::Incarnation;
 use gtstore_protocol::wire::peer::{
-    Audience, ClusterReply, Interest, Item, PeerReply, PeerRequest, Post, Publication, Receipt, Tally, Topic,
+    Audience, ClusterReply, Interest, Item, Notify, PeerReply, PeerRequest, Post, Publication, Receipt,
+    Tally, Topic,
 };
 
 pub(super) fn posts() -> Vec<(&'static str, PeerRequest)> {
@@ -11,6 +12,7 @@ pub(super) fn posts() -> Vec<(&'static str, PeerRequest)> {
     let items = [
         message(Audience::All),
         message(Audience::Shard),
+        message(Audience::Readers { keyspace: "carts".into(), key: "ann".into() }),
         Item::Names { topic: Topic::Channel, pattern: Some("n*".into()) },
         Item::Names { topic: Topic::Pattern, pattern: None },
         Item::Counts { topic: Topic::ShardChannel, names: vec!["news".into()] },
@@ -20,7 +22,11 @@ pub(super) fn posts() -> Vec<(&'static str, PeerRequest)> {
         starts: 2,
         floor: 3,
         dropped_ms_ago: Some(4),
-        interest: Some(Interest { version: 5, filter: "bits".into() }),
+        interest: Some(Interest {
+            version: 5,
+            filter: "bits".into(),
+            notify: Notify { stamp: 20, classes: 21 },
+        }),
         first: 6,
         items: (7..).zip(items).collect(),
     };

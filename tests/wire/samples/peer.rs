@@ -2,6 +2,7 @@
 
 use super::*;
 use gtstore_protocol::types::{Ballot, Instant, Term};
+use gtstore_protocol::wire::peer::Notify;
 use gtstore_protocol::wire::peer::{
     Accepted, CopyPage, Entry, Envelope, Frame, FrameWriter, KeyCopy, Led, Motion, Position, Proposal,
     Report, Scan, Share, Vote, Voting,
@@ -283,6 +284,7 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
                 is_sound: true,
                 reaped: Stamp(87),
                 epoch: Epoch(126),
+                notify: Notify { stamp: 127, classes: 128 },
             })),
         ),
         (
@@ -294,6 +296,7 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
                 is_sound: false,
                 reaped: Stamp(87),
                 epoch: Epoch(126),
+                notify: Notify { stamp: 127, classes: 128 },
             })),
         ),
         ("overloaded", PeerReply::Refused(Refusal::Overloaded)),

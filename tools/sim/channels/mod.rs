@@ -5,8 +5,10 @@
 //! ```
 //! A subscriber gets each publisher's messages at most once and in order. One that is still open has got all since its
 //! confirmation, unless their publisher's node has ended. `clients` has these checks, and `ports` the ports.
+//! `counters` checks keyspace notifications.
 
 mod clients;
+mod counters;
 mod ports;
 
 use super::climate::Climate;
@@ -16,6 +18,7 @@ use super::swarm::Setup;
 use super::weather::{Fault, LeftOut, Weather};
 use super::world::{MANAGER, Outside, World};
 use clients::Clients;
+use counters::Counters;
 use gtstore_cluster::limits::CHANNELS_KEPT_MS;
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::mutant::Planted;
@@ -38,6 +41,7 @@ struct Run {
     rng: Rng,
     ports: Ports,
     clients: Clients,
+    counters: Counters,
     is_stormy: bool,
 }
 
@@ -51,8 +55,15 @@ pub fn run_channels(seed: u64, planted: Planted) -> Result<(), String> {
     let fair = Climate { clock_skew_ms: storm.clock_skew_ms, ..Climate::FAIR };
     let world = World::new(rng.any(), fair, Setup { sectors: 4, planted, ..Setup::default() });
     let weather = Weather::draw(&mut rng, LeftOut { kinds: LEFT_OUT.into(), but: None });
-    let mut run =
-        Run { world, weather, rng, ports: Ports::default(), clients: Clients::default(), is_stormy: false };
+    let mut run = Run {
+        world,
+        weather,
+        rng,
+        ports: Ports::default(),
+        clients: Clients::default(),
+        counters: Counters::default(),
+        is_stormy: false,
+    };
     run.world.add("manager");
     let nodes: Vec<ProcId> = (0..=run.world.setup.n).map(|_| run.world.add_node()).collect();
     run.weather.spares.extend(nodes.last());
@@ -71,6 +82,12 @@ pub fn run_channels(seed: u64, planted: Planted) -> Result<(), String> {
         (run.world.climate, run.is_stormy) = (fair, false);
         run.heal(nodes.len())?;
         run.clients.check(&run.world)?;
+        run.counters.read_back(&mut run.ports, &run.world);
+        let until_us = run.world.now_us + SETTLE_US;
+        while run.counters.is_reading() && run.world.now_us < until_us {
+            run.idle(ACT_US)?;
+        }
+        run.counters.check()?;
     }
     run.world.fatal.pop().map_or(Ok(()), Err)
 }
@@ -81,6 +98,7 @@ impl Run {
         let until_us = self.world.now_us + us;
         while self.world.now_us < until_us {
             self.clients.act(&mut self.rng, &mut self.ports, &self.world);
+            self.counters.act(&mut self.rng, &mut self.ports, &self.world);
             let pause_us = self.rng.range(1, ACT_US);
             self.idle(pause_us)?;
         }
@@ -110,10 +128,10 @@ impl Run {
         self.world.order(us, Outside::Client(MANAGER));
         while self.world.now_us < until_us {
             self.ports.turn(&mut self.world);
-            self.ports
-                .sent
-                .drain(..)
-                .for_each(|(conn, text, is_closed)| self.clients.hear(conn, &text, is_closed));
+            for (conn, text, is_closed) in self.ports.sent.drain(..) {
+                self.clients.hear(conn, &text, is_closed);
+                self.counters.hear(conn, &text)?;
+            }
             match self.world.step() {
                 Some(Outside::Fault) if self.is_stormy => self.weather.strike(&mut self.world),
                 Some(Outside::PowerLoss(proc)) if self.is_stormy => {

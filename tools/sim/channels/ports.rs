@@ -28,6 +28,8 @@ struct Port {
     service: Service,
     /// When the world has been asked to wake it.
     wake_us: u64,
+    /// Its node has replied since its last turn.
+    has_replies: bool,
 }
 
 /// A client's connection.
@@ -68,7 +70,12 @@ impl Ports {
         });
         self.all.insert(
             proc,
-            Port { life: process.life, service: Service::new(door, None, Some(port)), wake_us: 0 },
+            Port {
+                life: process.life,
+                service: Service::new(door, None, Some(port)),
+                wake_us: 0,
+                has_replies: false,
+            },
         );
     }
 
@@ -99,9 +106,11 @@ impl Ports {
             let is_due = |(proc, port): &(&ProcId, &mut Port)| {
                 let (process, now_us) = (&world.procs[proc.0], world.now_us);
                 process.paused_until <= now_us
-                    && port.service.deadline().is_some_and(|at| at <= process.now(now_us).mono)
+                    && (port.has_replies
+                        || port.service.deadline().is_some_and(|at| at <= process.now(now_us).mono))
             };
             let Some((&proc, port)) = self.all.iter_mut().find(is_due) else { return };
+            port.has_replies = false;
             let (process, now_us) = (&world.procs[proc.0], world.now_us);
             let Running::Node(node) = &process.running else { return };
             let requests: Vec<_> =
@@ -122,13 +131,14 @@ impl Ports {
 
     fn pass_outputs(&mut self, world: &mut World) {
         for (proc, output) in std::mem::take(&mut world.local) {
-            let Some(Port { service, .. }) = self.all.get_mut(&proc) else { continue };
+            let Some(Port { service, has_replies, .. }) = self.all.get_mut(&proc) else { continue };
             let now = world.procs[proc.0].now(world.now_us);
             if let Output::Channels(events) = output {
                 service.heard(events);
             } else if let Output::Reply { conn, request, message } = output {
                 let mut cx = Context { now, proof: &|_| None, http_room: 0, out: &mut Vec::new() };
                 service.told(&mut cx, conn, request, &message);
+                *has_replies = true;
             }
         }
     }

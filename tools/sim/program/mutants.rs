@@ -180,6 +180,7 @@ impl Hunt {
             Mutant::SkipLostPost
             | Mutant::TakePostTwice
             | Mutant::IgnoreDroppedMessages
+            | Mutant::NotifyUndecided
             | Mutant::TrustLateInterest => Hunt::CHANNELS,
             Mutant::AnswerUnstoredList
             | Mutant::ConfirmUnstoredList

@@ -10,11 +10,13 @@
 //! | `filter` | which messages a node wants |
 //! | `outbound`, `inbound` | the two ends of a stream |
 //! | `link` | all that is kept for one node |
+//! | `notices` | keyspace notifications, and their setting |
 //! | `waits` | the port's orders that wait for nodes |
 
 mod filter;
 mod inbound;
 mod link;
+mod notices;
 mod outbound;
 mod waits;
 
@@ -28,7 +30,7 @@ use bytes::Bytes;
 use gtstore_protocol::types::{Epoch, Health, Incarnation, Instant, NodeId};
 use gtstore_protocol::wire::codec::SHARED_BYTES_MIN;
 use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder, Origin};
-use gtstore_protocol::wire::peer::{ClusterReply, Interest, Item, PeerRequest, Post, Receipt};
+use gtstore_protocol::wire::peer::{Audience, ClusterReply, Interest, Item, PeerRequest, Post, Receipt};
 use inbound::{Inbound, is_for};
 use link::Link;
 use std::collections::BTreeMap;
@@ -69,6 +71,7 @@ impl Channels {
                     self.interest.filter = filter;
                     self.tell(ticket, env);
                 }
+                ChannelOrder::Configure { ticket, classes } => self.configure(ticket, classes, env),
                 ChannelOrder::Answer(Origin { node, life, number }, tally) => {
                     let inbound = self.links.get_mut(&node).and_then(|link| link.inbound.as_mut());
                     if inbound.filter(|it| it.life == life).is_some_and(|it| it.on_tally(number, tally)) {
@@ -83,6 +86,7 @@ impl Channels {
     /// A post of a node that is not in the table yet is dropped. It comes again.
     pub(super) fn on_post(&mut self, asker: Asker, from: NodeId, post: Post, env: &mut Env) {
         self.follow_table(env);
+        post.interest.iter().for_each(|interest| self.adopt(interest.notify, env));
         if let Some(link) = self.links.get_mut(&from).filter(|_| from != HERE) {
             take_post(link, (from, post), Some(asker), &self.interest.filter, &mut env.base);
             self.flush(env);
@@ -244,6 +248,7 @@ fn take_post(
 /// A short slice would keep a whole receive buffer alive while its item waits.
 fn detach(item: &mut Item) {
     if let Item::Message(message) = item
+        && !matches!(message.audience, Audience::Readers { .. })
         && message.payload.len() < SHARED_BYTES_MIN
     {
         message.payload = Bytes::from([&message.channel[..], &message.payload[..]].concat());

@@ -154,6 +154,7 @@ fn tell_of_restore(stage: &mut Stage, common: Option<Incarnation>) {
             is_sound: true,
             reaped: Stamp::at(WallMs(950)),
             epoch: Epoch(1),
+            ..Introduction::default()
         })
         .into(),
     );

@@ -234,6 +234,7 @@ pub(super) fn options(addr: &str) -> Options {
         cache_bytes: 1 << 20,
         segment_bytes: 64 << 10,
         scrub_bytes_per_second: 0,
+        classes: crate::values::events::Classes::default(),
         page_bytes: crate::limits::PAGE_BYTES,
         runs_scripts: true,
         script_clock: None,

@@ -17,6 +17,7 @@ pub use replies::{REPLY_LOST, Replies, decode_replies, take_reply};
 
 use super::call::{Access, Call};
 use super::commands::{KEYSPACE_FULL, Kind, Stored, TOO_MUCH_WORK, View};
+use super::events::Event;
 use super::pages::{Book, collection_id};
 use super::reply::Reply;
 use super::table::Flags;
@@ -33,6 +34,9 @@ use gtstore_protocol::wire::codec::{Reader, Writer};
 use gtstore_protocol::wire::field::{Field, List, Max, NoneIsZero, Optional};
 use gtstore_protocol::wire::layout::{enums, structs};
 use replies::Collector;
+
+/// Stands for Redis' empty key, which the store does not have. It is not text in UTF-8.
+pub const EMPTY_KEY: &[u8] = b"\xff\xfe\0empty";
 
 /// The words of one command.
 type Words = List<CARRIED_BYTES_MAX, Max<LARGE_COMMAND_BYTES_MAX>>;
@@ -247,6 +251,26 @@ pub fn sharers(own: usize, calls: usize, keys: usize) -> usize {
     if calls == 0 || keys <= 1 { keys } else { (2 * keys * calls).div_ceil(calls + own * keys) }
 }
 
+/// Appends to a [commit](Head::commit) the events which have led to it. Its leader sends them after the commit.
+#[must_use]
+pub fn with_events(mut action: Action, events: &[Event]) -> Action {
+    if let (Action::Redis { batch, .. }, [_, ..]) = (&mut action, events) {
+        let mut out = Writer::with_capacity(batch.len() + size_of_val(events));
+        out.raw(batch);
+        events.iter().for_each(|event| event.write(&mut out));
+        *batch = out.into_bytes();
+    }
+    action
+}
+
+/// Notes the events that follow an order.
+fn note_events(mut reader: Reader, paging: Option<Paging<'_>>) {
+    if let Some((key, journal)) = paging.and_then(|it| Some((it.key, it.book.journal()?))) {
+        std::iter::from_fn(|| Event::read(&mut reader, "event").ok())
+            .for_each(|event| journal.note(key, event));
+    }
+}
+
 /// The bytes that a command takes in a batch.
 fn call_bytes(call: &Call) -> usize {
     4 + call.args.iter().map(|word| 4 + word.len()).sum::<usize>()
@@ -315,6 +339,7 @@ pub fn run(
         Order::Commit { change, pages, .. } => {
             // Pages change only with their head.
             copies::store_pages(if setting.writes && change.is_some() { pages } else { Vec::new() }, paging)?;
+            note_events(reader, paging.filter(|_| setting.writes && change.is_some()));
             Ok((Replies::default(), change))
         }
     }

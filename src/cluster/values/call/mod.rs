@@ -4,6 +4,7 @@ mod streams;
 
 use super::batch::needs_room;
 use super::commands::{self, View, sort};
+use super::events::Before;
 use super::pages::Book;
 use super::reply::Reply;
 use super::table::{self, Class, Flags, Keys, Spec};
@@ -144,7 +145,9 @@ impl Call {
         let page_steps = |view: &View<'_>| view.book().map_or(0, Book::steps);
         let before = page_steps(view);
         view.book().into_iter().for_each(Book::begin_command);
+        let noting = view.journal().filter(|_| writes).map(|journal| (Before::of(self, view), journal));
         let (Ok(reply) | Err(reply)) = view.work().reserve(0).and_then(|()| handler(view, &self.args));
+        noting.into_iter().for_each(|(keys, journal)| keys.note(&reply, view, journal));
         view.work().charge(page_steps(view).saturating_sub(before));
         let weight = reply.weight();
         view.work().charge(weight);

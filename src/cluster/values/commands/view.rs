@@ -5,6 +5,7 @@
 use super::entries::{self, Entries};
 use super::reach::Surroundings;
 use super::work::{self, Work};
+use crate::values::events::Journal;
 use crate::values::expiring::{self, is_expiring};
 use crate::values::kind::Kind;
 use crate::values::pages::{Book, Bookmark, Paged, is_head};
@@ -66,6 +67,7 @@ struct Slot {
     key: Bytes,
     item: Option<Item>,
     is_changed: bool,
+    writes: u32,
 }
 
 /// A state of one key and of the pages, to which a view can return.
@@ -236,6 +238,26 @@ impl<'a> View<'a> {
     /// The bytes of the values that [`View::take_changes`] would return.
     pub(in crate::values) fn changed_bytes(&self) -> usize {
         self.changed_bytes
+    }
+}
+
+/// For finding the events of a command.
+impl<'a> View<'a> {
+    pub(in crate::values) fn journal(&self) -> Option<&'a Journal> {
+        self.book?.journal()
+    }
+
+    pub(in crate::values) fn kind_of(&self, key: &[u8]) -> Option<Kind> {
+        self.item(key).map(|item| item.kind)
+    }
+
+    pub(in crate::values) fn expires(&self, key: &[u8]) -> bool {
+        self.expiry_ms(key).is_some()
+    }
+
+    /// It changes whenever the key is written.
+    pub(in crate::values) fn writes_of(&self, key: &[u8]) -> u32 {
+        self.place(key).map_or(0, |at| self.slots[at].writes)
     }
 }
 
@@ -468,13 +490,14 @@ impl<'a> View<'a> {
     /// The one place where a key gets another item. Returns the old one.
     fn swap(&mut self, key: &Bytes, item: Option<Item>, is_changed: bool) -> Option<Item> {
         let at = self.place(key).unwrap_or_else(|at| {
-            self.slots.insert(at, Slot { key: key.clone(), item: None, is_changed: false });
+            self.slots.insert(at, Slot { key: key.clone(), item: None, is_changed: false, writes: 0 });
             at
         });
         let slot = &mut self.slots[at];
         self.changed_bytes -= slot.changed_bytes();
         let old = std::mem::replace(&mut slot.item, item);
         slot.is_changed = is_changed;
+        slot.writes = slot.writes.wrapping_add(is_changed.into());
         self.changed_bytes += slot.changed_bytes();
         old
     }

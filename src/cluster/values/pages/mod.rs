@@ -28,6 +28,7 @@ pub use head::{collection_id, reachable};
 pub(super) use name::is_page_of;
 pub use name::{PageName, owner_of};
 
+use super::events::Journal;
 use crate::limits::{PAGES_READ_BYTES_MAX, PAGES_WRITTEN_BYTES_MAX};
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
@@ -84,6 +85,8 @@ pub struct Book<'a> {
     changes: RefCell<Changes>,
     effort: RefCell<Effort>,
     is_late: Cell<bool>,
+    /// Only while keyspace notifications are on.
+    journal: Option<Journal>,
 }
 
 /// What has been done with pages. No undo lowers it.
@@ -114,12 +117,29 @@ struct Change {
 
 /// A state of a [`Book`] to which it can return.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Bookmark(usize);
+pub struct Bookmark(usize, usize);
 
 impl<'a> Book<'a> {
     #[must_use]
     pub fn new(source: &'a dyn Pages) -> Self {
-        Self { source, changes: RefCell::default(), effort: RefCell::default(), is_late: Cell::new(false) }
+        Self {
+            source,
+            changes: RefCell::default(),
+            effort: RefCell::default(),
+            is_late: Cell::new(false),
+            journal: None,
+        }
+    }
+
+    /// Has it keep the events of its step too, if they are wanted.
+    #[must_use]
+    pub fn keeping_events(self, are_wanted: bool) -> Self {
+        Self { journal: are_wanted.then(Journal::default), ..self }
+    }
+
+    #[inline]
+    pub fn journal(&self) -> Option<&Journal> {
+        self.journal.as_ref()
     }
 
     /// Whether a page comes later, so that nothing of this step counts.
@@ -138,11 +158,12 @@ impl<'a> Book<'a> {
     }
 
     pub fn mark(&self) -> Bookmark {
-        Bookmark(self.changes.borrow().undo.len())
+        Bookmark(self.changes.borrow().undo.len(), self.journal().map_or(0, Journal::len))
     }
 
     /// Takes back the changes since a mark.
     pub fn undo(&self, mark: Bookmark) {
+        self.journal.iter().for_each(|journal| journal.truncate(mark.1));
         let changes = &mut *self.changes.borrow_mut();
         while changes.undo.len() > mark.0
             && let Some((key, before)) = changes.undo.pop()
@@ -153,6 +174,7 @@ impl<'a> Book<'a> {
 
     /// Takes back all changes, and has as much room as a new book.
     pub fn start_over(&self) {
+        self.journal.iter().for_each(|journal| journal.truncate(0));
         self.changes.take();
         self.effort.take();
     }

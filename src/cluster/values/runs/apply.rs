@@ -16,6 +16,7 @@ use crate::values::call::Call;
 use crate::values::commands::{
     KEYSPACE_FULL, Kind, Stored, TOO_MANY_PAGES, View, add_integers, integer, is_over_budget,
 };
+use crate::values::events::Event;
 use crate::values::pages::Book;
 use crate::values::reply::Reply;
 use crate::values::scripts::{Digest, NO_SCRIPT};
@@ -181,6 +182,7 @@ impl<'a> State<'a> {
                     return Err(Stop::Barred);
                 }
                 for Mention { place, value } in mentions {
+                    self.note(*place, Event::of_set);
                     let bytes = bytes.slice(value.clone());
                     self.store(*place, Some(Stored { kind: Kind::String, bytes, expiry_ms: None }));
                 }
@@ -226,6 +228,7 @@ impl<'a> State<'a> {
         }
         self.digits.extend_from_slice(&text[first - usize::from(sum < 0)..]);
         let bytes = self.digits.split().freeze();
+        self.note(place, |before| before.is_none().then_some(Event::NEW).into_iter().chain([Event::INCRBY]));
         self.store(place, Some(Stored { kind: Kind::String, bytes, expiry_ms }));
         Ok(Reply::Integer(sum))
     }
@@ -233,9 +236,19 @@ impl<'a> State<'a> {
     fn delete(&mut self, place: usize) -> bool {
         let exists = stored(&self.held[place]).is_some();
         if exists {
+            self.note(place, |_| [Event::DEL]);
             self.store(place, None);
         }
         exists
+    }
+
+    /// Notes the events of a quick command that is about to change a key. They may depend on the kind that it holds.
+    #[inline]
+    fn note<E: IntoIterator<Item = Event>>(&self, place: usize, events: impl FnOnce(Option<Kind>) -> E) {
+        if let Some(journal) = self.book.and_then(Book::journal) {
+            let (key, before) = (&self.batch.keys[place].key, stored(&self.held[place]).map(|it| it.kind));
+            events(before).into_iter().for_each(|event| journal.note(key, event));
+        }
     }
 
     /// Runs a command on the open view of its only key.

@@ -22,7 +22,7 @@ use super::work::{Name, Work};
 use crate::limits::REDIS_COMBINED_BYTES_MAX;
 use bytes::Bytes;
 use gtstore_cluster::limits::CLAIM_MS;
-use gtstore_cluster::values::batch::{Fetched, Head, Ticket};
+use gtstore_cluster::values::batch::{Fetched, Head, Ticket, with_events};
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::reply::{Fate, Reply};
 use gtstore_cluster::values::table::Class;
@@ -208,7 +208,12 @@ impl Across {
         {
             return self.give_up(Rejection::TransactionTooLarge, scene);
         }
-        let fresh = Terms { now: scene.time(), seed: scene.seed, page_bytes: scene.local.node.page_bytes() };
+        let fresh = Terms {
+            now: scene.time(),
+            seed: scene.seed,
+            page_bytes: scene.local.node.page_bytes(),
+            notifies: scene.local.node.classes().is_on(),
+        };
         let mut tried = try_all(&self.works, &self.copies, *self.terms.get_or_insert(fresh), scene);
         self.works.truncate(tried.replies.len());
         let (mut wanted, mut listing) = (Vec::new(), None);
@@ -249,7 +254,10 @@ impl Across {
                 let used = used.unwrap_or_default();
                 if is_needed && !(skips_reads && used.change.is_none()) {
                     let head = Head { guard: Some(*watch.unwrap_or(&mark)), ..Head::default() };
-                    batches.push((name, head.commit(self.ticket, used.change, used.pages, grows)));
+                    batches.push((
+                        name,
+                        with_events(head.commit(self.ticket, used.change, used.pages, grows), &used.events),
+                    ));
                 }
             }
         }

@@ -3,7 +3,7 @@
 use super::io::Database;
 use super::task::Scene;
 use bytes::Bytes;
-use gtstore_cluster::values::batch::Seen;
+use gtstore_cluster::values::batch::{EMPTY_KEY, Seen};
 use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::limits::{KEY_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX};
 use gtstore_protocol::types::Key;
@@ -14,9 +14,6 @@ use gtstore_protocol::wire::client::{
 };
 use gtstore_protocol::wire::local::{Flushed, KeyPage};
 use gtstore_protocol::wire::peer::Position;
-
-/// Stands for Redis' empty key, which the store does not have. It is not text in UTF-8.
-const EMPTY_KEY: &[u8] = b"\xff\xfe\0empty";
 
 #[derive(Debug)]
 pub(super) struct Ask {

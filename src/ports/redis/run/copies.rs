@@ -7,6 +7,7 @@ use bytes::Bytes;
 use gtstore_cluster::values::batch::{Change, FETCHED_PAGES_MAX, Fetched, Mark, PageCopy, Reprieve, Seen};
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::commands::{Stored, Surroundings, View};
+use gtstore_cluster::values::events::{Event, Journal};
 use gtstore_cluster::values::pages::{Book, Page, PageName, Pages, collection_id, owner_of};
 use gtstore_cluster::values::reply::Reply;
 use gtstore_cluster::values::scripts::Interpreter;
@@ -35,6 +36,8 @@ pub(super) struct Terms {
     pub(super) now: WallMs,
     pub(super) seed: u64,
     pub(super) page_bytes: usize,
+    /// Keyspace notifications are on.
+    pub(super) notifies: bool,
 }
 
 /// One run of commands on the copies, which it leaves as they are.
@@ -61,6 +64,7 @@ pub(super) struct Notes {
 pub(super) struct Used {
     pub(super) change: Change,
     pub(super) pages: Vec<PageCopy>,
+    pub(super) events: Vec<Event>,
     /// That of the last view.
     reprieve: Reprieve,
 }
@@ -111,6 +115,9 @@ impl<'a> Trial<'a> {
     /// Ends it, with the book whose source it is.
     pub(super) fn finish(&self, book: Book<'_>) -> Notes {
         let mut notes = self.notes.take();
+        for (key, event) in book.journal().into_iter().flat_map(Journal::take) {
+            notes.used.entry(key).and_modify(|used| used.events.push(event));
+        }
         for (key, bytes) in book.into_changes() {
             let Some((name, used)) =
                 PageName::of(&key).and_then(|it| Some((it, notes.used.get_mut(it.owner)?)))

@@ -29,7 +29,7 @@ pub(super) fn try_all(
     scene: &Scene<'_>,
 ) -> Tried {
     let trials: Vec<_> = copies.values().map(|copies| Trial::new(copies, terms, scene.scripts)).collect();
-    let books: Vec<_> = trials.iter().map(|trial| Book::new(trial)).collect();
+    let books: Vec<_> = trials.iter().map(|trial| Book::new(trial).keeping_events(terms.notifies)).collect();
     let (mut replies, mut steps, mut grows) = (Vec::new(), 0, false);
     for (work, at) in works.iter().zip(1..) {
         let seed = terms.seed.wrapping_add(at << 32);

@@ -1,6 +1,7 @@
 //! What sessions are told about their node, and what they can ask of it.
 
 use core::net::SocketAddr;
+use gtstore_cluster::values::events::Classes;
 use gtstore_protocol::ring::{Durability, Table};
 use gtstore_protocol::types::{Key, KeyspaceId, NodeId, Shard};
 
@@ -55,6 +56,9 @@ pub trait Host {
 
     /// Whether it runs Lua scripts.
     fn runs_scripts(&self) -> bool;
+
+    /// The keyspace notifications that are sent.
+    fn classes(&self) -> Classes;
 
     /// Processor time of the process, in microseconds.
     fn cpu_us(&self) -> u64;

@@ -3,6 +3,7 @@
 use crate::limits::channels::{
     CHANNEL_BYTES_MAX, ENTRIES_MAX, FILTER_BYTES, ITEM_BYTES_MAX, ITEM_OVERHEAD_BYTES,
 };
+use crate::limits::{KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX};
 use crate::types::Incarnation;
 use crate::wire::field::{List, Max, Optional, Shared};
 use crate::wire::layout::{enums, structs};
@@ -34,6 +35,15 @@ pub struct Interest {
     pub version: u64,
     /// A bitmap; empty if there are no subscribers.
     pub filter: Bytes,
+    pub notify: Notify,
+}
+
+/// The latest `notify-keyspace-events` that a client has set at any node. The higher one holds.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct Notify {
+    /// 0 if none has been set.
+    pub stamp: u64,
+    pub classes: u16,
 }
 
 /// What one node has for the Redis port of another.
@@ -67,6 +77,8 @@ pub enum Audience {
     All,
     /// The subscribers of its shard channel.
     Shard,
+    /// Like the first, but only those that may read this key. It is a keyspace notification.
+    Readers { keyspace: String, key: Bytes },
 }
 
 /// What a client subscribes to.
@@ -112,7 +124,13 @@ impl Item {
     pub fn bytes(&self) -> usize {
         ITEM_OVERHEAD_BYTES
             + match self {
-                Self::Message(message) => message.channel.len() + message.payload.len(),
+                Self::Message(message) => {
+                    let guard = match &message.audience {
+                        Audience::Readers { keyspace, key } => keyspace.len() + key.len(),
+                        Audience::All | Audience::Shard => 0,
+                    };
+                    guard + message.channel.len() + message.payload.len()
+                }
                 Self::Names { pattern, .. } => pattern.as_ref().map_or(0, Bytes::len),
                 Self::Counts { names, .. } => names.iter().map(|name| ITEM_OVERHEAD_BYTES + name.len()).sum(),
             }
@@ -123,7 +141,8 @@ type Name = Max<CHANNEL_BYTES_MAX>;
 
 structs! {
     Post { life, starts, floor, dropped_ms_ago, interest, first, items: List<ENTRIES_MAX> }
-    Interest { version, filter: Max<{ FILTER_BYTES.0 + FILTER_BYTES.1 }> }
+    Interest { version, filter: Max<{ FILTER_BYTES.0 + FILTER_BYTES.1 }>, notify }
+    Notify { stamp, classes }
     Publication { audience, channel: Name, payload: Shared<ITEM_BYTES_MAX> }
     Receipt { life, done, tallies: List<ENTRIES_MAX>, version, withheld_ms_ago }
 }
@@ -134,7 +153,11 @@ enums! {
         2 => Names { topic, pattern: Optional<Name> },
         3 => Counts { topic, names: List<ENTRIES_MAX, Name> },
     }
-    Audience, "audience" { 1 => All, 2 => Shard }
+    Audience, "audience" {
+        1 => All,
+        2 => Shard,
+        3 => Readers { keyspace: Max<KEYSPACE_NAME_BYTES_MAX>, key: Max<KEY_BYTES_MAX> },
+    }
     Topic, "topic" { 1 => Channel, 2 => Pattern, 3 => ShardChannel }
     Tally, "tally" {
         1 => Delivered { count, is_behind },

@@ -120,7 +120,7 @@ structs! {
     Questions { keyspace, bytes: Shared<PEER_BODY_BYTES_MAX> }
     Lived { life, until }
     Heartbeat { starts, beat, lived, long_past, enforced, reaped, outdated_since, vitals }
-    Introduction { lives: Incarnations, is_sound, missed, common: NoneIsZero, reaped, epoch }
+    Introduction { lives: Incarnations, is_sound, missed, common: NoneIsZero, reaped, epoch, notify }
     Listed { key, object }
     Share { sectors, bytes, evicted }
 }

@@ -15,7 +15,7 @@ pub use encoding::{ABSENT, CONFIRM, CONFIRMED, FORWARD_REQUEST, HELD, READ, SAME
 pub use encoding::{FORWARDED, TRANSFER_ENTRIES_MAX};
 
 pub use super::time_left::TimeLeft;
-pub use channels::{Audience, Interest, Item, Post, Publication, Receipt, Tally, Topic};
+pub use channels::{Audience, Interest, Item, Notify, Post, Publication, Receipt, Tally, Topic};
 pub use feed::{Bookmark, Names, Poll, Since, Walk};
 pub use frame::{Entry, Envelope, Frame, FrameId, FrameWriter, is_pinned};
 pub use proposal::{Accepted, Led, Motion, Proposal, Report, Vote, Voting};
@@ -483,6 +483,8 @@ pub struct Introduction {
     pub reaped: Stamp,
     /// The epoch of the listener's table. A restored dialer needs it to know what the two share.
     pub epoch: Epoch,
+    /// So the dialer knows it before it can lead.
+    pub notify: Notify,
 }
 
 impl PeerReply {

@@ -5,6 +5,7 @@
 
 mod channels;
 mod differences;
+mod events;
 mod grammar;
 mod large;
 mod pair;

@@ -6,6 +6,7 @@ use crate::limits::{CHECKPOINT_KEY_BYTES_MAX, STRONG_STAMP_AHEAD_MS, STUCK_AT_ON
 use crate::node::env::Env;
 use crate::node::replica::ballot_of;
 use crate::register::is_pinned;
+use crate::values::events::Event;
 use crate::values::pages::PageName;
 use gtstore_engine::Outline;
 use gtstore_protocol::limits::{REAPED_AT_ONCE, RECEIPT_MS, STUCK_MS};
@@ -49,6 +50,8 @@ pub(super) struct Findings {
     /// Registers that have been pinned for long.
     pub(super) stuck: Vec<Key>,
     pub(super) suspects: Vec<Suspects>,
+    /// Values that have expired, and are to be written as deleted for the sake of their event.
+    pub(super) expired: Vec<Key>,
 }
 
 impl DeadKeys {
@@ -84,7 +87,7 @@ impl DeadKeys {
         env: &mut Env,
     ) -> bool {
         let mut pages = Vec::new();
-        let is_over = self.look_at_keys(shard, budget, (&mut found.stuck, &mut pages), env);
+        let is_over = self.look_at_keys(shard, budget, (found, &mut pages), env);
         self.orphans.judge(shard, pages, &mut found.suspects, env);
         is_over
     }
@@ -93,7 +96,7 @@ impl DeadKeys {
         &mut self,
         shard: Shard,
         budget: &mut usize,
-        (stuck, pages): (&mut Vec<Key>, &mut Vec<Key>),
+        (Findings { stuck, expired, .. }, pages): (&mut Findings, &mut Vec<Key>),
         env: &Env,
     ) -> bool {
         let Some(mut walk) = self.walk.take() else { return true };
@@ -114,6 +117,10 @@ impl DeadKeys {
                     stuck.push(key.clone());
                 }
                 at = WallMs(STUCK_MS + if is_stuck { now.0 } else { stamp.wall().0.min(now.0) });
+            }
+            if let Some(expiry) = outline.winner().and_then(|it| reported_expiry(it.stamp, it.expiry, env)) {
+                expired.extend((expiry <= now).then(|| key.clone()));
+                at = expiry;
             }
             self.due = self.due.min(at);
             if walk.judges_pages && at == WallMs(u64::MAX) && PageName::of(&key).is_some() {
@@ -173,7 +180,8 @@ impl DeadKeys {
     /// If the clocks were ahead, the shard's horizon may be in the future, and with it the stamps of all new keys.
     /// Those go by their ballots' age. Stamps far above the horizon do not, because they would take it there.
     fn removable_at(&self, shard: Shard, outline: &Outline, env: &Env) -> WallMs {
-        let Some(sibling) = outline.winner().filter(|sibling| !pins(sibling.stamp, env)) else {
+        let is_free = |stamp, expiry| !pins(stamp, env) && reported_expiry(stamp, expiry, env).is_none();
+        let Some(sibling) = outline.winner().filter(|sibling| is_free(sibling.stamp, sibling.expiry)) else {
             return WallMs(u64::MAX);
         };
         let (due, end) =
@@ -197,8 +205,14 @@ pub(super) fn first_due(stamp: Stamp, expiry: Option<WallMs>, env: &Env) -> Wall
     let stamp_by_now = stamp.min(Stamp::at(WallMs(env.base.now.wall.0 + STRONG_STAMP_AHEAD_MS)));
     match pins(stamp, env) {
         true => WallMs(stamp.wall().min(env.base.now.wall).0 + STUCK_MS),
-        false => due_of(stamp_by_now, expiry, env),
+        false => reported_expiry(stamp, expiry, env).unwrap_or_else(|| due_of(stamp_by_now, expiry, env)),
     }
+}
+
+/// The expiry of a value whose end needs a keyspace notification. No checkpoint may remove it before that.
+#[inline]
+fn reported_expiry(stamp: Stamp, expiry: Option<WallMs>, env: &Env) -> Option<WallMs> {
+    expiry.filter(|&at| at > WallMs::DELETED && env.base.classes.sends(Event::EXPIRED) && !pins(stamp, env))
 }
 
 /// The stamp of a register that a transaction or a lease still needs.

@@ -12,7 +12,8 @@ use super::ids::{CellId, FlightId, JobId};
 use super::job::{Job, Work};
 use crate::limits::{BATCH_BYTES_MAX, FRAME_BYTES_FULL};
 use crate::node::env::Env;
-use gtstore_protocol::types::{KeyspaceId, SectorId, Shard};
+use crate::values::events::Event;
+use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard};
 use gtstore_protocol::wire::peer::FrameId;
 use slab::Slab;
 use std::ops::{Index, IndexMut};
@@ -32,6 +33,8 @@ pub(super) struct Flight {
     pub(super) sectors: Vec<SectorId>,
     pub(super) cells: Vec<CellId>,
     pub(super) jobs: Vec<JobId>,
+    /// For keyspace notifications, once it is carried.
+    pub(super) events: Vec<(Key, Event)>,
     pub(super) bytes: usize,
     pub(super) is_traced: bool,
     pub(super) frame: FrameId,
@@ -68,6 +71,7 @@ impl Flights {
                 sectors,
                 cells,
                 jobs,
+                events: Vec::new(),
                 bytes,
                 is_traced,
                 frame,

@@ -63,7 +63,7 @@ pub(super) struct Job {
 pub(super) enum Work {
     Call(Call),
     Step(StepCall),
-    /// An owner has a stale copy, so the register is to be written again, by this time.
+    /// An owner has a stale copy or the value has expired, so the register is to be written again, by this time.
     Rewrite(Instant),
     /// Orphans are to be deleted or keys evicted, by this time.
     Reclaim(Removal, Instant),

@@ -4,6 +4,7 @@ use super::call::Copies;
 use crate::limits::JOB_LOADS_MAX;
 use crate::node::env::Env;
 use crate::register::{ClusterTime, LeaderClock, Register, Rules, is_pinned, last_change};
+use crate::values::events::Event;
 use gtstore_engine::{Fetched, HashedKey, Kind, Loaded, Wanted};
 use gtstore_protocol::ring::KeyspaceLimits;
 use gtstore_protocol::types::{Stamp, Term, WallMs};
@@ -46,7 +47,7 @@ pub(super) fn rules(env: &Env) -> Rules {
 }
 
 /// Reads a register, and takes its bytes off `room`. An overwrite does not need one whose receipts have run out: it
-/// gets a blank one if `is_enough` holds for that.
+/// gets a blank one if `is_enough` holds for that, and no keyspace notification depends on the old value.
 #[inline]
 pub(super) fn read(
     (key, term): (HashedKey<'_>, Term),
@@ -56,7 +57,7 @@ pub(super) fn read(
     rules: &Rules,
     env: &mut Env,
 ) -> Result<Register, Miss> {
-    let replica = &mut env.replica;
+    let (replica, classes) = (&mut env.replica, env.base.classes);
     let outline = replica.engine.find(key).outline;
     let own = replica.accepted(key.shard, outline.as_ref());
     if own.ballot.term() != term {
@@ -71,7 +72,10 @@ pub(super) fn read(
     // A register whose record was lost has no stamp.
     if stamp != Stamp(0) && !is_pinned(stamp) && changed <= rules.time.receipts_end() {
         let blank = Register::absent(changed);
-        if is_enough(&blank) {
+        let is_noticed = classes.compares()
+            || (classes.sends(Event::EXPIRED)
+                && sibling.expiry.is_some_and(|at| at > WallMs::DELETED && at <= rules.time.earliest));
+        if is_enough(&blank) && !is_noticed {
             return Ok(blank);
         }
     }

@@ -11,6 +11,7 @@ use super::lead::{Leads, Standing};
 use super::round::Rounds;
 use crate::node::env::Env;
 use crate::register::{Register, Rules};
+use crate::values::events::Event;
 use crate::values::scripts::Interpreter;
 use gtstore_protocol::types::{KeyspaceId, SectorId, Shard, Term};
 use gtstore_protocol::wire::peer::{Entry, Led, Step};
@@ -89,8 +90,11 @@ impl Leader {
 
     /// Puts a key's register into the draft of a flight, or replaces the one that is there.
     #[inline]
-    pub(super) fn open(&mut self, id: CellId, flight: FlightId, register: Register, is_changed: bool) {
+    pub(super) fn open(&mut self, id: CellId, flight: FlightId, mut register: Register, is_changed: bool) {
         let (cell, draft) = (&mut self.cells[id], &mut self.flights[flight]);
+        if std::mem::take(&mut register.has_expired) {
+            draft.events.push((cell.key.clone(), Event::EXPIRED));
+        }
         if let State::Open(open) = &mut cell.state {
             draft.bytes += if is_changed { register.bytes().saturating_sub(open.bytes) } else { 0 };
             open.bytes = open.bytes.max(if is_changed { register.bytes() } else { 0 });

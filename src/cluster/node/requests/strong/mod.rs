@@ -264,6 +264,7 @@ impl Strong {
             self.sweep.yield_if(|| self.jobs.has_wide_parked(), env.now());
             self.sweep.tick(&mut self.leader.leads, &mut self.leader.rounds, env);
             self.stuck.append(&mut self.sweep.stuck);
+            self.end_expired(env);
             for suspects in std::mem::take(&mut self.sweep.suspects) {
                 let id = self.add_removal(Removal::Orphans(suspects), env);
                 self.reclaiming.push(id);
@@ -293,6 +294,17 @@ impl Strong {
         let hash = HashedKey::new(shard, &key).hash;
         self.look_by(until);
         self.jobs.add((shard, key, hash), Work::Reclaim(removal, until), env)
+    }
+
+    /// Writes the values that the sweep has found expired, which ends them. The next walk finds those without room.
+    fn end_expired(&mut self, env: &Env) {
+        let until = env.now().after_ms(REQUEST_TTL_MS.into());
+        let room = (PENDING_ROWS_MAX / 2).saturating_sub(self.jobs.len());
+        for (shard, key) in std::mem::take(&mut self.sweep.expired).into_iter().take(room) {
+            let hash = HashedKey::new(shard, &key).hash;
+            self.reclaiming.push(self.jobs.add((shard, key, hash), Work::Rewrite(until), env));
+            self.look_by(until);
+        }
     }
 
     fn admit_step(&self, from: Option<ConnId>, request: &StepRequest, env: &Env) -> Result<Shard, Rejection> {

@@ -12,6 +12,7 @@ use super::leader::Leader;
 use crate::limits::JOB_LOADS_MAX;
 use crate::node::env::Env;
 use crate::register::{Register, Rules};
+use crate::values::events::{Event, Journal};
 use crate::values::pages::{Book, Page, Pages};
 use bytes::Bytes;
 use gtstore_engine::HashedKey;
@@ -24,6 +25,8 @@ use twox_hash::XxHash3_64;
 pub(super) struct PageChanges {
     pages: Vec<(Shard, Key, Option<Bytes>)>,
     pub(super) bytes: usize,
+    /// What it has done to its keys, for keyspace notifications.
+    pub(super) events: Vec<(Key, Event)>,
 }
 
 /// The pages of a keyspace, as one job sees them.
@@ -67,6 +70,7 @@ impl Leader {
         env: &mut Env,
         run: impl FnOnce(&Book<'_>, &RefCell<Source<'_>>) -> T,
     ) -> Result<(T, PageChanges), Later> {
+        let notifies = env.base.classes.is_on();
         let source = RefCell::new(Source {
             leader: self,
             reads,
@@ -77,14 +81,15 @@ impl Leader {
             later: None,
             takeovers: 0,
         });
-        let book = Book::new(&source);
-        let (result, bytes, pages) = (run(&book, &source), book.written_bytes(), book.into_changes());
+        let book = Book::new(&source).keeping_events(notifies);
+        let (result, events) = (run(&book, &source), book.journal().map(Journal::take).unwrap_or_default());
+        let (bytes, pages) = (book.written_bytes(), book.into_changes());
         let Source { reads, later, .. } = source.into_inner();
         match later {
             // Reads that have been begun are waited for in any case, or their values would be lost.
             Some(_) if !reads.wanted.is_empty() => Err(Later::Disk),
             Some(later) => Err(later),
-            None => Ok((result, PageChanges { bytes, ..self.claim_pages(keyspace, pages, env)? })),
+            None => Ok((result, PageChanges { bytes, events, ..self.claim_pages(keyspace, pages, env)? })),
         }
     }
 
@@ -106,6 +111,9 @@ impl Leader {
 
     /// Puts changes into the draft that has their heads.
     pub(super) fn open_pages(&mut self, changes: PageChanges, flight: FlightId, rules: &Rules, env: &Env) {
+        if !changes.events.is_empty() {
+            self.flights[flight].events.extend(changes.events);
+        }
         for (shard, key, page) in changes.pages {
             self.leads.of(shard, env).dead.orphans.note_page();
             let cell = self.cells.of(HashedKey::new(shard, &key), &key);

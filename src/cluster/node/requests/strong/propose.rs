@@ -40,6 +40,9 @@ impl Leader {
 
     /// Takes the decision on a flight, and frees its keys. Returns its jobs.
     pub(super) fn land(&mut self, id: FlightId, decision: &Decision, env: &mut Env) -> Vec<JobId> {
+        if !self.flights[id].events.is_empty() {
+            self.pass_events(id, decision, env);
+        }
         let Flight { kind, keyspace, frame, ref mut cells, ref mut jobs, .. } = self.flights[id];
         let jobs = std::mem::take(jobs);
         std::mem::take(cells).into_iter().for_each(|cell| self.cells.release(cell));
@@ -64,6 +67,21 @@ impl Leader {
         }
         self.flights.all.remove(id);
         jobs
+    }
+
+    /// Passes on the events of the changes that are now committed. Any other may still be chosen, but nobody will know
+    /// its events then.
+    fn pass_events(&mut self, id: FlightId, decision: &Decision, env: &mut Env) {
+        let Flight { kind, keyspace, ref mut events, .. } = self.flights[id];
+        let Some(table) = env.table().cloned() else { return };
+        for (key, event) in std::mem::take(events) {
+            let is_committed = decision.is_carried()
+                || (kind == Kind::Accept && !decision.has_failed_in(table.sector_of(&key)))
+                || env.is_planted(Mutant::NotifyUndecided);
+            if is_committed && env.base.classes.sends(event) {
+                env.base.events.push((keyspace, key, event));
+            }
+        }
     }
 
     /// Encodes the registers of a draft, under the latest ballots of their shards.

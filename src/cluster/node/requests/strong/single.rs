@@ -63,7 +63,7 @@ impl Leader {
             (register.lock().is_some(), !rules.has_time() && (register.needs_time() || work.sets_lifetime()));
         let ((has_run, is_changed), pages) = if lacks_time {
             Default::default()
-        } else if work.may_use_pages(&register) {
+        } else if work.may_use_pages(&register) || (!is_read && env.base.classes.is_on()) {
             let (before, may_be_applied) =
                 (joined.map(|(id, _)| (id, register.clone())), work.may_be_applied());
             let ran = self.with_pages((shard.0, !is_read || joined.is_some(), reads), rules, env, |book| {

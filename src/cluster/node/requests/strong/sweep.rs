@@ -16,7 +16,7 @@ use crate::limits::{
     STRONG_REST_MS, STRONG_SWEEP_KEYS, STRONG_SWEEP_MS, STRONG_SWEEP_SHARDS, STRONG_SWEEP_YIELD_MS,
 };
 use crate::node::env::{Env, Fitness};
-use gtstore_protocol::types::{Epoch, Instant, KeyspaceId, SectorId, Shard};
+use gtstore_protocol::types::{Epoch, Instant, Key, KeyspaceId, SectorId, Shard};
 use gtstore_protocol::wire::peer::Address;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -38,6 +38,7 @@ pub(super) struct Sweep {
     /// For the caller to take.
     pub(super) stuck: Vec<Address>,
     pub(super) suspects: Vec<Suspects>,
+    pub(super) expired: Vec<(Shard, Key)>,
     /// Earlier suspects are still being dealt with, so the walks wait.
     pub(super) is_held_up: bool,
     /// Since when its next step has been put off for a job.
@@ -187,6 +188,7 @@ impl Sweep {
         let mut found = Findings::default();
         let is_over = lead.dead.walk_on(shard, budget, &mut found, env);
         self.suspects.extend(found.suspects.into_iter().filter(|_| should_lead));
+        self.expired.extend(found.expired.into_iter().filter(|_| should_lead).map(|key| (shard, key)));
         let stuck = found.stuck.into_iter().map(|key| Address { keyspace: shard.0, key });
         self.stuck.extend(stuck.filter(|_| should_lead && !env.base.pending.is_crowded()));
         if should_lead && (is_over || lead.dead.has_full_batch()) {

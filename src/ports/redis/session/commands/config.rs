@@ -1,4 +1,4 @@
-//! CONFIG and SLOWLOG. Only the slow log's settings can be changed. The others are there because tools read them.
+//! CONFIG and SLOWLOG. Only the settings of the slow log and of notifications can be changed. Tools read the others.
 
 use super::memory::Memory;
 use super::words::{is, quote};
@@ -8,11 +8,13 @@ use crate::redis::session::activity::Metrics;
 use crate::redis::session::state::Context;
 use bytes::Bytes;
 use gtstore_cluster::values::commands::{glob, integer};
+use gtstore_cluster::values::events::Classes;
 use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::ring::Durability;
 
 const SLOWER_THAN: &str = "slowlog-log-slower-than";
 const ENTRIES_MAX: &str = "slowlog-max-len";
+const NOTIFY: &str = "notify-keyspace-events";
 
 pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {
     match sub {
@@ -42,7 +44,7 @@ fn settings(cx: &Context<'_>) -> [(&'static str, String); 14] {
         ("databases", DATABASES.to_string()),
         ("maxmemory", memory.max.to_string()),
         ("maxmemory-policy", memory.policy.to_owned()),
-        ("notify-keyspace-events", String::new()),
+        (NOTIFY, cx.host.classes().to_string()),
         ("port", options.bound.port().to_string()),
         ("proto-max-bulk-len", REDIS_REQUEST_BYTES_MAX.to_string()),
         ("save", String::new()),
@@ -55,6 +57,7 @@ fn settings(cx: &Context<'_>) -> [(&'static str, String); 14] {
 /// Sets all or nothing. A fixed setting may be set to the value that it has.
 fn set(cx: &mut Context<'_>, args: &[Bytes]) -> Result<(), Reply> {
     let (settings, slow) = (settings(cx), &mut cx.shared.activity.slow);
+    let mut classes = None;
     let (mut slower_than_us, mut entries_max) = (slow.slower_than_us, slow.entries_max);
     let (pairs, []) = args.as_chunks() else { return Err(Reply::SYNTAX) };
     for [name, value] in pairs {
@@ -70,6 +73,7 @@ fn set(cx: &mut Context<'_>, args: &[Bytes]) -> Result<(), Reply> {
         let number = || integer(value).map_err(|_| failed("argument couldn't be parsed into an integer"));
         match *name {
             SLOWER_THAN => slower_than_us = number()?,
+            NOTIFY => classes = Some(Classes::parse(value).map_err(failed)?),
             ENTRIES_MAX => {
                 let count = usize::try_from(number()?)
                     .map_err(|_| failed(&format!("argument must be between 0 and {} inclusive", i64::MAX)))?;
@@ -84,6 +88,7 @@ fn set(cx: &mut Context<'_>, args: &[Bytes]) -> Result<(), Reply> {
     }
     (slow.slower_than_us, slow.entries_max) = (slower_than_us, entries_max);
     slow.entries.truncate(entries_max);
+    classes.into_iter().for_each(|classes| cx.shared.hub.configure(cx.session, classes));
     Ok(())
 }
 

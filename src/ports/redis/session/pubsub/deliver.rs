@@ -6,6 +6,7 @@ use crate::redis::resp::{encode, encode_push};
 use crate::redis::session::activity::Metrics;
 use crate::redis::session::state::{Session, Stage};
 use bytes::Bytes;
+use gtstore_cluster::access::{Keys, Need};
 use gtstore_cluster::node::Bit;
 use gtstore_cluster::values::commands::glob;
 use gtstore_cluster::values::reply::Reply;
@@ -151,6 +152,11 @@ impl Delivery {
             let Some(session) = readers.sessions.get_mut(conn) else { continue };
             // A message that has waited for this node is not for those who have come since.
             if session.stage != Stage::Open || session.subscriber.subscribed.0 > published {
+                continue;
+            }
+            if let (Audience::Readers { keyspace, key }, Some(caller)) = (&message.audience, &session.caller)
+                && !caller.meets(Need::Read(Keys::One(keyspace, key)))
+            {
                 continue;
             }
             encode_push(&words, session.choices.protocol, &mut session.out);

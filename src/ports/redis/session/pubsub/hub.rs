@@ -8,6 +8,7 @@ use crate::limits::{REDIS_FILTER_CLEARED_MS, REDIS_PUBLISHER_PACE, REDIS_PUBLISH
 use crate::redis::run::{Outcome, Ticket};
 use crate::redis::session::state::Session;
 use bytes::Bytes;
+use gtstore_cluster::values::events::Classes;
 use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::limits::channels::{CHANNEL_BYTES_MAX, ITEM_BYTES_MAX, WINDOW_BYTES};
 use gtstore_protocol::types::{ConnId, Instant};
@@ -102,6 +103,14 @@ impl Hub {
             conns.push(conn);
             own.holds += 1;
         }
+    }
+
+    /// Sets the keyspace notifications of the cluster. The session goes on once the nodes know.
+    pub(in crate::redis::session) fn configure(&mut self, session: &mut Session, classes: Classes) {
+        let ticket = self.next_ticket();
+        self.orders.push(ChannelOrder::Configure { ticket, classes: classes.0 });
+        self.awaited.insert(ticket, Awaited::Output(vec![session.conn]));
+        (session.subscriber.holds, session.subscriber.is_held) = (session.subscriber.holds + 1, true);
     }
 
     pub(super) fn unsubscribe(&mut self, conn: ConnId, own: &mut Subscriber, topic: Topic, name: &[u8]) {

@@ -13,8 +13,8 @@ pub(in crate::redis::session) struct Subscriber {
     pub(super) subscribed: (Instant, Instant),
     /// The orders that other nodes must have before its output leaves.
     pub(super) holds: usize,
-    /// They have outlasted a turn, so it starts no further request.
-    is_held: bool,
+    /// It starts no further request until they are done.
+    pub(super) is_held: bool,
     /// Its replies that wait for the tallies of the nodes.
     pub(super) deferred: usize,
     /// It publishes nothing before then, because a subscriber is behind.

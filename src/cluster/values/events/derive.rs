@@ -1,0 +1,247 @@
+//! Finds the events of a command from its words, its reply, and its keys before and after. So no command's code knows
+//! of them. Most commands cause the event of their own name, on each key that they have written.
+
+use super::{Event, Journal};
+use crate::values::call::Call;
+use crate::values::commands::{Kind, View, integer};
+use crate::values::reply::Reply;
+use bytes::Bytes;
+use std::collections::BTreeSet;
+
+/// A command's keys before it runs, in the order of its words.
+pub(in crate::values) struct Before<'c> {
+    call: &'c Call,
+    keys: Vec<Key<'c>>,
+}
+
+#[derive(Clone, Copy)]
+struct Key<'c> {
+    name: &'c Bytes,
+    /// None if it is absent.
+    kind: Option<Kind>,
+    /// How often it has been written in its view.
+    writes: u32,
+}
+
+/// A command that has run.
+struct After<'a, 'v> {
+    args: &'a [Bytes],
+    view: &'a View<'v>,
+    journal: &'a Journal,
+}
+
+impl<'c> Before<'c> {
+    pub(in crate::values) fn of(call: &'c Call, view: &View<'_>) -> Self {
+        let key = |name: &'c Bytes| Key { name, kind: view.kind_of(name), writes: view.writes_of(name) };
+        Self { call, keys: call.keys().map(key).collect() }
+    }
+
+    /// Notes the events of the command, which has run.
+    pub(in crate::values) fn note(self, reply: &Reply, view: &View<'_>, journal: &Journal) {
+        let (after, name) = (After { args: &self.call.args, view, journal }, self.call.spec.name);
+        match (name, &self.keys[..]) {
+            _ if matches!(reply, Reply::Error(_)) => {}
+            ("rename" | "renamenx", &[source, target])
+                if source.name != target.name && after.wrote(source) =>
+            {
+                after.note(target, "new");
+                after.note(source, "rename_from");
+                after.note(target, "rename_to");
+                after.note_overwritten(target);
+            }
+            ("copy", &[_, target]) if after.wrote(target) => {
+                after.note_change(Key { kind: None, ..target }, "copy_to");
+                after.note_overwritten(target);
+            }
+            ("lmove" | "blmove" | "rpoplpush" | "brpoplpush", &[source, target]) => {
+                let (from, to) = if name.ends_with("move") {
+                    (after.is(3, "left"), after.is(4, "left"))
+                } else {
+                    (false, true)
+                };
+                if let Reply::Bulk(_) = reply {
+                    after.note_change(target, if to { "lpush" } else { "rpush" });
+                    after.note_change(source, if from { "lpop" } else { "rpop" });
+                }
+            }
+            ("smove", &[source, target]) if source.name != target.name && after.wrote(source) => {
+                after.note_change(source, "srem");
+                if after.wrote(target) {
+                    after.note_change(target, "sadd");
+                }
+            }
+            ("rename" | "renamenx" | "copy" | "smove", _) => {}
+            // It is so even if nothing is cut off.
+            ("ltrim", &[key]) if key.kind.is_some() => after.note_change(key, name),
+            (_, keys) => {
+                // A key that is named again is no longer as it was.
+                let mut seen = BTreeSet::new();
+                for &key in keys.iter().filter(|&&key| after.wrote(key)) {
+                    if seen.insert(key.name) {
+                        after.note_write(name, key);
+                    } else if name.starts_with("mset") {
+                        after.note_write(name, Key { kind: Some(Kind::String), ..key });
+                    }
+                }
+            }
+        }
+    }
+}
+
+impl After<'_, '_> {
+    /// Notes what a command of this name has done to one key.
+    fn note_write(&self, name: &str, key: Key<'_>) {
+        let (exists, expires) = (self.view.kind_of(key.name).is_some(), self.view.expires(key.name));
+        let has =
+            |option: &str| self.args.iter().skip(3).any(|word| word.eq_ignore_ascii_case(option.as_bytes()));
+        let event = match name {
+            "msetex" if expires && !has("keepttl") => return self.note_replacement(key, &["expire", "set"]),
+            "set" | "setex" | "psetex" if expires && !(name == "set" && has("keepttl")) => {
+                return self.note_replacement(key, &["set", "expire"]);
+            }
+            "set" | "setex" | "psetex" | "setnx" | "getset" | "mset" | "msetnx" | "msetex" | "bitop" => {
+                return self.note_replacement(key, &["set"]);
+            }
+            "sort" => return self.note_replacement(key, &["sortstore"]),
+            _ if name.ends_with("store") => return self.note_replacement(key, &[name]),
+            "del" | "unlink" | "getdel" | "delex" | "delifeq" => return self.note_end(key),
+            "expire" | "pexpire" | "expireat" | "pexpireat" | "getex" if !exists => {
+                return self.note_end(key);
+            }
+            "expire" | "pexpire" | "expireat" | "pexpireat" | "getex" if expires => "expire",
+            "getex" => "persist",
+            "incr" | "decr" | "decrby" => "incrby",
+            "bitfield" => "setbit",
+            "pfmerge" => "pfadd",
+            "hsetnx" | "hmset" => "hset",
+            "hgetdel" => "hdel",
+            "hgetex" if self.is(2, "persist") => "hpersist",
+            "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" | "hgetex" => self.field_expiry(name, 2),
+            "hsetex" => return self.note_hsetex(key),
+            "lpushx" => "lpush",
+            "rpushx" => "rpush",
+            "blpop" => "lpop",
+            "brpop" => "rpop",
+            "lmpop" | "blmpop" => {
+                if self.is_behind_keys(name, "left") {
+                    "lpop"
+                } else {
+                    "rpop"
+                }
+            }
+            "zadd"
+                if self.args[2..]
+                    .iter()
+                    .take_while(|word| is_option(word))
+                    .any(|word| word.eq_ignore_ascii_case(b"incr")) =>
+            {
+                "zincr"
+            }
+            "zincrby" => "zincr",
+            "bzpopmin" => "zpopmin",
+            "bzpopmax" => "zpopmax",
+            "zmpop" | "bzmpop" => {
+                if self.is_behind_keys(name, "min") {
+                    "zpopmin"
+                } else {
+                    "zpopmax"
+                }
+            }
+            "xdelex" => "xdel",
+            _ if name.starts_with("xgroup") => return self.note_change(key, &name.replace('|', "-")),
+            _ => name,
+        };
+        self.note_change(key, event);
+    }
+
+    fn note_hsetex(&self, key: Key<'_>) {
+        self.note_new(key);
+        self.note(key, "hset");
+        let mut options = self
+            .args
+            .iter()
+            .enumerate()
+            .skip(2)
+            .take_while(|(_, word)| !word.eq_ignore_ascii_case(b"fields"));
+        if let Some((at, _)) =
+            options.find(|&(at, _)| ["ex", "px", "exat", "pxat"].iter().any(|unit| self.is(at, unit)))
+        {
+            self.note(key, self.field_expiry("hsetex", at));
+        }
+        self.note_end(Key { kind: Some(Kind::Hash), ..key });
+    }
+
+    /// The event for fields whose expiry begins at a word: its time, or else its unit. One in the past deletes them.
+    fn field_expiry(&self, name: &str, at: usize) -> &'static str {
+        let (unit, time) = match name.ends_with("ex") {
+            true => (self.args.get(at).map(|unit| unit.to_ascii_lowercase()).unwrap_or_default(), at + 1),
+            false => (name.as_bytes()[1..].to_vec(), at),
+        };
+        let time = self.args.get(time).and_then(|time| integer(time).ok()).unwrap_or(0);
+        let ms = time.unsigned_abs().saturating_mul(if unit.starts_with(b"p") { 1 } else { 1000 });
+        if ms > if unit.ends_with(b"at") { self.view.now_ms() } else { 0 } { "hexpire" } else { "hdel" }
+    }
+
+    /// A change within a value, which may begin or end its key.
+    fn note_change(&self, key: Key<'_>, event: &str) {
+        self.note_new(key);
+        self.note(key, event);
+        self.note_end(key);
+    }
+
+    /// A value that takes the place of any other. If it is empty or has expired, it only deletes that.
+    fn note_replacement(&self, key: Key<'_>, events: &[&str]) {
+        if self.view.kind_of(key.name).is_some() {
+            self.note_new(key);
+            self.note_overwritten(key);
+            events.iter().for_each(|event| self.note(key, event));
+        }
+        self.note_end(key);
+    }
+
+    fn note_new(&self, key: Key<'_>) {
+        if key.kind.is_none() {
+            self.journal.note(key.name, Event::NEW);
+        }
+    }
+
+    fn note_overwritten(&self, key: Key<'_>) {
+        if key.kind.is_some() {
+            self.journal.note(key.name, Event::OVERWRITTEN);
+            if key.kind != self.view.kind_of(key.name) {
+                self.journal.note(key.name, Event::TYPE_CHANGED);
+            }
+        }
+    }
+
+    fn note_end(&self, key: Key<'_>) {
+        if key.kind.is_some() && self.view.kind_of(key.name).is_none() {
+            self.journal.note(key.name, Event::DEL);
+        }
+    }
+
+    /// Commands such as XACK have no event.
+    fn note(&self, key: Key<'_>, event: &str) {
+        Event::named(event).into_iter().for_each(|event| self.journal.note(key.name, event));
+    }
+
+    fn wrote(&self, key: Key<'_>) -> bool {
+        self.view.writes_of(key.name) != key.writes
+    }
+
+    fn is(&self, at: usize, word: &str) -> bool {
+        self.args.get(at).is_some_and(|own| own.eq_ignore_ascii_case(word.as_bytes()))
+    }
+
+    /// Whether this word follows the counted keys of LMPOP or the like.
+    fn is_behind_keys(&self, name: &str, word: &str) -> bool {
+        let at = 1 + usize::from(name.starts_with('b'));
+        let count = self.args.get(at).and_then(|count| integer(count).ok());
+        self.is(at + 1 + count.and_then(|count| usize::try_from(count).ok()).unwrap_or(0), word)
+    }
+}
+
+/// Whether a word of ZADD comes before its first score.
+fn is_option(word: &[u8]) -> bool {
+    ["nx", "xx", "gt", "lt", "ch", "incr"].iter().any(|option| word.eq_ignore_ascii_case(option.as_bytes()))
+}
