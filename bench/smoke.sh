@@ -53,6 +53,7 @@ benchmarks=(
   "bench/backup.sh --keys 500 --rate 200 --rounds 1 --seconds 0.3"
   "bench/mirror.sh --round-trip 10 --cut 0.2 --seconds 1 --rate 100 --keys 100"
   "bench/watch.sh --rounds 1 --puts 10"
+  "bench/wake.sh --pushes 9 --idle 6 --seconds 0.1"
   "bench/crowds.sh --seconds 0.3 --connects 20 --readers 5"
   "--bench planner --runs 1 --sectors 64"
   "--bench anti_entropy --keys 2000"
@@ -70,6 +71,7 @@ run() {
     --bench) words=("$(sed -n "s|.*(\(.*/deps/${words[1]}-[0-9a-f]*\))\$|\1|p" <<<"$built")" "${words[@]:2}") ;;
     bench/redis.sh | bench/more-nodes.sh) needs=(redis-server redis-benchmark) ;;
     bench/eviction.sh) needs=(redis-server) ;;
+    bench/wake.sh) needs=(redis-server redis-cli) ;;
     bench/watch.sh) needs=(etcd) ;;
     bench/instructions.sh) needs=(valgrind) ;;
     bench/open-page.sh) needs=(chromium curl) ;;

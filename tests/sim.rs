@@ -8,7 +8,7 @@ use gtstore_sim::overload::{Yield, overload};
 use gtstore_sim::scale::measure;
 use gtstore_sim::{
     LeftOut, Report, Settings, StrongReport, TROUBLE_COUNT, TransactionReport, run, run_backups,
-    run_channels, run_erasure, run_redis, run_rights, run_trouble, run_users, run_watches,
+    run_channels, run_erasure, run_redis, run_rights, run_trouble, run_users, run_waiters, run_watches,
 };
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -34,6 +34,8 @@ const BACKUP_SEEDS: u64 = 24;
 const CHANNEL_SEEDS: u64 = 4;
 /// Likewise for watches.
 const WATCH_SEEDS: u64 = 6;
+/// Likewise for blocked Redis clients.
+const WAITER_SEEDS: u64 = 6;
 /// Seeds of erasures that every change must pass.
 const ERASURE_SEEDS: u64 = 24;
 
@@ -445,6 +447,21 @@ fn every_watcher_ends_with_what_the_store_has() {
     // In the last two, a key is put and deleted again behind a watcher's position.
     for seed in (0..WATCH_SEEDS).chain([176, 198]) {
         assert_eq!(run_watches(seed, Planted::NONE), Ok(()), "replay: gtstore-sim --watches --seed {seed}");
+    }
+}
+
+#[test]
+fn blocked_clients_are_served_soon_and_in_order() {
+    for seed in 0..WAITER_SEEDS {
+        assert_eq!(run_waiters(seed, Planted::NONE), Ok(()), "replay: gtstore-sim --waiters --seed {seed}");
+    }
+}
+
+#[test]
+fn bugs_in_the_waking_of_blocked_clients_are_caught() {
+    for mutant in [Mutant::OvertakeWaiters, Mutant::AwaitSilentWaiter, Mutant::WakeOnlyByFrames] {
+        let catches = |seed| run_waiters(seed, Planted::one(mutant)).is_err();
+        assert!((0..WAITER_SEEDS).any(catches), "{mutant:?} was planted and nothing noticed");
     }
 }
 

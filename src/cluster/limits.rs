@@ -512,6 +512,17 @@ pub(crate) const BACKUP_YIELD_MS: u64 = 20;
 /// Waits for the disk for one page of a backup. Values may leave the cache or be overwritten during each.
 pub(crate) const BACKUP_LOADS_MAX: u8 = 8;
 
+/// Most places in the lines of one leader, where a blocked Redis command has one for each key. Each may hold a key, and
+/// all are looked at in one turn. Further commands find their elements by polling.
+pub(crate) const WAITERS_MAX: usize = 1 << 16;
+/// The first waiters of a line, among which turns are given. It bounds the work for one change or one pop.
+pub(crate) const WAITERS_LOOKED_MAX: usize = 1024;
+/// How long a waiter keeps its place without a word from its node, in milliseconds: three of its polls.
+pub(crate) const WAITER_LEASE_MS: u64 = 3500;
+/// How long an element is kept for a waiter that was woken, in milliseconds, beyond two rounds. A busy node needs
+/// less, and a stalled one holds the others up for at most twice as long.
+pub const WAITER_TURN_MS: u64 = 250;
+
 /// Longest wait of a poll for a changed key, in milliseconds. A watch that has ended leaves its polls for so long.
 pub const FEED_WAIT_MS: u32 = 10_000;
 /// Most polls that wait at one node: those of four nodes that are full of watches.

@@ -40,8 +40,18 @@ pub(crate) const REDIS_SPARE_COMMANDS: (usize, usize) = (256, 32 << 10);
 pub const REDIS_CORK_MS: u64 = 5;
 /// Bytes that are read ahead from a Redis client that does not read its replies yet: two million short commands.
 pub(crate) const REDIS_READ_AHEAD_BYTES_MAX: usize = 64 << 20;
-/// The pause between two attempts of a blocking pop, in milliseconds: initial and maximum. It doubles.
-pub(crate) const REDIS_POP_PAUSE_MS: (u64, u64) = (5, 100);
+/// The pause of a blocking command after a step that has failed for a reason that passes, in milliseconds.
+pub(crate) const REDIS_POP_PAUSE_MS: u64 = 50;
+/// How often a blocked command looks at its keys and renews its places, in milliseconds. That bounds the delay after a
+/// lost message or a change of leader.
+pub const REDIS_POLL_MS: u64 = 1000;
+/// The instants of such a period at which a node polls. More would share fewer messages, and fewer make longer turns.
+pub(crate) const REDIS_POLL_PHASES: u64 = 8;
+/// The keys of a blocking command at which it is woken. It only polls the others, so its notes stay small.
+pub(crate) const REDIS_WAITED_KEYS_MAX: usize = 1024;
+/// How long a map of slots must have lasted before a cluster client gets MOVED, in milliseconds, so that the nodes do
+/// not send it to and fro. A connection that may be a plain client's gets MOVED for as long.
+pub const REDIS_MAP_MS: u64 = 1000;
 /// Most subscriptions of one Redis connection. They all end in one turn.
 pub(crate) const REDIS_SUBSCRIPTIONS_MAX: usize = 1 << 18;
 /// The memory of a subscription beside its name, about.

@@ -379,6 +379,12 @@ pub enum Mutant {
     WalkOnlyForDead,
     /// A run's later SETs are applied although it has stopped at a key that cannot be used.
     RunPastUnusableKey,
+    /// A blocking pop takes an element for which another client has waited longer.
+    OvertakeWaiters,
+    /// A waiter keeps its turn although its node is silent.
+    AwaitSilentWaiter,
+    /// Waiters are woken by held frames, and not by a change of one key, such as a transaction's unlock.
+    WakeOnlyByFrames,
     /// A batch's receipt has only the first command of each run.
     ShortReceipt,
     /// A connection's run for the next group is sent before the last one is answered.
@@ -634,6 +640,9 @@ impl Mutant {
         ("trust-orphans", Mutant::TrustOrphans),
         ("walk-only-for-dead", Mutant::WalkOnlyForDead),
         ("run-past-unusable-key", Mutant::RunPastUnusableKey),
+        ("overtake-waiters", Mutant::OvertakeWaiters),
+        ("await-silent-waiter", Mutant::AwaitSilentWaiter),
+        ("wake-only-by-frames", Mutant::WakeOnlyByFrames),
         ("short-receipt", Mutant::ShortReceipt),
         ("overlap-runs", Mutant::OverlapRuns),
         ("skip-lost-post", Mutant::SkipLostPost),

@@ -7,7 +7,7 @@ mod damage;
 mod stage;
 
 use gtstore_cluster::values::reply::Fate;
-use gtstore_ports::limits::{REDIS_CORK_MS, REDIS_WINDOW_KEYS};
+use gtstore_ports::limits::{REDIS_CORK_MS, REDIS_MAP_MS, REDIS_POLL_MS, REDIS_WINDOW_KEYS};
 use gtstore_ports::redis::run::Job;
 use gtstore_ports::redis::session::{Order, Wish};
 use gtstore_protocol::limits::FRAME_TIMEOUT;
@@ -175,6 +175,72 @@ fn a_blocking_pop_takes_nothing_for_a_client_that_has_hung_up() {
     stage.ask(TWO, "LPUSH jobs a");
     stage.pass_ms(1000);
     assert_eq!((stage.wish(ONE), stage.ask(TWO, "LLEN jobs")), (Wish::End, ":1".to_owned()));
+}
+
+#[test]
+fn a_worker_writes_once_for_each_job_with_a_backlog_and_without() {
+    let mut stage = Stage::new();
+    stage.create_database();
+    stage.ask(TWO, "RPUSH jobs a");
+    stage.send(ONE, "BLPOP jobs 0\n");
+    stage.finish(0);
+    assert_eq!((stage.heard(ONE), stage.notes.len()), ("*2 $4 jobs $1 a".to_owned(), 0));
+    assert_eq!(stage.ask(ONE, "BLPOP jobs 0"), "");
+    stage.ask(TWO, "RPUSH jobs b");
+    stage.sessions.wake_waiters(&[stage.notes[0].waiter]);
+    assert_eq!(stage.ask(ONE, ""), "*2 $4 jobs $1 b");
+    assert_eq!(Vec::from_iter(stage.notes.iter().map(|note| note.waited_us)), [Some(0), None]);
+    stage.send(ONE, "BLPOP jobs 0.2\n");
+    assert!(matches!(stage.jobs[..], [(_, Job::Look(..))]));
+    stage.finish(0);
+    stage.pass_ms(199);
+    assert_eq!(stage.heard(ONE), "");
+    stage.pass_ms(1);
+    assert_eq!((stage.heard(ONE), stage.jobs.len()), ("*-1".to_owned(), 0));
+}
+
+#[test]
+fn a_pop_without_a_wake_is_served_by_its_poll_and_one_under_way_ends_with_its_client() {
+    let mut stage = Stage::new();
+    stage.create_database();
+    stage.ask(ONE, "BLPOP jobs 0");
+    stage.ask(TWO, "RPUSH jobs a");
+    stage.pass_ms(2 * REDIS_POLL_MS);
+    stage.finish(0);
+    assert_eq!(stage.notes[1].waited_us, Some(2000 * REDIS_POLL_MS));
+    stage.pass_ms(REDIS_POLL_MS / 2);
+    stage.sessions.close(ONE);
+    stage.turns();
+    assert!(matches!(stage.jobs[..], [(_, Job::Pop(..)), (_, Job::Abandon)]));
+}
+
+#[test]
+fn only_a_client_that_keeps_to_the_map_is_told_that_a_slot_has_moved() {
+    // The slots of `b`, `c` and `d` are in the sectors 0, 1 and 2.
+    let moved = "-MOVED 3300 2001:db8::2:7379";
+    for (opening, first, later) in [
+        ("PING", "$-1", "$-1"),
+        ("CLUSTER SLOTS;GET c", moved, "$-1"),
+        ("CLUSTER SLOTS;GET d", "$-1", "$-1"),
+        ("CLIENT SETNAME app@cluster", moved, moved),
+        ("CLIENT SETNAME app@cluster;RESET", "$-1", "$-1"),
+    ] {
+        let mut stage = Stage::new();
+        stage.ask(ONE, opening);
+        stage.move_sector(0, 2);
+        let mut get_later = || {
+            stage.pass_ms(REDIS_MAP_MS);
+            stage.ask(ONE, "GET c;GET b;MULTI;GET b;EXEC")
+        };
+        let expected = ["$-1", first, later].map(|reply| format!("$-1 {reply} +OK +QUEUED *1 $-1"));
+        assert_eq!([(); 3].map(|()| get_later()), expected, "{opening}");
+    }
+}
+
+#[test]
+fn a_command_that_does_not_start_is_counted_as_rejected() {
+    let stats = Stage::new().ask(ONE, "GET;GET k;INFO commandstats");
+    assert!(stats.contains("cmdstat_get:calls=1,usec=0,usec_per_call=0.00,rejected_calls=1,failed_calls=0"));
 }
 
 #[test]

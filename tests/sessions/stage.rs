@@ -12,13 +12,16 @@ use gtstore_ports::redis::run::{Done, Job, Outcome, Replies, Ticket};
 use gtstore_ports::redis::session::{Host, Options, Order, Sessions, Wish};
 use gtstore_protocol::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::ring::{Durability, Member, MemberState, Slot, Table, hash_slot};
+use gtstore_protocol::ring::{
+    Durability, Keyspace, KeyspaceSettings, Member, MemberState, Slot, Table, hash_slot,
+};
 use gtstore_protocol::transport::Unsent;
 use gtstore_protocol::types::{
     ClusterId, ConnId, DiskUuid, Incarnation, Instant, Key, KeyspaceId, NodeId, Now, SectorId, Shard, WallMs,
 };
 use gtstore_protocol::wire::client::Action;
 use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder, Origin};
+use gtstore_protocol::wire::peer::WaitNote;
 use std::collections::BTreeMap;
 
 pub const ONE: ConnId = ConnId(1);
@@ -89,6 +92,8 @@ pub struct Stage {
     keys: BTreeMap<Bytes, Stored>,
     /// Jobs that are not finished, in the order of their start.
     pub jobs: Vec<(Ticket, Job)>,
+    /// What the leaders of keys have been told.
+    pub notes: Vec<WaitNote>,
     /// What each connection was sent, and its latest wish.
     pub sent: BTreeMap<ConnId, (Vec<u8>, Wish)>,
     pub is_backed_up: bool,
@@ -114,12 +119,35 @@ impl Stage {
             pid: 1,
             run_id: 1,
         };
-        let (sessions, (keys, jobs, sent)) = (Sessions::new(options, now.mono), Default::default());
+        let (sessions, (keys, jobs, notes, sent)) = (Sessions::new(options, now.mono), Default::default());
         let (nodes, (is_backed_up, unsent, held_events, turn_count)) = (Nodes::new(), Default::default());
-        let mut stage =
-            Self { sessions, nodes, now, keys, jobs, sent, is_backed_up, unsent, held_events, turn_count };
+        let mut stage = Self {
+            sessions,
+            nodes,
+            now,
+            keys,
+            jobs,
+            notes,
+            sent,
+            is_backed_up,
+            unsent,
+            held_events,
+            turn_count,
+        };
         [ONE, TWO].into_iter().for_each(|conn| stage.open(conn));
         stage
+    }
+
+    /// Creates the keyspace of database 0.
+    pub fn create_database(&mut self) {
+        let keyspace =
+            Keyspace { name: "redis-0".to_owned(), settings: KeyspaceSettings::strong(1, Durability::Os) };
+        self.nodes.0.keyspaces.insert(KeyspaceId::FIRST_STRONG, keyspace);
+    }
+
+    /// Gives a sector to another node.
+    pub fn move_sector(&mut self, sector: usize, node: u32) {
+        self.nodes.0.sectors[sector].slots = vec![Slot::Settled(NodeId(node))];
     }
 
     pub fn open(&mut self, conn: ConnId) {
@@ -133,6 +161,7 @@ impl Stage {
             self.jobs.extend(self.sessions.run(self.now, &self.nodes));
             self.obey_orders();
             self.turn_count += 1;
+            self.notes.extend(self.sessions.take_wait_notes().unwrap_or_default());
             self.sessions.flush(|conn, out, wish| {
                 let bytes = self.unsent.get_mut(&conn).map_or(0, |unsent| {
                     *unsent += out.len();
@@ -201,7 +230,14 @@ impl Stage {
                 let replies = self.run_batch(&commands).unwrap_or_else(|| alone(self));
                 Outcome::Commands(commands, replies)
             }
-            Job::Call(_, call) | Job::Stale(_, call) => Outcome::Reply(self.run(&call)),
+            Job::Call(_, call) | Job::Stale(_, call) | Job::Pop(_, call, _) => {
+                Outcome::Reply(self.run(&call))
+            }
+            Job::Look(_, call) if call.sources().any(|key| self.stored(key).is_some()) => {
+                Outcome::Reply(Reply::OK)
+            }
+            Job::Look(..) => Outcome::Reply(Reply::NilArray),
+            Job::Abandon => return,
             Job::Script(..) => Outcome::Reply(Reply::Nil),
             Job::Watch(..) => Outcome::Watched(Vec::new()),
             Job::Exec(calls, _) => {

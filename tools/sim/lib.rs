@@ -63,7 +63,9 @@ pub use rights::run_rights;
 pub use run::{Report, Settings, Shape, run};
 pub use strong::{Excuse, StrongReport};
 pub use transactions::TransactionReport;
-pub use trouble::{TROUBLE_COUNT, run_backups, run_erasure, run_trouble, run_watches, trouble_journal};
+pub use trouble::{
+    TROUBLE_COUNT, run_backups, run_erasure, run_trouble, run_waiters, run_watches, trouble_journal,
+};
 pub use users::run_users;
 pub use weather::{Fault, LeftOut};
 pub use workload::Outcomes;

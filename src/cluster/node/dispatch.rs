@@ -118,6 +118,7 @@ impl Node {
             LocalRequest::Scan(id, scan) => self.requests.begin_scan(id, scan, &mut self.env),
             LocalRequest::Channels(orders) => self.channels.on_orders(orders, &mut self.env),
             LocalRequest::Poll(id, node, poll) => self.feed.ask(id, node, poll, &mut self.env),
+            LocalRequest::Wait(notes) => self.requests.strong.send_wait_notes(notes, &mut self.env),
             LocalRequest::Keyspace(name, durability) if self.is_manager_up => {
                 self.tell_manager(NodeToManager::WantKeyspace { name, durability });
             }
@@ -213,6 +214,9 @@ impl Node {
             }
             PeerRequest::Forget { shard, floor, dead } => replica.forget_dead(shard, floor, &dead, base),
             PeerRequest::Steps(steps) => self.requests.on_steps(asker.conn, steps, &mut self.env),
+            PeerRequest::Wait(notes) => {
+                self.requests.strong.on_wait_notes((from, Some(asker.conn)), notes, &mut self.env);
+            }
             PeerRequest::Scan { epoch, scan, with_dead } => {
                 let page = self.requests.lister.list(epoch, scan, with_dead, &self.env)?;
                 self.env.base.reply(asker, PeerReply::Scanned(page));
@@ -310,6 +314,7 @@ impl Node {
             ClusterReply::Names { ticket, names } => {
                 self.env.base.out.push(Output::Names { request: ticket, names });
             }
+            ClusterReply::Woken(waiters) => self.env.base.out.push(Output::Woken(waiters)),
             ClusterReply::Table(bytes) => self.on_table(&bytes),
             ClusterReply::Changes(changes) => self.on_peer_changes(from, &changes),
         }
@@ -454,7 +459,7 @@ fn is_request_traffic(input: &Input) -> bool {
     matches!(
         input,
         Input::Requests(_)
-            | Input::Local(LocalRequest::Data(_) | LocalRequest::Channels(_))
+            | Input::Local(LocalRequest::Data(_) | LocalRequest::Channels(_) | LocalRequest::Wait(_))
             | Input::Client { message: ClientRequest::Data { .. }, .. }
             | Input::Peer {
                 message: Request::Forward { .. }
@@ -464,6 +469,7 @@ fn is_request_traffic(input: &Input) -> bool {
                     | Request::Propose(_)
                     | Request::Steps(_)
                     | Request::Post(_)
+                    | Request::Wait(_)
                     | Request::Tend { .. }
                     | Request::Usage { .. }
                     | Request::Forget { .. },
@@ -476,6 +482,7 @@ fn is_request_traffic(input: &Input) -> bool {
                     | Reply::Confirmed { .. }
                     | Reply::Voted(_)
                     | Reply::Cluster(ClusterReply::Posted(_))
+                    | Reply::Cluster(ClusterReply::Woken(_))
                     | Reply::Stepped(_),
                 ..
             }

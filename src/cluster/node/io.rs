@@ -75,6 +75,8 @@ pub enum Output {
     Names { request: RequestId, names: Names },
     /// Tell the Redis port of pub/sub.
     Channels(Vec<ChannelEvent>),
+    /// Reply to a [`LocalRequest::Wait`]: these waiters are to try their commands, in this order.
+    Woken(Vec<u64>),
     /// Close the connection of a client whose request is malformed.
     Reject { conn: ConnId, error: DecodeError },
     /// Reply to a peer on the link that it dialed.

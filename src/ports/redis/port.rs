@@ -11,8 +11,8 @@ use gtstore_protocol::wire::local::LocalRequest;
 /// The sessions of the port, and the runner of their jobs.
 #[derive(Debug)]
 pub struct Port {
-    pub(crate) sessions: Sessions,
-    pub(crate) runner: Runner,
+    pub sessions: Sessions,
+    pub runner: Runner,
     usage: Usage,
 }
 
@@ -33,7 +33,7 @@ impl Port {
     }
 
     /// Lets sessions and runner go on until they have a request for the node, or nothing is left to do.
-    pub(crate) fn advance(&mut self, now: Now, node: &Node) -> Option<LocalRequest> {
+    pub fn advance(&mut self, now: Now, node: &Node) -> Option<LocalRequest> {
         self.pass_replies();
         loop {
             self.sessions
@@ -41,6 +41,9 @@ impl Port {
                 .for_each(|(ticket, job)| self.runner.submit(ticket, job));
             if let Some(orders) = self.sessions.take_orders(now.mono) {
                 return Some(LocalRequest::Channels(orders));
+            }
+            if let Some(notes) = self.sessions.take_wait_notes() {
+                return Some(LocalRequest::Wait(notes));
             }
             let is_due = self.runner.is_due() || self.runner.deadline().is_some_and(|due| due <= now.mono);
             if is_due && let Some(request) = self.runner.advance(&Local::of(node, now)) {

@@ -321,6 +321,11 @@ impl Service {
         self.redis.iter_mut().for_each(|redis| redis.runner.on_flushed(request, outcome));
     }
 
+    /// A leader has woken blocked commands of the Redis port.
+    pub fn woken(&mut self, waiters: &[u64]) {
+        self.redis.iter_mut().for_each(|redis| redis.sessions.wake_waiters(waiters));
+    }
+
     /// Sends the watches' batches, and passes the logins of Redis sessions to the door. [`flush`](Self::flush) follows.
     pub fn end_turn(&mut self, cx: &mut Context<'_>) {
         self.reply_to_watches(cx);

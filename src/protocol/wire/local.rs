@@ -1,7 +1,7 @@
 //! What the Redis port and watches ask of the node in their process. These requests are never encoded.
 
 use super::client::DataRequest;
-use super::peer::{Item, Poll, Position, Scan, Tally};
+use super::peer::{Item, Poll, Position, Scan, Tally, WaitNote};
 use crate::ring::Durability;
 use crate::types::{ConnId, Incarnation, Instant, Key, KeyspaceId, NodeId, RequestId};
 use bytes::Bytes;
@@ -22,6 +22,8 @@ pub enum LocalRequest {
     Channels(Vec<ChannelOrder>),
     /// The names of keys that have changed at a node. No reply comes if the link to it breaks.
     Poll(RequestId, NodeId, Poll),
+    /// Tell the leaders of keys who waits for them. The replies name the waiters that are woken.
+    Wait(Vec<WaitNote>),
     /// Have the manager create this strong keyspace. The only reply is a table that has it.
     Keyspace(String, Durability),
     /// Have the manager replace this strong keyspace by an empty one.

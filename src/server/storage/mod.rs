@@ -396,6 +396,7 @@ impl Process<'_> {
             Output::Names { request, names } => server.service.named(now, *request, names),
             Output::Channels(events) => server.service.heard(events.clone()),
             Output::Flushed { request, outcome } => server.service.flushed(*request, *outcome),
+            Output::Woken(waiters) => server.service.woken(waiters),
             Output::Reaped { .. } => {}
             Output::IdentityChanged => self.introduce(server),
             Output::Stopped => (self.taken, server.is_ended) = (None, true),

@@ -103,17 +103,6 @@ fn a_refused_request_gets_its_reason_and_a_web_page_runs_no_command() {
 }
 
 #[test]
-fn a_blocking_pop_gets_an_element_that_is_pushed_through_another_node() {
-    let mut cluster = Cluster::new(2, 2);
-    let [mut waiting, mut beside] = [(); 2].map(|()| Client::of(&mut cluster.nodes[0]));
-    assert_eq!(waiting.ask("BLPOP jobs 0.02"), "nil[]");
-    waiting.send(b"BRPOP jobs 0\nPING\n").unwrap();
-    wait_until("the pop to wait", || beside.ask("INFO clients").contains("blocked_clients:1").then_some(()));
-    assert_eq!(Client::of(&mut cluster.nodes[1]).ask("LPUSH jobs a"), "1");
-    assert_eq!(format!("{:?}", [(); 2].map(|()| waiting.receive().unwrap())), r#"[["jobs", "a"], PONG]"#);
-}
-
-#[test]
 fn the_map_of_slots_names_the_leaders_and_follows_the_cluster() {
     let mut cluster = Cluster::new(3, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);

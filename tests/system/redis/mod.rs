@@ -1,5 +1,6 @@
 //! The Redis protocol, spoken to real processes.
 
+mod blocking;
 mod bounds;
 pub mod client;
 mod connections;

@@ -105,6 +105,20 @@ fn libraries_go_on_while_a_node_is_killed_and_another_joins() {
 }
 
 #[test]
+fn a_cluster_client_learns_of_a_node_that_joins_and_a_plain_one_notices_nothing() {
+    let Some((_, mut command)) = scripts().next().filter(|(ending, _)| *ending == "py") else { return };
+    let mut cluster = Cluster::new(3, 3);
+    command.arg(format!("{SOURCES}/moves.py")).arg(port_of(&mut cluster));
+    let mut running = Running(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap());
+    let mut lines = BufReader::new(running.0.stdout.take().unwrap()).lines().map(Result::unwrap);
+    assert_eq!(lines.next().unwrap(), "connected");
+    cluster.add_node(&[]);
+    cluster.settle();
+    drop(running.0.stdin.take());
+    assert_eq!(lines.next().unwrap(), "followed");
+}
+
+#[test]
 fn the_examples_of_the_manual_run() {
     let page = std::fs::read_to_string("docs/redis.md").unwrap();
     let source = |name: &str| std::fs::read_to_string(format!("{SOURCES}/{name}")).unwrap();

@@ -9,6 +9,7 @@ mod channels;
 mod manager;
 mod peer;
 mod steps;
+mod waiters;
 mod watch;
 
 use bytes::Bytes;
@@ -169,6 +170,7 @@ family!(PeerRequest {
     Tend,
     Forget,
     Steps,
+    Wait,
     Scan,
     ConfirmArrival,
     AskTime,
@@ -197,7 +199,7 @@ family!(
     Read(ReadReply: Same, Held, Absent),
     Compare(CompareReply: Sums, Differ, Listing, Objects),
     Reap(ReapReply: Agreed, FenceRaised),
-    Cluster(ClusterReply: Introduced, Posted, Alive, Heard, Gossip, Table, Changes, Time, RedisAddr, Names)
+    Cluster(ClusterReply: Introduced, Posted, Alive, Heard, Gossip, Table, Changes, Time, RedisAddr, Woken, Names)
 );
 family!(NodeToManager {
     Join,
@@ -233,8 +235,11 @@ pub fn all() -> Vec<Sample> {
     samples_of(openings(), &mut out);
     samples_of(client_requests(), &mut out);
     samples_of(client_replies(), &mut out);
-    samples_of([peer::requests(), watch::polls(), channels::posts()].concat(), &mut out);
-    samples_of([peer::replies(), watch::names(), channels::receipts()].concat(), &mut out);
+    samples_of([peer::requests(), watch::polls(), channels::posts(), waiters::requests()].concat(), &mut out);
+    samples_of(
+        [peer::replies(), watch::names(), channels::receipts(), waiters::replies()].concat(),
+        &mut out,
+    );
     samples_of(manager::to_manager(), &mut out);
     samples_of(manager::from_manager(), &mut out);
     samples_of(certs::applying(), &mut out);

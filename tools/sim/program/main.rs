@@ -16,7 +16,8 @@ use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_server::args::{self, Program};
 use gtstore_server::console::say;
 use gtstore_sim::{
-    LeftOut, Settings, run_backups, run_channels, run_erasure, run_rights, run_users, run_watches,
+    LeftOut, Settings, run_backups, run_channels, run_erasure, run_rights, run_users, run_waiters,
+    run_watches,
 };
 use signal_hook::consts::SIGPIPE;
 use std::ops::Range;
@@ -112,6 +113,7 @@ fn run(matches: &Matches) -> Result<bool, String> {
         asked if has("backups") => scenarios::plain(&asked, "backups", run_backups),
         asked if has("watches") => scenarios::plain(&asked, "watches", run_watches),
         asked if has("channels") => scenarios::plain(&asked, "channels", run_channels),
+        asked if has("waiters") => scenarios::plain(&asked, "waiters", run_waiters),
         asked if has("users") => scenarios::plain(&asked, "users", run_users),
         asked if has("rights") => scenarios::plain(&asked, "rights", run_rights),
         asked if has("staleness") => staleness::sweep(&asked),
@@ -137,6 +139,11 @@ fn program() -> Program {
         "",
         "troubles",
         "run slow disks, far nodes, hot keys and clock steps, and demand answers",
+    );
+    options.optflag(
+        "",
+        "waiters",
+        "block Redis clients, and check how soon and in which order they are served",
     );
     options.optflag("", "erase", "erase keys under faults, and search the disks for them");
     options.optflag("", "backups", "take backups under faults, check them, and restore the last");

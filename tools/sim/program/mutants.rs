@@ -6,7 +6,7 @@ use gtstore_protocol::mutant::Mutant;
 use gtstore_sim::overload::overload;
 use gtstore_sim::{
     CrashSettings, Settings, crash_sweep, flip_sweep, run, run_backups, run_channels, run_erasure, run_redis,
-    run_rights, run_trouble, run_users, run_watches,
+    run_rights, run_trouble, run_users, run_waiters, run_watches,
 };
 
 /// The test that should catch a planted bug: its name, and whether a seed of it does.
@@ -32,6 +32,7 @@ impl Hunt {
     const BACKUPS: Self = Self("backups", Some(|asked, seed| run_backups(seed, asked.planted).is_err()));
     const WATCHES: Self = Self("watches", Some(|asked, seed| run_watches(seed, asked.planted).is_err()));
     const CHANNELS: Self = Self("channels", Some(|asked, seed| run_channels(seed, asked.planted).is_err()));
+    const WAITERS: Self = Self("waiters", Some(|asked, seed| run_waiters(seed, asked.planted).is_err()));
     const USERS: Self = Self("users", Some(|asked, seed| run_users(seed, asked.planted).is_err()));
     const RIGHTS: Self = Self("rights", Some(|asked, seed| run_rights(seed, asked.planted).is_err()));
     const CRASHES: Self =
@@ -140,6 +141,7 @@ impl Hunt {
             | Mutant::ShortReceipt
             | Mutant::OverlapRuns
             | Mutant::ListThroughLocks => Hunt::REDIS,
+            Mutant::OvertakeWaiters | Mutant::AwaitSilentWaiter | Mutant::WakeOnlyByFrames => Hunt::WAITERS,
             Mutant::LeaveSlowLeader
             | Mutant::LeadAcrossRift
             | Mutant::BeginTooLate

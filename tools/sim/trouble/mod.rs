@@ -12,6 +12,7 @@
 //! | `bounds` | a keyspace that is written to ten times its bound |
 //! | `erasure` | erasures under faults, with seeds of their own |
 //! | `backup/` | backups and restores under faults, likewise |
+//! | `waiters/` | blocked Redis clients, likewise |
 //! | `watch/` | watches under faults, likewise |
 
 mod backup;
@@ -21,10 +22,12 @@ mod erasure;
 mod slowness;
 mod stage;
 mod upkeep;
+mod waiters;
 mod watch;
 
 pub use backup::run_backups;
 pub use erasure::run_erasure;
+pub use waiters::run_waiters;
 pub use watch::run_watches;
 
 use gtstore_protocol::mutant::Planted;

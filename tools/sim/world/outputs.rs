@@ -19,6 +19,7 @@ impl World {
             Output::Reply { conn: local::CONN, .. }
             | Output::Page { .. }
             | Output::Channels(_)
+            | Output::Woken(_)
             | Output::Names { .. }
             | Output::Flushed { .. }
             | Output::Backup { .. } => {

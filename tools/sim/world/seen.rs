@@ -251,6 +251,7 @@ impl World {
             | PeerRequest::Tend { .. }
             | PeerRequest::Forget { .. }
             | PeerRequest::Steps(_)
+            | PeerRequest::Wait(_)
             | PeerRequest::Scan { .. }
             | PeerRequest::ConfirmArrival(_)
             | PeerRequest::Usage { .. }

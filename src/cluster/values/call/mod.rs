@@ -1,5 +1,6 @@
 //! One command with its arguments: found in the table, and asked what it needs before it is run.
 
+mod blocking;
 mod streams;
 
 use super::batch::needs_room;
@@ -41,18 +42,27 @@ impl Call {
     /// # Errors
     /// Redis' reply to an unknown command or a wrong number of arguments. It also dooms an open MULTI.
     pub fn parse(args: Vec<Bytes>) -> Result<Self, Reply> {
+        Self::parse_or_name(args).map_err(|(error, _)| error)
+    }
+
+    /// Like [`parse`](Self::parse).
+    ///
+    /// # Errors
+    /// The same, with the command's name if it is known.
+    pub fn parse_or_name(args: Vec<Bytes>) -> Result<Self, (Reply, Option<&'static str>)> {
         let name = args.first().map_or(&[][..], |name| name);
-        let mut spec = table::find(name).ok_or_else(|| unknown(name, args.get(1..).unwrap_or_default()))?;
+        let mut spec =
+            table::find(name).ok_or_else(|| (unknown(name, args.get(1..).unwrap_or_default()), None))?;
         if let Some(word) = args.get(1).filter(|_| !spec.subcommands.is_empty()) {
             spec = spec.subcommand(word).ok_or_else(|| {
                 let (word, name) = (quote(word, QUOTED_BYTES_MAX), spec.name.to_uppercase());
-                Reply::error(format!("ERR unknown subcommand '{word}'. Try {name} HELP."))
+                (Reply::error(format!("ERR unknown subcommand '{word}'. Try {name} HELP.")), None)
             })?;
         }
         let words = usize::from(spec.arity.unsigned_abs());
         match args.len() == words || (spec.arity < 0 && args.len() > words) {
             true => Ok(Self { spec, args }),
-            false => Err(Reply::wrong_arity(spec.name)),
+            false => Err((Reply::wrong_arity(spec.name), Some(spec.name))),
         }
     }
 

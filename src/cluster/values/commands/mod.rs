@@ -4,6 +4,7 @@
 //! number. It checks all that can fail before it changes the view, and in Redis' order, which decides the error.
 
 pub(super) mod algebra;
+mod awaited;
 pub(super) mod bitfield;
 pub(super) mod bits;
 mod collection;
@@ -31,6 +32,7 @@ mod words;
 mod work;
 
 pub use super::kind::Kind;
+pub use awaited::count_awaited;
 pub(super) use numbers::add_integers;
 pub use numbers::integer;
 pub use reach::Surroundings;

@@ -6,6 +6,7 @@
 use super::Verb;
 use super::decode::{Batch, Mention, Multi, Step, What};
 use super::others::{Joined, Lent, Others, Outside};
+use super::pop::Pop;
 use super::progress::Collector;
 use crate::limits::{
     REDIS_BATCH_REPLY_BYTES_MAX, REDIS_BATCH_RUNS_MAX, REDIS_RUNS_BYTES, REDIS_RUNS_CHANGED_BYTES_MAX,
@@ -24,6 +25,7 @@ use bytes::BytesMut;
 use gtstore_protocol::limits::REDIS_BATCH_STEPS;
 use gtstore_protocol::mutant::Mutant;
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::mem::take;
 
 /// What a changed key takes in a frame beside its name and its value, about.
@@ -164,6 +166,7 @@ impl<'a> State<'a> {
             (What::Quick(verb), _) => self.quick(*verb, mentions),
             (What::Call(call), [only]) if !call.reaches() => self.call(call, only.place, step.writes),
             (What::Call(call), _) => self.together(std::slice::from_ref(call), mentions, (false, false)),
+            (What::Pop(pop), _) => self.pop(pop, mentions, step.writes),
             (What::Multi(multi), _) => self.multi(multi, mentions, step.writes),
         }
     }
@@ -191,7 +194,7 @@ impl<'a> State<'a> {
             Verb::Incr => self.add(first.place, 1),
             Verb::IncrBy => integer(&bytes[first.value.clone()]).and_then(|by| self.add(first.place, by)),
             Verb::Del => Ok(Reply::count(mentions.iter().filter(|it| self.delete(it.place)).count())),
-            Verb::Call | Verb::Multi | Verb::Guard | Verb::Text => return Err(Stop::Barred),
+            Verb::Call | Verb::Multi | Verb::Guard | Verb::Text | Verb::Pop => return Err(Stop::Barred),
         };
         let (Ok(reply) | Err(reply)) = reply;
         self.answer(&reply)
@@ -285,6 +288,21 @@ impl<'a> State<'a> {
             }
             Err(stop)
         })
+    }
+
+    /// Runs a blocking pop, for which the keys whose elements are all for other waiters are missing.
+    fn pop(&mut self, pop: &Pop, mentions: &[Mention], writes: bool) -> Result<(), Stop> {
+        let mut hidden = BTreeSet::new();
+        for (&Mention { place, .. }, &ahead) in mentions.iter().zip(&pop.ahead).filter(|it| *it.1 > 0) {
+            self.close(place);
+            hidden.extend(
+                pop.leaves(&self.batch.keys[place].key, stored(&self.held[place]), ahead).then_some(place),
+            );
+        }
+        match &Vec::from_iter(mentions.iter().filter(|it| !hidden.contains(&it.place)).cloned())[..] {
+            [only] => self.call(&pop.call, only.place, writes),
+            seen => self.together(std::slice::from_ref(&pop.call), seen, (false, false)),
+        }
     }
 
     fn multi(&mut self, multi: &Multi, mentions: &[Mention], writes: bool) -> Result<(), Stop> {

@@ -109,6 +109,15 @@ impl Commands {
         }
     }
 
+    /// Adds the blocking pop of a waiter, which leaves the elements that are for earlier ones.
+    pub fn push_pop(&mut self, waiter: u64, call: &Call) {
+        self.put_head(Verb::Pop, 1);
+        self.put_word(&waiter.to_le_bytes());
+        let mut entry = self.blank(call.spec.name);
+        self.put_call(call, &mut entry);
+        self.entries.push(entry);
+    }
+
     /// Adds a MULTI with the marks of its watched keys. Its reply is an array, or nil if one of those has changed.
     pub fn push_multi<'a>(
         &mut self,
@@ -206,7 +215,7 @@ impl Commands {
         &self.slots[self.start().1..]
     }
 
-    /// The first command; none if that is a MULTI.
+    /// The first command; none if that is a MULTI or a waiter's pop.
     #[must_use]
     pub fn first_call(&self) -> Option<Call> {
         let bytes = Bytes::copy_from_slice(&self.bytes[self.start().0..self.entries.get(self.first)?.end.0]);
@@ -218,7 +227,7 @@ impl Commands {
             };
         };
         let name = match verb {
-            Verb::Multi | Verb::Guard | Verb::Text => return None,
+            Verb::Multi | Verb::Guard | Verb::Text | Verb::Pop => return None,
             Verb::Call => None,
             quick => Some(Some(Bytes::from_static(quick.name().as_bytes()))),
         };

@@ -1,10 +1,11 @@
 //! Reads a batch at its leader, and finds its distinct keys. No bytes may cause a panic.
 
+use super::pop::Pop;
 use super::{Verb, is_plain_key};
 use crate::limits::REDIS_BATCH_RUNS_MAX;
 use crate::values::batch::Mark;
 use crate::values::call::{Access, Call};
-use crate::values::table::Class;
+use crate::values::table::{Class, Flags};
 use bytes::Bytes;
 use gtstore_protocol::limits::{LARGE_COMMAND_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX};
 use gtstore_protocol::wire::codec::{Cursor, Reader};
@@ -71,6 +72,7 @@ pub(super) enum What {
     Quick(Verb),
     Call(Call),
     Multi(Box<Multi>),
+    Pop(Box<Pop>),
 }
 
 #[derive(Debug, Default)]
@@ -162,6 +164,7 @@ impl<'a> Decoder<'a> {
             (Verb::Multi, count) => {
                 self.multi(count).map(|multi| (multi.calls.iter().any(writes), What::Multi(multi.into())))?
             }
+            (Verb::Pop, 1) => self.pop().map(|pop| (writes(&pop.call), What::Pop(pop.into())))?,
             (verb, count) => {
                 self.quick(verb, count)?;
                 (verb.access() != KeyAccess::Read, What::Quick(verb))
@@ -198,6 +201,13 @@ impl<'a> Decoder<'a> {
         self.batch.reaches |= call.reaches();
         call.keys().try_for_each(|key| self.mention(key, access, 0..0).map(drop))?;
         Some(call)
+    }
+
+    fn pop(&mut self) -> Option<Pop> {
+        let waiter = u64::from_le_bytes(self.word()?.try_into().ok()?);
+        let (Verb::Call, count) = self.head()? else { return None };
+        let call = self.call(count).filter(|call| call.spec.flags.has(Flags::BLOCKING))?;
+        Some(Pop { waiter, call, ahead: Vec::new() })
     }
 
     fn multi(&mut self, count: usize) -> Option<Multi> {

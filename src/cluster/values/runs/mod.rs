@@ -14,12 +14,14 @@
 //! | `decode` | reading a batch, and finding its keys |
 //! | `apply` | running it |
 //! | `others` | the keys that its scripts use without naming them |
+//! | `pop` | what a blocking pop leaves to the clients that wait |
 //! | `progress` | its replies, and how far each run has come |
 
 mod apply;
 mod commands;
 mod decode;
 mod others;
+mod pop;
 mod progress;
 #[cfg(test)]
 mod tests;
@@ -55,12 +57,16 @@ enum Verb {
     Guard,
     /// Before a command: the text of a script that the leader did not know.
     Text,
+    /// The id of a waiter. Its blocking pop follows as a call.
+    Pop,
 }
 
 impl Verb {
     fn of(number: u8) -> Option<Self> {
-        use Verb::{Call, Del, Get, Guard, Incr, IncrBy, MGet, MSet, Multi, Set, Text};
-        [Get, Set, Incr, IncrBy, MGet, MSet, Del, Call, Multi, Guard, Text].get(usize::from(number)).copied()
+        use Verb::{Call, Del, Get, Guard, Incr, IncrBy, MGet, MSet, Multi, Pop, Set, Text};
+        [Get, Set, Incr, IncrBy, MGet, MSet, Del, Call, Multi, Guard, Text, Pop]
+            .get(usize::from(number))
+            .copied()
     }
 
     /// The quick verb for a name in any case, with this many words behind it.
@@ -90,7 +96,7 @@ impl Verb {
             Verb::Set | Verb::IncrBy => words == 2,
             Verb::MGet | Verb::Del => words > 0,
             Verb::MSet => words > 0 && words.is_multiple_of(2),
-            Verb::Call | Verb::Multi | Verb::Guard | Verb::Text => false,
+            Verb::Call | Verb::Multi | Verb::Guard | Verb::Text | Verb::Pop => false,
         }
     }
 
@@ -104,7 +110,7 @@ impl Verb {
         match self {
             Verb::Get | Verb::MGet | Verb::Guard | Verb::Text => KeyAccess::Read,
             Verb::Set | Verb::MSet => KeyAccess::Overwrite,
-            Verb::Incr | Verb::IncrBy | Verb::Del | Verb::Call | Verb::Multi => KeyAccess::Write,
+            Verb::Incr | Verb::IncrBy | Verb::Del | Verb::Call | Verb::Multi | Verb::Pop => KeyAccess::Write,
         }
     }
 
@@ -118,7 +124,7 @@ impl Verb {
             Verb::MGet => "mget",
             Verb::MSet => "mset",
             Verb::Del => "del",
-            Verb::Call | Verb::Multi | Verb::Guard | Verb::Text => "exec",
+            Verb::Call | Verb::Multi | Verb::Guard | Verb::Text | Verb::Pop => "exec",
         }
     }
 }

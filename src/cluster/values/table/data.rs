@@ -175,9 +175,13 @@ pub(super) const SETS: &[Spec] = &[
 ];
 
 pub(super) const SORTED_SETS: &[Spec] = &[
-    blocking("bzmpop", -5, counted(2), sorted::bzmpop).with(Flags::SHRINKS),
-    blocking("bzpopmax", -3, range(1, -2, 1), sorted::bzpopmax).with(Flags::SHRINKS),
-    blocking("bzpopmin", -3, range(1, -2, 1), sorted::bzpopmin).with(Flags::SHRINKS),
+    blocking("bzmpop", -5, counted(2), sorted::bzmpop).with(Flags::SHRINKS).with(Flags::POPS_MEMBERS),
+    blocking("bzpopmax", -3, range(1, -2, 1), sorted::bzpopmax)
+        .with(Flags::SHRINKS)
+        .with(Flags::POPS_MEMBERS),
+    blocking("bzpopmin", -3, range(1, -2, 1), sorted::bzpopmin)
+        .with(Flags::SHRINKS)
+        .with(Flags::POPS_MEMBERS),
     write("zadd", -4, ONE, sorted::zadd),
     read("zcard", 2, ONE, sorted::zcard),
     write("zincrby", 4, ONE, sorted::zincrby),

@@ -125,6 +125,7 @@ pub enum Own {
     ReadOnly,
     ReadWrite,
     Reset,
+    Role,
     Script,
     Select,
     SlowLog,
@@ -185,6 +186,8 @@ impl Flags {
     pub const SPLITS: Self = Self(1 << 6);
     /// It moves an element from one list to another.
     pub const MOVES: Self = Self(1 << 7);
+    /// It waits for a sorted set, and not for a list.
+    pub const POPS_MEMBERS: Self = Self(1 << 23);
     /// It runs a script, which may name no key.
     pub const SCRIPT: Self = Self(1 << 8);
     /// It can be sent as a native get.

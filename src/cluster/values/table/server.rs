@@ -40,6 +40,7 @@ const CLIENT: &[Spec] = &[
     session("client|reply", 3, Own::Client).with(Flags::NO_MULTI),
     session("client|setinfo", 4, Own::Client),
     session("client|setname", 3, Own::Client),
+    operator("client|unblock", -3, Own::Client).with(Flags::WALKS),
     operator("client|unpause", 2, Own::Client).with(Flags::UNPAUSES),
 ];
 
@@ -56,6 +57,7 @@ pub(super) const SERVER: &[Spec] = &[
     session("debug", -2, Own::Debug),
     session("info", -1, Own::Info).with(Flags::WALKS),
     session("monitor", 1, Own::Monitor).with(Flags::NO_MULTI).needing(Right::ReadAll),
+    session("role", 1, Own::Role),
     session("time", 1, Own::Time),
     Spec { arity: -1, class: Class::Session(Own::Command), ..container("command", COMMAND) },
     container(

@@ -206,7 +206,7 @@ impl Answer {
 }
 
 /// The name under which a client's key is stored.
-pub(super) fn stored_name(key: &Key) -> Key {
+pub(in crate::redis) fn stored_name(key: &Key) -> Key {
     if key.is_empty() { Key::from_static(EMPTY_KEY) } else { key.clone() }
 }
 

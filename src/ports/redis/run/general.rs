@@ -3,7 +3,6 @@
 use super::across::Across;
 use super::multi::Multi;
 use super::plain::Plain;
-use super::pop::Pop;
 use super::shift::Shift;
 use super::streams::GroupRead;
 use super::task::Task;
@@ -20,8 +19,6 @@ pub(super) fn general_task(mut work: Work) -> Box<dyn Task> {
         Box::new(Plain { database, call, is_stale: false })
     } else if GroupRead::takes(&call) {
         Box::new(GroupRead { database, call })
-    } else if Pop::takes(&call) {
-        Box::new(Pop::new(database, call))
     } else if Shift::takes(&call) && only_key(&call).is_none() {
         Box::new(Shift::new(database, call))
     } else {

@@ -64,8 +64,15 @@ pub struct Ticket {
 pub enum Job {
     /// Commands on keys, which take effect in their order. The job ends with the replies to the first of them.
     Commands(Database, Box<Commands>),
-    /// A command on a database, or one that blocks.
+    /// A command on a database.
     Call(Database, Call),
+    /// One attempt at a blocking command. The reply is nil if it must wait.
+    Pop(Database, Call, Waiter),
+    /// A read for a blocking command. The reply is nil if it must wait, and OK if it may not have to. For streams
+    /// it is that of the XREAD, or of the XREADGROUP's [probe](Call::probe).
+    Look(Database, Call),
+    /// The connection's job is to send no further request, and then ends with nil. This one has no reply.
+    Abandon,
     /// A read of one copy, after READONLY: a GET, or any read in an eventual keyspace.
     Stale(Database, Call),
     /// Work on the stored scripts, for a connection that has selected this database.
@@ -89,6 +96,15 @@ pub enum ScriptJob {
     /// For each script, the answer if this node has it, or else its digest. The reply is an array of the answers.
     Exists(Vec<Result<bool, Digest>>),
     Flush,
+}
+
+/// Who makes an attempt at a blocking command.
+#[derive(Clone, Copy, Debug)]
+pub struct Waiter {
+    /// As the leaders of its keys know it.
+    pub id: u64,
+    /// It has stood in their lines, so it may go ways that know nothing of other waiters.
+    pub has_turn: bool,
 }
 
 /// A key with its state at WATCH.

@@ -11,7 +11,7 @@
 //! | `ask`, `flights` | requests to the node; those in flight or paused |
 //! | `task`, `turns`, `random` | what the following have in common |
 //! | `work` | commands that must take effect together |
-//! | `direct` | a MULTI or a blocking command as a run |
+//! | `direct` | a MULTI or one command as a run |
 //! | `general` | which of the next four tasks carries out commands that are in no run |
 //! | `plain` | GET and SET as a native get or put |
 //! | `multi` | MULTI, MSET and the like: a batch for each key, in one transaction |
@@ -19,7 +19,7 @@
 //! | `copies`, `trial` | the keys and pages that it has read; one run on those |
 //! | `rerun` | such commands as a run again, if they are too large for that |
 //! | `scripts` | the stored texts of scripts |
-//! | `pop`, `shift` | blocking pops; LMOVE |
+//! | `pop`, `look`, `shift` | an attempt at a blocking pop; whether one is worth it; LMOVE |
 //! | `watch` | WATCH and WAIT |
 //! | `listing` | SCAN, KEYS, DBSIZE, RANDOMKEY and FLUSHDB |
 //! | `eventual` | commands in eventual keyspaces |
@@ -38,6 +38,7 @@ mod flights;
 mod general;
 mod io;
 mod listing;
+mod look;
 mod multi;
 mod plain;
 mod pop;
@@ -52,8 +53,11 @@ mod turns;
 mod watch;
 mod work;
 
+pub(super) use ask::stored_name;
 pub(super) use io::id_of;
-pub use io::{DATABASES, Database, Done, Job, Local, Options, Outcome, Replies, ScriptJob, Ticket, Watched};
+pub use io::{
+    DATABASES, Database, Done, Job, Local, Options, Outcome, Replies, ScriptJob, Ticket, Waiter, Watched,
+};
 
 use crate::limits::{REDIS_FAN_OUT_MAX, REDIS_FETCHES_MAX, REDIS_SHARED_WORKS_MAX};
 use ask::{Answer, Ask};
@@ -72,8 +76,11 @@ use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
 use gtstore_protocol::types::{Instant, RequestId};
 use gtstore_protocol::wire::client::{DataReply, DataResult, Rejection};
 use gtstore_protocol::wire::local::{Flushed, KeyPage, LocalRequest};
+use gtstore_protocol::wire::peer::Awaited;
 use listing::Listing;
+use look::Look;
 use plain::Plain;
+use pop::Pop;
 use random::Random;
 use scripts::Scripts;
 use slab::Slab;
@@ -112,6 +119,7 @@ struct Running {
     answers: Vec<Option<Answer>>,
     bytes: usize,
     failure: Option<Rejection>,
+    is_abandoned: bool,
 }
 
 impl Runner {
@@ -144,6 +152,18 @@ impl Runner {
             Job::Stale(database, call) => Ok(Box::new(Eventual::new(database, call, true))),
             Job::Call(database, call) => task_of(database, call),
             Job::Script(database, job) => Ok(Box::new(Scripts::new(database, job))),
+            Job::Pop(database, call, _) if call.awaited() == Awaited::Change => {
+                Ok(Direct::task(Work::of(database, call)))
+            }
+            Job::Look(database, call) if call.awaited() == Awaited::Change => {
+                Ok(Direct::task(Work::of(database, call.probe().unwrap_or(call))))
+            }
+            Job::Pop(database, call, waiter) => Ok(Box::new(Pop::new(database, call, waiter))),
+            Job::Look(database, call) => Ok(Box::new(Look { database, call })),
+            Job::Abandon => {
+                let tasks = self.tasks.iter_mut().filter(|(_, running)| running.ticket.conn == ticket.conn);
+                return tasks.for_each(|(_, running)| running.is_abandoned = true);
+            }
             Job::Watch(database, keys) => Ok(Box::new(Watch::new(database, keys))),
             Job::Exec(calls, watched) => Ok(Direct::task(Work { calls, watched, form: Form::Exec })),
         };
@@ -254,10 +274,21 @@ impl Runner {
     }
 
     fn spawn(&mut self, ticket: Ticket, task: Box<dyn Task>, commands: Option<Box<Commands>>) {
-        let (started, turn, in_flight, answers, bytes, failure) = Default::default();
+        let (started, turn, in_flight, answers, bytes, failure, is_abandoned) = Default::default();
         let unsent = Vec::new().into_iter().enumerate();
-        let running =
-            Running { ticket, task, started, commands, turn, unsent, in_flight, answers, bytes, failure };
+        let running = Running {
+            ticket,
+            task,
+            started,
+            commands,
+            turn,
+            unsent,
+            in_flight,
+            answers,
+            bytes,
+            failure,
+            is_abandoned,
+        };
         self.ready.push_back(self.tasks.insert(running));
     }
 
@@ -269,6 +300,9 @@ impl Runner {
         let answers = running.failure.take().map_or(Ok(answers), Err);
         let scripts = self.scripts.watch(local.node.script_clock());
         match running.task.step(answers, &Scene { local: *local, scripts, seed, age_ms }) {
+            Ok(next) if running.is_abandoned && !matches!(next, Next::Done(_)) => {
+                self.end(id, Outcome::Reply(Reply::NilArray));
+            }
             Ok(Next::Ask(asks)) => self.ask(id, asks, REDIS_FAN_OUT_MAX),
             Ok(Next::Fetch(asks)) => self.ask(id, asks, REDIS_FETCHES_MAX),
             Ok(Next::Run(database, commands)) => {
@@ -365,12 +399,11 @@ impl Runner {
     }
 }
 
-/// The task for a command on a database, or one that blocks.
+/// The task for a command on a database.
 fn task_of(database: Database, call: Call) -> Result<Box<dyn Task>, Reply> {
     match call.spec.class {
         Class::Database(Whole::Wait) => Ok(Box::new(Wait { database, call })),
         Class::Database(whole) => Listing::new(database, whole, &call.args).map(|task| Box::new(task) as _),
-        Class::Keys(_) if call.spec.flags.has(Flags::BLOCKING) => Ok(Direct::task(Work::of(database, call))),
         Class::Keys(_) | Class::Session(_) => Ok(general_task(Work::of(database, call))),
     }
 }

@@ -4,8 +4,8 @@
 //! wait for the source's turn --> read its end --> one transaction: a pop that must give that element, and a push
 //!                                     ^---------- another client has taken it --'
 //! ```
-//! So only consumers of the source conflict with it, and not its producers or any user of the target. A blocking
-//! one is repeated while the source is empty, so it waits for its turn only after it has seen an element.
+//! So only consumers of the source conflict with it, and not its producers or any user of the target. Blocking
+//! ones seldom do, because the source's leader lets one node's go at a time.
 
 use super::across::Across;
 use super::ask::{Answer, Ask, Ran};
@@ -31,7 +31,6 @@ pub(super) struct Shift {
 #[derive(Debug)]
 enum Stage {
     New,
-    Peeking,
     Waiting,
     Reading,
     Moving(Bytes),
@@ -50,19 +49,24 @@ impl Task for Shift {
                 Err(needs_strong(self.call.spec.name))
             }
             (Stage::New, _) if matches!(nothing, Reply::Error(_)) => Err(nothing),
-            (Stage::New, _) if self.call.spec.flags.has(Flags::BLOCKING) => self.read(Stage::Peeking),
-            (Stage::New, _) => Ok(self.queue()),
-            (stage @ (Stage::Peeking | Stage::Reading), Some(Ran::Replies(mut replies))) => {
+            (Stage::New, _) => Ok(Next::Queue(self.database.clone(), self.call.args[1].clone())),
+            (Stage::Reading, Some(Ran::Replies(mut replies))) => {
                 match decode_replies(replies.pop().unwrap_or_default()).next().ok_or(UNEXPECTED)? {
-                    Reply::Bulk(_) if matches!(stage, Stage::Peeking) => Ok(self.queue()),
                     Reply::Bulk(element) => self.commit(element, scene),
                     Reply::Nil => Ok(Next::Done(nothing)),
                     error => Err(error),
                 }
             }
             (Stage::Moving(element), Some(Ran::Replies(_))) => Ok(Next::Done(Reply::Bulk(element))),
-            (Stage::Moving(_), Some(Ran::Unmet(0))) if scene.age_ms >= REDIS_RETRY_MS => Err(CONTENDED),
-            (Stage::Waiting, _) | (Stage::Moving(_), Some(Ran::Unmet(0))) => self.read(Stage::Reading),
+            (Stage::Moving(_), Some(Ran::Unmet(0))) if scene.age_ms >= REDIS_RETRY_MS => {
+                // Others have taken each element, which to a blocking one is no error.
+                if self.call.spec.flags.has(Flags::BLOCKING) {
+                    Ok(Next::Done(nothing))
+                } else {
+                    Err(CONTENDED)
+                }
+            }
+            (Stage::Waiting, _) | (Stage::Moving(_), Some(Ran::Unmet(0))) => self.read(),
             (Stage::Moving(_), _) => self.check_target(),
             (Stage::Checking, Some(Ran::Replies(mut replies))) => {
                 match decode_replies(replies.pop().unwrap_or_default()).next().ok_or(UNEXPECTED)? {
@@ -70,7 +74,7 @@ impl Task for Shift {
                     _ => Ok(self.read_whole()),
                 }
             }
-            (Stage::Peeking | Stage::Reading | Stage::Checking, _) => Err(UNEXPECTED),
+            (Stage::Reading | Stage::Checking, _) => Err(UNEXPECTED),
         }
     }
 }
@@ -84,14 +88,10 @@ impl Shift {
         Self { database, call, stage: Stage::New }
     }
 
-    fn queue(&self) -> Next {
-        Next::Queue(self.database.clone(), self.call.args[1].clone())
-    }
-
-    fn read(&mut self, stage: Stage) -> Result<Next, Reply> {
+    fn read(&mut self) -> Result<Next, Reply> {
         let (source, index) = (&self.call.args[1], if self.are_left().0 { "0" } else { "-1" });
         let peek = Call::parse(vec!["lindex".into(), source.clone(), index.into()])?;
-        self.stage = stage;
+        self.stage = Stage::Reading;
         Ok(Next::Ask(vec![Ask::batch(&self.database, source, Head::default().run_all(&[peek], 1))]))
     }
 

@@ -52,6 +52,8 @@ pub struct Counts {
     pub calls: u64,
     /// Those that were answered with an error.
     pub failed: u64,
+    /// Those that were refused before they started. They are not among the calls.
+    pub rejected: u64,
     /// Time from their start to their reply, in microseconds.
     pub sum_us: u64,
 }
@@ -123,6 +125,11 @@ impl Activity {
     /// A command is answered.
     pub(super) fn count(&mut self, name: &'static str, took_us: u64, reply: &Reply) {
         self.count_many(name, took_us, (1, u64::from(matches!(reply, Reply::Error(_)))));
+    }
+
+    /// A command is refused before it starts.
+    pub(super) fn count_rejected(&mut self, name: &'static str) {
+        self.metrics.commands.entry(name).or_default().rejected += 1;
     }
 
     /// Calls of one command are answered, some of them with an error.

@@ -2,17 +2,17 @@
 
 use super::access;
 use super::activity::Shown;
+use super::blocked;
 use super::commands;
 use super::pipeline::Flight;
 use super::pubsub;
 use super::scripts;
-use super::state::{Context, Pop, Stage, Then};
-use crate::limits::REDIS_POP_PAUSE_MS;
+use super::state::{Context, Stage, Then};
 use crate::redis::resp::encode;
 use crate::redis::run::{Job, Outcome, Replies, Ticket};
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::commands::reply_too_large;
-use gtstore_cluster::values::reply::{Fate, Reply};
+use gtstore_cluster::values::reply::Reply;
 use gtstore_cluster::values::runs::Commands;
 use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
 
@@ -60,15 +60,11 @@ fn land(cx: &mut Context<'_>, flight: Flight<Then>, outcome: Outcome) {
             let Some(reply) = pubsub::unless_deferred(cx, command.0, reply) else { return };
             reply
         }
-        (Then::Pop(pop), reply) if now < pop.until && may_repeat(&reply) => {
-            let pause_ms = (2 * pop.pause_ms).clamp(REDIS_POP_PAUSE_MS.0, REDIS_POP_PAUSE_MS.1);
-            cx.session.pop = Some(Pop { retry_at: now.after_ms(pause_ms).min(pop.until), pause_ms, ..*pop });
-            return;
-        }
-        (Then::Pop(_), Reply::Nil | Reply::NilArray) => Reply::NilArray,
-        (Then::Answer | Then::Rest | Then::Watch | Then::Learn(_) | Then::Exec(_) | Then::Pop(_), reply) => {
+        (Then::Blocked, reply) => {
+            let Some(reply) = blocked::land(cx, reply) else { return };
             reply
         }
+        (Then::Answer | Then::Rest | Then::Watch | Then::Learn(_) | Then::Exec(_), reply) => reply,
     };
     answer_all(cx, took_us, std::iter::once((command.0, reply)));
 }
@@ -96,13 +92,12 @@ fn time(cx: &mut Context<'_>, took_us: u64, describe: impl FnOnce() -> Shown) {
     cx.shared.activity.time(cx.now.wall, took_us, describe, (cx.session.peer, &cx.session.choices.name));
 }
 
-/// Whether a pop has found nothing, or has failed without effect for a reason that passes.
-fn may_repeat(reply: &Reply) -> bool {
-    matches!(reply, Reply::Nil | Reply::NilArray) || reply.fate() == Some(Fate::Transient)
-}
-
 /// Writes and counts the replies to commands, each with the command's name.
-fn answer_all(cx: &mut Context<'_>, took_us: u64, replies: impl Iterator<Item = (&'static str, Reply)>) {
+pub(super) fn answer_all(
+    cx: &mut Context<'_>,
+    took_us: u64,
+    replies: impl Iterator<Item = (&'static str, Reply)>,
+) {
     let (start, mut count, mut bytes_max) = (cx.session.out.len(), 0, 0);
     // Consecutive commands with one name are counted together.
     let (mut last, mut calls, mut failed) = ("", 0, 0);

@@ -6,6 +6,7 @@
 use super::access;
 use super::host::Order;
 use super::pipeline::Reach;
+use super::redirect;
 use super::scripts;
 use super::state::{Context, Request, Then};
 use super::steps::{begin, decode, is_strong, submit};
@@ -67,6 +68,9 @@ pub(super) fn start_with(cx: &mut Context<'_>, call: &Call, reach: Reach) {
 }
 
 fn submit_commands(cx: &mut Context<'_>, reach: Reach, commands: Box<Commands>) {
+    if let Some(&slot) = commands.slots().first() {
+        redirect::note_slot(cx, slot);
+    }
     let about = (("pipeline", 0), commands.bytes());
     submit(cx, Job::Commands(cx.session.choices.database.clone(), commands), (reach, about), Then::Answer);
 }
@@ -83,6 +87,7 @@ fn extend(cx: &mut Context<'_>, commands: &mut Commands, slots: Option<&[u16]>) 
     let is_quick = session.caller.is_none()
         && shared.activity.monitors.is_empty()
         && !session.choices.reads_stale
+        && !session.follower.as_ref().is_some_and(|follower| follower.is_stale())
         && slots.is_none();
     let (count_max, before) = (session.pipeline.room().max(1), commands.len());
     let keys_max = REDIS_GATHERED_KEYS_MAX.saturating_sub(shared.keys_in_flight).max(1);
@@ -117,6 +122,7 @@ fn extend(cx: &mut Context<'_>, commands: &mut Commands, slots: Option<&[u16]>) 
 fn may_join(cx: &Context<'_>, call: &Call, slots: Option<&[u16]>) -> bool {
     let (session, caller) = (&*cx.session, cx.session.caller.as_deref());
     takes(cx, call)
+        && !redirect::is_moved(cx, call)
         && slots.is_none_or(|slots| !call.reaches() && call.keys().all(|key| slots.contains(&hash_slot(key))))
         && caller.is_none_or(|caller| caller.wait(cx.now.mono).is_none())
         && access::allows(caller, &session.choices.database, call)

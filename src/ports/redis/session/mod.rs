@@ -15,6 +15,8 @@
 //! | `steps` | what `serve` and `gather` share: decoding a request, noting it, submitting its job |
 //! | `access` | what a command needs of its caller; logins |
 //! | `pipeline` | jobs in flight: which may overlap, and the order of their replies |
+//! | `blocked` | a blocking command, until it has an element |
+//! | `redirect` | which commands of cluster clients get MOVED |
 //! | `multi` | MULTI's queue |
 //! | `scripts` | finding the script of an EVAL or EVALSHA; SCRIPT |
 //! | `commands` | the commands that need no cluster |
@@ -25,12 +27,14 @@
 mod access;
 mod activity;
 mod answer;
+mod blocked;
 mod commands;
 mod gather;
 mod host;
 mod multi;
 mod pipeline;
 mod pubsub;
+mod redirect;
 mod scripts;
 mod serve;
 mod state;
@@ -53,6 +57,7 @@ use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::hello::Login;
 use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder};
 use gtstore_protocol::wire::peer::Publication;
+use gtstore_protocol::wire::peer::WaitNote;
 use pubsub::Readers;
 use state::{Attempt, Context, Session, Shared, Stage};
 use std::collections::{BTreeMap, BTreeSet};
@@ -141,6 +146,22 @@ impl Sessions {
     /// A client sends no more. The requests that have arrived are still served.
     pub fn end_input(&mut self, conn: ConnId) {
         self.update(conn, |session| session.has_hung_up = true);
+    }
+
+    /// What the leaders of keys must be told about blocked commands. It goes before the jobs of the last
+    /// [`run`](Self::run), so that no change falls between a command's look and its place in a line.
+    #[inline]
+    pub fn take_wait_notes(&mut self) -> Option<Vec<WaitNote>> {
+        Some(std::mem::take(&mut self.shared.waiters.notes)).filter(|notes| !notes.is_empty())
+    }
+
+    /// A leader has woken these blocked commands. They go on in this order.
+    pub fn wake_waiters(&mut self, ids: &[u64]) {
+        for id in ids {
+            if let Some(&conn) = self.shared.waiters.conns.get(id) {
+                self.update(conn, |session| session.blocked.iter_mut().for_each(|it| it.is_woken = true));
+            }
+        }
     }
 
     /// A client has caught up with its replies.
@@ -254,7 +275,7 @@ impl Sessions {
     /// When [`run`](Self::run) next has work, if nothing else happens.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
-        if self.shared.runnable.is_empty() {
+        if self.shared.runnable.is_empty() && self.shared.waiters.notes.is_empty() {
             self.timers.first().map(|timer| timer.0).into_iter().chain(self.shared.hub.deadline()).min()
         } else {
             Some(Instant(0))
@@ -284,6 +305,7 @@ impl Sessions {
         let Some(mut session) = self.sessions.remove(&conn) else { return };
         self.shared.hub.forget(&mut session);
         self.held_bytes -= session.counted_bytes;
+        self.shared.waiters.forget(&mut session);
         self.shared.activity.monitors.remove(&conn);
         if let Some(at) = session.wake_at {
             self.timers.remove(&(at, conn));

@@ -4,14 +4,16 @@
 //! protocol and database cannot change under it.
 
 use super::access;
-use super::answer::{add_own_replies, answer, land_all};
+use super::answer::{add_own_replies, answer, answer_all, land_all};
+use super::blocked;
 use super::commands;
 use super::gather;
 use super::multi::{Multi, Queue};
 use super::pipeline::{Reach, weight};
 use super::pubsub;
+use super::redirect;
 use super::scripts;
-use super::state::{Context, Pop, Request, Stage, Then};
+use super::state::{Context, Request, Stage, Then};
 use super::steps::{About, begin, decode, is_strong, submit};
 use crate::limits::{REDIS_KEYS_IN_FLIGHT_MAX, REDIS_REQUEST_BYTES_MAX};
 use crate::redis::resp::Fault;
@@ -30,21 +32,14 @@ type Held = (Request, Option<Instant>);
 /// Goes as far as it can. Returns when the session must run again, even if nothing happens.
 pub(super) fn serve(cx: &mut Context<'_>) -> Option<Instant> {
     land_all(cx);
-    if let Some(pop) = cx.session.pop.take().filter(|_| cx.session.stage == Stage::Open) {
-        let at = pop.retry_at.max(cx.shared.pause.writes);
-        if cx.session.has_hung_up {
-            // An element must not be taken for a client that is gone.
-            cx.session.stage = Stage::Ended;
-        } else if cx.now.mono < at {
-            cx.session.pop = Some(pop);
-            return Some(at);
-        } else if let Some(refusal) = access::refusal(cx.session, &cx.session.choices.database, &pop.call) {
-            answer(cx, &refusal);
-        } else {
-            try_pop(cx, pop);
-        }
+    if let Some(ended) = blocked::resume(cx) {
+        answer_all(cx, 0, std::iter::once(ended));
     }
+    redirect::renew(cx);
     while cx.session.stage == Stage::Open {
+        if cx.session.blocked.is_some() {
+            return blocked::due(cx);
+        }
         gather::start_all(cx);
         let Some(request) = cx.session.next.take().or_else(|| decode(cx)) else {
             if cx.session.has_hung_up && cx.session.pipeline.is_empty() {
@@ -74,7 +69,7 @@ fn start(cx: &mut Context<'_>, request: Request) -> Result<(), Held> {
         request if cx.session.is_backed_up || cx.session.has_used_turn() => return Err((request, None)),
         Request::Call(call) => return start_call(cx, call),
         request if !is_idle => return Err((request, None)),
-        Request::Invalid(reply) => reject(cx, &reply),
+        Request::Invalid(reply, name) => reject(cx, name, &reply),
         Request::Fault(fault) => {
             cx.shared.activity.metrics.protocol_errors += 1;
             log::debug!("the Redis connection of {} is closed: {fault}", cx.session.peer);
@@ -86,7 +81,8 @@ fn start(cx: &mut Context<'_>, request: Request) -> Result<(), Held> {
 }
 
 /// Answers a command that does not start. It dooms an open MULTI.
-fn reject(cx: &mut Context<'_>, reply: &Reply) {
+fn reject(cx: &mut Context<'_>, name: Option<&'static str>, reply: &Reply) {
+    name.into_iter().for_each(|name| cx.shared.activity.count_rejected(name));
     if let Some(multi) = &mut cx.session.multi {
         *multi = Multi::Doomed;
     }
@@ -111,7 +107,7 @@ fn guard(cx: &mut Context<'_>, call: Call) -> Result<Option<Call>, Held> {
     let Some(refusal) = access::refusal(cx.session, cx.session.next_database(), &call) else {
         return Ok(Some(call));
     };
-    reject(cx, &refusal);
+    reject(cx, Some(call.spec.name), &refusal);
     Ok(None)
 }
 
@@ -119,7 +115,7 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
     let Some(mut call) = guard(cx, call)? else { return Ok(()) };
     let (now, own) = (cx.now.mono, call.spec.own());
     if let Some(refusal) = pubsub::refusal(cx.session, &call) {
-        reject(cx, &refusal);
+        reject(cx, Some(call.spec.name), &refusal);
         return Ok(());
     }
     if let Some(at) = own.and_then(|own| pubsub::wait(cx, own)) {
@@ -130,6 +126,13 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
         if writes || own == Some(Own::Exec) { cx.shared.pause.writes } else { cx.shared.pause.all };
     if now < paused_until && !call.spec.flags.has(Flags::UNPAUSES) {
         return Err((Request::Call(call), Some(paused_until)));
+    }
+    if redirect::is_moved(cx, &call) {
+        if !cx.session.pipeline.is_empty() {
+            return Err((Request::Call(call), None));
+        }
+        redirect::moved(cx, &call).into_iter().for_each(|moved| reject(cx, Some(call.spec.name), &moved));
+        return Ok(());
     }
     let script = scripts::find(cx, &call);
     let is_job = cx.session.multi.is_none() && own.is_none() && script.is_ok();
@@ -151,7 +154,7 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
     }
     match timeout_ms {
         _ if !is_job => start_own(cx, call, is_refused),
-        Some(ms) => try_pop(cx, Pop { call, until: now.after_ms(ms), retry_at: now, pause_ms: 0 }),
+        Some(ms) => blocked::begin(cx, call, ms),
         None if gather::takes(cx, &call) => gather::start_with(cx, &call, reach),
         None => {
             let (database, about) = (cx.session.choices.database.clone(), about(&call));
@@ -267,11 +270,6 @@ fn exec(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
     }
     submit(cx, Job::Exec(calls, watched), (Reach::ALL, (about(call).0, bytes)), Then::Exec(own));
     None
-}
-
-fn try_pop(cx: &mut Context<'_>, pop: Pop) {
-    let job = Job::Call(cx.session.choices.database.clone(), pop.call.clone());
-    submit(cx, job, (Reach::ALL, about(&pop.call)), Then::Pop(Box::new(pop)));
 }
 
 fn about(call: &Call) -> About {

@@ -1,10 +1,12 @@
 //! The state of one session, and the state that all sessions of a node share.
 
 use super::activity::Activity;
+use super::blocked::{Blocked, Waiters};
 use super::host::{Host, Options};
 use super::multi::Multi;
 use super::pipeline::{Pipeline, weight};
 use super::pubsub::{self, Hub, Subscriber};
+use super::redirect::Follower;
 use crate::limits::{REDIS_CORK_MS, REDIS_READ_AHEAD_BYTES_MAX, REDIS_SPARE_COMMANDS};
 use crate::redis::resp::{Decoder, Fault, Protocol};
 use crate::redis::run::{Database, Job, Ticket, Watched};
@@ -42,6 +44,7 @@ pub(super) struct Shared {
     pub(super) activity: Activity,
     pub(super) hub: Hub,
     pub(super) pause: Pause,
+    pub(super) waiters: Waiters,
     /// INFO's lines about large databases, and until when they are used.
     pub(super) key_counts: (Instant, Vec<String>),
     /// The keys that the jobs of all sessions count for.
@@ -61,8 +64,8 @@ pub(super) struct Shared {
 #[derive(Debug)]
 pub(super) enum Request {
     Call(Call),
-    /// An unknown command, or a wrong number of arguments.
-    Invalid(Reply),
+    /// An unknown command, or the command of this name with a wrong number of arguments.
+    Invalid(Reply, Option<&'static str>),
     /// The last request, which gets this error.
     Fault(Fault),
 }
@@ -107,8 +110,11 @@ pub(super) struct Session {
     pub(super) arriving_since: Option<Instant>,
     /// A request that is decoded and has not started.
     pub(super) next: Option<Request>,
-    /// A blocking pop between two attempts. It comes before `next`.
-    pub(super) pop: Option<Pop>,
+    /// A blocking command that has no reply yet. It comes before `next`.
+    pub(super) blocked: Option<Box<Blocked>>,
+    /// Its last such command has had to wait.
+    pub(super) expects_wait: bool,
+    pub(super) follower: Option<Box<Follower>>,
     pub(super) pipeline: Pipeline<Then>,
     /// The rest of the pipeline's first job, while it waits for the client to read.
     pub(super) parked: Option<(Ticket, Box<Commands>)>,
@@ -183,22 +189,14 @@ pub(super) enum Then {
     Learn(Digest),
     /// It is sent. Earlier commands of its job have their replies already.
     Rest,
-    /// If it has no element, the pop is repeated.
-    Pop(Box<Pop>),
-}
-
-/// A blocking pop. It is repeated, since an element may be pushed through any node.
-#[derive(Debug)]
-pub(super) struct Pop {
-    pub(super) call: Call,
-    pub(super) until: Instant,
-    pub(super) retry_at: Instant,
-    pub(super) pause_ms: u64,
+    /// It is of a step of the session's blocking command.
+    Blocked,
 }
 
 impl Shared {
     pub(super) fn new(options: Options, now: Instant) -> Self {
         Self {
+            waiters: Waiters::new(options.run_id),
             options,
             started: now,
             last_id: 0,
@@ -243,7 +241,7 @@ impl Shared {
             }
         }
         session.caller = Some(caller);
-        if session.next.is_some() {
+        if session.next.is_some() || session.blocked.is_some() {
             self.wake(session);
         }
     }
@@ -279,7 +277,9 @@ impl Session {
             decoder: Decoder::default(),
             arriving_since: None,
             next: None,
-            pop: None,
+            blocked: None,
+            expects_wait: false,
+            follower: None,
             pipeline: Pipeline::default(),
             parked: None,
             out: Writer::default(),
@@ -332,11 +332,17 @@ impl Session {
         self.caller.as_ref().and_then(|caller| caller.user()).map_or("default", |user| &user.name)
     }
 
+    /// Whether it waits for an element, as others are shown.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.stage == Stage::Open
+            && self.blocked.as_ref().is_some_and(|it| it.has_slept && it.release.is_none())
+    }
+
     /// Whether more of its bytes should be read.
     pub(super) fn wants_bytes(&self) -> bool {
         // One that waits for its client, or for another, reads far ahead. The client may write all before it reads, and
         // the end of its input must be seen.
-        match self.is_backed_up || self.pop.is_some() {
+        match self.is_backed_up || self.blocked.is_some() {
             true => self.decoder.held() <= REDIS_READ_AHEAD_BYTES_MAX,
             false => self.next.is_none() || self.decoder.held() <= FRAME_BYTES_FREE,
         }
@@ -357,7 +363,7 @@ impl Session {
     /// Bytes of its requests that are in memory.
     pub(super) fn held(&self) -> usize {
         let queued = self.multi.as_ref().map_or(0, Multi::bytes);
-        let pop = self.pop.as_ref().map_or(0, |pop| weight(&pop.call.args));
+        let pop = self.blocked.as_ref().map_or(0, |blocked| blocked.bytes());
         let next = if let Some(Request::Call(call)) = &self.next { weight(&call.args) } else { 0 };
         self.decoder.held()
             + next

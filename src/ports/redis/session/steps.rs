@@ -18,7 +18,10 @@ pub(super) fn decode(cx: &mut Context<'_>) -> Option<Request> {
     let (session, now) = (&mut *cx.session, cx.now.mono);
     let since = session.arriving_since.take().unwrap_or(now);
     match session.decoder.next_request() {
-        Ok(Some(args)) => Some(Call::parse(args).map_or_else(Request::Invalid, Request::Call)),
+        Ok(Some(args)) => Some(
+            Call::parse_or_name(args)
+                .map_or_else(|(reply, name)| Request::Invalid(reply, name), Request::Call),
+        ),
         Ok(None) if session.decoder.held() == 0 => None,
         Ok(None) if now >= since.after(FRAME_TIMEOUT) => Some(Request::Fault(Fault::TooSlow)),
         Ok(None) => {

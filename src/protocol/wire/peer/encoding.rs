@@ -4,6 +4,7 @@
 use super::{
     ClusterReply, CompareReply, Exception, Heartbeat, Introduction, LEAVES, Listed, PeerReply, PeerRequest,
     Place, Questions, ReadReply, ReapCandidate, ReapReply, Records, Refusal, Share, TransferRole,
+    WAIT_NOTES_MAX,
 };
 use crate::limits::{
     ADDR_BYTES_MAX, BATCH_REQUESTS_MAX, COMPARE_PLACES_MAX, FORMER_LIVES_MAX, GOSSIP_RUMORS_MAX,
@@ -62,6 +63,7 @@ messages! {
         0x5f => Frames { keyspace, sectors: List<SECTORS_MAX>, known: List<STRONG_FRAMES_MAX> },
         0x60 => ConfirmChosen { epoch, questions },
         0xd1 => Poll { ticket, poll },
+        0xd4 => Wait(notes: List<WAIT_NOTES_MAX>),
         0xd6 => Post(post),
         0xd7 => Usage { keyspace, share, read: List<READS_TOLD_MAX> },
     }
@@ -110,6 +112,7 @@ messages! {
         0x7b => Time { asked, wall },
         0x7d => RedisAddr(addr: Optional<Max<ADDR_BYTES_MAX>>),
         0xd9 => Names { ticket, names },
+        0xdd => Woken(waiters: List<WAIT_NOTES_MAX>),
         0xdf => Posted(receipt),
     }
 }

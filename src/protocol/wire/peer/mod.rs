@@ -9,6 +9,7 @@ mod reaping;
 mod records;
 mod scan;
 mod step;
+mod waiters;
 
 pub(super) use encoding::TABLE_KINDS;
 pub use encoding::{ABSENT, CONFIRM, CONFIRMED, FORWARD_REQUEST, HELD, READ, SAME, STORE, STORED};
@@ -28,6 +29,7 @@ pub use step::{
     Address, Branch, Commit, End, Part, PartOp, Plan, Prepared, Run, Runs, Step, StepId, StepReply,
     StepRequest, Trial, Verdict,
 };
+pub use waiters::{Awaited, WAIT_NOTES_MAX, WaitNote};
 
 use super::Vitals;
 use super::client::{DataReply, DataRequest};
@@ -245,6 +247,8 @@ pub enum PeerRequest {
     },
     /// Messages of Redis' pub/sub, and which of them the sender wants.
     Post(Box<Post>),
+    /// Tells the leader of keys about the blocked Redis commands that wait for them. It replies whenever it wakes some.
+    Wait(Vec<WaitNote>),
     /// Asks where the receiver answers the Redis protocol. Only a node that answers it asks.
     AskRedisAddr,
     /// Asks for the names of changed keys, for a watch.
@@ -440,6 +444,8 @@ pub enum ClusterReply {
     Posted(Receipt),
     /// Where Redis clients reach the sender; `None` if it has no Redis port.
     RedisAddr(Option<String>),
+    /// These waiters are to try their commands, in this order.
+    Woken(Vec<u64>),
     Table(Bytes),
     Changes(Changes),
     /// The reply to a poll.

@@ -16,6 +16,7 @@ use crate::node::base::Asker;
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::traffic::{Gauge, Level};
+use crate::values::events::Event;
 use gtstore_engine::{HashedKey, Loaded, Outline};
 use gtstore_protocol::limits::{READS_TOLD_MAX, REQUEST_TTL_MS};
 use gtstore_protocol::mutant::Mutant;
@@ -213,5 +214,8 @@ pub(super) fn check_room(keyspace: KeyspaceId, env: &Env) -> Result<(), Rejectio
 pub(super) fn note_evicted(keyspace: KeyspaceId, keys: &[Key], env: &mut Env) {
     if let Some(gauge) = env.traffic.usage.gauges.get_mut(&keyspace) {
         gauge.own.evicted += keys.len() as u64;
+    }
+    if env.base.classes.sends(Event::EVICTED) {
+        env.base.events.extend(keys.iter().map(|key| (keyspace, key.clone(), Event::EVICTED)));
     }
 }

@@ -13,6 +13,11 @@ impl Leader {
     pub(super) fn run_batch(&mut self, job: &mut Job, rules: &Rules, env: &mut Env) -> Boarded {
         let terms @ (_, writes, _) = Attempt::terms_of(job);
         let ((_, address), Work::Call(call), reads) = job.split() else { return Err(Later::Never) };
+        if let Some(batch) = call.batch.as_mut().filter(|_| writes) {
+            let keyspace = terms.0.0;
+            batch
+                .line_up(|key, awaited, waiter| self.waiters.ahead_of((keyspace, awaited), key, waiter, env));
+        }
         let (Some(batch), Some(operation)) = (&call.batch, &call.operation) else { return Err(Later::Never) };
         let mut attempt = Attempt::new(self, terms, reads, rules, env);
         let own = writes.then(|| attempt.get_own(address, env)).transpose()?;

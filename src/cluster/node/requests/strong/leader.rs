@@ -9,6 +9,7 @@ use super::ids::{CellId, FlightId};
 use super::job::{Job, Later, Work};
 use super::lead::{Leads, Standing};
 use super::round::Rounds;
+use super::waiters::Waiters;
 use crate::node::env::Env;
 use crate::register::{Register, Rules};
 use crate::values::events::Event;
@@ -26,6 +27,7 @@ pub(super) struct Leader {
     pub(super) takeovers: Takeovers,
     pub(super) flights: Flights,
     pub(super) rounds: Rounds,
+    pub(super) waiters: Waiters,
     pub(super) copies: Copies,
     pub(super) claims: Claims,
     /// A script needs it while the leader gets keys for that script.

@@ -19,6 +19,7 @@
 //! | [`flight`], [`propose`], [`own_frames`] | the changes and reads of one turn, as a proposal |
 //! | [`round`], [`count`] | sending proposals, and counting votes |
 //! | [`lead`], [`settle`] | the term of one shard and its checkpoints; the frames that earlier terms have left |
+//! | [`waiters`], [`line`](mod@line) | waking blocked Redis commands; their order at one key |
 //! | [`sweep`], [`dead`] | early elections, and finding keys to remove |
 //!
 //! This file admits jobs, runs those that are ready, and passes each decision on.
@@ -38,6 +39,7 @@ mod job;
 mod latest;
 mod lead;
 mod leader;
+mod line;
 mod loads;
 mod orphans;
 mod own_frames;
@@ -51,6 +53,7 @@ mod step;
 mod sweep;
 mod takeover;
 mod vet;
+mod waiters;
 mod whole;
 
 pub(super) use copy::write_register;
@@ -256,6 +259,7 @@ impl Strong {
 
     /// Does a slice of the sweep, if it is time.
     pub fn tick(&mut self, env: &mut Env) {
+        self.leader.waiters.tick(&self.leader.cells, env);
         if env.base.is_held() {
             self.sweep.look_at = self.sweep.look_at.max(env.now().after_ms(QUEUE_LOOK_MS));
         } else if sweep::is_needed(env) {
@@ -286,7 +290,8 @@ impl Strong {
 
     /// When [`tick`](Self::tick) or [`seal`](Self::seal) is next due.
     pub fn wake(&self, env: &Env) -> Option<Instant> {
-        sweep::is_needed(env).then_some(self.sweep.look_at).into_iter().chain(self.leader.rounds.wake()).min()
+        let sweep = sweep::is_needed(env).then_some(self.sweep.look_at);
+        [sweep, self.leader.rounds.wake(), self.leader.waiters.look_at].into_iter().flatten().min()
     }
 
     fn add_removal(&mut self, removal: Removal, env: &Env) -> JobId {
@@ -460,6 +465,7 @@ impl Strong {
                 for id in self.leader.land(id, decision, env) {
                     self.stepped.extend(self.jobs.on_decision(id, decision, env));
                 }
+                self.leader.waiters.wake(&self.leader.cells, env);
                 for &id in self.leader.cells.woken.iter().skip(woken).filter(|_| decision.is_carried()) {
                     self.jobs.get_mut(id).into_iter().for_each(|job| job.note(Behind::Calls));
                 }

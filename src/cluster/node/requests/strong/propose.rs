@@ -45,7 +45,13 @@ impl Leader {
         }
         let Flight { kind, keyspace, frame, ref mut cells, ref mut jobs, .. } = self.flights[id];
         let jobs = std::mem::take(jobs);
-        std::mem::take(cells).into_iter().for_each(|cell| self.cells.release(cell));
+        let wakes = kind == Kind::Hold || !env.is_planted(Mutant::WakeOnlyByFrames);
+        for cell in std::mem::take(cells) {
+            if wakes {
+                self.waiters.note_change(&self.cells[cell].key);
+            }
+            self.cells.release(cell);
+        }
         let release = Proposal { keyspace, shards: Arc::default(), motion: Motion::Release(frame) };
         match kind {
             Kind::Hold if decision.is_carried() => {

@@ -65,8 +65,8 @@ fn keys(name: &[u8], args: &[Bytes]) -> Result<Reply, Reply> {
         Keys::Range { .. }
         | Keys::Counted { .. }
         | Keys::CountedPairs
-        | Keys::SourceAndStore
-        | Keys::Streams => 1,
+        | Keys::Streams
+        | Keys::SourceAndStore => 1,
         Keys::TargetAndCounted => 2,
     };
     match call.keys().count() >= keys_min {

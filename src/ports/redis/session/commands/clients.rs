@@ -1,6 +1,6 @@
 //! CLIENT and its subcommands. They concern the connections of this node alone.
 
-use super::words::{is, label, number, quote};
+use super::words::{is, label, number, quote, too_many_words};
 use crate::redis::run::Database;
 use crate::redis::session::multi::Multi;
 use crate::redis::session::state::{Context, Pause, Replies, Session, Stage};
@@ -45,6 +45,7 @@ pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Rep
         ("reply", [mode]) if is(mode, "skip") => session.choices.replies = Replies::Skip(2),
         ("pause", [ms]) => pause(cx, ms, b"all")?,
         ("pause", [ms, mode]) => pause(cx, ms, mode)?,
+        ("unblock", [id, mode @ ..]) => return unblock(cx, id, mode),
         ("unpause", _) => {
             cx.shared.pause = Pause::default();
             cx.others.values_mut().for_each(|other| cx.shared.wake(other));
@@ -67,6 +68,27 @@ fn pause(cx: &mut Context<'_>, ms: &[u8], mode: &[u8]) -> Result<(), Reply> {
         pause.all = pause.all.max(until);
     }
     Ok(())
+}
+
+/// `CLIENT UNBLOCK id [TIMEOUT | ERROR]`. A pop that is on its way still gives the client its element.
+fn unblock(cx: &mut Context<'_>, id: &[u8], mode: &[Bytes]) -> Result<Reply, Reply> {
+    let release = match mode {
+        [] => Reply::NilArray,
+        [mode] if is(mode, "timeout") => Reply::NilArray,
+        [mode] if is(mode, "error") => Reply::fixed_error("UNBLOCKED client unblocked via CLIENT UNBLOCK"),
+        [_] => return Err(Reply::fixed_error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")),
+        _ => return Err(too_many_words("client|unblock")),
+    };
+    let id = integer(id)?;
+    let Some(other) = cx.others.values_mut().find(|other| other.id.cast_signed() == id && other.is_blocked())
+    else {
+        return Ok(false.into());
+    };
+    if let Some(blocked) = &mut other.blocked {
+        blocked.release = Some(release);
+    }
+    cx.shared.wake(other);
+    Ok(true.into())
 }
 
 /// `CLIENT LIST [TYPE type | ID id...]`.
@@ -99,7 +121,7 @@ fn line(cx: &Context<'_>, session: &Session) -> String {
         ('O', cx.shared.activity.monitors.contains(&session.conn)),
         ('P', session.subscriber.is_subscribed()),
         ('x', session.multi.is_some()),
-        ('b', session.pop.is_some()),
+        ('b', session.is_blocked()),
         ('r', choices.reads_stale),
     ];
     let flags: String = flags.iter().filter(|flag| flag.1).map(|flag| flag.0).collect();

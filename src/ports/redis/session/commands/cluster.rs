@@ -17,6 +17,10 @@ use gtstore_protocol::ring::{HASH_SLOTS, Table, hash_slot};
 use gtstore_protocol::types::{KeyspaceId, NodeId, SectorId};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::ops::RangeInclusive;
+
+/// Slots, each with the address of their master as MOVED gives it.
+pub(in crate::redis::session) type Ranges = Vec<(RangeInclusive<u16>, String)>;
 
 pub(super) fn run(cx: &Context<'_>, sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {
     let table = || {
@@ -38,6 +42,21 @@ pub(super) fn run(cx: &Context<'_>, sub: &str, args: &[Bytes]) -> Result<Reply, 
         ("shards", _) => Map::new(cx, table()?).shards(),
         _ => Map::new(cx, table()?).nodes(),
     })
+}
+
+/// The slots that the session's map gives to this node, and those of the others.
+pub(in crate::redis::session) fn slots(cx: &Context<'_>) -> (Vec<RangeInclusive<u16>>, Ranges) {
+    let (mut own, mut foreign) = (Vec::new(), Vec::new());
+    if let Some(map) = cx.host.table().map(|table| Map::new(cx, table)) {
+        for &(first, last, node) in &map.ranges {
+            let slots = first as u16..=last as u16;
+            match map.masters.get(&node).filter(|_| node != map.me) {
+                Some((host, port)) => foreign.push((slots, format!("{host}:{port}"))),
+                None => own.push(slots),
+            }
+        }
+    }
+    (own, foreign)
 }
 
 fn keys_in_slot(cx: &Context<'_>, table: &Table, slot: i64) -> Result<Vec<Bytes>, Reply> {

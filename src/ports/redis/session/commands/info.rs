@@ -24,7 +24,7 @@ const SECTIONS: [Section; 10] = [
     ("Memory", true, memory),
     ("Persistence", true, |_| fixed(&["loading:0", "aof_enabled:1", "rdb_bgsave_in_progress:0"])),
     ("Stats", true, stats),
-    ("Replication", true, |_| fixed(&["role:master", "connected_slaves:0"])),
+    ("Replication", true, |_| fixed(&["role:master", "connected_slaves:0", "master_repl_offset:0"])),
     ("CPU", true, |cx| vec![format!("used_cpu_user:{:.6}", cx.host.cpu_us() as f64 / 1e6)]),
     ("Commandstats", false, commands),
     // Cluster clients insist on this. The others go by `redis_mode`, and would keep to database 0 if that said so.
@@ -66,7 +66,7 @@ fn server(cx: &mut Context<'_>) -> Lines {
 }
 
 fn clients(cx: &mut Context<'_>) -> Lines {
-    let blocked = cx.others.values().filter(|session| session.pop.is_some()).count();
+    let blocked = cx.others.values().filter(|session| session.is_blocked()).count();
     let all = cx.others.values().map(Box::as_ref).chain([&*cx.session]);
     vec![
         format!("connected_clients:{}", cx.others.len() + 1),
@@ -106,9 +106,12 @@ fn stats(cx: &mut Context<'_>) -> Lines {
 }
 
 fn commands(cx: &mut Context<'_>) -> Lines {
-    let line = |(name, &Counts { calls, failed, sum_us }): (&&str, &Counts)| {
-        let each = sum_us as f64 / calls as f64;
-        format!("cmdstat_{name}:calls={calls},usec={sum_us},usec_per_call={each:.2},failed_calls={failed}")
+    let line = |(name, &Counts { calls, failed, rejected, sum_us }): (&&str, &Counts)| {
+        let each = sum_us as f64 / calls.max(1) as f64;
+        format!(
+            "cmdstat_{name}:calls={calls},usec={sum_us},usec_per_call={each:.2},rejected_calls={rejected},\
+             failed_calls={failed}"
+        )
     };
     cx.shared.activity.metrics.commands.iter().map(line).collect()
 }

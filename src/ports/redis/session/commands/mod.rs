@@ -10,10 +10,12 @@ mod info;
 mod memory;
 mod words;
 
+pub(super) use cluster::{Ranges, slots};
 pub(super) use connection::{database, login_in};
 
 use super::multi::cost;
 use super::pubsub;
+use super::redirect;
 use super::scripts;
 use super::state::{Context, Stage};
 use gtstore_cluster::values::call::Call;
@@ -51,6 +53,9 @@ pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
             let (seconds, ms) = (cx.now.wall.0 / 1000, cx.now.wall.0 % 1000);
             Ok(Reply::bulks([seconds, ms * 1000].map(|number| number.to_string().into())))
         }
+        (Own::Role, _) => {
+            Ok(Reply::Array(vec![Reply::bulk("master"), Reply::Integer(0), Reply::Array(Vec::new())]))
+        }
         (Own::Info, _) => Ok(info::info(cx, args)),
         (Own::Debug, _) => Err(Reply::fixed_error("ERR DEBUG command not allowed")),
         (Own::ModuleList, _) => Ok(Reply::Array(Vec::new())),
@@ -74,6 +79,11 @@ pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
             Err(Reply::wrong_arity(name))
         }
     };
+    match (own, sub) {
+        (Own::Cluster, "slots" | "shards" | "nodes") => redirect::note_map(cx),
+        (Own::Client, "setname") | (Own::Hello | Own::Reset, _) => redirect::note_name(cx),
+        _ => {}
+    }
     outcome.unwrap_or_else(|error| error)
 }
 

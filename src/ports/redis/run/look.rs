@@ -1,0 +1,43 @@
+//! The task that reads whether a blocked command could go on. So a client that waits causes no writes.
+
+use super::ask::{Answer, Ask};
+use super::errors::{UNEXPECTED, refusal};
+use super::io::Database;
+use super::pop::check;
+use super::task::{Answers, Next, Scene, Task};
+use super::work::Work;
+use bytes::Bytes;
+use gtstore_cluster::values::batch::Head;
+use gtstore_cluster::values::call::Call;
+use gtstore_cluster::values::reply::Reply;
+
+#[derive(Debug)]
+pub(super) struct Look {
+    pub(super) database: Database,
+    pub(super) call: Call,
+}
+
+impl Task for Look {
+    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
+        let (Self { database, call }, answers) = (&*self, answers.map_err(refusal)?);
+        let exists = match &answers[..] {
+            [] => {
+                check(database, call, scene)?;
+                let words = [Bytes::from_static(b"exists")].into_iter().chain(call.sources().cloned());
+                let look = Work::of(database.clone(), Call::parse(words.collect())?);
+                return Ok(Next::Run(database.clone(), look.commands()));
+            }
+            // The keys need not be read at one instant, as EXISTS would do.
+            [Answer::Run(None)] => {
+                let look = |key| Ask::batch(database, key, Head::default().look(false));
+                return Ok(Next::Ask(call.sources().map(look).collect()));
+            }
+            [Answer::Run(Some(Reply::Integer(count)))] => *count > 0,
+            [Answer::Run(Some(error))] => return Err(error.clone()),
+            _ => answers.into_iter().try_fold(false, |exists, answer| {
+                Ok::<_, Reply>(answer.seen().map_err(refusal)?.ok_or(UNEXPECTED)?.stored.is_some() || exists)
+            })?,
+        };
+        Ok(Next::Done(if exists { Reply::OK } else { Reply::NilArray }))
+    }
+}
