@@ -128,6 +128,7 @@ fn open(id: usize) -> (Node, (SimDisk, LogWriter)) {
         cache_bytes: 1 << 30,
         segment_bytes: 64 << 20,
         scrub_bytes_per_second: 0,
+        classes: gtstore_cluster::values::events::Classes::default(),
         page_bytes: gtstore_cluster::limits::PAGE_BYTES,
         runs_scripts: true,
         script_clock: None,

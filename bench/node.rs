@@ -194,6 +194,7 @@ impl Cluster {
             cache_bytes: 4 << 30,
             segment_bytes: 1 << 40,
             scrub_bytes_per_second: 0,
+            classes: gtstore_cluster::values::events::Classes::default(),
             page_bytes: gtstore_cluster::limits::PAGE_BYTES,
             runs_scripts: true,
             script_clock: None,

@@ -21,6 +21,8 @@ struct Key<'c> {
     kind: Option<Kind>,
     /// How often it has been written in its view.
     writes: u32,
+    /// The entries of its stream, for the commands that may or may not remove some.
+    entries: usize,
 }
 
 /// A command that has run.
@@ -32,7 +34,11 @@ struct After<'a, 'v> {
 
 impl<'c> Before<'c> {
     pub(in crate::values) fn of(call: &'c Call, view: &View<'_>) -> Self {
-        let key = |name: &'c Bytes| Key { name, kind: view.kind_of(name), writes: view.writes_of(name) };
+        let counts = matches!(call.spec.name, "xadd" | "xtrim" | "xackdel" | "xdelex");
+        let key = |name: &'c Bytes| {
+            let entries = if counts { view.stream_len(name) } else { 0 };
+            Key { name, kind: view.kind_of(name), writes: view.writes_of(name), entries }
+        };
         Self { call, keys: call.keys().map(key).collect() }
     }
 
@@ -71,8 +77,9 @@ impl<'c> Before<'c> {
                 }
             }
             ("rename" | "renamenx" | "copy" | "smove", _) => {}
-            // It is so even if nothing is cut off.
-            ("ltrim", &[key]) if key.kind.is_some() => after.note_change(key, name),
+            // These have their event even if they change nothing.
+            ("ltrim" | "xsetid", &[key]) if key.kind.is_some() => after.note_change(key, name),
+            ("xgroup|setid", &[key]) => after.note(key, "xgroup-setid"),
             (_, keys) => {
                 // A key that is named again is no longer as it was.
                 let mut seen = BTreeSet::new();
@@ -147,7 +154,12 @@ impl After<'_, '_> {
                     "zpopmax"
                 }
             }
-            "xdelex" => "xdel",
+            "xadd" if self.view.stream_len(key.name) <= key.entries => {
+                self.note_change(key, name);
+                return self.note(key, "xtrim");
+            }
+            "xtrim" | "xackdel" | "xdelex" if self.view.stream_len(key.name) == key.entries => return,
+            "xackdel" | "xdelex" => "xdel",
             _ if name.starts_with("xgroup") => return self.note_change(key, &name.replace('|', "-")),
             _ => name,
         };

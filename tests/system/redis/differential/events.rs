@@ -12,8 +12,9 @@ use std::collections::BTreeMap;
 /// The events of each key, in their order.
 type Events = BTreeMap<String, Vec<String>>;
 
-/// Their changes may differ, and with them all later events.
-const LEFT_OUT: [&str; 4] = ["spop", "delifeq", "incrbyfloat", "hincrbyfloat"];
+/// Their changes may differ, and with them all later events. The last three create consumers without an event.
+const LEFT_OUT: [&str; 7] =
+    ["spop", "delifeq", "incrbyfloat", "hincrbyfloat", "xreadgroup", "xclaim", "xautoclaim"];
 
 #[test]
 fn runs_cause_the_events_of_redis() {

@@ -66,6 +66,11 @@ impl View<'_> {
         read(&mut Stream::open(self, self.stream_book(key, &blank)?, key, Some(&value))?).map(Some)
     }
 
+    /// The entries of a key's stream; 0 for any other key.
+    pub(in crate::values) fn stream_len(&self, key: &[u8]) -> usize {
+        self.read_stream(key, |stream| Ok(stream.len())).ok().flatten().unwrap_or(0)
+    }
+
     /// Changes a key's stream, or nothing if that fails. None if the key is missing, unless it `makes` one.
     fn change_stream<T>(
         &mut self,
