@@ -83,7 +83,7 @@ pub struct Held {
 pub struct Seen {
     /// For a guard.
     pub mark: Mark,
-    /// The key's value. Its bytes are empty unless they were asked for.
+    /// The key's value. Its bytes are empty after a look.
     pub stored: Option<Stored>,
 }
 
@@ -119,9 +119,7 @@ enum Order {
     All(u16),
     /// One command. It is refused if it fails, or if its reply is not this string.
     Insist(Option<Bytes>),
-    Look {
-        with_value: bool,
-    },
+    Look,
     Store(Change),
     Fetch {
         ticket: Ticket,
@@ -147,7 +145,7 @@ enums! {
     Order, "order" {
         1 => All(keys),
         2 => Insist(reply: Optional<Max<LARGE_VALUE_BYTES_MAX>>),
-        3 => Look { with_value },
+        3 => Look,
         4 => Store(change),
         5 => Fetch { ticket, claim_ms, pages: PageKeys },
         6 => Commit { ticket, change, pages: PageCopies },
@@ -173,12 +171,8 @@ impl Head {
 
     /// Reads the key as a [`Seen`].
     #[must_use]
-    pub fn look(self, with_value: bool) -> Action {
-        Action::Redis {
-            batch: self.begin(&Order::Look { with_value }, 0).into_bytes(),
-            writes: false,
-            grows: false,
-        }
+    pub fn look(self) -> Action {
+        Action::Redis { batch: self.begin(&Order::Look, 0).into_bytes(), writes: false, grows: false }
     }
 
     /// Makes a change. Without one it only tests its guard.
@@ -310,11 +304,8 @@ pub fn run(
                 .for_each(|(book, mark)| book.undo(mark));
             ran
         }
-        Order::Look { with_value } => {
-            let shown = |stored: Stored| match with_value {
-                true => stored,
-                false => Stored { bytes: Bytes::new(), ..stored },
-            };
+        Order::Look => {
+            let shown = |stored| Stored { bytes: Bytes::new(), ..stored };
             let mut out = Writer::default();
             Seen { mark: held.mark(setting.now), stored: held.stored.map(shown) }.write(&mut out);
             Ok((Replies { all: out.into_bytes(), kept: Bytes::new() }, None))

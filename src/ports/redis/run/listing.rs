@@ -201,7 +201,7 @@ impl Listing {
         }
         let check = |key| match scene.local.is_eventual(&self.database) {
             true => Ask::new(&self.database, key, What::Get { is_of_one_copy: false }),
-            false => Ask::batch(&self.database, key, Head::default().look(false)),
+            false => Ask::batch(&self.database, key, Head::default().look()),
         };
         let checks = unsure.iter().map(check).collect();
         self.stage = Stage::Checking(unsure);

@@ -29,7 +29,7 @@ impl Task for Look {
             }
             // The keys need not be read at one instant, as EXISTS would do.
             [Answer::Run(None)] => {
-                let look = |key| Ask::batch(database, key, Head::default().look(false));
+                let look = |key| Ask::batch(database, key, Head::default().look());
                 return Ok(Next::Ask(call.sources().map(look).collect()));
             }
             [Answer::Run(Some(Reply::Integer(count)))] => *count > 0,

@@ -97,8 +97,7 @@ impl Pop {
     fn look(&mut self) -> Next {
         let mut known = BTreeSet::new();
         let keys: Vec<Key> = self.call.keys().filter(|&key| known.insert(key)).cloned().collect();
-        let looks =
-            keys.iter().map(|key| Ask::batch(&self.database, key, Head::default().look(false))).collect();
+        let looks = keys.iter().map(|key| Ask::batch(&self.database, key, Head::default().look())).collect();
         self.stage = Stage::Looking(keys);
         Next::Ask(looks)
     }

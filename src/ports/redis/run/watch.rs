@@ -40,7 +40,7 @@ impl Task for Watch {
         }
         self.keyspace = self.keyspace.or(scene.local.keyspace_of(&self.database));
         if !std::mem::replace(&mut self.is_sent, true) {
-            let look = |key| Ask::batch(&self.database, key, Head::default().look(false));
+            let look = |key| Ask::batch(&self.database, key, Head::default().look());
             return Ok(Next::Ask(self.keys.iter().map(look).collect()));
         }
         let watched = self.keys.iter().zip(answers.map_err(refusal)?).map(|(key, answer)| {

@@ -115,8 +115,8 @@ impl<'a> Attempt<'a> {
         self.check().and(used.ok_or(Later::Pause))
     }
 
-    /// Gets keys. One is missing if it is of another group, stays locked or claimed, or is too large. All are tried, so that their
-    /// waits overlap.
+    /// Gets keys. One is missing if it is of another group, stays locked or claimed, or is too large. All are tried,
+    /// so that their waits overlap.
     pub(super) fn get_all<'k>(
         &mut self,
         mut keys: impl ExactSizeIterator<Item = Asked<'k>>,
