@@ -32,6 +32,8 @@ benchmarks=(
   "--bench peers $brief --out $dir/stores.md"
   "--bench peers $brief --out $dir/strong.md --strong --work put,txn2,counter"
   "--bench peers $brief --out $dir/releases.md --against $bin --work context --transfer-kib 1"
+  "bench/queues.sh --modes calm --jobs 16 --rounds 1 --libraries celery,rq,bullmq --sectors 64"
+  "bench/queues.sh --modes faults --jobs 80 --libraries sidekiq --sectors 64"
   "bench/instructions.sh --ops 100 --keys 100 --pipeline 1"
   "bench/grow-under-load.sh --keys 3000 --rate 100 --seconds 0.3 --throttle 1MiB --sectors 64"
   "bench/short-lived.sh --away --seconds 10 --rate 200 --every 5"
@@ -45,6 +47,8 @@ benchmarks=(
   "bench/against.sh $bin --rounds 1 --keys 1000 --rate 500 --seconds 0.3"
   "bench/redis.sh --rounds 1 --keys 300 --requests 480 --pipelines 2 --tests set,get,lpush"
   "bench/eviction.sh --keys 200"
+  "bench/scripts.sh --rounds 1 --keys 100 --requests 480 --pipelines 2"
+  "bench/scripts.sh --abuse --seconds 0"
   "bench/collections.sh --elements 1000 --changes 10 --rounds 1 --seconds 0"
   "bench/more-nodes.sh --nodes 4 --requests 960 --rounds 1 --keyspaces 2 --seconds 0.1"
   "bench/routing.sh --nodes 4 --rounds 1 --seconds 0.3 --keys 1000"
@@ -72,6 +76,7 @@ run() {
     bench/redis.sh | bench/more-nodes.sh) needs=(redis-server redis-benchmark) ;;
     bench/eviction.sh) needs=(redis-server) ;;
     bench/wake.sh) needs=(redis-server redis-cli) ;;
+    bench/queues.sh | bench/scripts.sh) needs=(redis-server redis-benchmark sidekiq target/applications/bin/celery) ;;
     bench/watch.sh) needs=(etcd) ;;
     bench/instructions.sh) needs=(valgrind) ;;
     bench/open-page.sh) needs=(chromium curl) ;;
