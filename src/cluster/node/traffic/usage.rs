@@ -149,14 +149,34 @@ impl Gauge {
         self.add_up();
     }
 
-    /// While leaders change, some sectors are reported twice or not at all.
+    /// While leaders change, some sectors are reported twice or not at all. The sum must then err on the low side,
+    /// because keys are evicted by it, and may crowd in one sector.
     fn add_up(&mut self) {
-        let bytes = self.shares().fold(0, |sum: u64, share| sum.saturating_add(share.bytes));
-        let sectors = self.shares().map(|share| u64::from(share.sectors)).sum();
-        self.used = scaled(bytes, self.leaders.len() as u64, sectors);
+        let bytes = self.shares().map(|share| share.bytes);
+        let sectors: u64 = self.shares().map(|share| u64::from(share.sectors)).sum();
+        let has_doubles = sectors > self.leaders.len() as u64;
+        self.used = if has_doubles { bytes.max().unwrap_or(0) } else { bytes.fold(0, u64::saturating_add) };
     }
 }
 
 fn scaled(bytes: u64, times: u64, parts: u64) -> u64 {
     u64::try_from(u128::from(bytes) * u128::from(times) / u128::from(parts.max(1))).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_that_crowd_at_one_leader_count_once_before_the_others_report_and_while_their_sector_is_reported_twice()
+     {
+        let share = |sectors, bytes| Share { sectors, bytes, ..Share::default() };
+        let mut gauge =
+            Gauge { leaders: vec![None; 3], own: share(1, 900), ..Gauge::new(KeyspaceLimits::default()) };
+        for (peer, report, used) in [(2, share(1, 10), 910), (3, share(1, 5), 915), (3, share(2, 905), 905)] {
+            gauge.peers.insert(NodeId(peer), report);
+            gauge.add_up();
+            assert_eq!(gauge.used, used);
+        }
+    }
 }

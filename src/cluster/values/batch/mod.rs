@@ -344,14 +344,14 @@ fn run_calls(
     paging: Option<Paging<'_>>,
 ) -> Result<(Replies, Change), Status> {
     let keys = if let Order::All(keys) = *order { usize::from(keys) } else { 1 };
-    let mut collector = Collector::new(keys, setting.value_bytes_max);
+    // The limit may have been lowered since the value was stored.
+    let held_bytes = stored.as_ref().map_or(0, |stored| stored.bytes.len());
+    let mut collector = Collector::new(keys, setting.value_bytes_max.max(held_bytes));
     let now = head.time.unwrap_or(setting.now);
     let (mut view, mut key) =
         (View::new(now.0, head.seed, setting.value_bytes_max).full_if(setting.is_full), None);
     let reprieve = Reprieve::grant(&mut stored, now);
-    let bytes_max = stored.as_ref().map_or(0, |stored| stored.bytes.len())
-        + reader.left()
-        + REDIS_TRIAL_BYTES_MAX / keys.max(1);
+    let bytes_max = held_bytes + reader.left() + REDIS_TRIAL_BYTES_MAX / keys.max(1);
     view.work().share_among(keys);
     let mut is_alone = keys == 1;
     while reader.left() > 0 {

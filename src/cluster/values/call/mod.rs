@@ -165,7 +165,8 @@ impl Call {
             if !writes && weight > REDIS_REPLY_BYTES_MAX { commands::reply_too_large() } else { reply };
         let is_limit = |reply: &Reply| {
             commands::is_over_budget(reply)
-                || [commands::reply_too_large(), commands::glob::too_long()].contains(reply)
+                || [commands::ELEMENT_TOO_LARGE, commands::reply_too_large(), commands::glob::too_long()]
+                    .contains(reply)
         };
         if matches!(reply, Reply::Error(_)) && is_limit(&reply) { view.note_over_limit(reply) } else { reply }
     }

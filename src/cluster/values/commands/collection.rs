@@ -4,7 +4,9 @@
 
 use super::entries::{self, Entries};
 use super::view::{DAMAGED, Item, NOT_PORTABLE, View};
-use super::work::{READ_ENTRY, SCANNED_ENTRY, SORTED_ENTRY, TOO_MANY_PAGES, TOO_MUCH_WORK, is_over_budget};
+use super::work::{
+    ELEMENT_TOO_LARGE, READ_ENTRY, SCANNED_ENTRY, SORTED_ENTRY, TOO_MANY_PAGES, TOO_MUCH_WORK, is_over_budget,
+};
 use crate::limits::REBUILT_BYTES;
 use crate::values::kind::Kind;
 use crate::values::pages::{Fault, Paged};
@@ -22,6 +24,7 @@ impl From<Fault> for Reply {
             Fault::Damaged => DAMAGED,
             Fault::ReadsTooMuch => TOO_MUCH_WORK,
             Fault::WritesTooMuch => TOO_MANY_PAGES,
+            Fault::ElementTooLarge => ELEMENT_TOO_LARGE,
         }
     }
 }

@@ -39,7 +39,7 @@ pub use reach::Surroundings;
 pub use view::{KEYSPACE_FULL, NOT_PORTABLE, Stored, View};
 pub use words::reply_too_large;
 pub(super) use words::timeout_ms;
-pub(super) use work::{TOO_MANY_PAGES, TOO_MUCH_WORK, Work, is_over_budget};
+pub(super) use work::{ELEMENT_TOO_LARGE, TOO_MANY_PAGES, TOO_MUCH_WORK, Work, is_over_budget};
 
 /// Carries out one command. Its words begin with its name, and `Err` is its error reply.
 pub type Handler = fn(&mut View<'_>, &[bytes::Bytes]) -> words::Outcome;

@@ -302,7 +302,9 @@ impl<'a> View<'a> {
         // Only the first of many patches copies the value.
         let untouched = held.filter(|held| held.is_unique()).map_or(0, Bytes::len);
         self.check_size(length)?;
-        self.work.charge(length - untouched);
+        let had = held.map_or(0, Bytes::len);
+        self.work.reserve(length - had)?;
+        self.work.charge(had - untouched);
         let (mut value, expiry_ms) = match self.take(key) {
             Some(Item { content: Content::Encoded(bytes), expiry_ms, .. }) => {
                 (BytesMut::from(bytes), expiry_ms)

@@ -17,6 +17,11 @@ pub(super) const SORTED_ENTRY: usize = 150;
 pub(in crate::values) const TOO_MANY_PAGES: Reply =
     Reply::fixed_error("ERR too large a change for one atomic step; add or remove fewer elements at a time");
 
+/// The error for an element that no page can hold.
+pub(in crate::values) const ELEMENT_TOO_LARGE: Reply = Reply::fixed_error(
+    "ERR an element of a collection or a stream may have at most 1 MiB; keep it in a string",
+);
+
 /// The error for a command that would pass the cap.
 pub(in crate::values) const TOO_MUCH_WORK: Reply = Reply::fixed_error(
     "ERR too much work for one atomic step; name fewer or smaller keys, or split the transaction",

@@ -31,6 +31,7 @@ pub use name::{PageName, owner_of};
 use super::events::Journal;
 use crate::limits::{PAGES_READ_BYTES_MAX, PAGES_WRITTEN_BYTES_MAX};
 use bytes::Bytes;
+use gtstore_protocol::limits::CARRIED_BYTES_MAX;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use twox_hash::XxHash3_64;
@@ -77,6 +78,8 @@ pub(super) enum Fault {
     Damaged,
     ReadsTooMuch,
     WritesTooMuch,
+    /// A page would not fit the messages and files that carry one element.
+    ElementTooLarge,
 }
 
 /// The pages as one atomic step sees them, with its changes.
@@ -235,6 +238,9 @@ impl<'a> Book<'a> {
     }
 
     fn set(&self, key: Bytes, page: Option<Bytes>, is_new: bool) -> Result<(), Fault> {
+        if page.as_ref().is_some_and(|page| page.len() > CARRIED_BYTES_MAX) {
+            return Err(Fault::ElementTooLarge);
+        }
         let changes = &mut *self.changes.borrow_mut();
         self.effort.borrow_mut().steps += WRITE_STEPS;
         let is_new = is_new || changes.pages.get(&key).is_some_and(|change| change.is_new);

@@ -19,6 +19,8 @@ pub(super) struct Takeovers {
     fetches: BTreeMap<RowId, Fetch>,
     /// The cells that go on at the next seal.
     pub(super) ready: Vec<CellId>,
+    /// Those with large values that wait for room on the links. They are ready again when a flight lands.
+    pub(super) deferred: Vec<CellId>,
 }
 
 /// A register that is being read.

@@ -40,6 +40,7 @@ impl Leader {
 
     /// Takes the decision on a flight, and frees its keys. Returns its jobs.
     pub(super) fn land(&mut self, id: FlightId, decision: &Decision, env: &mut Env) -> Vec<JobId> {
+        self.takeovers.ready.append(&mut self.takeovers.deferred);
         if !self.flights[id].events.is_empty() {
             self.pass_events(id, decision, env);
         }

@@ -16,6 +16,7 @@ use crate::node::env::Env;
 use crate::node::replica::ballot_of;
 use crate::register::Register;
 use gtstore_engine::{Fetched, HashedKey, Wanted};
+use gtstore_protocol::limits::{LARGE_IN_FLIGHT_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Ballot, Key, Term};
 use gtstore_protocol::wire::peer::Motion;
@@ -55,6 +56,12 @@ impl Leader {
                 }
             };
             match found {
+                Ok(register)
+                    if register.bytes() > VALUE_BYTES_MAX
+                        && self.flights.bytes(|_| true) > LARGE_IN_FLIGHT_BYTES_MAX =>
+                {
+                    self.takeovers.deferred.push(id);
+                }
                 Ok(register) => {
                     let flight = self.flights.draft(Kind::Accept, shard, env);
                     self.open(id, flight, register, !env.is_planted(Mutant::ReadWithoutWriteBack));
