@@ -172,7 +172,7 @@ mod tests {
      {
         let share = |sectors, bytes| Share { sectors, bytes, ..Share::default() };
         let mut gauge =
-            Gauge { leaders: vec![None; 3], own: share(1, 900), ..Gauge::new(KeyspaceLimits::default()) };
+            Gauge { leaders: vec![None; 3], own: share(1, 900), ..Gauge::new(KeyspaceLimits::DEFAULT) };
         for (peer, report, used) in [(2, share(1, 10), 910), (3, share(1, 5), 915), (3, share(2, 905), 905)] {
             gauge.peers.insert(NodeId(peer), report);
             gauge.add_up();

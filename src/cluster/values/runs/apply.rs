@@ -355,7 +355,9 @@ impl<'a> State<'a> {
         let is_too_large = bytes + self.page_bytes().saturating_sub(page_bytes)
             > REDIS_RUNS_CHANGED_BYTES_MAX - REDIS_RUNS_BYTES;
         let refusal = refusal.or(is_too_large.then_some(TOO_MANY_PAGES));
-        let is_full = before.is_some_and(|it| it.2) && view.over_limit().is_some_and(is_over_budget);
+        // The limit may be one that it shares with the commands before it.
+        let is_full = (before.is_some_and(|it| it.2) && view.over_limit().is_some_and(is_over_budget))
+            || (others.is_some() && self.replies.bytes() > 0 && refusal == Some(TOO_LARGE));
         if refusal.is_some() || is_full {
             before.into_iter().for_each(|(book, mark, _)| book.undo(mark));
             return match refusal {

@@ -199,6 +199,9 @@ impl Across {
     }
 
     fn run(&mut self, scene: &Scene<'_>) -> Result<Next, Reply> {
+        if self.works[0].is_flushed(scene) {
+            return Ok(Next::Done(Reply::NilArray));
+        }
         if let Some(pause) = self.works[0].await_time(scene)? {
             return Ok(pause);
         }

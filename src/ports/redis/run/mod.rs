@@ -300,7 +300,7 @@ impl Runner {
         let answers = running.failure.take().map_or(Ok(answers), Err);
         let scripts = self.scripts.watch(local.node.script_clock());
         match running.task.step(answers, &Scene { local: *local, scripts, seed, age_ms }) {
-            Ok(next) if running.is_abandoned && !matches!(next, Next::Done(_)) => {
+            Ok(next) if running.is_abandoned && !matches!(next, Next::Done(_) | Next::Shared(_)) => {
                 self.end(id, Outcome::Reply(Reply::NilArray));
             }
             Ok(Next::Ask(asks)) => self.ask(id, asks, REDIS_FAN_OUT_MAX),

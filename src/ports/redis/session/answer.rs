@@ -102,6 +102,7 @@ pub(super) fn answer_all(
     // Consecutive commands with one name are counted together.
     let (mut last, mut calls, mut failed) = ("", 0, 0);
     for (name, reply) in replies {
+        let reply = pubsub::without_messages(cx, reply);
         if !std::ptr::eq(name, last) {
             cx.shared.activity.count_many(last, took_us, (calls, failed));
             (last, calls, failed) = (name, 0, 0);
@@ -120,7 +121,6 @@ pub(super) fn answer_all(
 #[inline]
 pub(super) fn answer(cx: &mut Context<'_>, reply: &Reply) {
     cx.shared.activity.metrics.errors += u64::from(matches!(reply, Reply::Error(_)));
-    pubsub::publish_for_scripts(cx, reply);
     if cx.session.choices.replies.take() {
         encode(reply, cx.session.choices.protocol, &mut cx.session.out);
     }
@@ -130,7 +130,8 @@ pub(super) fn answer(cx: &mut Context<'_>, reply: &Reply) {
 pub(super) fn add_own_replies(cx: &mut Context<'_>, replies: Vec<Reply>, own: Vec<(usize, Call)>) -> Reply {
     let (mut all, mut replies, mut bytes) = (Vec::new(), replies.into_iter(), 0);
     for (place, call) in own {
-        all.extend(replies.by_ref().take(place.saturating_sub(all.len())));
+        let before = replies.by_ref().take(place.saturating_sub(all.len()));
+        all.extend(before.map(|reply| pubsub::without_messages(cx, reply)));
         let reply = match access::refusal(cx.session, &cx.session.choices.database, &call) {
             Some(refusal) => refusal,
             None if bytes > REDIS_REPLY_BYTES_MAX => reply_too_large(),
@@ -139,6 +140,6 @@ pub(super) fn add_own_replies(cx: &mut Context<'_>, replies: Vec<Reply>, own: Ve
         bytes += reply.weight();
         all.push(reply);
     }
-    all.extend(replies);
+    all.extend(replies.map(|reply| pubsub::without_messages(cx, reply)));
     Reply::Array(all)
 }

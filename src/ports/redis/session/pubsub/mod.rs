@@ -142,23 +142,22 @@ pub(super) fn may_keep(caller: &Caller, session: &Session) -> bool {
     session.subscriber.subscriptions.all().all(|(topic, name)| caller.meets(need_to_hear(topic, name)))
 }
 
-/// Sends what the scripts behind a reply have published.
+/// Publishes the messages that a script has left in its reply, and returns the rest.
 #[inline]
-pub(super) fn publish_for_scripts(cx: &mut Context<'_>, reply: &Reply) {
-    let replies = if let Reply::Array(replies) = reply { replies } else { std::slice::from_ref(reply) };
-    for reply in replies {
-        let Reply::Publishing(parts) = reply else { continue };
-        for words in parts.split_last().map_or(&[][..], |(_, messages)| messages) {
-            if let Reply::Array(words) = words
-                && let [Reply::Boolean(is_sharded), Reply::Bulk(channel), Reply::Bulk(payload)] = &words[..]
-            {
-                let topic = if *is_sharded { Topic::ShardChannel } else { Topic::Channel };
-                let message = publication(cx, topic, channel, payload);
-                // The script has checked the sizes.
-                let _ = cx.shared.hub.publish(message);
-            }
+pub(super) fn without_messages(cx: &mut Context<'_>, reply: Reply) -> Reply {
+    let Reply::Publishing(mut parts) = reply else { return reply };
+    let reply = parts.pop().unwrap_or(Reply::Nil);
+    for words in parts {
+        if let Reply::Array(words) = words
+            && let [Reply::Boolean(is_sharded), Reply::Bulk(channel), Reply::Bulk(payload)] = &words[..]
+        {
+            let topic = if *is_sharded { Topic::ShardChannel } else { Topic::Channel };
+            let message = publication(cx, topic, channel, payload);
+            // The script has checked the sizes.
+            let _ = cx.shared.hub.publish(message);
         }
     }
+    reply
 }
 
 /// A client's message. It counts as published.
