@@ -20,6 +20,10 @@ fn heard(client: &mut Client) -> String {
 #[test]
 fn waiters_are_served_in_the_order_of_their_arrival_and_outlive_their_leader() {
     let mut cluster = Cluster::new(3, 3);
+    // These wait until the leader and the node know the cluster's time. A pop that waited for it would lose its turn.
+    for mut client in cluster.nodes.iter_mut().map(Client::of) {
+        assert_eq!([client.ask("SET timed v EX 100"), client.ask("COPY timed copy REPLACE")], ["OK", "1"]);
+    }
     let lines =
         ["BLPOP jobs 0", "BLPOP none jobs 0", "BLMOVE jobs active LEFT LEFT 0", "BLMPOP 0 1 jobs LEFT"];
     let mut waiters: Vec<_> = (0..4).map(|at| block(&mut cluster, at % 3, lines[at]).0).collect();
