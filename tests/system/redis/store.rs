@@ -238,9 +238,7 @@ fn a_refused_command_on_a_large_collection_gives_the_true_reason_and_removes_not
     let mut client = Client::of(&mut cluster.nodes[0]);
     let jobs = words(9, |at| format!("{}{at}", "x".repeat(100_000)));
     assert_eq!(pipeline(&mut client, &vec![format!("RPUSH {{q}} {jobs}"); 10])[9], "90");
-    for pop in ["LPOP {q} 90", "LMPOP 2 {q}none {q} LEFT COUNT 90"] {
-        assert!(client.ask(pop).contains("would exceed 8 MiB"), "{pop}");
-    }
+    assert!(client.ask("LPOP {q} 90").contains("would exceed 8 MiB"));
     let reply = exec(&mut client, &["LPOP {q}", "RPOP {q} 89"]);
     assert!(reply.contains("would exceed 8 MiB") && reply.ends_with("was discarded"), "{reply:.200}");
     for key in words(8, |at| format!("k{at}")).split(' ') {
@@ -248,6 +246,10 @@ fn a_refused_command_on_a_large_collection_gives_the_true_reason_and_removes_not
         assert!(client.ask(&format!("LMOVE {{q}} {key} LEFT LEFT")).starts_with("-WRONGTYPE"));
     }
     assert_eq!(client.ask("LLEN {q}"), "90");
+    // A command on several keys can run at the node that was asked, where a reply may be larger.
+    assert_eq!(client.run("LMPOP 2 {q}none {q} LEFT COUNT 90").items()[1].items().len(), 90);
+    let element = format!("RPUSH {{q}} {}", "x".repeat(2 << 20));
+    assert!(client.ask(&element).contains("at most 1 MiB") && client.ask("EXISTS {q}") == "0");
 }
 
 #[test]
