@@ -3,8 +3,10 @@
 use super::bounds::keyspace;
 use super::client::{Client, encode};
 use super::store::{clients, exec, pipeline};
+use crate::common::PATIENCE;
 use crate::common::cluster::Cluster;
 use gtstore::client::{KeyspaceId, WatchEvent, WatchFrom, Watched};
+use std::time::Duration;
 
 fn fill(client: &mut Client) {
     for first in (0..12_000).step_by(200) {
@@ -29,6 +31,10 @@ fn a_large_flush_replaces_the_keyspace_and_its_clients_go_on() {
     fill(&mut clients[0]);
     assert_eq!(clients[0].ask("MSET k1 v k2 v"), "OK");
     let mut watch = store.watch(Watched::prefix("news"), WatchFrom::Changes).unwrap();
+    // A watch begins when it is first read.
+    while watch.next_within(Duration::from_millis(100)).unwrap().is_none() {
+        store.put("news:0", "old").unwrap();
+    }
     let mut blocked = Client::of(&mut cluster.nodes[2]);
     blocked.send(&encode(&["BLPOP", "jobs", "0"])).unwrap();
     assert_eq!(clients[1].ask("WATCH k1"), "OK");
@@ -41,9 +47,10 @@ fn a_large_flush_replaces_the_keyspace_and_its_clients_go_on() {
     assert_eq!(clients[1].ask("CONFIG GET maxmemory"), r#"["maxmemory", "1073741824"]"#);
     assert_eq!(clients[1].ask("RPUSH jobs a"), "1");
     assert_eq!(blocked.receive().unwrap().to_string(), r#"["jobs", "a"]"#);
-    assert!(watch.any(|event| matches!(event.unwrap(), WatchEvent::Reset)));
+    let mut events = std::iter::from_fn(|| watch.next_within(PATIENCE).unwrap());
+    assert!(events.any(|event| matches!(event, WatchEvent::Reset)));
     store.put("news:1", "new").unwrap();
-    assert!(watch.any(|event| matches!(event.unwrap(), WatchEvent::Put { .. })));
+    assert!(events.any(|event| matches!(event, WatchEvent::Put { .. })));
 
     cluster.manager.kill();
     fill(&mut clients[0]);

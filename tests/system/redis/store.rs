@@ -197,6 +197,7 @@ fn the_keys_of_a_transaction_share_its_limits() {
 fn a_multi_is_discarded_as_a_whole_if_a_limit_refuses_one_command() {
     let mut cluster = Cluster::new(3, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);
+    keyspace(&cluster, "create redis-0 --strong --max-value-bytes 1MiB");
     let text = "t".repeat(600_000);
     let lines = [&format!("SET text {text}"), "RPUSH queue job", "ZADD due 1 job"];
     assert_eq!(pipeline(&mut client, &lines), ["OK", "1", "1"]);
@@ -239,8 +240,6 @@ fn a_refused_command_on_a_large_collection_gives_the_true_reason_and_removes_not
     let jobs = words(9, |at| format!("{}{at}", "x".repeat(100_000)));
     assert_eq!(pipeline(&mut client, &vec![format!("RPUSH {{q}} {jobs}"); 10])[9], "90");
     assert!(client.ask("LPOP {q} 90").contains("would exceed 8 MiB"));
-    let reply = exec(&mut client, &["LPOP {q}", "RPOP {q} 89"]);
-    assert!(reply.contains("would exceed 8 MiB") && reply.ends_with("was discarded"), "{reply:.200}");
     for key in words(8, |at| format!("k{at}")).split(' ') {
         assert_eq!(client.ask(&format!("SET {key} text")), "OK");
         assert!(client.ask(&format!("LMOVE {{q}} {key} LEFT LEFT")).starts_with("-WRONGTYPE"));

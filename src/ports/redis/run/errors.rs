@@ -20,10 +20,10 @@ pub(super) const CONTENDED: Reply = Fate::Transient
     .fixed_error("TRYAGAIN the keys were changed by other clients during every attempt; nothing was changed");
 pub(super) const UNUSABLE: Reply = Fate::Transient
     .fixed_error("TRYAGAIN a key was locked or moving during every attempt; nothing was changed");
-/// For a script that finds its keys one by one, each of which takes a round trip.
-pub(super) const TOO_MANY_ROUNDS: Reply = Reply::fixed_error(
-    "ERR the keys could not be fetched from their owners within four seconds; nothing was changed; use fewer keys, \
-     declare them, or give them one hash tag",
+/// An owner was slow, or a script finds many keys one by one, each of which takes a round trip.
+pub(super) const TOO_MANY_ROUNDS: Reply = Fate::Transient.fixed_error(
+    "TRYAGAIN the keys could not be fetched from their owners within four seconds; nothing was changed; if this \
+     recurs, use fewer keys, declare them, or give them one hash tag",
 );
 
 pub(super) const FLUSH_UNKNOWN: Reply = Fate::Unknown.fixed_error(

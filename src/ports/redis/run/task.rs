@@ -75,14 +75,10 @@ impl Scene<'_> {
 
     /// An empty view at this time.
     pub(super) fn view(&self, time: WallMs) -> View<'static> {
-        View::new(time.0, self.seed, self.value_bytes_max())
-    }
-
-    /// For commands that run here. The leader that stores what they make holds that to the keyspace's own limit.
-    pub(super) fn value_bytes_max(&self) -> usize {
+        // The leader that stores what a command makes holds that to the keyspace's own limit.
         let widest =
             KeyspaceLimits { value_bytes_max: LARGE_VALUE_BYTES_MAX as u64, ..KeyspaceLimits::DEFAULT };
-        widest.string_bytes_max(self.profile())
+        View::new(time.0, self.seed, widest.string_bytes_max(self.profile()))
     }
 
     /// The longest string of a database.

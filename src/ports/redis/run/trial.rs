@@ -33,13 +33,12 @@ pub(super) fn try_all(
     let (mut replies, mut steps, mut grows) = (Vec::new(), 0, false);
     for (work, at) in works.iter().zip(1..) {
         let seed = terms.seed.wrapping_add(at << 32);
-        let view = |(trial, book)| {
-            View::new(terms.now.0, seed, scene.value_bytes_max())
-                .with_book(Some(book))
-                .within(Some(trial as _))
+        let view = |(database, (trial, book))| {
+            let view = View::new(terms.now.0, seed, scene.string_bytes_max(database));
+            (database, view.with_book(Some(book)).within(Some(trial as _)))
         };
         let mut views: BTreeMap<&Database, View<'_>> =
-            copies.keys().zip(trials.iter().zip(&books).map(view)).collect();
+            copies.keys().zip(trials.iter().zip(&books)).map(view).collect();
         let marks: Vec<_> = books.iter().map(Book::mark).collect();
         let ran = try_one(work, &mut views);
         steps += views.values().map(|view| view.work().steps()).sum::<usize>();
