@@ -26,7 +26,7 @@ WEIGHTS = list(itertools.accumulate((rank + 1) ** -0.99 for rank in POPULATION))
 def reply(port: Port) -> bytes | None:
     line = port.readline()
     if line[:1] in (b"", b"-"):
-        sys.exit(f"a command has failed: {line}")
+        sys.exit(f"a command has failed: {line!r}")
     if line[:1] != b"$":
         return line[1:-2]
     return None if line == b"$-1\r\n" else port.read(int(line[1:]) + 2)

@@ -1,4 +1,4 @@
-//! What an eviction needs of the index: the [weights](super::weight) of shards, and which keys were not used lately.
+//! What an eviction needs of the index: the [weights](mod@super::weight) of shards, and the keys not used lately.
 //!
 //! A pass marks entries as *idle*, by one bit. A write replaces the entry and so clears the bit at no cost, and a read
 //! clears it through [`Engine::touch`]. The bits are not stored, so after a start no key is idle.
