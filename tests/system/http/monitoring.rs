@@ -39,7 +39,9 @@ fn alerts_and_dashboard_speak_of_figures_that_there_are() {
     let mut cluster = Cluster::secure(1, 1);
     cluster.ok(&["security", "open", "--yes"]);
     cluster.ok(&["backup", "create", cluster.path("backups").to_str().unwrap()]);
+    cluster.ok(&["keyspace", "create", "cache", "--strong", "--max-bytes", "1MiB"]);
     let Cluster { manager, nodes, .. } = &mut cluster;
+    wait_until("the bound", || http(&mut nodes[0]).get("/metrics").text().find("gtstore_keyspace_max_bytes"));
     let mut told = String::new();
     for server in [&mut nodes[0], manager] {
         let text = http(server).get("/metrics").text();
