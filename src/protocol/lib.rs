@@ -28,6 +28,7 @@ pub mod machine;
 pub mod mutant;
 pub mod ring;
 pub mod secret;
+mod size;
 #[cfg(feature = "programs")]
 pub mod text;
 #[allow(missing_docs)]

@@ -15,6 +15,8 @@ use std::fmt::Write as _;
 use std::io;
 use time::UtcDateTime;
 
+pub use crate::size::human_bytes;
+
 /// Some systems start UTF-8 files with this mark. It is not part of the text.
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
@@ -202,21 +204,6 @@ pub fn size(text: &str) -> Result<u64, String> {
     count
         .and_then(|count| count.checked_mul(1 << shift))
         .ok_or_else(|| format!("'{text}' is not a size: use a number of bytes, or 64KiB, 16MiB, 1GiB"))
-}
-
-/// A number of bytes for a person: `0 B`, `12.3 KiB`.
-pub fn human_bytes(bytes: u64) -> String {
-    const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
-    let (mut value, mut unit) = (bytes as f64, None);
-    for name in UNITS {
-        if value >= 1024.0 {
-            (value, unit) = (value / 1024.0, Some(name));
-        }
-    }
-    match unit {
-        Some(unit) => format!("{value:.1} {unit}"),
-        None => format!("{bytes} B"),
-    }
 }
 
 /// A span of time for a person: `5 s`, `1 min 36 s`, `2 h 5 min`, `3 d 4 h`.

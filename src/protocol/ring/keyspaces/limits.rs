@@ -4,7 +4,7 @@
 
 use crate::limits::{LARGE_VALUE_BYTES_DEFAULT, LARGE_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::ring::{Profile, Table};
-use crate::text::human_bytes;
+use crate::size::human_bytes;
 use crate::types::KeyspaceId;
 use std::fmt;
 
