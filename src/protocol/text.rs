@@ -1,6 +1,7 @@
 //! Bytes as text and back: escapes, hex contexts, base64 in JSON.
 
 pub use crate::hex::{from_hex, hex};
+pub use crate::size::human_bytes;
 
 use crate::types::WallMs;
 use crate::version::Context;
@@ -14,8 +15,6 @@ use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::io;
 use time::UtcDateTime;
-
-pub use crate::size::human_bytes;
 
 /// Some systems start UTF-8 files with this mark. It is not part of the text.
 const BYTE_ORDER_MARK: char = '\u{feff}';
