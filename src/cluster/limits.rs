@@ -349,9 +349,9 @@ pub(crate) const PAGES_WRITTEN_BYTES_MAX: usize = 6 << 20;
 pub(crate) const REBUILT_BYTES: (usize, usize) = (64 << 10, 1 << 20);
 /// The latest expiry of a field of a hash in milliseconds since 1970, as in Redis. It is stored in six bytes.
 pub const FIELD_EXPIRY_MS_MAX: u64 = (1 << 46) - 1;
-/// A write to a hash removes as many expired fields as it changes and so many more, so their backlog shrinks.
+/// Expired fields that a write to a hash removes beyond the number that it changes, so their backlog shrinks.
 pub(crate) const PURGED_FIELDS_MIN: usize = 4;
-/// It removes no more once its step has written so many bytes of pages, which leaves room for further commands.
+/// Bytes of written pages at which a step stops removing expired fields, which leaves room for further commands.
 pub(crate) const PURGING_BYTES_MAX: usize = PAGES_WRITTEN_BYTES_MAX / 3;
 /// Expired fields that are removed between two looks at that bound.
 pub(crate) const PURGED_AT_ONCE: usize = 64;

@@ -8,7 +8,7 @@ use gtstore_protocol::types::ConnId;
 use std::collections::BTreeMap;
 
 const PUBLISHERS: usize = 5;
-/// Messages go to so many of the latest channels, and to the next one, which has no subscriber yet.
+/// The number of latest channels that get messages. The next one gets them too, before it has a subscriber.
 const CHANNELS_IN_USE: usize = 4;
 
 #[derive(Default)]

@@ -7,7 +7,7 @@ use crate::values::commands::glob;
 use gtstore_protocol::limits::channels::FILTER_BYTES;
 use gtstore_protocol::wire::peer::{Audience, Publication, Topic};
 
-/// Only so many of a pattern's first letters count. Each is one more bit to test for every message.
+/// The longest prefix of a pattern that the filter uses. Each byte is one more bit to test for every message.
 const PREFIX_BYTES_MAX: usize = 24;
 const SEED: u32 = 0x811c_9dc5;
 

@@ -24,7 +24,7 @@ const SPARSE_RANK_MAX: u8 = 32;
 /// Most registers in a run of one byte, if they are empty and if not.
 const SHORT_RUN_MAX: usize = 64;
 const RANKED_RUN_MAX: usize = 4;
-/// After a change, so many runs are looked at for a neighbour to join.
+/// Runs that are checked after a change for a neighbour to join.
 const JOINED_RUNS: usize = 5;
 
 /// A valid HyperLogLog.

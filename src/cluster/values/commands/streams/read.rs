@@ -230,7 +230,7 @@ impl Start {
 }
 
 impl Room {
-    /// Whether an entry with so many bytes of fields is still taken.
+    /// Whether an entry whose fields have `bytes` bytes is still taken.
     fn take(&mut self, bytes: usize) -> bool {
         let had_room = self.bytes > 0;
         self.bytes = self.bytes.saturating_sub(bytes + self.entry_bytes);
