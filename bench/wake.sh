@@ -27,17 +27,7 @@ await_nodes 3
 ours=${started[*]}
 ports=$(sed -n 's/.*Redis protocol at .*://p' "$dir"/node-?.out)
 
-primary=''
-for name in redis-{1,2,3}; do
-  port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
-  mkdir "$dir/$name"
-  redis-server --bind 127.0.0.1 --port "$port" --dir "$dir/$name" --save '' --appendonly yes \
-    --repl-diskless-sync-delay 0 ${primary:+--replicaof 127.0.0.1 "$primary"} >"$dir/$name.log" 2>&1 &
-  watch_last "$dir/$name.log"
-  primary=${primary:-$port}
-done
-has_replicas() { [ "$(redis-cli -p "$primary" info replication | grep -c state=online)" = 2 ]; }
-await has_replicas
+start_redis
 
 # measure NAME PORTS PIDS
 measure() {
