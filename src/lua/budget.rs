@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use mlua::Lua;
 
-use crate::limits::{HOOK_INSTRUCTIONS, INSTRUCTION_STEPS, WATCHED_NS_PER_STEP};
+use crate::limits::{CLOCK_STEPS, HOOK_INSTRUCTIONS, INSTRUCTION_STEPS, WATCHED_NS_PER_STEP};
 
 /// What one run may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ struct Account {
     /// The size at which garbage is collected: halfway from what was last known to be live to `bytes_max`.
     collect_bytes: Cell<usize>,
     clock: OnceCell<Box<dyn Fn() -> u64>>,
-    /// The clock at the run's first hook. Shorter runs never read it.
+    /// The run's first reading of the clock. Short runs have none.
     started_ns: Cell<Option<u64>>,
 }
 
@@ -60,8 +60,12 @@ impl Budget {
     pub fn charge(&self, steps: usize) -> mlua::Result<()> {
         let spent = self.0.spent.get().saturating_add(steps);
         let steps_max = self.0.steps_max.get();
-        self.0.spent.set(spent.min(steps_max));
-        if spent > steps_max || self.0.end.get().is_some() { Err(self.abort()) } else { Ok(()) }
+        let before = self.0.spent.replace(spent.min(steps_max));
+        if spent > steps_max || self.0.end.get().is_some() {
+            return Err(self.abort());
+        }
+        // No hook runs inside a library function, and its prices are estimates.
+        if spent / CLOCK_STEPS == before / CLOCK_STEPS { Ok(()) } else { self.check_clock() }
     }
 
     /// The steps of the present or the last run, at most its limit.
@@ -85,10 +89,6 @@ impl Budget {
         self.0.end.get()
     }
 
-    pub(crate) fn steps_left(&self) -> usize {
-        self.0.steps_max.get() - self.spent()
-    }
-
     pub(crate) fn watch(&self, clock: Box<dyn Fn() -> u64>) {
         self.0.clock.get_or_init(|| clock);
     }
@@ -107,15 +107,17 @@ impl Budget {
     /// The instruction hook. It fails only if the run has ended: Lua calls an error's handler without hooks then.
     pub(crate) fn tick(&self, lua: &Lua) -> mlua::Result<()> {
         self.charge(HOOK_INSTRUCTIONS as usize * INSTRUCTION_STEPS)?;
-        if let Some(clock) = self.0.clock.get() {
-            let now_ns = clock();
-            let started_ns = self.0.started_ns.get().unwrap_or(now_ns);
-            self.0.started_ns.set(Some(started_ns));
-            if now_ns.saturating_sub(started_ns) / WATCHED_NS_PER_STEP > self.0.steps_max.get() as u64 {
-                return Err(self.abort());
-            }
-        }
+        self.check_clock()?;
         self.reserve(lua, 0)
+    }
+
+    /// Ends a watched run that has taken too long.
+    fn check_clock(&self) -> mlua::Result<()> {
+        let Some(now_ns) = self.0.clock.get().map(|clock| clock()) else { return Ok(()) };
+        let started_ns = self.0.started_ns.get().unwrap_or(now_ns);
+        self.0.started_ns.set(Some(started_ns));
+        let is_late = now_ns.saturating_sub(started_ns) / WATCHED_NS_PER_STEP > self.0.steps_max.get() as u64;
+        if is_late { Err(self.abort()) } else { Ok(()) }
     }
 
     /// Ends the run unless `bytes` more fit its memory.

@@ -20,11 +20,13 @@ pub(crate) const FRACTION_STEPS: usize = 400;
 /// Raising and catching an error.
 pub(crate) const ERROR_STEPS: usize = 1500;
 /// One attempt of the pattern matcher at one position.
-pub(crate) const MATCH_STEPS: usize = 8;
+pub(crate) const MATCH_STEPS: usize = 16;
 /// The bytes that one step copies.
 pub(crate) const BYTES_PER_STEP: usize = 4;
 /// A watched run ends after this many nanoseconds for each step of its limit, so that counting usually ends it first.
 pub(crate) const WATCHED_NS_PER_STEP: u64 = 2;
+/// Steps between two readings of the clock inside library functions.
+pub(crate) const CLOCK_STEPS: usize = 1 << 20;
 
 /// Between runs, garbage is collected at once if the state has doubled and grown by this many bytes more.
 pub(crate) const GARBAGE_BYTES: usize = 2 << 20;

@@ -4,6 +4,7 @@
 
 use std::ops::Range;
 
+use crate::budget::Budget;
 use crate::limits::{CAPTURES_MAX, MATCH_DEPTH_MAX, MATCH_STEPS};
 
 /// Why there is no answer.
@@ -31,12 +32,12 @@ pub(super) struct Matcher<'a> {
     pattern: &'a [u8],
     /// Those of the last match.
     pub captures: Vec<Capture>,
-    pub steps_left: usize,
+    budget: &'a Budget,
 }
 
 impl<'a> Matcher<'a> {
-    pub(super) fn new(subject: &'a [u8], pattern: &'a [u8]) -> Matcher<'a> {
-        Matcher { subject, pattern, captures: Vec::new(), steps_left: 0 }
+    pub(super) fn new(subject: &'a [u8], pattern: &'a [u8], budget: &'a Budget) -> Matcher<'a> {
+        Matcher { subject, pattern, captures: Vec::new(), budget }
     }
 
     /// The first match that begins at one of these offsets, none of which is beyond the subject's end.
@@ -208,8 +209,7 @@ impl<'a> Matcher<'a> {
     }
 
     fn spend(&mut self, steps: usize) -> Result<(), Stop> {
-        self.steps_left = self.steps_left.checked_sub(steps).ok_or(Stop::OutOfSteps)?;
-        Ok(())
+        self.budget.charge(steps).map_err(|_| Stop::OutOfSteps)
     }
 }
 

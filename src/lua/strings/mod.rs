@@ -45,17 +45,14 @@ impl<'a> Search<'a> {
     ) -> Result<Search<'a>, Fault> {
         call.budget.charge(pattern.len())?;
         let is_anchored = may_anchor && pattern.starts_with(b"^");
-        let matcher = Matcher::new(subject, until_zero(&pattern[usize::from(is_anchored)..]));
+        let matcher = Matcher::new(subject, until_zero(&pattern[usize::from(is_anchored)..]), call.budget);
         Ok(Search { call, matcher, is_anchored })
     }
 
     /// The first match from this offset on.
     fn from(&mut self, start: usize) -> Result<Option<Range<usize>>, Fault> {
         let last = if self.is_anchored { start } else { usize::MAX };
-        let steps = self.call.budget.steps_left();
-        self.matcher.steps_left = steps;
         let found = self.matcher.search(start..last.min(self.matcher.subject.len()) + 1);
-        self.call.budget.charge(steps - self.matcher.steps_left)?;
         found.map_err(|stop| match stop {
             Stop::OutOfSteps => self.call.budget.abort().into(),
             Stop::Pattern(message) => message.into(),

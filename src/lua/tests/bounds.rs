@@ -190,3 +190,13 @@ fn a_clock_ends_a_run_whose_steps_would_last() {
     assert_eq!(outcome(&sandbox, text), "TooLong");
     assert_eq!(outcome(&sandbox, "for i = 1, 1e3 do end return 1"), "1");
 }
+
+#[test]
+fn the_clock_also_ends_a_run_inside_one_pattern() {
+    let sandbox = sandbox();
+    let text = "return string.find(string.rep('a', 600), '.-b') or 1";
+    assert_eq!(outcome(&sandbox, text), "1");
+    let now_ns = Cell::new(0);
+    sandbox.watch(move || now_ns.replace(now_ns.get() + 1_000_000_000));
+    assert_eq!(outcome(&sandbox, text), "TooLong");
+}
