@@ -67,7 +67,9 @@ def never_read(port: int) -> str:
             except ConnectionResetError:
                 pass
             error = re.search(rb"-([A-Z]+ .*)\r\n$", end)
-            return f"closed after {sent >> 20} MiB: {error[1].decode() if error else 'no error reached it'}"
+            if not error:
+                sys.exit("the subscriber was closed without an error")
+            return f"closed after {sent >> 20} MiB: {error[1].decode()}"
         if reply != ":1":
             sys.exit(f"PUBLISH: {reply}")
     sys.exit("the subscriber was not closed")

@@ -7,8 +7,9 @@ use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_sim::overload::{Yield, overload};
 use gtstore_sim::scale::measure;
 use gtstore_sim::{
-    LeftOut, Report, Settings, StrongReport, TROUBLE_COUNT, TransactionReport, run, run_backups,
-    run_channels, run_erasure, run_redis, run_rights, run_trouble, run_users, run_waiters, run_watches,
+    LARGE_COUNT, LeftOut, Report, Settings, StrongReport, TROUBLE_COUNT, TransactionReport, run, run_backups,
+    run_channels, run_erasure, run_large, run_managers, run_redis, run_rights, run_trouble, run_users,
+    run_waiters, run_watches,
 };
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -34,6 +35,7 @@ const BACKUP_SEEDS: u64 = 24;
 const CHANNEL_SEEDS: u64 = 4;
 /// Likewise for watches.
 const WATCH_SEEDS: u64 = 6;
+const UPGRADE_SEEDS: u64 = 10;
 /// Likewise for blocked Redis clients.
 const WAITER_SEEDS: u64 = 6;
 /// Seeds of erasures that every change must pass.
@@ -127,16 +129,27 @@ const EVENTUAL: Kind = (Some(false), Some(false));
 const STRONG: Kind = (Some(true), Some(false));
 const TRANSACTIONS: Kind = (Some(true), Some(true));
 
-fn one(seed: u64, (strong, transactions): Kind, planted: Planted) -> Report {
-    run(Settings {
+fn one(seed: u64, kind: Kind, planted: Planted) -> Report {
+    run(settings(seed, kind, planted))
+}
+
+/// What a run with an upgrade has broken.
+fn broken_in_upgrade(seed: u64, planted: Planted) -> String {
+    run(Settings { upgrades: true, ..settings(seed, DRAWN, planted) }).broken.join("\n")
+}
+
+fn settings(seed: u64, (strong, transactions): Kind, planted: Planted) -> Settings {
+    Settings {
         seed,
         ops: OPS,
         strong,
         transactions,
         planted,
         left_out: LeftOut::default(),
+        nodes: None,
+        upgrades: false,
         journal: false,
-    })
+    }
 }
 
 /// Runs seeds on all cores until one of them is broken; gives the broken one of the lowest seed.
@@ -203,13 +216,39 @@ fn the_same_seed_is_the_same_run() {
 #[test]
 fn thirty_nodes_settle_after_every_change_and_are_told_of_what_changed_alone() {
     const SECTORS: u16 = 1024;
-    let stages = measure(1, 30, SECTORS, Planted::NONE).unwrap();
+    let cost = measure(1, 30, SECTORS, Planted::NONE).unwrap();
+    assert!(cost.is_within_bounds(), "{cost:?}");
+    let stages = cost.stages;
     assert_eq!(stages.len(), 4);
     assert_eq!((stages[0].epochs, stages[0].table_bytes), (0, 0), "nothing is told of a table at rest");
     for stage in &stages[1..] {
         // Of each epoch; a whole table has some 24 bytes for a sector.
         let told = stage.manager_bytes / (stage.nodes * stage.epochs);
         assert!(told < u64::from(SECTORS) * 24 / 4, "{told} bytes for each node and epoch: {stage:?}");
+    }
+}
+
+#[test]
+fn distant_peers_are_reached_and_their_deaths_are_known() {
+    for seed in 0..LARGE_COUNT {
+        assert_eq!(run_large(seed, Planted::NONE), Ok(()), "replay: gtstore-sim --large --seed {seed}");
+    }
+}
+
+#[test]
+fn bugs_of_large_clusters_are_caught() {
+    let bugs = [
+        (Mutant::KeepVerdict, 0),
+        (Mutant::KeepIdleLinks, 0),
+        (Mutant::DownByRumour, 1),
+        (Mutant::PresumeWhenCutOff, 2),
+        (Mutant::OwnPanel, 3),
+        (Mutant::SendUnlinked, 4),
+        (Mutant::CloseBusyLink, 4),
+    ];
+    for (mutant, trouble) in bugs {
+        let catches = |round| run_large(round * LARGE_COUNT + trouble, Planted::one(mutant)).is_err();
+        assert!((0..4).any(catches), "{mutant:?} was planted and nothing noticed");
     }
 }
 
@@ -451,6 +490,18 @@ fn every_watcher_ends_with_what_the_store_has() {
 }
 
 #[test]
+fn every_promise_is_kept_while_the_number_of_copies_changes() {
+    let seeds = |count| (0..count).map(|seed| gtstore_sim::RESIZING_SEEDS + seed);
+    insist(first_broken(seeds(10), TRANSACTIONS, Planted::NONE));
+    for seed in seeds(2) {
+        assert_eq!(run_redis(seed, REDIS_OPS, Planted::NONE).broken, [""; 0], "--redis --seed {seed}");
+        assert_eq!(run_backups(seed, Planted::NONE), Ok(()), "--backups --seed {seed}");
+        assert_eq!(run_watches(seed, Planted::NONE), Ok(()), "--watches --seed {seed}");
+        assert_eq!(run_erasure(seed, Planted::NONE), Ok(()), "--erase --seed {seed}");
+    }
+}
+
+#[test]
 fn blocked_clients_are_served_soon_and_in_order() {
     for seed in 0..WAITER_SEEDS {
         assert_eq!(run_waiters(seed, Planted::NONE), Ok(()), "replay: gtstore-sim --waiters --seed {seed}");
@@ -462,6 +513,30 @@ fn bugs_in_the_waking_of_blocked_clients_are_caught() {
     for mutant in [Mutant::OvertakeWaiters, Mutant::AwaitSilentWaiter, Mutant::WakeOnlyByFrames] {
         let catches = |seed| run_waiters(seed, Planted::one(mutant)).is_err();
         assert!((0..WAITER_SEEDS).any(catches), "{mutant:?} was planted and nothing noticed");
+    }
+}
+
+#[test]
+fn an_upgrade_under_faults_ends_and_breaks_no_promise() {
+    for seed in 0..UPGRADE_SEEDS {
+        assert_eq!(
+            broken_in_upgrade(seed, Planted::NONE),
+            "",
+            "replay: gtstore-sim --upgrades --seed {seed}"
+        );
+    }
+}
+
+#[test]
+fn bugs_in_upgrades_are_caught() {
+    for (mutant, sign) in [
+        (Mutant::LevelByLink, "cannot step back"),
+        (Mutant::FinishWithoutMember, "was finished without"),
+        (Mutant::LevelWithoutEpoch, "the upgrade was not finished"),
+        (Mutant::TableBeforeManifest, "the older release would accept"),
+    ] {
+        let catches = |seed| broken_in_upgrade(seed, Planted::one(mutant)).contains(sign);
+        assert!((0..4 * UPGRADE_SEEDS).any(catches), "{mutant:?} was planted and nothing noticed");
     }
 }
 
@@ -508,6 +583,29 @@ fn bugs_in_erasures_are_caught() {
         let catches =
             |seed| run_erasure(seed, Planted::one(mutant)).is_err_and(|broken| broken.starts_with(sign));
         assert!((0..ERASURE_SEEDS).any(catches), "{mutant:?} was planted and nothing noticed");
+    }
+}
+
+#[test]
+fn managers_that_change_and_lose_their_disks_make_one_table_for_each_epoch() {
+    for seed in 0..20 {
+        assert_eq!(run_managers(seed, Planted::NONE), Ok(()), "replay: gtstore-sim --managers --seed {seed}");
+    }
+}
+
+#[test]
+fn the_bugs_of_a_group_of_managers_are_caught() {
+    for mutant in [
+        Mutant::TellUnchosen,
+        Mutant::IgnoreVotes,
+        Mutant::NewGroupDecides,
+        Mutant::EmptyDiskVotes,
+        Mutant::NoNodeRollCall,
+        Mutant::RetireBeforeHandover,
+        Mutant::StayWithSilentManager,
+    ] {
+        let catches = |seed| run_managers(seed, Planted::one(mutant)).is_err();
+        assert!((0..200).any(catches), "{mutant:?} was planted and nothing noticed");
     }
 }
 

@@ -16,7 +16,7 @@ use gtstore_cluster::register::Majority;
 use gtstore_protocol::limits::backup::{BACKUPS_MAX, HOLD_MS_MAX};
 use gtstore_protocol::limits::{KEYSPACES_MAX, MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX};
 use gtstore_protocol::mutant::{Mutant, Planted};
-use gtstore_protocol::ring::{Slot, Table};
+use gtstore_protocol::ring::{Copies, Slot, Table};
 use gtstore_protocol::types::{NodeId, SectorId, Shard, WallMs};
 use gtstore_protocol::wire::backup::{BackupRefusal, BackupReply, BackupRequest, CutId, ShardCopy};
 use gtstore_protocol::wire::codec::{DecodeError, Reader, Writer};
@@ -169,7 +169,7 @@ impl Cut {
         for (&id, keyspace) in self.table.keyspaces.iter().filter(|(id, _)| id.is_strong()) {
             for sector in (0..=u16::MAX).map(SectorId).take(self.table.sectors.len()) {
                 let copies = copies.remove(&(id, sector)).unwrap_or_default();
-                let pinned = agree(&self.table, (sector, keyspace.settings.n), &copies, planted)
+                let pinned = agree(&self.table, (sector, self.table.copies_of(id)), &copies, planted)
                     .ok_or_else(|| disagreement(&self.table, (sector, &keyspace.name), &copies))?;
                 self.shards.extend((pinned.root != 0).then_some(((id, sector), pinned)));
             }
@@ -181,16 +181,16 @@ impl Cut {
 /// The root that a majority of a shard's owners has under the table's configuration.
 fn agree(
     table: &Table,
-    (sector, n): (SectorId, u8),
+    (sector, n): (SectorId, Copies),
     copies: &[(NodeId, ShardCopy)],
     planted: Planted,
 ) -> Option<Pinned> {
-    let (slots, is_lax) = (table.slots(sector, n), planted.is(Mutant::CutAfterHandover));
+    let (slots, is_lax) = (table.slots(sector, n.stored()), planted.is(Mutant::CutAfterHandover));
     let mut copies = copies.to_vec();
     copies.retain(|(_, copy)| copy.place.conf_epoch == table.sector(sector).conf_epoch || is_lax);
-    let majority = Majority::new(slots, |node| table.is_lost(node), Planted::NONE);
-    let is_holder = |node| slots.iter().map(Slot::holder).any(|holder| holder == node);
-    // A node that a slot is moving to only vouches that the slot has not changed hands.
+    let majority = Majority::joint(slots, n, |node| table.is_lost(node), Planted::NONE);
+    let is_holder = |node| table.slots(sector, n.now).iter().map(Slot::holder).any(|holder| holder == node);
+    // A node that is still getting its copy only vouches that the owners have not changed.
     let vouches = |node| !is_holder(node) && (is_lax || copies.iter().any(|copy| copy.0 == node));
     let held = || copies.iter().filter(|copy| is_holder(copy.0));
     held().filter_map(|(_, copy)| copy.root).find_map(|root| {
@@ -255,7 +255,8 @@ mod tests {
             let place = Place { keyspace: KeyspaceId::FIRST_STRONG, sector, conf_epoch: Epoch(epoch) };
             (NodeId(node), ShardCopy { place, root: Some(root) })
         };
-        let pinned = agree(&table, (sector, 3), &Vec::from_iter(replies.iter().map(copy)), planted)?;
+        let pinned =
+            agree(&table, (sector, Copies::steady(3)), &Vec::from_iter(replies.iter().map(copy)), planted)?;
         Some(pinned.sources.iter().map(|node| node.0).collect())
     }
 

@@ -11,12 +11,17 @@ use gtstore_ports::report::names::Names;
 use gtstore_ports::report::survey::{self, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster};
 use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Table};
 use gtstore_protocol::types::{Health, KeyspaceId, NodeId};
-use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ClusterStatus};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ClusterStatus, v1};
 
 pub(crate) fn ask_status(store: &mut Store) -> Result<ClusterStatus, Failure> {
     let reply = store.ask(Target::Any, ClientRequest::Status)?;
     let ClientReply::Status(status) = reply else { return Err(unexpected(&reply).into()) };
     Ok(status)
+}
+
+/// Whether an error says that no manager acts.
+pub(crate) fn is_leaderless(text: &str) -> bool {
+    text.contains(v1::NO_MAJORITY) || text.contains(v1::TAKING_OVER)
 }
 
 /// Asks for the names of the nodes. A failure only leaves names out.

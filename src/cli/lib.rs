@@ -15,7 +15,7 @@
 //! | `mirror` | keeping a copy of a keyspace in another cluster |
 //! | `transaction` | mput, mget --all, txn and its syntax, tx |
 //! | `lock` | a program that runs under a lock |
-//! | `cluster` | status, health, repair, keyspaces, membership changes |
+//! | `cluster` | status, health, repair, keyspaces, membership changes, upgrades, the audit, bug reports |
 //! | `access` | whoami, users, tokens, closing the cluster |
 //! | `certs` | the authority, invitations, revocations |
 //! | `dev` | a whole cluster on this machine |
@@ -24,7 +24,7 @@
 //! | `stdout` | standard output, and what follows when it cannot be written |
 //! | `screen`, `terminal`, `interrupt` | widths and colours; questions; Ctrl-C |
 //! | `credentials` | what every store of the process logs in with |
-//! | `ask` | requests about the cluster |
+//! | `ask`, `direct` | requests about the cluster, through the store and beside it |
 //! | `output`, `progress`, `exit` | tables and JSON; progress bars; exit codes |
 
 mod access;
@@ -37,6 +37,7 @@ mod commands;
 mod complete;
 mod credentials;
 mod dev;
+mod direct;
 mod execute;
 mod exit;
 mod files;

@@ -140,6 +140,29 @@ pub(crate) const PEERS_ASKED: usize = 3;
 pub(crate) const STALL_MS: u64 = 300;
 /// How often a node gossips with a random peer, in milliseconds.
 pub(crate) const GOSSIP_MS: u64 = 1000;
+/// Most members of a cluster in which every node keeps links to all others. Neighbours would be nearly as many.
+pub(crate) const MESH_MEMBERS_MAX: usize = 16;
+/// Neighbours that follow a node by id, in a larger cluster. Every member is watched by at least this many.
+pub(crate) const NEIGHBOURS_NEXT: usize = 2;
+/// Neighbours that are picked by hash. With four, a rumour reaches a thousand members in under eight hops.
+pub(crate) const NEIGHBOURS_PICKED: usize = 4;
+/// Most hops of a rumour. It ends one that is delayed for longer than nodes remember it.
+pub(crate) const RUMOUR_HOPS_MAX: u8 = 16;
+/// How long a distant peer is probed after a rumour or a question about it, in milliseconds. It outlasts a verdict,
+/// and the time between two questions.
+pub(crate) const RUMOUR_WATCH_MS: u64 = 2 * PEER_ASK_AGAIN_MS;
+/// How long a link to a distant peer stays open after a request, in milliseconds. No reply comes later.
+pub(crate) const LINK_IDLE_MS: u64 = gtstore_protocol::limits::REQUEST_TTL_MS_MAX as u64 + 5000;
+/// Most messages that wait for a link to open. They wait for two seconds at most.
+pub(crate) const HELD_MESSAGES_MAX: usize = 16_384;
+/// Round trips until a new link can be used: TCP, TLS, Hello and the introduction.
+pub(crate) const DIAL_ROUND_TRIPS: u64 = 4;
+/// Distant peers that a survey visits every [`WATCH_MS`].
+pub(crate) const VISITS_AT_ONCE: usize = 8;
+/// Least time between two routine visits to one peer, in milliseconds. A node makes one a second at most.
+pub(crate) const VISIT_AGAIN_MS: u64 = 60_000;
+/// A page of a listing covers no further sector once it asks this many nodes.
+pub(crate) const SCAN_NODES_MAX: usize = MESH_MEMBERS_MAX;
 /// Bytes charged per hint in addition to its key and values.
 pub(crate) const HINT_OVERHEAD_BYTES: u64 = 64;
 /// Keys looked at in one turn for hints to deliver.
@@ -216,6 +239,31 @@ pub(crate) const HEAT_WINDOW_MS: u64 = 30_000;
 pub(crate) const REPORT_MS: u64 = 500;
 /// How long a node may be silent before the manager shows it as down, in milliseconds.
 pub const REPORT_STALE_MS: u64 = 2000;
+/// Reports in a row that a manager of a group may leave unanswered before the node dials the next. By then the others
+/// have replaced it.
+pub(crate) const REPORTS_UNANSWERED_MAX: u64 = GROUP_SILENT_MS / REPORT_MS + 1;
+/// How often a manager sends its heartbeat to the others, in milliseconds.
+pub(crate) const GROUP_BEAT_MS: u64 = 250;
+/// How long a manager may be silent before the others go on without it, in milliseconds.
+pub(crate) const GROUP_SILENT_MS: u64 = 2000;
+/// How long a link between managers may be silent before it is closed, in milliseconds. The largest decree must pass.
+pub(crate) const GROUP_LINK_IDLE_MS: u64 = 10_000;
+/// How long a manager lets each one with a lower id go first in a takeover, in milliseconds.
+pub(crate) const GROUP_TURN_MS: u64 = 500;
+/// How long a restarted manager waits to hear all others before it votes, in milliseconds. They redial within a second.
+pub(crate) const GROUP_ROLL_CALL_MS: u64 = 3000;
+/// A manager whose write takes this long leaves the acting to another, in milliseconds.
+pub(crate) const GROUP_STALL_MS: u64 = 5000;
+/// How long the addresses of a wanted group are dialed after the last request for it, in milliseconds.
+pub(crate) const GROUP_INVITED_MS: u64 = 5000;
+/// A standby relays only to a manager heard within this time, in milliseconds. A request that it holds back can be
+/// refused, whereas the outcome of one sent to a silent manager is unknown.
+pub(crate) const RELAY_HEARD_MS: u64 = 3 * GROUP_BEAT_MS;
+/// How long a standby holds any change, in milliseconds. After a pause or a partition the end of the connection comes
+/// right behind it: its client has had it done by another manager, and may have undone it since.
+pub(crate) const RELAY_DELAY_MS: u64 = 5;
+/// How long a standby holds a request during a takeover, in milliseconds. With a beat it stays below `CLIENT_HOP_MS`.
+pub(crate) const RELAY_HOLD_MS: u64 = 500;
 
 /// How long an owner still votes on what was proposed before a keyspace's deletion, in milliseconds. Writes that are in
 /// flight end by then.
@@ -263,6 +311,10 @@ pub(crate) const ELECTION_PAUSE_ROUNDS: u64 = 3;
 /// How long the news that a frame is chosen, or merged, waits for another message to its owners. Where rounds
 /// take longer it waits for one of those, or its sync would hold up the next write.
 pub(crate) const FRAME_NEWS_MS: u64 = 4;
+/// The longest round after which only its voters get the next one at once. No other owner could be much faster.
+pub(crate) const PROMPT_ROUND_US_MAX: u64 = 1000;
+/// How soon that next round must begin. Rarer writes would find none to share a wakeup with.
+pub(crate) const PROMPT_KEPT_US: u64 = 3000;
 /// Age of a held frame at which its leader is reminded of it.
 pub(crate) const FRAME_OVERDUE_MS: u64 = 2000;
 /// Bytes of held frames at which a reply to a new leader is full.
@@ -299,6 +351,18 @@ pub(crate) const CHECKPOINT_KEY_BYTES_MAX: usize = 512 << 10;
 pub(crate) const CLOCK_ASK_MS: u64 = 1000;
 /// How often they are read otherwise, only to report clocks that differ.
 pub(crate) const CLOCK_WATCH_MS: u64 = 5000;
+/// The members of a large cluster whose clocks give its time. Four of them may be wrong.
+pub(crate) const CLOCK_PANEL: usize = 9;
+/// Least members of that panel that must answer. Of fewer, one wrong clock could decide.
+pub(crate) const CLOCK_PANEL_MIN: usize = 3;
+/// The nodes that one outside the panel asks for the time.
+pub(crate) const CLOCK_RELAYS: usize = 2;
+/// How much larger a tier is than the one that it asks. Each hop adds a round trip to the bounds on the time.
+pub(crate) const CLOCK_TIER_GROWTH: usize = 8;
+/// How often relays are asked while none has given the time, in milliseconds.
+pub(crate) const CLOCK_RELAY_AGAIN_MS: u64 = 200;
+/// After this many such turns a node goes by its neighbours' clocks, until a relay does give the time.
+pub(crate) const CLOCK_RELAY_TURNS_MAX: u8 = 25;
 /// A slower reading of a clock is ignored. A key may end twice this late.
 pub(crate) const CLOCK_REPLY_MS_MAX: u64 = 500;
 /// How long the last reading of a silent clock counts. Clocks drift apart by some 30 ms in that time.

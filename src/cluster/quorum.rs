@@ -6,9 +6,78 @@
 //! late or duplicate replies change nothing.
 
 use gtstore_protocol::mutant::{Mutant, Planted};
-use gtstore_protocol::ring::Slot;
+use gtstore_protocol::ring::{Copies, Slot};
 use gtstore_protocol::types::NodeId;
 use smallvec::SmallVec;
+
+/// How many of a sector's first slots must answer. While a keyspace's number of copies changes, that must hold under
+/// both numbers: two of the first three and three of five need not meet.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Quorum {
+    /// The two numbers of slots.
+    pub copies: Copies,
+    /// The answers needed of `copies.now` slots, and of `copies.next`.
+    needed: [u8; 2],
+}
+
+/// A set of a sector's slots, with one bit for each.
+pub type Slots = u8;
+
+/// The set of the slots for which `is_meant` holds.
+#[inline]
+pub fn select<T>(slots: &[T], is_meant: impl Fn(&T) -> bool) -> Slots {
+    slots.iter().enumerate().map(|(at, slot)| Slots::from(is_meant(slot)) << at).sum()
+}
+
+impl Quorum {
+    /// `needed` is for the present number of copies, and for the next.
+    #[inline]
+    #[must_use]
+    pub fn new(copies: Copies, [now, next]: [u8; 2], planted: Planted) -> Self {
+        let unless = |mutant, needed| if planted.is(mutant) && copies.is_changing() { 0 } else { needed };
+        Self { copies, needed: [unless(Mutant::NewQuorumAlone, now), unless(Mutant::OldQuorumAlone, next)] }
+    }
+
+    /// More than half of the slots.
+    #[inline]
+    #[must_use]
+    pub fn majority(copies: Copies, planted: Planted) -> Self {
+        Self::new(copies, [copies.now / 2 + 1, copies.next / 2 + 1], planted)
+    }
+
+    /// The fewest slots that meet it.
+    #[inline]
+    #[must_use]
+    pub fn needed(self) -> u8 {
+        self.needed[0].max(self.needed[1])
+    }
+
+    /// How many more slots than these it takes.
+    #[inline]
+    #[must_use]
+    pub fn lack(self, slots: Slots) -> u8 {
+        let lack = |n, needed: u8| needed.saturating_sub(count_first(slots, n));
+        lack(self.copies.now, self.needed[0]).max(lack(self.copies.next, self.needed[1]))
+    }
+
+    /// How many of these slots count: less than [`needed`](Self::needed) exactly if they do not meet it.
+    #[inline]
+    #[must_use]
+    pub fn count(self, slots: Slots) -> u8 {
+        if self.copies.is_changing()
+            && let lack @ 1.. = self.lack(slots)
+        {
+            return self.needed() - lack;
+        }
+        slots.count_ones() as u8
+    }
+}
+
+/// How many of the first `n` slots are in a set.
+#[inline]
+pub(crate) fn count_first(slots: Slots, n: u8) -> u8 {
+    (u32::from(slots) & ((1 << n) - 1)).count_ones() as u8
+}
 
 /// The outcome of a tally.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,7 +114,7 @@ pub struct Tally {
     entries: SmallVec<[Entry; 4]>,
     /// Totals derived from `entries`.
     counts: Counts,
-    needed: usize,
+    quorum: Quorum,
     /// Fallbacks do not count.
     strict: bool,
     duplicates: usize,
@@ -61,33 +130,28 @@ struct Counts {
     accepted: u8,
     /// Answered by owners.
     by_owners: u8,
+    by_fallbacks: u8,
     /// Answered or still awaited.
     possible: u8,
 }
 
 impl Tally {
-    /// A strict tally that requires `needed` of these slots.
+    /// A strict tally that requires a quorum of these slots.
     #[must_use]
-    pub fn new(slots: &[Slot], needed: usize, planted: Planted) -> Self {
+    pub fn new(slots: &[Slot], quorum: Quorum, planted: Planted) -> Self {
         let entries = entries(slots, |_| Answer::Awaited);
         let counts = Counts::default();
         let mut tally =
-            Self { entries, counts, needed, strict: true, duplicates: 0, decided: false, planted };
+            Self { entries, counts, quorum, strict: true, duplicates: 0, decided: false, planted };
         tally.count();
         tally
     }
 
     /// A tally that also counts fallbacks, unless `strict`.
     #[must_use]
-    pub fn sloppy(slots: &[Slot], needed: usize, strict: bool, planted: Planted) -> Self {
+    pub fn sloppy(slots: &[Slot], quorum: Quorum, strict: bool, planted: Planted) -> Self {
         let strict = strict && !planted.is(Mutant::CountFallbackInStrict);
-        Self { strict, ..Self::new(slots, needed, planted) }
-    }
-
-    /// An empty tally with the same quorum over other slots.
-    #[must_use]
-    pub fn again(&self, slots: &[Slot]) -> Self {
-        Self { strict: self.strict, ..Self::new(slots, self.needed, self.planted) }
+        Self { strict, ..Self::new(slots, quorum, planted) }
     }
 
     /// Whether only owners count.
@@ -129,7 +193,8 @@ impl Tally {
 
     /// Recounts after the sector's owners changed, keeping the answers of nodes that remain. That is safe because a
     /// node's transfers include every object it stored durably.
-    pub fn retarget(&mut self, slots: &[Slot]) -> Option<Verdict> {
+    pub fn retarget(&mut self, slots: &[Slot], quorum: Quorum) -> Option<Verdict> {
+        self.quorum = quorum;
         // A fallback may have become an owner, and one disk must not count twice.
         let kept = |node| self.answer(node).filter(|&answer| answer != Answer::StoodIn);
         self.entries = entries(slots, |node| kept(node).unwrap_or(Answer::Awaited));
@@ -152,16 +217,18 @@ impl Tally {
     /// Recounts the slots. A moving slot has the worse state of its two nodes.
     fn count(&mut self) {
         let alone = self.planted.is(Mutant::NewOwnerCountsAlone);
-        let mut counts = Counts::default();
+        let (mut all, mut by_owners, mut accepted, mut possible) = (0, 0, 0, 0);
         for nodes in self.entries.chunk_by(|one, next| one.slot == next.slot) {
             let answers = nodes.iter().map(|entry| entry.answer);
             let answer = if alone { answers.min() } else { answers.max() };
-            counts.all += 1;
-            counts.by_owners += u8::from(answer <= Some(Answer::Given));
-            counts.accepted += u8::from(answer <= Some(Answer::StoodIn));
-            counts.possible += u8::from(answer <= Some(Answer::Awaited));
+            by_owners += u8::from(answer <= Some(Answer::Given));
+            accepted |= Slots::from(answer <= Some(Answer::StoodIn)) << all;
+            possible |= Slots::from(answer <= Some(Answer::Awaited)) << all;
+            all += 1;
         }
-        self.counts = counts;
+        let by_fallbacks = count_first(accepted, all) - by_owners;
+        let (accepted, possible) = (self.quorum.count(accepted), self.quorum.count(possible));
+        self.counts = Counts { all, accepted, by_owners, by_fallbacks, possible };
     }
 
     /// Gives a verdict once. A request may continue after `Unreachable`, but gets no second verdict.
@@ -169,9 +236,9 @@ impl Tally {
         if self.decided {
             return None;
         }
-        let verdict = if self.accepted() >= self.needed {
+        let verdict = if self.accepted() >= self.needed() {
             Verdict::Reached
-        } else if self.possible() < self.needed {
+        } else if self.possible() < self.needed() {
             Verdict::Unreachable
         } else {
             return None;
@@ -192,6 +259,12 @@ impl Tally {
         usize::from(self.counts.by_owners)
     }
 
+    /// Slots answered with the help of a fallback.
+    #[must_use]
+    pub fn by_fallbacks(&self) -> usize {
+        usize::from(self.counts.by_fallbacks) + self.duplicates
+    }
+
     /// Slots that have answered or still may.
     #[must_use]
     pub fn possible(&self) -> usize {
@@ -201,7 +274,7 @@ impl Tally {
     /// The number of slots required.
     #[must_use]
     pub fn needed(&self) -> usize {
-        self.needed
+        self.quorum.needed().into()
     }
 
     /// The total number of slots.
@@ -263,9 +336,26 @@ mod tests {
         nodes.iter().map(|&node| Slot::Settled(NodeId(node))).collect()
     }
 
+    fn of_all(needed: usize) -> Quorum {
+        Quorum::new(Copies::steady(5), [needed as u8; 2], Planted::NONE)
+    }
+
+    #[test]
+    fn a_majority_of_a_changing_number_meets_those_before_and_after() {
+        let all = |copies: Copies| {
+            let quorum = Quorum::majority(copies, Planted::NONE);
+            (0..1 << copies.stored()).filter(move |&slots| quorum.count(slots) >= quorum.needed())
+        };
+        for (now, next) in (1..=7).flat_map(|now| (1..=7).map(move |next| (now, next))) {
+            let steady = || all(Copies::steady(now)).chain(all(Copies::steady(next)));
+            assert!(all(Copies { now, next }).all(|joint: Slots| steady().all(|other| joint & other != 0)));
+        }
+        assert!(all(Copies { now: 1, next: 3 }).eq([0b011, 0b101, 0b111]), "one new owner may be down");
+    }
+
     #[test]
     fn a_verdict_is_given_exactly_once() {
-        let mut tally = Tally::new(&settled(&[1, 2, 3]), 2, Planted::NONE);
+        let mut tally = Tally::new(&settled(&[1, 2, 3]), of_all(2), Planted::NONE);
         assert_eq!(tally.accept(NodeId(1)), None);
         assert_eq!(tally.accept(NodeId(2)), Some(Verdict::Reached));
         assert_eq!(tally.accept(NodeId(3)), None);
@@ -274,7 +364,7 @@ mod tests {
 
     #[test]
     fn one_node_answering_twice_is_one_answer() {
-        let mut tally = Tally::new(&settled(&[1, 2, 3]), 2, Planted::NONE);
+        let mut tally = Tally::new(&settled(&[1, 2, 3]), of_all(2), Planted::NONE);
         assert_eq!(tally.accept(NodeId(1)), None);
         assert_eq!(tally.accept(NodeId(1)), None);
         assert_eq!(tally.accepted(), 1);
@@ -282,7 +372,7 @@ mod tests {
 
     #[test]
     fn a_quorum_that_can_no_longer_be_met_is_said_early() {
-        let mut tally = Tally::new(&settled(&[1, 2, 3]), 2, Planted::NONE);
+        let mut tally = Tally::new(&settled(&[1, 2, 3]), of_all(2), Planted::NONE);
         assert_eq!(tally.refuse(NodeId(1)), None);
         assert_eq!(tally.refuse(NodeId(2)), Some(Verdict::Unreachable));
     }
@@ -291,7 +381,7 @@ mod tests {
     fn a_stand_in_counts_for_the_owner_that_is_away_unless_the_quorum_is_strict() {
         let slots = settled(&[1, 2, 3]);
         for (strict, wanted) in [(false, Some(Verdict::Reached)), (true, None)] {
-            let mut tally = Tally::sloppy(&slots, 2, strict, Planted::NONE);
+            let mut tally = Tally::sloppy(&slots, of_all(2), strict, Planted::NONE);
             tally.accept(NodeId(1));
             tally.refuse(NodeId(3));
             tally.expect_stand_in(NodeId(3));
@@ -303,7 +393,7 @@ mod tests {
 
     #[test]
     fn an_owners_own_answer_takes_the_place_of_its_stand_ins_and_never_the_other_way_round() {
-        let mut tally = Tally::sloppy(&settled(&[1, 2, 3]), 3, false, Planted::NONE);
+        let mut tally = Tally::sloppy(&settled(&[1, 2, 3]), of_all(3), false, Planted::NONE);
         tally.stand_in(NodeId(3));
         tally.accept(NodeId(3));
         assert_eq!((tally.accepted(), tally.by_owners()), (1, 1));
@@ -314,10 +404,10 @@ mod tests {
 
     #[test]
     fn a_stand_ins_word_does_not_outlive_the_owners_it_was_given_under() {
-        let mut tally = Tally::sloppy(&settled(&[1, 2, 3]), 2, false, Planted::NONE);
+        let mut tally = Tally::sloppy(&settled(&[1, 2, 3]), of_all(2), false, Planted::NONE);
         tally.stand_in(NodeId(3));
         // Node 4 was the fallback for 3 and now owns a slot. It must count only once.
-        assert_eq!(tally.retarget(&settled(&[1, 4, 3])), None);
+        assert_eq!(tally.retarget(&settled(&[1, 4, 3]), of_all(2)), None);
         assert_eq!(tally.accept(NodeId(4)), None);
         assert_eq!(tally.accepted(), 1);
     }
@@ -326,7 +416,7 @@ mod tests {
     fn a_moving_slot_counts_when_both_its_nodes_have_answered() {
         let moving = Slot::Moving { old: NodeId(3), new: NodeId(4), since: Epoch(0) };
         let slots = [Slot::Settled(NodeId(1)), Slot::Settled(NodeId(2)), moving];
-        let mut tally = Tally::new(&slots, 2, Planted::NONE);
+        let mut tally = Tally::new(&slots, of_all(2), Planted::NONE);
         assert_eq!(tally.accept(NodeId(4)), None);
         assert_eq!(tally.accept(NodeId(1)), None);
         assert_eq!(tally.accept(NodeId(3)), Some(Verdict::Reached));
@@ -334,11 +424,11 @@ mod tests {
 
     #[test]
     fn answers_outlive_a_change_of_owners() {
-        let mut tally = Tally::new(&settled(&[1, 2, 3]), 2, Planted::NONE);
+        let mut tally = Tally::new(&settled(&[1, 2, 3]), of_all(2), Planted::NONE);
         assert_eq!(tally.accept(NodeId(1)), None);
         let moving = Slot::Moving { old: NodeId(1), new: NodeId(4), since: Epoch(0) };
         let slots = [moving, Slot::Settled(NodeId(2)), Slot::Settled(NodeId(3))];
-        assert_eq!(tally.retarget(&slots), None);
+        assert_eq!(tally.retarget(&slots, of_all(2)), None);
         assert_eq!(tally.accept(NodeId(2)), None);
         assert_eq!(tally.accept(NodeId(4)), Some(Verdict::Reached));
     }
@@ -424,7 +514,7 @@ mod tests {
             needed in 1usize..=5,
             events in prop::collection::vec(event(), 0..30),
         ) {
-            let mut tally = Tally::new(&first, needed, Planted::NONE);
+            let mut tally = Tally::new(&first, of_all(needed), Planted::NONE);
             let mut model = Model::over(&first);
             let mut decided = false;
             for event in events {
@@ -443,7 +533,7 @@ mod tests {
                     }
                     Event::Retarget(slots) => {
                         model.retarget(slots);
-                        tally.retarget(slots)
+                        tally.retarget(slots, of_all(needed))
                     }
                 };
                 prop_assert_eq!(tally.accepted(), model.accepted());

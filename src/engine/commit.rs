@@ -9,7 +9,7 @@ use super::storage::FileName;
 use super::{DiskRequest, Engine, Intent, Ticket};
 use bytes::Bytes;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::Durability;
+use gtstore_protocol::ring::{Durability, Level};
 
 impl Engine {
     /// Adds a record to the turn's batch and updates the segment table.
@@ -51,6 +51,11 @@ impl Engine {
         }
     }
 
+    /// Gives later manifests at least this level. The writer raises the stored one before it stores such a table.
+    pub fn raise_level(&mut self, level: Level) {
+        self.segments.level = self.segments.level.max(level);
+    }
+
     /// The request that writes the manifest as of the last batch. The writer syncs that batch first.
     fn name_segments(&mut self) -> DiskRequest {
         let manifest = self.segments.manifest(self.log.end());
@@ -90,6 +95,14 @@ impl Engine {
     /// Take the turn's batch first: a ticket covers everything before it.
     pub fn replace(&mut self, file: FileName, bytes: Bytes) -> DiskRequest {
         self.log.replace(file, bytes)
+    }
+
+    /// Has all records so far synced, whatever their durability. Returns the ticket to wait for.
+    pub fn request_sync(&mut self) -> Ticket {
+        if !self.log.is_durable(self.log.last_record(), Durability::Sync) {
+            self.append(&Record::Batch { watermark: self.log.watermark() }, true);
+        }
+        self.log.last_record()
     }
 
     /// The ticket of the latest disk request.

@@ -34,6 +34,10 @@ pub enum FileName {
     LastBackup,
     /// A small file about to replace [`LastBackup`](Self::LastBackup).
     LastBackupDraft,
+    /// What a manager of a group has learned, promised and voted.
+    Decree,
+    /// A file about to replace [`Decree`](Self::Decree).
+    DecreeDraft,
     /// An unreadable table that was moved aside, numbered from 0.
     TableDamaged(u16),
     /// A small file about to replace [`Identity`](Self::Identity).
@@ -158,6 +162,8 @@ impl FileName {
             FileName::LivesDraft => "lives.draft".to_owned(),
             FileName::LastBackup => "last-backup".to_owned(),
             FileName::LastBackupDraft => "last-backup.draft".to_owned(),
+            FileName::Decree => "decree".to_owned(),
+            FileName::DecreeDraft => "decree.draft".to_owned(),
             FileName::TableDamaged(0) => "table.damaged".to_owned(),
             FileName::TableDamaged(number) => format!("table.damaged.{number}"),
             FileName::IdentityDraft => "identity.draft".to_owned(),
@@ -177,6 +183,7 @@ impl FileName {
             "table" => FileName::Table,
             "manifest" => FileName::Manifest,
             "fence" => FileName::Fence,
+            "decree" => FileName::Decree,
             "lives" => FileName::Lives,
             "last-backup" => FileName::LastBackup,
             "table.damaged" if !draft => FileName::TableDamaged(0),
@@ -208,6 +215,7 @@ impl FileName {
             FileName::Fence | FileName::FenceDraft => FileName::FenceDraft,
             FileName::Lives | FileName::LivesDraft => FileName::LivesDraft,
             FileName::LastBackup | FileName::LastBackupDraft => FileName::LastBackupDraft,
+            FileName::Decree | FileName::DecreeDraft => FileName::DecreeDraft,
             // A table that was moved aside is never written.
             FileName::Table | FileName::TableDraft | FileName::TableDamaged(_) => FileName::TableDraft,
         }

@@ -46,6 +46,10 @@ pub(crate) const UNREAD_BYTES_MAX: usize = 512 << 20;
 pub(crate) const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// See [`UNREAD_TIMEOUT`].
 pub(crate) const UNREAD_BYTES_MIN: usize = 1 << 20;
+/// How long a request that is not urgent waits for others. A write is that much later if the peer is needed after all.
+pub(crate) const DEFERRED_FOR: Duration = Duration::from_millis(3);
+/// Bytes of such requests that leave at once, because they cost the peer more than its wakeup.
+pub(crate) const DEFERRED_BYTES_MAX: usize = 32 << 10;
 
 /// Most HTTP connections. The cap is separate, so that browsers and silent connections cannot crowd out clients
 /// and nodes. At the cap, the longest-idle connection is closed to admit a new one.
@@ -66,6 +70,8 @@ pub(crate) const HTTP_STREAM_BYTES_MAX: usize = 256 << 10;
 pub(crate) const REDIS_UNSENT_BYTES_MAX: usize = 64 << 20;
 /// How long an ending Redis connection is still read from, so that the client receives the last reply.
 pub(crate) const REDIS_LINGER: Duration = Duration::from_secs(2);
+/// How long the client of an ending Redis connection has to read a full backlog, and the error behind it.
+pub(crate) const REDIS_DISMISSED_FOR: Duration = Duration::from_secs(10);
 
 /// Bytes of an applicant's request: a key, a secret and `HOSTS_MAX` names.
 pub(crate) const APPLICATION_BYTES_MAX: usize = 8 << 10;

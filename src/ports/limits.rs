@@ -38,10 +38,19 @@ pub(crate) const REDIS_SPARE_COMMANDS: (usize, usize) = (256, 32 << 10);
 /// How long replies wait for those to the rest of their pipeline, in milliseconds. A write to a socket costs a third of
 /// a command.
 pub const REDIS_CORK_MS: u64 = 5;
+/// How often in a row a command must have had a successor in its flight before it waits for one. So at most one such
+/// command in nine waits in vain.
+pub const REDIS_TRICKLE_STREAK: u8 = 8;
+/// How long it then waits, in milliseconds: the shortest time that the event loop can sleep.
+pub const REDIS_TRICKLE_WAIT_MS: u64 = 1;
 /// Bytes that are read ahead from a Redis client that does not read its replies yet: two million short commands.
 pub(crate) const REDIS_READ_AHEAD_BYTES_MAX: usize = 64 << 20;
 /// The pause of a blocking command after a step that has failed for a reason that passes, in milliseconds.
 pub(crate) const REDIS_POP_PAUSE_MS: u64 = 50;
+/// A client that was woken within this many milliseconds waits as long for its next wake before it looks at the keys.
+pub const REDIS_LOOK_DELAY_MS: u64 = 20;
+/// How many of its pops in a row do so. Only a look notices a backlog, with which it is cheaper to enter no line.
+pub(crate) const REDIS_LOOKS_DELAYED_MAX: u8 = 7;
 /// How often a blocked command looks at its keys and renews its places, in milliseconds. That bounds the delay after a
 /// lost message or a change of leader.
 pub const REDIS_POLL_MS: u64 = 1000;

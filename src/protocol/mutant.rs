@@ -51,6 +51,14 @@ pub enum Mutant {
     WaitForEqualCopies,
     /// A node with an empty disk is given the id of the one that was at its address.
     KnowByAddress,
+    /// The manager sends each node the table at the newest level that their link has agreed on.
+    LevelByLink,
+    /// An upgrade is finished without the members that are away.
+    FinishWithoutMember,
+    /// The level rises, and the sectors keep their epochs.
+    LevelWithoutEpoch,
+    /// A table of a new level is stored beside a manifest that an older program accepts.
+    TableBeforeManifest,
     /// A manager publishes a table before it is durable, and skips the roll call after a restart.
     TellBeforeDurable,
     /// A manager counts members' silence while it is cut off itself.
@@ -129,6 +137,28 @@ pub enum Mutant {
     KeepDoorList,
     /// The manager acknowledges a change of the access list without auditing it.
     UnauditedChange,
+    /// The acting manager publishes a table as soon as it has proposed it.
+    TellUnchosen,
+    /// A new leader of the managers drops an earlier leader's proposal.
+    IgnoreVotes,
+    /// A change of the managers is decided by the new group.
+    NewGroupDecides,
+    /// A manager with an empty directory votes for the member whose address it has.
+    EmptyDiskVotes,
+    /// A restarted manager votes before it has heard the others.
+    VoteBeforeRollCall,
+    /// A restarted manager takes over the others' promises, but not their votes.
+    RollCallWithoutVote,
+    /// A leader of the managers shows its promise and vote before it has synced them.
+    OwnVoteLast,
+    /// A manager with an old directory goes on although the nodes' table names a later group.
+    NoNodeRollCall,
+    /// A change of the managers is reported as done before the new group has it.
+    RetireBeforeHandover,
+    /// A node stays connected to a manager that does not answer.
+    StayWithSilentManager,
+    /// A node's certificate is enough for a link between managers.
+    MemberVotes,
     /// The manager takes a node's access list although every member has shown that it has no newer one.
     TakeListAnyTime,
     /// The access list passes over a link without a member's certificate.
@@ -279,6 +309,16 @@ pub enum Mutant {
     AdmitByMajority,
     /// A strong shard changes hands as soon as it has been streamed.
     MoveWithoutCheckpoint,
+    /// While a number of copies changes, a request needs only its old quorum.
+    OldQuorumAlone,
+    /// While a number of copies changes, a request needs only its new quorum.
+    NewQuorumAlone,
+    /// Owners that a keyspace loses send nothing to those that stay.
+    ShrinkWithoutMerge,
+    /// A request in flight keeps its quorum when the number of copies changes.
+    KeepQuorumOverResize,
+    /// A change of the number of copies ends without the owners that are away.
+    ResizeWithoutOwner,
     /// A write that was proposed is reported as not applied.
     FailAfterProposal,
     /// A leader sets and ends lifetimes by its own clock.
@@ -339,6 +379,20 @@ pub enum Mutant {
     LeaveSlowLeader,
     /// An owner takes over from a leader that it does not hear, although others do.
     LeadAcrossRift,
+    /// A node takes a peer for down because another says so.
+    DownByRumour,
+    /// A node tells nobody that it has found a peer to be down.
+    KeepVerdict,
+    /// A node that has lost its neighbours goes on taking distant peers to be up.
+    PresumeWhenCutOff,
+    /// Each node of a large cluster takes the time from its own neighbours' clocks.
+    OwnPanel,
+    /// A message does not wait for its link to open.
+    SendUnlinked,
+    /// A link is closed while the reply to a slow request can still come.
+    CloseBusyLink,
+    /// A link that was opened on demand is never closed.
+    KeepIdleLinks,
     /// A write that has waited is begun just before its deadline.
     BeginTooLate,
     /// A move gives each chunk one second, however slow the disks are.
@@ -480,6 +534,10 @@ impl Mutant {
         ("reap-while-moving", Mutant::ReapWhileMoving),
         ("wait-for-equal-copies", Mutant::WaitForEqualCopies),
         ("know-by-address", Mutant::KnowByAddress),
+        ("level-by-link", Mutant::LevelByLink),
+        ("finish-without-member", Mutant::FinishWithoutMember),
+        ("level-without-epoch", Mutant::LevelWithoutEpoch),
+        ("table-before-manifest", Mutant::TableBeforeManifest),
         ("tell-before-durable", Mutant::TellBeforeDurable),
         ("evict-when-cut-off", Mutant::EvictWhenCutOff),
         ("evict-though-heard", Mutant::EvictThoughHeard),
@@ -574,6 +632,11 @@ impl Mutant {
         ("learner-votes", Mutant::LearnerVotes),
         ("admit-by-majority", Mutant::AdmitByMajority),
         ("move-without-checkpoint", Mutant::MoveWithoutCheckpoint),
+        ("old-quorum-alone", Mutant::OldQuorumAlone),
+        ("new-quorum-alone", Mutant::NewQuorumAlone),
+        ("shrink-without-merge", Mutant::ShrinkWithoutMerge),
+        ("keep-quorum-over-resize", Mutant::KeepQuorumOverResize),
+        ("resize-without-owner", Mutant::ResizeWithoutOwner),
         ("fail-after-proposal", Mutant::FailAfterProposal),
         ("expire-by-own-clock", Mutant::ExpireByOwnClock),
         ("missing-before-accepted", Mutant::MissingBeforeAccepted),
@@ -604,6 +667,17 @@ impl Mutant {
         ("never-fetch-list", Mutant::NeverFetchList),
         ("keep-door-list", Mutant::KeepDoorList),
         ("unaudited-change", Mutant::UnauditedChange),
+        ("tell-unchosen", Mutant::TellUnchosen),
+        ("ignore-votes", Mutant::IgnoreVotes),
+        ("new-group-decides", Mutant::NewGroupDecides),
+        ("empty-disk-votes", Mutant::EmptyDiskVotes),
+        ("vote-before-roll-call", Mutant::VoteBeforeRollCall),
+        ("roll-call-without-vote", Mutant::RollCallWithoutVote),
+        ("own-vote-last", Mutant::OwnVoteLast),
+        ("no-node-roll-call", Mutant::NoNodeRollCall),
+        ("retire-before-handover", Mutant::RetireBeforeHandover),
+        ("stay-with-silent-manager", Mutant::StayWithSilentManager),
+        ("member-votes", Mutant::MemberVotes),
         ("trust-any-password", Mutant::TrustAnyPassword),
         ("serve-before-login", Mutant::ServeBeforeLogin),
         ("skip-native-rights", Mutant::SkipNativeRights),
@@ -620,6 +694,13 @@ impl Mutant {
         ("list-through-locks", Mutant::ListThroughLocks),
         ("leave-slow-leader", Mutant::LeaveSlowLeader),
         ("lead-across-rift", Mutant::LeadAcrossRift),
+        ("down-by-rumour", Mutant::DownByRumour),
+        ("keep-verdict", Mutant::KeepVerdict),
+        ("presume-when-cut-off", Mutant::PresumeWhenCutOff),
+        ("own-panel", Mutant::OwnPanel),
+        ("send-unlinked", Mutant::SendUnlinked),
+        ("close-busy-link", Mutant::CloseBusyLink),
+        ("keep-idle-links", Mutant::KeepIdleLinks),
         ("begin-too-late", Mutant::BeginTooLate),
         ("fixed-bulk-timeout", Mutant::FixedBulkTimeout),
         ("silent-round", Mutant::SilentRound),

@@ -55,6 +55,17 @@ pub(super) fn start(data_dir: &Path) -> Result<(), String> {
     Ok(())
 }
 
+/// The directory of the files, once the audit runs.
+pub(super) fn folder() -> Option<&'static Path> {
+    AUDIT.get().map(|audit| audit.folder.as_path())
+}
+
+/// A trail's current file, and its older one.
+pub(super) fn paths(folder: &Path, trail: Trail) -> (PathBuf, PathBuf) {
+    let name = trail.name();
+    (folder.join(format!("{name}.jsonl")), folder.join(format!("{name}.1.jsonl")))
+}
+
 /// Queues an entry. A refusal that repeats is only counted.
 pub(super) fn record(entry: Entry) {
     let Some(audit) = AUDIT.get() else { return };
@@ -143,7 +154,7 @@ impl Audit {
 ///
 /// The file is opened for each batch, so another program may move it away at any time.
 fn append(folder: &Path, trail: Trail, mut lines: &str, bytes_max: u64) -> io::Result<()> {
-    let path = folder.join(format!("{}.jsonl", trail.name()));
+    let (path, older) = paths(folder, trail);
     loop {
         let mut file = File::options().append(true).create(true).mode(0o600).open(&path)?;
         let size = file.metadata()?.len();
@@ -160,7 +171,7 @@ fn append(folder: &Path, trail: Trail, mut lines: &str, bytes_max: u64) -> io::R
         if later.is_empty() {
             return Ok(());
         }
-        fs::rename(&path, folder.join(format!("{}.1.jsonl", trail.name())))?;
+        fs::rename(&path, &older)?;
         lines = later;
     }
 }

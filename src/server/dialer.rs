@@ -6,10 +6,12 @@
 //!    +---- failed ----+------ broken -----+
 //! ```
 
+use crate::limits::DIAL_PATIENCE_MS;
 use gtstore_net::random::jittered;
 use gtstore_net::sockets::Net;
 use gtstore_protocol::limits::REDIAL_MS;
 use gtstore_protocol::types::{ConnId, Instant};
+use gtstore_protocol::wire::client::v1;
 use gtstore_protocol::wire::hello::Hello;
 use std::fmt::Display;
 
@@ -21,10 +23,16 @@ pub(super) struct Dialer {
     /// The target's addresses, tried in turn.
     addrs: Vec<String>,
     next: usize,
+    /// The address that a standby has named, which goes before the next in turn.
+    referred: Option<String>,
+    /// Dials in a row that were given up.
+    timeouts: usize,
     /// How long to wait after the next failure.
     backoff_ms: u64,
     /// Whether the current outage has been logged.
     is_told: bool,
+    /// A connection is logged only if it ends an outage.
+    pub(super) is_brief: bool,
     /// The last connection error; empty while connected.
     trouble: String,
     state: State,
@@ -33,7 +41,7 @@ pub(super) struct Dialer {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
     Waiting { until: Instant },
-    Dialing(ConnId),
+    Dialing { conn: ConnId, since: Instant },
     Up(ConnId),
 }
 
@@ -42,14 +50,25 @@ impl Dialer {
     pub(super) fn new(whom: String, addrs: Vec<String>, now: Instant) -> Self {
         let state = State::Waiting { until: now };
         let trouble = "not reached yet".to_owned();
-        Self { whom, addrs, next: 0, backoff_ms: REDIAL_MS.0, is_told: false, trouble, state }
+        Self {
+            whom,
+            addrs,
+            next: 0,
+            referred: None,
+            timeouts: 0,
+            backoff_ms: REDIAL_MS.0,
+            is_told: false,
+            is_brief: false,
+            trouble,
+            state,
+        }
     }
 
     /// When to dial next, if it is not connected or connecting.
     pub(super) fn due(&self) -> Option<Instant> {
         match self.state {
             State::Waiting { until } => Some(until),
-            State::Dialing(_) | State::Up(_) => None,
+            State::Dialing { .. } | State::Up(_) => None,
         }
     }
 
@@ -59,14 +78,35 @@ impl Dialer {
             return None;
         }
         let conn = net.dial(self.addr(), hello);
-        self.state = State::Dialing(conn);
+        self.state = State::Dialing { conn, since: now };
         Some(conn)
+    }
+
+    /// Replaces the addresses. A connection stays as it is.
+    pub(super) fn set_addrs(&mut self, addrs: Vec<String>) {
+        let present = self.addr().to_owned();
+        let place = addrs.iter().position(|addr| *addr == present);
+        (self.next, self.referred, self.addrs) =
+            (place.unwrap_or(0), place.is_none().then_some(present), addrs);
+    }
+
+    /// Whether there is another address to try.
+    pub(super) fn has_choice(&self) -> bool {
+        self.addrs.len() > 1 || self.referred.is_some()
+    }
+
+    /// When the dial in progress is given up for the next address.
+    pub(super) fn patience_ends(&self) -> Option<Instant> {
+        let State::Dialing { since, .. } = self.state else { return None };
+        let rounds = self.timeouts / self.addrs.len().max(1);
+        self.has_choice().then(|| since.after_ms(DIAL_PATIENCE_MS << rounds.min(3)))
     }
 
     /// Records a completed handshake.
     pub(super) fn came_up(&mut self, conn: ConnId) {
-        log::info!("connected to {} at {}", self.whom, self.addr());
-        self.state = State::Up(conn);
+        let level = if self.is_brief && !self.is_told { log::Level::Debug } else { log::Level::Info };
+        log::log!(level, "connected to {} at {}", self.whom, self.addr());
+        (self.state, self.timeouts) = (State::Up(conn), 0);
         self.backoff_ms = REDIAL_MS.0;
         self.is_told = false;
         self.trouble.clear();
@@ -74,15 +114,28 @@ impl Dialer {
 
     /// Records a broken connection or failed dial. Returns whether the connection had been up.
     pub(super) fn went_down(&mut self, now: Instant, why: &dyn Display) -> bool {
+        self.trouble = why.to_string();
+        self.timeouts += usize::from(self.patience_ends().is_some_and(|end| end <= now));
+        // One referral in a row, since two standbys may name each other.
+        if let (None, Some(acting)) = (&self.referred, v1::acting_in(&self.trouble)) {
+            let was_up = self.conn().is_some();
+            (self.referred, self.state) = (Some(acting.to_owned()), State::Waiting { until: now });
+            return was_up;
+        }
         if self.is_told {
             log::debug!("{} at {}: {why}", self.whom, self.addr());
         } else {
             log::warn!("no connection to {} at {}: {why}; trying again", self.whom, self.addr());
             self.is_told = true;
         }
-        self.trouble = why.to_string();
-        let was_up = self.conn().is_some();
-        self.next = (self.next + 1) % self.addrs.len().max(1);
+        let (was_up, failed) = (self.conn().is_some(), self.referred.take());
+        // The next in turn may be the one that has just failed.
+        let step = if failed.is_some() && failed.as_ref() == self.addrs.iter().cycle().nth(self.next + 1) {
+            2
+        } else {
+            1
+        };
+        self.next = (self.next + step) % self.addrs.len().max(1);
         self.state = State::Waiting { until: now.after_ms(jittered(self.backoff_ms)) };
         self.backoff_ms = (self.backoff_ms * 2).min(REDIAL_MS.1);
         was_up
@@ -92,14 +145,14 @@ impl Dialer {
     pub(super) fn conn(&self) -> Option<ConnId> {
         match self.state {
             State::Up(conn) => Some(conn),
-            State::Waiting { .. } | State::Dialing(_) => None,
+            State::Waiting { .. } | State::Dialing { .. } => None,
         }
     }
 
     /// The connection, even while it is only being dialed.
     pub(super) fn any_conn(&self) -> Option<ConnId> {
         match self.state {
-            State::Up(conn) | State::Dialing(conn) => Some(conn),
+            State::Up(conn) | State::Dialing { conn, .. } => Some(conn),
             State::Waiting { .. } => None,
         }
     }
@@ -111,7 +164,7 @@ impl Dialer {
 
     /// The address being dialed, or dialed next.
     pub(super) fn addr(&self) -> &str {
-        self.addrs.get(self.next).map_or("", String::as_str)
+        self.referred.as_ref().or(self.addrs.get(self.next)).map_or("", String::as_str)
     }
 }
 
@@ -123,6 +176,16 @@ mod tests {
 
     fn hello() -> Hello {
         Hello::new(Role::Member(NodeId(0)), ClusterId(0), Incarnation(0))
+    }
+
+    #[test]
+    fn a_referral_is_followed_once_and_the_turn_then_goes_on() {
+        let mut dialer = Dialer::new("it".to_owned(), ["a", "b", "c"].map(str::to_owned).into(), Instant(0));
+        let tried = ["b", "a", "x", "y"].map(|acting| {
+            dialer.went_down(Instant(0), &v1::stands_by(acting));
+            dialer.addr().to_owned()
+        });
+        assert_eq!(tried, ["b", "c", "x", "a"]);
     }
 
     #[test]

@@ -2,7 +2,8 @@
 
 use gtstore_engine::DiskEvent;
 use gtstore_ports::service::Question;
-use gtstore_protocol::types::ConnId;
+use gtstore_protocol::ring::Level;
+use gtstore_protocol::types::{ConnId, RequestId};
 use gtstore_protocol::wire::frame::Frame;
 use gtstore_protocol::wire::hello::{Hello, Role, Welcome};
 use gtstore_protocol::wire::local::LocalRequest;
@@ -15,6 +16,8 @@ pub(super) enum Event {
     Local(LocalRequest),
     /// Any other request of a client or of the gateway.
     Question(Question),
+    /// An operator asks for this level.
+    FinishUpgrade { conn: ConnId, request: RequestId, level: Level },
     /// An accepted connection has completed its handshake.
     Opened { conn: ConnId, hello: Hello },
     /// A frame on an accepted connection that is not a client's.

@@ -14,6 +14,7 @@
 //! | `logging` | a server's log and status lines, written by threads of their own |
 //! | `ports`, `serve` | start and run the [service](gtstore_ports::service) of either server: door, HTTP and Redis |
 //! | `audit` | the audit trail's files, written by a thread of their own |
+//! | `operator` | answers about this process: its release, diagnostics and audit |
 //! | [`config`] | the user's configuration file and environment |
 //! | [`console`] | messages on standard error, which never fail |
 //! | [`process`] | process metrics and limits |
@@ -36,6 +37,7 @@ pub mod logging;
 pub mod manager;
 mod memory;
 mod notify;
+mod operator;
 mod ports;
 pub mod probe;
 pub mod process;

@@ -76,6 +76,8 @@ pub(crate) const LEFTOVERS_EVERY_MS: u64 = 30_000;
 pub(crate) const AUDIT_FILE_BYTES_MAX: u64 = 8 << 20;
 /// Most entries of one trail that wait for the disk. Further ones are counted as lost, since the loop must not wait.
 pub(crate) const AUDIT_QUEUE_MAX: usize = 16_384;
+/// Requests for pages of the audit that may wait. A `gtstore audit` has one at a time.
+pub(crate) const AUDIT_READS_MAX: usize = 16;
 /// The period for which repeated refusals are counted instead of written.
 pub(crate) const AUDIT_PERIOD: Duration = Duration::from_secs(10);
 /// How long entries are collected for one write, so that a busy keyspace does not wake the thread for each.
@@ -105,3 +107,6 @@ pub(crate) const WRONG_PASSWORD_REST_TIMES: u32 = 9;
 pub(crate) const WRONG_PASSWORD_REST_MS_MAX: u64 = 300;
 /// How much the thread for the hosts that guess yields: on a busy processor it gets a tenth of the loop's share.
 pub(crate) const GUESSES_NICE: i32 = 10;
+/// How long a dial may take if there are other addresses to try, in milliseconds. A paused manager accepts connections.
+/// It covers the three round trips of TLS at the greatest distance, and doubles with each round of such dials.
+pub(crate) const DIAL_PATIENCE_MS: u64 = 1000;

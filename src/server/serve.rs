@@ -15,9 +15,9 @@ use gtstore_ports::service::{Context, Output, Question, Service};
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::transport::Unsent;
 use gtstore_protocol::types::{ConnId, RequestId};
-use gtstore_protocol::wire::certs::CertsRequest;
 use gtstore_protocol::wire::client::{ClientReply, ProcessFigures};
 use gtstore_protocol::wire::hello::{RefusalCause, Role};
+use gtstore_protocol::wire::operator::OperatorRequest;
 use std::fmt::Display;
 
 impl Server {
@@ -33,6 +33,9 @@ impl Server {
         match event {
             NetEvent::Frame { conn, frame } if let Some(role) = self.service.role(conn) => {
                 let Role::Client(_) = role else { return Some(Event::Received { conn, role, frame }) };
+                if OperatorRequest::rows_of(frame.kind) > 0 {
+                    return self.on_operator(conn, frame);
+                }
                 match self.call(|service, cx| service.requested(cx, conn, frame)) {
                     Ok(question) => return question.map(|question| self.complete(question)),
                     Err(error) => self.reject(conn, &error),
@@ -70,8 +73,10 @@ impl Server {
                 self.call(|service, cx| service.closed(cx, conn));
                 return Some(Event::Dialed(conn, Dialed::Closed(why)));
             }
-            // The door has taken its events. The disk and the signals are checked in every turn.
-            NetEvent::Connected { .. } | NetEvent::Door(_) | NetEvent::Woken => {}
+            // The disk and the signals are checked in every turn.
+            NetEvent::Woken => self.send_audit_pages(),
+            // The door has taken its events.
+            NetEvent::Connected { .. } | NetEvent::Door(_) => {}
         }
         None
     }
@@ -79,6 +84,12 @@ impl Server {
     /// Closes an accepted connection for a protocol violation. [`Event::Gone`] follows.
     pub(crate) fn reject(&mut self, conn: ConnId, why: &dyn Display) {
         self.net.reject(conn, why);
+        self.events.extend(self.service.forget(conn).then_some(Event::Gone { conn }));
+    }
+
+    /// Closes an accepted connection that has done no wrong. [`Event::Gone`] follows.
+    pub(crate) fn close(&mut self, conn: ConnId) {
+        self.net.close(conn);
         self.events.extend(self.service.forget(conn).then_some(Event::Gone { conn }));
     }
 
@@ -117,6 +128,7 @@ impl Server {
             Wish::Read => self.net.send_redis(conn, replies, Flow::Reads),
             Wish::Wait => self.net.send_redis(conn, replies, Flow::Waits),
             Wish::End => self.net.send_redis(conn, replies, Flow::Ends),
+            Wish::Dismiss => self.net.dismiss_redis(conn, replies),
             Wish::Close => {
                 self.net.close(conn);
                 Unsent::default()
@@ -176,9 +188,7 @@ impl Server {
             asked.expiry = Some(Expiry::of(&certificate, &issuers, self.now.wall));
             asked.concern = Concern::of(&certificate, &issuers, self.now.wall);
             asked.renewal_failure = tls.failure();
-            // It is read from files, and `Reach` is polled.
-            let needs_issuer =
-                matches!(&asked.request, Ok(AccessRequest::Certs(it)) if !matches!(it, CertsRequest::Reach));
+            let needs_issuer = asked.request.as_ref().is_ok_and(AccessRequest::needs_issuer);
             asked.issuer = needs_issuer.then(|| certs::issuer(tls));
         }
         Event::Question(question)

@@ -6,6 +6,7 @@ use super::event::Event;
 use super::files::{Files, ListFile};
 use super::log_thread::LogThread;
 use super::logging;
+use super::operator::AuditReader;
 use super::ports::Ports;
 use super::ports::web::Web;
 use super::process;
@@ -52,6 +53,8 @@ pub(super) struct Server {
     pub(super) events: VecDeque<Event>,
     /// This turn is the last.
     pub(super) is_ended: bool,
+    /// `None` without an audit.
+    pub(super) audit_reader: Option<AuditReader>,
     list_file: ListFile,
     renewal: Renewal,
     log: LogThread<Files>,
@@ -84,6 +87,7 @@ impl Server {
         let mut clock = Clock::start();
         let now = clock.now();
         Ok(Self {
+            audit_reader: AuditReader::start(net.waker())?,
             net,
             service,
             ports,
@@ -182,6 +186,12 @@ impl Server {
     pub(super) fn set_hosts(&mut self, settings: &TlsSettings, hosts: Hosts) {
         self.net.tls().into_iter().for_each(|tls| settings.want_hosts(tls));
         self.service.set_hosts(hosts);
+    }
+
+    /// Takes the addresses of a new group of managers, for HTTP and for renewals.
+    pub(super) fn set_managers(&mut self, addrs: &[String]) {
+        self.service.set_managers(addrs);
+        self.renewal.set_managers(addrs);
     }
 
     /// The process's metrics.

@@ -17,7 +17,7 @@ use super::settings::{Configured, Reloads};
 use gtstore_cluster::node::Node;
 use gtstore_net::sockets::NetEvent;
 use gtstore_ports::service::Service;
-use gtstore_protocol::ring::Table;
+use gtstore_protocol::ring::{Level, Table};
 use gtstore_protocol::types::Instant;
 use gtstore_protocol::wire::client::DATA_REQUEST;
 use gtstore_protocol::wire::hello::Role;
@@ -37,6 +37,9 @@ pub(super) trait Driver {
 
     /// No event is left: ticks the machine if its deadline has passed. That may bring further events.
     fn settle(&mut self, server: &mut Server) -> Result<(), String>;
+
+    /// The level of the machine's table.
+    fn level(&self) -> Level;
 
     /// The node that serves reads and writes.
     fn node(&self) -> Option<&Node> {
@@ -67,6 +70,7 @@ impl Server {
             self.hear(driver, events.drain(..))?;
             self.call(Service::tick);
             self.settle(driver)?;
+            self.net.raise_level(driver.level());
             self.queue_replies();
             self.flush();
         }

@@ -81,7 +81,8 @@ fn a_subscriber_that_is_behind_slows_its_publishers_only_while_it_reads() {
         stage.unsent.insert(ONE, REDIS_SUBSCRIBER_BYTES.1);
         stage.pass_ms(20);
         stage.ask(THREE, "PUBLISH a 1");
-        assert_eq!(stage.wish(ONE), Wish::Close);
+        assert_eq!(stage.wish(ONE), Wish::Dismiss);
+        assert!(stage.heard(ONE).ends_with("connect and subscribe again"));
     }
 }
 

@@ -7,7 +7,10 @@ mod damage;
 mod stage;
 
 use gtstore_cluster::values::reply::Fate;
-use gtstore_ports::limits::{REDIS_CORK_MS, REDIS_MAP_MS, REDIS_POLL_MS, REDIS_WINDOW_KEYS};
+use gtstore_ports::limits::{
+    REDIS_CORK_MS, REDIS_LOOK_DELAY_MS, REDIS_MAP_MS, REDIS_POLL_MS, REDIS_TRICKLE_STREAK,
+    REDIS_TRICKLE_WAIT_MS, REDIS_WINDOW_KEYS,
+};
 use gtstore_ports::redis::run::Job;
 use gtstore_ports::redis::session::{Order, Wish};
 use gtstore_protocol::limits::FRAME_TIMEOUT;
@@ -95,6 +98,28 @@ fn a_client_is_not_served_faster_than_the_cluster_answers_and_it_reads() {
     stage.sessions.drained(ONE);
     stage.turns();
     assert!(stage.gathered()[0] > REDIS_WINDOW_KEYS.0);
+}
+
+#[test]
+fn a_command_that_always_has_a_successor_waits_for_it_until_that_is_in_vain() {
+    let mut stage = Stage::new();
+    for _ in 0..REDIS_TRICKLE_STREAK {
+        stage.send(ONE, "SADD s 1\n");
+        stage.send(ONE, "LPUSH k 1\n");
+        assert_eq!(stage.gathered(), [1]);
+        (0..2).for_each(|_| stage.finish(0));
+    }
+    for (commands, jobs) in [(&["SADD s 1\n", "LPUSH k 1\n"][..], [2]), (&["LLEN k\n"], [1])] {
+        commands.iter().for_each(|command| stage.send(ONE, command));
+        assert_eq!(stage.gathered(), jobs);
+        stage.finish(0);
+    }
+    stage.send(ONE, "SADD s 1\n");
+    assert!(stage.jobs.is_empty());
+    stage.pass_ms(REDIS_TRICKLE_WAIT_MS);
+    stage.finish(0);
+    stage.send(ONE, "SADD s 1\n");
+    assert_eq!(stage.gathered(), [1]);
 }
 
 #[test]
@@ -190,10 +215,16 @@ fn a_worker_writes_once_for_each_job_with_a_backlog_and_without() {
     stage.sessions.wake_waiters(&[stage.notes[0].waiter]);
     assert_eq!(stage.ask(ONE, ""), "*2 $4 jobs $1 b");
     assert_eq!(Vec::from_iter(stage.notes.iter().map(|note| note.waited_us)), [Some(0), None]);
+    stage.send(ONE, "BLPOP jobs 0\n");
+    assert!(stage.jobs.is_empty(), "after so short a wait it expects a wake");
+    stage.ask(TWO, "RPUSH jobs c");
+    stage.sessions.wake_waiters(&[stage.notes[2].waiter]);
+    assert_eq!(stage.ask(ONE, ""), "*2 $4 jobs $1 c");
     stage.send(ONE, "BLPOP jobs 0.2\n");
+    stage.pass_ms(REDIS_LOOK_DELAY_MS);
     assert!(matches!(stage.jobs[..], [(_, Job::Look(..))]));
     stage.finish(0);
-    stage.pass_ms(199);
+    stage.pass_ms(199 - REDIS_LOOK_DELAY_MS);
     assert_eq!(stage.heard(ONE), "");
     stage.pass_ms(1);
     assert_eq!((stage.heard(ONE), stage.jobs.len()), ("*-1".to_owned(), 0));

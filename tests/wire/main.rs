@@ -6,7 +6,7 @@ mod samples;
 
 use bytes::Bytes;
 use gtstore_protocol::limits::PEER_BODY_BYTES_MAX;
-use gtstore_protocol::ring::{MemberState, Profile, Slot, Table};
+use gtstore_protocol::ring::{Level, MemberState, Profile, Slot, Table};
 use gtstore_protocol::types::{DiskUuid, Epoch, Health, Incarnation, NodeId, RequestId};
 use gtstore_protocol::version::{Context, Object};
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ClusterStatus, NodeStatus};
@@ -101,7 +101,7 @@ fn kinds_are_distinct_over_all_families() {
         let known = kinds.entry(sample.kind).or_insert_with(|| sample.variant.clone());
         assert_eq!(*known, sample.variant, "two kinds of message have the ordinal {:#04x}", sample.kind);
     }
-    assert_eq!(kinds.len(), 146, "the kinds have changed: update this count and the golden bytes");
+    assert_eq!(kinds.len(), 163, "the kinds have changed: update this count and the golden bytes");
 }
 
 #[test]
@@ -310,7 +310,8 @@ fn a_list_of_four_milliards_is_refused() {
     too_long(ClientReply::decode(0x25, over(|out| out.raw(&[0; 35]))).map(drop), "status rows");
     too_long(ClientReply::decode(0x26, nothing.clone()).map(drop), "dump entries");
     let table = |skip: usize| {
-        let whole = encode_table(&Table::new(gtstore_protocol::types::ClusterId(1), 1, 1));
+        let new = Table::new(gtstore_protocol::types::ClusterId(1), 1, 1);
+        let whole = encode_table(&Table { level: Level::OLDEST, ..new });
         // Of format 2, which has no checksum.
         decode_table(over(|out| {
             out.u16(2);

@@ -93,13 +93,21 @@ impl Fleet {
         self.links[link].heard > since
     }
 
-    /// Abandons a silent connection. With forwarder routing, the next node is dialed.
-    pub fn leave(&mut self, conn: ConnId, now: Instant) {
+    /// Abandons a connection, and dials again at `until`. With forwarder routing, the next node is dialed.
+    pub fn leave(&mut self, conn: ConnId, until: Instant) {
         let Some(link) = self.links.iter_mut().find(|link| link.state == State::Up(conn)) else { return };
         if self.routing == Routing::Forwarder {
             link.target = (link.target + 1) % self.targets.len().max(1);
         }
-        link.state = State::Waiting { until: now };
+        link.state = State::Waiting { until };
+    }
+
+    /// Sends nothing more on a connection whose node is stopping. The node closes it after its last reply.
+    pub fn pass_over(&mut self, conn: ConnId, now: Instant) {
+        // With direct routing the same node is dialed again, and it needs time to exit.
+        let pause_ms =
+            if self.routing == Routing::Direct || self.targets.len() == 1 { REDIAL_MS.0 } else { 0 };
+        self.leave(conn, now.after_ms(pause_ms));
     }
 
     /// Closes all connections. Each is dialed again at once, to the same node.
@@ -146,6 +154,12 @@ impl Fleet {
     /// An open connection to any node, round-robin.
     pub fn link_to_any(&mut self) -> Option<usize> {
         self.next_where(|_| true)
+    }
+
+    /// An open connection to another node than that of `link`, round-robin.
+    pub fn link_apart_from(&mut self, link: usize) -> Option<usize> {
+        let target = self.links[link].target;
+        self.next_where(|other| other.target != target)
     }
 
     fn next_where(&mut self, fits: impl Fn(&Link) -> bool) -> Option<usize> {

@@ -3,31 +3,16 @@
 use super::process::{LinkKey, ProcId, Process, Running};
 use super::swarm::Setup;
 use super::world::{MANAGER, World};
-use gtstore_cluster::manager::{self, Manager};
 use gtstore_cluster::node::{self, Node};
+use gtstore_engine::LogWriter;
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::client::{self, Client, Routing};
 use gtstore_protocol::limits::COMPARE_EVERY_MS;
 use gtstore_protocol::ring::MemberState;
 use gtstore_protocol::types::ClientId;
-use gtstore_protocol::version::new_cluster_id;
 
 /// Time limit for a cluster to form.
 const FORM_US: u64 = 60_000_000;
-
-fn open_manager(process: &mut Process, setup: Setup, fresh: u128) -> Result<Running, String> {
-    let options = manager::Options {
-        n: Some(setup.n),
-        sectors: Some(setup.sectors),
-        profile: None,
-        members_min: None,
-        evict_after_ms: setup.evict_after_ms,
-        evicts_single_copies: true,
-        fresh_cluster: new_cluster_id(fresh),
-        planted: setup.planted,
-    };
-    Manager::open(&mut process.disk, options).map(|machine| Running::Manager(Box::new(machine)))
-}
 
 fn open_node(process: &mut Process, setup: Setup, fresh: u128) -> Result<Running, String> {
     let Setup { tuning, planted, .. } = setup;
@@ -58,6 +43,7 @@ fn open_node(process: &mut Process, setup: Setup, fresh: u128) -> Result<Running
         boot_id: process.boot_id,
         planted,
     };
+    process.writer = LogWriter::new(planted);
     let machine = Node::open(&mut process.disk, options)?;
     if std::mem::take(&mut process.has_dropped) && !machine.may_lack_unsynced() {
         return Err(
@@ -71,8 +57,12 @@ fn open_node(process: &mut Process, setup: Setup, fresh: u128) -> Result<Running
 impl World {
     /// Opens the manager or a node on its process's disk. `fresh` stands for the system's randomness.
     pub(super) fn open(&mut self, proc: ProcId, fresh: u128) -> Result<Running, String> {
-        let open = if proc == MANAGER { open_manager } else { open_node };
-        open(&mut self.procs[proc.0], self.setup, fresh)
+        self.found_at_old_level(proc, fresh)?;
+        self.choose_release(proc);
+        if self.procs[proc.0].is_manager() {
+            return self.open_manager(proc, fresh);
+        }
+        open_node(&mut self.procs[proc.0], self.setup, fresh)
     }
 
     /// Starts the manager or a node, for the first time or again.
@@ -154,6 +144,7 @@ impl World {
         table.is_serving()
             && settled
             && !table.is_moving()
+            && self.course.left.is_empty()
             && table.present().count() >= nodes
             && agree.count() >= nodes
     }

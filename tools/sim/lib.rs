@@ -17,6 +17,7 @@
 //! | `clocks` | wall clocks that are hours off for a while |
 //! | `mishaps` | restored directories, failed syncs, orderly stops |
 //! | `operator` | membership changes during faults |
+//! | `resize` | changes of the number of copies |
 //! | `workload` | client calls and their history |
 //! | `checks` | consistency checks on a history, independent of the code under test |
 //! | `strong` | the clients of a strong keyspace, and the check that each key is linearizable |
@@ -28,6 +29,7 @@
 //! | `overload` | goodput under overload |
 //! | `trouble` | slowness, contention and steps of all clocks, through which requests must succeed |
 //! | `users` | changes of the access list while its servers crash |
+//! | `managers` | one, three and five managers that change, die, and return with old or empty disks |
 //! | `scale` | traffic of large clusters, idle and during membership changes |
 //! | `run` | one seed from start to verdict |
 
@@ -38,11 +40,13 @@ mod climate;
 mod clocks;
 mod crash;
 mod legs;
+mod managers;
 mod mishaps;
 mod operator;
 pub mod overload;
 mod process;
 mod redis;
+mod resize;
 mod rights;
 mod run;
 pub mod scale;
@@ -58,13 +62,16 @@ mod world;
 
 pub use channels::run_channels;
 pub use crash::{CrashReport, CrashSettings, FlipReport, crash_sweep, flip_sweep};
+pub use managers::{managers_journal, run_managers};
 pub use redis::{RedisReport, run_redis};
+pub use resize::RESIZING_SEEDS;
 pub use rights::run_rights;
 pub use run::{Report, Settings, Shape, run};
-pub use strong::{Excuse, StrongReport};
+pub use strong::{Excuse, Recorder, StrongReport};
 pub use transactions::TransactionReport;
 pub use trouble::{
-    TROUBLE_COUNT, run_backups, run_erasure, run_trouble, run_waiters, run_watches, trouble_journal,
+    LARGE_COUNT, TROUBLE_COUNT, run_backups, run_erasure, run_large, run_trouble, run_waiters, run_watches,
+    trouble_journal,
 };
 pub use users::run_users;
 pub use weather::{Fault, LeftOut};

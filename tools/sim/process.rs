@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use gtstore_cluster::access::AccessList;
-use gtstore_cluster::manager::Manager;
+use gtstore_cluster::manager::group::Seat;
 use gtstore_cluster::node::Node;
 use gtstore_cluster::node::io::Lane;
 use gtstore_engine::testing::{Rng, SimDisk};
@@ -39,7 +39,7 @@ impl ListFile {
 pub(super) enum Running {
     #[default]
     Down,
-    Manager(Box<Manager>),
+    Manager(Box<Seat>),
     Node(Box<Node>),
     Client(Box<Client>),
 }
@@ -51,6 +51,8 @@ pub(super) enum LinkKey {
     Peer(NodeId, Lane),
     /// A node's connection to the manager.
     Manager,
+    /// A manager's link to a manager.
+    Group(ProcId),
     /// A client's connection to a server.
     Server(u32),
 }
@@ -168,6 +170,10 @@ impl Process {
     /// Whether it is a storage node, up or down.
     pub(super) fn is_node(&self) -> bool {
         self.name.starts_with("node")
+    }
+
+    pub(super) fn is_manager(&self) -> bool {
+        self.name.starts_with("manager")
     }
 
     pub(super) fn is_up(&self) -> bool {

@@ -1,24 +1,23 @@
 //! Measures the traffic of large clusters, idle and during membership changes.
 //!
 //! ```text
-//! form --a key for each sector is written--> at rest --> a node joins --> one leaves
-//!   --> one is dead, with its disk, and is evicted             (each until all has settled)
+//! form --a strong keyspace, and a key for each sector--> at rest --> a node joins --> one leaves
+//!   --> one falls silent until all know --> it is evicted      (each until all has settled)
 //! ```
 //! The real machines on a fair network. It has *settled* when the manager's table is in force on every
-//! node, with N owners in each sector who have the sector's key, nothing moves, and every node has heard
-//! by gossip or directly that all others are up and have this table too.
+//! node, with N owners in each sector who have the sector's key, nothing moves, and every node takes all
+//! others to be up.
 
 use super::climate::Climate;
 use super::process::{ProcId, Traffic};
 use super::swarm::{Setup, Tuning};
-use super::workload::put;
+use super::workload::{create_keyspace, put};
 use super::world::{MANAGER, World};
 use bytes::Bytes;
-use gtstore_cluster::limits::REPORT_STALE_MS;
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::client::{CallId, Item};
 use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::ring::{Change, Slot, Table};
+use gtstore_protocol::ring::{Change, Durability, KeyspaceSettings, Slot, Table};
 use gtstore_protocol::types::{Health, KeyspaceId, NodeId, SectorId};
 use gtstore_protocol::wire::client::ClusterCommand;
 use std::collections::BTreeMap;
@@ -28,7 +27,12 @@ const TUNING: Tuning = Tuning { cache_bytes: 1 << 20, ..Tuning::SMALL };
 /// Time limit for forming the cluster and for each change.
 const SETTLE_US: u64 = 120_000_000;
 /// Duration of the idle measurement.
-const REST_US: u64 = 5_000_000;
+const REST_US: u64 = 10_000_000;
+/// Time before it, in which the links of the first requests close and the routine visits begin.
+const CALM_US: u64 = 66_000_000;
+/// No node may send as many messages a second at rest, and all must know of a death within this time.
+pub const RATE_MAX: u64 = 200;
+pub const DEATH_MS_MAX: u64 = 5000;
 /// Interval between checks that the cluster has settled.
 const LOOK_US: u64 = 100_000;
 /// Writes that are in flight at once.
@@ -54,6 +58,24 @@ pub struct Stage {
     pub manager_bytes: u64,
 }
 
+/// What a cluster of one size costs.
+#[derive(Clone, Debug)]
+pub struct Cost {
+    pub stages: Vec<Stage>,
+    /// The messages that a node sends in a second at rest, and its open sockets then: the mean, and the most.
+    pub rate: (u64, u64),
+    pub sockets: (u64, u64),
+    /// The time until every node knew that one had fallen silent.
+    pub death_ms: u64,
+}
+
+impl Cost {
+    #[must_use]
+    pub fn is_within_bounds(&self) -> bool {
+        self.rate.1 < RATE_MAX && self.death_ms <= DEATH_MS_MAX
+    }
+}
+
 /// A cluster under measurement.
 struct Scale {
     world: World,
@@ -66,7 +88,7 @@ struct Scale {
 ///
 /// # Errors
 /// Names the stage that did not finish.
-pub fn measure(seed: u64, nodes: usize, sectors: u16, planted: Planted) -> Result<Vec<Stage>, String> {
+pub fn measure(seed: u64, nodes: usize, sectors: u16, planted: Planted) -> Result<Cost, String> {
     let mut rng = Rng::new(seed);
     let mut world =
         World::new(rng.any(), Climate::FAIR, Setup { sectors, tuning: TUNING, planted, ..Setup::default() });
@@ -75,13 +97,19 @@ pub fn measure(seed: u64, nodes: usize, sectors: u16, planted: Planted) -> Resul
 }
 
 impl Scale {
-    fn run(mut self, nodes: usize) -> Result<Vec<Stage>, String> {
+    fn run(mut self, nodes: usize) -> Result<Cost, String> {
         self.until("the cluster did not form", |scale| scale.world.is_whole(nodes))?;
         self.write_keys()?;
+        self.world.pass(CALM_US);
+        let before: Vec<u64> = self.sent_by_each().collect();
         self.stage("at rest", |scale| {
             scale.world.pass(REST_US);
             Ok(())
         })?;
+        let rate = mean_and_most(
+            self.sent_by_each().zip(before).map(|(now, then)| (now - then) * 1_000_000 / REST_US),
+        );
+        let sockets = mean_and_most(self.world.nodes().map(|(proc, _)| self.sockets_of(proc)));
         self.stage("a node joins", |scale| {
             let proc = scale.world.add_node();
             scale.world.start(proc, scale.rng.any_u128())?;
@@ -95,24 +123,39 @@ impl Scale {
             scale.until("the node did not leave", |scale| scale.members() == nodes)
         })?;
         let (proc, node) = self.any_node()?;
+        let death_ms = self.silence(proc, node)?;
         self.world.lose_for_good(proc);
-        self.world.pass(2 * REPORT_STALE_MS * 1000);
+        // The manager needs their reports.
+        self.world.pass(10 * LOOK_US);
         self.stage("a dead node is replaced", |scale| {
             scale.operate(Change::Replace { dead: node, by: None });
             scale.until("the dead node was not replaced", |scale| scale.members() == nodes - 1)
         })?;
-        Ok(self.stages)
+        Ok(Cost { stages: self.stages, rate, sockets, death_ms })
     }
 
     // ---- actions ---------------------------------------------------------------------------
 
-    /// Writes a key of every sector.
+    /// Stops a node without breaking its links, which is the slowest death to notice. Returns how long that takes all.
+    fn silence(&mut self, proc: ProcId, node: NodeId) -> Result<u64, String> {
+        let from_us = self.world.now_us;
+        self.world.procs[proc.0].paused_until = from_us + 2 * SETTLE_US;
+        self.until("a death was not noticed", |scale| {
+            scale.world.nodes().all(|(other, it)| other == proc || it.hears_of(node).0 == Health::Down)
+        })?;
+        Ok((self.world.now_us - from_us) / 1000)
+    }
+
+    /// Makes a strong keyspace, and writes a key of every sector there and in the default one.
     fn write_keys(&mut self) -> Result<(), String> {
         let client = self.world.add_client("client", "manager", 0, &mut self.rng);
         self.keys = one_key_each(self.table()?);
-        for some in self.keys.clone().chunks(WRITES_AT_ONCE) {
-            for (call, (_, key)) in (0..).zip(some) {
-                self.world.call(client, CallId(call), put(Item::new("", key.clone()), key.clone()));
+        let create = [create_keyspace("strong", KeyspaceSettings::strong(3, Durability::Sync))];
+        let both = |key: &Bytes| ["", "strong"].map(|name| put(Item::new(name, key.clone()), key.clone()));
+        let puts: Vec<_> = self.keys.iter().flat_map(|(_, key)| both(key)).collect();
+        for some in create.chunks(1).chain(puts.chunks(WRITES_AT_ONCE)) {
+            for (call, request) in (0..).zip(some) {
+                self.world.call(client, CallId(call), request.clone());
             }
             self.until("writes were not answered", |scale| scale.world.done.len() == some.len())?;
             if let Some((.., Err(error))) = self.world.done.drain(..).find(|done| done.2.is_err()) {
@@ -179,6 +222,17 @@ impl Scale {
         self.table().map_or(0, |table| table.present().count())
     }
 
+    fn sent_by_each(&self) -> impl Iterator<Item = u64> {
+        self.world.nodes().map(|(proc, _)| self.world.procs[proc.0].sent.messages)
+    }
+
+    /// The links that a node has dialed, and those that other nodes have dialed to it.
+    fn sockets_of(&self, proc: ProcId) -> u64 {
+        let all = self.world.nodes().flat_map(|(other, _)| self.world.procs[other.0].links.values());
+        let own = &self.world.procs[proc.0];
+        (own.links.len() + all.filter(|link| link.addr == own.name).count()) as u64
+    }
+
     /// Total traffic sent by the nodes, and by the manager.
     fn traffic(&self) -> (Traffic, Traffic) {
         let mut sum = Traffic::default();
@@ -207,12 +261,17 @@ impl Scale {
         })
     }
 
-    /// Whether every node sees every member as up and on the current table.
+    /// Whether every node sees every member as up.
     fn know_each_other(&self, table: &Table) -> bool {
-        self.world.nodes().all(|(_, node)| {
-            table.present().all(|(other, _)| node.hears_of(other) == (Health::Up, table.epoch))
-        })
+        self.world
+            .nodes()
+            .all(|(_, node)| table.present().all(|(other, _)| node.hears_of(other).0 == Health::Up))
     }
+}
+
+fn mean_and_most(counts: impl Iterator<Item = u64>) -> (u64, u64) {
+    let counts: Vec<u64> = counts.collect();
+    (counts.iter().sum::<u64>() / counts.len().max(1) as u64, counts.into_iter().max().unwrap_or(0))
 }
 
 /// A key of every sector.

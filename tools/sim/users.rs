@@ -29,15 +29,8 @@ const STANDING: RequestId = RequestId(u64::MAX);
 pub fn run_users(seed: u64, planted: Planted) -> Result<(), String> {
     let mut rng = Rng::new(seed);
     let world = World::new(rng.any(), Climate::FAIR, Setup { sectors: 8, planted, ..Setup::default() });
-    let mut run = Run {
-        world,
-        rng,
-        planted,
-        users: Vec::new(),
-        confirmed: BTreeMap::new(),
-        acks: 0,
-        is_recovering: false,
-    };
+    let mut run =
+        Run { world, rng, users: Vec::new(), confirmed: BTreeMap::new(), acks: 0, is_recovering: false };
     run.world.add("manager");
     for at in 1..=NODES {
         run.world.add(&format!("node{at}"));
@@ -59,7 +52,6 @@ pub fn run_users(seed: u64, planted: Planted) -> Result<(), String> {
 struct Run {
     world: World,
     rng: Rng,
-    planted: Planted,
     /// By number. No name is used twice.
     users: Vec<Fate>,
     /// The newest list that the manager has shown as durable on each node.
@@ -177,8 +169,7 @@ impl Run {
         for proc in servers() {
             let fresh = self.rng.any().into();
             if !self.world.procs[proc.0].is_up() {
-                let running = self.world.open(proc, fresh)?;
-                self.world.begin_secure(proc, running, self.planted)?;
+                self.world.start_secure(proc, fresh)?;
             }
         }
         Ok(())

@@ -248,7 +248,7 @@ impl Weather {
             Fault::PutBack => {
                 let nodes: Vec<ProcId> = up.into_iter().filter(|&id| id != MANAGER).collect();
                 let Some(node) = self.rotten.or(rng.pick(&nodes).copied()) else { return false };
-                if !world.procs[node.0].is_up() || world.put_back(rng, node).is_none() {
+                if node == MANAGER || !world.procs[node.0].is_up() || world.put_back(rng, node).is_none() {
                     return false;
                 }
                 self.rotten = Some(node);

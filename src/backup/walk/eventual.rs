@@ -60,10 +60,15 @@ impl Merging {
         if self.after.is_some() { Progress::More(entries) } else { Progress::Last(entries) }
     }
 
-    /// Those of the cut: a later W concerns only later writes.
+    /// Those of the cut: a later W concerns only later writes. A change of N brings all writes to its next owners,
+    /// though, and then its settings hold.
     fn settings(&self, source: &Source<'_>) -> KeyspaceSettings {
         let at_cut = source.cut.table.keyspaces.get(&self.shard.0);
-        at_cut.map_or(KeyspaceSettings::majority(source.cut.table.n), |keyspace| keyspace.settings)
+        let now = source.owners.table.keyspaces.get(&self.shard.0);
+        let resized = now.filter(|now| at_cut.is_some_and(|then| then.settings.n != now.settings.n));
+        resized
+            .or(at_cut)
+            .map_or(KeyspaceSettings::majority(source.cut.table.n), |keyspace| keyspace.settings)
     }
 
     fn holders(&self, source: &Source<'_>) -> Vec<NodeId> {

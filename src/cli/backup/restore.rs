@@ -2,7 +2,7 @@
 
 use super::inspect::check;
 use super::runs::Runs;
-use super::staging::{Stage, Staging};
+use super::staging::{Stage, Staging, copies_max};
 use super::{Meter, heed_interrupt, logins};
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::limits::{CLOCK_WAIT_MS, RESTORE_IN_FLIGHT};
@@ -98,10 +98,11 @@ fn plan(store: &mut Store, asked: &Restore, head: &Head, tail: &Tail) -> Result<
             (saved, head.limits_of(saved.id), tail.of(saved.id).keys > 0),
             name,
         )?);
-        if saved.settings.n > table.n {
+        let copies = copies_max(&table, name);
+        if saved.settings.n > copies {
             say(format_args!(
-                "note: the keyspace {name:?} had {} copies, and this cluster has {}",
-                saved.settings.n, table.n
+                "note: the keyspace {name:?} had {} copies, and this cluster has {copies}",
+                saved.settings.n
             ));
         }
     }

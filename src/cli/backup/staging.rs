@@ -51,7 +51,7 @@ impl Staging {
         (saved, limits, has_keys): (&SavedKeyspace, KeyspaceLimits, bool),
         name: &str,
     ) -> Result<Option<Self>, Failure> {
-        let settings = fitted(saved.id, saved.settings, table.n);
+        let settings = fitted(saved.id, saved.settings, copies_max(table, name));
         let hidden = if name == DEFAULT { name.to_owned() } else { with_ending(name, RESTORING) };
         if name.ends_with(RESTORING) || Keyspace::check(name, &saved.settings, u8::MAX).is_err() {
             let text =
@@ -175,6 +175,11 @@ impl Staging {
         }
         Ok(())
     }
+}
+
+/// The most copies that a keyspace gets when it is restored under this name.
+pub(super) fn copies_max(table: &Table, name: &str) -> u8 {
+    table.keyspace(name).filter(|_| name == DEFAULT).map_or(table.n, |(_, it)| it.settings.n)
 }
 
 /// A name with an ending. A long one is cut, and gets a hash of itself so that it stays unique.

@@ -17,7 +17,16 @@ use serde_json::Value;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
-pub(crate) fn init(out: &mut Output<'_>, dir: &str, hosts: &[String], admin: bool) -> CommandResult {
+pub(crate) fn init(
+    out: &mut Output<'_>,
+    dir: &str,
+    from: Option<&str>,
+    hosts: &[String],
+    admin: bool,
+) -> CommandResult {
+    if let Some(source) = from {
+        certs::copy_authority(Path::new(source), Path::new(dir)).map_err(Failure::error)?;
+    }
     let is_new = !Path::new(dir).join(CA_FILE).exists();
     let made = certs::init(Path::new(dir), hosts, admin).map_err(Failure::error)?;
     if out.format != Format::Table {

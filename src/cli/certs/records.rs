@@ -3,6 +3,7 @@
 use super::{date, kind};
 use crate::access::{self, Changed};
 use crate::ask::ask_names;
+use crate::cluster::managers::ask_group;
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::interrupt;
 use crate::limits::APPLE_VALID_DAYS_MAX;
@@ -119,10 +120,15 @@ pub(crate) fn new_invitation(store: &mut Store, asked: &Invite) -> Result<Invita
     Ok(invitation)
 }
 
-/// Where the receiver of an invitation is to look for the manager: where this command does. A loopback address is of no
-/// use elsewhere, so the manager's own comes first then. The loopback address stays, since it may be a mapped port.
+/// Where the receiver of an invitation is to look for the manager: at those of a group, and where this command does. A
+/// loopback address is of no use elsewhere, so the manager's own comes first then.
+/// The loopback address stays, since it may be a mapped port.
 fn managers(store: &mut Store) -> Vec<String> {
     let mut addrs = store.options().addrs.clone();
+    if let Some(group) = ask_group(store).ok().filter(|group| group.decree > 0) {
+        addrs.retain(|addr| group.managers.iter().all(|manager| manager.addr != *addr));
+        return group.managers.into_iter().map(|manager| manager.addr).chain(addrs).collect();
+    }
     if addrs.iter().all(|addr| is_loopback(addr)) {
         match access::ask(store, &Target::Manager, &AccessRequest::Certs(CertsRequest::Reach)) {
             Ok(AccessReply::Reach(Reach::At(addr))) => addrs.insert(0, addr),

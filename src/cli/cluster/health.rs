@@ -3,7 +3,7 @@
 //! Asks every node, since their views may differ. [`diagnosis`](gtstore_ports::report::diagnosis) interprets the
 //! replies.
 
-use crate::ask::{ask_one, ask_status, call_nodes};
+use crate::ask::{ask_one, ask_status, call_nodes, is_leaderless};
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::interrupt;
 use crate::options::Format;
@@ -79,7 +79,9 @@ pub(super) fn ask(store: &mut Store, listing: Listing) -> Result<Survey, Failure
     loop {
         step = match step {
             Step::Nodes(calls, next) => next(call_nodes(store, calls)),
-            Step::Manager(next) => next(find_manager(store, has_manager, host.as_deref())),
+            Step::Manager { may_be_group, next } => {
+                next(find_manager(store, has_manager, host.as_deref(), may_be_group))
+            }
             Step::Prepared(call, next) => {
                 next(Some(store.within_ms(REPLY_TIMEOUT_MS, |store| store.call(*call))))
             }
@@ -89,11 +91,17 @@ pub(super) fn ask(store: &mut Store, listing: Listing) -> Result<Survey, Failure
 }
 
 /// Asks the manager among the seeds, or else the one that the contacted node uses.
-fn find_manager(store: &mut Store, is_seed: bool, host: Option<&str>) -> FromManager {
+fn find_manager(store: &mut Store, is_seed: bool, host: Option<&str>, may_be_group: bool) -> FromManager {
     let named = if is_seed { ask_named_manager(store) } else { None };
     let ask_posture = |store: &mut Store| ask_one(store, Target::Manager, &survey::posture());
     let posture = matches!(named, Some(Ok(_))).then(|| store.within_ms(REPLY_TIMEOUT_MS, ask_posture));
-    FromManager { status: named.or_else(|| ask_manager_of_node(store, host)), posture }
+    let (to, status) =
+        named.map(|status| (Target::Manager, status)).or_else(|| ask_manager_of_node(store, host)).unzip();
+    let has_answered =
+        status.as_ref().is_some_and(|it| it.as_ref().err().is_none_or(|why| is_leaderless(why)));
+    let ask_group =
+        |to| store.within_ms(REPLY_TIMEOUT_MS, |store| ask_one(store, to, &survey::managers())).ok();
+    FromManager { status, posture, group: to.filter(|_| has_answered && may_be_group).and_then(ask_group) }
 }
 
 /// Whether a seed address belongs to no node, and is therefore presumed to be a manager's.
@@ -120,20 +128,34 @@ fn ask_named_manager(store: &mut Store) -> Option<Result<ClusterStatus, String>>
 
 /// The status of the manager that the contacted node uses. `None` if the node reaches it and we cannot connect,
 /// which is no fault: clients need not have a route to the manager.
-fn ask_manager_of_node(store: &mut Store, host: Option<&str>) -> Option<Result<ClusterStatus, String>> {
+fn ask_manager_of_node(
+    store: &mut Store,
+    host: Option<&str>,
+) -> Option<(Target, Result<ClusterStatus, String>)> {
     let process = ask_one(store, Target::Any, &survey::process()).ok()?;
     let ProcessFigures { manager: dialed, manager_trouble: trouble, .. } = *process;
     if dialed.is_empty() {
         return None;
     }
-    // A loopback address means the node's machine, which need not be ours.
-    let host = host.filter(|_| is_loopback(&dialed));
-    let manager = host.map_or_else(|| dialed.clone(), |host| dialed.replacen(host_of(&dialed), host, 1));
-    let answer = ask_manager(store, Target::Addr(manager.clone()));
+    let manager = seen_from_here(&dialed, host);
+    let to = Target::Addr(manager.clone());
+    let answer = ask_manager(store, to.clone());
     if answer.is_err() && !trouble.is_empty() {
-        return Some(Err(format!("{manager}: {}", trouble.replace(&dialed, &manager))));
+        return Some((to, Err(format!("{manager}: {}", trouble.replace(&dialed, &manager)))));
     }
-    (answer.is_ok() || store.hangs(&manager)).then_some(answer)
+    (answer.is_ok() || store.hangs(&manager)).then_some((to, answer))
+}
+
+/// The address of the manager that the contacted node uses.
+pub(super) fn manager_of_node(store: &mut Store, status: &ClusterStatus) -> Option<String> {
+    let dialed = ask_one(store, Target::Any, &survey::process()).ok()?.manager;
+    (!dialed.is_empty()).then(|| seen_from_here(&dialed, remote_host(store, status).as_deref()))
+}
+
+/// An address that a node on `host` dials. A loopback address means that node's machine, which need not be ours.
+fn seen_from_here(dialed: &str, host: Option<&str>) -> String {
+    let host = host.filter(|_| is_loopback(dialed));
+    host.map_or_else(|| dialed.to_owned(), |host| dialed.replacen(host_of(dialed), host, 1))
 }
 
 fn ask_manager(store: &mut Store, to: Target) -> Result<ClusterStatus, String> {

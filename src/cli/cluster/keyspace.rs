@@ -3,13 +3,18 @@
 //! A change begins with the manager's table. So a missing manager is noticed before anything is requested, and the
 //! refusals here can name options.
 
+use super::copies;
+use crate::ask::{ask_each, ask_status};
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::options::Format;
-use crate::output::{Output, cells};
+use crate::output::{Output, cell, cells};
 use crate::{suggest, terminal};
 use gtstore_client::{KeyspaceInfo, Store, Target};
 use gtstore_ports::report::json::json_keyspace;
+use gtstore_ports::report::survey::{self, Replies};
+use gtstore_ports::report::usage;
 use gtstore_protocol::client::keyspaces::KeyspaceCall;
+use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::ring::{
     Edit, Keyspace, KeyspaceLimits, KeyspaceSettings, LimitsChoice, NameError, SettingsChoice, Table,
 };
@@ -25,23 +30,31 @@ pub(crate) fn create(
     limits: LimitsChoice,
 ) -> CommandResult {
     let table = store.table(Target::Manager)?;
-    let usual = KeyspaceSettings::majority(choice.n.unwrap_or(table.n));
+    let usual = KeyspaceSettings::majority(choice.n.unwrap_or(table.usual_n()));
     let settings = SettingsChoice { strong: false, ..choice }.over(usual);
-    check(name, &settings, &table)?;
+    check(name, &settings, table.n)?;
     check_existing(&table, name, (&settings, choice.strong))?;
     carry_out(store, out, KeyspaceCall::create(table, name, choice.over(usual))?.limited(limits)?)
 }
 
+/// `keyspace set NAME`. With another N it `waits` for the copies, or only until the change has begun.
 pub(crate) fn set(
     store: &mut Store,
     out: &mut Output<'_>,
     name: &str,
-    choice: SettingsChoice,
-    limits: LimitsChoice,
+    (choice, limits): (SettingsChoice, LimitsChoice),
+    waits: bool,
 ) -> CommandResult {
     let (table, before) = find(store, name)?;
-    check(name, &SettingsChoice { n: None, strong: false, ..choice }.over(before), &table)?;
-    carry_out(store, out, KeyspaceCall::edit(table, name, &Edit::Set(choice.over(before)))?.limited(limits)?)
+    check(name, &SettingsChoice { strong: false, ..choice }.over(before), REPLICAS_MAX as u8)?;
+    let Some(n) = choice.n.filter(|&n| n != before.n) else {
+        return carry_out(store, out, KeyspaceCall::set(table, name, choice)?.limited(limits)?);
+    };
+    let table = copies::change(store, &[name], n, (choice, limits), waits)?;
+    let keyspace = KeyspaceInfo::named(&table, name)?;
+    print(out, &keyspace, table.next_n(keyspace.id), table.limits_of(keyspace.id))?;
+    copies::note_differences(&table);
+    Ok(())
 }
 
 pub(crate) fn rename(store: &mut Store, out: &mut Output<'_>, name: &str, new: &str) -> CommandResult {
@@ -72,16 +85,26 @@ fn find(store: &mut Store, name: &str) -> Result<(Table, KeyspaceSettings), Fail
 
 /// Makes a call, and prints the keyspace.
 fn carry_out(store: &mut Store, out: &mut Output<'_>, call: KeyspaceCall) -> CommandResult {
-    let limits = call.limits();
-    let KeyspaceInfo { id, name, settings, .. } = &store.keyspace_call(call)?;
-    let mut words = settings_words(settings, id.is_strong()).to_vec();
-    words.extend((limits != KeyspaceLimits::DEFAULT).then(|| limits.to_string()));
-    let text = format!("OK, keyspace {name} ({})\n", words.join(", "));
-    out.report(&text, &[cells(&[&"OK", name, &id.0])], json_keyspace(id.0, name, settings, limits))
+    let (next_n, limits) = (call.next_n(), call.limits());
+    print(out, &store.keyspace_call(call)?, next_n, limits)
 }
 
-fn check(name: &str, settings: &KeyspaceSettings, table: &Table) -> CommandResult {
-    Keyspace::check(name, settings, table.n).map_err(|error| {
+fn print(
+    out: &mut Output<'_>,
+    keyspace: &KeyspaceInfo,
+    next_n: Option<u8>,
+    limits: KeyspaceLimits,
+) -> CommandResult {
+    let KeyspaceInfo { id, name, settings, .. } = keyspace;
+    let mut words = settings_words(settings, id.is_strong()).to_vec();
+    words.extend((limits != KeyspaceLimits::DEFAULT).then(|| limits.to_string()));
+    words.extend(next_n.map(|n| format!("changing to n {n}")));
+    let text = format!("OK, keyspace {name} ({})\n", words.join(", "));
+    out.report(&text, &[cells(&[&"OK", name, &id.0])], json_keyspace(id.0, name, (settings, next_n), limits))
+}
+
+fn check(name: &str, settings: &KeyspaceSettings, n_max: u8) -> CommandResult {
+    Keyspace::check(name, settings, n_max).map_err(|error| {
         Failure::usage(match error {
             NameError::BadName => {
                 format!("{name:?} is no keyspace name: it has 1 to 64 of a-z A-Z 0-9 _ . -")
@@ -94,7 +117,10 @@ fn check(name: &str, settings: &KeyspaceSettings, table: &Table) -> CommandResul
 /// Names the one of N, R and W that is out of range, and its range.
 fn bad_quorum(asked: &KeyspaceSettings, n_max: u8) -> String {
     if !(1..=n_max).contains(&asked.n) {
-        return format!("--n takes 1 to {n_max}, the copies that the cluster keeps, not {}", asked.n);
+        return format!(
+            "--n takes 1 to {n_max}, the copies that the cluster keeps, not {}; see 'gtstore help cluster copies'",
+            asked.n
+        );
     }
     let (name, wrong) = if (1..=asked.n).contains(&asked.r) { ("w", asked.w) } else { ("r", asked.r) };
     format!("--{name} takes 1 to {}, the copies of this keyspace, not {wrong}", asked.n)
@@ -135,9 +161,21 @@ fn conflict_word(settings: &KeyspaceSettings, strong: bool) -> String {
 
 pub(crate) fn list(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     let table = store.table(Target::Any)?;
+    print_all(store, out, &table)
+}
+
+pub(super) fn print_all(store: &mut Store, out: &mut Output<'_>, table: &Table) -> CommandResult {
     let keyspaces = table.keyspaces.iter().map(|(&id, keyspace)| (id, keyspace, table.limits_of(id)));
+    // Plain output has no sizes, because scripts count its columns.
+    let has_sizes = out.format != Format::Plain;
+    let roster = has_sizes.then(|| ask_status(store)).transpose()?.map(|status| usage::roster(&status));
+    let used = roster.map_or_else(Replies::new, |roster| ask_each(store, &roster, |_| survey::storage_use()));
     if out.format == Format::Json {
-        let all = keyspaces.map(|(id, it, limits)| json_keyspace(id.0, &it.name, &it.settings, limits));
+        let all = keyspaces.map(|(id, it, limits)| {
+            let mut row = json_keyspace(id.0, &it.name, (&it.settings, table.next_n(id)), limits);
+            row.extend(usage::json_size(usage::size_of(table, id, &used)));
+            row
+        });
         return out.json(all.collect::<Value>());
     }
     let titles = ["Keyspace", "N", "R", "W", "Conflict", "Durability", "Max bytes", "When full", "Max value"];
@@ -151,11 +189,19 @@ pub(crate) fn list(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     let rows = keyspaces.map(|(id, Keyspace { name, settings }, limits)| {
         let conflict = conflict_word(settings, id.is_strong());
         let value_bytes = size(if id.is_strong() { limits.value_bytes_max } else { 0 });
-        let mut row = cells(&[name, &settings.n, &settings.r, &settings.w, &conflict, &settings.durability]);
+        let n = match table.next_n(id).filter(|_| out.format == Format::Table) {
+            Some(next) => format!("{} -> {next}", settings.n),
+            None => settings.n.to_string(),
+        };
+        let mut row = cells(&[name, &n, &settings.r, &settings.w, &conflict, &settings.durability]);
         row.extend(cells(&[&size(limits.bytes_max), &limits.when_full, &value_bytes]));
         row.truncate(columns);
+        if has_sizes {
+            let held = usage::size_of(table, id, &used);
+            row.extend([cell(held.map(|it| it.keys)), cell(held.map(|it| human_bytes(it.bytes)))]);
+        }
         row
     });
     let rows = rows.collect();
-    out.rows(&titles[..columns], &[1, 2, 3], rows)
+    out.rows(&[&titles[..columns], &["Keys", "Data"]].concat(), &[1, 2, 3, columns, columns + 1], rows)
 }

@@ -19,7 +19,9 @@ use gtstore_protocol::ring::change::{enact, stage};
 use gtstore_protocol::ring::{Change, ChangeError, Slot, Table};
 use gtstore_protocol::text::counted;
 use gtstore_protocol::types::{Epoch, NodeId};
-use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ClusterCommand, ClusterPlan, Objection};
+use gtstore_protocol::wire::client::{
+    ClientReply, ClientRequest, ClusterCommand, ClusterPlan, Objection, v1,
+};
 use gtstore_server::console::say;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -88,6 +90,7 @@ fn command(store: &mut Store, command: ClusterCommand) -> Result<ClusterPlan, Fa
     };
     match reply {
         Ok(reply) => plan_in(reply),
+        Err(error) if v1::is_declined(&error.text) => Err(error.into()),
         Err(error) if error.kind == ErrorKind::Refused => Err(refused(&error.text)),
         Err(error) => {
             let text = format!("{error}\nWhether it was done is not known: see 'gtstore cluster plan'.");
@@ -288,6 +291,11 @@ fn called_off(before: &Table, after: &Table) -> String {
         1 => "Called off: 1 copy of a sector stays where it is.\n".to_owned(),
         _ => format!("Called off: {stay} copies of sectors stay where they are.\n"),
     };
+    for (&id, keyspace) in &after.keyspaces {
+        if before.next_n(id).is_some_and(|next| next != keyspace.settings.n) {
+            text += &format!("Called off: keyspace {} keeps n {}.\n", keyspace.name, keyspace.settings.n);
+        }
+    }
     for (node, member) in after.present() {
         let Some(was) = before.members.get(&node) else { continue };
         if was.state != member.state {

@@ -1,6 +1,8 @@
 //! `status`: the verdict of `health`, and one row per node.
 
 use super::health::{ask, coloured};
+use super::managers;
+use super::versions::Versions;
 use crate::ask::{ask_each, ask_one};
 use crate::exit::CommandResult;
 use crate::options::Format;
@@ -13,11 +15,13 @@ use gtstore_ports::report::names::Names;
 use gtstore_ports::report::rounds::Listing;
 use gtstore_ports::report::standing::{self, state_letters};
 use gtstore_ports::report::status::Known;
-use gtstore_ports::report::survey::{self, Replies, Roster};
+use gtstore_ports::report::survey::{self, Replies, Roster, Survey};
+use gtstore_ports::report::usage::{json_disk, json_keyspaces};
 use gtstore_protocol::text::{counted, escaped, human_bytes};
 use gtstore_protocol::types::{NodeId, Room};
 use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
-use gtstore_protocol::wire::{SelfReport, Vitals};
+use gtstore_protocol::wire::hello::Server;
+use gtstore_protocol::wire::{SelfReport, StorageUse, Vitals};
 use serde_json::{Map, Value};
 use std::io::Write;
 
@@ -50,8 +54,12 @@ const NAME_AT: usize = 3;
 /// The column that is shown if some node holds deleted or expired keys.
 const DEAD_KEYS: &str = "Dead keys";
 
+/// The size of a node's log, and the space left beside it.
+const DISK: [&str; 2] = ["On disk", "Disk free"];
+
 /// The columns that a narrow terminal does without, the least needed first.
-const SPARE: [&str; 7] = ["Epoch", "Working on", "Incarnation", "First in", DEAD_KEYS, "Health", "Zone"];
+const SPARE: [&str; 9] =
+    ["Epoch", "Working on", "Incarnation", "First in", DEAD_KEYS, DISK[0], "Health", DISK[1], "Zone"];
 
 /// A column that is shown only if some node has something to report in it.
 struct Column {
@@ -88,19 +96,45 @@ const OPTIONAL_COLUMNS: [Column; 5] = [
 
 pub(crate) fn status(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     let survey = ask(store, Listing::IfOverdue)?;
-    let (found, reports) = (Checkup::of(&survey), &survey.reports);
+    print(store, out, &survey)
+}
+
+pub(super) fn print(store: &mut Store, out: &mut Output<'_>, survey: &Survey) -> CommandResult {
+    let (found, reports) = (Checkup::of(survey), &survey.reports);
     let status = &found.status;
     match out.format {
         Format::Json => {
             let mut line = with_processes(store, status, reports);
+            Versions::ask(store, survey)?.add_to(&mut line);
+            let used = ask_storage(store, status, reports);
+            let rows = line.get_mut("nodes").and_then(Value::as_array_mut).into_iter().flatten();
+            for (row, node) in rows.filter_map(Value::as_object_mut).zip(&status.nodes) {
+                row.extend(json_disk(used.get(&node.node).and_then(|it| it.as_ref().ok())));
+            }
+            line.insert(
+                "keyspaces".to_owned(),
+                survey.table.as_ref().map(|it| json_keyspaces(it, &used)).into(),
+            );
             found.names.add_to(&mut line, "nodes", "id");
+            line.insert("managers".to_owned(), managers::json_rows(&survey.group));
             line.insert("health".to_owned(), found.json_verdict().into());
             out.json(line)?;
         }
         Format::Table => {
             writeln!(out, "{}\n{}", coloured(&found, &found.headline()), found.causes())?;
-            let table = status_table(status, &found.names, reports);
-            write!(out, "{}{}\n{table}", status_head(status), legend(&table))?;
+            let versions = Versions::ask(store, survey)?;
+            let table =
+                status_table(status, &found.names, reports, &versions, &ask_storage(store, status, reports));
+            write!(out, "{}{}\n{table}", status_head(status, &versions), legend(&table))?;
+            for table in survey.table.iter().filter(|table| table.is_resizing()) {
+                let changes = table.keyspaces.iter().filter_map(|(&id, keyspace)| {
+                    Some(format!("{} from {} to {}", keyspace.name, keyspace.settings.n, table.next_n(id)?))
+                });
+                writeln!(out, "\nCopies are changing: {}.", Vec::from_iter(changes).join(", "))?;
+            }
+            if survey.group.managers.len() > 1 {
+                write!(out, "\n{}", managers::listing(&survey.group))?;
+            }
             if let Some(text) = standing::advice(status) {
                 writeln!(out, "\n{text}")?;
             }
@@ -117,6 +151,17 @@ pub(crate) fn status(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
         }
     }
     Ok(())
+}
+
+/// Asks the nodes that have reported what they store.
+fn ask_storage(
+    store: &mut Store,
+    status: &ClusterStatus,
+    reports: &Replies<SelfReport>,
+) -> Replies<StorageUse> {
+    let mut answering = Roster::all(status);
+    answering.skip_silent(reports);
+    ask_each(store, &answering, |_| survey::storage_use())
 }
 
 /// The status as JSON, with the process metrics of the contacted server, and those of each node with its HTTP address
@@ -152,7 +197,7 @@ fn with_processes(
     line
 }
 
-fn status_head(status: &ClusterStatus) -> String {
+fn status_head(status: &ClusterStatus, versions: &Versions) -> String {
     let by = match status.observer {
         NodeId(0) => "the manager".to_owned(),
         node => format!("node {node}"),
@@ -164,11 +209,12 @@ fn status_head(status: &ClusterStatus) -> String {
     };
     format!(
         "Cluster {}, {serving}: {} copies, {} sectors, table epoch {}, as {by} sees it\n\
-         {}\n",
+         {}{}\n",
         status.cluster_id,
         status.n,
         status.sectors,
         status.epoch,
+        versions.line(),
         standing::LETTERS.replace("; ", "\n       ")
     )
 }
@@ -179,7 +225,13 @@ fn legend(table: &str) -> String {
     shown.map(|(heading, meaning)| format!("{heading}: {meaning}\n")).collect()
 }
 
-fn status_table(status: &ClusterStatus, names: &Names, reports: &Replies<SelfReport>) -> String {
+fn status_table(
+    status: &ClusterStatus,
+    names: &Names,
+    reports: &Replies<SelfReport>,
+    versions: &Versions,
+    used: &Replies<StorageUse>,
+) -> String {
     let dead_keys = |node: &NodeStatus| Some(reports.get(&node.node)?.as_ref().ok()?.condition.dead_keys);
     let has_dead = status.nodes.iter().any(|node| dead_keys(node) > Some(0));
     let is_needed = |column: &&Column| status.nodes.iter().any(|node| (column.is_needed)(&node.vitals));
@@ -187,7 +239,8 @@ fn status_table(status: &ClusterStatus, names: &Names, reports: &Replies<SelfRep
     let further =
         has_dead.then_some(DEAD_KEYS).into_iter().chain(optional.iter().map(|column| column.heading));
     let has_names = status.nodes.iter().any(|node| names.of(node.node).is_some());
-    let mut headings: Vec<&str> = HEADINGS.into_iter().chain(further).collect();
+    let mut headings: Vec<&str> = HEADINGS.into_iter().chain(DISK).chain(further).collect();
+    headings.extend(versions.differ().then_some("Version"));
     headings.splice(NAME_AT..NAME_AT, has_names.then_some("Name"));
     let row = |node: &NodeStatus| {
         let known = Known::of(node, status.observer);
@@ -195,11 +248,15 @@ fn status_table(status: &ClusterStatus, names: &Names, reports: &Replies<SelfRep
         row.insert(1, node.health.to_string());
         let name = names.of(node.node).map(|name| escaped(name.as_bytes()));
         row.splice(NAME_AT..NAME_AT, has_names.then(|| cell(name)));
+        let used = used.get(&node.node).and_then(|it| it.as_ref().ok());
+        let disk = [used.map(|it| it.log_bytes), used.and_then(|it| it.free_bytes)];
+        row.extend(disk.map(|bytes| cell(bytes.map(human_bytes))));
         row.extend(has_dead.then(|| cell(dead_keys(node))));
         row.extend(optional.iter().map(|column| (column.cell)(&known)));
+        row.extend(versions.differ().then(|| cell(versions.of(Server::Node(node.node)))));
         row
     };
-    let right: Vec<usize> = (5..=11).map(|at| at + usize::from(has_names)).chain([2]).collect();
+    let right: Vec<usize> = (5..=13).map(|at| at + usize::from(has_names)).chain([2]).collect();
     table_sparing(&headings, &right, status.nodes.iter().map(row).collect(), &SPARE)
 }
 

@@ -23,7 +23,7 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 /// The polling interval; without `--watch` also the window for measuring rates.
-const POLL: Duration = Duration::from_millis(500);
+pub(super) const POLL: Duration = Duration::from_millis(500);
 const BAR_CELLS: usize = 20;
 /// Consecutive failed polls that `--watch` tolerates.
 const FAILURES_MAX: u8 = 6;
@@ -83,6 +83,11 @@ pub(crate) fn watch(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
         interrupt::sleep(POLL.saturating_sub(began.elapsed()))?;
     }
     Ok(())
+}
+
+/// Polls once, and returns the summary line; none if no server replies.
+pub(super) fn summary(store: &mut Store, tally: &mut Tally, start: Instant) -> Option<String> {
+    look(store, tally, start).ok().map(|seen| line(tally, &seen))
 }
 
 /// The results of a poll other than progress.

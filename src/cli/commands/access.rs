@@ -131,6 +131,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         parse: audit,
         help: SECURITY_HELP,
     },
+    super::upkeep::AUDIT,
 ];
 
 fn change(change: Change, done: String) -> Command {

@@ -19,7 +19,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "certs init",
         usage: "DIR",
         summary: "make a CA for a new manager",
-        options: &[value("host"), flag("admin")],
+        options: &[value("host"), value("from"), flag("admin")],
         parse: init,
         help: CERTS_HELP,
     },
@@ -81,7 +81,8 @@ pub(super) const COMMANDS: &[Spec] = &[
 
 fn init(given: &Arguments<'_>) -> Result<Command, Failure> {
     let ([dir], hosts, admin) = (given.exactly()?, hosts(given)?, given.has("admin"));
-    Ok(Command::alone(Prints::Report, move |_, out| folders::init(out, &dir, &hosts, admin)))
+    let from = given.text("from");
+    Ok(Command::alone(Prints::Report, move |_, out| folders::init(out, &dir, from.as_deref(), &hosts, admin)))
 }
 
 fn join(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -148,7 +149,7 @@ fn hosts(given: &Arguments<'_>) -> Result<Vec<String>, Failure> {
 }
 
 const CERTS_HELP: &str = "\
-gtstore certs init DIR [--host NAMES] [--admin]
+gtstore certs init DIR [--host NAMES] [--admin] [--from MANAGER_DIR]
 gtstore certs invite node NAME [--host NAMES] [--valid 90d] [--expires 1h]
                                [--at HOST:PORT]
 gtstore certs invite nodes COUNT [the same options]
@@ -170,6 +171,7 @@ A secure cluster, in four lines:
 the first administrator. Run again, it replaces the manager's certificate if that is missing,
 is outside its dates, or lacks a name of --host; and the CA's if that is outside its dates
 or about to expire. With --admin it also replaces a DIR/admin that is missing or out of date.
+With --from, DIR is for a further manager, and gets a copy of that directory's CA and its key.
 
 'invite' prints an invitation. It is a secret, and works once. Its receiver makes a key, and the
 manager signs it: no key travels. A user must exist first ('gtstore user add').

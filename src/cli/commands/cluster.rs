@@ -76,6 +76,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         parse: dump,
         help: DUMP_HELP,
     },
+    super::upkeep::REPORT,
 ];
 
 fn health(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -145,8 +146,10 @@ These columns are there only when a node has something to say in them:
               where it can write nothing
   Refused     requests that it could not keep up with in the last five to ten seconds, and
               refused with nothing done
+  Version     its release, while the servers' differ; see 'gtstore help cluster upgrade'
 
-A narrow terminal gets fewer columns. -o json has all, and -o plain all but 'Dead keys'.
+A narrow terminal gets fewer columns. -o json has all, and -o plain all but 'Dead keys' and
+'Version'.
 The table is one server's view: name a node with --manager to see the cluster from there.
 Values that this server does not know are shown as '-' (null in json): a node that is down
 works on nothing, and one that the manager has not heard of since its own start has no keys.
@@ -191,11 +194,11 @@ in place on a terminal, else a line each time; its exit code says nothing of the
 findings[kind, node, count, text, advice], and sides[nodes, without_majority, unserved,
 without_quorum, unwritable], each of the last four with sectors and keyspaces. The kinds that
 say which keys are refused are not_serving, split, no_quorum, no_majority and no_writes. The
-others are node, learners, given_up, manager, manager_cut_off, manager_disk, shared_address,
-short, lost, disk, disk_stalled, hints, hints_dropped, unreaped, damaged, refilling, overloaded,
-in_doubt, distance, clock and certificate. given_up, no_quorum, no_majority, no_writes, short
-and lost count sectors. There may be two of no_quorum, for the sectors with refused keys and for
-those where other nodes stand in: their sum is without_quorum.
+others are node, learners, given_up, manager, manager_cut_off, manager_disk, standby,
+shared_address, short, lost, disk, disk_stalled, hints, hints_dropped, unreaped, damaged,
+refilling, overloaded, in_doubt, distance, clock and certificate. given_up, no_quorum,
+no_majority, no_writes, short and lost count sectors. There may be two of no_quorum, for the
+sectors with refused keys and for those where other nodes stand in: their sum is without_quorum.
 -o plain: kind, node, count, text of each finding; nothing where all is well.
 ";
 

@@ -5,9 +5,12 @@ use crate::arguments::Arguments;
 use crate::cluster::keyspace;
 use crate::execute::Command;
 use crate::exit::Failure;
+use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::ring::{Durability, LimitsChoice, SettingsChoice};
 
-const SETTINGS: &[Opt] = &[
+/// The options of `create`: all but the last of `set`.
+const SETTINGS: &[Opt] = CHANGES.split_at(CHANGES.len() - 1).0;
+const CHANGES: &[Opt] = &[
     N,
     R,
     W,
@@ -17,6 +20,7 @@ const SETTINGS: &[Opt] = &[
     value("max-bytes"),
     value("when-full"),
     value("max-value-bytes"),
+    flag("no-wait"),
 ];
 
 pub(super) const COMMANDS: &[Spec] = &[
@@ -31,7 +35,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "keyspace list",
         usage: "",
-        summary: "the keyspaces and their settings",
+        summary: "the keyspaces, their settings and sizes",
         options: &[],
         parse: |given| given.none().map(|()| Command::report(keyspace::list)),
         help: KEYSPACE_HELP,
@@ -39,8 +43,8 @@ pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "keyspace set",
         usage: "NAME",
-        summary: "change its R, W, durability or limits",
-        options: SETTINGS,
+        summary: "change its N, R, W, durability or limits",
+        options: CHANGES,
         parse: set,
         help: KEYSPACE_HELP,
     },
@@ -82,10 +86,12 @@ fn create(given: &Arguments<'_>) -> Result<Command, Failure> {
 fn set(given: &Arguments<'_>) -> Result<Command, Failure> {
     let ([name], choice, limits) = (given.exactly()?, choice(given)?, limits(given)?);
     if choice == SettingsChoice::default() && limits == LimitsChoice::default() {
-        let text = "say what to change: --r, --w, --durability or a limit such as --max-bytes";
+        let text = "say what to change: --n, --r, --w, --durability or a limit such as --max-bytes";
         return Err(Failure::usage_of("keyspace", text));
     }
-    Ok(Command::change(move |store, out| keyspace::set(store, out, &name, choice, limits)))
+    given.within("n", "copies", REPLICAS_MAX as u8)?;
+    let waits = !given.has("no-wait");
+    Ok(Command::change(move |store, out| keyspace::set(store, out, &name, (choice, limits), waits)))
 }
 
 /// R and W are checked against N later, since N comes from the cluster.
@@ -120,12 +126,13 @@ gtstore keyspace create NAME [--n N --r R --w W --conflict lww|siblings
 gtstore keyspace create NAME --strong [--n N --durability sync|os] [LIMITS]
 gtstore keyspace list
 gtstore keyspace set NAME [--r R --w W --durability sync|os] [LIMITS]
+gtstore keyspace set NAME --n N [--r R --w W] [--no-wait]
 gtstore keyspace rename NAME NEW
 gtstore keyspace delete NAME [--yes]
 
 A keyspace is a named set of keys with its own copies (N), answers a read needs (R),
 acknowledgements a write needs (W), what becomes of concurrent writes (lww: the latest wins;
-siblings: readers see all), and durability. What is not given follows the cluster: its N, a
+siblings: readers see all), and durability. What is not given is the N of 'default', a
 majority for R and W, lww, sync. Creating one twice with equal settings is harmless. One that is
 there with other settings: exit code 6, and it stays as it is. All but 'list' need the manager.
 
@@ -137,8 +144,9 @@ LIMITS:
   --when-full refuse|evict  refuse writes that add data (default), or delete keys not used lately
   --max-value-bytes SIZE    longest string or MULTI of Redis clients: 1MiB to 16MiB (8MiB)
 
-'set' changes the limits, and an eventual keyspace for later requests. Other changes are not safe
-for stored keys, and are refused: create another keyspace, and copy with export and import.
+'set' changes the limits, and an eventual keyspace for later requests. With --n it changes the
+copies of any keyspace while that serves: see 'gtstore help cluster copies'. Other changes are not
+safe for stored keys, and are refused: create another keyspace, and copy with export and import.
 
 'rename' keeps the keys, and requests with the old name are refused. A name that is taken: exit
 code 6.

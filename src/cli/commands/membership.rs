@@ -2,10 +2,12 @@
 
 use super::{Spec, YES, flag, value};
 use crate::arguments::Arguments;
-use crate::cluster::{membership, query, transfers};
+use crate::cluster::{copies, managers, membership, query, transfers};
 use crate::execute::{Command, Prints};
 use crate::exit::Failure;
 use crate::options::{Named, Typed};
+use gtstore_cluster::manager::group::check_addrs;
+use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::types::{Epoch, SectorId};
 use gtstore_server::args;
 use std::str::FromStr;
@@ -76,6 +78,14 @@ pub(super) const COMMANDS: &[Spec] = &[
         help: REVERT_HELP,
     },
     Spec {
+        name: "cluster copies",
+        usage: "N",
+        summary: "give every keyspace N copies, while it serves",
+        options: &[flag("no-wait"), YES],
+        parse: set_copies,
+        help: COPIES_HELP,
+    },
+    Spec {
         name: "cluster cancel",
         usage: "",
         summary: "cancel the moves in progress",
@@ -96,6 +106,15 @@ pub(super) const COMMANDS: &[Spec] = &[
         },
         help: TRANSFERS_HELP,
     },
+    super::upkeep::UPGRADE,
+    Spec {
+        name: "cluster managers",
+        usage: "[ADDR...]",
+        summary: "show the managers, or name 1, 3 or 5",
+        options: &[],
+        parse: group,
+        help: MANAGERS_HELP,
+    },
     Spec {
         name: "query",
         usage: "",
@@ -106,9 +125,26 @@ pub(super) const COMMANDS: &[Spec] = &[
     },
 ];
 
+fn set_copies(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let ([word], waits, yes) = (given.exactly()?, !given.has("no-wait"), given.has("yes"));
+    let n = word.parse().ok().filter(|&n: &u8| (1..=REPLICAS_MAX).contains(&n.into()));
+    let n =
+        n.ok_or_else(|| Failure::usage(format!("a keyspace has 1 to {REPLICAS_MAX} copies, not {word:?}")))?;
+    Ok(Command::change(move |store, out| copies::set_all(store, out, n, waits, yes)))
+}
+
 fn stage(given: &Arguments<'_>, changes: Vec<Typed>) -> Result<Command, Failure> {
     let (applies, yes) = (given.has("apply"), given.has("yes"));
     Ok(Command::change(move |store, out| membership::stage_all(store, out, &changes, (applies, yes))))
+}
+
+fn group(given: &Arguments<'_>) -> Result<Command, Failure> {
+    if given.words.is_empty() {
+        return Ok(Command::report(managers::show));
+    }
+    let addrs = args::addr_list(&given.words.join(",")).and_then(|addrs| check_addrs(&addrs).map(|()| addrs));
+    let addrs = addrs.map_err(|why| Failure::usage_of("cluster managers", &why))?;
+    Ok(Command::change(move |store, out| managers::set(store, out, &addrs)))
 }
 
 fn for_each_node(given: &Arguments<'_>, change: fn(Named) -> Typed) -> Result<Vec<Typed>, Failure> {
@@ -183,8 +219,10 @@ gtstore cluster weight NODE W
 gtstore cluster plan
 gtstore cluster apply --epoch E
 gtstore cluster revert
+gtstore cluster copies N [--no-wait]
 gtstore cluster cancel
 gtstore cluster transfers [--watch]
+gtstore cluster upgrade [--finish]
 
 Membership and ownership are changed in three steps: changes are staged, looked at
 together, and carried out together, with the least data moved that brings it about. Reads and
@@ -317,8 +355,27 @@ gtstore cluster revert
 Forgets what is staged. What was applied goes on: see 'gtstore help cluster cancel'.
 ";
 
+const COPIES_HELP: &str = "\
+gtstore cluster copies N [--no-wait] [--yes]
+
+Gives every keyspace N copies, more or fewer, while reads and writes go on. Keyspaces that are
+created later get N too. 'gtstore keyspace set NAME --n N' changes only one. R and W become
+majorities. It needs at least N nodes, and all nodes up. Moves that are under way end first.
+
+Until the copies have arrived, a request needs its quorum under both numbers, and no sector moves.
+The command shows the progress. The change goes on without it, until 'gtstore cluster cancel':
+exit code 6 if that happens while it waits.
+
+  --no-wait   return once the change has begun; 'gtstore cluster transfers' shows the progress
+  -y, --yes   do not ask before a keyspace gets fewer copies
+
+To replicate a cluster of one node, start two more and run 'gtstore cluster copies 3'.
+";
+
 const CANCEL_HELP: &str = "\
 gtstore cluster cancel
+
+Calls off a change of the number of copies: the keyspaces keep their settings.
 
 Calls off the moves that are under way: what has not arrived stays where it is. Nodes that were
 leaving stay members; nodes that were joining and own nothing yet wait for 'cluster join'; nodes
@@ -343,6 +400,31 @@ seconds left. -o json: moving, copies, done, keys, keys_total, bytes, bytes_per_
 seconds_left, pairs[from, to and the same], moves and moves_done (the counts of the last line;
 copies and done are the sums of the rows), silent (nodes that are to send something, and do not
 answer).
+";
+
+const MANAGERS_HELP: &str = "\
+gtstore cluster managers [ADDR...]
+
+Without addresses, shows the managers: one is 'acting', and each 'standby' can take over.
+One that is 'joining' or 'down' does not vote. Changes of the cluster need a majority of them;
+reads and writes need none.
+
+With 1, 3 or 5 addresses, makes those the managers while the cluster serves. Managers and nodes
+must reach them at these addresses. Start each new one first, with an empty directory:
+
+    gtstore-manager --host db2 --join db1
+    gtstore-manager --host db3 --join db1
+    gtstore cluster managers db1 db2 db3
+
+Nothing changes unless all of them answer. When the command returns, former managers may be
+stopped. Nodes learn the new addresses; give them to clients with --manager db1,db2,db3.
+In a secure cluster, 'gtstore certs init DIR --from MANAGER_DIR' makes a new one's --tls DIR.
+
+Keep --join on all of them, db1 too. One that loses its directory is then taken back by the
+others, and does not make another cluster.
+If the majority is gone for good, start one of the rest once with --alone.
+
+-o plain: address, state. -o json: acting, decree, managers[addr, id, state, why].
 ";
 
 const QUERY_HELP: &str = "\

@@ -16,6 +16,7 @@ mod tools;
 mod transactions;
 mod trying;
 mod unknown;
+mod upkeep;
 
 pub(super) use membership::CLUSTER_HELP;
 pub(super) use strong::lock_without_dashes;

@@ -19,6 +19,7 @@ pub(super) const COMMANDS: &[Spec] = &[
             R,
             W,
             value("nodes"),
+            value("managers"),
             value("rep"),
             value("profile"),
             value("data-dir"),
@@ -62,6 +63,10 @@ fn dev(given: &Arguments<'_>) -> Result<Command, Failure> {
         let text = format!("{rep} copies need at least {rep} nodes: use --nodes {rep} or a smaller --rep");
         return Err(Failure::usage(text));
     }
+    let managers: Option<usize> = given.value("managers", "1, 3 or 5")?;
+    if managers.is_some_and(|count| ![1, 3, 5].contains(&count)) {
+        return Err(Failure::usage("--managers takes 1, 3 or 5: most of them must run"));
+    }
     let cache_bytes = given.text("cache-bytes");
     if let Some(Err(error)) = cache_bytes.as_deref().map(args::size) {
         return Err(Failure::usage(format!("--cache-bytes: {error}")));
@@ -70,6 +75,7 @@ fn dev(given: &Arguments<'_>) -> Result<Command, Failure> {
     Ok(Command::program(Program::Dev(DevOptions {
         nodes,
         nodes_given: given.has("nodes"),
+        managers,
         rep,
         rep_given: given.has("rep"),
         profile: given.value("profile", "default or gtstore")?,
@@ -99,7 +105,8 @@ fn vocabulary(given: &Arguments<'_>) -> Result<Vocabulary, Failure> {
 macro_rules! processes {
     () => {
         "  kill N               end node N at once, as kill -9 does
-  kill manager         the same for the manager; so with restart, pause and resume
+  kill manager         the same for the manager; so with restart, pause and resume. Further
+                       managers are manager-2, manager-3, ...
   restart N            start it again from its directory
   pause N, resume N    stop and continue its process (SIGSTOP, SIGCONT)
   partition 1,2|3,4,5  nodes of different groups do not hear each other, though clients and the
@@ -148,7 +155,7 @@ the strong keyspace that -k names, or else in 'sharded', which is made if it is 
 
 const DEV_HELP: &str = concat!(
     "\
-gtstore dev [--nodes N] [--rep N] [--data-dir DIR] [--secure] [OPTIONS]
+gtstore dev [--nodes N] [--managers N] [--data-dir DIR] [--secure] [OPTIONS]
 
 Starts a manager and storage nodes on this machine, waits until they serve, and opens a prompt
 (see 'gtstore help shell'). Beside all other commands it has:
@@ -162,6 +169,7 @@ command under way. Without a prompt, or with a script on standard input, Ctrl-C 
 Options
   --nodes N            storage nodes; 3 if not given. A cluster that exists gets new nodes only if
                        N is more than its members, missing ones included
+  --managers 1|3|5     managers; 1 if not given. Several keep their number and ports for good
   --rep N              copies of each key; 3 if not given, or as many as there are nodes
   --data-dir DIR       keep data (manager/, node-1/, ...) and logs here, and start again what is
                        found here. Without it everything is deleted at the end

@@ -1,6 +1,7 @@
 //! Starts, restarts and stops the servers of a dev cluster.
 
 use super::found::Found;
+use super::group::{self, MANAGER, MANAGER_PORT};
 use super::ports::{self, ANY_PORT, Taken, preferred};
 use super::process::{Process, ask_to_stop, listening_addr, page_addr, page_url, ready_node, redis_addr};
 use super::secure::Secure;
@@ -8,35 +9,37 @@ use super::watch::Watch;
 use crate::exit::{Exit, Failure};
 use crate::interrupt;
 use crate::options::DevOptions;
-use gtstore_engine::FileName;
 use gtstore_net::random;
 use gtstore_server::console::says_taken;
 use gtstore_server::files::check_directory;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-const MANAGER: &str = "manager";
-const MANAGER_PORT: u16 = 7400;
 /// Time for a server's previous process to release its port and directory.
 const LET_GO: Duration = Duration::from_millis(500);
+/// Time for several managers to form their group.
+const GROUP_PATIENCE: Duration = Duration::from_secs(20);
+const GROUP_POLL: Duration = Duration::from_millis(100);
 
 /// A server and where it can be reached.
 #[derive(Debug)]
 pub(super) struct Server {
     pub(super) process: Process,
-    /// 0 for the manager, and for a node that has not joined yet.
+    /// 0 for a manager, and for a node that has not joined yet.
     pub(super) id: u32,
     /// Empty until the first start.
     pub(super) addr: String,
+    /// Other managers know it by that address, so no other will do.
+    is_pinned: bool,
     /// URL of its web page; empty until the first start.
     pub(super) page: String,
     /// Where a node answers the Redis protocol, once it has started.
     pub(super) redis: Option<String>,
 }
 
-/// The manager and the nodes of a dev cluster.
+/// The managers and the nodes of a dev cluster.
 #[derive(Debug)]
 pub(crate) struct DevCluster {
     /// The program that every server runs.
@@ -48,7 +51,8 @@ pub(crate) struct DevCluster {
     any_ports: bool,
     /// Its certificates, if it is closed.
     pub(super) secure: Option<Secure>,
-    pub(super) manager: Server,
+    /// At least one.
+    pub(super) managers: Vec<Server>,
     /// Arguments common to all nodes.
     node_args: Vec<String>,
     pub(super) found: Found,
@@ -84,11 +88,10 @@ impl DevCluster {
         if temporary {
             watch.remove_at_end(&dir);
         }
-        let manager_dir = dir.join(MANAGER);
-        let mut args = vec!["--data-dir".to_owned(), manager_dir.display().to_string()];
+        let (mut addrs, mut args) = (group::stored(&dir, options.managers)?, Vec::new());
         // The manager rejects settings that differ from its cluster's, so an existing cluster gets only explicit
         // ones.
-        let table = manager_dir.join(FileName::Table.to_text());
+        let table = group::latest_table(&dir, addrs.len());
         let is_new = !table.exists();
         let found = Found::look(&dir, &table, options);
         if options.rep_given || is_new {
@@ -102,20 +105,23 @@ impl DevCluster {
         args.extend(secure.as_ref().map(Secure::manager_arg));
         let executable =
             std::env::current_exe().map_err(|error| failed("cannot tell what program this is", error))?;
-        let process = Process::new(&executable, &dir, MANAGER, "gtstore-manager", args);
 
         let mut node_args = options.http_args.clone();
         node_args.extend(options.cache_bytes.iter().map(|size| format!("--cache-bytes={size}")));
         node_args.push("--allow-fault-injection".to_owned());
         let usual = [0].iter().chain(&found.numbers).map(|&number| MANAGER_PORT.saturating_add(number));
         let any_ports = options.any_ports || ports::tell_taken(usual) == Taken::ByCluster;
+        if let Some(count) = options.managers.filter(|&count| count > 1 && addrs.is_empty()) {
+            addrs = group::choose(&dir, count, any_ports)
+                .map_err(|error| failed("cannot choose the managers' ports", error))?;
+        }
         Ok(Self {
+            managers: Server::managers(&executable, &dir, &addrs, &args),
             executable,
             dir,
             temporary,
             any_ports,
             secure,
-            manager: Server::new(process),
             node_args,
             found,
             nodes: Vec::new(),
@@ -126,11 +132,11 @@ impl DevCluster {
         })
     }
 
-    /// Starts the manager, then the nodes. A node that fails is recorded and skipped: the others may serve
+    /// Starts the managers, then the nodes. A node that fails is recorded and skipped: the others may serve
     /// without it.
     ///
     /// # Errors
-    /// The manager did not start, no node started, or a termination signal arrived.
+    /// A manager did not start, no node started, or a termination signal arrived.
     pub(super) fn start(&mut self) -> Result<(), Failure> {
         if self.found.numbers.is_empty() {
             let dir = self.dir.display();
@@ -141,7 +147,11 @@ impl DevCluster {
             return Err(Failure::error(text));
         }
         let listen = self.listen(MANAGER_PORT);
-        self.manager.start(&listen, &mut self.watch, &self.stopping)?;
+        for manager in &mut self.managers {
+            let listen = if manager.is_pinned { &manager.addr } else { &listen }.clone();
+            manager.start(&listen, &mut self.watch, &self.stopping)?;
+        }
+        self.await_group();
         // Ids are given in the order of joining. The first of a new cluster goes alone, so that node 1 has the ports
         // that clients are told to use. The others share an epoch, and returning nodes may need each other.
         let are_new =
@@ -159,6 +169,20 @@ impl DevCluster {
         }
         let all: Vec<String> = self.failed.drain(..).map(|(_, failure)| failure.text).collect();
         Err(Failure::error(all.join("\n")))
+    }
+
+    /// New managers sign nothing before they have found each other. A lasting failure is reported with its node.
+    fn await_group(&self) {
+        let until = Instant::now() + GROUP_PATIENCE;
+        let certifies =
+            || self.found.numbers.iter().all(|number| self.certify(&format!("node-{number}")).is_ok());
+        while self.managers.len() > 1
+            && !certifies()
+            && Instant::now() < until
+            && !self.stopping.load(Ordering::Relaxed)
+        {
+            std::thread::sleep(GROUP_POLL);
+        }
     }
 
     /// Waits until a running node has joined, or records that it has not.
@@ -195,6 +219,15 @@ impl DevCluster {
         Ok(server)
     }
 
+    /// The managers' addresses, separated by commas.
+    pub(super) fn manager_list(&self) -> String {
+        self.manager_addrs().join(",")
+    }
+
+    pub(super) fn manager_addrs(&self) -> Vec<String> {
+        self.managers.iter().map(|manager| manager.addr.clone()).collect()
+    }
+
     /// The nodes that have an id.
     pub(super) fn joined(&self) -> impl Iterator<Item = &Server> {
         self.nodes.iter().filter(|server| server.id != 0)
@@ -216,7 +249,7 @@ impl DevCluster {
         let name = format!("node-{number}");
         let mut args = vec![
             "--manager".to_owned(),
-            self.manager.addr.clone(),
+            self.manager_list(),
             "--data-dir".to_owned(),
             self.dir.join(&name).display().to_string(),
         ];
@@ -233,27 +266,27 @@ impl DevCluster {
 
     /// Gets a node of a closed cluster its certificate, if it lacks one.
     fn certify(&self, name: &str) -> Result<(), Failure> {
-        self.secure.iter().try_for_each(|secure| secure.certify(name, &self.manager.addr))
+        self.secure.iter().try_for_each(|secure| secure.certify(name, &self.manager_list()))
     }
 
-    /// The server of this name: a node's number, the name of its directory, or `manager`.
+    /// The server of this name: a node's number, or the name of a directory.
     pub(super) fn find(&mut self, name: &str) -> Result<&mut Server, Failure> {
-        find(&mut self.manager, &mut self.nodes, name)
+        find(&mut self.managers, &mut self.nodes, name)
     }
 
     /// Kills the server with SIGKILL.
     pub(super) fn kill(&mut self, name: &str) -> Result<(), Failure> {
-        find(&mut self.manager, &mut self.nodes, name).map(|server| server.kill(&mut self.watch))
+        find(&mut self.managers, &mut self.nodes, name).map(|server| server.kill(&mut self.watch))
     }
 
     /// Restarts a server at its old address, stopping it first if it runs. Returns its node id, which is new if
     /// its directory was emptied.
     pub(super) fn restart(&mut self, name: &str) -> Result<u32, Failure> {
-        if name != MANAGER {
+        if !name.starts_with(MANAGER) {
             let node = self.find(name)?.process.name.clone();
             self.certify(&node)?;
         }
-        let server = find(&mut self.manager, &mut self.nodes, name)?;
+        let server = find(&mut self.managers, &mut self.nodes, name)?;
         if let Some(pid) = server.process.pid() {
             ask_to_stop(&[pid]);
             server.process.wait_stopped();
@@ -261,24 +294,22 @@ impl DevCluster {
         }
         let listen = if server.addr.is_empty() { ANY_PORT.to_owned() } else { server.addr.clone() };
         server.start(&listen, &mut self.watch, &self.stopping)?;
-        if name != MANAGER {
+        if !name.starts_with(MANAGER) {
             server.wait_joined(&self.stopping)?;
         }
         Ok(server.id)
     }
 
-    /// Stops the nodes, then the manager, and removes a temporary directory. Idempotent.
+    /// Stops the nodes, then the managers, and removes a temporary directory. Idempotent.
     pub(super) fn stop(&mut self) {
         if std::mem::replace(&mut self.stopped, true) {
             return;
         }
-        let pids: Vec<u32> = self.nodes.iter_mut().filter_map(|server| server.process.pid()).collect();
-        ask_to_stop(&pids);
-        for server in &mut self.nodes {
-            server.process.wait_stopped();
+        for servers in [&mut self.nodes, &mut self.managers] {
+            let pids: Vec<u32> = servers.iter_mut().filter_map(|server| server.process.pid()).collect();
+            ask_to_stop(&pids);
+            servers.iter_mut().for_each(|server| server.process.wait_stopped());
         }
-        ask_to_stop(self.manager.process.pid().as_slice());
-        self.manager.process.wait_stopped();
         if self.temporary
             && let Err(error) = std::fs::remove_dir_all(&self.dir)
         {
@@ -290,7 +321,21 @@ impl DevCluster {
 
 impl Server {
     fn new(process: Process) -> Self {
-        Self { process, id: 0, addr: String::new(), page: String::new(), redis: None }
+        Self { process, id: 0, is_pinned: false, addr: String::new(), page: String::new(), redis: None }
+    }
+
+    /// A manager for each of a group's addresses, or a single one if there are none.
+    fn managers(executable: &Path, dir: &Path, addrs: &[String], args: &[String]) -> Vec<Self> {
+        let is_pinned = !addrs.is_empty();
+        let manager = |at| {
+            let name = group::name(at);
+            let mut own = vec!["--data-dir".to_owned(), dir.join(&name).display().to_string()];
+            own.extend(is_pinned.then(|| format!("--managers={}", addrs.join(","))));
+            own.extend_from_slice(args);
+            let process = Process::new(executable, dir, &name, "gtstore-manager", own);
+            Self { addr: addrs.get(at).cloned().unwrap_or_default(), is_pinned, ..Self::new(process) }
+        };
+        (0..addrs.len().max(1)).map(manager).collect()
     }
 
     /// Waits until the node has joined, and notes its id. Ctrl-C ends the wait, and the node goes on trying.
@@ -310,7 +355,7 @@ impl Server {
     /// reconnect. If a port is taken, or the previous process still locks the directory, it is retried once on ports
     /// chosen by the OS.
     fn start(&mut self, listen: &str, watch: &mut Watch, stopping: &AtomicBool) -> Result<(), Failure> {
-        let (mut page, mut addr, is_node) = (None, None, self.process.name != MANAGER);
+        let (mut page, mut addr, is_node) = (None, None, !self.process.name.starts_with(MANAGER));
         let mut hear = |line: &str| {
             page = page_url(line).or(page.take());
             addr = listening_addr(line).or(addr.take());
@@ -331,7 +376,7 @@ impl Server {
         }
         if heard.as_ref().is_err_and(|failure| says_taken(&failure.text)) && !is_stopping() {
             std::thread::sleep(LET_GO);
-            watch.began(self.process.start(ANY_PORT, &[])?);
+            watch.began(self.process.start(if self.is_pinned { listen } else { ANY_PORT }, &[])?);
             heard = self.process.wait_for(&mut hear, is_stopping);
         }
         (self.addr, self.redis) = heard?;
@@ -340,16 +385,18 @@ impl Server {
     }
 }
 
-/// The server of this name: a node's number, the name of its directory, or `manager`.
-fn find<'a>(manager: &'a mut Server, nodes: &'a mut [Server], name: &str) -> Result<&'a mut Server, Failure> {
-    if name == MANAGER {
-        return Ok(manager);
-    }
+/// The server of this name: a node's number, or the name of a directory.
+fn find<'a>(
+    managers: &'a mut [Server],
+    nodes: &'a mut [Server],
+    name: &str,
+) -> Result<&'a mut Server, Failure> {
+    let name = if name == "manager-1" { MANAGER } else { name };
     let wanted: Option<u32> = name.parse().ok().filter(|id| *id != 0);
     let is_it =
         |server: &&mut Server| (wanted.is_some() && Some(server.id) == wanted) || server.process.name == name;
-    let found = nodes.iter_mut().find(is_it);
+    let found = managers.iter_mut().chain(nodes).find(is_it);
     found.ok_or_else(|| {
-        Failure::new(Exit::Usage, format!("'{name}' is neither a node here nor 'manager'; see 'processes'"))
+        Failure::new(Exit::Usage, format!("'{name}' is neither a node here nor a manager; see 'processes'"))
     })
 }

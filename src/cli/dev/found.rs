@@ -40,7 +40,7 @@ pub(super) struct Former {
 struct Members {
     /// Members that are allowed to run.
     present: usize,
-    /// Current and former members.
+    /// The highest id of a current or former member.
     ever: u16,
 }
 
@@ -61,7 +61,8 @@ impl Members {
     fn of(table: &Table) -> Self {
         Self {
             present: table.members.values().filter(|member| !is_over(member.state)).count(),
-            ever: u16::try_from(table.members.len()).unwrap_or(u16::MAX),
+            ever: u16::try_from(table.members.keys().next_back().map_or(0, |last| last.0))
+                .unwrap_or(u16::MAX),
         }
     }
 }
@@ -79,6 +80,9 @@ fn former(dir: &Path, table: &Table) -> impl Iterator<Item = Former> {
     node_numbers(dir, "").into_iter().filter_map(move |number| {
         let path = dir.join(format!("node-{number}")).join(FileName::Identity.to_text());
         let identity = Identity::decode(&whole_file::read(&path, FILE_BYTES_MAX).ok()?.into()).ok()?;
+        if identity.cluster_id == table.cluster_id && table.has_forgotten(identity.node) {
+            return Some(Former { number, node: identity.node, state: MemberState::Left });
+        }
         let member = table.members.get(&identity.node)?;
         let is_its = identity.cluster_id == table.cluster_id && identity.disk_uuid == member.disk_uuid;
         let (node, state) = (identity.node, member.state);
@@ -184,8 +188,12 @@ mod tests {
         let file = dir.path().join("table");
         std::fs::write(&file, gtstore_protocol::wire::encode_table(&table)).unwrap();
         let found = Found::look(dir.path(), &file, &options(""));
-        assert_eq!((found.numbers, found.last_number), (vec![1, 2], 3));
+        assert_eq!((found.numbers, found.last_number), (vec![1, 2], 4));
         assert_eq!(found.former, [Former { number: 3, node: NodeId(3), state: MemberState::Left }]);
-        assert_eq!(Found::look(dir.path(), &file, &options("--nodes 3")).numbers, [1, 2, 4]);
+        assert_eq!(
+            Found::look(dir.path(), &file, &options("--nodes 3")).numbers,
+            [1, 2, 5],
+            "the next node is 5"
+        );
     }
 }

@@ -6,6 +6,7 @@
 
 mod cluster;
 mod found;
+mod group;
 mod loss;
 mod missing;
 mod partition;
@@ -75,17 +76,21 @@ fn start_and_serve(
 ) -> CommandResult {
     if globals.format != Format::Json {
         let nodes = counted(lock(cluster).found.numbers.len() as u64, "storage node");
-        tell(out, &format!("Starting a manager and {nodes} ..."));
+        let managers = match lock(cluster).managers.len() {
+            1 => "a manager".to_owned(),
+            count => format!("{count} managers"),
+        };
+        tell(out, &format!("Starting {managers} and {nodes} ..."));
     }
     // Whatever the user has configured is for another cluster.
     let login = lock(cluster).secure.as_ref().map(Secure::credentials).transpose()?.unwrap_or_default();
     credentials::set(login.clone());
     lock(cluster).start()?;
-    let manager = lock(cluster).manager.addr.clone();
+    let managers = lock(cluster).manager_addrs();
     let (started, addrs): (Vec<_>, Vec<_>) =
         lock(cluster).joined().map(|node| (NodeId(node.id), node.addr.clone())).unzip();
     let mut store =
-        Store::open_with(StoreOptions { addrs: vec![manager.clone()], ..globals.store.clone() }, login)?;
+        Store::open_with(StoreOptions { addrs: managers.clone(), ..globals.store.clone() }, login)?;
     let status = wait_ready(&mut store, cluster, &started)?;
     if options.shell && std::io::stdin().is_terminal() {
         // From here on there may be data, which no slip of a finger must delete.
@@ -110,7 +115,7 @@ fn start_and_serve(
     }
     // The nodes are seeds too, so that commands work while the manager is killed.
     let mut own = globals.clone();
-    own.store.addrs = [vec![manager], addrs].concat();
+    own.store.addrs = [managers, addrs].concat();
     let store = interrupt::open_store(own.store.clone())?;
     let result = repl::run(store, &own, out, options.vocabulary, Some(cluster));
     if !cluster.is_stopping() {
@@ -211,7 +216,7 @@ fn wait_ready(
 /// # Errors
 /// The restarted server has exited, or the manager does not hear it.
 fn wait_back(shared: &SharedCluster, name: &str) -> CommandResult {
-    let mut store = interrupt::open_store(StoreOptions::new(&lock(shared).manager.addr))?;
+    let mut store = interrupt::open_store(StoreOptions::new(&lock(shared).manager_list()))?;
     let deadline = Instant::now() + SEEN_PATIENCE;
     loop {
         let (wanted, running) = {
@@ -290,9 +295,17 @@ fn json_ready(cluster: &mut DevCluster, status: &ClusterStatus) -> serde_json::M
             ("redis", server.redis.clone().into()),
         ])
     };
+    let manager = |server: &mut Server| {
+        object([
+            ("addr", server.addr.clone().into()),
+            ("pid", server.process.pid().into()),
+            ("http", process::page_addr(&server.page).into()),
+        ])
+    };
     object([
-        ("manager", cluster.manager.addr.clone().into()),
-        ("page", cluster.manager.page.clone().into()),
+        ("manager", cluster.manager_list().into()),
+        ("managers", cluster.managers.iter_mut().map(manager).collect()),
+        ("page", cluster.managers[0].page.clone().into()),
         ("data_dir", cluster.dir.display().to_string().into()),
         ("tls", cluster.secure.as_ref().map(|secure| secure.admin().display().to_string()).into()),
         ("nodes", cluster.nodes.iter_mut().filter(|server| server.id != 0).map(node).collect()),
@@ -306,7 +319,7 @@ fn print_ready(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResult {
     let dir = cluster.dir.display().to_string();
     writeln!(out)?;
     print_processes(out, cluster)?;
-    writeln!(out, "\nIn a browser: {}", cluster.manager.page)?;
+    writeln!(out, "\nIn a browser: {}", cluster.managers[0].page)?;
     let redis = cluster.joined().find_map(|server| server.redis.as_ref());
     if let Some((addr, (_, port))) = redis.and_then(|addr| Some((addr, addr.rsplit_once(':')?))) {
         let login = cluster.secure.as_ref().map(|secure| {
@@ -341,7 +354,7 @@ fn print_ready(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResult {
 /// The line with which another terminal reaches the cluster.
 fn exports(cluster: &DevCluster) -> String {
     let tls = cluster.secure.as_ref().map(|secure| format!(" GTSTORE_TLS='{}'", secure.admin().display()));
-    format!("export GTSTORE_MANAGER={}{}", cluster.manager.addr, tls.unwrap_or_default())
+    format!("export GTSTORE_MANAGER={}{}", cluster.manager_list(), tls.unwrap_or_default())
 }
 
 fn print_processes(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResult {
@@ -352,7 +365,7 @@ fn print_processes(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResu
             [&server.addr, &server.page].map(|at| if at.is_empty() { "-".to_owned() } else { at.clone() });
         vec![what, addr, pid, condition, server.process.log.display().to_string(), page]
     };
-    let mut rows = vec![row("manager".to_owned(), &mut cluster.manager)];
+    let mut rows: Vec<_> = cluster.managers.iter_mut().map(|it| row(it.process.name.clone(), it)).collect();
     for server in &mut cluster.nodes {
         let name = if server.id == 0 { server.process.name.clone() } else { format!("node {}", server.id) };
         rows.push(row(name, server));
@@ -455,7 +468,7 @@ fn must_run(cluster: &mut DevCluster, name: &str) -> Result<&'static str, Failur
 fn label(name: &str) -> String {
     match name {
         "manager" => "the manager".to_owned(),
-        dir if dir.starts_with("node-") => dir.to_owned(),
+        dir if dir.starts_with("node-") || dir.starts_with("manager-") => dir.to_owned(),
         number => format!("node {number}"),
     }
 }

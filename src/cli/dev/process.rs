@@ -25,7 +25,7 @@ const LOG_TAIL_BYTES_MAX: u64 = 64 << 10;
 /// A server process, running or not.
 #[derive(Debug)]
 pub(super) struct Process {
-    /// `manager` or `node-N`; also names its directory and its log.
+    /// `manager`, `manager-N` or `node-N`; also names its directory and its log.
     pub(super) name: String,
     /// This executable's path, resolved at startup: after a rebuild the OS reports the running one as deleted.
     executable: PathBuf,

@@ -151,7 +151,8 @@ impl<'a> Run<'a> {
             }
         }
         if there.keyspace(record::KEYSPACE).is_none() {
-            create(&mut records, KeyspaceSettings::strong(there.n, Durability::Sync)).map_err(at_target)?;
+            create(&mut records, KeyspaceSettings::strong(there.usual_n(), Durability::Sync))
+                .map_err(at_target)?;
         }
         Ok(Self {
             source: source_of(&table, id),

@@ -84,6 +84,8 @@ pub(crate) struct DevOptions {
     pub(crate) nodes: usize,
     /// Whether `--nodes` was given, in which case a smaller existing cluster grows.
     pub(crate) nodes_given: bool,
+    /// 1, 3 or 5; none for as many as the cluster has, or one.
+    pub(crate) managers: Option<usize>,
     /// Copies of each key in a new cluster.
     pub(crate) rep: u8,
     /// Whether `--rep` was given, in which case an existing cluster must match it.

@@ -136,7 +136,7 @@ impl Listing {
         })?;
         let (id, settings) = self.keyspace;
         let gap = match latest.keyspace(&store.options.keyspace) {
-            Some((same, _)) if same == id => merge.gap((&self.table, &latest), settings),
+            Some((same, _)) if same == id => merge.gap((&self.table, &latest), (id, settings)),
             Some(_) | None => {
                 Some("keys may be missing: the keyspace was deleted or renamed meanwhile".to_owned())
             }

@@ -3,7 +3,7 @@
 use super::Store;
 use crate::{Error, KeyspaceInfo, KeyspaceSettings, Target};
 use gtstore_protocol::client::keyspaces::KeyspaceCall;
-use gtstore_protocol::ring::Edit;
+use gtstore_protocol::ring::{Edit, SettingsChoice};
 
 /// # Keyspaces
 /// Changes need the manager among the store's addresses. They return once the nodes that are up know of them. After
@@ -35,6 +35,17 @@ impl Store {
     /// Another setting differs from the present one, the keyspace does not exist, or the manager does not reply.
     pub fn set_keyspace(&mut self, name: &str, settings: KeyspaceSettings) -> Result<KeyspaceInfo, Error> {
         self.edit_keyspace(name, &Edit::Set(settings))
+    }
+
+    /// Begins to change a keyspace's number of copies, with majorities for R and W. [`keyspaces`](Self::keyspaces)
+    /// shows the old settings until the copies have arrived.
+    ///
+    /// # Errors
+    /// Sectors move, nodes are down or too few, the keyspace does not exist, or the manager does not reply.
+    pub fn resize_keyspace(&mut self, name: &str, n: u8) -> Result<KeyspaceInfo, Error> {
+        let choice = SettingsChoice { n: Some(n), ..SettingsChoice::default() };
+        let call = KeyspaceCall::set(self.table(Target::Manager)?, name, choice)?;
+        self.keyspace_call(call)
     }
 
     /// Renames a keyspace. Its keys stay, and requests with the old name are refused.

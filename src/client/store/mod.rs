@@ -306,7 +306,15 @@ impl Store {
     /// # Errors
     /// The server does not reply, or rejects the request.
     pub fn ask(&mut self, to: Target, request: ClientRequest) -> Result<ClientReply, Error> {
-        self.call(Call::Ask { to, request }).and_then(told)
+        let (is_for_any, call) =
+            (to == Target::Any && request != ClientRequest::Contact, Call::Ask { to, request });
+        match self.call(call.clone()) {
+            // While no manager acts, a standby still names the nodes, and those can answer.
+            Err(error) if is_for_any && v1::is_declined(&error.text) && self.contact().is_ok() => {
+                told(self.call(call)?)
+            }
+            outcome => told(outcome?),
+        }
     }
 
     /// Asks a server for its table.

@@ -1,4 +1,5 @@
-//! The requests of the command line about users, tokens and the mode, and their replies. Only a backup gets hashes.
+//! The requests of the command line about users, tokens, the mode and the managers, and their replies.
+//! Only a backup gets hashes.
 
 use super::certs::{Concern, Expiry};
 use super::hashes::{Digest, PasswordHash};
@@ -11,13 +12,14 @@ use crate::limits::{CLIENTS_LISTED_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX, USERS_M
 use bytes::Bytes;
 use gtstore_protocol::limits::access::{PATTERNS_MAX, TOKEN_NOTE_BYTES_MAX};
 use gtstore_protocol::limits::{
-    ADDR_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX, TEXT_BYTES_MAX,
+    ADDR_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MANAGERS_MAX, MEMBERS_MAX, TEXT_BYTES_MAX,
 };
 use gtstore_protocol::types::{NodeId, WallMs};
 use gtstore_protocol::wire::certs::{CertsReply, CertsRequest};
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, v1};
 use gtstore_protocol::wire::codec::DecodeError;
 use gtstore_protocol::wire::field::{Clipped, List, Max, NoneIsZero, Optional, decode, encode};
+use gtstore_protocol::wire::group::GroupView;
 use gtstore_protocol::wire::layout::{enums, structs};
 
 /// A request about access. All but the first four go to the manager.
@@ -45,6 +47,10 @@ pub enum AccessRequest {
     Change(Change),
     /// List or change the records about certificates.
     Certs(CertsRequest),
+    /// The managers, as this one sees them.
+    Managers,
+    /// Make the managers at these addresses the group. It is repeated until the reply shows them, and is settled.
+    SetManagers(Vec<String>),
 }
 
 /// An administrator's change of the list. Except for a drop or a revocation, a repeat is answered like the first time.
@@ -114,6 +120,8 @@ pub enum AccessReply {
     },
     /// To [`CertsRequest::Reach`].
     Reach(Reach),
+    /// Also to `SetManagers`.
+    Managers(GroupView),
 }
 
 /// The users and tokens, as a backup has them.
@@ -243,7 +251,8 @@ type Keyspaces = List<KEYSPACES_MAX, Max<KEYSPACE_NAME_BYTES_MAX>>;
 enums! {
     AccessRequest, "access request" {
         1 => WhoAmI, 2 => Posture, 3 => Standing, 4 => Users, 5 => Tokens, 6 => OwnPassword(hash), 7 => Change(change),
-        8 => Certs(request), 9 => Clients, 10 => Report, 11 => Logins,
+        8 => Certs(request), 9 => Clients, 10 => Report, 11 => Logins, 12 => Managers,
+        13 => SetManagers(addrs: List<MANAGERS_MAX, Max<ADDR_BYTES_MAX>>),
     }
     Change, "access change" {
         1 => AddUser(user),
@@ -268,6 +277,7 @@ enums! {
         10 => Report(report),
         11 => Reach(reach),
         12 => Logins(logins),
+        13 => Managers(view),
     }
     Refusal, "access refusal" {
         1 => Invalid(text: Text), 2 => Missing(text: Text), 3 => Conflict(text: Text), 4 => NotYet(text: Text),
@@ -293,6 +303,12 @@ structs! {
 }
 
 impl AccessRequest {
+    /// Whether its answer needs the state of the manager's `--tls`. That is read from files, and `Reach` is polled.
+    #[must_use]
+    pub fn needs_issuer(&self) -> bool {
+        matches!(self, Self::Certs(request) if *request != CertsRequest::Reach)
+    }
+
     /// The message that carries it.
     #[must_use]
     pub fn message(&self) -> ClientRequest {

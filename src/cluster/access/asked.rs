@@ -37,6 +37,26 @@ pub struct Asked {
 }
 
 impl Asked {
+    /// A request with nothing of what only the client's own server knows.
+    #[must_use]
+    pub fn bare(conn: ConnId, id: RequestId, request: AccessRequest, caller: Option<Requester>) -> Self {
+        Self {
+            conn,
+            id,
+            request: Ok(request),
+            caller,
+            shown: None,
+            saw_anonymous: false,
+            saw_plain: false,
+            clients: Vec::new(),
+            issuer: None,
+            expiry: None,
+            concern: None,
+            renewal_failure: None,
+            revoked: Vec::new(),
+        }
+    }
+
     /// The reply, if this is a request that every server answers.
     pub(crate) fn common(
         &self,

@@ -10,34 +10,7 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-/// The trails. Each has its own file and its own cap, so that none can push out the lines of another.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Trail {
-    /// Changes of users, tokens, certificates and the mode.
-    Changes,
-    /// Changes of keyspaces and the membership, repairs and faults.
-    Cluster,
-    /// Connections, logins and requests that were refused.
-    Refusals,
-    /// Reads and writes in the audited keyspaces.
-    Keys,
-}
-
-impl Trail {
-    /// Every trail, at the position of its discriminant.
-    pub const ALL: [Self; 4] = [Self::Changes, Self::Cluster, Self::Refusals, Self::Keys];
-
-    /// The name of its file, without the extension.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Changes => "changes",
-            Self::Cluster => "cluster",
-            Self::Refusals => "refusals",
-            Self::Keys => "keys",
-        }
-    }
-}
+pub use gtstore_protocol::wire::operator::Trail;
 
 /// One event for the audit.
 #[derive(Clone, PartialEq, Eq, Debug)]

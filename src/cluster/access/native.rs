@@ -17,6 +17,7 @@ use gtstore_protocol::wire::client::{
     Action, ClusterCommand, Command, Condition, Payload, Request, RequestRef, Transaction, TransactionCall,
     erasure,
 };
+use gtstore_protocol::wire::operator::{OperatorRequest, Trail};
 
 const EVERYTHING: [Need<'_>; 2] = [Need::Read(Keys::All), Need::Write(Keys::All)];
 
@@ -123,7 +124,7 @@ pub fn permit(caller: &Caller, request: &Request<'_>) -> Result<(), Refusal> {
         Request::EditKeyspace(_, Edit::Rename(_)) => {
             role("keyspace", Role::Keyspaces).and_then(|()| caller.require("keyspace", &EVERYTHING))
         }
-        Request::EditKeyspace(_, Edit::Delete | Edit::Set(_) | Edit::Limit(_))
+        Request::EditKeyspace(_, Edit::Delete | Edit::Set(_) | Edit::Resize(_) | Edit::Limit(_))
         | Request::CreateKeyspace(..) => role("keyspace", Role::Keyspaces),
         Request::Erasure(request) => match request.as_ref().map(|request| &request.ask) {
             Ok(erasure::Ask::Select(part)) => {
@@ -161,6 +162,7 @@ pub fn permit(caller: &Caller, request: &Request<'_>) -> Result<(), Refusal> {
         | Request::Figures(_)
         | Request::Dropped
         | Request::SelfReport { .. }
+        | Request::StorageUse
         | Request::HttpAddr
         | Request::Process => caller.permit("status", &[Need::Login]),
     }
@@ -173,6 +175,25 @@ pub fn permit_backup(caller: &Caller, request: &BackupRequest) -> Result<(), Ref
         caller.changed_cluster("backup", format!("cut {cut:032x}"));
     }
     Ok(())
+}
+
+/// Decides on an operator's request. The audit gets the end of an upgrade, and each reading of its keys.
+pub fn permit_operator(caller: &Caller, request: &OperatorRequest) -> Result<(), Refusal> {
+    match request {
+        OperatorRequest::Release => caller.permit("status", &[Need::Login]),
+        OperatorRequest::FinishUpgrade(level) => caller
+            .permit("cluster", &[Need::Role(Role::Cluster)])
+            .map(|()| caller.changed_cluster("cluster", format!("finish the upgrade to level {level}"))),
+        OperatorRequest::Audit { trail, .. } => {
+            caller.permit("audit", &[Need::Role(Role::Admin)])?;
+            // Each page, since a reader can begin at any cursor.
+            if *trail == Trail::Keys {
+                caller.changed_cluster("audit", "read the trail of keys");
+            }
+            Ok(())
+        }
+        OperatorRequest::Diagnostics => caller.permit("report", &[Need::Role(Role::Cluster)]),
+    }
 }
 
 /// Decides on an erasure. It needs a role because every node rewrites its log. Unless it is refused, the audit gets
@@ -200,7 +221,9 @@ fn need_of(request: &AccessRequest) -> Need<'static> {
         | AccessRequest::Posture
         | AccessRequest::Report
         | AccessRequest::Standing
+        | AccessRequest::Managers
         | AccessRequest::OwnPassword(_) => Need::Login,
+        AccessRequest::SetManagers(_) => Need::Role(Role::Cluster),
         AccessRequest::Clients
         | AccessRequest::Users
         | AccessRequest::Tokens
@@ -220,7 +243,7 @@ pub fn change(request: &Request<'_>, table: Option<&Table>) -> Option<(&'static 
                 Edit::Delete => format!("delete {name}"),
                 Edit::Rename(new) => format!("rename {name} to {new}"),
                 Edit::Limit(limits) => format!("set {name}: {limits}"),
-                Edit::Set(set) => {
+                Edit::Set(set) | Edit::Resize(set) => {
                     format!("set {name}: n {}, r {}, w {}, {}", set.n, set.r, set.w, set.durability)
                 }
             };
@@ -263,6 +286,7 @@ pub fn change(request: &Request<'_>, table: Option<&Table>) -> Option<(&'static 
         | Request::Data(..)
         | Request::Access(_)
         | Request::SelfReport { .. }
+        | Request::StorageUse
         | Request::HttpAddr
         | Request::Process => return None,
     })

@@ -171,6 +171,11 @@ impl<W> Registry<W> {
         Ok(())
     }
 
+    /// Ends the time in which a node's newer list is taken.
+    pub(crate) fn take_no_list(&mut self) {
+        self.recovery = None;
+    }
+
     /// Checks that the list is not known only from the manager's own disk. Changes that no administrator has asked for
     /// wait for that: they would let a list from a backup outrank the nodes' newer one.
     ///

@@ -182,7 +182,7 @@ impl Manager {
             let copies = usize::from(keyspace.settings.n);
             (copies, if id.is_strong() { copies.div_ceil(2) } else { 1 })
         });
-        let needs: BTreeSet<_> = needs.filter(|&(copies, _)| copies > 1 || table.n == 1).collect();
+        let needs: BTreeSet<_> = needs.filter(|&(copies, _)| copies > 1 || table.complete_n() == 1).collect();
         needs.into_iter().all(|(copies, needed)| {
             let mut held =
                 table.sectors.iter().filter(|sector| sector.holders(copies).any(|one| one == node));
@@ -195,5 +195,5 @@ impl Manager {
 /// source must first compare its copy.
 fn parties_to_moves(table: &Table) -> BTreeSet<NodeId> {
     let moving = table.sectors.iter().filter(|sector| sector.is_moving());
-    moving.flat_map(|sector| sector.nodes(sector.slots.len())).collect()
+    moving.flat_map(|sector| sector.nodes(sector.slots.len())).chain(table.resizing_owners()).collect()
 }

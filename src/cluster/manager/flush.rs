@@ -68,7 +68,7 @@ impl Manager {
     pub(super) fn grant_flush(&mut self, now: Now, wanted: Wanted, next: &mut Table) -> Option<Output> {
         // Its client may have been told "unknown", and have written since.
         let is_late = now.wall.0.checked_sub(wanted.seen.0).is_none_or(|age_ms| age_ms >= FLUSH_WAIT_MS);
-        if is_late || self.flushes.len() >= WISHES_MAX {
+        if is_late || self.is_group_short || self.flushes.len() >= WISHES_MAX {
             return Some(wanted.reply(false));
         }
         let earlier = self.flushes.iter().find(|it| it.wanted.keyspace == wanted.keyspace);

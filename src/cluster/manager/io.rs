@@ -2,6 +2,7 @@
 
 use crate::access;
 use gtstore_engine::{DiskEvent, DiskRequest};
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ConnId, RequestId};
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
 use gtstore_protocol::wire::manager::{ManagerToNode, NodeToManager};
@@ -17,12 +18,23 @@ pub enum Input {
     Gone { conn: ConnId },
     /// An event about the access list.
     Access(access::ManagerInput),
+    /// An event about the level.
+    Upgrade(UpgradeInput),
     /// An event from the disk.
     Disk(DiskEvent),
     /// The deadline has passed.
     Tick,
     /// Finish the work in flight, then shut down.
     Stop,
+}
+
+/// An event about the level.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum UpgradeInput {
+    /// A node has opened its member connection, with this newest level in its Hello.
+    Speaks { conn: ConnId, level: Level },
+    /// An operator asks for this level.
+    Finish { conn: ConnId, request: RequestId, level: Level },
 }
 
 /// An effect that the manager requests. Effects are carried out in order.

@@ -108,7 +108,10 @@ impl Manager {
                 KeyspaceWish::Create(asker, name, settings) => {
                     (asker, next.create_keyspace(&name, settings).map_err(|error| error.to_string()))
                 }
-                KeyspaceWish::Edit(asker, id, edit) => (asker, edit_logged(next, id, &edit)),
+                KeyspaceWish::Edit(asker, id, edit) => {
+                    let allowed = self.check_all_up_for(now.mono, next, id, &edit);
+                    (asker, allowed.and_then(|()| edit_logged(next, id, &edit)))
+                }
             };
             match done {
                 Ok(keyspace) => self.granted.push(Granted::new(asker, keyspace, next.epoch, now.mono)),
@@ -160,7 +163,7 @@ impl Manager {
 }
 
 fn provide(table: &mut Table, name: &str, durability: Durability) {
-    match table.create_keyspace(name, KeyspaceSettings::strong(table.n, durability)) {
+    match table.create_keyspace(name, KeyspaceSettings::strong(table.usual_n(), durability)) {
         Ok(id) => log::info!("keyspace {}, {name:?}, is created for a Redis database", id.0),
         Err(error) => log::warn!("the keyspace of a Redis database cannot be created: {error}"),
     }
@@ -173,7 +176,11 @@ fn edit_logged(table: &mut Table, id: KeyspaceId, edit: &Edit) -> Result<Keyspac
         Edit::Delete => log::info!("keyspace {}, {name:?}, is deleted", id.0),
         Edit::Rename(new) => log::info!("keyspace {}, {name:?}, is renamed to {new:?}", id.0),
         Edit::Limit(limits) => log::info!("keyspace {}, {name:?}, now has {limits}", id.0),
-        Edit::Set(KeyspaceSettings { r, w, durability, .. }) => {
+        Edit::Resize(_) if let Some(n) = table.next_n(id) => {
+            log::info!("keyspace {}, {name:?}, is changing to n {n}", id.0);
+        }
+        Edit::Set(settings) | Edit::Resize(settings) => {
+            let KeyspaceSettings { r, w, durability, .. } = settings;
             log::info!("keyspace {}, {name:?}, now has r {r}, w {w}, {durability}", id.0);
         }
     }

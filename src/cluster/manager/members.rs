@@ -2,11 +2,11 @@
 
 use super::Manager;
 use super::io::Output;
-use crate::limits::REPORT_STALE_MS;
+use crate::limits::{MESH_MEMBERS_MAX, REPORT_STALE_MS};
 use bytes::Bytes;
 use gtstore_protocol::limits::MEMBERS_MAX;
 use gtstore_protocol::mutant::{Mutant, Planted};
-use gtstore_protocol::ring::{Member, MemberState, Table, check_descent};
+use gtstore_protocol::ring::{Level, Member, MemberState, Table, check_descent};
 use gtstore_protocol::types::{ConnId, DiskUuid, Epoch, Incarnation, Instant, NodeId, Now};
 use gtstore_protocol::wire::manager::{DiskSpace, Join, ManagerToNode, NodeToManager};
 use gtstore_protocol::wire::{Vitals, decode_table};
@@ -15,6 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Time after which a node's report shows whether a peer has fallen silent, in milliseconds: the failure detector's
 /// verdict, and a report.
 const VERDICT_MS: u64 = 4000;
+/// The same in a large cluster, where most nodes first have to hear a rumour.
+const DISTANT_VERDICT_MS: u64 = 6000;
 
 /// Member connections and the latest report from each.
 #[derive(Clone, Debug, Default)]
@@ -54,6 +56,13 @@ impl Members {
     /// Records that a member is sent the table of `epoch`. Returns the epoch it had before.
     pub(super) fn note_told(&mut self, conn: ConnId, epoch: Epoch) -> Option<Epoch> {
         Some(std::mem::replace(&mut self.seen_on(conn)?.told, epoch))
+    }
+
+    /// Makes room in the next table. A node that is still connected has yet to read that it has left.
+    fn forget_former(&mut self, table: &Table, next: &mut Table) {
+        next.forget_former(|node| self.connection(node).is_some() || !table.is_former(node));
+        self.seen.retain(|&node, _| !next.has_forgotten(node));
+        self.by_disk.retain(|_, node| !next.has_forgotten(*node));
     }
 
     fn seen_on(&mut self, conn: ConnId) -> Option<&mut Seen> {
@@ -109,7 +118,8 @@ impl Members {
     /// Whether `node` is up and has heard `other` well after the manager last did.
     pub(super) fn still_hears(&self, node: NodeId, other: NodeId, now: Instant) -> bool {
         let since = self.heard(other).unwrap_or_default();
-        let is_later = |seen: &Seen| seen.heard >= since.max(seen.joined).after_ms(VERDICT_MS);
+        let verdict_ms = if self.seen.len() < MESH_MEMBERS_MAX { VERDICT_MS } else { DISTANT_VERDICT_MS };
+        let is_later = |seen: &Seen| seen.heard >= since.max(seen.joined).after_ms(verdict_ms);
         self.is_up(node, now) && self.may_hear(node, other) && self.seen.get(&node).is_some_and(is_later)
     }
 
@@ -147,6 +157,7 @@ impl Manager {
                 }
             }
             NodeToManager::Streamed(arrived) => self.note_arrived(conn, &arrived),
+            NodeToManager::Resizing { since, is_done } => self.note_resizing(now.mono, conn, since, is_done),
             NodeToManager::Leave => self.note_leave(conn),
             NodeToManager::Here { rival } => self.note_here(conn, rival),
             // Send the durable table only. One that is being stored follows later, in full if necessary.
@@ -224,6 +235,7 @@ impl Manager {
 
     pub(super) fn gone(&mut self, conn: ConnId) {
         self.wishes.forget(conn);
+        self.spoken.remove(&conn);
         self.rivals.retain(|rival| rival.conn != conn);
         if let Some(node) = self.members.by_conn.remove(&conn)
             && let Some(seen) = self.members.seen.get_mut(&node)
@@ -243,6 +255,9 @@ impl Manager {
         let mut joined = Vec::new();
         for (conn, join) in std::mem::take(&mut self.wishes.joins) {
             let new = next.next_node;
+            if join.node == NodeId(0) && next.members.values().all(|it| it.disk_uuid != join.disk_uuid) {
+                self.members.forget_former(&self.table, next);
+            }
             match admit(next, &join, self.planted) {
                 Ok(node) => {
                     if node == new && !join.manual {
@@ -322,6 +337,12 @@ fn admit(next: &mut Table, join: &Join, planted: Planted) -> Result<NodeId, Stri
         (NodeId(0), Some(known)) => known,
         (NodeId(0), None) => return enter(next, join),
         (id, Some(known)) if id == known => known,
+        (id, None) if next.has_forgotten(id) => {
+            return Err(format!(
+                "node {id} is no longer a member; its data is untouched; \
+                 start it with an empty directory to join as a new node"
+            ));
+        }
         (id, _) => {
             return Err(format!(
                 "node {id} is not known here with this data directory; \
@@ -359,7 +380,9 @@ fn take_for_another(next: &mut Table, join: &Join) -> Option<NodeId> {
 
 fn enter(next: &mut Table, join: &Join) -> Result<NodeId, String> {
     if next.members.len() >= MEMBERS_MAX {
-        return Err(format!("the cluster has had {MEMBERS_MAX} members, the most there can be"));
+        next.level
+            .permit(Level::TEN, &format!("a join after {MEMBERS_MAX} members, former ones included,"))?;
+        return Err(format!("the cluster has {MEMBERS_MAX} members, the most there can be"));
     }
     let node = next.next_node;
     next.next_node = NodeId(node.0 + 1);

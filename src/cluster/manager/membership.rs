@@ -249,6 +249,7 @@ impl Manager {
                 log::info!("a plan is applied: {} copies move", next.moves());
             }
             ClusterCommand::Cancel => {
+                self.check_cancel_drops_no_last_copy(now.mono, next).map_err(ChangeError::Other)?;
                 self.former_weights.put_back(next);
                 self.left_out.clear();
                 cancel(next);
@@ -411,11 +412,12 @@ fn slot_of<'a>(table: &'a Table, copy: &Arrived) -> Option<&'a Slot> {
     table.sector(copy.sector).slots.iter().find(is_its)
 }
 
-/// Cancels all moves except those from evicted nodes. Leaving members stay. Joining members that own nothing
-/// become waiting; otherwise they would be planned for again at once.
+/// Cancels changes of N, and all moves except those from evicted nodes. Leaving members stay. Joining members that own
+/// nothing become waiting; otherwise they would be planned for again at once.
 fn cancel(next: &mut Table) {
     let lost: BTreeSet<NodeId> = next.members.keys().copied().filter(|&node| next.is_lost(node)).collect();
     next.call_off(|old, _| !lost.contains(&old));
+    next.cancel_resize(|_, _| true);
     let owners = next.owners();
     for (node, member) in &mut next.members {
         member.state = match member.state {

@@ -10,23 +10,26 @@
 //! ```
 //! A table is never published before it is durable: a manager that forgot an epoch would make a different table
 //! with the same number. There are at most five epochs a second, so that tables never flood the cluster. See
-//! `docs/design/replication.md`, "Tables and moves".
+//! `docs/design/replication.md`, "Tables and moves". With several managers, [`group`] makes these writes durable.
 
 mod absence;
 pub mod access;
 mod eviction;
 mod flush;
+pub mod group;
 pub mod io;
 mod keyspaces;
 mod members;
 mod membership;
 mod outlook;
+mod resize;
 mod rivals;
 mod roll_call;
 mod room;
 mod status;
 #[cfg(test)]
 mod tests;
+mod upgrade;
 
 use crate::access::AccessList;
 use crate::limits::{EPOCH_GAP_MS, PLAN_SETTLE_MS, REPLICAS_DEFAULT, WISHES_MAX};
@@ -39,14 +42,14 @@ use gtstore_protocol::clock::HybridClock;
 use gtstore_protocol::limits::{REQUEST_TTL_MS_MAX, SECTORS_DEFAULT};
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::mutant::{Mutant, Planted};
-use gtstore_protocol::ring::{Ages, Fault, MemberState, Profile, Table, validate};
+use gtstore_protocol::ring::{Ages, Fault, Level, Managers, MemberState, Profile, Table, validate};
 use gtstore_protocol::types::{
     ClusterId, ConnId, Epoch, Incarnation, Instant, KeyspaceId, NodeId, Now, RequestId,
 };
 use gtstore_protocol::wire::client::{ClientReply, ClusterCommand};
 use gtstore_protocol::wire::hello::{Identity, Server};
 use gtstore_protocol::wire::manager::{Join, ManagerToNode};
-use gtstore_protocol::wire::{decode_table, encode_table, table_sum};
+use gtstore_protocol::wire::{decode_table, encode_table, table_level, table_sum};
 use io::{Input, Output};
 use keyspaces::{Granted, KeyspaceWish};
 use members::Members;
@@ -98,7 +101,13 @@ pub struct Manager {
     /// Whether writes are waiting for disk space.
     is_disk_full: bool,
     access: Access,
+    /// The group of managers, which the next table repeats if this one does not.
+    managers: Managers,
+    /// Whether one of them is silent, so that another fault could leave a proposal open for hours.
+    is_group_short: bool,
     members: Members,
+    /// The newest level of the node on each member connection.
+    spoken: BTreeMap<ConnId, Level>,
     rivals: Vec<Rival>,
     evict_after_ms: Option<u64>,
     evicts_single_copies: bool,
@@ -110,6 +119,7 @@ pub struct Manager {
     /// Present after a start, until a majority of members has connected.
     roll_call: Option<RollCall>,
     arrivals: Arrivals,
+    resized: resize::Resized,
     wishes: Wishes,
     /// The checksum in the staged balance change, and the load per sector that it identifies.
     measured: (u32, Vec<u64>),
@@ -145,6 +155,8 @@ struct Wishes {
     joins: Vec<(ConnId, Join)>,
     keyspaces: Vec<KeyspaceWish>,
     commands: Vec<(Asker, ClusterCommand)>,
+    /// Requests to finish an upgrade.
+    levels: Vec<(Asker, Level)>,
     /// Leaving members that have handed everything over.
     handed_over: BTreeSet<NodeId>,
     /// Members that want to leave, and their connections.
@@ -177,19 +189,21 @@ impl Wishes {
         self.joins.is_empty()
             && self.keyspaces.is_empty()
             && self.commands.is_empty()
+            && self.levels.is_empty()
             && self.handed_over.is_empty()
             && self.leaves.is_empty()
     }
 
     /// Whether the queue of client requests is full.
     fn is_full(&self) -> bool {
-        self.keyspaces.len() + self.commands.len() >= WISHES_MAX
+        self.keyspaces.len() + self.commands.len() + self.levels.len() >= WISHES_MAX
     }
 
     /// Drops the requests of a closed connection.
     fn forget(&mut self, conn: ConnId) {
         self.joins.retain(|waiting| waiting.0 != conn);
         self.keyspaces.retain(|wish| wish.asker().is_none_or(|asker| asker.conn != conn));
+        self.levels.retain(|waiting| waiting.0.conn != conn);
         self.commands.retain(|waiting| waiting.0.conn != conn);
     }
 }
@@ -214,9 +228,16 @@ impl Options {
                 )),
             }
         }
-        same("rep", self.n.map(usize::from), usize::from(table.n))?;
+        // The options of the first start stay valid when the number of copies has changed.
+        let first_n = table.first_n(KeyspaceId(0));
+        if let Some(n) = self.n.filter(|&n| n != first_n && table.resize.epoch == Epoch(0)) {
+            return Err(format!(
+                "--rep {n} was given, but the cluster in this directory was made with --rep {first_n}; leave the \
+                 option out, and then run `gtstore cluster copies {n}`"
+            ));
+        }
         same("sectors", self.sectors.map(usize::from), table.sectors.len())?;
-        let members_min = self.members_min.map(|least| least.max(u16::from(table.n)));
+        let members_min = self.members_min.map(|least| least.max(u16::from(first_n)));
         same("min-nodes", members_min, table.members_min)?;
         same("profile", self.profile, table.profile)
     }
@@ -226,7 +247,11 @@ impl Options {
 /// which is how a lost manager is recovered.
 fn is_managers(file: FileName) -> bool {
     match file {
-        FileName::Table | FileName::TableDraft | FileName::TableDamaged(_) => true,
+        FileName::Table
+        | FileName::TableDraft
+        | FileName::TableDamaged(_)
+        | FileName::Decree
+        | FileName::DecreeDraft => true,
         FileName::Segment(_)
         | FileName::SegmentDraft(_)
         | FileName::SegmentIndex(_)
@@ -244,35 +269,47 @@ fn is_managers(file: FileName) -> bool {
     }
 }
 
+/// The table in a manager's directory, and its bytes.
+fn read_table(storage: &mut impl Storage) -> Result<Option<(Table, Bytes)>, String> {
+    let files = storage.list().map_err(|error| format!("the data directory: {error}"))?;
+    if !files.into_iter().all(is_managers) {
+        return Err("the data directory is a storage node's: give the manager one of its own with \
+                        --data-dir; nothing here was changed"
+            .to_owned());
+    }
+    let read = storage.read(FileName::Table).map_err(|error| format!("the table file: {error}"))?;
+    let Some(bytes) = read else { return Ok(None) };
+    let level = table_level(&bytes);
+    if level > Level::NEWEST {
+        return Err(format!("the table file is of level {level}: start the newer release that wrote it"));
+    }
+    let table = decode_table(bytes.clone()).map_err(|error| {
+        format!("the table file: {error}; restore it from a copy: it holds all the manager knows")
+    })?;
+    Ok(Some((table, bytes)))
+}
+
 impl Manager {
     /// Opens a data directory, or creates a cluster in an empty one.
     ///
     /// # Errors
     /// A message that says why the directory is unusable and what the operator can do.
     pub fn open(storage: &mut impl Storage, options: Options) -> Result<Self, String> {
-        let files = storage.list().map_err(|error| format!("the data directory: {error}"))?;
-        if !files.into_iter().all(is_managers) {
-            return Err("the data directory is a storage node's: give the manager one of its own with \
-                        --data-dir; nothing here was changed"
-                .to_owned());
-        }
-        let read = storage.read(FileName::Table).map_err(|error| format!("the table file: {error}"))?;
-        let table = match read.clone() {
-            Some(bytes) => {
-                let table = decode_table(bytes).map_err(|error| {
-                    format!("the table file: {error}; restore it from a copy: it holds all the manager knows")
-                })?;
-                options.check(&table)?;
-                table
-            }
-            None => options.new_cluster(),
-        };
+        let (table, read) = read_table(storage)?.unzip();
+        table.iter().try_for_each(|table| options.check(table))?;
+        let table = table.unwrap_or_else(|| options.new_cluster());
         let bytes = encode_table(&table);
         // An unchanged table is not rewritten, so that the manager starts on a full disk. Its directory entry may
         // not have been synced before a crash, though.
         let is_there = read.as_ref() == Some(&bytes);
         if is_there { storage.sync_directory() } else { replace(storage, FileName::Table, &bytes) }
             .map_err(|error| format!("the table file cannot be written: {error}"))?;
+        Ok(Self::new(table, options))
+    }
+
+    /// Starts with a table that is durable.
+    fn new(table: Table, options: Options) -> Self {
+        let bytes = encode_table(&table);
         // Replan only for unfinished changes, so that an operator's moves and cancellations stay in effect.
         let is_unfinished = !table.is_serving()
             || table.members.values().any(|member| match member.state {
@@ -282,17 +319,20 @@ impl Manager {
                 }
             });
         let roll_call = RollCall::of(&table).filter(|_| !options.planted.is(Mutant::TellBeforeDurable));
-        Ok(Self {
+        Self {
             planted: options.planted,
             durable: (table.epoch, bytes.clone()),
             ages: Ages::new(&table),
             access: Access::awaited(&table),
+            managers: table.managers.clone(),
+            is_group_short: false,
             table,
             bytes,
             storing: None,
             next_ticket: Ticket(1),
             is_disk_full: false,
             members: Members::default(),
+            spoken: BTreeMap::new(),
             rivals: Vec::new(),
             evict_after_ms: options.evict_after_ms,
             evicts_single_copies: options.evicts_single_copies,
@@ -301,6 +341,7 @@ impl Manager {
             awake_at: Instant::default(),
             roll_call,
             arrivals: Arrivals::default(),
+            resized: BTreeMap::new(),
             wishes: Wishes::default(),
             measured: (0, Vec::new()),
             former_weights: FormerWeights::default(),
@@ -314,13 +355,14 @@ impl Manager {
             clock: HybridClock::default(),
             contacts: 0,
             stopping: false,
-        })
+        }
     }
 
     /// Who the manager is, for Hello.
     #[must_use]
     pub fn identity(&self) -> Identity {
-        Identity { cluster_id: self.table.cluster_id, server: Server::Manager, incarnation: Incarnation(0) }
+        let Table { cluster_id, level, .. } = self.table;
+        Identity { cluster_id, server: Server::Manager, incarnation: Incarnation(0), level }
     }
 
     /// The latest table, durable or about to be.
@@ -340,6 +382,7 @@ impl Manager {
         }
         let mut next = self.table.clone();
         next.epoch = Epoch(next.epoch.0 + 1);
+        next.managers.clone_from(&self.managers);
         let mut tell = Vec::new();
         let before_joins =
             (!self.wishes.joins.is_empty()).then(|| (self.wishes.joins.clone(), self.members.clone()));
@@ -349,8 +392,10 @@ impl Manager {
         let done = self.carry_out(now, &mut next);
         self.grant_leaves(now, &mut next, &mut tell);
         self.evict(now, &mut next);
+        self.end_resize(now.mono, &mut next);
         self.plan_when_due(now, &mut next);
         self.retire(&mut next);
+        self.grant_levels(now.mono, &mut next, &mut tell);
         let same = Table { epoch: self.table.epoch, ..next.clone() } == self.table;
         for (asker, result) in done {
             tell.push(asker.reply(match result {
@@ -395,7 +440,8 @@ impl Manager {
 
     /// When the next table is due; `None` if nothing is to change, or the last table is not settled yet.
     fn next_table_at(&self) -> Option<Instant> {
-        let wished_at = (!self.wishes.is_empty()).then(Instant::default);
+        let wished_at =
+            (!self.wishes.is_empty() || self.table.managers != self.managers).then(Instant::default);
         let due =
             [wished_at, self.plan_at, self.evict_at(), self.arrivals.due].into_iter().flatten().min()?;
         (self.storing.is_none() && self.behind.is_none())
@@ -442,6 +488,7 @@ impl Manager {
     fn tell_table(&mut self, conn: ConnId, out: &mut Vec<Output>) {
         let changes = |since| self.ages.changes(&self.table, table_sum(&self.bytes), since);
         let message = match self.members.note_told(conn, self.table.epoch).and_then(changes) {
+            _ if let Some(bytes) = self.table_by_link(conn) => ManagerToNode::Table(bytes),
             Some(changes) => ManagerToNode::Changes(changes),
             None => ManagerToNode::Table(self.bytes.clone()),
         };
@@ -528,6 +575,7 @@ impl Machine for Manager {
                 self.gone(conn);
             }
             Input::Access(input) => self.on_access(now, input, out),
+            Input::Upgrade(input) => self.on_upgrade(now.mono, input, out),
             Input::Disk(event) => self.on_disk(now, event, out),
             Input::Tick => {}
             Input::Stop => self.stopping = true,

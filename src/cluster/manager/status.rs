@@ -6,7 +6,7 @@ use super::membership::small;
 use super::roll_call::TOO_EARLY;
 use super::{Asker, Manager};
 use crate::limits::WISHES_MAX;
-use gtstore_protocol::types::{Health, Incarnation, Instant, NodeId, Now};
+use gtstore_protocol::types::{Health, Incarnation, Instant, KeyspaceId, NodeId, Now};
 use gtstore_protocol::wire::client::{
     ClientReply, ClientRequest, ClusterCommand, ClusterStatus, ContactInfo, DataReply, NodeStatus, Reason,
     Request,
@@ -60,6 +60,7 @@ impl Manager {
             | Request::Figures(_)
             | Request::Erasure(_)
             | Request::SelfReport { .. }
+            | Request::StorageUse
             | Request::Repair { .. } => {
                 ClientReply::Error("the manager holds no keys; ask a storage node".to_owned())
             }
@@ -105,7 +106,7 @@ impl Manager {
         }
     }
 
-    fn status(&self, now: Now) -> ClusterStatus {
+    pub(super) fn status(&self, now: Now) -> ClusterStatus {
         let table = &self.table;
         let loads = table.loads();
         let row = |(id, member): (NodeId, &gtstore_protocol::ring::Member)| {
@@ -126,10 +127,10 @@ impl Manager {
             observer: NodeId(0),
             cluster_id: table.cluster_id,
             epoch: table.epoch,
-            n: table.n,
+            n: table.copies_of(KeyspaceId(0)).now,
             sectors: small(table.sectors.len()),
             serving: table.is_serving(),
-            moving: small(table.sectors.iter().filter(|sector| sector.is_moving()).count()),
+            moving: small(table.moving_sectors()),
             held_up: self.storing.is_some()
                 && (self.is_disk_full || now.mono >= self.epoch_at.after_ms(STALL_MS)),
             nodes: table.present().map(row).collect(),

@@ -67,12 +67,12 @@ impl Base {
 
     /// Sends a request whose reply goes to a row.
     pub fn send(&mut self, to: NodeId, lane: Lane, row: RowId, message: PeerRequest) {
-        self.out.push(Output::Peer { to, lane, request: row.into(), message });
+        self.out.push(Output::Peer { to, lane, request: row.into(), message, may_wait: false });
     }
 
     /// Sends a request that no row waits for.
     pub fn notify(&mut self, to: NodeId, lane: Lane, message: PeerRequest) {
-        self.out.push(Output::Peer { to, lane, request: NO_ROW, message });
+        self.out.push(Output::Peer { to, lane, request: NO_ROW, message, may_wait: false });
     }
 
     /// Replies to a peer.

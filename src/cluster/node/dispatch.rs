@@ -48,6 +48,7 @@ impl Node {
             }
             Input::PeerReply { from, request, message } => self.on_peer_reply(from, request.into(), message),
             Input::LinkUp { peer, lane } => self.on_link_up(peer, lane),
+            Input::LinkDown { peer, lane } if env.peers.has_closed(peer, lane) => {}
             Input::LinkDown { peer, lane } => {
                 env.peers.set_link(peer, lane, false, now);
                 env.peers.schedule.check_soon(now);
@@ -90,6 +91,7 @@ impl Node {
             }
             Request::Erasure(Err(why)) => error(&format!("the request about an erasure is malformed: {why}")),
             Request::SelfReport { with_condition } => self.self_report().to_reply(with_condition),
+            Request::StorageUse => self.storage_use().into_reply(),
             Request::Dump { keyspace, prefix, after } => self.dump(keyspace, prefix, after.clone()),
             Request::Transfers => ClientReply::Transfers(self.upkeep.transfers.status()),
             Request::Heat => {
@@ -150,6 +152,9 @@ impl Node {
                     deadline_of(TimeLeft { ttl_ms: begin_ms, ..time_left }).and(deadline_of(time_left));
                 let (to, deadline) = (ReplyTo::Forwarder(asker), deadline.ok_or(Rejection::Expired));
                 let meant = (keyspace, only_recalls);
+                if keyspace.is_strong() {
+                    self.requests.strong.note_forwarder(from);
+                }
                 self.requests.begin_forwarded(
                     to,
                     (&request, meant),
@@ -222,9 +227,13 @@ impl Node {
                 self.env.base.reply(asker, PeerReply::Scanned(page));
             }
             PeerRequest::ConfirmArrival(places) => replica.confirm_arrival(asker, &places, base)?,
+            PeerRequest::OfferCopies { roots, enforced } => {
+                replica.answer_offer(asker, &roots, enforced, base)?;
+            }
             PeerRequest::AskTime(asked) => {
                 base.reply(asker, ClusterReply::Time { asked, wall: base.now.wall });
             }
+            PeerRequest::AskClusterTime(asked) => self.relay_time(asker, asked),
             PeerRequest::Doubt { place } => replica.inherit_doubt(asker, place, base)?,
             PeerRequest::Agree(places) => {
                 let reply = replica.confirm_candidates(from, &places, base);
@@ -256,7 +265,9 @@ impl Node {
             PeerRequest::Probe { epoch } => self.on_probe(asker, from, epoch),
             PeerRequest::AskAfter { node } => {
                 base.reply(asker, ClusterReply::Heard { node, ms_ago: peers.heard_ms_ago(node, now) });
+                peers.watch(node, now, base);
             }
+            PeerRequest::Down { nodes, hops } => peers.hear_of_deaths(nodes, hops, base),
             PeerRequest::Gossip { rumors } => self.on_gossip(asker, &rumors),
             PeerRequest::Post(post) => self.channels.on_post(asker, from, *post, &mut self.env),
             PeerRequest::AskRedisAddr => {
@@ -306,8 +317,13 @@ impl Node {
             ClusterReply::Heard { node, ms_ago } => self.env.peers.told_of(node, from, ms_ago),
             ClusterReply::Gossip { rumors } => self.hear_rumors(&rumors),
             ClusterReply::Time { asked, wall } => {
+                self.env.peers.note_clock(from, asked, wall, self.env.now());
+            }
+            ClusterReply::ClusterTime { asked, bounds } => {
                 self.env.peers.note_round_trip(from, asked, self.env.base.now.mono);
-                self.env.peers.clocks.note(from, asked, wall, self.env.base.now.mono);
+                if let Some(bounds) = bounds {
+                    self.env.peers.clocks.note_relayed(asked, bounds, self.env.base.now.mono);
+                }
             }
             ClusterReply::Posted(receipt) => self.channels.on_receipt(from, receipt, &mut self.env),
             ClusterReply::RedisAddr(addr) => self.env.peers.note_redis_addr(from, addr),
@@ -413,6 +429,9 @@ impl Node {
             self.channels.lose(peer, &mut self.env);
         }
         self.route_to_all(|| Event::Lost(peer, lane));
+        if lane == Lane::Foreground && self.env.peers.has_one_link(peer) {
+            self.route_to_all(|| Event::Lost(peer, Lane::Bulk));
+        }
         self.requests.strong.on_peer_lost(&self.env);
     }
 

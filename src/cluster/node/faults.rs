@@ -91,6 +91,7 @@ impl Faults {
             | Output::Read(_)
             | Output::Left
             | Output::Reaped { .. }
+            | Output::ManagerIsSilent
             | Output::IdentityChanged
             | Output::Stopped
             | Output::Taken(_)

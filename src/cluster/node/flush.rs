@@ -10,12 +10,15 @@ use gtstore_protocol::types::{Epoch, Instant, KeyspaceId, NodeId, RequestId, Wal
 use gtstore_protocol::wire::local::Flushed;
 use gtstore_protocol::wire::manager::NodeToManager;
 use gtstore_protocol::wire::peer::{Motion, Proposal};
+use std::collections::BTreeSet;
 
 /// The flushes that wait for the manager.
 #[derive(Debug, Default)]
 pub(super) struct Flushes {
     /// Each with its deadline, in their order.
     asked: Vec<(RequestId, KeyspaceId, Instant)>,
+    /// The keyspaces whose request may yet be carried out: until its reply, or the next join, which brings the table.
+    pub(super) in_doubt: BTreeSet<KeyspaceId>,
     /// The manager's latest time, and when it was asked for.
     pub(super) manager_time: Option<(WallMs, Instant)>,
 }
@@ -32,16 +35,22 @@ impl Node {
         let now = self.env.now();
         let heard = self.flushes.manager_time.filter(|(_, at)| now < at.after_ms(FLUSH_HEARD_MS));
         if self.flushes.asked.iter().all(|asked| asked.1 != keyspace) {
+            // Deleting the keys instead would end in an OK, and the earlier request could drop what is written next.
+            if self.flushes.in_doubt.contains(&keyspace) {
+                return self.env.base.out.push(Output::Flushed { request, outcome: Flushed::Unknown });
+            }
             let Some((seen, _)) = heard.filter(|_| self.is_manager_up) else {
                 return self.env.base.out.push(Output::Flushed { request, outcome: Flushed::Declined });
             };
             self.tell_manager(NodeToManager::WantFlush { keyspace, seen });
+            self.flushes.in_doubt.insert(keyspace);
         }
         self.flushes.asked.push((request, keyspace, now.after_ms(FLUSH_WAIT_MS)));
     }
 
     /// Takes the manager's reply.
     pub(super) fn on_flushed(&mut self, keyspace: KeyspaceId, is_replaced: bool) {
+        self.flushes.in_doubt.remove(&keyspace);
         self.end_flushes(if is_replaced { Flushed::Replaced } else { Flushed::Declined }, |id, _| {
             id == keyspace
         });

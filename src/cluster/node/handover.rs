@@ -36,6 +36,7 @@ impl Node {
         if own.iter().any(|slot| !known.contains_key(slot)) {
             // Their replies allow the next report.
             self.env.peers.linked().collect::<Vec<_>>().into_iter().for_each(|peer| self.probe(peer));
+            self.env.peers.survey_and_stay(now);
         }
         let is_held_back = !own.is_empty() && self.is_in_minority(&table, Instant(0));
         if !std::mem::replace(&mut self.handover.is_held_back, is_held_back) && is_held_back {
@@ -53,6 +54,19 @@ impl Node {
         if !arrived.is_empty() {
             self.tell_manager(NodeToManager::Streamed(arrived));
         }
+    }
+
+    /// Tells the manager whether a change of the number of copies may end, as far as this node goes.
+    pub(super) fn report_resize(&mut self) {
+        let (view, replica) = (&self.env.base.view, &self.env.replica);
+        let Some(table) = view.durable_table().filter(|table| table.is_resizing()) else { return };
+        // Such a copy is healed by the other owners, so none of them may go yet.
+        let needs_others = replica.unhealed().chain(replica.voter.learning.iter().copied()).any(|shard| {
+            let copies = table.copies_of(shard.0);
+            copies.next < copies.now && view.owns(shard)
+        });
+        let is_done = self.upkeep.transfers.are_done() && !needs_others;
+        self.tell_manager(NodeToManager::Resizing { since: table.resize.epoch, is_done });
     }
 
     fn safe_to_hand_over(&self, table: &Table) -> Vec<Arrived> {

@@ -81,14 +81,18 @@ pub enum Output {
     Reject { conn: ConnId, error: DecodeError },
     /// Reply to a peer on the link that it dialed.
     PeerReply { conn: ConnId, request: RequestId, message: PeerReply },
-    /// Send a request to a peer, on an open link that this node dialed.
-    Peer { to: NodeId, lane: Lane, request: RequestId, message: PeerRequest },
-    /// Keep both links to this peer open, and redial when they break. A later `Connect` replaces the address.
-    Connect { peer: NodeId, addr: String },
-    /// Close the links to this peer and stop dialing it.
-    Disconnect { peer: NodeId },
+    /// Send a request to a peer, on an open link that this node dialed. One that `may_wait` can stay there for a few
+    /// milliseconds, to leave with later ones.
+    Peer { to: NodeId, lane: Lane, request: RequestId, message: PeerRequest, may_wait: bool },
+    /// Keep a link to this peer open, and redial when it breaks. A later `Connect` replaces the address. Brief links
+    /// come and go all the time, which is not worth a line in the log.
+    Connect { peer: NodeId, lane: Lane, addr: String, is_brief: bool },
+    /// Close a link to this peer and stop dialing it.
+    Disconnect { peer: NodeId, lane: Lane },
     /// Send a message to the manager. Emitted only while connected.
     Manager(NodeToManager),
+    /// The manager does not answer. If there are others, close the connection and dial the next.
+    ManagerIsSilent,
     /// An effect of the access list.
     Access(access::Output),
     /// A key was reaped or its context trimmed. It had `context`, and the siblings in `left` remain. The simulator

@@ -90,7 +90,14 @@ impl Node {
 
     /// Ends the process if the table has evicted this node. Its data is left untouched.
     pub(super) fn end_if_evicted(&mut self) {
-        if matches!(self.env.base.view.member_state(), Some(MemberState::Lost | MemberState::Removed)) {
+        if self.table().is_some_and(|table| table.has_forgotten(self.env.me())) {
+            self.fail(format!(
+                "node {} is no longer a member; its data is untouched; \
+                 start it with an empty directory to join as a new node",
+                self.env.me()
+            ));
+        } else if matches!(self.env.base.view.member_state(), Some(MemberState::Lost | MemberState::Removed))
+        {
             self.fail(format!(
                 "node {} was evicted as dead, and its sectors are other nodes' now; its data is untouched; \
                  start it with an empty directory to join as a new node",

@@ -10,7 +10,7 @@ use super::base::Asker;
 use super::env::Env;
 use super::io::{Lane, Output};
 use super::pending::Event;
-use crate::limits::REPORT_MS;
+use crate::limits::{REPORT_MS, REPORTS_UNANSWERED_MAX};
 use bytes::Bytes;
 use gtstore_engine::FileName;
 use gtstore_protocol::mutant::Mutant;
@@ -25,7 +25,7 @@ use std::sync::Arc;
 
 impl Node {
     pub(super) fn on_manager_up(&mut self) {
-        self.is_manager_up = true;
+        (self.is_manager_up, self.reports_unanswered) = (true, 0);
         self.env.peers.clocks.ask_now();
         self.report_at = self.env.now().after_ms(REPORT_MS);
         let (identity, options) = (&self.env.replica.identity, &self.env.base.options);
@@ -44,8 +44,12 @@ impl Node {
     }
 
     pub(super) fn on_manager(&mut self, message: ManagerToNode) {
+        self.reports_unanswered = 0;
         match message {
-            ManagerToNode::Joined { node, cluster_id } => self.on_joined(node, cluster_id),
+            ManagerToNode::Joined { node, cluster_id } => {
+                self.flushes.in_doubt.clear();
+                self.on_joined(node, cluster_id);
+            }
             ManagerToNode::Rejected { text } => {
                 self.fail(format!("the manager does not take this node: {text}"));
             }
@@ -55,6 +59,12 @@ impl Node {
                 self.fail(in_use(&first, self.env.me()));
             }
             ManagerToNode::Taken { first, .. } => self.env.base.out.push(Output::Taken(first)),
+            // That manager learns from our table who has replaced it, and sends this node away.
+            ManagerToNode::Table(bytes)
+                if decode_table(bytes.clone()).is_ok_and(|it| self.names_replaced_managers(&it)) =>
+            {
+                self.offer_table();
+            }
             ManagerToNode::Table(bytes) => {
                 self.on_table(&bytes);
                 self.env.base.table_checked_at = self.env.now();
@@ -69,11 +79,7 @@ impl Node {
                 self.flushes.manager_time = Some((wall, asked));
                 self.env.peers.clocks.note(NodeId(0), asked, wall, self.env.base.now.mono);
             }
-            ManagerToNode::OfferTable => {
-                if let Some(ours) = self.env.base.view.adopted() {
-                    self.tell_manager(NodeToManager::Table(ours.bytes.clone()));
-                }
-            }
+            ManagerToNode::OfferTable => self.offer_table(),
         }
     }
 
@@ -134,6 +140,7 @@ impl Node {
     pub(super) fn report(&mut self) {
         self.report_at = self.env.now().after_ms(REPORT_MS);
         self.sample_lasting();
+        self.watch_manager();
         if !self.is_manager_up || self.env.me() == NodeId(0) {
             return;
         }
@@ -144,8 +151,23 @@ impl Node {
         self.tell_manager(NodeToManager::Report { vitals, silent });
         self.report_space();
         self.report_arrivals();
+        self.report_resize();
         self.report_drained();
         self.report_departure();
+    }
+
+    /// Asks a manager that may have a successor for a sign of life. The connection to a paused process never breaks.
+    fn watch_manager(&mut self) {
+        if !self.is_manager_up || self.table().is_some_and(|table| table.managers.addrs.is_empty()) {
+            return;
+        }
+        if self.reports_unanswered >= REPORTS_UNANSWERED_MAX
+            && !self.env.is_planted(Mutant::StayWithSilentManager)
+        {
+            return self.env.base.out.push(Output::ManagerIsSilent);
+        }
+        self.reports_unanswered += 1;
+        self.tell_manager(NodeToManager::AskTime(self.env.now()));
     }
 
     fn report_space(&mut self) {
@@ -192,12 +214,25 @@ impl Node {
     fn check_descent(&self, table: &Table) -> Result<(), Fault> {
         let Some(ours) = self.table() else { return Ok(()) };
         check_descent(ours, table)?;
+        if self.names_replaced_managers(table) {
+            return Err(Fault::Managers);
+        }
         let is_replaced = |id: &NodeId, known: &Member| {
             table.members.get(id).is_some_and(|member| member.disk_uuid != known.disk_uuid)
         };
         match ours.members.iter().find(|&(id, known)| is_replaced(id, known)) {
             Some((&id, _)) if !self.env.is_planted(Mutant::KnowByAddress) => Err(Fault::MemberMissing(id)),
             Some(_) | None => Ok(()),
+        }
+    }
+
+    fn names_replaced_managers(&self, table: &Table) -> bool {
+        self.table().is_some_and(|ours| table.managers.since < ours.managers.since)
+    }
+
+    fn offer_table(&mut self) {
+        if let Some(ours) = self.env.base.view.adopted() {
+            self.tell_manager(NodeToManager::Table(ours.bytes.clone()));
         }
     }
 
@@ -220,13 +255,14 @@ impl Node {
         log::info!("table of epoch {}", table.epoch);
         let Env { base, replica, peers, .. } = &mut self.env;
         let (had_moved, is_revised) = (base.has_moved(), table.revised_at() > base.view.epoch());
+        replica.engine.raise_level(table.level);
         let ticket = replica.replace_file(FileName::Table, bytes.clone(), base);
         peers.follow(&table, base.view.me(), base.now.mono, &mut base.out);
         base.renames.follow(base.view.table().map(AsRef::as_ref), &table, base.now.mono);
         base.view.adopt(table, bytes, ticket);
         replica.assess(&base.view);
         // Links in use need it, too: their peers may have met a clone while it had this node's place in the table.
-        let is_open = |peer| peers.is_unmet(peer) || peers.has_link(peer, Lane::Foreground);
+        let is_open = |peer| peers.is_unmet(peer) || peers.is_linked(peer);
         let waiting: Vec<NodeId> = peers.all().filter(|&peer| had_moved && is_open(peer)).collect();
         waiting.into_iter().for_each(|peer| self.env.introduce(peer));
         if is_revised {

@@ -41,6 +41,7 @@ mod routes;
 mod status;
 #[cfg(test)]
 mod tests;
+mod timekeeping;
 mod traffic;
 mod upkeep;
 mod view;
@@ -102,6 +103,8 @@ pub struct Node {
     lasting: Lasting,
     handover: Handover,
     is_manager_up: bool,
+    /// Reports since the last message of the manager.
+    reports_unanswered: u64,
     /// When the next report to the manager is due.
     report_at: Instant,
     /// Numbers clients, for display.
@@ -123,8 +126,10 @@ impl Node {
     /// # Errors
     /// A message that says why the directory cannot be used, and what the operator can do.
     pub fn open(storage: &mut impl Storage, options: Options) -> Result<Self, String> {
-        let replica = Replica::open(storage, &options)?;
+        let mut replica = Replica::open(storage, &options)?;
         let view = View::open(storage, replica.identity.node, options.planted)?;
+        // The manifest may have been lost.
+        replica.engine.raise_level(view.level());
         let peers = Peers::new(Incarnations::read(storage)?);
         Ok(Self {
             requests: Requests::default(),
@@ -141,6 +146,7 @@ impl Node {
             lasting: Lasting::default(),
             handover: Handover::default(),
             is_manager_up: false,
+            reports_unanswered: 0,
             report_at: Instant::default(),
             clients: 0,
         })
@@ -171,7 +177,8 @@ impl Node {
     #[must_use]
     pub fn identity(&self) -> hello::Identity {
         let identity::Identity { cluster_id, node, incarnation, .. } = self.env.replica.identity;
-        hello::Identity { cluster_id, server: hello::Server::Node(node), incarnation }
+        let level = self.env.base.view.level();
+        hello::Identity { cluster_id, server: hello::Server::Node(node), incarnation, level }
     }
 
     /// The table in force here, if there is one.
@@ -332,6 +339,7 @@ impl Machine for Node {
         if self.faults.admit(&input) {
             self.dispatch(input);
         }
+        self.env.peers.hold_unlinked(first, &mut self.env.base);
         std::mem::swap(out, &mut self.env.base.out);
         self.faults.withhold(first, out);
     }

@@ -3,7 +3,8 @@
 //! ```text
 //! a link opens --Introduce--> both sides name their incarnations --> the link is used
 //! idle for half a second --Probe--> the peer        silent --AskAfter--> three others --> up, cut off, or down
-//! once a second --Gossip--> a random peer, and back
+//! once a second --Gossip--> a random neighbour, and back
+//! in a large cluster: down --Down--> the neighbours, and theirs        now and then --Probe--> a distant peer
 //! ```
 //! The state and the rules are in [`peers`](super::peers).
 
@@ -12,11 +13,10 @@ use super::base::Asker;
 use super::env::Env;
 use super::io::{Lane, Output};
 use super::peers::{Next, RedisPort};
-use crate::limits::{CLOCK_ASK_MS, CLOCK_WATCH_MS, STALL_MS};
+use crate::limits::STALL_MS;
 use gtstore_engine::FileName;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Epoch, Health, Lived, NodeId};
-use gtstore_protocol::wire::manager::NodeToManager;
 use gtstore_protocol::wire::peer::{ClusterReply, Heartbeat, Introduction, PeerRequest};
 
 impl Node {
@@ -41,24 +41,19 @@ impl Node {
         }
         self.upkeep.handoffs.deliver(&mut self.env);
         self.store_incarnations();
-        if self.env.peers.schedule.take_gossip_turn(now) {
+        for peer in self.env.peers.close_idle(&mut self.env.base) {
+            self.lose(peer, Lane::Bulk);
+        }
+        let is_gossip_due = self.env.peers.schedule.take_gossip_turn(now);
+        let visits = self.env.peers.take_visits(me.node, is_gossip_due, now);
+        visits.iter().for_each(|&peer| self.probe(peer));
+        if is_gossip_due {
             self.env.peers.gossip(me, self.heartbeat(), &mut self.env.base);
             let agreed = self.env.long_past_for_most(self.env.peers.all().chain([me.node]));
             self.env.replica.engine.limit_emptying(agreed);
         }
         let wanted = self.env.peers.next_look().into_iter().chain(self.upkeep.handoffs.wake(&self.env));
-        self.env.peers.schedule.plan(now, wanted);
-    }
-
-    /// Reads the clocks of the peers and the manager, if that is due. Strong keyspaces need them more often.
-    pub(super) fn ask_clocks(&mut self) {
-        let Env { base, peers, .. } = &mut self.env;
-        let every_ms = if base.view.has_strong() { CLOCK_ASK_MS } else { CLOCK_WATCH_MS };
-        if base.view.table().is_some() && peers.clocks.take_turn(base.now, every_ms) {
-            let now = base.now.mono;
-            peers.linked().for_each(|peer| base.notify(peer, Lane::Foreground, PeerRequest::AskTime(now)));
-            base.out.extend(self.is_manager_up.then_some(Output::Manager(NodeToManager::AskTime(now))));
-        }
+        self.env.peers.schedule.plan(now, wanted.chain(visits.first().map(|_| now)));
     }
 
     /// Writes what is known of the peers' incarnations, if that is due.
@@ -108,13 +103,26 @@ impl Node {
             if missed.is_none() {
                 self.upkeep.anti_entropy.peer_linked(peer, &self.env);
             }
+            if self.notice_restart(peer, named) {
+                self.probe(peer);
+            }
         }
+    }
+
+    /// Returns whether a peer without a link has a new incarnation. It has then forgotten this node's subscribers.
+    fn notice_restart(&mut self, peer: NodeId, named: &[Lived]) -> bool {
+        let is_new = named.first().is_some_and(|present| self.env.peers.note_life(peer, present.life));
+        if is_new {
+            self.channels.lose(peer, &mut self.env);
+        }
+        is_new
     }
 
     /// A peer names its incarnations on a link that this node dialed, and any of ours that this directory has missed.
     pub(super) fn on_introduced(&mut self, peer: NodeId, introduction: &Introduction) {
         let &Introduction { lives: ref named, missed, common, is_sound, reaped, epoch, notify } =
             introduction;
+        self.notice_restart(peer, named);
         let env = &mut self.env;
         self.channels.adopt(notify, env);
         env.replica.learn_reaped(reaped, &mut env.base);
@@ -129,13 +137,25 @@ impl Node {
             self.upkeep.fall_behind(peer, missed, is_sound && is_current, env);
         }
         if is_current && named.first().is_some_and(|present| env.peers.open(peer, present.life, env.now())) {
-            if env.base.view.has_strong() {
+            if !env.peers.is_asked_the_time(peer) {
+                // It measures the round trip.
+                env.base.notify(peer, Lane::Foreground, PeerRequest::AskTime(env.now()));
+            } else if env.base.view.has_strong() {
                 env.peers.clocks.ask_now();
             }
             env.peers.push_revisions(peer, &mut env.base);
+            if let Some(held) = env.peers.end_opening(peer) {
+                env.base.out.extend(held);
+                if env.peers.redis_port(peer) != &RedisPort::Unknown {
+                    // It may have restarted with another.
+                    env.base.notify(peer, Lane::Foreground, PeerRequest::AskRedisAddr);
+                }
+            }
             self.probe(peer);
             self.upkeep.transfers.stream(&mut self.env);
             self.channels.flush(&mut self.env);
+        } else if !is_current && env.peers.end_opening(peer).is_some() {
+            self.lose(peer, Lane::Foreground);
         }
     }
 
@@ -194,6 +214,8 @@ impl Node {
             Health::Down => log::warn!("node {peer} is down: no node that was asked hears it"),
             Health::Up | Health::Suspected => {}
         }
+        self.env.peers.end_opening(peer);
+        self.env.peers.spread_verdict(peer, &mut self.env.base);
         self.lose(peer, Lane::Foreground);
     }
 }

@@ -4,7 +4,7 @@
 //! peers and count the same replies, so they can share a batch.
 
 use gtstore_protocol::limits::REPLICAS_MAX;
-use gtstore_protocol::ring::{Sector, Slot, Table};
+use gtstore_protocol::ring::{Copies, Sector, Slot, Table};
 use gtstore_protocol::types::{Epoch, KeyspaceId, NodeId, SectorId, Shard};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -27,19 +27,20 @@ pub struct Route {
 /// The routes of one table. Each part is computed when it is first needed.
 #[derive(Debug, Default)]
 pub struct Routes {
-    /// By number of copies, then by sector.
-    routes: [OnceCell<Vec<Route>>; REPLICAS_MAX + 1],
-    /// Likewise: the holders in the order in which they lead the first strong keyspace.
+    /// By present and next number of copies, then by sector.
+    routes: [[OnceCell<Vec<Route>>; REPLICAS_MAX + 1]; REPLICAS_MAX + 1],
+    /// By number of copies, then by sector: the holders in the order in which they lead the first strong keyspace.
     leaders: [OnceCell<Vec<Vec<NodeId>>>; REPLICAS_MAX + 1],
     /// By sector.
     fallbacks: OnceCell<Vec<OnceCell<Vec<NodeId>>>>,
 }
 
 impl Routes {
-    /// The route of a sector's first `n` slots; none if there is no such sector.
+    /// The route of a sector for a keyspace with these copies; none if there is no such sector.
     #[inline]
-    pub fn route(&self, table: &Table, me: NodeId, sector: SectorId, n: u8) -> Option<Route> {
-        let routes = self.routes.get(usize::from(n))?.get_or_init(|| routes_of(table, me, n));
+    pub fn route(&self, table: &Table, me: NodeId, sector: SectorId, copies: Copies) -> Option<Route> {
+        let routes = self.routes.get(usize::from(copies.now))?.get(usize::from(copies.next))?;
+        let routes = routes.get_or_init(|| routes_of(table, me, copies));
         routes.get(usize::from(sector.0)).copied()
     }
 
@@ -69,11 +70,14 @@ impl Routes {
     }
 }
 
-fn routes_of(table: &Table, me: NodeId, n: u8) -> Vec<Route> {
+fn routes_of(table: &Table, me: NodeId, copies: Copies) -> Vec<Route> {
     let mut numbers = BTreeMap::new();
     let routes = table.sectors.iter().zip(0..).map(|(sector, number)| {
-        let slots = || sector.slots.iter().take(usize::from(n));
-        let mut set: Vec<_> = slots().map(|slot| (slot.holder(), slot.nodes().last())).collect();
+        let slots = || sector.slots.iter().take(copies.stored().into());
+        // While the number changes, the slots that count under both are not interchangeable with the others.
+        let in_both = copies.now.min(copies.next);
+        let mut set: Vec<_> =
+            slots().zip(0..).map(|(slot, at)| (slot.holder(), slot.nodes().last(), at < in_both)).collect();
         set.sort_unstable();
         let is_moving = slots().any(|slot| slot.nodes().count() > 1);
         let owners = *numbers.entry(set).or_insert(number);
@@ -82,7 +86,7 @@ fn routes_of(table: &Table, me: NodeId, n: u8) -> Vec<Route> {
             owners,
             group: SectorId(if is_moving { number } else { owners } as u16),
             is_owner: slots().flat_map(Slot::nodes).any(|node| node == me),
-            is_holder: slots().any(|slot| slot.holder() == me),
+            is_holder: sector.holders(copies.now.into()).any(|holder| holder == me),
         }
     });
     routes.collect()

@@ -11,7 +11,7 @@ use crate::register;
 use gtstore_engine::{FIRST_UNCOUNTED, Kind, Outline};
 use gtstore_protocol::limits::DUMP_ENTRIES_MAX;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::Slot;
+use gtstore_protocol::ring::Copies;
 use gtstore_protocol::ring::tag_of;
 use gtstore_protocol::types::{
     Epoch, Health, Incarnation, Key, KeyspaceId, Lived, NodeId, SectorId, Shard, WallMs,
@@ -21,7 +21,7 @@ use gtstore_protocol::wire::client::{
 };
 use gtstore_protocol::wire::peer::Heartbeat;
 use gtstore_protocol::wire::peer::{Entry, Envelope};
-use gtstore_protocol::wire::{Backlog, Condition, SelfReport, Vitals, client_table};
+use gtstore_protocol::wire::{Backlog, Condition, KeyspaceUse, SelfReport, StorageUse, Vitals, client_table};
 
 const _: () = assert!(FIRST_SHELF.0.0 == FIRST_UNCOUNTED.0, "the engine must not count hints as keys");
 
@@ -36,6 +36,10 @@ pub struct NodeMetrics {
     pub refused: u64,
     /// The age of the last backup that it took part in, in milliseconds.
     pub backup_age_ms: Option<u64>,
+    /// The bytes of its log.
+    pub log_bytes: u64,
+    /// Its copies of each keyspace, by name.
+    pub keyspaces: Vec<(String, KeyspaceUse)>,
     /// The keyspaces with a bound.
     pub bounds: Vec<BoundMetrics>,
 }
@@ -91,7 +95,46 @@ impl Node {
             let (bytes_max, bytes, evicted) = (gauge.limits.bytes_max, gauge.used, gauge.own.evicted);
             Some(BoundMetrics { keyspace, bytes_max, bytes, evicted })
         });
-        NodeMetrics { strong: self.strong_counts(), disk, refused, backup_age_ms, bounds: bounds.collect() }
+        let StorageUse { log_bytes, keyspaces, .. } = self.storage_use();
+        let named = |it: KeyspaceUse| Some((self.table()?.keyspaces.get(&it.keyspace)?.name.clone(), it));
+        let keyspaces = keyspaces.into_iter().filter_map(named).collect();
+        NodeMetrics {
+            strong: self.strong_counts(),
+            disk,
+            refused,
+            backup_age_ms,
+            log_bytes,
+            keyspaces,
+            bounds: bounds.collect(),
+        }
+    }
+
+    /// The disk, and the sums over each keyspace's shards. Those that are arriving or have moved away do not count.
+    pub(super) fn storage_use(&self) -> StorageUse {
+        let (me, DiskFigures { free, size, .. }) = (self.env.me(), self.env.replica.disk_figures());
+        let sectors =
+            (0..=u16::MAX).map(SectorId).zip(self.table().into_iter().flat_map(|table| &table.sectors));
+        let slots: Vec<(SectorId, usize)> = sectors
+            .filter_map(|(id, it)| Some((id, it.holders(usize::MAX).position(|node| node == me)?)))
+            .collect();
+        let named =
+            self.table().into_iter().flat_map(|table| &table.keyspaces).filter(|it| !it.1.is_draining());
+        let keyspaces = named.map(|(&keyspace, it)| {
+            let mut sums = KeyspaceUse { keyspace, ..KeyspaceUse::default() };
+            for &(sector, _) in slots.iter().filter(|&&(_, slot)| slot < it.settings.n.into()) {
+                let weight = self.engine().weight((keyspace, sector));
+                sums.sectors += 1;
+                sums.keys += weight.keys;
+                sums.bytes += weight.bytes;
+            }
+            sums
+        });
+        StorageUse {
+            log_bytes: self.engine().log_bytes().0,
+            free_bytes: free,
+            size_bytes: size,
+            keyspaces: keyspaces.collect(),
+        }
     }
 
     /// Of a keyspace with a bound: the bytes that count toward it, and the keys that all nodes have evicted.
@@ -109,8 +152,8 @@ impl Node {
     /// The group of a sector, for a keyspace with `n` copies. One batch can change any keys of one group.
     #[inline]
     #[must_use]
-    pub fn group_of(&self, sector: SectorId, n: u8) -> SectorId {
-        self.env.base.view.route(sector, n).group
+    pub fn group_of(&self, sector: SectorId, copies: Copies) -> SectorId {
+        self.env.base.view.route(sector, copies).group
     }
 
     /// The size of the pages of large collections.
@@ -182,7 +225,7 @@ impl Node {
         let is_held_up = |shard: Shard| {
             let is_down =
                 |shared: Shared| shared.others.iter().any(|&owner| peers.health(owner) == Health::Down);
-            base.view.is_arriving(shard.1, base.view.me())
+            base.view.is_arriving(shard, base.view.me())
                 || replica.engine.is_quarantined(shard)
                 || base.view.shared(shard).is_none_or(is_down)
         };
@@ -278,15 +321,14 @@ impl Node {
                 vitals: heartbeat.vitals,
             }
         };
-        let is_moving = |slot: &Slot| matches!(slot, Slot::Moving { .. });
         ClusterStatus {
             observer: self.env.me(),
             cluster_id: table.cluster_id,
             epoch: table.epoch,
-            n: table.n,
+            n: table.copies_of(KeyspaceId(0)).now,
             sectors: small(table.sectors.len()),
             serving: table.is_serving(),
-            moving: small(table.sectors.iter().filter(|sector| sector.slots.iter().any(is_moving)).count()),
+            moving: small(table.moving_sectors()),
             held_up: false,
             nodes: table.present().map(row).collect(),
         }

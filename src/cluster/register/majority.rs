@@ -3,9 +3,12 @@
 //! A slot counts when all its nodes have agreed as voters, and more than half of the slots decide. The slot of an
 //! evicted node or of a learner does not count. If half of the slots are like that, no majority is left. All remaining
 //! owners together then decide: nothing newer than their copies exists.
+//!
+//! While the number of copies changes, it takes a majority under both numbers.
 
+use crate::quorum::{Quorum, Slots, count_first, select};
 use gtstore_protocol::mutant::{Mutant, Planted};
-use gtstore_protocol::ring::Slot;
+use gtstore_protocol::ring::{Copies, Slot};
 use gtstore_protocol::types::NodeId;
 use smallvec::SmallVec;
 
@@ -17,22 +20,32 @@ pub type Owners = u16;
 pub struct Majority {
     /// Evicted nodes are left out.
     nodes: SmallVec<[NodeId; 4]>,
-    /// The nodes of each slot whose holder is not evicted.
+    /// The nodes of each slot; none if its holder is evicted.
     slots: SmallVec<[Owners; 8]>,
-    copies: u8,
+    quorum: Quorum,
 }
 
 impl Majority {
     /// The majority of these slots.
     pub fn new(slots: &[Slot], is_evicted: impl Fn(NodeId) -> bool, planted: Planted) -> Self {
+        Self::joint(slots, Copies::steady(slots.len() as u8), is_evicted, planted)
+    }
+
+    /// The majority of the slots that store a keyspace with these copies.
+    pub fn joint(
+        slots: &[Slot],
+        copies: Copies,
+        is_evicted: impl Fn(NodeId) -> bool,
+        planted: Planted,
+    ) -> Self {
         let nodes = slots.iter().flat_map(Slot::nodes).filter(|&node| !is_evicted(node)).collect();
-        let mut majority = Self { nodes, slots: SmallVec::new(), copies: slots.len() as u8 };
-        for slot in slots.iter().filter(|slot| !is_evicted(slot.holder())) {
+        let mut majority = Self { nodes, slots: SmallVec::new(), quorum: Quorum::majority(copies, planted) };
+        for slot in slots {
             let counted = majority.select(|node| match planted.is(Mutant::NewOwnerCountsAlone) {
                 true => slot.nodes().last() == Some(node),
                 false => slot.nodes().any(|owner| owner == node),
             });
-            majority.slots.push(counted);
+            majority.slots.push(if is_evicted(slot.holder()) { 0 } else { counted });
         }
         majority
     }
@@ -72,18 +85,29 @@ impl Majority {
     /// The number of slots whose nodes are all in a set.
     #[must_use]
     pub fn count(&self, owners: Owners) -> u8 {
-        self.slots.iter().map(|&slot| u8::from(slot & owners == slot)).sum()
+        self.quorum.count(self.within(owners))
+    }
+
+    /// Whether these voters are too few to include one of every earlier majority.
+    #[must_use]
+    pub fn may_lack_writes(&self, voters: Owners) -> bool {
+        let n = self.quorum.copies.now;
+        count_first(self.within(voters), n) < n.div_ceil(2)
     }
 
     /// The number of slots in a majority.
     #[must_use]
     pub fn needed(&self) -> u8 {
-        self.copies / 2 + 1
+        self.quorum.needed()
     }
 
     /// The number of slots.
     #[must_use]
     pub fn copies(&self) -> u8 {
-        self.copies
+        self.slots.len() as u8
+    }
+
+    fn within(&self, owners: Owners) -> Slots {
+        select(&self.slots, |&slot| slot != 0 && slot & owners == slot)
     }
 }

@@ -11,6 +11,8 @@ use gtstore_protocol::wire::peer::{Address, Envelope};
 /// The sums of one shard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Weight {
+    /// The clients' keys that have a value.
+    pub keys: u64,
     /// Of all keys and values.
     pub bytes: u64,
     /// The part of those that is in the pages of collections.
@@ -36,6 +38,7 @@ impl Weight {
         if is_page(key) {
             self.page_bytes = self.page_bytes + after - before;
         } else {
+            self.keys = self.keys + u64::from(after > 0) - u64::from(before > 0);
             self.is_bereft |= after == 0 && self.page_bytes > 0;
         }
     }

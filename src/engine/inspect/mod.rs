@@ -146,8 +146,10 @@ fn leftovers(storage: &mut impl Storage, found: &Recovered) -> io::Result<Vec<Fi
         | FileName::FenceDraft
         | FileName::LivesDraft
         | FileName::LastBackup
+        | FileName::DecreeDraft
         | FileName::LastBackupDraft => true,
-        FileName::Manifest
+        FileName::Decree
+        | FileName::Manifest
         | FileName::Identity
         | FileName::Table
         | FileName::Fence

@@ -10,17 +10,22 @@
 //! It is written whenever a segment is opened, after the first records are synced and before they are acknowledged.
 //! `durable` then points into that segment, so recovery can tell a lost segment from one that was never written,
 //! although neither is listed.
+//!
+//! The version stands for the cluster's level. It makes a program of an older level refuse the directory.
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
-use crate::storage::{FileName, Storage};
+use crate::storage::{FileName, Storage, replace};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use gtstore_protocol::ring::Level;
 use std::io;
 
 /// Most segments a manifest lists: at the default segment size, 64 TiB of log.
 pub const MANIFEST_SEGMENTS_MAX: usize = 1 << 20;
 const MAGIC: [u8; 8] = *b"GTSTMAN\0";
-const VERSION: u32 = 1;
+/// The versions of levels 9 and 10. Their fields are the same.
+const VERSION_1: u32 = 1;
+const VERSION_2: u32 = 2;
 const HEAD_BYTES: usize = 32;
 const ENTRY_BYTES: usize = 16;
 const SUM_BYTES: usize = 4;
@@ -35,6 +40,8 @@ pub struct Manifest {
     /// Everything before this log position is known to have been durable. The high water implies that too, so 0
     /// adds no information.
     pub durable: u64,
+    /// The level that a program must speak to use the directory.
+    pub level: Level,
 }
 
 /// Why a manifest could not be decoded.
@@ -52,7 +59,7 @@ impl Manifest {
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         out.put_slice(&MAGIC);
-        out.put_u32_le(VERSION);
+        out.put_u32_le(if self.level < Level::TEN { VERSION_1 } else { VERSION_2 });
         out.put_u32_le(u32::try_from(self.sealed.len()).unwrap_or(u32::MAX));
         out.put_u64_le(self.high_water);
         out.put_u64_le(self.durable);
@@ -78,10 +85,11 @@ impl Manifest {
             return Err(ManifestError::Damaged);
         }
         fields.advance(MAGIC.len());
-        match fields.get_u32_le() {
-            VERSION => {}
+        let level = match fields.get_u32_le() {
+            VERSION_1 => Level::OLDEST,
+            VERSION_2 => Level::TEN,
             other => return Err(ManifestError::Version(other)),
-        }
+        };
         let count = fields.get_u32_le();
         let (high_water, durable) = (fields.get_u64_le(), fields.get_u64_le());
         let expected = u64::from(count) * ENTRY_BYTES as u64;
@@ -99,7 +107,18 @@ impl Manifest {
             }
             floor = end;
         }
-        Ok(Self { sealed, high_water, durable })
+        Ok(Self { sealed, high_water, durable, level })
+    }
+
+    /// Durably raises the level of a directory's manifest, and changes nothing else in it. A manifest that is missing
+    /// or damaged stays so, because recovery must find that again until it is handled.
+    pub(crate) fn raise(storage: &mut impl Storage, level: Level) -> io::Result<()> {
+        match Self::read(storage)? {
+            Some(Ok(found)) if found.level < level => {
+                replace(storage, FileName::Manifest, &Self { level, ..found }.encode())
+            }
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// Reads the manifest of a data directory; `None` if it has none.
@@ -126,7 +145,12 @@ mod tests {
     use crate::testing::SimDisk;
 
     fn manifest() -> Manifest {
-        Manifest { sealed: vec![(0, 90), (90, 200), (450, 451)], high_water: 451, durable: 500 }
+        Manifest {
+            sealed: vec![(0, 90), (90, 200), (450, 451)],
+            high_water: 451,
+            durable: 500,
+            level: Level::TEN,
+        }
     }
 
     #[test]
@@ -162,7 +186,7 @@ mod tests {
     #[test]
     fn segments_that_overlap_or_pass_the_high_water_are_no_manifest() {
         for sealed in [vec![(5, 5)], vec![(0, 9), (8, 10)], vec![(90, 99), (0, 9)], vec![(0, 101)]] {
-            let bytes = Manifest { sealed, high_water: 100, durable: 0 }.encode();
+            let bytes = Manifest { sealed, high_water: 100, ..Manifest::default() }.encode();
             assert_eq!(Manifest::decode(&bytes), Err(ManifestError::Damaged));
         }
     }

@@ -7,6 +7,7 @@ use super::blocks::Blocks;
 use super::manifest::Manifest;
 use super::shrinking::Shrinking;
 use crate::index::outline::Location;
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::Instant;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,6 +38,8 @@ pub(crate) struct Segments {
     bytes: u64,
     /// The latest manifest lists all segments below this log position.
     high_water: u64,
+    /// The level in the next manifest.
+    pub(crate) level: Level,
     /// Segments that start below this log position are neither compacted nor removed.
     kept_below: u64,
     /// No damaged segment is waiting for salvage.
@@ -252,7 +255,7 @@ impl Segments {
         let last = sealed.last().map_or(first.min(durable), |entry| entry.1);
         // The segments just before the open one may be removed already; recovery must not expect them.
         let open = self.open.filter(|&start| start <= durable).unwrap_or(last);
-        Manifest { sealed, high_water: self.high_water.max(last).max(open), durable }
+        Manifest { sealed, high_water: self.high_water.max(last).max(open), durable, level: self.level }
     }
 
     /// Records the high water of a manifest that was written or found at startup.

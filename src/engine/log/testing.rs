@@ -139,8 +139,12 @@ impl Log {
 
     /// Writes the manifest, as the engine does when it knows everything before to be durable.
     pub(crate) fn write_manifest(&mut self) {
-        let manifest =
-            Manifest { sealed: self.sealed.clone(), high_water: self.segment, durable: self.watermark };
+        let manifest = Manifest {
+            sealed: self.sealed.clone(),
+            high_water: self.segment,
+            durable: self.watermark,
+            ..Manifest::default()
+        };
         let request = DiskRequest::Replace {
             ticket: self.ticket(),
             file: FileName::Manifest,

@@ -27,6 +27,7 @@ use super::log::record::{Record, RecordOutline, SegmentHead};
 use super::log::writer::is_full;
 use super::storage::{FileName, Storage, replace};
 use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{KeyspaceId, SectorId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -64,6 +65,8 @@ pub struct Recovered {
     pub cut_bytes: u64,
     /// The disk had no space for a new manifest, so the engine must write it. The old one gives the same result.
     pub owes_manifest: bool,
+    /// The level in the manifest.
+    pub level: Level,
     /// All damage, handled or not, by segment and by shard where known. The engine must not write a manifest until
     /// its handling is durable: the current manifest makes recovery find the same damage again.
     pub damage: Vec<Damage>,
@@ -221,7 +224,8 @@ fn run(
     let tail: Vec<u64> = present.segments.range(manifest.high_water..).copied().collect();
     recovery.tail(manifest.high_water, &tail, segment_bytes, &mut listed)?;
     let durable = recovery.found.next_position;
-    let now = Manifest { sealed: listed, high_water: recovery.found.segment, durable };
+    recovery.found.level = manifest.level;
+    let now = Manifest { sealed: listed, high_water: recovery.found.segment, durable, level: manifest.level };
     recovery.finish(&manifest, &now, is_lost)
 }
 
@@ -269,6 +273,8 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
                 | FileName::Identity
                 | FileName::Fence
                 | FileName::Lives
+                | FileName::Decree
+                | FileName::DecreeDraft
                 | FileName::LastBackup => {}
             }
         }

@@ -56,6 +56,7 @@ impl Engine {
                 engine.replay(record);
             })?;
         engine.log = Appender::new((found.next_position, found.segment), settings);
+        engine.raise_level(found.level);
         engine.count_segments(&found);
         engine.find_untraced();
         engine.forget_settled();

@@ -21,10 +21,11 @@ use crate::limits::{
 use bytes::{Buf, Bytes};
 use gtstore_protocol::certificate::Certificate;
 use gtstore_protocol::limits::{
-    CLIENT_BODY_BYTES_MAX, FRAME_BYTES_FREE, LARGE_CLIENT_BODY_BYTES_MAX, LARGE_WRITE_BYTES_MIN,
-    MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX, READ_BYTES_PER_TURN, REPLY_BYTES_HIGH,
-    REQUESTS_PER_CONNECTION_PER_TURN,
+    CLIENT_BODY_BYTES_MAX, FRAME_BYTES_FREE, GROUP_BODY_BYTES_MAX, LARGE_CLIENT_BODY_BYTES_MAX,
+    LARGE_WRITE_BYTES_MIN, MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX, READ_BYTES_PER_TURN,
+    REPLY_BYTES_HIGH, REQUESTS_PER_CONNECTION_PER_TURN,
 };
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::RequestId;
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::codec::Writer;
@@ -55,6 +56,8 @@ pub(super) struct Conn {
     /// The caller has let it in.
     pub(super) is_admitted: bool,
     pub(super) phase: Phase,
+    /// Between servers, after the handshake: the newest level that both speak.
+    pub(super) level: Option<Level>,
     /// The socket may hold bytes: set by the poll, cleared once it has been emptied.
     pub(super) readable: bool,
     /// The poll reported that the peer has stopped sending, so read until EOF.
@@ -209,6 +212,7 @@ fn request_cap(role: Role) -> usize {
         Role::Client(_) => CLIENT_BODY_BYTES_MAX,
         Role::Peer(_) | Role::PeerBulk(_) => PEER_BODY_BYTES_MAX,
         Role::Member(_) => MANAGER_BODY_BYTES_MAX,
+        Role::Manager => GROUP_BODY_BYTES_MAX,
         Role::Applicant => APPLICATION_BYTES_MAX,
     }
 }
@@ -218,6 +222,7 @@ pub(super) fn reply_cap(role: Role) -> usize {
     match role {
         Role::Client(_) | Role::Peer(_) | Role::PeerBulk(_) | Role::Applicant => REPLY_BODY_BYTES_MAX,
         Role::Member(_) => MANAGER_BODY_BYTES_MAX,
+        Role::Manager => GROUP_BODY_BYTES_MAX,
     }
 }
 
@@ -232,6 +237,7 @@ impl Conn {
             stranger: None,
             is_admitted: false,
             phase,
+            level: None,
             is_dialed,
             readable: false,
             is_ending: false,

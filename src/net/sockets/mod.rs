@@ -122,6 +122,8 @@ pub struct Net {
     received_bytes: u64,
     sent_bytes: u64,
     identity: Option<Identity>,
+    /// Why nodes and applicants are refused, at a manager that does not act.
+    standing_by: Option<String>,
     /// Non-client connections that may be readable.
     ready: Vec<ConnId>,
     /// Client connections that may be readable, in round-robin order.
@@ -130,6 +132,8 @@ pub struct Net {
     expected: usize,
     /// Connections that have something to write.
     dirty: Vec<ConnId>,
+    /// Connections whose messages wait for further ones, and until when. The earliest is first.
+    deferred: VecDeque<(Instant, ConnId)>,
     /// The last flush left large replies for the next one.
     has_put_off_writes: bool,
     /// Connections that end with the next flush.
@@ -139,6 +143,8 @@ pub struct Net {
     hello_timeout: Duration,
     /// When to close Redis connections that have sent their last reply, the earliest first.
     lingering: VecDeque<(Instant, ConnId)>,
+    /// Likewise those that are ending with a backlog.
+    dismissed: VecDeque<(Instant, ConnId)>,
     /// Events raised outside a poll, returned by the next one.
     pending: Vec<NetEvent>,
     scratch: Box<[u8]>,
@@ -174,15 +180,18 @@ impl Net {
             received_bytes: 0,
             sent_bytes: 0,
             identity: None,
+            standing_by: None,
             ready: Vec::new(),
             clients: VecDeque::new(),
             expected: CLIENT_REQUESTS_PER_TURN,
             dirty: Vec::new(),
+            deferred: VecDeque::new(),
             has_put_off_writes: false,
             closing: Vec::new(),
             openings: VecDeque::new(),
             hello_timeout: HELLO_TIMEOUT,
             lingering: VecDeque::new(),
+            dismissed: VecDeque::new(),
             pending: Vec::new(),
             scratch: vec![0; SCRATCH_BYTES].into_boxed_slice(),
             warnings: LogLimit::default(),
@@ -409,6 +418,8 @@ impl Net {
         opening
             .into_iter()
             .chain(accept)
+            .chain(self.deferred.front().map(|(due, _)| *due))
+            .chain(self.dismissed.front().map(|(due, _)| *due))
             .chain(self.lingering.front().map(|(due, _)| *due))
             .chain(self.races.iter().filter_map(Race::due))
             .chain(self.web_due())

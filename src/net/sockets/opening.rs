@@ -5,6 +5,7 @@ use super::lobby::Quota;
 use super::{DoorEvent, Net, NetEvent, lookup};
 use crate::clock;
 use gtstore_protocol::http::Response;
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ConnId, RequestId};
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::frame::{Frame, FrameError};
@@ -25,15 +26,42 @@ const SPEAKS_NO_TLS: &str = "this server runs without --tls";
 const SPEAKS_NO_HTTP: &str = "This port speaks GTStore's own protocol. \
                               HTTP is at the server's --http address, by default 1000 ports higher.\n";
 
+fn too_old(level: Level) -> String {
+    format!("its release does not speak the cluster's level {level}: start the newer release there")
+}
+
 impl Net {
-    /// Sets the identity sent in Welcomes. Incoming handshakes wait until the first call.
+    /// Sets the identity sent in Welcomes. Incoming handshakes wait until the first call. Connections with servers
+    /// that do not speak its level are closed.
     pub fn set_identity(&mut self, identity: Identity) {
         self.identity = Some(identity);
+        for conn in self.conns_where(|conn| conn.level.is_some_and(|level| level < identity.level)) {
+            self.later(|net, events| net.reject_and_tell(conn, &too_old(identity.level), events));
+        }
         for conn in self.conns_where(|conn| matches!(conn.phase, Phase::Held { .. })) {
             let Some(&Conn { phase: Phase::Held { hello, request }, .. }) = self.find(conn) else { continue };
             self.later(|net, events| net.answer_hello(conn, hello, request, events));
             self.mark_ready(conn);
         }
+    }
+
+    /// The level in the identity.
+    #[must_use]
+    pub fn level(&self) -> Level {
+        self.identity.map_or(Level::OLDEST, |identity| identity.level)
+    }
+
+    /// Raises the level in the identity, if there is one and its level is lower.
+    #[inline]
+    pub fn raise_level(&mut self, level: Level) {
+        if let Some(identity) = self.identity.filter(|identity| identity.level < level) {
+            self.set_identity(Identity { level, ..identity });
+        }
+    }
+
+    /// Has nodes and applicants refused with this text, or with `None` served.
+    pub fn set_standing_by(&mut self, text: Option<String>) {
+        self.standing_by = text;
     }
 
     /// Handles a frame of the handshake.
@@ -131,8 +159,18 @@ impl Net {
             return;
         };
         match self.places.check(hello.role).and_then(|()| identity.answer(&hello)) {
+            // Not worth a warning: this is how they find the acting manager.
+            Ok(_)
+                if let (Role::Member(_) | Role::Applicant, Some(text)) =
+                    (hello.role, self.standing_by.clone()) =>
+            {
+                events.extend(found.is_admitted.then(|| NetEvent::Closed { conn, why: text.clone() }));
+                self.send(conn, request, &Opening::Refused(Refused { cause: RefusalCause::Role, text }));
+                self.close(conn);
+            }
             Ok(welcome) => {
                 found.phase = Phase::Serving { role: hello.role };
+                found.level = hello.role.is_between_servers().then_some(Level(welcome.version));
                 self.places.take(hello.role);
                 if matches!(hello.role, Role::Applicant) {
                     self.seat_applicant(conn);
@@ -168,7 +206,12 @@ impl Net {
             let why = format!("it is of cluster {}, not {}", welcome.cluster_id, hello.cluster_id);
             return self.reject_and_tell(conn, &why, events);
         }
+        let level = hello.role.is_between_servers().then_some(Level(welcome.version));
+        if level.is_some_and(|level| level < self.level()) {
+            return self.reject_and_tell(conn, &too_old(self.level()), events);
+        }
         if let Some(found) = lookup(&mut self.conns, conn) {
+            found.level = level;
             found.phase = Phase::Asking { body_cap: reply_cap(hello.role) };
             found.agree_on(welcome.capabilities);
         }

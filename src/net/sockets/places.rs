@@ -65,7 +65,7 @@ impl Places {
         let (taken, most) = match role {
             Role::Applicant => return Ok(()),
             Role::Client(_) => (self.clients + self.redis, self.clients_max),
-            Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) => {
+            Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) | Role::Manager => {
                 (self.clients + self.redis + self.nodes, self.clients_max + self.nodes_max)
             }
         };
@@ -93,7 +93,7 @@ impl Places {
     fn taken(&mut self, role: Role) -> Option<&mut usize> {
         match role {
             Role::Client(_) => Some(&mut self.clients),
-            Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) => Some(&mut self.nodes),
+            Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) | Role::Manager => Some(&mut self.nodes),
             Role::Applicant => None,
         }
     }

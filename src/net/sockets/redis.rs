@@ -11,7 +11,7 @@ use super::conn::{Budget, Conn, Phase, Received};
 use super::lobby::Quota;
 use super::redis_state::Redis;
 use super::{Flow, Net, NetEvent, RedisEvent, lookup};
-use crate::limits::{REDIS_LINGER, REDIS_UNSENT_BYTES_MAX};
+use crate::limits::{REDIS_DISMISSED_FOR, REDIS_LINGER, REDIS_UNSENT_BYTES_MAX};
 use gtstore_protocol::transport::Unsent;
 use gtstore_protocol::types::ConnId;
 use gtstore_protocol::wire::codec::Writer;
@@ -54,6 +54,12 @@ impl Net {
             self.mark_dirty(conn);
         }
         Unsent { bytes: queued, is_backed_up }
+    }
+
+    /// Ends a connection whose client does not read. Unless it catches up soon, it is closed without its last replies.
+    pub fn dismiss_redis(&mut self, conn: ConnId, replies: &mut Writer) -> Unsent {
+        self.dismissed.push_back((Instant::now() + REDIS_DISMISSED_FOR, conn));
+        self.send_redis(conn, replies, Flow::Ends)
     }
 
     pub(super) fn take_in_redis(&mut self, mut socket: TcpStream, peer: SocketAddr) {
@@ -129,7 +135,10 @@ impl Net {
 
     /// Closes the ending connections whose clients have not closed them in time.
     pub(super) fn end_lingering(&mut self) {
-        while let Some((_, conn)) = self.lingering.pop_front_if(|(due, _)| *due <= Instant::now()) {
+        let is_due = |(due, _): &mut (Instant, ConnId)| *due <= Instant::now();
+        while let Some((_, conn)) =
+            self.lingering.pop_front_if(is_due).or_else(|| self.dismissed.pop_front_if(is_due))
+        {
             self.remove(conn);
         }
     }

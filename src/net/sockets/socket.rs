@@ -30,7 +30,7 @@ const KEEPALIVE_EVERY: Duration = Duration::from_secs(5);
 /// and only logged. `dialer` is our role if we have dialed.
 pub(super) fn tune(socket: &TcpStream, dialer: Option<Role>) {
     let untaken_max = match dialer {
-        Some(Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_)) => UNTAKEN_LINK_MAX,
+        Some(Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) | Role::Manager) => UNTAKEN_LINK_MAX,
         Some(Role::Client(_) | Role::Applicant) => UNTAKEN_QUESTION_MAX,
         None => UNTAKEN_ANSWER_MAX,
     };

@@ -5,13 +5,30 @@
 
 use super::conn::{Conn, Phase};
 use super::{Net, lookup, token};
-use crate::limits::LARGE_WRITE_BYTES_PER_TURN;
+use crate::limits::{DEFERRED_BYTES_MAX, DEFERRED_FOR, LARGE_WRITE_BYTES_PER_TURN};
 use gtstore_protocol::limits::READ_BYTES_PER_TURN;
-use gtstore_protocol::types::ConnId;
+use gtstore_protocol::types::{ConnId, RequestId};
+use gtstore_protocol::wire::Message;
+use std::time::Instant;
 
 impl Net {
+    /// Queues a request that leaves with the next one that is [sent](Self::send), or else within a few milliseconds.
+    pub fn send_soon(&mut self, conn: ConnId, request: RequestId, message: &impl Message) {
+        let asks = |found: &&mut Conn| matches!(found.phase, Phase::Asking { .. });
+        let Some(found) = lookup(&mut self.conns, conn).filter(asks) else { return };
+        found.queue(request, message);
+        if found.queued() > DEFERRED_BYTES_MAX {
+            self.mark_dirty(conn);
+        } else if !self.deferred.iter().any(|&(_, other)| other == conn) {
+            self.deferred.push_back((Instant::now() + DEFERRED_FOR, conn));
+        }
+    }
+
     /// Writes queued bytes, with one write per socket. Large replies beyond the budget wait for the next call.
     pub fn flush(&mut self) {
+        while let Some((_, conn)) = self.deferred.pop_front_if(|(due, _)| *due <= Instant::now()) {
+            self.mark_dirty(conn);
+        }
         let mut dirty = std::mem::take(&mut self.dirty);
         // Small replies of peers wait behind what a link has not read yet, so those turns must be short.
         let budget = if self.ready.is_empty() { LARGE_WRITE_BYTES_PER_TURN } else { READ_BYTES_PER_TURN };

@@ -1,7 +1,7 @@
 //! The requests of native clients. Each is permitted or answered here, before the event loop sees it.
 
 use super::{Context, Door, Kind, Output};
-use gtstore_cluster::access::{Caller, native};
+use gtstore_cluster::access::{Caller, Refusal, native};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::transport::NetEvent;
@@ -14,6 +14,7 @@ use gtstore_protocol::wire::client::{
 };
 use gtstore_protocol::wire::codec::DecodeError;
 use gtstore_protocol::wire::frame::Frame;
+use gtstore_protocol::wire::operator::OperatorRequest;
 use gtstore_protocol::wire::pack::PACK;
 use gtstore_protocol::wire::watch::WatchRequest;
 
@@ -42,7 +43,10 @@ impl Door {
                 return passed.push(NetEvent::Frame { conn, frame });
             }
             false if BackupRequest::rows_of(frame.kind) > 0 => {
-                screen_backup(cx, caller, (conn, frame), passed)
+                screen_unmetered(cx, (caller, native::permit_backup), (conn, frame), passed)
+            }
+            false if OperatorRequest::rows_of(frame.kind) > 0 => {
+                screen_unmetered(cx, (caller, native::permit_operator), (conn, frame), passed)
             }
             false => screen_other(cx, (caller, table), (conn, frame), passed),
         };
@@ -110,14 +114,14 @@ fn screen_data(
     Ok(())
 }
 
-/// Screens a step of a backup. The node paces those itself, so no limit of the user applies.
-fn screen_backup(
+/// Screens a step of a backup, or an operator's request. No limit of the user applies: the server paces those.
+fn screen_unmetered<M: Message>(
     cx: &mut Context<'_>,
-    caller: &Caller,
+    (caller, permit): (&Caller, impl Fn(&Caller, &M) -> Result<(), Refusal>),
     (conn, frame): (ConnId, Frame),
     passed: &mut Vec<NetEvent>,
 ) -> Result<(), DecodeError> {
-    match native::permit_backup(caller, &BackupRequest::decode(frame.kind, frame.body.clone())?) {
+    match permit(caller, &M::decode(frame.kind, frame.body.clone())?) {
         Ok(()) => passed.push(NetEvent::Frame { conn, frame }),
         Err(why) => {
             cx.out.push(Output::Refuse {

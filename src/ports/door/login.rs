@@ -26,7 +26,7 @@ impl Door {
             // It can only apply for a certificate, and the manager checks its invitation.
             Role::Applicant => return cx.out.push(Output::Admit(conn)),
             Role::Client(_) => Kind::Client,
-            Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) => Kind::Link,
+            Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) | Role::Manager => Kind::Link,
         };
         if let Role::Peer(node) = role {
             self.note_if_revoked(cx, conn, node);

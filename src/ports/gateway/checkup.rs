@@ -6,6 +6,7 @@ use super::{Answered, Gateway, Next};
 use crate::limits::READY_MANAGER_WAIT_MS;
 use crate::report::checkup::Checkup;
 use crate::report::json::object;
+use crate::report::outlook::json_outlook;
 use crate::report::readiness::{Facts, Verdict};
 use crate::report::rounds::{self, FromManager, Listing, Step};
 use crate::report::survey::{self, REPLY_TIMEOUT_MS, Survey};
@@ -15,9 +16,9 @@ use gtstore_protocol::http::{Method, Request, Response};
 use gtstore_protocol::types::Now;
 use gtstore_protocol::wire::client::ClusterStatus;
 
-/// `GET /v1/cluster/health`: what `gtstore health` says.
+/// `GET /v1/cluster/health`: what `gtstore health` says, with the state of each server.
 pub(super) fn health() -> Answered {
-    ask_checkup(Listing::Always, |checkup| respond(checkup.json()))
+    ask_survey(Listing::Always, |survey| respond(json_outlook(&survey)))
 }
 
 /// Surveys the nodes and the manager, and continues with the diagnosis.
@@ -25,8 +26,12 @@ pub(super) fn ask_checkup(
     listing: Listing,
     then: impl FnOnce(Checkup) -> Answered + Send + 'static,
 ) -> Answered {
+    ask_survey(listing, |survey| then(Checkup::of(&survey)))
+}
+
+fn ask_survey(listing: Listing, then: impl FnOnce(Survey) -> Answered + Send + 'static) -> Answered {
     let begin = move |status: ClusterStatus, table| match status.nodes.is_empty() {
-        true => then(Checkup::of(&Survey { status, table, ..Survey::default() })),
+        true => then(Survey { status, table, ..Survey::default() }),
         false => take(rounds::begin(status, table, listing), Box::new(then)),
     };
     ask_status(|_, _, status| {
@@ -38,19 +43,21 @@ pub(super) fn ask_checkup(
 }
 
 /// Takes the steps of a survey.
-fn take(step: Step, then: Box<dyn FnOnce(Checkup) -> Answered + Send>) -> Answered {
+fn take(step: Step, then: Box<dyn FnOnce(Survey) -> Answered + Send>) -> Answered {
     match step {
         Step::Nodes(calls, next) => {
             ask_all(calls, REPLY_TIMEOUT_MS, |_, _, outcomes| take(next(outcomes), then))
         }
-        Step::Manager(next) => {
+        Step::Manager { may_be_group, next } => {
             let (status, posture) = (survey::status(), survey::posture());
-            let calls = vec![status.call(Target::Manager), posture.call(Target::Manager)];
+            let mut calls = vec![status.call(Target::Manager), posture.call(Target::Manager)];
+            calls.extend(may_be_group.then(|| survey::managers().call(Target::Manager)));
             ask_all(calls, REPLY_TIMEOUT_MS, move |_, _, outcomes| {
                 let mut outcomes = outcomes.into_iter();
                 let status = outcomes.next().map(|outcome| status.read(outcome));
                 let posture = outcomes.next().map(|outcome| posture.read(outcome));
-                take(next(FromManager { status, posture }), then)
+                let group = outcomes.next().and_then(|outcome| survey::managers().read(outcome).ok());
+                take(next(FromManager { status, posture, group }), then)
             })
         }
         Step::Prepared(call, next) => Next::with_caller(|caller| {
@@ -59,7 +66,7 @@ fn take(step: Step, then: Box<dyn FnOnce(Checkup) -> Answered + Send>) -> Answer
             }
             Next::ask(*call, REPLY_TIMEOUT_MS, |_, _, outcome| take(next(Some(outcome)), then))
         }),
-        Step::Done(survey) => then(Checkup::of(&survey)),
+        Step::Done(survey) => then(*survey),
     }
 }
 

@@ -9,7 +9,9 @@ use super::{Answered, Gateway, Next};
 use crate::report::heat::{Heat, per_second};
 use crate::report::json::{json_hints, json_keyspace, json_shares, object};
 use crate::report::ranges::Owned;
+use crate::report::rights::json_rights;
 use crate::report::survey::{self, Replies, Roster, answered};
+use crate::report::usage::json_usage;
 use gtstore_protocol::http::{Method, Request};
 use gtstore_protocol::ring::{Sector, Table};
 use gtstore_protocol::types::{NodeId, SectorId};
@@ -31,6 +33,7 @@ pub(super) fn about(gateway: &Gateway) -> Answered {
                 ("role", role.name().into()),
                 ("user", caller.and_then(|caller| Some(caller.user()?.name.as_str())).into()),
                 ("exposed", is_exposed.into()),
+                ("rights", json_rights(caller).into()),
             ]);
             respond(about)
         })
@@ -47,7 +50,8 @@ pub(super) fn keyspaces() -> Answered {
     ask_table(|_, _, table| {
         let all = table.keyspaces.iter();
         let all = all.map(|(id, keyspace)| {
-            json_keyspace(id.0, &keyspace.name, &keyspace.settings, table.limits_of(*id)).into()
+            json_keyspace(id.0, &keyspace.name, (&keyspace.settings, table.next_n(*id)), table.limits_of(*id))
+                .into()
         });
         respond(all.collect::<Vec<Value>>())
     })
@@ -87,6 +91,17 @@ fn heat(sectors: usize, replies: &Replies<(u32, Vec<SectorLoad>)>) -> Value {
     let rates = Heat::of(replies).rates;
     let rate = |sector| per_second(rates.get(&SectorId(sector)).copied().unwrap_or(0));
     (0..=u16::MAX).take(sectors).map(|sector| (rate(sector) * 10.0).round() / 10.0).collect()
+}
+
+/// `GET /v1/cluster/usage`.
+pub(super) fn usage() -> Answered {
+    ask_status(|_, _, status| {
+        ask_table(move |_, _, table| {
+            ask_members(&status, survey::storage_use, move |_, _, replies| {
+                respond(json_usage(&table, &replies))
+            })
+        })
+    })
 }
 
 /// `GET /v1/cluster/hints`.

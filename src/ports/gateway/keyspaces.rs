@@ -33,12 +33,15 @@ pub(super) fn keyspace(request: &Request, path: &[u8], mut params: Params) -> An
     match action {
         None if matches!(method, Method::Get | Method::Head) => {
             params.finish()?;
-            ask_table(move |_, _, table| tell(KeyspaceInfo::named(&table, &name), table.limits_named(&name)))
+            ask_table(move |_, _, table| {
+                let next_n = table.keyspace(&name).and_then(|(id, _)| table.next_n(id));
+                tell(KeyspaceInfo::named(&table, &name), next_n, table.limits_named(&name))
+            })
         }
         None if method == Method::Put => {
             let (choice, limits) = (choice(&mut params)?, limits(&mut params)?);
             change(params, move |table| {
-                let settings = choice.over(KeyspaceSettings::majority(choice.n.unwrap_or(table.n)));
+                let settings = choice.over(KeyspaceSettings::majority(choice.n.unwrap_or(table.usual_n())));
                 KeyspaceCall::create(table, &name, settings)?.limited(limits)
             })
         }
@@ -53,10 +56,7 @@ pub(super) fn keyspace(request: &Request, path: &[u8], mut params: Params) -> An
         }
         Some(_) => {
             let (choice, limits) = (choice(&mut params)?, limits(&mut params)?);
-            change(params, move |table| {
-                let settings = choice.over(KeyspaceInfo::named(&table, &name)?.settings);
-                KeyspaceCall::edit(table, &name, &Edit::Set(settings))?.limited(limits)
-            })
+            change(params, move |table| KeyspaceCall::set(table, &name, choice)?.limited(limits))
         }
     }
 }
@@ -107,13 +107,13 @@ fn carry_out(call: KeyspaceCall, table: Table) -> Answered {
             let done = call.clone().finish(outcome);
             match done.as_ref().ok().and_then(|done| call.sequel(done)) {
                 Some(sequel) => carry_out(sequel, table),
-                None => tell(done, call.limits()),
+                None => tell(done, call.next_n(), call.limits()),
             }
         })
     })
 }
 
-fn tell(keyspace: Result<KeyspaceInfo, Error>, limits: KeyspaceLimits) -> Answered {
+fn tell(keyspace: Result<KeyspaceInfo, Error>, next_n: Option<u8>, limits: KeyspaceLimits) -> Answered {
     let KeyspaceInfo { id, name, settings, .. } = keyspace.map_err(|error| failed(&error))?;
-    respond(json_keyspace(id.0, &name, &settings, limits))
+    respond(json_keyspace(id.0, &name, (&settings, next_n), limits))
 }

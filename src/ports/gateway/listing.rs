@@ -14,6 +14,7 @@ use gtstore_protocol::http::Response;
 use gtstore_protocol::text::{from_hex, hex, json_bytes};
 use gtstore_protocol::types::{Instant, Key, Now, SectorId};
 use gtstore_protocol::wire::client::DumpEntry;
+use gtstore_protocol::wire::peer::Envelope;
 use serde_json::{Map, Value};
 
 const KEYS_DEFAULT: u32 = 100;
@@ -28,6 +29,7 @@ const IN_VAIN_MS: u64 = 2000;
 /// A listing in progress.
 struct Search {
     keyspace: String,
+    is_strong: bool,
     prefix: Vec<u8>,
     limit: usize,
     roster: Roster,
@@ -53,9 +55,11 @@ pub(super) fn keys(now: Now, mut params: Params) -> Answered {
             return Err(problem(404, "unknown_keyspace", "there is no such keyspace"));
         };
         ask_status(move |_, _, status| {
-            let merge = Merge::new(status.nodes.iter().map(|node| node.node), last.clone(), id.is_strong());
+            let is_strong = id.is_strong();
+            let merge = Merge::new(status.nodes.iter().map(|node| node.node), last.clone(), is_strong);
             let (roster, found) = (Roster::presumed(&status), Vec::new());
-            Search { keyspace, prefix, limit, roster, merge, found, last, rounds: 0, deadline }.fetch()
+            Search { keyspace, is_strong, prefix, limit, roster, merge, found, last, rounds: 0, deadline }
+                .fetch()
         })
     })
 }
@@ -75,7 +79,7 @@ impl Search {
 
     fn collect(mut self, now: Now) -> Answered {
         while let Some(copies) = self.merge.pop() {
-            let Some(row) = row(&copies.newest) else { continue };
+            let Some(row) = row(&copies.newest, self.is_strong) else { continue };
             if self.found.len() >= self.limit {
                 let next = self.last.take();
                 return self.tell(next);
@@ -102,15 +106,18 @@ impl Search {
 }
 
 /// Describes a key; `None` if it has no value.
-fn row(entry: &DumpEntry) -> Option<Value> {
+fn row(entry: &DumpEntry, is_strong: bool) -> Option<Value> {
     let values = entry.siblings.iter().filter_map(|sibling| Some((sibling.1, sibling.2?)));
-    let (versions, (_, bytes)) = (values.clone().count(), values.max()?);
+    let (versions, (stamp, bytes)) = (values.clone().count(), values.max()?);
+    // The two highest counts in a strong key's stamp mark a register that holds more than its value and receipts.
+    let is_exact = !is_strong || stamp.0 & Envelope::PINNED < Envelope::PINNED - 1;
     let mut row = Map::new();
     json_bytes(&mut row, "key", &entry.key);
     row.append(&mut object([
         ("sector", entry.sector.0.into()),
         ("versions", versions.into()),
         ("bytes", bytes.into()),
+        ("bytes_exact", is_exact.into()),
     ]));
     Some(row.into())
 }

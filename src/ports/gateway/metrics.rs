@@ -21,6 +21,7 @@ use gtstore_protocol::types::{ClusterId, NodeId, Room, WallMs};
 use gtstore_protocol::wire::client::{
     ClientReply, ClientRequest, ClusterStatus, Figures, HintStatus, ProcessFigures, TransferStatus,
 };
+use gtstore_protocol::wire::group::GroupView;
 use gtstore_protocol::wire::{Backlog, Condition};
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write as _};
@@ -40,6 +41,7 @@ fn collect(checkup: Checkup, facts: Facts, verdict: Verdict) -> Answered {
         own(ClientRequest::Hints),
         own(ClientRequest::Transfers),
         survey::posture().call(Target::Any),
+        survey::managers().call(Target::Any),
     ];
     ask_all(calls, 0, move |gateway, _, outcomes| {
         let mut text = Text::default();
@@ -51,6 +53,13 @@ fn collect(checkup: Checkup, facts: Facts, verdict: Verdict) -> Answered {
         gateway.redis_metrics.iter().for_each(|redis| text.redis(redis));
         text.identity(&facts.status, gateway.options.holds_keys);
         text.status(&facts.status);
+        if let Some(table) = &facts.table {
+            text.one(
+                "gtstore_level",
+                "Level of the table in force here. Finishing an upgrade raises it.",
+                table.level,
+            );
+        }
         text.checkup(&checkup, facts.table.is_some());
         text.readiness(&facts, &verdict);
         for outcome in outcomes {
@@ -62,6 +71,7 @@ fn collect(checkup: Checkup, facts: Facts, verdict: Verdict) -> Answered {
                 Ok(Answer::Told(ClientReply::Hints(hints))) => text.hints(&facts.status, &hints),
                 Ok(Answer::Told(ClientReply::Transfers(copies))) => text.transfers(&copies),
                 Ok(Answer::Found { .. }) => {
+                    survey::managers().read(outcome.clone()).iter().for_each(|it| text.managers(it));
                     survey::posture().read(outcome).iter().for_each(|it| text.certificate(it));
                 }
                 // The manager holds no keys, so it has no request metrics, hints or transfers.
@@ -137,6 +147,21 @@ impl Text {
         self.one("gtstore_log_lines_dropped_total", help, gateway.log_lines_dropped);
     }
 
+    fn managers(&mut self, group: &GroupView) {
+        let acts = group.acting().is_some_and(|acting| acting.id == group.observer);
+        self.one(
+            "gtstore_manager_acting",
+            "1 at the manager that acts, and 0 at the others.",
+            u8::from(acts),
+        );
+        self.one("gtstore_managers", "Managers of the cluster.", group.managers.len());
+        self.one(
+            "gtstore_managers_voting",
+            "Managers that this one hears, and that can vote.",
+            group.voters(),
+        );
+    }
+
     fn certificate(&mut self, report: &Report) {
         let Some(expiry) = &report.posture.expiry else { return };
         let help =
@@ -160,6 +185,26 @@ impl Text {
     fn node(&mut self, node: &NodeMetrics, troubles: &Troubles) {
         self.strong(&node.strong);
         self.disk(&node.disk);
+        self.one(
+            "gtstore_log_bytes",
+            "Size of this node's log on the disk, garbage included.",
+            node.log_bytes,
+        );
+        let keyspaces = || node.keyspaces.iter();
+        let help = "Keys in this node's copies of each keyspace. Expired ones count until they are removed.";
+        self.by(
+            "gtstore_keyspace_stored_keys",
+            help,
+            "keyspace",
+            keyspaces().map(|(name, it)| (name, it.keys)),
+        );
+        let help = "Bytes of those keys and their values.";
+        self.by(
+            "gtstore_keyspace_stored_bytes",
+            help,
+            "keyspace",
+            keyspaces().map(|(name, it)| (name, it.bytes)),
+        );
         self.bounds(&node.bounds);
         if let Some(age_ms) = node.backup_age_ms {
             let help = "Age of the last whole backup that this node took part in. Absent until there is one.";

@@ -402,6 +402,11 @@ impl Gateway {
         self.go_on(now, None, next, out);
     }
 
+    pub(crate) fn set_seeds(&mut self, seeds: &[String]) {
+        self.options.seeds = seeds.to_vec();
+        self.client.set_seeds(seeds.to_vec());
+    }
+
     /// Sends a call to the local machine if that can serve it, otherwise through the embedded client.
     fn call(&mut self, now: Now, work: u64, place: usize, call: Call, ttl_ms: u32, out: &mut Vec<Output>) {
         self.last_call += 1;

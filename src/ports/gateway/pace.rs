@@ -1,12 +1,12 @@
 //! `/v1/cluster/load` and `/v1/cluster/nodes`: throughput and latency.
 
 use super::Answered;
-use super::ask::{ask_json_status, ask_members, ask_status};
+use super::ask::{ask_each, ask_json_status, ask_members, ask_status};
 use super::keys::respond;
 use super::params::Params;
 use super::targets::ask_status_and_addrs;
-use crate::report::json::{json_silent, object};
-use crate::report::survey::{self, Replies, answered};
+use crate::report::json::{json_process, json_silent, object};
+use crate::report::survey::{self, Replies, Roster, answered};
 use gtstore_protocol::limits::FIGURE_STEP_MS;
 use gtstore_protocol::types::{NodeId, Now, WallMs};
 use gtstore_protocol::wire::client::{ClusterStatus, Figures, Work};
@@ -67,7 +67,7 @@ fn point(end: WallMs, work: &Work, nodes: Map<String, Value>) -> Value {
     .into()
 }
 
-/// `GET /v1/cluster/nodes`: the status rows, with each node's HTTP address, throughput and latency.
+/// `GET /v1/cluster/nodes`: the status rows, with each node's HTTP address, load and process metrics.
 pub(super) fn nodes() -> Answered {
     ask_status_and_addrs(|_, now, status| {
         ask_json_status(status, move |status, whole| ask_rows(now, status, whole))
@@ -99,6 +99,21 @@ fn ask_rows(now: Now, status: ClusterStatus, mut whole: Map<String, Value>) -> A
                 ("p99_us", all.quantile_us(0.99).into()),
             ]));
         }
-        respond(object([("nodes", rows)]))
+        let mut roster = Roster::presumed(&status);
+        roster.skip_silent(&replies);
+        ask_processes(&roster, status, rows)
+    })
+}
+
+/// Adds the metrics of the nodes' processes to their rows, and responds.
+fn ask_processes(roster: &Roster, status: ClusterStatus, mut rows: Value) -> Answered {
+    let question = |_| survey::process();
+    ask_each(roster, question, move |_, now, replies| {
+        let each = rows.as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut);
+        for (row, node) in each.zip(&status.nodes) {
+            let process = replies.get(&node.node).and_then(|reply| reply.as_deref().ok());
+            row.insert("process".to_owned(), process.map(json_process).into());
+        }
+        respond(object([("nodes", rows), ("at_ms", now.wall.0.into())]))
     })
 }

@@ -61,6 +61,7 @@ const ROUTES: &[Route] = &[
     route("/v1/cluster/ring", LOGIN, Bare(Read, |it| cluster::ring(it.request))),
     route("/v1/cluster/nodes", LOGIN, Bare(Read, |_| pace::nodes())),
     route("/v1/cluster/targets", LOGIN, Bare(Read, |it| targets::targets(it.gateway, it.request))),
+    route("/v1/cluster/usage", LOGIN, Bare(Read, |_| cluster::usage())),
     route("/v1/cluster/hints", LOGIN, Bare(Read, |_| cluster::hints())),
     route("/v1/cluster/transfers", LOGIN, Bare(Read, |_| moves::transfers())),
     route("/v1/cluster/load", LOGIN, Plain(Read, |it| pace::load(it.params))),

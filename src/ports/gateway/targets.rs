@@ -3,7 +3,7 @@
 //! A node is asked for its address once per start. Addresses are kept while their processes are down: a target that
 //! vanished with its process would never be reported as down.
 
-use super::ask::{ask_each, ask_status};
+use super::ask::{ask_all, ask_each, ask_status};
 use super::keys::respond;
 use super::problem::problem;
 use super::{Answered, Gateway, Next};
@@ -21,7 +21,9 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub(super) struct HttpAddrs {
     nodes: BTreeMap<NodeId, (Incarnation, Option<SocketAddr>)>,
+    /// That of a sole manager, and those of a group by their native addresses.
     manager: Option<SocketAddr>,
+    managers: BTreeMap<String, Option<SocketAddr>>,
 }
 
 impl HttpAddrs {
@@ -64,16 +66,36 @@ pub(super) fn targets(gateway: &Gateway, request: &Request) -> Answered {
             // After an error Prometheus keeps its targets. An empty list would drop them.
             return Err(problem(503, "not_serving", "this node has not joined a cluster yet"));
         }
-        let question = survey::http_addr();
+        let question = survey::managers();
         Next::ask(question.call(Target::Manager), REPLY_TIMEOUT_MS, move |gateway, _, outcome| {
-            let addrs = &mut gateway.http_addrs;
-            addrs.manager = question.read(outcome).unwrap_or(addrs.manager);
-            let manager = addrs.manager.map(|bound| (NodeId(0), http_at(bound, &via)));
-            let nodes = status.nodes.iter().filter_map(|node| Some((node.node, addrs.of(node)?)));
-            let groups =
-                manager.into_iter().chain(nodes).map(|(node, addr)| group(status.cluster_id, node, addr));
-            respond(groups.collect::<Vec<Value>>())
+            let known = &mut gateway.http_addrs.managers;
+            if let Some(view) = question.read(outcome).ok().filter(|view| view.decree > 0) {
+                let entry = |addr: String| (addr.clone(), known.get(&addr).copied().flatten());
+                *known = view.managers.into_iter().map(|manager| entry(manager.addr)).collect();
+            }
+            list(known.keys().cloned().collect(), status, via)
         })
+    })
+}
+
+/// Asks the managers of a group for their HTTP ports, or else the sole one, which is reached at `via`. Then responds.
+fn list(managers: Vec<String>, status: ClusterStatus, via: String) -> Answered {
+    let (question, sole) = (survey::http_addr(), managers.is_empty().then_some(Target::Manager));
+    let calls = managers.iter().cloned().map(Target::Addr).chain(sole).map(|to| question.call(to)).collect();
+    ask_all(calls, REPLY_TIMEOUT_MS, move |gateway, _, outcomes| {
+        let (addrs, mut groups) = (&mut gateway.http_addrs, Vec::new());
+        for (at, outcome) in outcomes.into_iter().enumerate() {
+            let (known, via) = match managers.get(at) {
+                Some(addr) => (addrs.managers.entry(addr.clone()).or_default(), addr),
+                None => (&mut addrs.manager, &via),
+            };
+            *known = question.read(outcome).unwrap_or(*known);
+            groups.extend(known.map(|bound| group(status.cluster_id, NodeId(0), http_at(bound, via))));
+        }
+        groups.extend(
+            status.nodes.iter().filter_map(|node| Some(group(status.cluster_id, node.node, addrs.of(node)?))),
+        );
+        respond(groups)
     })
 }
 

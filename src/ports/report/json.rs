@@ -277,11 +277,11 @@ pub fn json_owners(table: &Table, n: u8, key: &[u8]) -> Map<String, Value> {
     line
 }
 
-/// A keyspace with its settings and limits.
+/// A keyspace with its settings, the N that it is changing to, and its limits.
 pub fn json_keyspace(
     id: u16,
     name: &str,
-    settings: &KeyspaceSettings,
+    (settings, next_n): (&KeyspaceSettings, Option<u8>),
     limits: KeyspaceLimits,
 ) -> Map<String, Value> {
     let is_strong = KeyspaceId(id).is_strong();
@@ -297,6 +297,7 @@ pub fn json_keyspace(
         ("max_bytes", Some(limits.bytes_max).filter(|&bytes| bytes > 0).into()),
         ("when_full", limits.when_full.to_string().into()),
         ("max_value_bytes", is_strong.then_some(limits.value_bytes_max).into()),
+        ("next_n", next_n.into()),
     ])
 }
 

@@ -7,11 +7,13 @@
 //! | `survey`, `rounds` | which nodes are asked what, and how replies are read; the order of a health survey |
 //! | `sides`, `service` | the sides of a partition, and the keys that each refuses |
 //! | `diagnosis`, `finding`, `checkup` | problems with their text and advice; their common form; the health report |
+//! | `outlook` | the verdict in a sentence, the nodes' states and who hears whom, for HTTP |
 //! | `certificates` | the problems of certificates |
 //! | `status`, `standing` | reading one status: vitals, member states, a quorum |
 //! | `readiness` | whether one process is ready |
 //! | `heat`, `tally`, `ranges` | load per sector; progress of moves; the table as ranges |
-//! | `json`, `transaction` | the JSON forms |
+//! | `usage` | the sizes of keyspaces, and the nodes' disks |
+//! | `json`, `transaction`, `rights` | the JSON forms |
 
 mod certificates;
 pub mod checkup;
@@ -20,8 +22,10 @@ mod finding;
 pub mod heat;
 pub mod json;
 pub mod names;
+pub(crate) mod outlook;
 pub mod ranges;
 pub mod readiness;
+pub(crate) mod rights;
 pub mod rounds;
 pub(crate) mod service;
 mod sides;
@@ -30,3 +34,4 @@ pub mod status;
 pub mod survey;
 pub mod tally;
 pub mod transaction;
+pub mod usage;

@@ -9,9 +9,10 @@ use super::survey::{self, Dial, MANAGER, Prepared, Question, Replies, RollCall, 
 use crate::limits::PREPARED_OVERDUE_MS;
 use gtstore_cluster::access::admin::Report;
 use gtstore_protocol::client::{Call, Outcome};
-use gtstore_protocol::ring::Table;
+use gtstore_protocol::ring::{Level, Table};
 use gtstore_protocol::types::NodeId;
 use gtstore_protocol::wire::client::{ClusterStatus, ProcessFigures, TransactionCall, TransactionReply, v1};
+use gtstore_protocol::wire::group::GroupView;
 use std::collections::BTreeMap;
 
 /// What to ask next, and how the survey continues with the answer.
@@ -19,7 +20,11 @@ pub enum Step {
     /// Calls to nodes, made concurrently. Their outcomes come in the same order.
     Nodes(Vec<Call>, Then<Vec<Outcome>>),
     /// The manager, which the caller has to find: a client may know only nodes.
-    Manager(Then<FromManager>),
+    Manager {
+        /// Whether to ask [`survey::managers`]. A manager of level 9 would audit that as a refusal.
+        may_be_group: bool,
+        next: Then<FromManager>,
+    },
     /// The call that lists the prepared transactions. It has no outcome if the caller may not make it.
     Prepared(Box<Call>, Then<Option<Outcome>>),
     Done(Box<Survey>),
@@ -31,6 +36,8 @@ type Then<T> = Box<dyn FnOnce(T) -> Step + Send>;
 pub struct FromManager {
     pub status: Option<Result<ClusterStatus, String>>,
     pub posture: Option<Result<Report, String>>,
+    /// The reply to [`survey::managers`], if there is one.
+    pub group: Option<GroupView>,
 }
 
 /// When a survey lists the prepared transactions, which takes a scan of the cluster.
@@ -69,11 +76,13 @@ fn ask_present(present: Roster, survey: Survey, listing: Listing) -> Step {
 }
 
 fn ask_manager(mut survey: Survey, listing: Listing) -> Step {
-    Step::Manager(Box::new(move |manager| {
-        survey.manager = manager.status;
+    let may_be_group = survey.table.as_ref().is_none_or(|table| table.level >= Level::TEN);
+    let next = Box::new(move |manager: FromManager| {
+        (survey.manager, survey.group) = (manager.status, manager.group.unwrap_or_default());
         survey.postures.extend(manager.posture.map(|posture| (MANAGER, posture)));
         ask_dials(survey, listing)
-    }))
+    });
+    Step::Manager { may_be_group, next }
 }
 
 /// Asks the nodes that have reported, and that the manager does not hear, where they look for it. That completes the

@@ -90,7 +90,8 @@ impl<'a> Judge<'a> {
             let sets =
                 self.conditions.values().flat_map(|condition| [&condition.learning, &condition.withheld]);
             let named_in: Vec<bool> = sets.map(|shards| shards.keyspaces.contains(&id)).collect();
-            let class = classes.entry((id.is_strong(), n, r, w, durability as u8, named_in));
+            let next = self.table.resize.next.get(&id).map(|next| (next.n, next.r, next.w));
+            let class = classes.entry((id.is_strong(), n, r, w, next, durability as u8, named_in));
             class.or_insert(Class { id, settings, names: Vec::new() }).names.push(&keyspace.name);
         }
         classes.into_values().collect()
@@ -124,23 +125,29 @@ impl<'a> Judge<'a> {
 
     fn serves(&self, side: &BTreeSet<NodeId>, class: &Class<'_>, sector: SectorId, request: Request) -> bool {
         let (shard, settings) = ((class.id, sector), class.settings);
-        let slots = self.table.slots(sector, settings.n);
+        let next = self.table.resize.next.get(&class.id).copied().unwrap_or(settings);
+        let slots = self.table.slots(sector, settings.n.max(next.n));
         let is_fit = |node| {
             side.contains(&node)
                 && !self.conditions.get(&node).is_some_and(|condition| condition.withheld.contains(shard))
                 && (request != Request::Put || self.stores(node, settings.durability))
         };
-        slots.iter().map(Slot::holder).filter(|&holder| is_fit(holder)).any(|coordinator| {
-            let counts = |node| is_fit(node) && self.hearing.hears(coordinator, node);
-            let owners = slots.iter().filter(|slot| slot.nodes().all(counts)).count();
-            if class.id.is_strong() {
-                return self.has_majority(shard, slots, owners, counts);
-            }
-            let needed =
-                usize::from(if request == Request::Put { settings.w } else { settings.r.max(settings.w) });
-            let fallbacks = || self.table.fallbacks(sector).into_iter().filter(|&node| counts(node)).count();
-            owners >= needed || (request != Request::Strict && owners + fallbacks() >= needed)
-        })
+        self.table.sector(sector).holders(settings.n.into()).filter(|&holder| is_fit(holder)).any(
+            |coordinator| {
+                let counts = |node| is_fit(node) && self.hearing.hears(coordinator, node);
+                let owners = |slots: &[Slot]| slots.iter().filter(|slot| slot.nodes().all(counts)).count();
+                if class.id.is_strong() {
+                    return self.has_majority(shard, slots, owners(slots), counts);
+                }
+                let fallbacks =
+                    || self.table.fallbacks(sector).into_iter().filter(|&node| counts(node)).count();
+                [settings, next].into_iter().all(|KeyspaceSettings { n, r, w, .. }| {
+                    let needed = usize::from(if request == Request::Put { w } else { r.max(w) });
+                    let owners = owners(self.table.slots(sector, n));
+                    owners >= needed || (request != Request::Strict && owners + fallbacks() >= needed)
+                })
+            },
+        )
     }
 
     /// `owners` is the number of slots whose nodes all count.
@@ -152,7 +159,12 @@ impl<'a> Judge<'a> {
         counts: impl Fn(NodeId) -> bool,
     ) -> bool {
         owners == slots.len() || {
-            let majority = Majority::new(slots, |node| self.table.is_lost(node), Planted::NONE);
+            let majority = Majority::joint(
+                slots,
+                self.table.copies_of(shard.0),
+                |node| self.table.is_lost(node),
+                Planted::NONE,
+            );
             let is_learner = |node| self.conditions.get(&node).is_some_and(|it| it.learning.contains(shard));
             majority.decides(majority.select(counts), majority.select(is_learner))
         }

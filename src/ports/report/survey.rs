@@ -19,7 +19,8 @@ use gtstore_protocol::wire::client::{
     ClientReply, ClientRequest, ClusterStatus, DataReply, DataResult, Figures, HintStatus, InDoubt,
     NodeStatus, ProcessFigures, RepairStatus, SectorLoad, TransferStatus, v1,
 };
-use gtstore_protocol::wire::{SelfReport, decode_table};
+use gtstore_protocol::wire::group::GroupView;
+use gtstore_protocol::wire::{SelfReport, StorageUse, decode_table};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The manager's id as an observer.
@@ -97,6 +98,11 @@ pub fn self_report() -> Question<SelfReport> {
     Question { request: SelfReport::request(), extract: SelfReport::from_reply }
 }
 
+/// The node's disk, and its part of each keyspace.
+pub fn storage_use() -> Question<StorageUse> {
+    Question { request: StorageUse::request(), extract: StorageUse::from_reply }
+}
+
 /// How the server guards its ports, the state of its certificate, and the names of the nodes.
 pub fn posture() -> Question<Report> {
     let extract = |reply| {
@@ -104,6 +110,15 @@ pub fn posture() -> Question<Report> {
         Some(report)
     };
     Question { request: AccessRequest::Report.message(), extract }
+}
+
+/// The managers, as one of them sees them.
+pub fn managers() -> Question<GroupView> {
+    let extract = |reply| {
+        let AccessReply::Managers(view) = AccessReply::of(&reply)? else { return None };
+        Some(view)
+    };
+    Question { request: AccessRequest::Managers.message(), extract }
 }
 
 /// The server's process metrics.
@@ -292,6 +307,8 @@ pub struct Survey {
     pub reports: Replies<SelfReport>,
     /// The manager's view, or why it did not reply; `None` if there was no manager to ask.
     pub manager: Option<Result<ClusterStatus, String>>,
+    /// The managers; empty if none has said.
+    pub group: GroupView,
     /// Where the nodes that the manager does not hear look for it.
     pub dials: BTreeMap<NodeId, Dial>,
     /// How each node guards its ports, and the manager as node 0.
@@ -314,6 +331,13 @@ impl Survey {
 /// The prepared transactions; `None` if the cluster did not list them. By default there are none.
 #[derive(Debug)]
 pub struct Prepared(pub(crate) Option<Vec<InDoubt>>);
+
+impl Prepared {
+    /// Leaves only the number of each transaction's keys.
+    pub fn forget_keys(&mut self) {
+        self.0.iter_mut().flatten().for_each(|prepared| prepared.keys.clear());
+    }
+}
 
 impl Default for Prepared {
     fn default() -> Self {

@@ -57,6 +57,7 @@ impl Tally {
     ) {
         let mut there = BTreeSet::new();
         for (id, sector) in (0..).map(SectorId).zip(&table.sectors) {
+            there.extend(table.resize_streams(id).into_keys().map(|pair| (pair, id)));
             for &slot in &sector.slots {
                 if let Slot::Moving { new, .. } = slot {
                     there.extend(table.sources(id, slot).into_iter().map(|from| ((from, new), id)));

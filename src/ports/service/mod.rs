@@ -38,7 +38,7 @@ use gtstore_protocol::wire::backup::BackupRequest;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection, Request as Meant, v1};
 use gtstore_protocol::wire::codec::{DecodeError, Writer};
 use gtstore_protocol::wire::frame::Frame;
-use gtstore_protocol::wire::hello::{Hello, LIMITS, Role};
+use gtstore_protocol::wire::hello::{Hello, Role};
 use gtstore_protocol::wire::local::{self, ChannelEvent, Flushed, KeyPage, LocalRequest};
 use gtstore_protocol::wire::watch::{WatchReply, WatchRequest};
 use std::net::SocketAddr;
@@ -148,6 +148,11 @@ impl Service {
         }
     }
 
+    /// Replaces the managers that HTTP asks.
+    pub fn set_managers(&mut self, addrs: &[String]) {
+        self.gateway.iter_mut().for_each(|gateway| gateway.set_seeds(addrs));
+    }
+
     /// `/metrics` begins with [`Question::Process`]. If `conn` is the gateway's, this passes on the counts for which
     /// the client protocol has no place.
     pub fn set_metrics(&mut self, conn: ConnId, log_lines_dropped: u64, node: Option<&Node>) {
@@ -228,8 +233,8 @@ impl Service {
         let outer = table.and_then(|table| reply.for_clients(table));
         let hello = || self.accepted.get(&conn);
         let changed = outer.filter(|_| !hello().is_some_and(Hello::is_inside)).or(screened);
-        let plain = changed.as_ref().unwrap_or(reply).without_limits();
-        plain.filter(|_| hello().is_some_and(|hello| hello.capabilities & LIMITS == 0)).or(changed)
+        let capabilities = || hello().map_or(u64::MAX, |hello| hello.capabilities);
+        changed.as_ref().unwrap_or(reply).within(capabilities).or(changed)
     }
 
     /// An HTTP request has passed the door.

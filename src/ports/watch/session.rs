@@ -168,7 +168,7 @@ impl Session {
 
     /// Makes the owners of a single key its sources, and all members those of a prefix.
     fn take_sources(&mut self, table: &Table) {
-        let n = table.keyspaces.get(&self.keyspace).map_or(0, |keyspace| keyspace.settings.n);
+        let n = table.copies_of(self.keyspace).stored();
         let nodes: BTreeSet<NodeId> = match self.is_single() {
             true => table.sector(table.sector_of(&self.subject.keys.bytes)).nodes(n.into()).collect(),
             false => table.present().map(|(node, _)| node).collect(),

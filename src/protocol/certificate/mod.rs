@@ -13,6 +13,8 @@ use std::sync::Arc;
 
 /// The DNS name in the certificate of every server, unless `--member-name` gives another.
 pub const MEMBER_NAME: &str = "member.gtstore.internal";
+/// The further DNS name in the certificate of every manager of a group; see [`manager_name`].
+pub const MANAGER_NAME: &str = "manager.gtstore.internal";
 /// What precedes the holder's id in an organizational unit of the subject.
 const HOLDER_PREFIX: &str = "holder ";
 
@@ -102,6 +104,14 @@ impl Certificate {
         self.holder.unwrap_or(Holder::of(self.key))
     }
 
+    /// Whether it may vote among the managers. A name that its server has asked for itself does not count.
+    #[must_use]
+    pub fn is_manager(&self, member_name: &str) -> bool {
+        let name = manager_name(member_name);
+        let has_name = |hosts: &[String]| hosts.iter().any(|host| host.eq_ignore_ascii_case(&name));
+        self.is_member && has_name(&self.hosts) && !has_name(&self.own_hosts)
+    }
+
     /// How it is outside its dates at this time, if it is.
     #[must_use]
     pub fn lapse(&self, now: WallMs) -> Option<Lapse> {
@@ -134,6 +144,12 @@ impl Certificate {
         }
         chain
     }
+}
+
+/// The DNS name that makes a member's certificate a manager's.
+#[must_use]
+pub fn manager_name(member_name: &str) -> String {
+    if member_name == MEMBER_NAME { MANAGER_NAME.to_owned() } else { format!("manager.{member_name}") }
 }
 
 impl Signer {

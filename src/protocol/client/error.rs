@@ -1,6 +1,7 @@
 //! The error of a call: a kind that says whether a write was applied, and a message that says what failed, how
 //! many replicas replied, and what to do next.
 
+use crate::wire::client::v1;
 use crate::wire::client::{
     Fault, Objection, Outcome, Provenance, Reason, Rejection, Retry, TraceStep, TransactionId,
     v1::collection_in,
@@ -190,7 +191,7 @@ impl Objection {
     /// What a server has objected, if the error is its refusal. An [`Error`] is released, and cannot gain a field.
     #[must_use]
     pub fn of(error: &Error) -> Option<Self> {
-        (error.kind == ErrorKind::Refused).then(|| Self::read(&error.text))
+        (error.kind == ErrorKind::Refused || v1::is_declined(&error.text)).then(|| Self::read(&error.text))
     }
 }
 

@@ -4,9 +4,11 @@
 //! the manager's own is only a text.
 
 use super::{Answer, Call, Error, ErrorKind, Outcome, Target};
-use crate::ring::{Edit, Keyspace, KeyspaceError, KeyspaceLimits, KeyspaceSettings, LimitsChoice, Table};
+use crate::ring::{
+    Edit, Keyspace, KeyspaceError, KeyspaceLimits, KeyspaceSettings, LimitsChoice, SettingsChoice, Table,
+};
 use crate::types::KeyspaceId;
-use crate::wire::client::{ClientReply, ClientRequest, Reason};
+use crate::wire::client::{ClientReply, ClientRequest, Reason, v1};
 
 /// A keyspace and its settings.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -28,6 +30,8 @@ pub struct KeyspaceCall {
     keyspace: KeyspaceInfo,
     /// Its limits after this request, and after the [sequel](Self::sequel).
     limits: [KeyspaceLimits; 2],
+    /// The N that it is then on its way to.
+    next_n: Option<u8>,
     /// It is a creation of a keyspace that exists.
     is_repeat: bool,
 }
@@ -51,9 +55,10 @@ impl KeyspaceCall {
     /// Creates a keyspace, if `table` allows it.
     pub fn create(mut table: Table, name: &str, settings: KeyspaceSettings) -> Result<Self, Error> {
         let (is_repeat, limits) = (table.keyspace(name).is_some(), [table.limits_named(name); 2]);
-        table.create_keyspace(name, settings).map_err(refusal)?;
+        let id = table.create_keyspace(name, settings).map_err(refusal)?;
+        let next_n = table.next_n(id);
         let request = ClientRequest::CreateKeyspace { name: name.to_owned(), settings };
-        Ok(Self { request, keyspace: KeyspaceInfo::named(&table, name)?, limits, is_repeat })
+        Ok(Self { request, keyspace: KeyspaceInfo::named(&table, name)?, limits, next_n, is_repeat })
     }
 
     /// Changes a keyspace, if `table` allows it.
@@ -63,7 +68,20 @@ impl KeyspaceCall {
         let after = table.keyspaces.get(&before.id).filter(|after| !after.is_draining());
         let after = after.map(|after| KeyspaceInfo::new((before.id, after)));
         let (request, limits) = (edit.request(before.id), [table.limits_of(before.id); 2]);
-        Ok(Self { request, keyspace: after.unwrap_or(before), limits, is_repeat: false })
+        let next_n = table.next_n(before.id);
+        Ok(Self { request, keyspace: after.unwrap_or(before), limits, next_n, is_repeat: false })
+    }
+
+    /// Changes the settings that `choice` names. Naming the N that a keyspace is changing to repeats that request.
+    pub fn set(table: Table, name: &str, choice: SettingsChoice) -> Result<Self, Error> {
+        let KeyspaceInfo { id, settings, .. } = KeyspaceInfo::named(&table, name)?;
+        let base = match (table.resize.next.get(&id), choice.n) {
+            (Some(next), Some(n)) if n == next.n => *next,
+            (Some(next), Some(_)) => return Err(refusal(KeyspaceError::resizing(name, settings.n, next.n))),
+            (None, _) | (_, None) => settings,
+        };
+        let edit = if choice.n.is_some_and(|n| n != settings.n) { Edit::Resize } else { Edit::Set };
+        Self::edit(table, name, &edit(choice.over(base)))
     }
 
     /// Has the keyspace get these limits too. A creation changes nothing that exists.
@@ -85,6 +103,11 @@ impl KeyspaceCall {
         self.limits[1]
     }
 
+    /// The N that the keyspace is on its way to afterwards, if it is changing.
+    pub fn next_n(&self) -> Option<u8> {
+        self.next_n
+    }
+
     /// The call that must follow once this one has returned `done`. The messages of released clients have no place
     /// for limits, so those take one of their own.
     pub fn sequel(&self, done: &KeyspaceInfo) -> Option<Self> {
@@ -93,6 +116,7 @@ impl KeyspaceCall {
             request: Edit::Limit(wanted).request(done.id),
             keyspace: done.clone(),
             limits: [wanted; 2],
+            next_n: self.next_n,
             is_repeat: false,
         })
     }
@@ -110,7 +134,7 @@ impl KeyspaceCall {
                 ErrorKind::Refused,
                 "the manager does not know this request; upgrade the servers",
             )),
-            Err(error) if error.kind == ErrorKind::Refused => Err(error),
+            Err(error) if error.kind == ErrorKind::Refused || v1::is_declined(&error.text) => Err(error),
             // The manager has just sent its table, so the request may well have reached it.
             Err(error) => {
                 let text =
@@ -125,7 +149,7 @@ fn refusal(error: KeyspaceError) -> Error {
     let kind = match error {
         KeyspaceError::Invalid(_) | KeyspaceError::Fixed(_) | KeyspaceError::Deleted => ErrorKind::Usage,
         KeyspaceError::Exists(_) => ErrorKind::Conflict,
-        KeyspaceError::Limit(_) => ErrorKind::Refused,
+        KeyspaceError::Limit(_) | KeyspaceError::NotNow(_) => ErrorKind::Refused,
     };
     Error::new(kind, error.to_string())
 }

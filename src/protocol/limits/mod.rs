@@ -45,8 +45,10 @@ pub const REPLICAS_MAX: usize = 7;
 pub const SECTORS_MAX: usize = 16384;
 /// Sectors of a cluster unless its creator says otherwise.
 pub const SECTORS_DEFAULT: u16 = 1024;
-/// Most nodes a table names, those that left included.
+/// Most members of a cluster. Former ones make room for new ones.
 pub const MEMBERS_MAX: usize = 4096;
+/// Former members in the table at which the next join has the older half forgotten.
+pub const FORMER_MEMBERS_MAX: usize = 128;
 /// Most membership changes that can be staged at once.
 pub const STAGED_MAX: usize = 256;
 /// Most transfers listed in one reply.
@@ -86,6 +88,10 @@ const _: () = assert!((REPLICAS_MAX + 1) * (SIBLING_BYTES_MAX + VALUE_BYTES_MAX)
 pub const CONTEXT_BYTES_MAX: usize = 32 + ACTORS_MAX * 16;
 /// Body cap of a frame between a node and the manager: the largest table.
 pub const MANAGER_BODY_BYTES_MAX: usize = 8 << 20;
+/// Body cap of a frame between managers: the largest table and the largest access list.
+pub const GROUP_BODY_BYTES_MAX: usize = 2 * MANAGER_BODY_BYTES_MAX;
+/// Most managers of a cluster.
+pub const MANAGERS_MAX: usize = 5;
 
 /// Most requests in flight at a node, coordinated and forwarded together. At 1 ms each this allows over a million
 /// requests a second. Beyond it, an immediate `Overloaded` serves the client better.

@@ -153,7 +153,7 @@ pub fn enact(table: &Table, heat: &[u64], away: &BTreeSet<NodeId>) -> Result<Tab
     if table.staged.is_empty() {
         return Err(ChangeError::Nothing);
     }
-    let moving = table.sectors.iter().filter(|sector| sector.is_moving()).count();
+    let moving = table.moving_sectors();
     let is_urgent = |change: &Change| matches!(change, Change::Replace { .. });
     if moving > 0 && !table.staged.iter().all(is_urgent) {
         return Err(ChangeError::Moving(moving));
@@ -218,6 +218,8 @@ fn alter(table: &Table, away: &BTreeSet<NodeId>) -> Result<Table, ChangeError> {
     }
     for &change in &table.staged {
         match change {
+            // The planner hands its slots out once the number of copies has changed.
+            Change::Replace { .. } if next.is_resizing() => {}
             Change::Replace { dead, by: Some(by) } => hand_over(&mut next, dead, by),
             Change::Join(_)
             | Change::Leave(_)
@@ -323,7 +325,12 @@ fn check_move(table: &Table, to: NodeId, first: SectorId, last: SectorId) -> Res
 }
 
 /// Evicts a node: cancels the moves to it and marks it lost, so that its copies are rebuilt from other owners.
+///
+/// A change to fewer copies is cancelled too, since the node may have been one of those that were to stay.
 pub fn give_up(table: &mut Table, dead: NodeId) {
+    if table.resizing_owners().contains(&dead) {
+        table.cancel_resize(|_, copies| copies.next < copies.now);
+    }
     table.call_off(|_, new| new == dead);
     if let Some(member) = table.members.get_mut(&dead) {
         member.state = Lost;

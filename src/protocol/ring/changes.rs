@@ -69,11 +69,19 @@ impl Ages {
     /// Records the changes from `old` to `new`.
     #[must_use]
     pub fn following(mut self, old: &Table, new: &Table) -> Self {
+        // A delta cannot carry these, so the whole table is sent.
+        if old.level != new.level || old.resize != new.resize || old.managers != new.managers {
+            return Self::new(new);
+        }
         for (&id, member) in &new.members {
             if old.members.get(&id) != Some(member) || old.client_addrs.get(&id) != new.client_addrs.get(&id)
             {
                 self.members.insert(id, new.epoch);
             }
+        }
+        if old.members.keys().any(|id| !new.members.contains_key(id)) {
+            // A delta cannot remove a member.
+            return Self::new(new);
         }
         for (&id, keyspace) in &new.keyspaces {
             if old.keyspaces.get(&id) != Some(keyspace) {
@@ -115,7 +123,7 @@ impl Ages {
 mod tests {
     use super::*;
     use crate::ring::change::{enact, stage};
-    use crate::ring::{KeyspaceSettings, MemberState, Slot};
+    use crate::ring::{KeyspaceLimits, KeyspaceSettings, Level, MemberState, Slot};
     use crate::types::{ClusterId, DiskUuid};
     use crate::wire::{changed_table, encode_table, table_sum};
     use std::collections::BTreeSet;
@@ -193,5 +201,20 @@ mod tests {
         other.members.get_mut(&NodeId(1)).unwrap().weight = 7;
         assert_eq!(changed_table(&other, &changes), None);
         assert_eq!(changed_table(old, &changes), Some(bytes));
+    }
+
+    #[test]
+    fn a_delta_whose_sender_has_missed_a_change_and_its_undoing_is_refused() {
+        let limits = KeyspaceLimits { bytes_max: 1 << 30, ..KeyspaceLimits::DEFAULT };
+        for (level, limits) in [(Level::OLDEST, None), (Level::OLDEST, Some(limits)), (Level::TEN, None)] {
+            let mut first = Table { level, ..Table::new(ClusterId(1), 1, 4) };
+            first.limits.extend(limits.map(|limits| (KeyspaceId(0), limits)));
+            add_member(&mut first);
+            let [mut moved, back] = [2, 3].map(|epoch| Table { epoch: Epoch(epoch), ..first.clone() });
+            moved.members.values_mut().for_each(|member| member.addr = "n9:1".to_owned());
+            let ages = Ages::new(&first).following(&first, &back);
+            let changes = ages.changes(&back, table_sum(&encode_table(&back)), moved.epoch).unwrap();
+            assert_eq!(changed_table(&moved, &changes), None, "at level {level}");
+        }
     }
 }

@@ -4,7 +4,10 @@ pub mod change;
 mod changes;
 mod hash;
 mod keyspaces;
+mod level;
+mod managers;
 mod plan;
+mod resize;
 mod table;
 mod validate;
 
@@ -12,7 +15,10 @@ pub use change::ChangeError;
 pub use changes::{Ages, Changes};
 pub use hash::{HASH_SLOTS, hash_slot, sector_of, sector_of_slot, tag_beside, tag_for_slot, tag_of};
 pub use keyspaces::{Edit, KeyspaceError, KeyspaceLimits, LimitsChoice, SettingsChoice, WhenFull};
+pub use level::Level;
+pub use managers::Managers;
 pub use plan::{MoveError, Plan, move_sectors, plan, plan_around};
+pub use resize::{Copies, Resize};
 pub use table::{
     Change, Conflict, Durability, Keyspace, KeyspaceSettings, Member, MemberState, NameError, Profile,
     Revision, Sector, Slot, Table,

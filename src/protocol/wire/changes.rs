@@ -2,10 +2,12 @@
 
 use super::field::List;
 use super::layout::structs;
+use super::level::table_level;
 use super::table::{ClientAddrs, encode_table};
 use crate::limits::{KEYSPACES_MAX, MEMBERS_MAX, SECTORS_MAX, STAGED_MAX};
-use crate::ring::{Changes, Table};
+use crate::ring::{Changes, Level, Table};
 use bytes::Bytes;
+use twox_hash::XxHash3_64;
 
 /// Applies `changes` to `table` and encodes the result. Returns `None` if the epochs or the checksum show that
 /// the changes were not made for this table.
@@ -16,13 +18,22 @@ pub fn changed_table(table: &Table, changes: &Changes) -> Option<Bytes> {
     if table.epoch < changes.since || table.epoch > changes.epoch || has_nameless {
         return None;
     }
+    // The checksum of level 9 proves nothing about a table in a wrapper, so that is always fetched whole.
+    if table.level < Level::TEN && !(table.revisions.is_empty() && table.limits.is_empty()) {
+        return None;
+    }
     let bytes = encode_table(&changes.onto(table));
     (table_sum(&bytes) == changes.sum).then_some(bytes)
 }
 
-/// The checksum that a table's bytes end with.
+/// The checksum by which servers compare tables. At level 9 it is the CRC that the bytes end with.
+///
+/// A wrapper's CRC is unfit for that: the inner table ends with its own CRC, which cancels it out of the outer one.
 #[must_use]
 pub fn table_sum(bytes: &Bytes) -> u32 {
+    if table_level(bytes) >= Level::TEN {
+        return (XxHash3_64::oneshot(bytes) >> 32) as u32;
+    }
     bytes.last_chunk().map_or(0, |sum| u32::from_le_bytes(*sum))
 }
 

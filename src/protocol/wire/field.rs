@@ -21,6 +21,7 @@
 use super::codec::{DecodeError, Reader, Writer};
 use crate::certificate::{Fingerprint, Holder};
 use crate::limits::tls::SECRET_BYTES_MAX;
+use crate::ring::Level;
 use crate::secret::Secret;
 use crate::types::{
     Ballot, ClientId, ClusterId, DiskUuid, Epoch, Fence, Incarnation, Instant, KeyspaceId, NodeId, RequestId,
@@ -95,7 +96,7 @@ macro_rules! numbers {
 
 numbers! {
     u8: ;
-    u16: KeyspaceId, SectorId;
+    u16: KeyspaceId, Level, SectorId;
     u32: Fence, Incarnation, NodeId;
     u64: Ballot, Epoch, Instant, RequestId, Stamp, Term, WallMs;
     u128: ClientId, ClusterId, DiskUuid, Holder;

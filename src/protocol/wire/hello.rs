@@ -13,6 +13,7 @@ use super::field::{Clipped, Field, Max};
 use super::layout::{enums, messages, structs};
 use crate::limits::TEXT_BYTES_MAX;
 use crate::limits::tls::LOGIN_NAME_BYTES_MAX;
+use crate::ring::Level;
 use crate::secret::Secret;
 use crate::types::{ClientId, ClusterId, Incarnation, NodeId};
 use std::fmt;
@@ -22,7 +23,7 @@ const MAGIC: u32 = u32::from_le_bytes(*b"GTS1");
 /// The oldest and newest protocol version spoken with clients.
 pub const VERSIONS: (u16, u16) = (1, 1);
 /// The oldest and newest protocol version spoken between servers.
-const SERVER_VERSIONS: (u16, u16) = (9, 9);
+const SERVER_VERSIONS: (u16, u16) = (Level::OLDEST.0, Level::NEWEST.0);
 /// The bit of `capabilities` for reading [packs](super::pack).
 pub const PACKS: u64 = 1;
 /// The bit of `capabilities` by which a client inside a server asks for the addresses that nodes use among themselves.
@@ -36,8 +37,10 @@ pub const BACKUPS: u64 = 16;
 pub const WATCHES: u64 = 32;
 /// The bit of `capabilities` for the limits of keyspaces in tables, and for requests with large values.
 pub const LIMITS: u64 = 64;
+/// The bit of `capabilities` for tables that name their [`Level`], and for an [operator's requests](super::operator).
+pub const LEVELS: u64 = 128;
 /// All capabilities of this build.
-const CAPABILITIES: u64 = PACKS | EXPIRY_TIMES | BACKUPS | WATCHES | LIMITS;
+const CAPABILITIES: u64 = PACKS | EXPIRY_TIMES | BACKUPS | WATCHES | LIMITS | LEVELS;
 
 /// Marks the text of a failed dial that a repeat cannot mend: a wrong login, or a certificate that is not trusted.
 pub const DENIED: &str = "access denied";
@@ -57,6 +60,8 @@ pub enum Role {
     Member(NodeId),
     /// A connection to the manager that asks for one certificate, and for nothing else.
     Applicant,
+    /// A link between two managers.
+    Manager,
 }
 
 /// The kind of server that accepted a connection.
@@ -159,14 +164,22 @@ pub struct Identity {
     pub server: Server,
     /// Its incarnation; 0 for the manager.
     pub incarnation: Incarnation,
+    /// The level of its table. Servers that do not speak it are refused.
+    pub level: Level,
 }
 
 impl Role {
     /// The oldest and newest protocol version spoken on such a connection.
     fn versions(self) -> (u16, u16) {
+        if self.is_between_servers() { SERVER_VERSIONS } else { VERSIONS }
+    }
+
+    /// Whether both ends are servers, so that the version is a [`Level`].
+    #[must_use]
+    pub fn is_between_servers(self) -> bool {
         match self {
-            Role::Client(_) | Role::Applicant => VERSIONS,
-            Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) => SERVER_VERSIONS,
+            Role::Client(_) | Role::Applicant => false,
+            Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) | Role::Manager => true,
         }
     }
 }
@@ -211,11 +224,21 @@ impl Identity {
             let text = format!("this is cluster {}, not {}", self.cluster_id, hello.cluster_id);
             return refuse(RefusalCause::Cluster, text);
         }
+        if hello.role.is_between_servers() && version < self.level.0 {
+            let text = format!(
+                "the cluster has been upgraded to level {}, and a program of level {version} cannot take part any \
+                 more: start the newer release",
+                self.level
+            );
+            return refuse(RefusalCause::Version, text);
+        }
         let fits = match (hello.role, self.server) {
-            (Role::Client(_), _) | (Role::Member(_) | Role::Applicant, Server::Manager) => true,
+            (Role::Client(_), _) | (Role::Member(_) | Role::Applicant | Role::Manager, Server::Manager) => {
+                true
+            }
             (Role::Peer(_) | Role::PeerBulk(_), Server::Node(_)) => hello.cluster_id == self.cluster_id,
             (Role::Peer(_) | Role::PeerBulk(_), Server::Manager)
-            | (Role::Member(_) | Role::Applicant, Server::Node(_)) => false,
+            | (Role::Member(_) | Role::Applicant | Role::Manager, Server::Node(_)) => false,
         };
         if !fits {
             let text = format!("{} does not serve {}", self.server, hello.role);
@@ -254,6 +277,7 @@ impl fmt::Display for Role {
             Role::Peer(node) => write!(f, "a link from node {node}"),
             Role::PeerBulk(node) => write!(f, "a bulk link from node {node}"),
             Role::Member(node) => write!(f, "a member link from node {node}"),
+            Role::Manager => f.write_str("a link from a manager"),
             Role::Applicant => f.write_str("an applicant for a certificate"),
         }
     }
@@ -321,6 +345,7 @@ impl Field for Role {
             Role::PeerBulk(node) => (3, u128::from(node.0)),
             Role::Member(node) => (4, u128::from(node.0)),
             Role::Applicant => (5, 0),
+            Role::Manager => (6, 0),
         };
         out.u8(role);
         out.u128(id);
@@ -336,6 +361,7 @@ impl Field for Role {
             3 => Role::PeerBulk(node()?),
             4 => Role::Member(node()?),
             5 if id == 0 => Role::Applicant,
+            6 if id == 0 => Role::Manager,
             _ => return Err(DecodeError::Invalid("role")),
         })
     }

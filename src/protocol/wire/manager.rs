@@ -47,6 +47,13 @@ pub enum NodeToManager {
     WantTable,
     /// Asks for the wall clock. Carries the sender's monotonic clock.
     AskTime(Instant),
+    /// How far this node is with a change of the number of copies. Repeated with each report while there is one.
+    Resizing {
+        /// The change's [epoch](crate::ring::Resize::epoch).
+        since: Epoch,
+        /// The next owners have all that this node has, and it lacks nothing that only a departing owner could give.
+        is_done: bool,
+    },
     /// This node holds no open transaction in these draining keyspaces. Repeated with each report.
     Drained {
         /// The epoch of the table under which it has searched.
@@ -167,6 +174,7 @@ messages! {
         0x8a => AskTime(asked),
         0x8b => Space(space),
         0x8c => Drained { epoch, keyspaces: List<KEYSPACES_MAX> },
+        0xf8 => Resizing { since, is_done },
         0x8d => WantKeyspace { name: Max<KEYSPACE_NAME_BYTES_MAX>, durability },
         0x8e => WantFlush { keyspace, seen },
     }

@@ -24,18 +24,25 @@ pub mod field;
 #[allow(missing_docs)]
 pub mod frame;
 #[allow(missing_docs)]
+pub mod group;
+#[allow(missing_docs)]
 pub mod hello;
 mod keyspace_limits;
 pub mod layout;
+mod level;
 #[allow(missing_docs)]
 pub mod local;
 #[allow(missing_docs)]
 pub mod manager;
 mod object;
 #[allow(missing_docs)]
+pub mod operator;
+#[allow(missing_docs)]
 pub mod peer;
+mod resize;
 mod revisions;
 mod self_report;
+mod storage_use;
 mod table;
 mod time_left;
 mod vitals;
@@ -69,8 +76,10 @@ pub fn tells_table(kind: u8) -> bool {
 
 pub use changes::{changed_table, table_sum};
 pub use frame::pack;
+pub use level::table_level;
 pub use object::{MERGE, decode_dot, decode_sibling, decode_vector, encode_merge, read_sibling};
 pub use revisions::client_table;
 pub use self_report::{Backlog, Condition, SelfReport, Shards};
+pub use storage_use::{KeyspaceUse, StorageUse};
 pub use table::{decode_table, encode_table};
 pub use vitals::Vitals;

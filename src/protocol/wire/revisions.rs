@@ -9,6 +9,7 @@
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Ascending, Field, List};
 use super::layout::structs;
+use super::level;
 use crate::limits::{KEYSPACE_IDS_MAX, KEYSPACES_MAX, MANAGER_BODY_BYTES_MAX};
 use crate::ring::{Keyspace, Revision, Table};
 use bytes::Bytes;
@@ -27,7 +28,8 @@ structs! {
 /// The part of an encoded table that clients are sent.
 #[must_use]
 pub fn client_table(bytes: &Bytes) -> Bytes {
-    inner(&mut Reader::new(bytes.clone())).unwrap_or_else(|_| bytes.clone())
+    let revised = level::SERVERS.inner(bytes).unwrap_or_else(|| bytes.clone());
+    inner(&mut Reader::new(revised.clone())).unwrap_or(revised)
 }
 
 /// Adds a table's revisions to the rest of its encoding.

@@ -12,14 +12,14 @@
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Ascending, Field, List, Max, NoneIsZero};
 use super::layout::{enums, structs};
-use super::{keyspace_limits, revisions};
+use super::{keyspace_limits, level, revisions};
 use crate::limits::{
     ADDR_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX, REPLICAS_MAX, SECTORS_MAX,
     STAGED_MAX, ZONE_BYTES_MAX,
 };
 use crate::ring::{
-    Change, Conflict, Durability, Keyspace, KeyspaceSettings, Member, MemberState, Profile, Sector, Slot,
-    Table,
+    Change, Conflict, Durability, Keyspace, KeyspaceSettings, Level, Member, MemberState, Profile, Sector,
+    Slot, Table,
 };
 use crate::types::{ClusterId, Epoch, NodeId};
 use bytes::Bytes;
@@ -56,7 +56,8 @@ pub fn encode_table(table: &Table) -> Bytes {
     if !table.client_addrs.is_empty() {
         Field::<ClientAddrs>::write(&table.client_addrs, &mut out);
     }
-    revisions::wrap(table, keyspace_limits::wrap(table, revisions::summed(out)))
+    let shared = level::SHARED.wrap(table, keyspace_limits::wrap(table, revisions::summed(out)));
+    level::SERVERS.wrap(table, revisions::wrap(table, shared))
 }
 
 /// Reads a table and checks it.
@@ -64,6 +65,10 @@ pub fn encode_table(table: &Table) -> Bytes {
 /// # Errors
 /// It is damaged, over a cap, of another format, or breaks an invariant.
 pub fn decode_table(bytes: Bytes) -> Result<Table, DecodeError> {
+    level::SERVERS.unwrap(bytes, decode_revised)
+}
+
+fn decode_revised(bytes: Bytes) -> Result<Table, DecodeError> {
     match Reader::new(bytes.clone()).u16()? {
         revisions::FORMAT => revisions::unwrap(checked(&bytes)?, decode_unrevised),
         _ => decode_unrevised(bytes),
@@ -71,7 +76,7 @@ pub fn decode_table(bytes: Bytes) -> Result<Table, DecodeError> {
 }
 
 fn decode_unrevised(bytes: Bytes) -> Result<Table, DecodeError> {
-    keyspace_limits::unwrap(bytes, decode_plain)
+    level::SHARED.unwrap(bytes, |inner| keyspace_limits::unwrap(inner, decode_plain))
 }
 
 fn decode_plain(bytes: Bytes) -> Result<Table, DecodeError> {
@@ -125,6 +130,8 @@ fn decode_plain(bytes: Bytes) -> Result<Table, DecodeError> {
     Ok(Table {
         epoch,
         cluster_id,
+        level: Level::OLDEST,
+        managers: Default::default(),
         n,
         profile,
         members_min,
@@ -134,6 +141,7 @@ fn decode_plain(bytes: Bytes) -> Result<Table, DecodeError> {
         keyspaces,
         revisions: BTreeMap::new(),
         limits: BTreeMap::new(),
+        resize: Default::default(),
         sectors,
         staged,
         holders: Default::default(),

@@ -16,6 +16,7 @@ use gtstore_protocol::text::utc;
 use gtstore_protocol::types::{ClusterId, Incarnation, RequestId};
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::certs::{Application, Applying};
+use gtstore_protocol::wire::client::v1;
 use gtstore_protocol::wire::hello::{Hello, Role};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -169,7 +170,10 @@ fn apply(
             troubles.clear();
         }
         for addr in managers {
-            let why = match ask(addr, &apply, &secure) {
+            let referred = |why: String| {
+                v1::acting_in(&why).map_or(Err(why.clone()), |acting| ask(acting, &apply, &secure))
+            };
+            let why = match ask(addr, &apply, &secure).or_else(referred) {
                 Ok(Applying::Issued { certificate, authorities }) => {
                     return Ok((certificate, authorities, addr.clone()));
                 }

@@ -120,6 +120,7 @@ pub(crate) fn issuer(tls: &Tls) -> certs::Issuer {
     certs::Issuer {
         ca: Authority::load(tls.dir()).map(|authority| authority.certificate.fingerprint),
         own: tls.certificate(),
+        group: Vec::new(),
         admin: certificate_in(&tls.dir().join(ADMIN_FOLDER)).unwrap_or_default(),
     }
 }

@@ -1,12 +1,12 @@
 //! `certs init`: an authority, and the two certificates that no manager can sign yet.
 
 use super::authority::{ADMIN_FOLDER, AUTHORITY_KEY_FILE, Authority};
-use super::folder::{Folder, certificate_in, mend};
+use super::folder::{Folder, certificate_in, mend, read, write};
 use super::hosts::own_hosts;
 use gtstore_cluster::access::certs::{Grant, is_near};
 use gtstore_net::tls::{CA_FILE, CERT_FILE, KEY_FILE, locate};
 use gtstore_net::{clock, random};
-use gtstore_protocol::certificate::{Certificate, Holder};
+use gtstore_protocol::certificate::{Certificate, Holder, MANAGER_NAME, MEMBER_NAME};
 use gtstore_protocol::limits::certs::{HOSTS_MAX, MEMBER_VALID_MS, USER_VALID_MS};
 use gtstore_protocol::types::WallMs;
 use gtstore_protocol::wire::certs::Terms;
@@ -44,7 +44,7 @@ pub fn init(dir: &Path, hosts: &[String], admin: bool) -> Result<Vec<(PathBuf, C
     let terms = Terms {
         name: "manager".to_owned(),
         is_member: true,
-        hosts: own_hosts(&[]),
+        hosts: [own_hosts(&[]), vec![MANAGER_NAME.to_owned()]].concat(),
         valid_ms: MEMBER_VALID_MS,
     };
     let signed = provide(&authority, &manager, (terms, hosts), now)?;
@@ -60,13 +60,30 @@ pub fn init(dir: &Path, hosts: &[String], admin: bool) -> Result<Vec<(PathBuf, C
     Ok(made)
 }
 
+/// Copies the CA of a manager's directory into that of another manager, where [`init`] then signs with it.
+///
+/// # Errors
+/// `source` has no CA, or `dir` cannot be written or has files of another.
+pub fn copy_authority(source: &Path, dir: &Path) -> Result<(), String> {
+    let (authority, _lock) = (Authority::load(source)?, Folder::open(dir)?);
+    let (key, key_path) = (read(&source.join(AUTHORITY_KEY_FILE))?, dir.join(AUTHORITY_KEY_FILE));
+    let is_used = [AUTHORITY_KEY_FILE, CA_FILE, CERT_FILE].into_iter().any(|file| locate(dir, file).exists());
+    if is_used && read(&key_path).ok().as_ref() != Some(&key) {
+        return Err(format!("{} has other certificates already: name a new directory", dir.display()));
+    }
+    write(&key_path, &key, 0o600)?;
+    write(&dir.join(CA_FILE), &authority.trusted, 0o644)
+}
+
 /// Readies the manager's folder before it listens. If the manager signs, its certificate is then within its dates and
-/// names `hosts`.
+/// names `hosts`, and is a manager's.
 pub(crate) fn prepare_manager(dir: &Path, hosts: &[String]) -> Result<(), String> {
     mend(dir)?;
     let is_lacking = |old: Certificate| {
         old.holder.is_some()
-            && (old.lapse(clock::wall()).is_some() || hosts.iter().any(|host| !old.names(host)))
+            && (old.lapse(clock::wall()).is_some()
+                || !old.is_manager(MEMBER_NAME)
+                || hosts.iter().any(|host| !old.names(host)))
     };
     if dir.join(AUTHORITY_KEY_FILE).exists() && certificate_in(dir)?.is_some_and(is_lacking) {
         match sign_own(dir, &own_hosts(hosts)) {
@@ -81,9 +98,13 @@ pub(crate) fn prepare_manager(dir: &Path, hosts: &[String]) -> Result<(), String
 pub(super) fn sign_own(dir: &Path, own_hosts: &[String]) -> Result<Certificate, String> {
     let (folder, authority) = (Folder::open(dir)?, Authority::load(dir)?);
     let grant = folder.certificate()?.as_ref().and_then(Grant::after);
-    let grant = grant.ok_or_else(|| {
+    let mut grant = grant.ok_or_else(|| {
         format!("{0} has no certificate from its own CA; run 'gtstore certs init {0}'", dir.display())
     })?;
+    // Earlier releases did not give the name.
+    if grant.terms.hosts.len() < HOSTS_MAX && grant.terms.hosts.iter().all(|host| host != MANAGER_NAME) {
+        grant.terms.hosts.push(MANAGER_NAME.to_owned());
+    }
     let signed = authority.sign(&grant.with_own_hosts(own_hosts), &folder.next_key()?, clock::wall())?;
     folder.install(&signed, &authority.trusted)
 }

@@ -19,7 +19,7 @@ mod renewal;
 pub use applicant::{INVITATION_FILE_VARIABLE, INVITATION_VARIABLE, given_invitation, join, renew};
 pub use authority::{ADMIN_FOLDER, AUTHORITY_KEY_FILE};
 pub use folder::{certificate_in, read_certificates};
-pub use init::init;
+pub use init::{copy_authority, init};
 pub(super) use {
     applicant::{invitation_in, join_once},
     authority::{issuer, sign},

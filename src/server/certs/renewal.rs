@@ -15,12 +15,15 @@ use gtstore_net::sockets::Net;
 use gtstore_net::tls::Tls;
 use gtstore_protocol::certificate::Certificate;
 use gtstore_protocol::text::utc;
-use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The loop's end of the thread, which ends when this is dropped.
-pub(crate) struct Renewal(Sender<Arc<AccessList>>);
+pub(crate) struct Renewal {
+    lists: Sender<Arc<AccessList>>,
+    managers: Arc<Mutex<Vec<String>>>,
+}
 
 /// Why a certificate is renewed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,7 +41,7 @@ enum Cause {
 /// The thread's state.
 struct Renewer {
     tls: Tls,
-    managers: Vec<String>,
+    managers: Arc<Mutex<Vec<String>>>,
     list: Arc<AccessList>,
     /// Stays until a renewal succeeds, since the list forgets the request even if the manager's reply is lost.
     is_asked: bool,
@@ -50,7 +53,9 @@ impl Renewal {
     /// Starts the thread, if the server has certificates. It begins its work with the first list.
     pub(crate) fn start(net: &Net, managers: Vec<String>) -> Result<Self, String> {
         let (sender, lists) = channel();
+        let managers = Arc::new(Mutex::new(managers));
         if let Some(tls) = net.tls().cloned() {
+            let managers = Arc::clone(&managers);
             let work = move || {
                 let Ok(list) = lists.recv() else { return };
                 let mut renewer = Renewer { tls, managers, list, is_asked: false, asked_hosts: Vec::new() };
@@ -62,14 +67,18 @@ impl Renewal {
                 .spawn(work)
                 .map_err(|error| format!("cannot start the thread that renews the certificate: {error}"))?;
         }
-        Ok(Self(sender))
+        Ok(Self { lists: sender, managers })
+    }
+
+    pub(crate) fn set_managers(&self, addrs: &[String]) {
+        *self.managers.lock().unwrap_or_else(PoisonError::into_inner) = addrs.to_vec();
     }
 
     /// Passes on a new access list, and ends the loop's links to the servers that it revokes.
     pub(crate) fn hear(&self, net: &mut Net, list: &Arc<AccessList>) {
         distrust_revoked(net, list);
         // Without certificates there is no thread.
-        let _ = self.0.send(Arc::clone(list));
+        let _ = self.lists.send(Arc::clone(list));
     }
 }
 
@@ -162,8 +171,9 @@ impl Renewer {
         if cause == Cause::Lapsed && dir.join(AUTHORITY_KEY_FILE).exists() {
             return sign_own(dir, hosts);
         }
+        let managers = self.managers.lock().unwrap_or_else(PoisonError::into_inner).clone();
         // The reply replaces the authorities, so it must not come from the holder of a revoked certificate.
-        renew_by(dir, &self.managers, hosts, |net| {
+        renew_by(dir, &managers, hosts, |net| {
             net.set_tls(self.tls.clone());
             distrust_revoked(net, &self.list);
         })

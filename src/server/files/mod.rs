@@ -21,7 +21,7 @@ use rustix::fs::{Advice, FallocateFlags};
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind};
 use std::num::NonZeroU64;
-use std::os::unix::fs::{DirBuilderExt, FileExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -107,7 +107,9 @@ struct Appended {
 
 impl Appended {
     fn open(name: FileName, path: &Path) -> io::Result<Self> {
-        let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
+        // A decree holds hashes of passwords.
+        let mode = if name == FileName::DecreeDraft { 0o600 } else { 0o666 };
+        let file = OpenOptions::new().write(true).create(true).truncate(false).mode(mode).open(path)?;
         let length = file.metadata()?.len();
         Ok(Self { name, file: Arc::new(file), end: length, length, makes_room: true, dirty: false })
     }

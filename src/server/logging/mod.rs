@@ -6,6 +6,9 @@
 mod queue;
 mod repeats;
 mod targets;
+mod warnings;
+
+pub(crate) use warnings::warnings;
 
 use super::console::say;
 use crate::limits::{LOG_DRAIN_WITHIN, LOG_QUEUE_BYTES_MAX};
@@ -160,6 +163,7 @@ impl Log for Logger {
     }
 
     fn log(&self, record: &Record<'_>) {
+        warnings::count(record);
         if !with_target(record, |record| self.formatter().0.matches(record)) {
             return;
         }

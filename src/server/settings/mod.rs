@@ -33,7 +33,7 @@ pub use row::Setting;
 pub(super) use {
     addr::Addr,
     ports::{Port, listen},
-    reload::Reloads,
+    reload::{Reloads, in_force},
     values::Values,
 };
 

@@ -12,6 +12,9 @@ use signal_hook::iterator::Signals;
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 
+/// The running server's settings as text.
+static IN_FORCE: Mutex<String> = Mutex::new(String::new());
+
 /// The loop's end of the thread.
 pub(crate) struct Reloads<S> {
     /// `None` without `--config`.
@@ -31,6 +34,7 @@ pub(super) struct Reloaded<S> {
 impl<S: Configured> Reloads<S> {
     /// Takes SIGHUP over if there is a file. Reloads during the start are kept for the loop's first turn.
     pub(crate) fn start(mut running: Values) -> Result<Self, String> {
+        publish(&running);
         let waker = Arc::<Mutex<Option<Arc<mio::Waker>>>>::default();
         let Some(file) = running.text(&table::CONFIG) else { return Ok(Self { fresh: None, waker }) };
         let failed = |error| format!("cannot start the thread that reloads {file}: {error}");
@@ -40,6 +44,7 @@ impl<S: Configured> Reloads<S> {
             for _ in signals.forever() {
                 match reload::<S>(&mut running) {
                     Ok(Reloaded { settings, changed, waiting }) => {
+                        publish(&running);
                         // The loop may have ended.
                         let _ = sender.send(settings);
                         let waker = to_wake.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -73,6 +78,16 @@ impl<S: Configured> Reloads<S> {
     pub(crate) fn take(&self) -> Option<S> {
         self.fresh.as_ref()?.try_iter().last()
     }
+}
+
+/// The settings in force, in the form of `--print-config` and so without secrets.
+pub(crate) fn in_force() -> String {
+    IN_FORCE.lock().unwrap_or_else(PoisonError::into_inner).clone()
+}
+
+fn publish(running: &Values) {
+    let text = running.to_toml(&[]);
+    *IN_FORCE.lock().unwrap_or_else(PoisonError::into_inner) = text;
 }
 
 /// Brings the reloadable settings of `running` up to date. On an error it is unchanged.

@@ -68,7 +68,13 @@ table! {
         .usually(Usual::Word(USUAL_MEMBER_NAME));
     OPEN = both("open", Switch, "do not warn that this server is open beyond loopback");
 
-    REP = manager("rep", Number("K", 1, REPLICAS_MAX as u64), "copies of each key; fixed when the cluster is made")
+    MANAGERS = manager("managers", List("HOST[:PORT],...", addr_list),
+        "three or five managers, the same list on each. They form a group once all answer");
+    JOIN = manager("join", List("HOST[:PORT][,...]", addr_list),
+        "with an empty directory, wait as a candidate of this manager; see `gtstore help cluster managers`");
+    ALONE = manager("alone", Switch, "go on as the only manager, because the majority is gone for good")
+        .place(Place::FlagOnly);
+    REP = manager("rep", Number("K", 1, REPLICAS_MAX as u64), "copies of each key in a new cluster")
         .told("3");
     MIN_NODES = manager("min-nodes", Number("K", 0, u16::MAX as u64),
         "nodes that must have joined before anything is served; fixed when the cluster is made")

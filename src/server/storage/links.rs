@@ -1,4 +1,4 @@
-//! The connections a node dials: two links to each peer it is told to keep, and the manager.
+//! The connections a node dials: the links to peers that it is told to keep, and the manager.
 
 use crate::dialer::Dialer;
 use ahash::AHashMap;
@@ -47,11 +47,30 @@ impl Links {
 
     /// When the next dial is due.
     pub(super) fn due(&self) -> Option<Instant> {
-        self.lines.values().filter_map(Dialer::due).min()
+        self.lines.values().filter_map(Dialer::due).chain(self.manager_overdue_at()).min()
+    }
+
+    /// Replaces the managers' addresses.
+    pub(super) fn set_managers(&mut self, addrs: Vec<String>) {
+        self.lines.entry(Line::Manager).and_modify(|dialer| dialer.set_addrs(addrs));
+    }
+
+    /// Gives up on a manager that does not answer, if there is another to dial.
+    pub(super) fn leave_manager(&mut self, net: &mut Net, now: Instant) -> Option<Input> {
+        let conn = self.lines.get(&Line::Manager).filter(|dialer| dialer.has_choice())?.any_conn()?;
+        net.close(conn);
+        self.lost(conn, now, &"it does not answer")
+    }
+
+    fn manager_overdue_at(&self) -> Option<Instant> {
+        self.lines.get(&Line::Manager)?.patience_ends()
     }
 
     /// Starts the dials that are due, with the node's current identity.
     pub(super) fn dial_due(&mut self, net: &mut Net, now: Instant, us: Identity) {
+        if self.manager_overdue_at().is_some_and(|at| at <= now) {
+            self.leave_manager(net, now);
+        }
         for (line, dialer) in &mut self.lines {
             let hello = Hello::new(role(*line, us), us.cluster_id, us.incarnation);
             if let Some(conn) = dialer.dial_if_due(net, now, hello) {
@@ -86,32 +105,34 @@ impl Links {
         self.lines.get_mut(&line)?.went_down(now, why).then(|| down(line))
     }
 
-    /// Maintains both lanes to a peer, and closes any links to its previous address.
-    pub(super) fn connect(&mut self, net: &mut Net, now: Instant, peer: NodeId, addr: &str) -> Vec<Input> {
-        // Both lanes have the same address.
-        if self.lines.get(&Line::Link(peer, Lane::Foreground)).is_some_and(|dialer| dialer.addr() == addr) {
-            return Vec::new();
+    /// Maintains a link to a peer, and closes the one to its previous address.
+    pub(super) fn connect(
+        &mut self,
+        net: &mut Net,
+        now: Instant,
+        (peer, lane): (NodeId, Lane),
+        addr: &str,
+        is_brief: bool,
+    ) -> Option<Input> {
+        let line = Line::Link(peer, lane);
+        if self.lines.get(&line).is_some_and(|dialer| dialer.addr() == addr) {
+            return None;
         }
-        let ended = self.disconnect(net, peer);
-        for (lane, suffix) in [(Lane::Foreground, ""), (Lane::Bulk, " (bulk)")] {
-            let dialer = Dialer::new(format!("node {peer}{suffix}"), vec![addr.to_owned()], now);
-            self.lines.insert(Line::Link(peer, lane), dialer);
-        }
+        let (ended, suffix) = (self.disconnect(net, line), if lane == Lane::Bulk { " (bulk)" } else { "" });
+        let mut dialer = Dialer::new(format!("node {peer}{suffix}"), vec![addr.to_owned()], now);
+        dialer.is_brief = is_brief;
+        self.lines.insert(line, dialer);
         ended
     }
 
-    /// Closes the links to a peer and stops redialing.
-    pub(super) fn disconnect(&mut self, net: &mut Net, peer: NodeId) -> Vec<Input> {
-        let mut ended = Vec::new();
-        for line in [Line::Link(peer, Lane::Foreground), Line::Link(peer, Lane::Bulk)] {
-            let Some(dialer) = self.lines.remove(&line) else { continue };
-            if let Some(conn) = dialer.any_conn() {
-                self.conns.remove(&conn);
-                net.close(conn);
-            }
-            ended.extend(dialer.conn().map(|_| down(line)));
+    /// Closes a link and stops redialing.
+    pub(super) fn disconnect(&mut self, net: &mut Net, line: Line) -> Option<Input> {
+        let dialer = self.lines.remove(&line)?;
+        if let Some(conn) = dialer.any_conn() {
+            self.conns.remove(&conn);
+            net.close(conn);
         }
-        ended
+        dialer.conn().map(|_| down(line))
     }
 
     /// Sends a message if the line is up. Closes one whose backlog is too large.
@@ -120,11 +141,15 @@ impl Links {
         net: &mut Net,
         now: Instant,
         line: Line,
-        request: RequestId,
-        message: &impl Message,
+        (request, message): (RequestId, &impl Message),
+        may_wait: bool,
     ) -> Option<Input> {
         let conn = self.lines.get(&line)?.conn()?;
-        net.send(conn, request, message);
+        if may_wait {
+            net.send_soon(conn, request, message);
+        } else {
+            net.send(conn, request, message);
+        }
         if net.queued(conn) <= LINK_BYTES_MAX {
             return None;
         }

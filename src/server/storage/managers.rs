@@ -4,6 +4,7 @@
 
 use crate::args::check_addr;
 use gtstore_net::whole_file;
+use gtstore_protocol::ring::Table;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;
@@ -20,6 +21,8 @@ pub(super) struct Managers {
     pub(super) addrs: Vec<String>,
     dir: PathBuf,
     is_stored: bool,
+    /// The group of the last table that was followed.
+    since: u64,
     writer: Option<JoinHandle<()>>,
 }
 
@@ -40,7 +43,14 @@ impl Managers {
         if addrs.is_empty() {
             addrs.push(DEFAULT.to_owned());
         }
-        Self { is_stored: addrs == remembered, addrs, dir: dir.to_owned(), writer: None }
+        Self { is_stored: addrs == remembered, addrs, since: 0, dir: dir.to_owned(), writer: None }
+    }
+
+    /// The addresses to dial from now on, if the table names a new group. Ours stay, as the group's may not work here.
+    pub(super) fn follow(&mut self, table: &Table) -> Option<Vec<String>> {
+        let (group, before) = (&table.managers, std::mem::replace(&mut self.since, table.managers.since));
+        let others = self.addrs.iter().filter(|addr| !group.addrs.contains(addr));
+        (before != group.since).then(|| group.addrs.iter().chain(others).cloned().collect())
     }
 
     /// A manager has admitted the node. Stores the addresses if they are new, on a thread: the loop never syncs.

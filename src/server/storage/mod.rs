@@ -32,6 +32,7 @@ use gtstore_cluster::node::io::{Answers, Input, Output};
 use gtstore_engine::DiskRequest;
 use gtstore_ports::service::{Question, Service};
 use gtstore_protocol::machine::Machine;
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ConnId, Instant, NodeId, RequestId};
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::client::{ClientReply, DATA_REQUEST, ProcessFigures, Request};
@@ -171,6 +172,10 @@ impl Driver for Process<'_> {
     type Settings = Settings;
 
     fn before_wait(&mut self, server: &mut Server) -> Option<Instant> {
+        if let Some(addrs) = self.node.table().and_then(|table| self.managers.follow(table)) {
+            server.set_managers(&addrs);
+            self.links.set_managers(addrs);
+        }
         let (net, now) = (&mut server.net, server.now.mono);
         self.links.dial_due(net, now, self.node.identity());
         net.expect(self.node.requests_to_read());
@@ -191,6 +196,11 @@ impl Driver for Process<'_> {
             Event::Requests(frames) => Some(Input::Requests(frames)),
             Event::Local(request) => Some(Input::Local(request)),
             Event::Question(question) => self.question(server, question),
+            Event::FinishUpgrade { conn, request, .. } => {
+                let text = "only the manager finishes an upgrade; name it with --manager";
+                server.reply(None, conn, request, &ClientReply::Error(text.to_owned()));
+                None
+            }
             Event::Opened { conn, hello } => opened(server, conn, hello),
             Event::Received { conn, role: Role::Peer(from) | Role::PeerBulk(from), frame } => {
                 let message = PeerRequest::decode(frame.kind, frame.body);
@@ -225,6 +235,10 @@ impl Driver for Process<'_> {
                 return Ok(());
             }
         }
+    }
+
+    fn level(&self) -> Level {
+        self.node.identity().level
     }
 
     fn node(&self) -> Option<&Node> {
@@ -366,14 +380,25 @@ impl Process<'_> {
             Output::Answers(answers) => self.answer(server, answers)?,
             Output::Reject { conn, error } => server.reject(*conn, error),
             Output::PeerReply { conn, request, message } => self.relays.send(net, *conn, *request, message),
-            Output::Peer { to, lane, request, message } => {
-                self.inputs.extend(links.send(net, now, Line::Link(*to, *lane), *request, message));
+            Output::Peer { to, lane, request, message, may_wait } => {
+                self.inputs.extend(links.send(
+                    net,
+                    now,
+                    Line::Link(*to, *lane),
+                    (*request, message),
+                    *may_wait,
+                ));
             }
-            Output::Connect { peer, addr } => self.inputs.extend(links.connect(net, now, *peer, addr)),
-            Output::Disconnect { peer } => self.inputs.extend(links.disconnect(net, *peer)),
+            Output::Connect { peer, lane, addr, is_brief } => {
+                self.inputs.extend(links.connect(net, now, (*peer, *lane), addr, *is_brief));
+            }
+            Output::Disconnect { peer, lane } => {
+                self.inputs.extend(links.disconnect(net, Line::Link(*peer, *lane)));
+            }
             Output::Manager(message) => {
-                self.inputs.extend(links.send(net, now, Line::Manager, RequestId(0), message));
+                self.inputs.extend(links.send(net, now, Line::Manager, (RequestId(0), message), false));
             }
+            Output::ManagerIsSilent => self.inputs.extend(links.leave_manager(net, now)),
             Output::Access(output) => {
                 server.carry_out_access(output.clone(), self.node.access_list(), self.node.is_exposed());
                 if *output == access::Output::InForce {
@@ -444,7 +469,7 @@ fn opened(server: &mut Server, conn: ConnId, hello: Hello) -> Option<Input> {
     match hello.role {
         Role::Client(_) => server.net.keep_packs_of(conn, DATA_REQUEST),
         Role::Peer(_) | Role::PeerBulk(_) => {}
-        Role::Member(_) | Role::Applicant => {
+        Role::Member(_) | Role::Applicant | Role::Manager => {
             server.reject(conn, &"a node has no members");
             return None;
         }

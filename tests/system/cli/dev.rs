@@ -158,3 +158,28 @@ fn dev_tells_the_redis_addresses_of_its_nodes() {
     stream.read_exact(&mut answer).unwrap();
     assert_eq!(text(&answer), "+PONG\r\n");
 }
+
+#[test]
+fn each_of_three_managers_can_be_stopped_and_a_later_run_finds_all_of_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let script =
+        "put a 1\nkill manager\nrestart manager\npause manager-2\nresume manager-2\nrestart manager-3\n";
+    let output = dev_script(dir.path(), &["--nodes", "1", "--managers", "3", "--secure"], script);
+    assert!(output.status.success(), "{output:?}");
+    let refused = dev_script(dir.path(), &["--managers", "1"], "");
+    assert!(text(&refused.stderr).contains("has a cluster with 3 managers"), "{refused:?}");
+
+    std::fs::remove_dir_all(dir.path().join("manager")).unwrap();
+    let dev = Dev::start_with(&["--data-dir", dir.path().to_str().unwrap()]);
+    let (tls, managers) = (dev.ready["tls"].as_str().unwrap(), dev.ready["managers"].as_array().unwrap());
+    assert_eq!((managers.len(), dev.ok(&["--tls", tls, "get", "a"]).trim()), (3, "1"));
+    let acting = wait_until("the empty manager is taken back", || {
+        let group = dev.json(&["--tls", tls, "cluster", "managers"]);
+        let standbys = group["managers"].as_array()?.iter().filter(|it| it["state"] == "standby").count();
+        managers.iter().find(|it| it["addr"] == group["acting"] && standbys == 2)
+    });
+    super::kill("KILL", acting["pid"].as_u64().unwrap());
+    wait_until("a takeover", || {
+        dev.run(&["--tls", tls, "keyspace", "create", "later"]).status.success().then_some(())
+    });
+}

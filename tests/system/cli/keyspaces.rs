@@ -13,7 +13,10 @@ fn a_keyspace_is_changed_renamed_and_deleted_and_each_refusal_says_why() {
     );
     dev.ends("keyspace set carts", 2, "say what to change");
     dev.ends("keyspace set carts -w 2", 2, "--w takes 1 to 1");
-    for fixed in ["--n 2", "--conflict siblings", "--durability memory", "--strong"] {
+    dev.ends("keyspace set carts --n 2", 1, "2 copies need 2 nodes");
+    dev.ends("keyspace set carts --n 2 -w 3", 2, "--w takes 1 to 2");
+    dev.ends("cluster copies 8", 2, "1 to 7 copies");
+    for fixed in ["--conflict siblings", "--durability memory", "--strong"] {
         dev.ends(&format!("keyspace set carts {fixed}"), 2, "gtstore export");
     }
     dev.ends("keyspace rename carts default", 6, "exists");

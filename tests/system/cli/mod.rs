@@ -19,6 +19,7 @@ mod strong;
 mod terminal;
 mod tools;
 mod transactions;
+mod usage;
 
 use crate::common::cluster::status_of;
 use crate::common::process::Port;

@@ -87,6 +87,16 @@ impl Client {
         }
     }
 
+    /// Waits until the server has accepted the Hello.
+    pub fn await_welcome(&mut self) {
+        wait_until("a Welcome", || {
+            let mut events = Vec::new();
+            self.net.poll(Some(Duration::from_millis(20)), &mut events).unwrap();
+            self.net.flush();
+            events.iter().any(|event| matches!(event, NetEvent::Welcomed { .. })).then_some(())
+        });
+    }
+
     fn hear(&mut self, event: NetEvent) {
         match event {
             NetEvent::Frame { frame, .. } => {

@@ -5,8 +5,11 @@ use super::process::Server;
 use super::secure::{gtstore, printed, text};
 use super::wait_until;
 use gtstore::client::{Credentials, Store, StoreOptions, Target};
-use gtstore_protocol::ring::{Conflict, Durability, KeyspaceSettings, MemberState};
+use gtstore_net::random;
+use gtstore_protocol::ring::{Conflict, Durability, KeyspaceSettings, Level, MemberState, Table};
+use gtstore_protocol::version::new_cluster_id;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ClusterStatus};
+use gtstore_protocol::wire::encode_table;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
@@ -41,6 +44,19 @@ impl Cluster {
     /// One with this many sectors, and further arguments for its manager.
     pub fn of(nodes: usize, rep: usize, sectors: usize, manager_args: &[&str]) -> Self {
         Self::made(nodes, rep, sectors, manager_args, &[])
+    }
+
+    /// One that the previous release has made, and whose upgrade is not finished.
+    pub fn at_old_level(nodes: usize, rep: usize) -> Self {
+        let mut cluster = Self::unstarted(rep, SECTORS, &[]);
+        let table = Table::new(new_cluster_id(random::id().unwrap()), rep as u8, SECTORS as u16);
+        let bytes = encode_table(&Table { level: Level::OLDEST, ..table });
+        std::fs::create_dir_all(&cluster.manager.dir).unwrap();
+        std::fs::write(cluster.manager.dir.join("table"), bytes).unwrap();
+        cluster.start_all();
+        (0..nodes).for_each(|_| cluster.add_node(&[]));
+        cluster.settle();
+        cluster
     }
 
     /// A closed one, with certificates of its own authority. Its stores log in as the administrator.

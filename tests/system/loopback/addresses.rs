@@ -22,7 +22,9 @@ fn told_by(addr: &str) -> [String; 3] {
     let mut ask = |request| store.ask(Target::Any, request).unwrap();
     let ClientReply::Contact(contact) = ask(ClientRequest::Contact) else { panic!("no contacts") };
     let ClientReply::Status(status) = ask(ClientRequest::Status) else { panic!("no status") };
-    let ClientReply::Table(bytes) = ask(ClientRequest::Table { known: Epoch(0) }) else { panic!("no table") };
+    let table = ask(ClientRequest::Table { known: Epoch(0) });
+    // This client reads levels. A released one has no capabilities.
+    let ClientReply::Table(bytes) = table.within(|| 0).unwrap_or(table) else { panic!("no table") };
     assert_eq!(bytes[..2], [4, 0], "released clients read format 4");
     let member = decode_table(bytes).unwrap().members.pop_first().unwrap().1;
     [contact.nodes[0].1.clone(), status.nodes[0].addr.clone(), member.addr]

@@ -3,7 +3,7 @@
 use crate::common::cluster::Cluster;
 use crate::common::wait_until;
 use gtstore::client::{
-    Durability, ErrorKind, KeyspaceSettings, Op, Reason, Routing, Store, StoreOptions, Transaction,
+    Conflict, Durability, ErrorKind, KeyspaceSettings, Op, Reason, Routing, Store, StoreOptions, Transaction,
 };
 use std::path::Path;
 
@@ -67,12 +67,17 @@ fn keys_follow_a_new_name_and_new_quorums() {
     assert_eq!(admin.rename_keyspace("a", "b").unwrap().id, made.id);
     assert_eq!(by_old_name.put("k", "w").unwrap_err().kind, ErrorKind::Usage);
 
-    let refused = admin.set_keyspace("b", KeyspaceSettings::majority(1)).unwrap_err();
+    let with_siblings = KeyspaceSettings { conflict: Conflict::Siblings, ..made.settings };
+    let refused = admin.set_keyspace("b", with_siblings).unwrap_err();
     assert!(refused.kind == ErrorKind::Usage && refused.text.contains("gtstore export"), "{refused}");
     let changed = admin.set_keyspace("b", KeyspaceSettings { r: 3, ..made.settings }).unwrap();
     assert_eq!(admin.keyspaces().unwrap()[1], changed);
     let entry = cluster.store_in("b", 1).get("k").unwrap();
     assert_eq!((entry.value(), entry.by.needed), (Some(&"v".into()), 3));
+
+    assert_eq!(admin.set_keyspace("b", KeyspaceSettings::majority(2)).unwrap_err().kind, ErrorKind::Usage);
+    admin.resize_keyspace("b", 2).unwrap();
+    wait_until("it has two copies", || (admin.keyspaces().unwrap()[1].settings.n == 2).then_some(()));
 }
 
 #[test]

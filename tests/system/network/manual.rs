@@ -30,9 +30,16 @@ fn the_manuals_commands_make_a_secure_cluster_on_three_hosts() {
     let page = fs::read_to_string("docs/deploy.md").unwrap();
     let block = page.split_once("## On three machines").unwrap().1.split("```").nth(1).unwrap();
     let commands: Vec<_> = block.lines().filter_map(|line| line.split_once("$ ")).collect();
-    assert!((1..=8).contains(&commands.len()), "{commands:?}");
+    assert!((1..=11).contains(&commands.len()), "{commands:?}");
     let (mut servers, mut invitation) = (Vec::new(), String::new());
     for (name, command) in commands {
+        let (command, copy) = command.split_once(" && scp -r ").unwrap_or((command, ""));
+        if command.contains("certs invite") {
+            // A person types more slowly than the managers find each other.
+            wait_until("the group", || {
+                on(name, "gtstore --tls tls/admin user list").wait().success().then_some(())
+            });
+        }
         let mut process = on(name, &command.trim_end_matches('&').replace("gtsi_...", &invitation));
         if command.ends_with('&') {
             process.said.after("listening on ");
@@ -40,6 +47,11 @@ fn the_manuals_commands_make_a_secure_cluster_on_three_hosts() {
             continue;
         }
         assert!(process.wait().success(), "{command}");
+        if let Some((from, (host, to))) =
+            copy.split_once(' ').and_then(|it| Some((it.0, it.1.split_once(':')?)))
+        {
+            assert!(on(host, &format!("cp -r ../{name}/{from} {to}")).wait().success());
+        }
         if command.contains("certs invite") {
             invitation = format!("gtsi_{}", process.said.after("gtsi_"));
         }
@@ -51,4 +63,8 @@ fn the_manuals_commands_make_a_secure_cluster_on_three_hosts() {
     assert!(remote.wait().success() && remote.said.after("hel") == "lo");
     assert!(!on("db3", "gtstore -m db1 get greeting").wait().success(), "a client without a login");
     assert!(servers.iter_mut().all(Process::runs));
+
+    drop(servers.remove(0));
+    let change = "gtstore -m db1,db2,db3 --tls tls/admin keyspace create later";
+    wait_until("a change without the first manager", || on("db1", change).wait().success().then_some(()));
 }

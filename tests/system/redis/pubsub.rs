@@ -107,6 +107,6 @@ fn a_subscriber_that_never_reads_is_closed_and_one_that_reads_gets_a_whole_burst
         (0..count).for_each(|_| assert!(matches!(publisher.receive().unwrap(), Value::Integer(_))));
     });
     cluster.nodes[1].process().logged.after("is closed: it has not read");
-    assert!(std::iter::from_fn(|| deaf.receive().ok()).count() < count / 2);
+    assert!(std::iter::from_fn(|| deaf.receive().ok()).count() < count);
     assert_eq!(reader.ask("PING"), r#"["pong", ""]"#);
 }

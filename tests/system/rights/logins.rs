@@ -149,7 +149,7 @@ fn without_tls_only_the_health_checks_answer_and_with_it_a_certificate_is_a_logi
     closed.change(Change::Close { allows_plain: false, is_forced: false });
     let mut http = closed.web();
     assert_eq!([http.get("/healthz").status, http.get("/readyz").status], [200, 200]);
-    for path in ["/v1/about", "/", "/ui/login.js"] {
+    for path in ["/v1/about", "/", "/ui/frame/login.js"] {
         assert_eq!(http.ask("GET", path, &bearer(&token), b"").json()["code"], "tls_needed", "{path}");
     }
     let browser = "Accept: text/html,*/*;q=0.8\r\n";

@@ -142,6 +142,8 @@ fn others() -> Vec<ClientRequest> {
         AccessRequest::Report,
         AccessRequest::Clients,
         AccessRequest::Standing,
+        AccessRequest::Managers,
+        AccessRequest::SetManagers(Vec::new()),
         AccessRequest::Users,
         AccessRequest::Tokens,
         AccessRequest::Logins,
@@ -179,7 +181,7 @@ fn others() -> Vec<ClientRequest> {
 }
 
 /// The number of names below.
-const NAMES: usize = 35;
+const NAMES: usize = 37;
 
 fn name(request: &ClientRequest) -> &'static str {
     use gtstore_protocol::wire::client::Request;
@@ -194,6 +196,8 @@ fn name(request: &ClientRequest) -> &'static str {
             AccessRequest::Report => "a server's mode and certificate",
             AccessRequest::Clients => "a server's clients without a login",
             AccessRequest::Standing => "security status",
+            AccessRequest::Managers => "list the managers",
+            AccessRequest::SetManagers(_) => "change the managers",
             AccessRequest::Users => "list users",
             AccessRequest::Tokens => "list tokens",
             AccessRequest::Logins => "save users and tokens in a backup",
@@ -201,7 +205,7 @@ fn name(request: &ClientRequest) -> &'static str {
             AccessRequest::Change(_) => "change the access list",
             AccessRequest::Certs(_) => "list or change certificates",
         },
-        Request::SelfReport { .. } => "a node's report",
+        Request::SelfReport { .. } | Request::StorageUse => "a node's report",
         Request::HttpAddr => "HTTP address",
         Request::Erasure(request) => match request.unwrap().ask {
             Ask::Select(_) => "begin an erasure",
@@ -264,6 +268,7 @@ const ROUTES: &[(&str, &str, &str)] = &[
     ("GET", "/v1/cluster/ring", ""),
     ("GET", "/v1/cluster/nodes", ""),
     ("GET", "/v1/cluster/targets", ""),
+    ("GET", "/v1/cluster/usage", ""),
     ("GET", "/v1/cluster/hints", ""),
     ("GET", "/v1/cluster/transfers", ""),
     ("GET", "/v1/cluster/load", ""),

@@ -27,6 +27,7 @@ pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
         ("", NodeToManager::Space(DiskSpace { data_bytes: 92, room_bytes: 93 })),
         ("", NodeToManager::Streamed(streamed)),
         ("", NodeToManager::HandedOver),
+        ("", NodeToManager::Resizing { since: Epoch(9), is_done: true }),
         ("", NodeToManager::Drained { epoch: Epoch(9), keyspaces: vec![KeyspaceId(0x2001)] }),
         ("", NodeToManager::WantKeyspace { name: "redis-0".to_owned(), durability: Durability::Os }),
         ("", NodeToManager::WantFlush { keyspace: KeyspaceId(92), seen: WallMs(93) }),

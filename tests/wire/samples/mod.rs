@@ -6,17 +6,20 @@
 mod backup;
 mod certs;
 mod channels;
+mod group;
 mod manager;
+mod operator;
 mod peer;
 mod steps;
 mod waiters;
 mod watch;
 
 use bytes::Bytes;
+use gtstore_cluster::manager::group::messages::GroupMessage;
 use gtstore_protocol::histogram::Histogram;
 use gtstore_protocol::ring::{
-    Change, Changes, Conflict, Durability, Keyspace, KeyspaceSettings, Member, MemberState, Profile, Sector,
-    Slot, Table,
+    Change, Changes, Conflict, Durability, Keyspace, KeyspaceSettings, Level, Member, MemberState, Profile,
+    Sector, Slot, Table,
 };
 use gtstore_protocol::secret::Secret;
 use gtstore_protocol::types::{
@@ -36,6 +39,7 @@ use gtstore_protocol::wire::codec::{DecodeError, Writer};
 use gtstore_protocol::wire::frame::write_frame;
 use gtstore_protocol::wire::hello::{Hello, Login, Opening, RefusalCause, Refused, Role, Server, Welcome};
 use gtstore_protocol::wire::manager::{ManagerToNode, NodeToManager};
+use gtstore_protocol::wire::operator::{OperatorReply, OperatorRequest};
 use gtstore_protocol::wire::peer::{
     ClusterReply, CompareReply, Exception, FenceReply, FenceRequest, FenceStep, FenceVerdict, FinishedRound,
     Heartbeat, Introduction, Listed, PeerReply, PeerRequest, Place, Question, Questions, ReadReply,
@@ -116,8 +120,11 @@ macro_rules! family {
 
 family!(Opening { Hello, Login, Welcome, Refused });
 family!(Applying { Apply, Issued, Refused });
+family!(GroupMessage { Heartbeat, Decree, Vote, Relay, Reply });
 family!(BackupRequest { Greet, Hold, Mark, Check, Release, Read, End });
 family!(BackupReply { Time, Done, Unchanged, Page, Refused });
+family!(OperatorRequest { Release, FinishUpgrade, Audit, Diagnostics });
+family!(OperatorReply { Release, Audit, Diagnostics });
 family!(WatchRequest { Next, End });
 family!(WatchReply { Batch, Unavailable, Refused });
 family!(ClientRequest {
@@ -173,6 +180,7 @@ family!(PeerRequest {
     Wait,
     Scan,
     ConfirmArrival,
+    OfferCopies,
     AskTime,
     Probe,
     FetchTable,
@@ -182,6 +190,8 @@ family!(PeerRequest {
     AskAfter,
     Post,
     AskRedisAddr,
+    Down,
+    AskClusterTime,
     Usage,
     Poll,
     AskSums,
@@ -199,7 +209,8 @@ family!(
     Read(ReadReply: Same, Held, Absent),
     Compare(CompareReply: Sums, Differ, Listing, Objects),
     Reap(ReapReply: Agreed, FenceRaised),
-    Cluster(ClusterReply: Introduced, Posted, Alive, Heard, Gossip, Table, Changes, Time, RedisAddr, Woken, Names)
+    Cluster(ClusterReply: Introduced, Posted, Alive, Heard, Gossip, Table, Changes, Time, RedisAddr, Woken, Names,
+        ClusterTime)
 );
 family!(NodeToManager {
     Join,
@@ -213,6 +224,7 @@ family!(NodeToManager {
     AskTime,
     Space,
     Drained,
+    Resizing,
     WantKeyspace,
     WantFlush
 });
@@ -243,8 +255,11 @@ pub fn all() -> Vec<Sample> {
     samples_of(manager::to_manager(), &mut out);
     samples_of(manager::from_manager(), &mut out);
     samples_of(certs::applying(), &mut out);
+    samples_of(group::messages(), &mut out);
     samples_of(backup::requests(), &mut out);
     samples_of(backup::replies(), &mut out);
+    samples_of(operator::requests(), &mut out);
+    samples_of(operator::replies(), &mut out);
     samples_of(watch::requests(), &mut out);
     samples_of(watch::replies(), &mut out);
     out
@@ -448,7 +463,10 @@ fn openings() -> Vec<(&'static str, Opening)> {
         Opening::Welcome(Welcome { version: 1, cluster_id, server, incarnation, capabilities, nonce })
     };
     let login = |login| Opening::Login {
-        hello: Hello::new(Role::Client(op().client), cluster_id, Incarnation(0)),
+        hello: Hello {
+            capabilities: 0x75,
+            ..Hello::new(Role::Client(op().client), cluster_id, Incarnation(0))
+        },
         login,
     };
     let refused = |cause| Opening::Refused(Refused { cause, text: "not here".to_owned() });
@@ -465,6 +483,7 @@ fn openings() -> Vec<(&'static str, Opening)> {
         ("role", refused(RefusalCause::Role)),
         ("full", refused(RefusalCause::Full)),
         ("applicant", hello(Role::Applicant)),
+        ("manager", hello(Role::Manager)),
         ("password", login(Login::Password { user: "ann".to_owned(), password: Secret::new("sesame") })),
         ("token", login(Login::Token(Secret::new("ticket")))),
     ]
@@ -705,6 +724,7 @@ pub fn table() -> Table {
         };
         table.members.insert(NodeId(id), member);
     }
+    table.level = Level::OLDEST;
     table.epoch = Epoch(41);
     table.profile = Profile::Gtstore;
     table.members_min = 5;

@@ -140,6 +140,8 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("", PeerRequest::Probe { epoch: Epoch(20) }),
         ("", PeerRequest::AskAfter { node: NodeId(26) }),
         ("", PeerRequest::AskRedisAddr),
+        ("", PeerRequest::Down { nodes: vec![NodeId(7), NodeId(300)], hops: 15 }),
+        ("", PeerRequest::AskClusterTime(Instant(5_000_001))),
         (
             "",
             PeerRequest::Usage {
@@ -173,6 +175,7 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("", PeerRequest::Forget { shard: place().shard(), floor: Ballot(125), dead: vec![key()] }),
         ("", PeerRequest::Steps(steps::requests())),
         ("", PeerRequest::ConfirmArrival(vec![place()])),
+        ("", PeerRequest::OfferCopies { roots: vec![(place(), 7)], enforced: Fence(8) }),
         ("", PeerRequest::Scan { epoch: Epoch(94), scan: scan(), with_dead: true }),
         ("", PeerRequest::AskTime(Instant(90))),
         ("", PeerRequest::FetchTable),
@@ -203,6 +206,13 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
         ("all", PeerReply::STORED),
         ("", PeerReply::Voted(votes())),
         ("", PeerReply::Frames { frames: vec![frame()], has_more: true }),
+        (
+            "",
+            PeerReply::Cluster(ClusterReply::ClusterTime {
+                asked: Instant(5_000_001),
+                bounds: Some((WallMs(1000), WallMs(1004))),
+            }),
+        ),
         ("", PeerReply::Cluster(ClusterReply::RedisAddr(Some("host:7379".to_owned())))),
         ("", PeerReply::Stepped(steps::replies())),
         ("", PeerReply::Scanned(page())),

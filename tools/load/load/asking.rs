@@ -91,6 +91,7 @@ impl Load<'_> {
             awaited: 0,
             write: None,
             attempt: 0,
+            refused_on: None,
         };
         self.workers[worker].seen = None;
         self.send_or_keep(now, worker, new);
@@ -134,6 +135,9 @@ impl Load<'_> {
     fn send(&mut self, now: Now, worker: usize, mut new: InFlight) -> bool {
         let key = self.data.key(new.op.key);
         let (link, direct) = match self.settings.routing {
+            _ if let Some(other) = new.refused_on.and_then(|link| self.fleet.link_apart_from(link)) => {
+                (other, false)
+            }
             Routing::Forwarder => (worker / self.settings.pipeline, false),
             Routing::Direct => self.way_to(&key),
         };

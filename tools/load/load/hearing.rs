@@ -81,16 +81,30 @@ impl Load<'_> {
                 self.go_on(now, worker, request, context);
             }
             Done::Right | Done::Missing if request.awaited > 0 => {}
+            // Nothing was applied, so this does not use up the request's retry.
+            Done::Failed(Trouble::Stopping) if self.settings.retries => {
+                self.fleet.pass_over(conn, now.mono);
+                self.resend(worker, request);
+            }
+            // A node that has just restarted has no links yet.
+            Done::Failed(Trouble::NoQuorum) if self.settings.retries && request.refused_on.is_none() => {
+                self.resend(worker, InFlight { refused_on: Some(request.link), ..request });
+            }
             Done::Failed(trouble)
                 if self.is_reading_back && !trouble.is_loss() && request.attempt < READS_MAX =>
             {
-                let row = &mut self.workers[worker];
-                row.generation = row.generation.wrapping_add(1);
-                row.in_flight = Some(InFlight { conn: None, attempt: request.attempt + 1, ..request });
-                self.lost.push(worker);
+                self.resend(worker, InFlight { attempt: request.attempt + 1, ..request });
             }
             Done::Right | Done::Missing | Done::Failed(_) => self.finish(now.mono, worker, done),
         }
+    }
+
+    /// Queues a request to be sent again. Further replies to its last attempt are ignored.
+    fn resend(&mut self, worker: usize, request: InFlight) {
+        let row = &mut self.workers[worker];
+        row.generation = row.generation.wrapping_add(1);
+        row.in_flight = Some(InFlight { conn: None, ..request });
+        self.lost.push(worker);
     }
 
     /// Prints the reason of the first refusal. Later ones mostly differ only in their key.

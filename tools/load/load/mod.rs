@@ -12,7 +12,7 @@
 //!
 //! A connection that breaks, or owes a reply and is silent for a second (longer with large values), is redialed to the
 //! next node. Its requests are retried once, as in the client library, and writes keep their operation ids. Latency
-//! counts from the first attempt.
+//! counts from the first attempt. A request that a stopping node refuses goes to another.
 //!
 //! With a rate the loop is open: operations begin when they are due, as long as there are idle workers,
 //! and their times count from when they were due.
@@ -149,6 +149,8 @@ struct InFlight {
     /// Set when its write is first sent. A transaction travels as a write, even if it only reads.
     write: Option<NamedWrite>,
     attempt: u8,
+    /// The connection whose node had no quorum for it. It then tries one other node.
+    refused_on: Option<usize>,
 }
 
 /// A write's identity, which retries keep.

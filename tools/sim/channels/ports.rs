@@ -117,7 +117,7 @@ impl Ports {
                 std::iter::from_fn(|| port.service.advance(process.now(now_us), node)).collect();
             port.service.flush(|conn, bytes, wish| {
                 let text = String::from_utf8_lossy(&std::mem::take(bytes).into_bytes()).into_owned();
-                self.sent.push((conn, text, matches!(wish, Wish::End | Wish::Close)));
+                self.sent.push((conn, text, matches!(wish, Wish::End | Wish::Dismiss | Wish::Close)));
                 Unsent::default()
             });
             let due = port.service.deadline().filter(|&at| at > process.now(now_us).mono);

@@ -33,6 +33,12 @@ pub(crate) fn sweep(asked: &Asked) -> bool {
     let strong_calls = print_strong(&Vec::from_iter(reports().flat_map(|report| &report.strong)));
     let transaction_calls =
         print_transactions(&Vec::from_iter(reports().flat_map(|report| &report.transactions)));
+    if let all @ 1.. = swept.sum(|report| report.resizes.1) {
+        println!(
+            "{all} changes of the number of copies, {} ended under faults",
+            swept.sum(|report| report.resizes.0)
+        );
+    }
     println!(
         "{} seeds, {} failed; {} calls, {} events in {:.1} s ({:.1} seeds a second on {} threads)",
         swept.reports.len(),
@@ -156,5 +162,7 @@ fn replay(report: &Report, asked: &Asked, left_out: &LeftOut) -> String {
         (None, Some(false)) => " --no-transactions",
         (None, None) => "",
     };
-    asked.command(&format!("--seed {} --ops {}{kind}", report.seed, asked.ops)) + &shrink::options(left_out)
+    let upgrades = if asked.upgrades { " --upgrades" } else { "" };
+    asked.command(&format!("--seed {} --ops {}{kind}{upgrades}", report.seed, asked.ops))
+        + &shrink::options(left_out)
 }

@@ -16,7 +16,7 @@ use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_server::args::{self, Program};
 use gtstore_server::console::say;
 use gtstore_sim::{
-    LeftOut, Settings, run_backups, run_channels, run_erasure, run_rights, run_users, run_waiters,
+    LeftOut, Settings, run_backups, run_channels, run_erasure, run_large, run_rights, run_users, run_waiters,
     run_watches,
 };
 use signal_hook::consts::SIGPIPE;
@@ -32,10 +32,12 @@ const OPS: usize = 1000;
 struct Asked {
     seeds: Range<u64>,
     ops: usize,
+    nodes: Option<usize>,
     /// Whether every run has a strong keyspace, or none.
     strong: Option<bool>,
     /// Whether every run with a strong keyspace has transactions, or none.
     transactions: Option<bool>,
+    upgrades: bool,
     planted: Planted,
     left_out: LeftOut,
     mutant: Option<String>,
@@ -55,8 +57,10 @@ impl Asked {
         Settings {
             seed,
             ops: self.ops,
+            nodes: self.nodes,
             strong: self.strong,
             transactions: self.transactions,
+            upgrades: self.upgrades,
             planted: self.planted,
             left_out: self.left_out.clone(),
             journal,
@@ -70,7 +74,8 @@ impl Asked {
     /// The command line with these options and the planted bug.
     fn command(&self, options: &str) -> String {
         let mutant = self.mutant.as_ref().map_or(String::new(), |name| format!(" --mutant {name}"));
-        format!("gtstore-sim {options}{mutant}")
+        let nodes = self.nodes.map_or(String::new(), |count| format!(" --nodes {count}"));
+        format!("gtstore-sim {options}{nodes}{mutant}")
     }
 }
 
@@ -113,7 +118,9 @@ fn run(matches: &Matches) -> Result<bool, String> {
         asked if has("backups") => scenarios::plain(&asked, "backups", run_backups),
         asked if has("watches") => scenarios::plain(&asked, "watches", run_watches),
         asked if has("channels") => scenarios::plain(&asked, "channels", run_channels),
+        asked if has("large") => scenarios::plain(&asked, "large", run_large),
         asked if has("waiters") => scenarios::plain(&asked, "waiters", run_waiters),
+        asked if has("managers") => scenarios::managers(&asked),
         asked if has("users") => scenarios::plain(&asked, "users", run_users),
         asked if has("rights") => scenarios::plain(&asked, "rights", run_rights),
         asked if has("staleness") => staleness::sweep(&asked),
@@ -134,6 +141,7 @@ fn program() -> Program {
         "give every run transactions (default: half of those with a strong keyspace)",
     );
     options.optflag("", "no-transactions", "give no run transactions");
+    options.optflag("", "copies", "change N in mid-run; also with --redis, --backups, --watches or --erase");
     options.optflag("", "redis", "run Redis commands under faults, and check their replies");
     options.optflag(
         "",
@@ -145,10 +153,13 @@ fn program() -> Program {
         "waiters",
         "block Redis clients, and check how soon and in which order they are served",
     );
+    options.optflag("", "large", "run deaths, rumours and wrong clocks where most peers have no link");
     options.optflag("", "erase", "erase keys under faults, and search the disks for them");
+    options.optflag("", "upgrades", "take servers up a release and back under faults, and raise the level");
     options.optflag("", "backups", "take backups under faults, check them, and restore the last");
     options.optflag("", "watches", "watch keys under faults, and compare the events with the store");
     options.optflag("", "channels", "publish and subscribe under faults, and look for gaps");
+    options.optflag("", "managers", "change, kill, wipe and restore one, three and five managers");
     options.optflag("", "users", "add and drop users while the manager and the nodes crash");
     options.optflag("", "rights", "let users ask over all three protocols while their rights change");
     options.optflag("", "crash", "crash one storage engine, at every operation of its disk");
@@ -158,6 +169,12 @@ fn program() -> Program {
         "scale",
         "measure clusters of these sizes, at rest and while they change",
         "NODES,...",
+    );
+    options.optopt(
+        "",
+        "nodes",
+        "nodes at the start of each run, 5 to 100 (default: drawn, up to 7)",
+        "COUNT",
     );
     options.optopt("", "ops", "calls that clients make in each run (default 1000)", "COUNT");
     options.optopt("", "threads", "runs side by side (default: one per core)", "COUNT");
@@ -221,6 +238,8 @@ fn asked(matches: &Matches) -> Result<Asked, String> {
         (None, None) if matches.opt_present("scale") => (0..1, false),
         (None, None) | (Some(_), Some(_)) => return Err("give --seed S or --seeds A..B".to_owned()),
     };
+    let first = if matches.opt_present("copies") { gtstore_sim::RESIZING_SEEDS } else { 0 };
+    let seeds = seeds.start.saturating_add(first)..seeds.end.saturating_add(first);
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let threads = some("threads", cores as u64)?;
     let strong = match (matches.opt_present("strong"), matches.opt_present("eventual")) {
@@ -234,11 +253,17 @@ fn asked(matches: &Matches) -> Result<Asked, String> {
         }
         (with, without) => (with || without).then_some(with),
     };
+    let nodes = match number("nodes", 5)? {
+        count @ 5..=100 => matches.opt_present("nodes").then_some(count as usize),
+        _ => return Err("--nodes takes a number from 5 to 100".to_owned()),
+    };
     Ok(Asked {
+        nodes,
         strong: strong.or(transactions.filter(|&with| with)),
         transactions,
         seeds,
         ops: usize::try_from(some("ops", OPS as u64)?).map_err(|_| "too many --ops")?,
+        upgrades: matches.opt_present("upgrades"),
         planted: planted(matches.opt_str("mutant"))?,
         left_out: shrink::left_out(matches)?,
         mutant: matches.opt_str("mutant"),

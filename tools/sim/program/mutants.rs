@@ -5,8 +5,8 @@ use super::{Asked, planted};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_sim::overload::overload;
 use gtstore_sim::{
-    CrashSettings, Settings, crash_sweep, flip_sweep, run, run_backups, run_channels, run_erasure, run_redis,
-    run_rights, run_trouble, run_users, run_waiters, run_watches,
+    CrashSettings, Settings, crash_sweep, flip_sweep, run, run_backups, run_channels, run_erasure, run_large,
+    run_managers, run_redis, run_rights, run_trouble, run_users, run_waiters, run_watches,
 };
 
 /// The test that should catch a planted bug: its name, and whether a seed of it does.
@@ -25,14 +25,24 @@ impl Hunt {
     const CLUSTER: Self = Self("cluster", Some(|asked, seed| cluster(asked, seed, false, false)));
     const STRONG: Self = Self("strong keys", Some(|asked, seed| cluster(asked, seed, true, false)));
     const TRANSACTIONS: Self = Self("transactions", Some(|asked, seed| cluster(asked, seed, true, true)));
+    const COPIES: Self =
+        Self("copies", Some(|asked, seed| cluster(asked, gtstore_sim::RESIZING_SEEDS + seed, true, false)));
     const REDIS: Self =
         Self("redis", Some(|asked, seed| !run_redis(seed, asked.ops, asked.planted).broken.is_empty()));
     const TROUBLES: Self = Self("troubles", Some(|asked, seed| run_trouble(seed, asked.planted).is_err()));
     const ERASURE: Self = Self("erasure", Some(|asked, seed| run_erasure(seed, asked.planted).is_err()));
+    const UPGRADES: Self = Self(
+        "upgrades",
+        Some(|asked, seed| {
+            !run(Settings { upgrades: true, ..asked.settings(seed, false) }).broken.is_empty()
+        }),
+    );
     const BACKUPS: Self = Self("backups", Some(|asked, seed| run_backups(seed, asked.planted).is_err()));
     const WATCHES: Self = Self("watches", Some(|asked, seed| run_watches(seed, asked.planted).is_err()));
     const CHANNELS: Self = Self("channels", Some(|asked, seed| run_channels(seed, asked.planted).is_err()));
     const WAITERS: Self = Self("waiters", Some(|asked, seed| run_waiters(seed, asked.planted).is_err()));
+    const LARGE: Self = Self("large", Some(|asked, seed| run_large(seed, asked.planted).is_err()));
+    const MANAGERS: Self = Self("managers", Some(|asked, seed| run_managers(seed, asked.planted).is_err()));
     const USERS: Self = Self("users", Some(|asked, seed| run_users(seed, asked.planted).is_err()));
     const RIGHTS: Self = Self("rights", Some(|asked, seed| run_rights(seed, asked.planted).is_err()));
     const CRASHES: Self =
@@ -87,6 +97,10 @@ impl Hunt {
             | Mutant::BreakPrepared
             | Mutant::ResolveTwice => Hunt::TRANSACTIONS,
             Mutant::VoteBeforeDurable
+            | Mutant::VoteBeforeRollCall
+            | Mutant::RollCallWithoutVote
+            | Mutant::OwnVoteLast
+            | Mutant::MemberVotes
             | Mutant::ConfirmAcrossTerms
             | Mutant::ConfirmInFlight
             | Mutant::MergeAtHold
@@ -128,6 +142,8 @@ impl Hunt {
             | Mutant::CatchUpUnderOldTable
             | Mutant::VoteAfterFlush
             | Mutant::EvictBlindly
+            | Mutant::KeepQuorumOverResize
+            | Mutant::NewQuorumAlone
             | Mutant::YieldAnyLock => Hunt::SCENARIO,
             Mutant::IgnoreGuard
             | Mutant::WatchOnlyValues
@@ -142,6 +158,13 @@ impl Hunt {
             | Mutant::OverlapRuns
             | Mutant::ListThroughLocks => Hunt::REDIS,
             Mutant::OvertakeWaiters | Mutant::AwaitSilentWaiter | Mutant::WakeOnlyByFrames => Hunt::WAITERS,
+            Mutant::DownByRumour
+            | Mutant::KeepVerdict
+            | Mutant::PresumeWhenCutOff
+            | Mutant::OwnPanel
+            | Mutant::SendUnlinked
+            | Mutant::CloseBusyLink
+            | Mutant::KeepIdleLinks => Hunt::LARGE,
             Mutant::LeaveSlowLeader
             | Mutant::LeadAcrossRift
             | Mutant::BeginTooLate
@@ -159,6 +182,10 @@ impl Hunt {
             | Mutant::EraseOwnersOnly
             | Mutant::ReceiptNamesKey
             | Mutant::ReceiptWithoutMember => Hunt::ERASURE,
+            Mutant::LevelByLink
+            | Mutant::FinishWithoutMember
+            | Mutant::LevelWithoutEpoch
+            | Mutant::TableBeforeManifest => Hunt::UPGRADES,
             Mutant::TrustHold
             | Mutant::CutOneCopy
             | Mutant::CutWithoutFrames
@@ -190,6 +217,13 @@ impl Hunt {
             | Mutant::NeverFetchList
             | Mutant::KeepDoorList
             | Mutant::UnauditedChange => Hunt::USERS,
+            Mutant::TellUnchosen
+            | Mutant::IgnoreVotes
+            | Mutant::NewGroupDecides
+            | Mutant::EmptyDiskVotes
+            | Mutant::NoNodeRollCall
+            | Mutant::RetireBeforeHandover
+            | Mutant::StayWithSilentManager => Hunt::MANAGERS,
             Mutant::TrustAnyPassword
             | Mutant::ServeBeforeLogin
             | Mutant::SkipNativeRights
@@ -200,6 +234,7 @@ impl Hunt {
             | Mutant::KeepRedisCallers
             | Mutant::KeepEndedSession
             | Mutant::UnauditedLogin => Hunt::RIGHTS,
+            Mutant::OldQuorumAlone | Mutant::ShrinkWithoutMerge | Mutant::ResizeWithoutOwner => Hunt::COPIES,
             Mutant::AdmitAll => Hunt::OVERLOAD,
             Mutant::KeepLeftovers => Hunt::NONE,
             _ => Hunt::CLUSTER,

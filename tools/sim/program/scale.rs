@@ -2,7 +2,7 @@
 
 use super::Asked;
 use getopts::Matches;
-use gtstore_sim::scale::{Stage, measure};
+use gtstore_sim::scale::{Cost, DEATH_MS_MAX, RATE_MAX, Stage, measure};
 
 /// The default number of sectors.
 const SECTORS: u16 = 1024;
@@ -15,7 +15,7 @@ pub(crate) fn sizes(matches: &Matches) -> Result<Vec<usize>, String> {
     sizes.ok_or_else(|| format!("--scale takes numbers from 5 to 1000, as 30,300, not {text:?}"))
 }
 
-/// Measures each size and prints a row per stage. Returns whether all stages have finished.
+/// Measures each size and prints a row per stage. Returns whether all stages have finished within the bounds.
 pub(crate) fn run(asked: &Asked, sizes: &[usize]) -> bool {
     println!(
         "A node's part: messages, and KiB with their headers; of which tables. {SECTORS} sectors, 3 copies.\n"
@@ -24,10 +24,14 @@ pub(crate) fn run(asked: &Asked, sizes: &[usize]) -> bool {
         "{:>5}  {:<24} {:>8} {:>7} {:>9} {:>9} {:>9} {:>12}",
         "nodes", "what goes on", "seconds", "epochs", "messages", "KiB", "of tables", "manager, KiB"
     );
+    let mut costs = Vec::new();
     for &nodes in sizes {
         for seed in asked.seeds.clone() {
             match measure(seed, nodes, SECTORS, asked.planted) {
-                Ok(stages) => stages.iter().for_each(|stage| print(nodes, stage)),
+                Ok(cost) => {
+                    cost.stages.iter().for_each(|stage| print(nodes, stage));
+                    costs.push((nodes, cost));
+                }
                 Err(text) => {
                     println!("FAILED, {nodes} nodes, seed {seed}: {text}");
                     return false;
@@ -35,7 +39,20 @@ pub(crate) fn run(asked: &Asked, sizes: &[usize]) -> bool {
             }
         }
     }
-    true
+    print_summary(&costs);
+    costs.iter().all(|(_, cost)| cost.is_within_bounds())
+}
+
+fn print_summary(costs: &[(usize, Cost)]) {
+    println!("\nA node at rest, with a strong keyspace; and the time until all know of a silent death.\n");
+    println!("nodes  messages/s  at most  sockets  at most  death, s");
+    for (nodes, cost @ Cost { rate, sockets, death_ms, .. }) in costs {
+        let death = *death_ms as f64 / 1000.0;
+        println!("{nodes:>5} {:>11} {:>8} {:>8} {:>8} {death:>9.1}", rate.0, rate.1, sockets.0, sockets.1);
+        if !cost.is_within_bounds() {
+            println!("FAILED: the bounds are {RATE_MAX} messages a second, and {DEATH_MS_MAX} ms");
+        }
+    }
 }
 
 fn print(nodes: usize, stage: &Stage) {

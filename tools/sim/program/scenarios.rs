@@ -4,7 +4,9 @@
 use super::sweep::over_seeds;
 use super::{Asked, journal};
 use gtstore_protocol::mutant::Planted;
-use gtstore_sim::{CrashSettings, crash_sweep, run_redis, run_trouble, trouble_journal};
+use gtstore_sim::{
+    CrashSettings, crash_sweep, managers_journal, run_managers, run_redis, run_trouble, trouble_journal,
+};
 
 /// Turns of each seed's workload under `--crash`: some 1,500 operations of the disk.
 const TURNS: u32 = 400;
@@ -27,6 +29,13 @@ pub(crate) fn troubles(asked: &Asked) -> bool {
         journal::tell(asked, asked.seeds.start, &trouble_journal(asked.seeds.start, asked.planted));
     }
     plain(asked, "troubles", run_trouble)
+}
+
+pub(crate) fn managers(asked: &Asked) -> bool {
+    if asked.wants_journal() {
+        journal::tell(asked, asked.seeds.start, &managers_journal(asked.seeds.start, asked.planted));
+    }
+    plain(asked, "managers", run_managers)
 }
 
 pub(crate) fn redis(asked: &Asked) -> bool {

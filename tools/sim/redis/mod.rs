@@ -105,6 +105,7 @@ pub fn run_redis(seed: u64, ops: usize, planted: Planted) -> RedisReport {
     run.demand(0, Op::Deal);
     (0..STREAMS).for_each(|stream| run.demand(0, Op::Stream(StreamOp::Create(stream))));
     (run.world.climate, run.left) = (storm, ops);
+    run.world.begin_course(seed, &[1, 3, 2, 3]);
     run.weather.schedule(&mut run.world);
     while run.left > 0 || run.is_busy() {
         run.step(true);

@@ -31,7 +31,10 @@ impl Run {
         let members = self.world.table().into_iter().flat_map(|table| table.present());
         let members: Vec<ProcId> = members.filter_map(|(node, _)| self.world.proc_of(node)).collect();
         let (Some(&away), Some(&other)) = (rng.pick(&members), rng.pick(&members)) else { return };
-        if !rng.once_in(ONE_IN) || self.shape.n < 3 || !self.broken.is_empty() {
+        if !rng.once_in(ONE_IN)
+            || self.world.table().is_none_or(|table| table.usual_n() < 3)
+            || !self.broken.is_empty()
+        {
             return;
         }
         // A move that began late would wait for the member, and hold up the reaping of its sectors.

@@ -34,6 +34,7 @@ impl Run {
                 self.start(proc);
             }
         }
+        self.until(HEAL_US, "the upgrade was not finished", |run| run.world.is_upgraded());
         let machines = self.world.procs.iter().filter(|process| process.is_node()).count();
         let nodes = machines - self.weather.spares.len();
         let whole = |run: &Self| run.world.is_whole(nodes - run.world.gone.len());
@@ -79,6 +80,7 @@ impl Run {
     /// After handoff and moves have finished, the owners must hold a write quorum's worth of copies of every
     /// acknowledged write.
     pub(super) fn count_owners(&mut self) {
+        self.allow_fewer_copies();
         let Some(table) = self.world.table() else { return };
         for op in &self.history {
             let Told::Stored(dot) = op.told else { continue };
@@ -94,6 +96,7 @@ impl Run {
     /// Each acknowledged write among the `latest` calls must still have a write quorum's worth of copies, of itself or
     /// a successor. A node that is down counts as having one. This holds at all times.
     pub(super) fn count_copies(&mut self, latest: usize) {
+        self.allow_fewer_copies();
         for op in self.history.iter().rev().take(latest) {
             let Told::Stored(dot) = op.told else { continue };
             let copies = self.world.copies_held(dot);
@@ -130,7 +133,8 @@ impl Run {
 
     fn demand_one(&mut self, driver: &mut Driver, space: usize, key: usize, until: u64) {
         let mut item = Item::new(&self.spaces[space].name, key_bytes(key));
-        item.quorum = self.spaces[space].settings.n;
+        let now = self.world.table().and_then(|table| table.keyspace(&item.keyspace));
+        item.quorum = now.map_or(self.spaces[space].settings.n, |(_, keyspace)| keyspace.settings.n);
         item.strict = true;
         loop {
             driver.begin(

@@ -6,6 +6,7 @@ mod ending;
 mod evicting;
 mod leaving;
 mod rebuilds;
+mod resizing;
 mod strong;
 mod transactions;
 
@@ -40,6 +41,10 @@ pub struct Settings {
     pub strong: Option<bool>,
     /// Whether a run with a strong keyspace also has transactions; `None` leaves that to the seed.
     pub transactions: Option<bool>,
+    /// The nodes at the start; `None` leaves that to the seed.
+    pub nodes: Option<usize>,
+    /// Whether the cluster is of the older release, and is upgraded during the faults.
+    pub upgrades: bool,
     pub planted: Planted,
     /// Faults to draw but skip.
     pub left_out: LeftOut,
@@ -81,6 +86,8 @@ pub struct Report {
     pub sequence: Vec<(u64, Fault)>,
     /// Keys reaped, and contexts trimmed.
     pub reaped: (usize, usize),
+    /// Changes of the number of copies that ended under faults, and in all.
+    pub resizes: (usize, usize),
     /// Events processed.
     pub events: u64,
     /// Virtual time.
@@ -105,6 +112,9 @@ const TRANSACTIONS_ONE_IN: usize = 4;
 const CROWD_BEAT_US: u64 = 150_000;
 /// Number of recent calls whose copies are counted before each fault.
 const RECENT: usize = 60;
+
+/// For how long at most the servers of an upgrade go up and back.
+const UPGRADE_TRYING_US: u64 = 6_000_000;
 
 /// Restart delay for a process that failed to start on a full disk.
 const START_AGAIN_US: u64 = 300_000;
@@ -140,8 +150,9 @@ impl Run {
         let n = one_of(&mut rng, &[1, 2, 3, 3, 3, 3, 3, 5]);
         let most = 3 + usize::from(n) - usize::from(n > 3);
         let first = rng.range(u64::from(n), most as u64) as usize;
+        let (n, first) = resizing::start_of(settings.seed).unwrap_or((n, first));
         let mut shape = Shape {
-            nodes: (first, rng.index(3)),
+            nodes: (settings.nodes.unwrap_or(first), rng.index(3)),
             n,
             clients: rng.range(2, 4) as usize,
             keys: rng.range(3, 16) as usize,
@@ -195,6 +206,9 @@ impl Run {
         let setup =
             Setup { n, sectors: shape.sectors, evict_after_ms: None, tuning, planted: settings.planted };
         let mut world = World::new(rng.any(), fair, setup);
+        if settings.upgrades {
+            world.use_old_release();
+        }
         world.journal = settings.journal.then(Vec::new);
         Self {
             settings,
@@ -217,8 +231,11 @@ impl Run {
 
     fn run(mut self) -> Report {
         self.form();
+        let mut resized_in_storm = 0;
         if self.broken.is_empty() {
+            self.begin_course();
             self.weather();
+            resized_in_storm = self.world.course.done;
             self.heal();
             self.count_owners();
             self.converge();
@@ -236,7 +253,7 @@ impl Run {
         let lapse = self.strong.as_ref().and_then(|strong| strong.lapses.first_of_any_shard());
         self.broken.extend(self.transactions.iter_mut().flat_map(|transactions| transactions.judge(lapse)));
         self.broken.append(&mut self.world.fatal);
-        self.report()
+        self.report(resized_in_storm)
     }
 
     // ---- the cluster forms -----------------------------------------------------------------
@@ -310,6 +327,7 @@ impl Run {
 
     fn weather(&mut self) {
         self.world.climate = self.storm;
+        self.world.begin_upgrade(UPGRADE_TRYING_US);
         let pause_us = self.weather.schedule(&mut self.world);
         if self.clocks.is_some() {
             self.world.order(pause_us, Outside::Clocks);
@@ -325,6 +343,7 @@ impl Run {
             || self.drivers.iter().any(|driver| driver.left > 0 || driver.current.is_some())
         {
             self.step(true);
+            self.split_at_resize();
         }
     }
 
@@ -452,7 +471,7 @@ impl Run {
         }
     }
 
-    fn report(mut self) -> Report {
+    fn report(mut self, resized_in_storm: usize) -> Report {
         let count = |wanted: fn(&Told) -> bool| self.history.iter().filter(|op| wanted(&op.told)).count();
         Report {
             seed: self.settings.seed,
@@ -469,6 +488,7 @@ impl Run {
             faults: self.weather.happened,
             sequence: self.weather.sequence,
             reaped: self.world.seen.reaped(),
+            resizes: (resized_in_storm, self.world.course.done),
             events: self.world.events,
             virtual_ms: self.world.now_us / 1000,
             trace_hash: self.world.trace_hash(),

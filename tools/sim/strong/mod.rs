@@ -8,15 +8,18 @@
 //! | `time` | when a lifetime may end |
 //! | `lapses` | when the promise does not apply |
 //! | `copies` | what the owners hold |
+//! | `recorder` | the same calls and check for a real cluster |
 
 mod copies;
 mod lapses;
 mod linear;
 mod model;
+mod recorder;
 mod time;
 mod workload;
 
 pub use lapses::Excuse;
+pub use recorder::Recorder;
 pub(super) use workload::{Asked, KEYSPACE};
 
 use super::process::ProcId;
@@ -115,6 +118,11 @@ impl Strong {
             until_us: 0,
             broken: Vec::new(),
         })
+    }
+
+    /// Gives the clients the time for calls that are [stretched](crate::resize::STRETCH).
+    pub(super) fn stretch(&mut self, now_us: u64) {
+        self.until_us = now_us + self.until_us.saturating_sub(now_us) * crate::resize::STRETCH / 2;
     }
 
     /// Adds the processes of clients that make `calls` in all. Some have wrong clocks, and so may the manager.

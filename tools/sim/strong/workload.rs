@@ -61,6 +61,10 @@ impl Workload {
         }
     }
 
+    pub(super) fn without_lifetimes(self) -> Self {
+        Self { fleeting_per_mille: 0, ..self }
+    }
+
     pub(super) fn next(&mut self, client: usize, now_us: u64) -> Asked {
         let awake: Vec<usize> =
             (0..self.rests_us.len()).filter(|&key| self.rests_us[key] <= now_us).collect();

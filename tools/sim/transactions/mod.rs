@@ -114,6 +114,11 @@ impl Transactions {
         })
     }
 
+    /// Gives the clients the time for calls that are [stretched](crate::resize::STRETCH).
+    pub(super) fn stretch(&mut self, now_us: u64) {
+        self.until_us = now_us + self.until_us.saturating_sub(now_us) * crate::resize::STRETCH / 2;
+    }
+
     /// Adds the processes of clients that make `calls` in all, not counting the rival's. Some have wrong clocks.
     pub(super) fn add_clients(&mut self, calls: usize, world: &mut World) -> Vec<ProcId> {
         self.until_us = world.now_us + 2 * PACE_US * calls as u64;

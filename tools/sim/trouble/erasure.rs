@@ -46,6 +46,7 @@ pub fn run_erasure(seed: u64, planted: Planted) -> Result<(), String> {
     } else if is_strong && seed % 3 == 1 {
         run.erase_beside_a_prepared_transaction()?;
     }
+    run.stage.world.begin_course(seed, &[2, 4, 3]);
     let receipt = run.erase_until_done()?;
     run.check_receipt(&receipt)?;
     run.check_future()?;

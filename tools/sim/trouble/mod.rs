@@ -11,6 +11,7 @@
 //! | `clocks` | steps of all wall clocks at once |
 //! | `bounds` | a keyspace that is written to ten times its bound |
 //! | `erasure` | erasures under faults, with seeds of their own |
+//! | `large` | clusters in which most peers are distant, likewise |
 //! | `backup/` | backups and restores under faults, likewise |
 //! | `waiters/` | blocked Redis clients, likewise |
 //! | `watch/` | watches under faults, likewise |
@@ -19,6 +20,7 @@ mod backup;
 mod bounds;
 mod clocks;
 mod erasure;
+mod large;
 mod slowness;
 mod stage;
 mod upkeep;
@@ -27,6 +29,7 @@ mod watch;
 
 pub use backup::run_backups;
 pub use erasure::run_erasure;
+pub use large::{LARGE_COUNT, run_large};
 pub use waiters::run_waiters;
 pub use watch::run_watches;
 

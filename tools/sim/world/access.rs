@@ -3,14 +3,13 @@
 use super::{MANAGER, What, World};
 use crate::process::{ProcId, Running};
 use bytes::Bytes;
-use gtstore_cluster::access::admin::{AccessRequest, Reach};
+use gtstore_cluster::access::admin::AccessRequest;
 use gtstore_cluster::access::copy::NodeCopy;
 use gtstore_cluster::access::{
     ADMIN, AccessList, Asked, Exposure, Line, ManagerInput, NodeInput, Output, Principal, Requester,
 };
 use gtstore_cluster::{manager, node};
 use gtstore_protocol::certificate::{Certificate, Fingerprint, Holder, Proof, Signer};
-use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::types::{ConnId, RequestId, WallMs};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -43,31 +42,18 @@ pub(super) fn proof(proc: ProcId) -> Proof {
 
 impl World {
     /// Starts a server as with `--tls`.
-    pub(crate) fn begin_secure(
-        &mut self,
-        proc: ProcId,
-        running: Running,
-        planted: Planted,
-    ) -> Result<(), String> {
-        let process = &mut self.procs[proc.0];
-        let (now, stored, exposure) = (process.now(self.now_us), process.list.read()?, Exposure::default());
-        let running = match running {
-            Running::Manager(mut machine) => {
-                let (author, reach) = (self.rng.any(), Reach::Loopback);
-                let setup = manager::access::Setup { author, exposure, reach, has_tls: true };
-                machine.open_access(now.mono, stored, setup, |bytes| {
-                    process.list.durable = Some(Bytes::copy_from_slice(bytes));
-                    Ok(())
-                })?;
-                Running::Manager(machine)
-            }
-            Running::Node(machine) => {
-                let access = NodeCopy::open(stored, true, exposure, planted)?;
-                Running::Node(Box::new(machine.with_access(access)))
-            }
-            Running::Client(_) | Running::Down => running,
-        };
+    pub(crate) fn start_secure(&mut self, proc: ProcId, fresh: u128) -> Result<(), String> {
         self.is_secure = true;
+        let mut running = self.open(proc, fresh)?;
+        if let Running::Node(machine) = running {
+            let access = NodeCopy::open(
+                self.procs[proc.0].list.read()?,
+                true,
+                Exposure::default(),
+                self.setup.planted,
+            )?;
+            running = Running::Node(Box::new(machine.with_access(access)));
+        }
         self.begin(proc, running);
         self.tell_door(proc);
         Ok(())
@@ -84,28 +70,21 @@ impl World {
 
     /// Sends the manager a request, if the administrator can log in. The reply is added to `told_admin`.
     pub(crate) fn administer(&mut self, id: RequestId, request: AccessRequest) {
-        let Some(admin) = self.list_of(MANAGER).and_then(|list| list.user(ADMIN)) else { return };
+        self.administer_at(MANAGER, id, request);
+    }
+
+    pub(crate) fn administer_at(&mut self, proc: ProcId, id: RequestId, request: AccessRequest) {
         let line = Line { peer: PEER, protocol: "native", is_encrypted: true };
-        let asked = Asked {
-            conn: ADMINISTRATOR,
-            id,
-            request: Ok(request),
-            caller: Some(Requester {
-                principal: Principal::User(Arc::clone(admin)),
-                proved_by: "certificate",
-                line,
-            }),
-            shown: None,
-            saw_anonymous: false,
-            saw_plain: false,
-            clients: Vec::new(),
-            issuer: None,
-            expiry: None,
-            concern: None,
-            renewal_failure: None,
-            revoked: Vec::new(),
-        };
-        self.tell_manager(MANAGER, manager::io::Input::Access(ManagerInput::Asked(Box::new(asked))));
+        let admin = self.list_of(proc).and_then(|list| list.user(ADMIN)).cloned();
+        let caller = admin.map(|admin| Requester {
+            principal: Principal::User(admin),
+            proved_by: "certificate",
+            line,
+        });
+        if caller.is_some() || !self.is_secure {
+            let asked = Asked::bare(ADMINISTRATOR, id, request, caller);
+            self.tell_manager(proc, manager::io::Input::Access(ManagerInput::Asked(Box::new(asked))));
+        }
     }
 
     pub(super) fn carry_out_access(&mut self, proc: ProcId, output: Output) {
@@ -142,7 +121,7 @@ impl World {
             process.list.durable = Some(bytes);
         }
         let outcome = if is_durable { Ok(()) } else { Err("the disk is full".to_owned()) };
-        if proc == MANAGER {
+        if self.procs[proc.0].is_manager() {
             self.tell_manager(proc, manager::io::Input::Access(ManagerInput::Stored(outcome)));
         } else {
             self.tell_node(proc, node::io::Input::Access(NodeInput::Stored(outcome)));

@@ -78,6 +78,7 @@ impl World {
         }
         let (written, is_full) = (process.writer.written(), process.disk_full);
         let done_us = (self.now_us + process.sync_us.unwrap_or(sync_us)).max(process.disk_stalled_until);
+        self.check_stored_level(proc);
         self.at(done_us, What::DiskDone { proc, life });
         if is_full != was_full {
             let name = self.procs[proc.0].name.clone();

@@ -7,10 +7,12 @@ mod absences;
 mod access;
 mod audit;
 mod disks;
+mod group;
 mod network;
 mod outputs;
 mod rot;
 mod seen;
+mod upgrade;
 
 pub(super) use rot::Rot;
 pub(super) use seen::{Harm, Seen};
@@ -38,7 +40,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher;
 use twox_hash::XxHash3_64;
 
-/// The manager is always the first process.
+/// The first manager is always the first process.
 pub(super) const MANAGER: ProcId = ProcId(0);
 
 /// A scheduled event.
@@ -68,6 +70,8 @@ enum What {
     ListWritten { proc: ProcId, life: u64 },
     /// A disk read completes.
     Read { proc: ProcId, life: u64, request: ReadRequest },
+    /// The next step of a rolling upgrade.
+    Upgrade,
     /// Something outside the cluster: a fault, a client's next step.
     Outside(Outside),
 }
@@ -169,7 +173,8 @@ pub(super) struct World {
     /// Connections that the run serves itself. Replies on them go to `local` too.
     pub(super) served: BTreeSet<ConnId>,
     /// Whether the servers show certificates, so that the access list passes between them.
-    is_secure: bool,
+    pub(super) is_secure: bool,
+    pub(super) managers: group::Managers,
     /// The manager's replies about access that the run has not processed yet.
     pub(super) told_admin: Vec<(RequestId, AccessReply)>,
     /// The manager's audit trail.
@@ -183,6 +188,8 @@ pub(super) struct World {
     /// Maps each cloned process, and its original, to the original.
     pub(super) images: BTreeMap<ProcId, ProcId>,
     pub(super) events: u64,
+    /// `None` if the cluster began with the newest release.
+    upgrade: Option<upgrade::Upgrade>,
     conns: BTreeMap<u64, Conn>,
     addrs: BTreeMap<String, ProcId>,
     /// By time, and then in the order of scheduling.
@@ -191,6 +198,7 @@ pub(super) struct World {
     trace: XxHash3_64,
     /// The event journal, if enabled.
     pub(super) journal: Option<Vec<String>>,
+    pub(super) course: crate::resize::Course,
 }
 
 impl World {
@@ -209,13 +217,9 @@ impl World {
         self.procs.get(proc.0).map_or("", |process| &process.name)
     }
 
-    /// The manager's table, if the manager is up.
+    /// The table of the acting manager, if there is one.
     pub(super) fn table(&self) -> Option<&Table> {
-        if let Running::Manager(manager) = &self.procs[MANAGER.0].running {
-            Some(manager.table())
-        } else {
-            None
-        }
+        self.seat(self.manager()).filter(|seat| seat.acts())?.table()
     }
 
     /// A member's state in the manager's table.
@@ -297,7 +301,7 @@ impl World {
     }
 
     pub(super) fn order(&mut self, after_us: u64, event: Outside) {
-        self.at(self.now_us + after_us, What::Outside(event));
+        self.at(self.now_us + self.stretched(after_us, event), What::Outside(event));
     }
 
     fn at(&mut self, time_us: u64, what: What) {
@@ -315,6 +319,7 @@ impl World {
 
     /// Processes the next event. Returns it if the caller must handle it.
     pub(super) fn step(&mut self) -> Option<Outside> {
+        self.follow_course();
         let ((time_us, _), what) = self.queue.pop_first()?;
         self.now_us = self.now_us.max(time_us);
         if let Some(proc) = self.whose(&what) {
@@ -333,6 +338,7 @@ impl World {
         self.trace.write_u64(self.now_us);
         match what {
             What::Outside(event) => return Some(event),
+            What::Upgrade => self.step_upgrade(),
             What::Dialed { conn } => self.dialed(conn),
             What::Answered { conn, welcome } => self.answered(conn, welcome),
             What::Message { conn, to_dialer, kind, request, body } => {
@@ -360,6 +366,7 @@ impl World {
         };
         match what {
             What::Outside(_)
+            | What::Upgrade
             | What::Broken { .. }
             | What::DiskWrite { .. }
             | What::DiskDone { .. }
@@ -488,21 +495,16 @@ impl World {
 
     /// Sends the manager an operator's command and ignores the reply.
     pub(super) fn tell_operator(&mut self, message: ClusterCommand) {
+        self.ask_as_operator(ClientRequest::Cluster(message));
+    }
+
+    pub(super) fn ask_as_operator(&mut self, message: ClientRequest) {
         let (conn, request) = (OPERATOR, RequestId(0));
-        let message = ClientRequest::Cluster(message);
-        self.tell_manager(MANAGER, manager::io::Input::Client { conn, request, message });
+        self.tell_manager(self.manager(), manager::io::Input::Client { conn, request, message });
     }
 
     fn tell_manager(&mut self, proc: ProcId, input: manager::io::Input) {
-        let now = self.procs[proc.0].now(self.now_us);
-        let mut out = Vec::new();
-        if let Running::Manager(machine) = &mut self.procs[proc.0].running {
-            machine.handle(now, input, &mut out);
-        }
-        for output in out {
-            self.carry_out_manager(proc, output);
-        }
-        self.after(proc);
+        self.tell_seat(proc, manager::group::io::Input::Manager(input));
     }
 
     /// Begins a call at a client. Its outcome is added to `done`.
@@ -524,6 +526,7 @@ impl World {
 
     /// After each input: the end of the turn and the next deadline are put on the queue.
     pub(super) fn after(&mut self, proc: ProcId) {
+        self.watch_level();
         let process = &self.procs[proc.0];
         let (deadline, is_node) = match &process.running {
             Running::Down => return,

@@ -1,12 +1,14 @@
 //! Simulated connections: dialing, handshakes, message delivery and failures.
 
 use super::access::proof;
+use super::group::dialed_end;
 use super::{Conn, MANAGER, What, World};
 use crate::legs::Leg;
 use crate::process::{Link, LinkKey, ProcId, Running, Traffic};
 use bytes::Bytes;
 use gtstore_cluster::access::sync::{ToManager, ToNode};
 use gtstore_cluster::access::{ManagerInput, NodeInput};
+use gtstore_cluster::manager::group;
 use gtstore_cluster::node::io::Lane;
 use gtstore_cluster::{manager, node};
 use gtstore_protocol::client;
@@ -69,14 +71,18 @@ impl World {
         let hello = self.hello(proc, link);
         self.serial += 1;
         let id = self.serial;
-        let ordered = self.climate.ordered || link == LinkKey::Manager;
+        let ordered = self.climate.ordered || matches!(link, LinkKey::Manager | LinkKey::Group(_));
         let (open, is_over, last) = (true, false, [0; 2]);
         let conn = Conn { dialer: proc, listener, link, hello, open, is_over, ordered, last };
         self.conns.insert(id, conn);
         if let Some(wanted) = self.procs[proc.0].links.get_mut(&link) {
             wanted.conn = Some(id);
         }
-        if self.is_blocked(proc, listener) || self.is_blocked(listener, proc) {
+        // A node with a choice gives a manager a second to answer.
+        let is_given_up = link == LinkKey::Manager
+            && !self.managers.flags.is_empty()
+            && self.procs[listener.0].paused_until > self.now_us + 1_000_000;
+        if is_given_up || self.is_blocked(proc, listener) || self.is_blocked(listener, proc) {
             let timeout_us = self.rng.range(100_000, 1_000_000);
             return self.at(self.now_us + timeout_us, What::Answered { conn: id, welcome: None });
         }
@@ -89,16 +95,17 @@ impl World {
         let role = match link {
             LinkKey::Peer(_, Lane::Foreground) => Role::Peer(node),
             LinkKey::Peer(_, Lane::Bulk) => Role::PeerBulk(node),
+            LinkKey::Group(_) => Role::Manager,
             LinkKey::Manager => Role::Member(node),
             LinkKey::Server(_) => Role::Client(ClientId(proc.0 as u128)),
         };
         let cluster_id = identity.map(|identity| identity.cluster_id).unwrap_or_default();
         let incarnation = identity.map(|identity| identity.incarnation).unwrap_or_default();
         let sent_us = self.procs[proc.0].now(self.now_us).mono.0;
-        Hello { sent_us, ..Hello::new(role, cluster_id, incarnation) }
+        self.in_release_of(proc, Hello { sent_us, ..Hello::new(role, cluster_id, incarnation) })
     }
 
-    fn identity(&self, proc: ProcId) -> Option<Identity> {
+    pub(super) fn identity(&self, proc: ProcId) -> Option<Identity> {
         match &self.procs[proc.0].running {
             Running::Manager(machine) => Some(machine.identity()),
             Running::Node(machine) => Some(machine.identity()),
@@ -108,18 +115,28 @@ impl World {
 
     pub(super) fn dialed(&mut self, id: u64) {
         let Some(conn) = self.conns.get(&id).filter(|conn| conn.open) else { return };
-        let (listener, sent_us) = (conn.listener, conn.hello.sent_us);
+        let (listener, hello, sent_us) = (conn.listener, conn.hello, conn.hello.sent_us);
         let answer = self.identity(listener).map(|identity| identity.answer(&conn.hello));
-        let welcome = answer.and_then(Result::ok);
-        if self.is_secure && conn.link == LinkKey::Manager && welcome.is_some() {
-            let member = ManagerInput::Member { conn: ConnId(id), proof: proof(conn.dialer) };
+        let (dialer, link) = (conn.dialer, conn.link);
+        let welcome = answer
+            .and_then(Result::ok)
+            .filter(|_| link != LinkKey::Manager || !self.stands_by(listener, dialer));
+        if self.is_secure && link == LinkKey::Manager && welcome.is_some() {
+            let member = ManagerInput::Member { conn: ConnId(id), proof: proof(dialer) };
             self.tell_manager(listener, manager::io::Input::Access(member));
+        }
+        if welcome.is_some() {
+            self.tell_level(listener, ConnId(id), hello);
         }
         if welcome.is_some_and(|welcome| welcome.server != Server::Manager) {
             self.tell_node(listener, node::io::Input::Opened { conn: ConnId(id), sent_us });
         }
         let arrives = self.now_us + self.latency();
         self.at(arrives, What::Answered { conn: id, welcome });
+        if matches!(link, LinkKey::Group(_)) && welcome.is_some() {
+            self.conns.entry(id).and_modify(|conn| conn.last[0] = arrives);
+            self.tell_seat(listener, group::io::Input::Linked { conn: ConnId(id), addr: None });
+        }
     }
 
     pub(super) fn answered(&mut self, id: u64, welcome: Option<Welcome>) {
@@ -128,7 +145,7 @@ impl World {
         let fits = match (key, welcome.map(|welcome| welcome.server)) {
             (_, None) | (LinkKey::Peer(..), Some(Server::Manager)) => false,
             (LinkKey::Peer(peer, _), Some(Server::Node(node))) => peer == node,
-            (LinkKey::Manager | LinkKey::Server(_), Some(_)) => true,
+            (LinkKey::Manager | LinkKey::Group(_) | LinkKey::Server(_), Some(_)) => true,
         };
         let (true, Some(welcome)) = (fits, welcome) else {
             return self.break_conn(id, 0);
@@ -139,6 +156,10 @@ impl World {
         match key {
             LinkKey::Peer(peer, lane) => {
                 self.tell_node(proc, node::io::Input::LinkUp { peer, lane });
+            }
+            LinkKey::Group(other) => {
+                let addr = Some(self.name_of(other).to_owned());
+                self.tell_seat(proc, group::io::Input::Linked { conn: dialed_end(id), addr });
             }
             LinkKey::Manager => {
                 if self.is_secure {
@@ -203,8 +224,14 @@ impl World {
             LinkKey::Peer(peer, lane) if was_up => {
                 self.tell_node(conn.dialer, node::io::Input::LinkDown { peer, lane });
             }
+            LinkKey::Group(_) => {
+                self.tell_manager(conn.dialer, manager::io::Input::Gone { conn: dialed_end(id) });
+            }
             LinkKey::Manager if was_up => self.tell_node(conn.dialer, node::io::Input::ManagerDown),
             LinkKey::Peer(..) | LinkKey::Manager => {}
+        }
+        if conn.link == LinkKey::Manager {
+            self.turn_to_next_manager(conn.dialer);
         }
         let backoff_us = self.rng.range(50_000, 300_000);
         let (proc, link) = (conn.dialer, conn.link);
@@ -215,8 +242,11 @@ impl World {
     pub(super) fn send(&mut self, id: u64, to_dialer: bool, request: RequestId, message: &impl Message) {
         let Some(conn) = self.conns.get(&id).filter(|conn| conn.open) else { return };
         let (from, to) = if to_dialer { (conn.listener, conn.dialer) } else { (conn.dialer, conn.listener) };
-        let (ordered, reliable) = (conn.ordered, matches!(conn.link, LinkKey::Manager));
+        let (ordered, reliable) = (conn.ordered, matches!(conn.link, LinkKey::Manager | LinkKey::Group(_)));
         let distance_us = if matches!(conn.link, LinkKey::Peer(..)) { self.between_nodes_us } else { 0 };
+        if conn.hello.role.is_between_servers() && !self.passes_level(from, to, message.kind()) {
+            return self.break_conn(id, 0);
+        }
         if self.journal.is_some() {
             let (from, to) = (self.name_of(from).to_owned(), self.name_of(to).to_owned());
             self.note(|| format!("{from} -> {to} {:x} {message:?}", request.0));
@@ -285,6 +315,7 @@ impl World {
                 let message = PeerReply::decode(kind, body)?;
                 self.tell_node(proc, node::io::Input::PeerReply { from, request, message });
             }
+            LinkKey::Group(_) => self.deliver_to_seat(proc, dialed_end(conn.0), kind, body)?,
             LinkKey::Manager if ToNode::rows_of(kind) > 0 => {
                 let message = ToNode::decode(kind, body)?;
                 self.tell_node(proc, node::io::Input::Access(NodeInput::Manager { conn, message }));
@@ -327,6 +358,7 @@ impl World {
                 let message = PeerRequest::decode(kind, body)?;
                 self.tell_node(proc, node::io::Input::Peer { conn, from, request, message });
             }
+            Role::Manager => self.deliver_to_seat(proc, conn, kind, body)?,
             Role::Applicant => return Err(DecodeError::Invalid("role")),
             Role::Member(_) if ToManager::rows_of(kind) > 0 => {
                 let message = ToManager::decode(kind, body)?;

@@ -4,7 +4,6 @@ use super::access::ADMINISTRATOR;
 use super::{OPERATOR, World};
 use crate::process::{LinkKey, ProcId};
 use gtstore_cluster::access::admin::AccessReply;
-use gtstore_cluster::node::io::Lane;
 use gtstore_cluster::{manager, node};
 use gtstore_protocol::client;
 use gtstore_protocol::types::RequestId;
@@ -38,7 +37,8 @@ impl World {
                 }
                 self.send(conn.0, true, request, &message);
             }
-            Output::Peer { to, lane, request, message } => {
+            // The network delays any message.
+            Output::Peer { to, lane, request, message, may_wait: _ } => {
                 self.notice_request(proc, &message);
                 self.note_write(&message);
                 let link = LinkKey::Peer(to, lane);
@@ -50,16 +50,10 @@ impl World {
                 answers.to.iter().for_each(|answer| self.carry_out_node(proc, answers.decoded(answer)));
             }
             Output::Reject { error, .. } => self.fatal.push(format!("a request was not understood: {error}")),
-            Output::Connect { peer, addr } => {
-                for lane in [Lane::Foreground, Lane::Bulk] {
-                    self.want_link(proc, LinkKey::Peer(peer, lane), &addr);
-                }
+            Output::Connect { peer, lane, addr, .. } => {
+                self.want_link(proc, LinkKey::Peer(peer, lane), &addr);
             }
-            Output::Disconnect { peer } => {
-                for lane in [Lane::Foreground, Lane::Bulk] {
-                    self.drop_link(proc, LinkKey::Peer(peer, lane));
-                }
-            }
+            Output::Disconnect { peer, lane } => self.drop_link(proc, LinkKey::Peer(peer, lane)),
             Output::Manager(message) => {
                 if let Some(conn) = self.conn_of(proc, LinkKey::Manager) {
                     self.send(conn, false, RequestId(0), &message);
@@ -77,6 +71,7 @@ impl World {
                 self.seen.note_reaped(self.now_us, (at.0, key), context, left);
             }
             Output::Access(output) => self.carry_out_access(proc, output),
+            Output::ManagerIsSilent => self.leave_manager(proc),
             Output::IdentityChanged => {}
             Output::Left => self.end_for_good(proc, false),
             Output::Stopped => self.stopped_in_order(proc),

@@ -236,6 +236,8 @@ impl World {
             | PeerRequest::AskAfter { .. }
             | PeerRequest::Post(_)
             | PeerRequest::AskRedisAddr
+            | PeerRequest::Down { .. }
+            | PeerRequest::AskClusterTime(_)
             | PeerRequest::Poll { .. }
             | PeerRequest::Gossip { .. }
             | PeerRequest::AskSums(_)
@@ -254,6 +256,7 @@ impl World {
             | PeerRequest::Wait(_)
             | PeerRequest::Scan { .. }
             | PeerRequest::ConfirmArrival(_)
+            | PeerRequest::OfferCopies { .. }
             | PeerRequest::Usage { .. }
             | PeerRequest::AskTime(_) => {}
         }

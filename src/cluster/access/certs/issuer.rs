@@ -11,6 +11,8 @@ pub struct Issuer {
     pub ca: Result<Fingerprint, String>,
     /// The certificate that the manager shows.
     pub own: Arc<Certificate>,
+    /// The certificates of the connected managers of its group.
+    pub group: Vec<Arc<Certificate>>,
     /// The certificate that `certs init` has made for the first administrator, if it is still there.
     pub admin: Option<Certificate>,
 }

@@ -13,7 +13,7 @@
 
 use super::invitation::digest_of;
 use crate::limits::{DROPPED_MAX, USER_RENEWALS_PER_DAY_MAX};
-use gtstore_protocol::certificate::{Certificate, Fingerprint, Holder, Lapse, MEMBER_NAME};
+use gtstore_protocol::certificate::{Certificate, Fingerprint, Holder, Lapse, MANAGER_NAME, MEMBER_NAME};
 use gtstore_protocol::limits::certs::{
     AUTHORITY_VALID_MS, BACKDATE_MS, COMMON_NAME_BYTES_MAX, DAY_MS, HOLDERS_MAX, HOST_BYTES_MAX, HOSTS_MAX,
     INVITATIONS_MAX, INVITED_NODES_MAX, VALID_MS_MIN,
@@ -76,9 +76,11 @@ impl Grant {
         if self.terms.is_member && !asked.is_empty() {
             self.own_hosts.clear();
             for host in asked.iter().filter(|host| check_host(host).is_ok()).take(HOSTS_MAX) {
-                // The member name divides the two kinds of hosts.
+                // The member name divides the two kinds of hosts, and the manager name is not for the asking.
                 let is_known = self.terms.hosts.contains(host) || self.own_hosts.contains(host);
-                if !is_known && !host.eq_ignore_ascii_case(MEMBER_NAME) {
+                if !is_known
+                    && ![MEMBER_NAME, MANAGER_NAME].iter().any(|name| host.eq_ignore_ascii_case(name))
+                {
                     self.own_hosts.push(host.clone());
                 }
             }

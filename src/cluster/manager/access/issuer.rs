@@ -132,7 +132,7 @@ impl Access {
         request: &CertsRequest,
         out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
-        let Issuer { ca, own, admin } =
+        let Issuer { ca, own, group, admin } =
             asked.issuer.as_ref().ok_or_else(|| Refusal::Conflict(NO_USERS.to_owned()))?;
         if let (
             CertsRequest::Invite { .. } | CertsRequest::InviteNodes { .. } | CertsRequest::Renew,
@@ -141,9 +141,16 @@ impl Access {
         {
             return Err(Refusal::Conflict(why.clone()));
         }
+        if matches!(request, CertsRequest::Revoke(id) if *id != own.id() && group.iter().any(|it| it.id() == *id))
+        {
+            let text = "a manager uses that certificate. Take it out first, with 'gtstore cluster managers'";
+            return Err(Refusal::Conflict(text.to_owned()));
+        }
         let to = ReplyTo { conn: asked.conn, request: asked.id };
         let edit = |list: &mut AccessList| {
-            for certificate in [&**own].into_iter().chain(admin).chain(asked.shown.as_deref()) {
+            for certificate in
+                [own].into_iter().chain(group).map(AsRef::as_ref).chain(admin).chain(asked.shown.as_deref())
+            {
                 list.certs.adopt(certificate, now.wall);
             }
             let entry = carry_out(list, own, request, now.wall)?;

@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// What the list needs to know of the manager's process.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Setup {
     /// A random number for this start.
     pub author: u64,
@@ -76,6 +76,11 @@ struct ReplyTo {
 }
 
 impl Setup {
+    /// The list that a manager with these flags starts with, given the stored one.
+    pub(super) fn fit(&self, table: &Table, stored: Option<AccessList>) -> Result<AccessList, String> {
+        AccessList::for_manager(stored, self.start(table))
+    }
+
     fn start(&self, table: &Table) -> Start {
         let Self { has_tls, author, .. } = *self;
         Start { cluster_id: table.cluster_id, has_members: !table.members.is_empty(), has_tls, author }
@@ -119,7 +124,7 @@ impl Manager {
         setup: Setup,
         store: impl FnOnce(&[u8]) -> Result<(), String>,
     ) -> Result<(), String> {
-        let list = AccessList::for_manager(stored.clone(), setup.start(&self.table))?;
+        let list = setup.fit(&self.table, stored.clone())?;
         if list.is_awaited() {
             log::warn!("{AWAITED}");
         } else if list.mode != Mode::Open {
@@ -132,20 +137,30 @@ impl Manager {
             store(&list.to_file()).unwrap_or_else(|error| log::warn!("{error}"));
         }
         setup.exposure.warn(list.mode);
-        self.access = Access::new(now, list, setup, &self.table, self.planted);
+        self.resume_access(now, list, setup);
         Ok(())
+    }
+
+    /// Starts with a list that is durable.
+    pub(super) fn resume_access(&mut self, now: Instant, list: AccessList, setup: Setup) {
+        self.access = Access::new(now, list, setup, &self.table, self.planted);
+    }
+
+    /// Whether the list's roll call is over. In the mixed mode there may be no node that is sent a list.
+    pub(super) fn has_heard_of_lists(&self, now: Instant) -> bool {
+        let (registry, mode) = (&self.access.registry, self.access_list().mode);
+        mode == Mode::Open
+            || (registry.check_ready(now).is_ok() && (mode == Mode::Mixed || registry.check_heard().is_ok()))
+    }
+
+    pub(super) fn take_no_list(&mut self) {
+        self.access.registry.take_no_list();
     }
 
     /// The access list in force.
     #[must_use]
     pub fn access_list(&self) -> &Arc<AccessList> {
         self.access.registry.list()
-    }
-
-    /// Whether anybody beyond loopback gets in, and that is not known to be meant.
-    #[must_use]
-    pub fn is_exposed(&self) -> bool {
-        self.access.exposure.is_exposed(self.access_list().mode)
     }
 
     pub(super) fn on_access(&mut self, now: Now, input: ManagerInput, out: &mut Vec<io::Output>) {
@@ -211,8 +226,8 @@ impl Manager {
                 }
                 Effect::Done(waiter, outcome) => waiter.finish(outcome, out),
                 Effect::Diverged(peer) => log::error!(
-                    "the node at {} has a newer access list than the manager, and keeps it. Restart the manager to \
-                     take that list, or remove the node's file `access` to discard it",
+                    "the node at {} has a newer access list than the manager, and keeps it. Go down to one manager \
+                     and restart that to take the list, or remove the node's file `access` to discard it",
                     peer.ip()
                 ),
                 Effect::Recovered(peer, version) => {

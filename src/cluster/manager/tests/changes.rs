@@ -336,3 +336,29 @@ fn an_arrival_that_is_not_settled_yet_is_void_once_its_source_is_in_the_minority
     bench.pass(5000);
     assert_eq!(bench.manager.table().moves(), 0);
 }
+
+#[test]
+fn members_that_have_left_make_room_for_new_ones_once_the_upgrade_is_finished() {
+    use gtstore_protocol::limits::{FORMER_MEMBERS_MAX, MEMBERS_MAX};
+    use gtstore_protocol::ring::{Level, Member, check_descent};
+    let (mut bench, last) = (Bench::new(3), MEMBERS_MAX as u32);
+    let table = &mut bench.manager.table;
+    for id in 4..=last {
+        let disk_uuid = gtstore_protocol::types::DiskUuid(id.into());
+        let former = Member { state: MemberState::Left, disk_uuid, ..table.members[&NodeId(1)].clone() };
+        table.members.insert(NodeId(id), former);
+    }
+    (table.next_node, table.level) = (NodeId(last + 1), Level::OLDEST);
+    bench.connect(last + 1);
+    assert_eq!(bench.manager.table().next_node, NodeId(last + 1));
+
+    bench.manager.table.level = Level::TEN;
+    let before = bench.manager.table().clone();
+    bench.join(last + 1);
+    let after = bench.manager.table();
+    assert_eq!(bench.state(last + 1), MemberState::Joining);
+    assert_eq!(after.members.len(), 4 + FORMER_MEMBERS_MAX / 2);
+    assert!(after.has_forgotten(NodeId(4)) && after.is_former(NodeId(last)));
+    assert_eq!(check_descent(&before, after), Ok(()));
+    assert!(check_descent(after, &before).is_err(), "an old copy would give the last id out again");
+}

@@ -3,7 +3,9 @@
 mod bench;
 mod changes;
 mod eviction;
+mod flush;
 mod keyspaces;
+mod resize;
 mod rivals;
 mod room;
 mod signing;

@@ -57,7 +57,7 @@ impl Ca {
             saw_anonymous: false,
             saw_plain: false,
             clients: Vec::new(),
-            issuer: Some(Issuer { ca: Ok(Fingerprint::default()), own, admin: None }),
+            issuer: Some(Issuer { ca: Ok(Fingerprint::default()), own, group: Vec::new(), admin: None }),
             expiry: None,
             concern: None,
             renewal_failure: None,

@@ -1,11 +1,14 @@
-//! The cluster's time, by which strong keys expire: the median of the clocks of all nodes.
+//! The cluster's time, by which strong keys expire: the median of the clocks of all nodes, or of a
+//! [panel](super::panel) of them.
 //!
 //! The same readings show which clocks are wrong. Each is kept as two bounds on its distance from this node's monotonic
 //! clock, so a slow reply widens the bounds and does not shift them, and a node that has died still counts for a while.
 //! The manager's clock breaks the tie among an even number. It does not count otherwise, since it is often a node's.
 
+use super::Source;
 use crate::limits::{
-    CLOCK_READING_KEPT_MS, CLOCK_REPLY_MS_MAX, CLOCK_STEP_MS, CLOCK_WATCH_MS, CLOCKS_AGREE_MS,
+    CLOCK_PANEL, CLOCK_READING_KEPT_MS, CLOCK_RELAY_TURNS_MAX, CLOCK_REPLY_MS_MAX, CLOCK_STEP_MS,
+    CLOCK_WATCH_MS, CLOCKS_AGREE_MS,
 };
 use crate::register::ClusterTime;
 use gtstore_protocol::types::{Instant, NodeId, Now, WallMs};
@@ -13,6 +16,11 @@ use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub struct Clocks {
+    source: Source,
+    /// The cluster's time as a relay last gave it.
+    relayed: Option<Reading>,
+    /// Turns in a row without that.
+    unrelayed_turns: u8,
     /// The manager is node 0.
     readings: BTreeMap<NodeId, Reading>,
     /// The readings from before this node's clock last jumped. They count again once a peer shows that the monotonic
@@ -42,15 +50,57 @@ impl Clocks {
         if self.has_stepped(now) {
             // The machine may have been suspended, which stops the monotonic clock and makes every reading wrong.
             let (suspect, before_step_ms) = (std::mem::take(&mut self.readings), self.last_own_ms());
-            *self = Self { stepped_at: now.mono, suspect, before_step_ms, ..Self::default() };
+            let source = std::mem::take(&mut self.source);
+            *self = Self { source, stepped_at: now.mono, suspect, before_step_ms, ..Self::default() };
         }
         if self.asked_at.is_some_and(|at| now.mono < at.after_ms(every_ms)) {
             return false;
         }
         (self.own_ms, self.asked_at) = (distance_ms(now.wall, now.mono), Some(now.mono));
         self.readings.retain(|_, reading| now.mono < reading.at.after_ms(CLOCK_READING_KEPT_MS));
+        self.relayed.take_if(|reading| now.mono >= reading.at.after_ms(CLOCK_READING_KEPT_MS));
+        let is_unrelayed = matches!(self.source, Source::Relays(_)) && self.relayed.is_none();
+        self.unrelayed_turns = if is_unrelayed { self.unrelayed_turns.saturating_add(1) } else { 0 };
         self.find_median(now.mono);
         true
+    }
+
+    /// Goes by this source from now on.
+    pub fn follow(&mut self, source: Source, now: Instant) {
+        if self.source != source {
+            // The time stays known until a relay has replied.
+            self.relayed = match source {
+                Source::Relays(_) => {
+                    self.relayed.or(self.median_ms.map(|bounds_ms| Reading { bounds_ms, at: now }))
+                }
+                Source::Neighbours | Source::Panel(_) => None,
+            };
+            self.source = source;
+            self.find_median(now);
+        }
+    }
+
+    pub fn source(&self) -> &Source {
+        &self.source
+    }
+
+    /// Whether the time is unknown until a relay gives it.
+    pub fn awaits_relay(&self) -> bool {
+        matches!(self.source, Source::Relays(_))
+            && self.relayed.is_none()
+            && self.unrelayed_turns < CLOCK_RELAY_TURNS_MAX
+    }
+
+    /// A relay had these bounds on the cluster's time at some time between `asked` and now.
+    pub fn note_relayed(&mut self, asked: Instant, (earliest, latest): (WallMs, WallMs), now: Instant) {
+        if self.is_timely(asked, now) && matches!(self.source, Source::Relays(_)) {
+            let bounds_ms = (distance_ms(earliest, now), distance_ms(latest, asked));
+            // Of the replies to one turn's questions, the first has had the shortest way.
+            if self.relayed.is_none_or(|known| known.at <= asked) {
+                self.relayed = Some(Reading { bounds_ms, at: now });
+                self.find_median(now);
+            }
+        }
     }
 
     /// Has the clocks asked in this turn, because another one can be reached.
@@ -60,7 +110,7 @@ impl Clocks {
 
     /// A clock showed `wall` at some time between `asked` and now.
     pub fn note(&mut self, node: NodeId, asked: Instant, wall: WallMs, now: Instant) {
-        if (self.stepped_at..=now).contains(&asked) && now <= asked.after_ms(CLOCK_REPLY_MS_MAX) {
+        if self.is_timely(asked, now) {
             let bounds_ms = (distance_ms(wall, now), distance_ms(wall, asked));
             let is_unchanged = |old: &Reading| old.bounds_ms.0.abs_diff(bounds_ms.0) <= CLOCK_STEP_MS;
             if node != NodeId(0) && self.suspect.get(&node).is_some_and(is_unchanged) {
@@ -118,7 +168,20 @@ impl Clocks {
 
     /// The number of clocks that count, and the bounds on their median.
     fn median(&self, now: Instant) -> (usize, i64, i64) {
-        let nodes = self.readings.range(NodeId(1)..).map(|(_, reading)| reading);
+        let panel = match &self.source {
+            Source::Neighbours => None,
+            Source::Panel(panel) => Some(panel),
+            // Relays that are too far away, or lack the time themselves, must not keep keys from expiring.
+            Source::Relays(_) if self.relayed.is_none() && !self.awaits_relay() => None,
+            Source::Relays(_) => {
+                return self
+                    .relayed
+                    .map_or((0, 0, 0), |Reading { bounds_ms: (low, high), .. }| (CLOCK_PANEL, low, high));
+            }
+        };
+        let counts = |node| panel.is_none_or(|panel| panel.contains(node));
+        let nodes =
+            self.readings.range(NodeId(1)..).filter(|&(node, _)| counts(node)).map(|(_, reading)| reading);
         // A tie is not one before all nodes have had the time to reply.
         let is_tie = self.is_complete(now) && nodes.clone().count() % 2 == 1;
         let manager = self.readings.get(&NodeId(0)).filter(|_| is_tie);
@@ -126,6 +189,10 @@ impl Clocks {
         let (mut lows, mut highs): (Vec<i64>, Vec<i64>) = all.unzip();
         let count = lows.len();
         (count, *lows.select_nth_unstable((count - 1) / 2).1, *highs.select_nth_unstable(count / 2).1)
+    }
+
+    fn is_timely(&self, asked: Instant, now: Instant) -> bool {
+        (self.stepped_at..=now).contains(&asked) && now <= asked.after_ms(CLOCK_REPLY_MS_MAX)
     }
 
     /// Whether all clocks have had the time to reply since this node's last jumped.
@@ -181,6 +248,20 @@ mod tests {
                 assert_eq!(time_with(own, others).1, Some((NOON - 1, NOON + 2)));
             }
         }
+    }
+
+    #[test]
+    fn the_neighbours_stand_in_for_relays_that_give_no_time() {
+        let (mut clocks, now) = (time_with(NOON, &[]).0, Now { mono: START, wall: WallMs(NOON) });
+        clocks.follow(Source::Relays(vec![NodeId(9)]), START);
+        (1..=2).for_each(|node| clocks.note(NodeId(node), START, WallMs(NOON), START));
+        for _ in 0..CLOCK_RELAY_TURNS_MAX {
+            assert_eq!(clocks.time(now), None);
+            assert!(clocks.take_turn(now, 0));
+        }
+        assert_eq!(clocks.time(now).map(|time| time.earliest), Some(WallMs(NOON - 1)));
+        clocks.note_relayed(START, (WallMs(NOON + HOUR), WallMs(NOON + HOUR)), START);
+        assert_eq!(clocks.time(now).map(|time| time.earliest), Some(WallMs(NOON + HOUR - 1)));
     }
 
     #[test]

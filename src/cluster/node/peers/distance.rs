@@ -22,6 +22,11 @@ impl Distance {
         self.latest_ms = [took_ms, self.latest_ms[0], self.latest_ms[1]];
     }
 
+    /// Goes by the latest round trip alone, because the one before may be minutes old.
+    pub(super) fn forget_earlier(&mut self) {
+        self.latest_ms = [self.latest_ms[0]; 3];
+    }
+
     /// The round trip that timeouts allow for, in milliseconds. It is the median, which one stall does not move.
     pub(super) fn round_trip_ms(self) -> u64 {
         let [one, two, three] = self.latest_ms;

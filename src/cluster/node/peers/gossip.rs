@@ -15,14 +15,18 @@ use gtstore_protocol::wire::peer::{Heartbeat, PeerRequest};
 use std::hash::Hasher;
 use twox_hash::XxHash3_64;
 
+/// For how many heartbeats a further witness is tried: four rounds.
+const WITNESS_BEATS: u32 = 8;
+
 impl Peers {
-    /// Raises this node's heartbeat, and sends all known heartbeats to a random peer.
+    /// Raises this node's heartbeat, and sends all known heartbeats to a random neighbour.
     pub fn gossip(&mut self, me: Actor, own: Heartbeat, base: &mut Base) {
         self.beat = self.beat.saturating_add(1);
-        let chosen = self.draw(me, me.node, self.linked().count());
-        if let Some(to) = self.linked().nth(chosen) {
+        let chosen = draw(self.beat, me, me.node, self.neighbours().count());
+        if let Some(to) = self.neighbours().nth(chosen) {
             let rumors = self.rumors(me, Heartbeat { beat: self.beat, ..own });
             base.notify(to, Lane::Foreground, PeerRequest::Gossip { rumors });
+            self.remind_of_deaths(to, base);
         }
     }
 
@@ -31,7 +35,10 @@ impl Peers {
         let mut newest = None;
         for &(node, heartbeat) in rumors {
             if self.note_heartbeat(node, heartbeat) {
-                self.peers.entry(node).and_modify(|peer| peer.liveness.told(Some(0)));
+                // In a large cluster a heartbeat may have been under way since long before the silence.
+                if !self.is_large {
+                    self.peers.entry(node).and_modify(|peer| peer.liveness.told(Some(0)));
+                }
                 newest = newest.max(Some((heartbeat.vitals.epoch, node)));
             }
         }
@@ -48,7 +55,7 @@ impl Peers {
     /// The known heartbeats, this node's first. In a large cluster it is a different sample with each beat.
     pub fn rumors(&self, me: Actor, own: Heartbeat) -> Vec<(NodeId, Heartbeat)> {
         let mut known: Vec<_> = self.all().map(|node| (node, self.heartbeat(node))).collect();
-        let first = self.draw(me, NodeId(0), known.len());
+        let first = draw(self.beat, me, NodeId(0), known.len());
         known.rotate_left(first);
         let others = known.into_iter().filter(|entry| entry.1.beat > 0);
         std::iter::once((me.node, own)).chain(others).take(GOSSIP_RUMORS_MAX).collect()
@@ -57,10 +64,19 @@ impl Peers {
     /// Asks a few other nodes when they last heard a peer that is silent here.
     pub fn ask_after(&self, me: Actor, silent: NodeId, base: &mut Base) {
         let is_well = |&other: &NodeId| other != silent && self.is_well(other, Lane::Foreground);
-        let mut others: Vec<NodeId> = self.all().filter(is_well).collect();
-        let first = self.draw(me, silent, others.len());
+        let mut others: Vec<NodeId> = self.neighbours().filter(is_well).collect();
+        // A witness may have to dial the peer first, so in a large cluster each round asks the same ones.
+        let first = draw(if self.is_large { 0 } else { self.beat }, me, silent, others.len());
         others.rotate_left(first);
-        for to in others.into_iter().take(PEERS_ASKED) {
+        let further = others.split_off(PEERS_ASKED.min(others.len()));
+        if self.is_large {
+            // Those may all be cut off from it, too. So one more is tried for a few rounds, and kept if it hears it.
+            let known =
+                self.peers.get(&silent).and_then(|peer| peer.witness).filter(|it| further.contains(it));
+            let tried = further.get(draw(self.beat / WITNESS_BEATS, me, silent, further.len()));
+            others.extend(known.or(tried.copied()));
+        }
+        for to in others {
             base.notify(to, Lane::Foreground, PeerRequest::AskAfter { node: silent });
         }
     }
@@ -89,13 +105,13 @@ impl Peers {
             self.compare_epoch(peer, known, base);
         }
     }
+}
 
-    /// A pseudo-random number below `count` that differs by node, beat and `salt`.
-    fn draw(&self, me: Actor, salt: NodeId, count: usize) -> usize {
-        let mut hasher = XxHash3_64::with_seed(u64::from(self.beat));
-        hasher.write_u32(me.node.0);
-        hasher.write_u32(me.incarnation.0);
-        hasher.write_u32(salt.0);
-        hasher.finish().checked_rem(count as u64).unwrap_or(0) as usize
-    }
+/// A pseudo-random number below `count` that differs by node, beat and `salt`.
+fn draw(beat: u32, me: Actor, salt: NodeId, count: usize) -> usize {
+    let mut hasher = XxHash3_64::with_seed(u64::from(beat));
+    hasher.write_u32(me.node.0);
+    hasher.write_u32(me.incarnation.0);
+    hasher.write_u32(salt.0);
+    hasher.finish().checked_rem(count as u64).unwrap_or(0) as usize
 }

@@ -15,6 +15,8 @@
 //! Requests that wait for a peer cannot wait for that verdict. They have it probed, and leave it once it is
 //! *unresponsive*: a probe has gone unanswered. A peer that is only slow answers probes.
 //!
+//! A distant peer *rests* from any reply until the next message to it. That time is no silence.
+//!
 //! A stall of this node does not count as the peer's silence: see `Liveness::forgive`.
 
 use crate::limits::{
@@ -27,6 +29,8 @@ use gtstore_protocol::types::{Health, Instant};
 pub struct Liveness {
     heard: Instant,
     has_replied: bool,
+    /// Its last reply, or the end of its rest if that is later; none while it rests.
+    quiet_since: Option<Instant>,
     /// When the peer was last probed.
     probed: Instant,
     /// When it was first probed since its last reply.
@@ -62,13 +66,40 @@ pub enum Next {
 impl Liveness {
     /// A new peer counts as just heard, so it has the usual time to reply.
     pub fn new(now: Instant) -> Self {
-        Self { heard: now, has_replied: false, probed: now, unanswered: None, silence: None }
+        Self {
+            heard: now,
+            has_replied: false,
+            quiet_since: Some(now),
+            probed: now,
+            unanswered: None,
+            silence: None,
+        }
     }
 
     /// Records a reply. Returns whether it ends a silence.
     pub fn hear(&mut self, now: Instant) -> bool {
         (self.heard, self.has_replied, self.unanswered) = (now, true, None);
+        self.quiet_since = Some(now);
         self.silence.take().is_some()
+    }
+
+    /// Expects no further reply from a peer that is not silent.
+    pub fn rest(&mut self) {
+        self.quiet_since = None;
+    }
+
+    /// Ends a rest.
+    pub fn watch(&mut self, since: Instant) {
+        self.quiet_since.get_or_insert(since.max(self.heard));
+    }
+
+    pub fn is_resting(&self) -> bool {
+        self.quiet_since.is_none()
+    }
+
+    /// Planted bug: takes the peer for down without asking it.
+    pub fn condemn(&mut self, now: Instant) {
+        self.silence = Some(Silence { rounds: 3, next_round: now, hears: false, heard_before: false });
     }
 
     /// Whether it has replied since this node started.
@@ -78,6 +109,7 @@ impl Liveness {
 
     /// The link has closed, so the peer is suspected at once.
     pub fn lose(&mut self, now: Instant) {
+        self.watch(now);
         if self.silence.is_none() {
             self.silence = Some(Silence { rounds: 0, next_round: now, hears: false, heard_before: false });
         }
@@ -92,7 +124,10 @@ impl Liveness {
 
     /// Discounts a stall of this node. A reply that came after the stall must not be moved into the future.
     pub fn forgive(&mut self, now: Instant, stalled_us: u64) {
-        self.heard = Instant(self.heard.0.saturating_add(stalled_us)).min(now);
+        if self.quiet_since == Some(self.heard) {
+            self.heard = Instant(self.heard.0.saturating_add(stalled_us)).min(now);
+        }
+        self.quiet_since = self.quiet_since.map(|since| since.after_us(stalled_us).min(now));
         self.unanswered = self.unanswered.map(|probed| probed.after_us(stalled_us).min(now));
         if let Some(silence) = &mut self.silence {
             silence.next_round = Instant(silence.next_round.0.saturating_add(stalled_us));
@@ -101,10 +136,11 @@ impl Liveness {
 
     /// Returns the action that is due. A peer is probed after `idle_ms` without a reply.
     pub fn tick(&mut self, now: Instant, idle_ms: u64) -> Next {
-        if self.silence.is_none() && now >= self.heard.after_ms(PEER_SILENT_MS) {
+        let Some(quiet_since) = self.quiet_since else { return Next::Nothing };
+        if self.silence.is_none() && now >= quiet_since.after_ms(PEER_SILENT_MS) {
             self.lose(now);
         }
-        let probe_at = self.probe_at(idle_ms);
+        let probe_at = self.probe_at(quiet_since, idle_ms);
         match &mut self.silence {
             Some(silence) if now >= silence.next_round => Next::AskOthers { verdict: silence.next(now) },
             Some(_) => Next::Nothing,
@@ -132,9 +168,10 @@ impl Liveness {
     }
 
     /// When [`tick`](Self::tick) is next due.
-    pub fn wake(&self, idle_ms: u64) -> Instant {
-        let silent_at = self.heard.after_ms(PEER_SILENT_MS);
-        self.silence.map_or_else(|| self.probe_at(idle_ms).min(silent_at), |silence| silence.next_round)
+    pub fn wake(&self, idle_ms: u64) -> Option<Instant> {
+        let quiet_since = self.quiet_since?;
+        let due_at = self.probe_at(quiet_since, idle_ms).min(quiet_since.after_ms(PEER_SILENT_MS));
+        Some(self.silence.map_or(due_at, |silence| silence.next_round))
     }
 
     fn note_probe(&mut self, now: Instant) {
@@ -142,8 +179,8 @@ impl Liveness {
         self.unanswered.get_or_insert(now);
     }
 
-    fn probe_at(&self, idle_ms: u64) -> Instant {
-        self.heard.max(self.probed).after_ms(idle_ms)
+    fn probe_at(&self, quiet_since: Instant, idle_ms: u64) -> Instant {
+        quiet_since.max(self.probed).after_ms(idle_ms)
     }
 
     /// The peer's health.
@@ -158,7 +195,12 @@ impl Liveness {
 
     /// Whether the peer has replied after `since`.
     pub fn is_heard_since(&self, since: Instant) -> bool {
-        self.heard > since
+        self.has_replied && self.heard > since
+    }
+
+    /// For how many milliseconds the peer has been silent; 0 while it rests.
+    pub fn silent_ms(&self, now: Instant) -> u32 {
+        u32::try_from(now.micros_since(self.quiet_since.unwrap_or(now)) / 1000).unwrap_or(u32::MAX)
     }
 
     /// Milliseconds since the peer's last reply.
@@ -250,6 +292,17 @@ mod tests {
         assert_eq!(peer.unresponsive_at(300), Some(at(1000)));
         peer.hear(at(700));
         assert_eq!(peer.unresponsive_at(300), None);
+    }
+
+    #[test]
+    fn a_rest_is_no_silence_and_no_reply() {
+        let mut peer = Liveness::new(at(0));
+        peer.hear(at(0));
+        peer.rest();
+        assert_eq!((peer.tick(at(600_000), PROBE_MS), peer.wake(PROBE_MS)), (Next::Nothing, None));
+        peer.watch(at(600_000));
+        assert_eq!(watch(&mut peer, 600_000, 610_000, |_| None), 602_000);
+        assert_eq!((peer.silent_ms(at(602_000)), peer.is_heard_since(at(0))), (2000, false));
     }
 
     #[test]

@@ -5,41 +5,54 @@
 //! | file | owns |
 //! |---|---|
 //! | [`liveness`] | the failure detector for one peer |
+//! | [`neighbours`] | the peers to which links are kept |
+//! | [`distant`] | links to the others, on demand |
+//! | [`rumours`] | how those learn of a death |
 //! | [`gossip`] | heartbeats, indirect probes, spreading tables |
 //! | [`schedule`] | when peers are next checked |
 //! | [`incarnations`] | each peer's last known incarnation, by which a restored directory is noticed |
 //! | [`hedges`] | peers' latencies, and when a read asks one owner more |
 //! | [`clocks`] | the cluster's time |
+//! | [`panel`] | whose clocks give it in a large cluster |
 //! | [`distance`] | the round trip to a peer |
 //! | [`waiting`] | whether a request goes on waiting for a peer, and how one that is cut off is reached |
 //! | [`full_fallbacks`] | peers without room for hints |
 
 mod clocks;
 mod distance;
+mod distant;
 mod full_fallbacks;
 mod gossip;
 mod hedges;
 mod incarnations;
 mod liveness;
+mod neighbours;
+mod panel;
+mod rumours;
 mod schedule;
 mod waiting;
 
+use super::base::Base;
 use super::identity::goes_on;
 use super::io::{Lane, Output};
-use crate::limits::PROBE_MS;
+use crate::limits::{CLOCK_WATCH_MS, LINK_IDLE_MS, PROBE_MS};
 use clocks::Clocks;
 use distance::Distance;
+use distant::Line;
 use full_fallbacks::FullFallbacks;
 pub use full_fallbacks::HintRoom;
 use gtstore_protocol::limits::{PEER_SUSPECT_MS, ROUND_TRIP_MS_MAX};
-use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::Table;
-use gtstore_protocol::types::{Health, Incarnation, Instant, Lived, NodeId};
+use gtstore_protocol::types::{Health, Incarnation, Instant, Lived, NodeId, WallMs};
 use gtstore_protocol::wire::peer::Heartbeat;
 use hedges::Hedges;
 pub use incarnations::{Incarnations, lives_fault};
 use liveness::Liveness;
 pub use liveness::Next;
+use neighbours::Tie;
+pub use panel::Source;
+use panel::Tiers;
 use schedule::Schedule;
 use std::collections::BTreeMap;
 
@@ -49,6 +62,14 @@ pub struct Peers {
     peers: BTreeMap<NodeId, Peer>,
     /// The number of this node's own heartbeat.
     beat: u32,
+    /// Peers can be distant under the present table, or could under an earlier one.
+    is_large: bool,
+    was_large: bool,
+    /// Requests could be sent under the last table.
+    was_serving: bool,
+    /// Distant peers that were last visited before then are due for a visit.
+    survey_at: Instant,
+    tiers: Tiers,
     pub incarnations: Incarnations,
     pub hedges: Hedges,
     pub clocks: Clocks,
@@ -60,6 +81,16 @@ pub struct Peers {
 #[derive(Debug)]
 struct Peer {
     addr: String,
+    tie: Tie,
+    line: Line,
+    /// Its bulk link is dialed. Otherwise the foreground link carries both lanes.
+    has_bulk: bool,
+    /// Although it is distant, its link stays open until `used_until`, and it is probed until `watched_until`.
+    used_until: Instant,
+    watched_until: Instant,
+    visited_at: Option<Instant>,
+    /// Until then a rumour of its death is not passed on again.
+    rumoured_until: Instant,
     foreground_up: bool,
     bulk_up: bool,
     /// When it last left a request unanswered: see [`Peers::pass_over`].
@@ -73,6 +104,8 @@ struct Peer {
     heartbeat: Heartbeat,
     /// The incarnation on the foreground link, once the peer has introduced itself.
     life: Option<Incarnation>,
+    /// The incarnation that it named last, on any link.
+    last_life: Option<Incarnation>,
     /// The last incarnation that was logged as restored, so that the warning appears once.
     restored: Option<Incarnation>,
     /// The foreground link is open, but no introduction has been accepted on it yet.
@@ -80,7 +113,7 @@ struct Peer {
     redis_port: RedisPort,
 }
 
-/// What a peer has said of its Redis port since the foreground link was opened. A restart may change it.
+/// What a peer has said of its Redis port since the foreground link last broke. A restart may change it.
 #[derive(PartialEq, Eq, Debug)]
 pub enum RedisPort {
     Unknown,
@@ -93,6 +126,13 @@ impl Peer {
     fn new(now: Instant) -> Self {
         Self {
             addr: String::new(),
+            tie: Tie::Distant,
+            line: Line::Closed,
+            has_bulk: false,
+            used_until: now,
+            watched_until: now,
+            visited_at: None,
+            rumoured_until: now,
             foreground_up: false,
             bulk_up: false,
             passed_over: None,
@@ -102,19 +142,51 @@ impl Peer {
             witness: None,
             heartbeat: Heartbeat::default(),
             life: None,
+            last_life: None,
             restored: None,
             is_unmet: false,
             redis_port: RedisPort::Unknown,
         }
     }
 
+    /// Dials the links that a table calls for.
+    fn follow(&mut self, node: NodeId, (addr, tie): (&str, Tie), now: Instant, out: &mut Vec<Output>) {
+        let (is_new, has_moved) = (self.addr.is_empty(), self.addr != addr);
+        addr.clone_into(&mut self.addr);
+        self.tie = tie;
+        match tie {
+            Tie::Distant if is_new => self.liveness.rest(),
+            Tie::Neighbour | Tie::CoOwner if is_new => self.line = Line::Kept,
+            Tie::Distant | Tie::Neighbour | Tie::CoOwner => {}
+        }
+        if has_moved && self.line != Line::Closed {
+            out.push(self.dial(node, Lane::Foreground));
+        }
+        if tie != Tie::Distant {
+            self.call(node, now, out);
+        }
+        if (self.has_bulk && has_moved) || (!self.has_bulk && tie == Tie::CoOwner) {
+            self.has_bulk = true;
+            out.push(self.dial(node, Lane::Bulk));
+        }
+    }
+
+    /// Whether messages can be sent to it: its link is open, or will be opened for them.
+    #[inline]
+    fn is_reachable(&self) -> bool {
+        self.foreground_up || self.is_presumed()
+    }
+
     fn is_well(&self) -> bool {
-        self.foreground_up && self.liveness.health() == Health::Up
+        self.is_reachable() && self.liveness.health() == Health::Up
     }
 
     fn has_link(&self, lane: Lane) -> bool {
-        // The bulk link is not used either before the nodes have introduced themselves.
-        self.foreground_up && (lane == Lane::Foreground || self.bulk_up)
+        match lane {
+            // The bulk link is not used either before the nodes have introduced themselves.
+            Lane::Bulk if self.has_bulk => self.foreground_up && self.bulk_up,
+            Lane::Bulk | Lane::Foreground => self.is_reachable(),
+        }
     }
 
     /// Whether the peer is neither down nor cut off.
@@ -129,7 +201,21 @@ impl Peer {
 impl Peers {
     pub fn new(incarnations: Incarnations) -> Self {
         let (peers, beat, clocks, schedule, full_fallbacks) = Default::default();
-        Self { peers, beat, incarnations, hedges: Hedges::new(), clocks, schedule, full_fallbacks }
+        let (is_large, was_large, was_serving, survey_at, tiers) = Default::default();
+        Self {
+            peers,
+            beat,
+            is_large,
+            was_large,
+            was_serving,
+            survey_at,
+            tiers,
+            incarnations,
+            hedges: Hedges::new(),
+            clocks,
+            schedule,
+            full_fallbacks,
+        }
     }
 
     /// A read begins. Returns how long it waits before it asks one owner more.
@@ -138,50 +224,65 @@ impl Peers {
         self.hedges.delay_us(now, |node| self.peers.get(&node).is_some_and(Peer::is_well))
     }
 
-    /// Connects to a table's new members and changed addresses, and disconnects from members that have left.
+    /// Connects to a table's new neighbours and changed addresses, and disconnects from members that have left.
     pub fn follow(&mut self, table: &Table, me: NodeId, now: Instant, out: &mut Vec<Output>) {
-        let present: BTreeMap<NodeId, &str> = table
-            .present()
-            .filter(|&(id, _)| id != me)
-            .map(|(id, member)| (id, member.addr.as_str()))
-            .collect();
+        let ties = neighbours::ties(table, me);
+        self.is_large = neighbours::is_large(table);
+        if self.is_large && !self.was_large && self.was_serving {
+            // The use of links has not been noted so far, and requests may be in flight on any.
+            self.peers.values_mut().for_each(|peer| peer.used_until = now.after_ms(LINK_IDLE_MS));
+        }
+        self.was_large |= self.is_large;
+        self.was_serving = table.is_serving();
+        self.tiers = if self.is_large { Tiers::new(table) } else { Tiers::default() };
         self.peers.retain(|&peer, _| {
-            let stays = present.contains_key(&peer);
+            let stays = ties.contains_key(&peer);
             if !stays {
-                out.push(Output::Disconnect { peer });
+                out.extend([Lane::Foreground, Lane::Bulk].map(|lane| Output::Disconnect { peer, lane }));
             }
             stays
         });
-        for (id, addr) in present {
-            let peer = self.peers.entry(id).or_insert_with(|| Peer::new(now));
-            if peer.addr != addr {
-                addr.clone_into(&mut peer.addr);
-                out.push(Output::Connect { peer: id, addr: addr.to_owned() });
+        for (id, member) in table.present() {
+            if let Some(&tie) = ties.get(&id) {
+                self.peers.entry(id).or_insert_with(|| Peer::new(now)).follow(
+                    id,
+                    (&member.addr, tie),
+                    now,
+                    out,
+                );
             }
         }
         self.hedges.follow(|node| self.peers.contains_key(&node));
     }
 
-    /// Records that a link opened or closed. Returns whether the peer is known.
+    /// Records that a link opened or closed. Returns whether the link is wanted.
     pub fn set_link(&mut self, node: NodeId, lane: Lane, up: bool, now: Instant) -> bool {
-        let Some(peer) = self.peers.get_mut(&node) else { return false };
+        let Some(peer) = self.peers.get_mut(&node).filter(|peer| peer.line != Line::Closed) else {
+            return false;
+        };
         match lane {
             Lane::Foreground => {
                 // A new link is used only after the introductions.
                 (peer.foreground_up, peer.is_unmet, peer.life) = (false, up, None);
-                (peer.passed_over, peer.redis_port) = (None, RedisPort::Unknown);
+                peer.passed_over = None;
                 if !up {
+                    peer.line = Line::Kept;
                     peer.liveness.lose(now);
                 }
+                if !peer.is_presumed() {
+                    peer.redis_port = RedisPort::Unknown;
+                }
             }
-            Lane::Bulk => peer.bulk_up = up,
+            Lane::Bulk => peer.bulk_up = up && peer.has_bulk,
         }
         true
     }
 
     /// Accepts a peer's introduction and starts using its foreground link. Returns false if none was awaited.
     pub fn open(&mut self, node: NodeId, life: Incarnation, now: Instant) -> bool {
-        let Some(peer) = self.peers.get_mut(&node) else { return false };
+        let Some(peer) = self.peers.get_mut(&node).filter(|peer| peer.line != Line::Closed) else {
+            return false;
+        };
         peer.life = Some(life);
         if !std::mem::take(&mut peer.is_unmet) {
             return false;
@@ -219,14 +320,52 @@ impl Peers {
 
     /// Records a reply from a peer. Returns whether it ends a silence.
     pub fn hear(&mut self, node: NodeId, now: Instant) -> bool {
-        self.peers.get_mut(&node).is_some_and(|peer| peer.liveness.hear(now))
+        let Some(peer) = self.peers.get_mut(&node) else { return false };
+        let was_silent = peer.liveness.hear(now);
+        if !peer.is_watched(now) || peer.line == Line::Closed {
+            peer.liveness.rest();
+        }
+        was_silent
+    }
+
+    /// Decides where the cluster's time comes from, and has links to those nodes kept.
+    pub fn choose_clocks(&mut self, base: &mut Base) -> Source {
+        let source = match base.is_planted(Mutant::OwnPanel) {
+            true => Source::Neighbours,
+            false => self.tiers.source(base.view.me(), |node| self.is_up(node, Lane::Foreground)),
+        };
+        for &node in source.nodes() {
+            if let Some(peer) = self.peers.get_mut(&node) {
+                peer.used_until = peer.used_until.max(base.now.mono.after_ms(2 * CLOCK_WATCH_MS));
+                peer.call(node, base.now.mono, &mut base.out);
+            }
+        }
+        self.clocks.follow(source.clone(), base.now.mono);
+        source
+    }
+
+    /// Records what a peer's clock showed when it got a question that was sent at `asked`.
+    pub fn note_clock(&mut self, node: NodeId, asked: Instant, wall: WallMs, now: Instant) {
+        self.note_round_trip(node, asked, now);
+        // A clock that is read only at a visit would go stale.
+        if self.is_asked_the_time(node) {
+            self.clocks.note(node, asked, wall, now);
+        }
+    }
+
+    /// Whether a peer is asked in every turn of the clocks.
+    pub fn is_asked_the_time(&self, node: NodeId) -> bool {
+        !self.is_distant(node) || self.clocks.source().nodes().contains(&node)
     }
 
     /// Records a peer's reply to a question that was sent at `asked`.
     pub fn note_round_trip(&mut self, node: NodeId, asked: Instant, now: Instant) {
-        let Some(Peer { distance, .. }) = self.peers.get_mut(&node) else { return };
+        let Some(Peer { distance, tie, .. }) = self.peers.get_mut(&node) else { return };
         let was_near = distance.too_far_ms().is_none();
         distance.note(u32::try_from(now.micros_since(asked) / 1000).unwrap_or(u32::MAX));
+        if *tie == Tie::Distant {
+            distance.forget_earlier();
+        }
         if let Some(took_ms) = distance.too_far_ms().filter(|_| was_near) {
             log::warn!(
                 "a round trip to node {node} takes {took_ms} ms; up to {ROUND_TRIP_MS_MAX} ms are served"
@@ -253,7 +392,7 @@ impl Peers {
 
     /// When [`tick`](Self::tick) is next due.
     pub fn next_look(&self) -> Option<Instant> {
-        self.peers.values().map(|peer| peer.liveness.wake(PROBE_MS)).min()
+        self.peers.values().filter_map(|peer| peer.liveness.wake(PROBE_MS)).min()
     }
 
     /// Whether requests can be sent on a lane: its link is open, and the peer is neither down nor cut off.
@@ -267,7 +406,7 @@ impl Peers {
         self.peers.get(&node).is_some_and(|peer| peer.has_link(lane) && peer.is_well())
     }
 
-    /// Whether a lane's link is open, even if the peer is silent.
+    /// Whether a lane's link is open or is opened on demand, even if the peer is silent.
     pub fn has_link(&self, node: NodeId, lane: Lane) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.has_link(lane))
     }
@@ -291,7 +430,7 @@ impl Peers {
     pub fn takes_writes(&self, node: NodeId, now: Instant) -> bool {
         self.peers
             .get(&node)
-            .is_some_and(|peer| peer.foreground_up && peer.answers() && now >= peer.refuses_until)
+            .is_some_and(|peer| peer.is_reachable() && peer.answers() && now >= peer.refuses_until)
     }
 
     /// Passes over those peers that have sent no reply at all since a request to them. They do not count as down.
@@ -319,14 +458,13 @@ impl Peers {
 
     /// Whether a peer has not replied since this node started, and is not yet known to be down.
     pub fn is_awaited(&self, node: NodeId) -> bool {
-        self.peers.get(&node).is_some_and(|peer| !peer.liveness.has_replied())
-            && self.health(node) == Health::Suspected
+        self.peers.get(&node).is_some_and(|peer| !peer.liveness.has_replied() && peer.answers())
     }
 
-    /// A peer's health as seen from here. Without a link it is at least suspected, however short its silence.
+    /// A peer's health as seen from here. With a broken link it is at least suspected, however short its silence.
     pub fn health(&self, node: NodeId) -> Health {
         let Some(peer) = self.peers.get(&node) else { return Health::Down };
-        let at_best = if peer.foreground_up { Health::Up } else { Health::Suspected };
+        let at_best = if peer.is_reachable() { Health::Up } else { Health::Suspected };
         peer.liveness.health().max(at_best)
     }
 
@@ -336,9 +474,9 @@ impl Peers {
         Some(peer.liveness.heard_ms_ago(now))
     }
 
-    /// Milliseconds since a peer's last reply, with or without a link. At most the age of this process.
+    /// For how many milliseconds a peer has been silent, with or without a link. At most the age of this process.
     pub fn silent_ms(&self, node: NodeId, now: Instant) -> Option<u32> {
-        self.peers.get(&node).map(|peer| peer.liveness.heard_ms_ago(now))
+        self.peers.get(&node).map(|peer| peer.liveness.silent_ms(now))
     }
 
     /// Stores a peer's heartbeat if it is newer than the known one. Returns whether it was.
@@ -371,6 +509,29 @@ impl Peers {
     /// Peers whose foreground link is open, in id order.
     pub fn linked(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.peers.iter().filter(|entry| entry.1.foreground_up).map(|entry| *entry.0)
+    }
+
+    /// Whether a peer's foreground link is open, and not just to be had.
+    pub fn is_linked(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.foreground_up)
+    }
+
+    /// The linked peers that are not distant, in id order.
+    pub fn neighbours(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.peers
+            .iter()
+            .filter(|(_, peer)| peer.foreground_up && peer.tie != Tie::Distant)
+            .map(|entry| *entry.0)
+    }
+
+    /// Whether a peer is dialed only when it is needed.
+    pub fn is_distant(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.tie == Tie::Distant)
+    }
+
+    /// Whether a peer is sure to keep links to this node.
+    pub fn is_co_owner(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.tie == Tie::CoOwner)
     }
 
     /// Whether a node is a peer at all.

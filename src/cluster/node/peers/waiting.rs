@@ -1,7 +1,7 @@
 //! What requests that wait for a peer ask of it: is it still there, and if only others hear it, who can pass them on.
 
 use super::{Peer, Peers};
-use crate::limits::{AWAIT_LOOK_MS, PEER_SILENT_MS};
+use crate::limits::{AWAIT_LOOK_MS, DIAL_ROUND_TRIPS, PEER_SILENT_MS};
 use crate::node::base::Base;
 use crate::node::io::Lane;
 use gtstore_protocol::types::{Health, Instant, NodeId};
@@ -13,8 +13,8 @@ impl Peers {
     pub fn expect(&mut self, node: NodeId, base: &mut Base) -> Instant {
         let now = base.now.mono;
         let look_at = now.after_ms(AWAIT_LOOK_MS);
-        let Some(peer) = self.peers.get_mut(&node).filter(|peer| peer.foreground_up) else { return look_at };
-        let round_trip_ms = peer.distance.round_trip_ms();
+        let Some(peer) = self.peers.get_mut(&node).filter(|peer| peer.is_reachable()) else { return look_at };
+        let round_trip_ms = peer.round_trip_ms();
         if peer.liveness.hurry(now, round_trip_ms) {
             base.notify(node, Lane::Foreground, PeerRequest::Probe { epoch: base.view.epoch() });
         }
@@ -49,14 +49,14 @@ impl Peers {
     /// Without, it counts while its link is up and there is no verdict on it.
     pub fn vitals_if_serving(&self, node: NodeId, now: Option<Instant>) -> Option<&Vitals> {
         let peer = self.peers.get(&node)?;
-        let is_undecided = peer.foreground_up && peer.liveness.health() == Health::Suspected;
+        let is_undecided = peer.is_reachable() && peer.liveness.health() == Health::Suspected;
         let is_heard = now.map_or(peer.is_well() || is_undecided, |now| peer.is_responsive(now));
         (is_heard || self.relay_of(peer).is_some()).then_some(&peer.heartbeat.vitals)
     }
 
-    /// The usual round trip to a peer, in milliseconds.
+    /// The usual round trip to a peer, in milliseconds, with the time to open a link if that is needed.
     pub fn round_trip_ms(&self, node: NodeId) -> u64 {
-        self.peers.get(&node).map_or(0, |peer| peer.distance.round_trip_ms())
+        self.peers.get(&node).map_or(0, Peer::round_trip_ms)
     }
 
     fn relay_of(&self, peer: &Peer) -> Option<NodeId> {
@@ -67,8 +67,11 @@ impl Peers {
 }
 
 impl Peer {
+    fn round_trip_ms(&self) -> u64 {
+        self.distance.round_trip_ms() * if self.is_presumed() { 1 + DIAL_ROUND_TRIPS } else { 1 }
+    }
+
     fn is_responsive(&self, now: Instant) -> bool {
-        self.is_well()
-            && self.liveness.unresponsive_at(self.distance.round_trip_ms()).is_none_or(|at| now < at)
+        self.is_well() && self.liveness.unresponsive_at(self.round_trip_ms()).is_none_or(|at| now < at)
     }
 }

@@ -134,6 +134,32 @@ impl Replica {
         Ok(())
     }
 
+    /// Tells another owner which of its shards differ here. The others are confirmed once they are synced, in an `os`
+    /// keyspace too, because the sender may drop its copy.
+    pub fn answer_offer(
+        &mut self,
+        to: Asker,
+        roots: &[(Place, u64)],
+        enforced: Fence,
+        base: &mut Base,
+    ) -> Result<(), Refusal> {
+        if self.engine.is_disk_behind(Durability::Sync) {
+            return Err(Refusal::Overloaded);
+        }
+        let mut except = Vec::new();
+        for (&(place, root), at) in roots.iter().zip(0..) {
+            base.view.check_owner(place, None)?;
+            // This copy may have values whose tombstones are reaped, and must not become the only one.
+            if self.is_incomplete(place.shard()) || self.has_missed(enforced) {
+                return Err(Refusal::Unreadable);
+            }
+            except.extend((root != self.engine.tree_root(place.shard())).then_some(at));
+        }
+        let synced = (self.engine.request_sync(), Durability::Sync);
+        self.reply_when_durable(to, PeerReply::Confirmed { except }, synced, base);
+        Ok(())
+    }
+
     #[inline]
     fn store_record(
         &mut self,
@@ -221,6 +247,10 @@ impl Replica {
             }
         }
         self.engine.mute_changes(false);
+        if durability != usual && !is_unlogged && base.view.is_resizing(shard.0) {
+            // Most such chunks change nothing, and would each wait for the next periodic sync.
+            ticket = self.engine.request_sync();
+        }
         outcome.map(|()| self.reply_when_durable(to, PeerReply::STORED, (ticket, durability), base))
     }
 

@@ -169,7 +169,7 @@ impl Trust {
             if is_gained {
                 self.doubt(shard);
             }
-            let is_new = |peer| !self.restored.contains(&shard) && !view.is_arriving(shard.1, peer);
+            let is_new = |peer| !self.restored.contains(&shard) && !view.is_arriving(shard, peer);
             let corrects = |peer| view.shares(shard, peer) && (is_gained || is_new(peer));
             if self.missed.iter().any(|(&peer, missed)| missed.is_ahead && corrects(peer)) {
                 self.outdated.insert(shard);

@@ -28,7 +28,7 @@ pub struct Voter {
     /// The disk requests that carry the latest records of strong shards: the synced ones, and all.
     synced: Ticket,
     written: Ticket,
-    /// For shards that are moving here: the configuration under which a checkpoint was last accepted.
+    /// For shards that move here or change their N: the configuration under which a checkpoint was last accepted.
     arrived: BTreeMap<Shard, Epoch>,
     /// Shards that a move or a repair has changed since this node last had them compared.
     pub repaired: BTreeSet<Shard>,
@@ -383,7 +383,8 @@ impl Replica {
     ) {
         let (shard, durability) = (place.shard(), base.view.durability(place.keyspace));
         // The floor is logged first: without it, a removed key would look as if it had never been written.
-        if ends_move && base.view.is_arriving(place.sector, base.view.me()) && !votes.is_learner {
+        let is_awaited = base.view.is_resizing(shard.0) || base.view.is_arriving(shard, base.view.me());
+        if ends_move && is_awaited && !votes.is_learner {
             // Synced in an `os` keyspace, too, because the old owner will drop its copy.
             self.store_votes(shard, votes, Durability::Sync);
             self.voter.arrived.insert(shard, place.conf_epoch);

@@ -3,7 +3,7 @@
 use crate::limits::{CLAIMED_SEQ_MAX, CLAIMED_STAMP_MS_MAX, HISTORY_ACTORS_DELETED_MAX};
 use crate::node::env::Env;
 use crate::node::routes::Route;
-use crate::quorum::Tally;
+use crate::quorum::{Quorum, Tally, select};
 use crate::register::is_reserved;
 use crate::values::pages::PageName;
 use crate::values::runs::is_address;
@@ -11,7 +11,7 @@ use crate::values::scripts::is_script_key;
 use gtstore_engine::HashedKey;
 use gtstore_protocol::limits::{BESIDE_VALUE_BYTES, KEY_BYTES_MAX, REPLICAS_MAX};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::{KeyspaceSettings, Profile, Slot, Table};
+use gtstore_protocol::ring::{Copies, KeyspaceSettings, Profile, Slot, Table};
 use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, Stamp, WallMs};
 use gtstore_protocol::version::Context;
 use gtstore_protocol::wire::backup::RESTORING;
@@ -26,7 +26,8 @@ pub struct Checked {
     pub(super) place: Place,
     pub(super) settings: KeyspaceSettings,
     /// R or W: the request's own, or the keyspace's.
-    pub(super) quorum: u8,
+    pub(super) quorum: Quorum,
+    pub(super) asked: Asked,
     /// Only owners count toward the quorum.
     pub(super) strict: bool,
     pub(super) deadline: Instant,
@@ -37,6 +38,35 @@ pub struct Checked {
     /// The key's hash and its sector's route. Both serve only to begin the request.
     pub(super) key_hash: u64,
     pub(super) route: Route,
+}
+
+/// Which quorum a request has asked for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Asked {
+    R,
+    W,
+    Own(u8),
+    /// N - W + 1: that many owners include one of every acknowledged write.
+    Witnesses,
+}
+
+impl Asked {
+    /// The quorum in a keyspace that has the settings `now`, and may be changing to others.
+    #[inline]
+    fn quorum(self, keyspace: KeyspaceId, now: KeyspaceSettings, env: &Env) -> Quorum {
+        let next = env.table().and_then(|table| table.resize.next.get(&keyspace)).copied().unwrap_or(now);
+        let needed = |KeyspaceSettings { n, r, w, .. }| match self {
+            Asked::R => r,
+            Asked::W => w,
+            Asked::Own(count) => count.min(n),
+            Asked::Witnesses => n - w + 1,
+        };
+        Quorum::new(
+            Copies { now: now.n, next: next.n },
+            [needed(now), needed(next)],
+            env.base.options.planted,
+        )
+    }
 }
 
 impl Checked {
@@ -66,20 +96,18 @@ impl Checked {
             return Err(Rejection::ReservedKey);
         }
         let settings = entry.settings;
-        let quorum = match (request.quorum, &request.write) {
-            (0, None) => settings.r,
-            (0, Some(_)) => settings.w,
+        let asked = match (request.quorum, &request.write) {
+            (0, None) => Asked::R,
+            (0, Some(_)) => Asked::W,
             // A read of one copy is the only alternative to a strong keyspace's majority.
-            (1, None) => 1,
-            _ if keyspace.is_strong() => settings.w,
+            (1, None) if settings.r > 1 => Asked::Own(1),
+            _ if keyspace.is_strong() => Asked::W,
             _ if request.is_command() => return Err(Rejection::NotStrong),
-            (asked, _) => asked,
+            (count, _) if count > settings.n => return Err(Rejection::BadQuorum { n: settings.n }),
+            (count, _) => Asked::Own(count),
         };
-        if quorum > settings.n {
-            return Err(Rejection::BadQuorum { n: settings.n });
-        }
-        let sector = table.sector_of(request.key);
-        let route = env.base.view.route(sector, settings.n);
+        let (quorum, sector) = (asked.quorum(keyspace, settings, env), table.sector_of(request.key));
+        let route = env.base.view.route(sector, quorum.copies);
         let place = Place { keyspace, sector, conf_epoch: route.conf_epoch };
         let key_hash = HashedKey::new(place.shard(), request.key).hash;
         // A restored copy may hold keys that were reaped since, and a fallback could not contradict it.
@@ -90,6 +118,7 @@ impl Checked {
             place,
             settings,
             quorum,
+            asked,
             strict,
             deadline,
             only_recalls: false,
@@ -114,6 +143,17 @@ impl Checked {
             Err(Rejection::Contended)
         } else {
             Err(Rejection::UnknownKeyspace)
+        }
+    }
+
+    /// Takes the sector's present configuration, and the quorum that goes with it.
+    pub(super) fn follow_table(&mut self, env: &Env) {
+        self.place = env.base.view.place(self.place.shard());
+        let entry = env.table().and_then(|table| table.keyspaces.get(&self.place.keyspace));
+        if let Some(entry) = entry.filter(|_| !env.is_planted(Mutant::KeepQuorumOverResize)) {
+            // A write is logged already, under its earlier durability.
+            self.settings = KeyspaceSettings { durability: self.settings.durability, ..entry.settings };
+            self.quorum = self.asked.quorum(self.place.keyspace, self.settings, env);
         }
     }
 
@@ -151,7 +191,7 @@ impl Checked {
 
     /// Whether a request to a strong keyspace reads one copy, and needs no leader.
     pub(super) fn is_local(&self) -> bool {
-        self.quorum < self.settings.r
+        matches!(self.asked, Asked::Own(_))
     }
 
     /// Whether only its shard's leader can serve it.
@@ -164,9 +204,9 @@ impl Checked {
         self.needs_leader().then(|| env.acting_leader_of(self.place.shard()))?
     }
 
-    /// N - W + 1: that many owners include one of every acknowledged write.
-    pub(super) fn witnesses(&self) -> u8 {
-        self.settings.n - self.settings.w + 1
+    /// The owners that must vouch for "not found".
+    pub(super) fn witnesses(&self, env: &Env) -> Quorum {
+        Asked::Witnesses.quorum(self.place.keyspace, self.settings, env)
     }
 
     /// Refuses a read whose quorum is out of reach.
@@ -186,23 +226,28 @@ impl Checked {
 
     /// The key's replica slots in the present table.
     pub(super) fn slots<'a>(&self, env: &'a Env) -> &'a [Slot] {
-        env.base.view.slots(self.place.sector, self.settings.n)
+        env.base.view.slots(self.place.sector, self.quorum.copies.stored())
+    }
+
+    /// The nodes that may coordinate it.
+    pub(super) fn holders(&self, env: &Env) -> impl Iterator<Item = NodeId> + Clone {
+        env.base.view.slots(self.place.sector, self.settings.n).iter().map(Slot::holder)
     }
 
     /// An empty count of replies toward the quorum.
     pub(super) fn tally(&self, env: &Env) -> Tally {
-        Tally::sloppy(self.slots(env), usize::from(self.quorum), self.strict, env.base.options.planted)
+        Tally::sloppy(self.slots(env), self.quorum, self.strict, env.base.options.planted)
     }
 
     /// Whether this node has a complete copy of the shard by the table, and so may coordinate.
     pub(super) fn is_holder(&self, env: &Env) -> bool {
-        env.base.view.route(self.place.sector, self.settings.n).is_holder
+        env.base.view.route(self.place.sector, self.quorum.copies).is_holder
     }
 
     /// Whether enough slots can reply. Unless the quorum is strict, fallbacks count for absent owners where
     /// `serves(fallback, absent)` holds.
     pub(super) fn can_reach_quorum(&self, env: &Env, serves: impl Fn(NodeId, NodeId) -> bool) -> bool {
-        let (reached, needed) = (self.reachable(env), usize::from(self.quorum));
+        let (reached, needed) = (self.reachable(env), usize::from(self.quorum.needed()));
         if reached >= needed || self.strict {
             return reached >= needed;
         }
@@ -217,7 +262,14 @@ impl Checked {
     pub(super) fn provenance(&self, coordinator: NodeId, env: &Env) -> Provenance {
         let small = |count: usize| u8::try_from(count).unwrap_or(u8::MAX);
         let (answered, slots) = (small(self.reachable(env)), small(self.slots(env).len()));
-        Provenance { coordinator, answered, fallbacks: 0, needed: self.quorum, slots, trace: Vec::new() }
+        Provenance {
+            coordinator,
+            answered,
+            fallbacks: 0,
+            needed: self.quorum.needed(),
+            slots,
+            trace: Vec::new(),
+        }
     }
 
     /// The answer to a request that this node does not begin.
@@ -231,7 +283,7 @@ impl Checked {
 
     /// The number of slots whose nodes are all reachable.
     fn reachable(&self, env: &Env) -> usize {
-        self.slots(env).iter().filter(|slot| slot.nodes().all(|node| env.reaches(node))).count()
+        self.quorum.count(select(self.slots(env), |slot| slot.nodes().all(|node| env.reaches(node)))).into()
     }
 }
 

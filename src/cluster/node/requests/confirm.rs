@@ -120,9 +120,13 @@ impl Drafts {
         let mut leader = None;
         if open.is_none() {
             checked.check_readable(env)?;
+            // Counting the slots that were asked does not tell whether they meet two quorums.
+            if checked.quorum.copies.is_changing() {
+                return Ok(Added::Unfit);
+            }
             leader = checked.leader(env).filter(|&leader| env.reaches(leader) && env.hears(leader));
             // The new owner of a moving slot has to confirm, too, and may lack the key.
-            if checked.is_strong() && (leader.is_none() || env.base.view.is_moving(checked.place.sector)) {
+            if checked.is_strong() && (leader.is_none() || env.base.view.is_moving(checked.place.shard())) {
                 return Ok(Added::Unfit);
             }
         }
@@ -244,7 +248,9 @@ impl Draft {
             (values, bytes) = (values + 1, bytes + sibling.content.kind.value_bytes());
         }
         // "Not found" may need more owners than R.
-        if bytes > BATCHED_VALUE_BYTES_MAX || values == 0 && checked.quorum < checked.witnesses() {
+        if bytes > BATCHED_VALUE_BYTES_MAX
+            || values == 0 && checked.quorum.needed() < checked.witnesses(env).needed()
+        {
             return None;
         }
         let key_mark = if found.outline.is_some() { self.marks.of(key) } else { 0 };
@@ -407,8 +413,9 @@ impl Confirm {
             self.members.iter_mut().zip(self.questions.iter().flatten()).zip(0..)
         {
             if let Some(to) = member.to.take_if(|_| leaves(index, member.deadline)) {
-                let place = env.base.view.place(question.place.shard());
-                let checked = Checked { place, deadline: member.deadline, ..self.checked };
+                let mut checked =
+                    Checked { place: question.place, deadline: member.deadline, ..self.checked };
+                checked.follow_table(env);
                 self.split.push((to, Key::copy_from_slice(question.key), checked));
                 self.waiting -= 1;
             }

@@ -527,7 +527,7 @@ fn may_coordinate(checked: &Checked, env: &Env) -> Result<(), Rejection> {
     if env.replica.withholds(checked.place.shard()) {
         return Err(Rejection::Unreadable { copies: 1 });
     }
-    if checked.quorum == 1 && env.base.doubts_name_of(checked.place.keyspace) {
+    if checked.quorum.needed() == 1 && env.base.doubts_name_of(checked.place.keyspace) {
         return Err(Rejection::NoQuorum);
     }
     Ok(())

@@ -57,7 +57,7 @@ impl Trace {
         Provenance {
             coordinator: self.coordinator,
             answered: small(tally.accepted()),
-            fallbacks: small(tally.accepted().saturating_sub(tally.by_owners())),
+            fallbacks: small(tally.by_fallbacks()),
             needed: small(tally.needed()),
             slots: small(tally.slots()),
             trace: self.steps(),

@@ -3,6 +3,7 @@
 use super::*;
 use crate::limits::{DELETED_LOOK_MS, TABLE_CHECK_MS};
 use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings};
+use gtstore_protocol::wire::local::{Flushed, LocalRequest};
 
 const CARTS: KeyspaceId = KeyspaceId(1);
 
@@ -131,4 +132,17 @@ fn writes_from_before_a_change_to_sync_are_doubted_after_a_power_loss() {
     stage.tell(Input::Tick);
     let is_in_doubt = |keyspace| stage.node.env.replica.trust.is_in_doubt((keyspace, SectorId(0)));
     assert_eq!([KeyspaceId(0), CARTS].map(is_in_doubt), [false, true]);
+}
+
+#[test]
+fn a_flush_that_the_manager_may_yet_carry_out_is_not_repeated_key_by_key() {
+    let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
+    let flush = || Input::Local(LocalRequest::Flush(RequestId(1), KeyspaceId::FIRST_STRONG));
+    let time = Input::Manager(ManagerToNode::Time { asked: Instant(stage.now_us), wall: WallMs(1_000) });
+    for input in [flush(), Input::ManagerUp, time, flush(), Input::ManagerDown, Input::Tick, flush()] {
+        stage.tell(input);
+    }
+    let outcome = |it: &Output| if let Output::Flushed { outcome, .. } = it { Some(*outcome) } else { None };
+    let outcomes: Vec<_> = stage.out.iter().filter_map(outcome).collect();
+    assert_eq!(outcomes, [Flushed::Declined, Flushed::Unknown, Flushed::Unknown]);
 }

@@ -84,7 +84,7 @@ fn a_table_made_from_an_old_copy_is_refused_and_takes_nothing_away() {
     stage.write(5, "value");
     let others: [fn(&mut Table); 4] = [
         |table| table.keyspaces.clear(),
-        |table| drop(table.members.remove(&NodeId(4))),
+        |table| table.next_node = table.members.remove_entry(&NodeId(4)).unwrap().0,
         |table| table.members.get_mut(&NodeId(4)).unwrap().disk_uuid = DiskUuid(9),
         |table| table.sectors[0] = super::table(1, settled(&[2, 3, 4])).sectors[0].clone(),
     ];

@@ -1,6 +1,7 @@
 //! Directories that were put back to an earlier state, as the nodes tell each other of it.
 
 use super::*;
+use gtstore_protocol::ring::{Level, Managers};
 use gtstore_protocol::wire::peer::Heartbeat;
 
 /// Node 1 hears that a node's log is durable up to here in its first life.
@@ -339,4 +340,16 @@ fn a_node_that_gets_its_place_back_from_a_clone_introduces_itself_again() {
             |output: &&Output| matches!(output, Output::Peer { message: PeerRequest::Introduce { .. }, .. });
         assert_eq!(stage.out.iter().filter(is_introduction).count(), introductions);
     }
+}
+
+#[test]
+fn managers_that_have_been_replaced_are_not_followed_and_are_shown_the_table() {
+    let named = |epoch, since| {
+        let managers = Managers { since, addrs: vec!["m:1".to_owned()] };
+        Table { managers, level: Level::TEN, ..table(epoch, settled(&[1, 2, 3])) }
+    };
+    let mut stage = Stage::with(&named(1, 2));
+    stage.adopt(&named(5, 1));
+    assert_eq!(stage.node.table().unwrap().epoch, Epoch(1));
+    assert!(stage.out.iter().any(|it| matches!(it, Output::Manager(NodeToManager::Table(_)))));
 }

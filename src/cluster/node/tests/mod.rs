@@ -15,6 +15,7 @@ mod pressure;
 mod raising;
 mod reaping;
 mod rebuild;
+mod resize;
 mod slow_disk;
 mod strong;
 mod transfer;

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use gtstore_engine::{Engine, FileName, Storage, Ticket};
 use gtstore_protocol::limits::COMPARE_PLACES_MAX;
 use gtstore_protocol::mutant::{Mutant, Planted};
-use gtstore_protocol::ring::{Ages, Changes, Durability, MemberState, Slot, Table};
+use gtstore_protocol::ring::{Ages, Changes, Copies, Durability, Level, MemberState, Slot, Table};
 use gtstore_protocol::types::{Epoch, KeyspaceId, NodeId, SectorId, Shard};
 use gtstore_protocol::wire::peer::{Address, Place, Refusal};
 use gtstore_protocol::wire::{decode_table, encode_table, table_sum};
@@ -122,16 +122,29 @@ impl View {
         self.table().map(|table| table.slots(sector, n)).unwrap_or_default()
     }
 
-    /// The route of a sector's first `n` slots. An unknown sector has no owners.
+    /// A keyspace's number of copies; 0 if it is unknown.
     #[inline]
-    pub fn route(&self, sector: SectorId, n: u8) -> Route {
-        self.adopted().and_then(|ours| ours.routes.route(&ours.table, self.me, sector, n)).unwrap_or_default()
+    pub fn copies_of(&self, keyspace: KeyspaceId) -> Copies {
+        self.table().map(|table| table.copies_of(keyspace)).unwrap_or_default()
+    }
+
+    /// Whether a keyspace's number of copies is changing.
+    #[inline]
+    pub fn is_resizing(&self, keyspace: KeyspaceId) -> bool {
+        self.table().is_some_and(|table| table.next_n(keyspace).is_some())
+    }
+
+    /// The route of a sector for a keyspace with these copies. An unknown sector has no owners.
+    #[inline]
+    pub fn route(&self, sector: SectorId, copies: Copies) -> Route {
+        self.adopted()
+            .and_then(|ours| ours.routes.route(&ours.table, self.me, sector, copies))
+            .unwrap_or_default()
     }
 
     /// The route of a shard.
     pub fn route_of(&self, (keyspace, sector): Shard) -> Route {
-        let entry = self.table().and_then(|table| table.keyspaces.get(&keyspace));
-        entry.map(|entry| self.route(sector, entry.settings.n)).unwrap_or_default()
+        self.route(sector, self.copies_of(keyspace))
     }
 
     /// The shard of a register; none if its keyspace is unknown or not strong.
@@ -143,8 +156,10 @@ impl View {
 
     /// The owners that vote on a strong shard.
     pub fn majority(&self, shard: Shard) -> Majority {
-        Majority::new(
-            self.slots_of(shard),
+        let copies = self.copies_of(shard.0);
+        Majority::joint(
+            self.slots(shard.1, copies.stored()),
+            copies,
             |node| self.table().is_some_and(|table| table.is_lost(node)),
             self.planted,
         )
@@ -180,9 +195,9 @@ impl View {
         self.table().and_then(|table| table.keyspaces.last_key_value()).is_some_and(|(id, _)| id.is_strong())
     }
 
-    /// Whether a slot of a sector is moving.
-    pub fn is_moving(&self, sector: SectorId) -> bool {
-        self.table().is_some_and(|table| table.sector(sector).is_moving())
+    /// Whether a slot of a shard's sector is moving, or its number of copies is changing.
+    pub fn is_moving(&self, (keyspace, sector): Shard) -> bool {
+        self.is_resizing(keyspace) || self.table().is_some_and(|table| table.sector(sector).is_moving())
     }
 
     /// The nodes that stand in for absent owners of a sector, in order of preference.
@@ -203,8 +218,12 @@ impl View {
 
     /// The replica slots of a shard; none if its keyspace or sector is unknown.
     pub fn slots_of(&self, (keyspace, sector): Shard) -> &[Slot] {
-        let entry = self.table().and_then(|table| table.keyspaces.get(&keyspace));
-        entry.map_or(&[], |entry| self.slots(sector, entry.settings.n))
+        self.slots(sector, self.copies_of(keyspace).stored())
+    }
+
+    /// The nodes with a complete copy of a shard, by the table.
+    pub fn holders(&self, (keyspace, sector): Shard) -> impl ExactSizeIterator<Item = NodeId> {
+        self.slots(sector, self.copies_of(keyspace).now).iter().map(Slot::holder)
     }
 
     /// Whether a node owns a shard. Both nodes of a moving slot do.
@@ -217,9 +236,12 @@ impl View {
         self.is_owner(self.me, shard)
     }
 
-    /// Whether a sector is still being streamed to a node.
-    pub fn is_arriving(&self, sector: SectorId, node: NodeId) -> bool {
-        self.table().is_some_and(|table| table.sector(sector).is_arriving(node))
+    /// Whether a shard is still being streamed to a node.
+    pub fn is_arriving(&self, shard: Shard, node: NodeId) -> bool {
+        match self.is_resizing(shard.0) {
+            true => self.is_owner(node, shard) && self.holders(shard).all(|holder| holder != node),
+            false => self.table().is_some_and(|table| table.sector(shard.1).is_arriving(node)),
+        }
     }
 
     /// Checks that a peer's message was sent under the shard's present configuration, and that its key belongs to the
@@ -250,7 +272,7 @@ impl View {
 
     /// Whether, by the table, a peer has a complete copy of a shard.
     pub fn has_other_holder(&self, shard: Shard) -> bool {
-        self.slots_of(shard).iter().any(|slot| self.is_living_peer(slot.holder()))
+        self.holders(shard).any(|holder| self.is_living_peer(holder))
     }
 
     /// All shards of the cluster in order, from one on.
@@ -320,7 +342,8 @@ impl View {
             false => Refusal::Behind(table.epoch),
         };
         let settings = table.keyspaces.get(&place.keyspace).ok_or_else(unknown)?.settings;
-        let route = self.route(place.sector, settings.n);
+        let next = table.next_n(place.keyspace).unwrap_or(settings.n);
+        let route = self.route(place.sector, Copies { now: settings.n, next });
         if place.conf_epoch > route.conf_epoch {
             return Err(Refusal::Behind(table.epoch));
         }
@@ -331,6 +354,11 @@ impl View {
         } else {
             Err(Refusal::Stale(table.epoch))
         }
+    }
+
+    /// The level of the table in force; the oldest without one.
+    pub(crate) fn level(&self) -> Level {
+        self.table().map_or(Level::OLDEST, |table| table.level)
     }
 
     fn is_living_peer(&self, node: NodeId) -> bool {

@@ -6,8 +6,9 @@
 
 use super::record::{SEGMENT_HEADER_BYTES, segment_header};
 use crate::storage::replace;
-use crate::{DiskRequest, FileName, Storage, Ticket};
+use crate::{DiskRequest, FileName, Manifest, Storage, Ticket};
 use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::wire::table_level;
 use std::io;
 
 /// Carries out disk requests: the one piece of code between the engine's requests and a disk, run
@@ -88,6 +89,10 @@ impl LogWriter {
                 };
                 if tells_of_log {
                     self.sync(storage)?;
+                }
+                // An older program would move the table aside as damaged, and go on with the records that follow it.
+                if *file == FileName::Table && !self.planted.is(Mutant::TableBeforeManifest) {
+                    Manifest::raise(storage, table_level(bytes))?;
                 }
                 replace(storage, *file, bytes)?;
                 self.created = None;

@@ -11,6 +11,7 @@ use crate::limits::NODE_CONNECTIONS_MAX;
 use bytes::Bytes;
 use gtstore_protocol::http::{Fault, Response};
 use gtstore_protocol::limits::{CONNECTIONS_MAX, HTTP_BYTES_MAX, OPEN_SEGMENTS_MAX, REPLY_BYTES_HIGH};
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ClientId, ClusterId, Incarnation, NodeId};
 use gtstore_protocol::wire::codec::{DecodeError, Writer};
 use gtstore_protocol::wire::frame::{Decoder, Frame, write_frame};
@@ -58,6 +59,7 @@ impl Side {
             cluster_id: CLUSTER,
             server: Server::Node(NodeId(1)),
             incarnation: Incarnation(1),
+            level: Level::NEWEST,
         });
         let addr = side.net.listen("127.0.0.1:0".parse().unwrap()).unwrap();
         (side, addr)
@@ -193,6 +195,21 @@ fn opening_in(bytes: &[u8]) -> Opening {
 fn assert_untouched(side: &Side) {
     assert!(side.seen.is_empty(), "{:?}", side.seen);
     assert_eq!((side.net.conns.len(), side.net.places.accepted), (0, 0));
+}
+
+#[test]
+fn a_request_that_may_wait_keeps_its_place_and_leaves_by_itself() {
+    let (mut server, mut client, _, dialed) = pair();
+    client.net.send_soon(dialed, RequestId(0), &blob(10));
+    client.net.flush_questions();
+    assert!(client.net.queued(dialed) > 0);
+    client.net.send(dialed, RequestId(1), &blob(10));
+    client.net.flush_questions();
+    assert_eq!(client.net.queued(dialed), 0);
+    client.net.send_soon(dialed, RequestId(2), &blob(10));
+    assert!(client.net.due().is_some_and(|due| due <= crate::limits::DEFERRED_FOR));
+    until(&mut server, &mut client, "all came", |server, _| server.frames().len() == 3);
+    assert!(server.frames().iter().map(|frame| frame.request.0).eq(0..3));
 }
 
 #[test]
@@ -435,8 +452,12 @@ fn hellos_wait_until_the_listener_knows_who_it_is() {
         server.net.open_conns().any(|(_, conn)| matches!(conn.phase, Phase::Held { .. }))
     });
     assert!(server.seen.is_empty());
-    let identity =
-        Identity { cluster_id: CLUSTER, server: Server::Manager, incarnation: Incarnation::default() };
+    let identity = Identity {
+        cluster_id: CLUSTER,
+        server: Server::Manager,
+        incarnation: Incarnation::default(),
+        level: Level::NEWEST,
+    };
     server.net.set_identity(identity);
     until(&mut server, &mut client, "both are open", |server, client| {
         server.opened().len() == 1 && client.opened().len() == 1

@@ -6,6 +6,7 @@ use crate::limits::{HTTP_STRANGER_BYTES_MAX, HTTP_STRANGER_SHARE, STRANGER_BYTES
 use crate::sockets::lobby::Quota;
 use crate::tls::Credentials;
 use crate::tls::testing::Authority;
+use gtstore_protocol::ring::Level;
 
 const GET: &[u8] = b"GET / HTTP/1.1\r\n\r\n";
 
@@ -28,6 +29,7 @@ fn as_manager((mut side, addr): (Side, SocketAddr)) -> (Side, SocketAddr) {
         cluster_id: CLUSTER,
         server: Server::Manager,
         incarnation: Incarnation(1),
+        level: Level::NEWEST,
     });
     (side, addr)
 }

@@ -422,6 +422,8 @@ const CASES: &[Case] = &[
     ("get", "/v1/cluster/nodes", "/v1/cluster/nodes?x", "", ONE, 400),
     ("get", "/v1/cluster/targets", "/v1/cluster/targets", "", ONE, 200),
     ("get", "/v1/cluster/targets", "/v1/cluster/targets?x", "", ONE, 400),
+    ("get", "/v1/cluster/usage", "/v1/cluster/usage", "", ONE, 200),
+    ("get", "/v1/cluster/usage", "/v1/cluster/usage?x", "", ONE, 400),
     ("get", "/v1/cluster/hints", "/v1/cluster/hints", "", ONE, 200),
     ("get", "/v1/cluster/hints", "/v1/cluster/hints?x", "", ONE, 400),
     ("get", "/v1/cluster/transfers", "/v1/cluster/transfers", "", ONE, 200),

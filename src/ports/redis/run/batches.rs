@@ -233,8 +233,9 @@ fn first_run(
     knows_time: bool,
 ) -> Option<(Route, Run)> {
     let table = local.table?;
-    let (id, keyspace) = table.keyspace(database.keyspace()).filter(|(id, _)| id.is_strong())?;
+    let (id, _) = table.keyspace(database.keyspace()).filter(|(id, _)| id.is_strong())?;
+    let copies = table.copies_of(id);
     let terms = Terms { key_bytes_max: table.profile.key_bytes_max(), knows_time };
-    let group_of = |slot| local.node.group_of(sector_of_slot(slot, table.sectors.len()), keyspace.settings.n);
+    let group_of = |slot| local.node.group_of(sector_of_slot(slot, table.sectors.len()), copies);
     commands.run(terms, group_of).map(|run| ((id, run.group, run.writes), run))
 }

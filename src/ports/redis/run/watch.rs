@@ -61,7 +61,7 @@ impl Task for Wait {
             Ok(_) => return Err(Reply::fixed_error("ERR timeout is negative")),
             Err(_) => return Err(Reply::fixed_error("ERR timeout is not an integer or out of range")),
         }
-        let majority = || scene.local.table.map_or(1, |table| table.n / 2 + 1);
+        let majority = || scene.local.table.map_or(1, |table| table.usual_n() / 2 + 1);
         let copies = scene.settings(&self.database).map_or_else(majority, |settings| settings.w);
         Ok(Next::Done(Reply::Integer(i64::from(copies) - 1)))
     }

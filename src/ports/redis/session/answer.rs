@@ -7,7 +7,7 @@ use super::commands;
 use super::pipeline::Flight;
 use super::pubsub;
 use super::scripts;
-use super::state::{Context, Stage, Then};
+use super::state::{Context, Then};
 use crate::redis::resp::encode;
 use crate::redis::run::{Job, Outcome, Replies, Ticket};
 use gtstore_cluster::values::call::Call;
@@ -23,7 +23,7 @@ pub(super) fn land_all(cx: &mut Context<'_>) {
             cx.shared.keys_in_flight -= flight.reach.keys();
             land(cx, flight, outcome);
         }
-        if cx.session.parked.take_if(|_| cx.session.stage == Stage::Killed).is_none() {
+        if cx.session.parked.take_if(|_| cx.session.stage.drops_requests()).is_none() {
             break;
         }
         cx.session.pipeline.remove_first();

@@ -12,7 +12,10 @@ use super::access;
 use super::pipeline::{Reach, weight};
 use super::state::{Context, Session, Stage, Then};
 use super::steps::submit;
-use crate::limits::{REDIS_POLL_MS, REDIS_POLL_PHASES, REDIS_POP_PAUSE_MS, REDIS_WAITED_KEYS_MAX};
+use crate::limits::{
+    REDIS_LOOK_DELAY_MS, REDIS_LOOKS_DELAYED_MAX, REDIS_POLL_MS, REDIS_POLL_PHASES, REDIS_POP_PAUSE_MS,
+    REDIS_WAITED_KEYS_MAX,
+};
 use crate::redis::run::{Job, Ticket, Waiter, stored_name};
 use gtstore_cluster::limits::WAITER_TURN_MS;
 use gtstore_cluster::values::call::Call;
@@ -139,7 +142,22 @@ pub(super) fn begin(cx: &mut Context<'_>, call: Call, timeout_ms: u64) {
         release: None,
         is_abandoned: false,
     }));
-    start(cx);
+    if !(step == Step::Look && delay_look(cx)) {
+        start(cx);
+    }
+}
+
+/// On a busy queue the wake comes so soon that no look is needed. Returns whether the command only enters its lines.
+fn delay_look(cx: &mut Context<'_>) -> bool {
+    let is_pop = |blocked: &&mut Box<Blocked>| blocked.call.awaited() != Awaited::Change;
+    let Some(blocked) = cx.session.blocked.as_mut().filter(is_pop).filter(|_| cx.session.delayed_looks > 0)
+    else {
+        return false;
+    };
+    blocked.plan(Step::Look, cx.now.mono.after_ms(REDIS_LOOK_DELAY_MS));
+    blocked.has_slept = true;
+    enter(cx);
+    true
 }
 
 /// Takes the next step of the session's command, if that is due. Returns the command's name and its reply if it is
@@ -217,6 +235,7 @@ pub(super) fn land(cx: &mut Context<'_>, reply: Reply) -> Option<Reply> {
             blocked.plan(Step::Insist, now.after_ms(WAITER_TURN_MS));
         }
         step @ (Step::Pop | Step::Insist) if is_nothing || (is_retyped && step == Step::Insist) => {
+            blocked.has_found_nothing = true;
             blocked.sleep(now);
             enter(cx);
         }
@@ -257,7 +276,13 @@ fn enter(cx: &mut Context<'_>) {
 fn end(cx: &mut Context<'_>, reply: Reply) -> Option<(&'static str, Reply)> {
     let blocked = cx.session.blocked.as_ref()?;
     let name = blocked.call.spec.name;
-    cx.session.expects_wait = blocked.has_found_nothing;
+    let is_brief = cx.now.mono < blocked.since.after_ms(REDIS_LOOK_DELAY_MS);
+    cx.session.expects_wait = blocked.has_found_nothing || cx.session.delayed_looks > 0;
+    cx.session.delayed_looks = match (is_brief && blocked.step == Step::Pop, blocked.has_found_nothing) {
+        (true, true) => REDIS_LOOKS_DELAYED_MAX,
+        (true, false) => cx.session.delayed_looks.saturating_sub(1),
+        (false, _) => 0,
+    };
     cx.shared.waiters.forget(cx.session);
     Some((name, reply))
 }

@@ -16,6 +16,7 @@ use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::runs::Commands;
 use gtstore_cluster::values::table::{Class, Flags};
 use gtstore_protocol::ring::hash_slot;
+use gtstore_protocol::types::Instant;
 
 /// Whether a command outside MULTI is gathered. Any other is a job of its own, or is answered by the session.
 pub(super) fn takes(cx: &Context<'_>, call: &Call) -> bool {
@@ -39,14 +40,31 @@ pub(super) fn order(cx: &Context<'_>) -> Order {
     }
 }
 
+/// Until when the command that has arrived [waits for the next one](super::trickle), if it does.
+pub(super) fn await_successor(cx: &mut Context<'_>) -> Option<Instant> {
+    let is_idle = cx.session.pipeline.is_empty();
+    cx.session.trickle.observe(is_idle, cx.session.has_arrived());
+    if !(is_idle && cx.session.trickle.is_known()) {
+        return None;
+    }
+    cx.session.next = cx.session.next.take().or_else(|| decode(cx));
+    let only = match &cx.session.next {
+        Some(Request::Call(call)) if cx.session.decoder.held() == 0 => Some(call.spec.name),
+        Some(_) | None => None,
+    };
+    cx.session.trickle.wait(only, cx.now.mono)
+}
+
 /// Starts the commands that have arrived, if no job is in flight and all keep their order.
 pub(super) fn start_all(cx: &mut Context<'_>) {
-    let has_arrived = cx.session.next.is_some() || cx.session.decoder.held() > 0;
-    if !(has_arrived && cx.session.pipeline.is_empty() && order(cx) == Order::All) {
+    if !(cx.session.has_arrived() && cx.session.pipeline.is_empty() && order(cx) == Order::All) {
         return;
     }
     let mut commands = cx.shared.spare_commands();
     extend(cx, &mut commands, None);
+    if commands.len() == 1 && !cx.session.has_arrived() {
+        cx.session.trickle.start_alone(cx.session.latest.0);
+    }
     match commands.is_empty() {
         true => cx.shared.recycle(commands),
         false => submit_commands(cx, Reach::All(commands.slots().len()), commands),

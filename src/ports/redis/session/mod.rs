@@ -11,7 +11,7 @@
 //! |---|---|
 //! | `state` | one connection's session, and what all sessions share |
 //! | `serve`, `answer` | when a request may start; what becomes of its reply |
-//! | `gather` | taking consecutive commands on keys together |
+//! | `gather`, `trickle` | taking consecutive commands on keys together; waiting for the next one |
 //! | `steps` | what `serve` and `gather` share: decoding a request, noting it, submitting its job |
 //! | `access` | what a command needs of its caller; logins |
 //! | `pipeline` | jobs in flight: which may overlap, and the order of their replies |
@@ -39,11 +39,12 @@ mod scripts;
 mod serve;
 mod state;
 mod steps;
+mod trickle;
 
 pub use activity::Metrics;
 pub use host::{Host, Options, Order};
 
-use super::resp::Fault;
+use super::resp::{Fault, encode};
 use super::run::{Done, Job, Ticket};
 use crate::limits::REDIS_HELD_BYTES_MAX;
 use bytes::BytesMut;
@@ -63,6 +64,10 @@ use state::{Attempt, Context, Session, Shared, Stage};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+const UNREAD: Reply = Reply::fixed_error(
+    "ERR this subscriber has left too many messages unread, and has missed later ones; connect and subscribe again",
+);
+
 /// What a session wants of its connection, once its replies are queued.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Wish {
@@ -72,6 +77,8 @@ pub enum Wish {
     Wait,
     /// Close it after the replies.
     End,
+    /// Close it after the replies, or without them if they are not read soon.
+    Dismiss,
     /// Close it at once.
     Close,
 }
@@ -243,11 +250,12 @@ impl Sessions {
                 Stage::Open if session.wants_bytes() => Wish::Read,
                 Stage::Open => Wish::Wait,
                 Stage::Ended => Wish::End,
+                Stage::Dismissed => Wish::Dismiss,
                 Stage::Killed => Wish::Close,
             };
             let is_held = session.subscriber.end_turn() && session.stage == Stage::Open;
-            let mut has_more =
-                (session.has_used_turn() && !is_held) || (wish == Wish::Close && session.parked.is_some());
+            let mut has_more = (session.has_used_turn() && !is_held)
+                || (session.stage.drops_requests() && session.parked.is_some());
             (session.is_touched, session.turn_requests) = (false, 0);
             let is_kept = is_held || (session.corked_until.is_some() && session.stage == Stage::Open);
             let replies = if is_kept { &mut Writer::default() } else { &mut session.out };
@@ -259,7 +267,8 @@ impl Sessions {
                     session.peer
                 );
                 self.shared.activity.metrics.count_closed("unread", 1);
-                (session.stage, has_more) = (Stage::Killed, true);
+                encode(&UNREAD, session.choices.protocol, &mut session.out);
+                (session.stage, has_more) = (Stage::Dismissed, true);
             }
             if std::mem::replace(&mut session.is_backed_up, is_backed_up) != is_backed_up || has_more {
                 self.shared.wake(session);

@@ -40,6 +40,9 @@ pub(super) fn serve(cx: &mut Context<'_>) -> Option<Instant> {
         if cx.session.blocked.is_some() {
             return blocked::due(cx);
         }
+        if let Some(until) = gather::await_successor(cx) {
+            return Some(until);
+        }
         gather::start_all(cx);
         let Some(request) = cx.session.next.take().or_else(|| decode(cx)) else {
             if cx.session.has_hung_up && cx.session.pipeline.is_empty() {

@@ -7,6 +7,7 @@ use super::multi::Multi;
 use super::pipeline::{Pipeline, weight};
 use super::pubsub::{self, Hub, Subscriber};
 use super::redirect::Follower;
+use super::trickle::Trickle;
 use crate::limits::{REDIS_CORK_MS, REDIS_READ_AHEAD_BYTES_MAX, REDIS_SPARE_COMMANDS};
 use crate::redis::resp::{Decoder, Fault, Protocol};
 use crate::redis::run::{Database, Job, Ticket, Watched};
@@ -97,6 +98,7 @@ pub(super) struct Session {
     pub(super) library: [String; 2],
     pub(super) multi: Option<Multi>,
     pub(super) subscriber: Subscriber,
+    pub(super) trickle: Trickle,
     pub(super) watched: Vec<Watched>,
     /// Memory of the keys that were given to WATCH.
     pub(super) watched_bytes: usize,
@@ -114,6 +116,8 @@ pub(super) struct Session {
     pub(super) blocked: Option<Box<Blocked>>,
     /// Its last such command has had to wait.
     pub(super) expects_wait: bool,
+    /// How many of its next blocking pops await a wake before they look.
+    pub(super) delayed_looks: u8,
     pub(super) follower: Option<Box<Follower>>,
     pub(super) pipeline: Pipeline<Then>,
     /// The rest of the pipeline's first job, while it waits for the client to read.
@@ -144,6 +148,15 @@ pub(super) enum Stage {
     Ended,
     /// It is closed without regard to its replies.
     Killed,
+    /// Its client does not read. It gets a short time for what is queued.
+    Dismissed,
+}
+
+impl Stage {
+    /// Whether the requests that wait for the client to read are dropped.
+    pub(super) fn drops_requests(self) -> bool {
+        matches!(self, Stage::Killed | Stage::Dismissed)
+    }
 }
 
 /// How far a session's login has come.
@@ -270,6 +283,7 @@ impl Session {
             library: Default::default(),
             multi: None,
             subscriber: Subscriber::default(),
+            trickle: Trickle::default(),
             watched: Vec::new(),
             watched_bytes: 0,
             has_failed_watch: false,
@@ -279,6 +293,7 @@ impl Session {
             next: None,
             blocked: None,
             expects_wait: false,
+            delayed_looks: 0,
             follower: None,
             pipeline: Pipeline::default(),
             parked: None,
@@ -336,6 +351,11 @@ impl Session {
     pub(super) fn is_blocked(&self) -> bool {
         self.stage == Stage::Open
             && self.blocked.as_ref().is_some_and(|it| it.has_slept && it.release.is_none())
+    }
+
+    /// Whether a request that has not started is there, at least in part.
+    pub(super) fn has_arrived(&self) -> bool {
+        self.next.is_some() || self.decoder.held() > 0
     }
 
     /// Whether more of its bytes should be read.

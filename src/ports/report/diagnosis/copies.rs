@@ -2,7 +2,7 @@
 
 use crate::report::finding::{Finding, count_of, names};
 use crate::report::survey::{Survey, answered};
-use gtstore_protocol::ring::{Sector, Slot};
+use gtstore_protocol::ring::{Sector, Slot, Table};
 use gtstore_protocol::text::{counted, human_bytes};
 use gtstore_protocol::types::{NodeId, Room};
 use gtstore_protocol::wire::client::NodeStatus;
@@ -26,11 +26,11 @@ pub(super) fn evicted((node, sectors): (NodeId, u16)) -> Finding {
 pub(super) fn missing(n: u8, sectors: &[Sector], up: &BTreeSet<NodeId>) -> Vec<Finding> {
     let (mut short, mut fewest, mut lost, mut owners) = (0, usize::MAX, 0, BTreeSet::new());
     for sector in sectors.iter().filter(|sector| !sector.slots.is_empty()) {
-        let live = sector.holders(sector.slots.len()).filter(|node| up.contains(node)).count();
+        let live = sector.holders(n.into()).filter(|node| up.contains(node)).count();
         if live == 0 {
             lost += 1;
-            owners.extend(sector.holders(sector.slots.len()));
-        } else if live < sector.slots.len() {
+            owners.extend(sector.holders(n.into()));
+        } else if live < n.into() {
             short += 1;
             fewest = fewest.min(live);
         }
@@ -51,6 +51,25 @@ pub(super) fn missing(n: u8, sectors: &[Sector], up: &BTreeSet<NodeId>) -> Vec<F
         findings.push(Finding::new("short", text, advice).counting(short));
     }
     findings
+}
+
+/// A change of the number of copies that waits for owners that are down.
+pub(super) fn stuck_resize(table: &Table, up: &BTreeSet<NodeId>) -> Option<Finding> {
+    let awaited = &table.resizing_owners() - up;
+    let text = format!("the change of the number of copies waits for {}", names(&awaited));
+    let advice = "A change of the number of copies needs all owners: bring them back, replace them, or run 'gtstore \
+                  cluster cancel'.";
+    (!awaited.is_empty()).then(|| Finding::new("copies_stuck", text, advice).about_all(&awaited))
+}
+
+/// Keyspaces that span too few zones, since a change of N has left them with fewer copies than another.
+pub(super) fn few_zones(table: &Table) -> Option<Finding> {
+    let is_changed = !table.resize.first_n.is_empty() && !table.is_moving();
+    let keyspaces = is_changed.then(|| table.keyspaces_in_few_zones()).filter(|names| !names.is_empty())?;
+    let text = format!("copies share a zone, although another zone has none, in: {}", keyspaces.join(", "));
+    let advice = "Only the keyspaces with the most copies are spread over the zones: give all the same number with \
+                  'gtstore cluster copies N'.";
+    Some(Finding::new("zones", text, advice))
 }
 
 /// The hints that wait for each node, summed over all holders.

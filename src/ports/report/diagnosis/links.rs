@@ -46,6 +46,12 @@ impl Sight {
         self.answers || self.seen.contains_key(&Health::Up)
     }
 
+    /// The worst health that any of these nodes reports. The manager is not on the data path, and does not count.
+    pub(super) fn worst_among(&self, counts: impl Fn(NodeId) -> bool) -> Health {
+        let worst = self.seen.iter().rfind(|(_, by)| by.iter().any(|&peer| peer != MANAGER && counts(peer)));
+        worst.map_or(Health::Up, |(&health, _)| health)
+    }
+
     fn text(&self) -> String {
         let node = self.node;
         let mut seen = self.seen.iter().rev();

@@ -4,17 +4,22 @@
 //! |---|---|
 //! | `refusals` | keys that are refused, a split, and transactions in doubt |
 //! | `links` | servers that are down, or do not reach each other |
+//! | `managers` | managers that do not vote |
 //! | `copies` | copies that are missing, owed or damaged, and dead keys that stay |
 //! | `machines` | trouble with disks, load and clocks |
+//! | `states` | one state for each node |
 
 mod copies;
 mod links;
 mod machines;
+mod managers;
 mod refusals;
+mod states;
 #[cfg(test)]
 mod tests;
 
 pub use machines::manager_clock_offset_ms;
+pub(super) use states::{NodeState, node_states};
 
 use super::certificates;
 use super::finding::{Finding, listed, what_to_do};
@@ -56,14 +61,18 @@ pub(crate) fn diagnose(survey: &Survey) -> Diagnosis {
     findings.extend(refusals::refused(&best));
     findings.extend(refusals::learners(survey, &sides));
     findings.extend(answered(reports).filter_map(machines::stalled_disk));
-    findings.extend(survey.manager.as_ref().and_then(links::manager));
+    findings.extend(managers::findings(survey));
     // The manager sees all nodes up, since they dial it.
     findings
         .extend(links::shared_addresses(survey.manager.iter().flatten().next().unwrap_or(&survey.status)));
     findings.extend(links::manager_cut_off(survey, &mut sights));
     findings.extend(sights.into_iter().filter_map(|sight| links::unreached(survey, sight, &sides)));
     findings.extend(evicted.into_iter().map(copies::evicted));
-    findings.extend(survey.table.iter().flat_map(|table| copies::missing(table.n, &table.sectors, &up)));
+    findings.extend(
+        survey.table.iter().flat_map(|table| copies::missing(table.complete_n(), &table.sectors, &up)),
+    );
+    findings.extend(survey.table.iter().filter_map(|table| copies::stuck_resize(table, &up)));
+    findings.extend(survey.table.iter().filter_map(copies::few_zones));
     findings.extend(refusals::stood_in(&best));
     findings.extend(no_room.iter().map(machines::no_room));
     findings.extend(copies::owed(survey, &no_room, &up));

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::report::checkup::Checkup;
+use crate::report::outlook::json_outlook;
 use crate::report::survey::Dial;
 use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Member, Sector, Slot, Table};
 use gtstore_protocol::types::{ClusterId, DiskUuid, Epoch, Health, Incarnation, KeyspaceId, SectorId};
@@ -456,4 +457,49 @@ fn a_wrong_clock_is_named_with_its_error() {
         "the clock of the manager is 1 min 30 s ahead of the median of the cluster's clocks",
     ];
     assert_eq!(texts(&survey), expected);
+}
+
+/// The verdict and the nodes' states, as the HTTP API gives them.
+fn outlook(survey: &Survey) -> [String; 2] {
+    let json = json_outlook(survey);
+    let states = json["members"].as_array().unwrap().iter().map(|member| member["state"].as_str().unwrap());
+    [json["verdict"].as_str().unwrap().to_owned(), states.collect::<Vec<_>>().join(", ")]
+}
+
+#[test]
+fn the_verdict_on_a_dead_node_counts_the_copies_for_each_n() {
+    let (seen, owners): (_, [&[u32]; 3]) = ([UP, UP, UP, DOWN], [&[1, 2, 3], &[2, 3, 4], &[3, 4, 1]]);
+    let mut survey = Survey { table: table(&owners, 3), ..survey(&[(1, &seen), (2, &seen), (3, &seen)]) };
+    let served = "Node 4 (n4-1) is down: all keys are served";
+    assert_eq!(outlook(&survey), [&format!("{served}; 2 sectors have 2 of 3 copies."), "up, up, up, down"]);
+
+    let pair = Keyspace { name: "pair".to_owned(), settings: KeyspaceSettings::majority(2) };
+    survey.table.as_mut().unwrap().keyspaces.insert(KeyspaceId(1), pair);
+    let short = "where N is 3, 2 sectors have 2 of 3 copies; where N is 2, 1 sector has 1 of 2 copies";
+    assert_eq!(
+        outlook(&survey)[0],
+        format!("{served}; {short}; reads of absent eventual keys may fail in 1 sector.")
+    );
+
+    survey.table = table(&owners, 2);
+    let [verdict, _] = outlook(&survey);
+    assert!(
+        verdict.contains("down, and the strong keys of keyspace locks are refused in 1 of 3"),
+        "{verdict}"
+    );
+}
+
+#[test]
+fn in_a_split_only_a_largest_side_that_serves_all_keys_is_up() {
+    let table = table(&[&[1, 2, 3], &[2, 3, 4], &[3, 4, 1], &[4, 1, 2]], 3);
+    let split = |seen: [[Health; 4]; 4]| {
+        let views: Vec<(u32, &[Health])> = (1..).zip(seen.iter().map(|view| &view[..])).collect();
+        outlook(&Survey { table: table.clone(), ..survey(&views) })
+    };
+    let (left, right, most) = ([UP, UP, DOWN, DOWN], [DOWN, DOWN, UP, UP], [UP, UP, UP, DOWN]);
+    let [verdict, states] = split([left, left, right, right]);
+    assert!(verdict.starts_with("The cluster is split into {1, 2} and {3, 4}: each side refuses the strong"));
+    assert_eq!(states, ["partitioned"; 4].join(", "));
+    assert_eq!(split([most, most, most, [DOWN, DOWN, DOWN, UP]])[1], "up, up, up, partitioned");
+    assert_eq!(split([most, [UP; 4], [UP; 4], [UP; 4]])[1], "up, up, up, cut off");
 }

@@ -16,6 +16,8 @@ use gtstore_protocol::wire::SelfReport;
 use gtstore_protocol::wire::client::ClusterStatus;
 use std::collections::BTreeSet;
 
+const HELD_UP: &str = "it cannot store its table: its disk is full or stalled, or too few managers answer";
+
 /// What a process knows when it is asked.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Facts {
@@ -54,8 +56,7 @@ impl Readiness {
         let unready = |reasons| Verdict { reasons, note: None };
         let status = &facts.status;
         let Some(report) = &facts.report else {
-            let full =
-                status.held_up.then(|| "it cannot store its table: its disk is full or stalled".to_owned());
+            let full = status.held_up.then(|| HELD_UP.to_owned());
             return unready([facts.cannot_serve(), full, old_table(status)].into_iter().flatten().collect());
         };
         if status.observer == NodeId(0) {

@@ -243,7 +243,7 @@ impl Eraser {
         }
         // A value that outlasts the first round may be at one owner alone.
         let asks_all = self.round.number > 1 && self.members.iter().all(|member| member.trouble.is_none());
-        let quorum = if asks_all { self.keyspace.settings.n } else { 0 };
+        let quorum = if asks_all { self.table.copies_of(self.keyspace.id).now } else { 0 };
         let calls =
             keys.iter().map(|key| Call::Get { item: Item { quorum, ..self.item(key.clone()) } }).collect();
         self.calling(calls, Awaited::Reads(keys))
@@ -464,6 +464,8 @@ impl Eraser {
             true => String::from_utf8_lossy(name).into_owned(),
             false => salted(&self.salt, name),
         };
+        // Ids are counted from 1, so this includes members that the table has forgotten.
+        let last = self.table.members.keys().next_back().copied().unwrap_or_default();
         let is_former = |node: &NodeId| nodes.iter().all(|erased| erased.node != *node);
         Receipt {
             cluster_id: self.table.cluster_id,
@@ -473,7 +475,7 @@ impl Eraser {
             keys: self.erasure.keys.iter().map(name).collect(),
             prefixes: self.erasure.prefixes.iter().map(name).collect(),
             deleted: self.deleted,
-            former_nodes: self.table.members.keys().copied().filter(is_former).collect(),
+            former_nodes: (1..=last.0).map(NodeId).filter(is_former).collect(),
             nodes,
         }
     }

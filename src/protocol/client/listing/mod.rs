@@ -8,7 +8,7 @@ mod tests;
 
 use crate::limits::DUMP_ENTRIES_MAX;
 use crate::ring::{KeyspaceSettings, Sector, Table};
-use crate::types::{Actor, Key, NodeId, SectorId};
+use crate::types::{Actor, Key, KeyspaceId, NodeId, SectorId};
 use crate::wire::client::DumpEntry;
 use crate::wire::client::cursor::{position, veiled};
 use crate::wire::peer::is_pinned;
@@ -126,11 +126,15 @@ impl Merge {
     }
 
     /// Why a finished listing may lack keys, if it may. `tables` are from before and after it.
-    pub fn gap(&self, tables: (&Table, &Table), settings: KeyspaceSettings) -> Option<String> {
+    pub fn gap(
+        &self,
+        tables: (&Table, &Table),
+        (id, settings): (KeyspaceId, KeyspaceSettings),
+    ) -> Option<String> {
         let complete =
             self.sources.iter().filter(|(_, source)| matches!(source.progress, Progress::Complete));
         let listed: BTreeSet<NodeId> = complete.map(|(&node, _)| node).collect();
-        let uncertain = uncertain_sectors(tables, settings, &listed);
+        let uncertain = uncertain_sectors(tables, (settings, tables.1.copies_of(id).now), &listed);
         let silent = tables.0.present().map(|(node, _)| node).filter(|node| !listed.contains(node));
         let silent: Vec<String> = silent.map(|node| node.to_string()).collect();
         let mut why = match silent.as_slice() {
@@ -198,13 +202,13 @@ fn may_have_value(copy: &DumpEntry) -> bool {
 /// received the sector or after it gave it away.
 fn uncertain_sectors(
     (first, last): (&Table, &Table),
-    settings: KeyspaceSettings,
+    (settings, last_n): (KeyspaceSettings, u8),
     listed: &BTreeSet<NodeId>,
 ) -> usize {
     let needed = usize::from(settings.n.saturating_sub(settings.w)) + 1;
     let is_certain = |(before, after): &(&Sector, &Sector)| {
         let n = settings.n.into();
-        let has_kept = |node: &NodeId| after.holders(n).any(|holder| holder == *node);
+        let has_kept = |node: &NodeId| after.holders(last_n.into()).any(|holder| holder == *node);
         before.holders(n).filter(|node| listed.contains(node) && has_kept(node)).count() >= needed
     };
     first.sectors.len() - first.sectors.iter().zip(&last.sectors).filter(is_certain).count()

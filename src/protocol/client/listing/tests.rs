@@ -87,11 +87,12 @@ fn only_owners_that_keep_their_copies_meanwhile_answer_for_a_sector() {
     };
     let settled = |nodes: [u32; 3]| table(nodes.map(|node| Slot::Settled(NodeId(node))));
     let first = settled([1, 2, 3]);
-    let uncertain = |last: &Table| uncertain_sectors((&first, last), settings, &listed);
+    let uncertain = |last: &Table| uncertain_sectors((&first, last), (settings, 3), &listed);
     assert_eq!(uncertain(&first), 0);
     assert_eq!(uncertain(&settled([1, 4, 3])), 0);
     assert_eq!(uncertain(&settled([1, 4, 5])), 1);
+    assert_eq!(uncertain_sectors((&first, &first), (settings, 1), &listed), 1, "two have dropped theirs");
     let moving = |old, new| Slot::Moving { old: NodeId(old), new: NodeId(new), since: Epoch(1) };
     assert_eq!(uncertain(&table([moving(1, 4), moving(2, 5), moving(3, 6)])), 0, "all have it yet");
-    assert_eq!(uncertain_sectors((&first, &first), settings, &BTreeSet::from([NodeId(1)])), 1);
+    assert_eq!(uncertain_sectors((&first, &first), (settings, 3), &BTreeSet::from([NodeId(1)])), 1);
 }

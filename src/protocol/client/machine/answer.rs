@@ -1,14 +1,15 @@
 //! Handles replies from servers: completes the waiting row, or retries it.
 
-use super::row::{Applied, Job, Phase, Row, RowId, Trouble};
+use super::row::{Applied, Job, Owner, Phase, Row, RowId, Trouble};
 use super::servers::Link;
 use super::strong::settles_all_attempts;
 use super::{Client, write_job};
 use crate::client::error::{CHECK_ADDRESS, Error, ErrorKind, Intent};
 use crate::client::io::{Answer, Outcome, Output, ServerId};
-use crate::limits::{CLIENT_RETRIES_MAX, CLIENT_RETRY_WORTH_MS};
+use crate::limits::{CLIENT_ASK_AGAIN_MS, CLIENT_HOP_MS, CLIENT_RETRIES_MAX, CLIENT_RETRY_WORTH_MS};
 use crate::types::{Epoch, Now, RequestId};
 use crate::version::{Content, Context};
+use crate::wire::client::v1::{TAKING_OVER, is_declined};
 use crate::wire::client::{
     ClientReply, ContactInfo, DataReply, DataResult, Fault, Outcome as WriteOutcome, Provenance, Rejection,
     Retry, Terms,
@@ -54,6 +55,10 @@ impl Client {
             }
         }
         match (&row.job, message) {
+            (Job::Ask { .. }, ClientReply::Error(text)) if is_declined(&text) => {
+                row.attempts = row.attempts.saturating_sub(1);
+                if was_left { self.park(id, row) } else { self.declined(now, id, row, server, text, out) }
+            }
             (Job::Ask { .. }, ClientReply::Error(text)) => {
                 self.finish(now, &row, Err(Error::new(ErrorKind::Refused, text)), out);
             }
@@ -76,6 +81,35 @@ impl Client {
                     Error::deadline(row.intent(), Some("the server's reply does not match the request"));
                 self.finish(now, &row, Err(error), out);
             }
+        }
+    }
+
+    /// Handles a manager that knows of no acting one: asks it again during a takeover, and otherwise the next server.
+    fn declined(
+        &mut self,
+        now: Now,
+        id: RowId,
+        mut row: Row,
+        server: ServerId,
+        text: String,
+        out: &mut Vec<Output>,
+    ) {
+        let is_passing = text.starts_with(TAKING_OVER);
+        if let Some(peer) = self.servers.peer_mut(server) {
+            peer.doubt(now, &text);
+        }
+        row.trouble = if row.attempts == 0 { Trouble::Declined(text) } else { Trouble::Lost(text) };
+        if !is_passing {
+            row.leave(server);
+            self.place(now, id, row, out);
+        } else if matches!(row.owner, Owner::Caller(_))
+            && u64::from(row.deadline.ms_left(now.mono)) > CLIENT_HOP_MS
+        {
+            (row.phase, row.wake) = (Phase::Resting, now.mono.after_ms(CLIENT_ASK_AGAIN_MS));
+            self.park(id, row);
+        } else {
+            // A repeat that timed out would make the outcome unknown. Reads and writes do without a table.
+            self.finish(now, &row, Err(row.error()), out);
         }
     }
 

@@ -152,6 +152,13 @@ impl Client {
         self.insists = insists;
     }
 
+    /// Replaces the seeds, when the managers of a server's cluster have changed.
+    #[doc(hidden)]
+    pub fn set_seeds(&mut self, seeds: Vec<String>) {
+        self.seeds = seeds.iter().map(|addr| self.servers.id_of(addr)).collect();
+        self.options.seeds = seeds;
+    }
+
     /// Waits longer for each Welcome, because the server checks a password first. A new dial would queue again.
     #[doc(hidden)]
     pub fn allow_for_password(&mut self) {
@@ -216,6 +223,7 @@ impl Client {
             wake: now.mono,
             retries: 0,
             is_rerouted: false,
+            attempts: 0,
             not_owner: 0,
             restamps: 0,
             trouble: Trouble::None,
@@ -393,7 +401,8 @@ impl Client {
                     }
                     // It waits for other writes of its keys. A repeat would only join the same queues, and a node
                     // that is cut off says so in time.
-                    Patience::Probed if self.is_strong_write(&row) => {
+                    // Likewise, another manager would relay a change to the same one.
+                    Patience::Probed if self.is_strong_write(&row) || row.may_change_cluster() => {
                         row.phase = Phase::Sent { server, request, at: now.mono, patience: Patience::Fresh };
                         row.wake = now.mono.after_ms(CLIENT_HOP_MS / 2).min(row.deadline);
                         self.park(id, row);

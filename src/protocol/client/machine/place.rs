@@ -3,7 +3,7 @@
 
 use super::Client;
 use super::route::Pick;
-use super::row::{Applied, Job, Left, Owner, Patience, Phase, Row, RowId};
+use super::row::{Applied, Job, Left, Owner, Patience, Phase, Row, RowId, Trouble};
 use super::servers::{Dial, Link, Peer};
 use crate::client::error::{CHECK_ADDRESS, Error, ErrorKind, Intent};
 use crate::client::io::{Output, ServerId, Target};
@@ -157,6 +157,7 @@ impl Client {
         let Job::Ask { to, tried, .. } = &row.job else { return self.park(id, row) };
         let candidates: Vec<ServerId> = match to {
             Target::Any => self.seeds.iter().copied().chain(self.route.known()).collect(),
+            Target::Manager if row.is_unrepeatable() && !tried.is_empty() => tried.clone(),
             Target::Manager => self.managers().collect(),
             Target::Addr(addr) => vec![self.servers.way_to(addr)],
         };
@@ -174,6 +175,9 @@ impl Client {
                 row.phase = Phase::Sent { server, request, at: now.mono, patience: Patience::ToTheEnd };
                 row.wake = row.deadline;
                 self.park(id, row);
+            }
+            (None, None) if matches!(row.trouble, Trouble::Declined(_)) => {
+                self.end(now, &row, Err(row.error()), out);
             }
             (None, None) => {
                 let error = self.denial(&candidates).unwrap_or_else(|| self.nobody(to, &candidates));
@@ -282,6 +286,10 @@ impl Client {
         }
         self.name_write(now, &mut row);
         row.last_round = None;
+        row.attempts = row.attempts.saturating_add(1);
+        if matches!(row.trouble, Trouble::Declined(_)) {
+            row.trouble = Trouble::None;
+        }
         let left_ms = row.deadline.ms_left(now.mono);
         // The server gets a little less time than we wait, so that a reply at its deadline still reaches us.
         let ttl_ms = left_ms - (left_ms / 10).min(CLIENT_GRACE_MS);

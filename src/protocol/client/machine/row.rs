@@ -9,12 +9,12 @@
 //! *Placing* is waiting without a server, for contacts or for a table. A row that was refused and
 //! may be retried is *Resting* first, and *Classifying* before that if it depends on the kind of its keyspace.
 
-use crate::client::error::{Error, Intent};
+use crate::client::error::{Error, ErrorKind, Intent};
 use crate::client::io::{CallId, ServerId, Target};
 use crate::types::{Instant, RequestId};
 use crate::version::Content;
 use crate::wire::client::{
-    ClientRequest, Command, Payload, Provenance, Rejection, Terms, TransactionCall, Write,
+    ClientRequest, ClusterCommand, Command, Payload, Provenance, Rejection, Terms, TransactionCall, Write,
 };
 
 /// A row's key. Ids increase, so rows are visited in the order of their calls.
@@ -100,6 +100,8 @@ pub(crate) enum Trouble {
     /// A server could not be reached or did not answer.
     Lost(String),
     Refused(Rejection, Provenance),
+    /// A manager has refused the only attempt so far, because none acts.
+    Declined(String),
 }
 
 /// An attempt left in flight on a slow server when the row moved to another. The slow server is alive and may
@@ -131,6 +133,8 @@ pub(crate) struct Row {
     pub(crate) retries: u8,
     /// It has had its one retry outside the budget, after a node reached no quorum.
     pub(crate) is_rerouted: bool,
+    /// Attempts that were sent, and that no manager has declined.
+    pub(crate) attempts: u8,
     pub(crate) not_owner: u8,
     /// How often the write got a new stamp because its own was refused.
     pub(crate) restamps: u8,
@@ -163,6 +167,7 @@ impl Row {
     /// The error for its last failure.
     pub(crate) fn error(&self) -> Error {
         match &self.trouble {
+            Trouble::Declined(text) => Error::new(ErrorKind::Failed, text),
             Trouble::None => Error::deadline(self.intent(), None),
             Trouble::Lost(text) => Error::deadline(self.intent(), Some(text)),
             Trouble::Refused(reason, by) => Error::refused(self.intent(), *reason, by),
@@ -204,6 +209,18 @@ impl Row {
         Some(Payload::of(terms.quorum, write.content.value()))
     }
 
+    /// Whether it is a request to the manager that does not just ask for the status or the table.
+    pub(crate) fn may_change_cluster(&self) -> bool {
+        let Job::Ask { to: Target::Manager, request, .. } = &self.job else { return false };
+        !matches!(request, ClientRequest::Status | ClientRequest::Table { .. })
+    }
+
+    /// Whether it is a cluster command that has been sent. Another manager would refuse the repeat of one that is done.
+    pub(crate) fn is_unrepeatable(&self) -> bool {
+        let Job::Ask { request: ClientRequest::Cluster(command), .. } = &self.job else { return false };
+        self.attempts > 0 && *command != ClusterCommand::Plan
+    }
+
     /// Whether it was sent to, or waits for, this server.
     pub(crate) fn is_at(&self, id: ServerId) -> bool {
         match self.phase {
@@ -231,7 +248,7 @@ impl Row {
     /// instead, because that is more informative.
     pub(crate) fn note_lost(&mut self, why: String) {
         let counted = matches!(&self.trouble, Trouble::Refused(_, by) if by.slots > 0);
-        if !(counted && self.intent() == Intent::Read) {
+        if !(counted && self.intent() == Intent::Read || matches!(self.trouble, Trouble::Declined(_))) {
             self.trouble = Trouble::Lost(why);
         }
     }

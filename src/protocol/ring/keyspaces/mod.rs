@@ -15,7 +15,7 @@ mod tests;
 pub use limits::{KeyspaceLimits, LimitsChoice, WhenFull};
 
 use super::{Conflict, Durability, Keyspace, KeyspaceSettings, NameError, Revision, Table};
-use crate::limits::{FLUSH_DRAINING_MAX, FLUSH_IDS_MAX, KEYSPACE_IDS_MAX, KEYSPACES_MAX};
+use crate::limits::{FLUSH_DRAINING_MAX, FLUSH_IDS_MAX, KEYSPACE_IDS_MAX, KEYSPACES_MAX, REPLICAS_MAX};
 use crate::types::{Epoch, KeyspaceId};
 use std::fmt;
 
@@ -26,8 +26,10 @@ pub enum Edit {
     Delete,
     /// Give it this name.
     Rename(String),
-    /// Give it these settings.
+    /// Give it these settings, with the N that it has. Whoever names another may not know that it has changed.
     Set(KeyspaceSettings),
+    /// Give it these settings, with any N. Another one only [begins](Table::is_resizing) the change.
+    Resize(KeyspaceSettings),
     /// Give it these limits.
     Limit(KeyspaceLimits),
 }
@@ -60,20 +62,34 @@ pub enum KeyspaceError {
     Fixed(&'static str),
     /// The cluster is at a limit.
     Limit(String),
+    /// The cluster's state does not allow it now, for this reason.
+    NotNow(String),
     /// The keyspace has been deleted.
     Deleted,
 }
 
 impl SettingsChoice {
-    /// The settings to ask for. Those that are not named are as in `base`.
+    /// The settings to ask for. Those that are not named are as in `base`, but another N brings its majorities.
     #[must_use]
     pub fn over(self, base: KeyspaceSettings) -> KeyspaceSettings {
         let (n, durability) = (self.n.unwrap_or(base.n), self.durability.unwrap_or(base.durability));
         if self.strong {
             return KeyspaceSettings::strong(n, durability);
         }
-        let (r, w) = (self.r.unwrap_or(base.r), self.w.unwrap_or(base.w));
+        let usual = if n == base.n { base } else { KeyspaceSettings::majority(n) };
+        let (r, w) = (self.r.unwrap_or(usual.r), self.w.unwrap_or(usual.w));
         KeyspaceSettings { n, r, w, conflict: self.conflict.unwrap_or(base.conflict), durability }
+    }
+}
+
+impl KeyspaceError {
+    /// The refusal of other settings for a keyspace that is on its way to `next_n` copies.
+    #[must_use]
+    pub fn resizing(name: &str, n: u8, next_n: u8) -> Self {
+        Self::NotNow(format!(
+            "keyspace {name:?} is changing from n {n} to n {next_n}; wait for that (`gtstore cluster transfers \
+             --watch`), or call it off (`gtstore cluster cancel`)"
+        ))
     }
 }
 
@@ -101,7 +117,7 @@ impl Table {
             let text = "a strong keyspace needs the disk: its durability is sync or os";
             return Err(KeyspaceError::Invalid(text.to_owned()));
         }
-        self.check_keyspace(name, &settings)?;
+        check_keyspace(name, &settings, self.n)?;
         if let Some((id, existing)) = self.keyspace(name) {
             let is_same = existing.settings == settings && id.is_strong() == is_strong;
             let text = format!("keyspace {name:?} exists with other settings; see `gtstore keyspace list`");
@@ -133,16 +149,33 @@ impl Table {
             }
             Edit::Delete => id.is_strong().then(|| Keyspace { name: String::new(), ..before }),
             Edit::Rename(name) => {
-                self.check_keyspace(name, &before.settings)?;
+                check_keyspace(name, &before.settings, self.n)?;
                 if self.keyspace(name).is_some_and(|(other, _)| other != id) {
                     let text = format!("keyspace {name:?} exists; delete or rename that one first");
                     return Err(KeyspaceError::Exists(text));
                 }
                 Some(Keyspace { name: name.clone(), ..before })
             }
-            Edit::Set(settings) => {
+            Edit::Set(settings) if settings.n != before.settings.n => {
+                return Err(KeyspaceError::Invalid(format!(
+                    "keyspace {:?} has n {}, not {}. Nothing was changed. `gtstore keyspace set --n` changes n",
+                    before.name, before.settings.n, settings.n
+                )));
+            }
+            Edit::Set(settings) | Edit::Resize(settings) => {
                 let settings = check_change(id, before.settings, *settings).map_err(KeyspaceError::Fixed)?;
-                self.check_keyspace(&before.name, &settings)?;
+                if let Some(&next) = self.resize.next.get(&id) {
+                    let is_repeat = settings == next || settings == before.settings;
+                    return if is_repeat {
+                        Ok(())
+                    } else {
+                        Err(KeyspaceError::resizing(&before.name, before.settings.n, next.n))
+                    };
+                }
+                check_keyspace(&before.name, &settings, REPLICAS_MAX as u8)?;
+                if settings.n != before.settings.n {
+                    return self.begin_resize(id, settings);
+                }
                 Some(Keyspace { settings, ..before })
             }
             Edit::Limit(limits) => {
@@ -159,13 +192,14 @@ impl Table {
     }
 
     /// Deletes a strong keyspace, and gives its name, settings and limits to an empty one. Returns that one's id. None
-    /// is made if ids or places for keyspaces are getting scarce.
+    /// is made if ids or places for keyspaces are getting scarce, or while its number of copies changes.
     pub fn replace_keyspace(&mut self, id: KeyspaceId) -> Option<KeyspaceId> {
         let keyspace = self.keyspaces.get(&id).filter(|it| id.is_strong() && !it.is_draining())?.clone();
         let (successor, limits) = (self.unused_id(true).ok()?, self.limits_of(id));
         if usize::from(successor.0 - KeyspaceId::FIRST_STRONG.0) >= FLUSH_IDS_MAX
             || self.draining().count() >= FLUSH_DRAINING_MAX
             || self.keyspaces.len() >= KEYSPACES_MAX
+            || self.resize.next.contains_key(&id)
         {
             return None;
         }
@@ -219,11 +253,18 @@ impl Table {
     pub(super) fn keyspace_lost_in(&self, later: &Table) -> Option<KeyspaceId> {
         self.keyspaces.keys().chain(self.revisions.keys()).copied().find(|id| {
             let (known, revision) = (self.keyspaces.get(id), later.revisions.get(id));
+            // A change of N makes no revision: the name keeps its meaning, so retries need not end as unknown.
+            let is_resized = later.resize.epoch > self.epoch;
             if revision == self.revisions.get(id) {
-                return later.keyspaces.get(id) != known;
+                let after = later.keyspaces.get(id);
+                let is_same_name = after.map(|it| &it.name) == known.map(|it| &it.name);
+                return after != known
+                    && !(is_resized && is_same_name && later.first_n(*id) == self.first_n(*id));
             }
+            // The first revision takes its origin from the settings of its time.
+            let may_differ = is_resized && !self.revisions.contains_key(id);
             let origin = known.map(|known| self.origin(*id, known));
-            revision.is_none_or(|revision| revision.epoch <= self.epoch || Some(revision.origin) != origin)
+            revision.is_none_or(|it| it.epoch <= self.epoch || (Some(it.origin) != origin && !may_differ))
         })
     }
 
@@ -234,6 +275,8 @@ impl Table {
         self.note_revision(id, &before);
         if after.as_ref().is_none_or(Keyspace::is_draining) {
             self.limits.remove(&id);
+            self.resize.first_n.remove(&id);
+            self.cancel_resize(|changing, _| changing == id);
         }
         match after {
             Some(after) => self.keyspaces.insert(id, after),
@@ -275,17 +318,17 @@ impl Table {
              included; empty one with `gtstore del --all`, and rename it"
         )))
     }
+}
 
-    fn check_keyspace(&self, name: &str, settings: &KeyspaceSettings) -> Result<(), KeyspaceError> {
-        Keyspace::check(name, settings, self.n).map_err(|error| {
-            KeyspaceError::Invalid(match error {
-                NameError::BadName => format!("{name:?} is no keyspace name: 1 to 64 of a-z A-Z 0-9 _ . -"),
-                NameError::BadQuorum { n_max } => {
-                    format!("a keyspace needs 1 <= r <= n, 1 <= w <= n and n <= {n_max}, the copies of this cluster")
-                }
-            })
+fn check_keyspace(name: &str, settings: &KeyspaceSettings, n_max: u8) -> Result<(), KeyspaceError> {
+    Keyspace::check(name, settings, n_max).map_err(|error| {
+        KeyspaceError::Invalid(match error {
+            NameError::BadName => format!("{name:?} is no keyspace name: 1 to 64 of a-z A-Z 0-9 _ . -"),
+            NameError::BadQuorum { n_max } => {
+                format!("a keyspace needs 1 <= r <= n, 1 <= w <= n and n <= {n_max}")
+            }
         })
-    }
+    })
 }
 
 /// The new settings as the table has them, or the reason why stored keys forbid them.
@@ -298,10 +341,9 @@ fn check_change(
     let is_in_memory = |settings: KeyspaceSettings| settings.durability == Durability::Memory;
     Err(if is_strong && !id.is_strong() {
         "an eventual keyspace cannot become strong: strong keys are stored in another form"
-    } else if after.n != before.n {
-        "n cannot be changed: reads would count owners that have no copy yet, or miss the only one that has a write"
-    } else if id.is_strong() && after != before {
-        "the settings of a strong keyspace cannot be changed: its guarantees rest on majorities that agree on them"
+    } else if id.is_strong() && after != KeyspaceSettings::strong(after.n, before.durability).resolved().0 {
+        "the settings of a strong keyspace cannot be changed, except for n: its guarantees rest on majorities that \
+         agree on them"
     } else if after.conflict != before.conflict {
         match after.conflict {
             Conflict::Lww => {
@@ -321,9 +363,10 @@ fn check_change(
 impl fmt::Display for KeyspaceError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            KeyspaceError::Invalid(text) | KeyspaceError::Exists(text) | KeyspaceError::Limit(text) => {
-                f.write_str(text)
-            }
+            KeyspaceError::Invalid(text)
+            | KeyspaceError::Exists(text)
+            | KeyspaceError::Limit(text)
+            | KeyspaceError::NotNow(text) => f.write_str(text),
             KeyspaceError::Fixed(why) => write!(
                 f,
                 "{why}. Nothing was changed. Create a keyspace with the new settings, and copy the keys with \

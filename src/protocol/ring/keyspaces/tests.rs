@@ -59,7 +59,6 @@ fn only_settings_that_stored_keys_allow_are_changed() {
         );
     }
     for (id, refused) in [
-        (eventual, KeyspaceSettings { n: 2, ..USUAL }),
         (eventual, KeyspaceSettings { conflict: Conflict::Siblings, ..USUAL }),
         (eventual, KeyspaceSettings { durability: Durability::Memory, ..USUAL }),
         (eventual, KeyspaceSettings::strong(3, Durability::Sync)),
@@ -110,7 +109,7 @@ fn clients_get_the_released_format_without_what_is_deleted() {
     assert_eq!(decode_table(bytes.clone()).as_ref(), Ok(&draining));
     let mut plain = Table { epoch: draining.epoch, ..table.clone() };
     plain.keyspaces.remove(&strong);
-    assert_eq!(client_table(&bytes), encode_table(&plain));
+    assert_eq!(client_table(&bytes), client_table(&encode_table(&plain)));
     assert_eq!(Ages::new(&table).following(&table, &draining).changes(&draining, 0, table.epoch), None);
     for at in 0..bytes.len() {
         let mut damaged = bytes.to_vec();

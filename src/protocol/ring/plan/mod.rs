@@ -29,8 +29,10 @@ mod step;
 mod target;
 #[cfg(test)]
 mod tests;
+mod widen;
 
 pub use shift::{MoveError, move_sectors};
+pub(super) use widen::widen;
 
 use super::{Member, Slot, Table};
 use crate::types::{Epoch, NodeId, SectorId};
@@ -104,7 +106,7 @@ struct Node {
 /// One replica slot of the draft.
 #[derive(Clone, Copy)]
 struct Place {
-    /// The slot in the table; `None` if the sector had no owners.
+    /// The slot in the table; `None` if it is new.
     was: Option<Slot>,
     /// The index of the planned owner.
     owner: usize,

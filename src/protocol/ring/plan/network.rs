@@ -34,7 +34,7 @@ pub(super) struct Site {
     homes: Vec<usize>,
     /// The owners that would keep the sets few.
     proposed: Vec<usize>,
-    /// Whether the sector holds no data, so that no change of owner is a move.
+    /// Whether the unpinned slots hold no data, so that no change of owner is a move.
     is_new: bool,
     /// How many more owners the sector needs.
     missing: usize,
@@ -86,7 +86,7 @@ impl Site {
     }
 
     fn takes(&self, node: usize) -> bool {
-        !self.owners.contains(&node) && !self.barred.contains(&node)
+        self.all().all(|owner| owner != node) && !self.barred.contains(&node)
     }
 
     fn cost(&self, node: usize) -> i64 {
@@ -139,7 +139,7 @@ impl Network {
             barred: frozen.flat_map(|slot| slot.nodes()).filter_map(|id| draft.index_of(id)).collect(),
             homes: Vec::new(),
             proposed,
-            is_new: places.iter().all(|place| place.was.is_none()),
+            is_new: places.iter().any(|place| place.was.is_none()),
             missing: 0,
             repeats_max: draft.limits[sector],
         };

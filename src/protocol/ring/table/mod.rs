@@ -3,13 +3,14 @@
 //! It holds *all* durable state of the manager, its only author. Nodes and clients hold copies and compare epochs.
 //! Its encoding is in `wire::table`.
 
+mod former;
 mod holders;
 mod staged;
 
 pub use staged::Change;
 
-use super::KeyspaceLimits;
 use super::hash::sector_of;
+use super::{KeyspaceLimits, Level, Managers, Resize};
 use crate::limits::{
     KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, PROFILE_KEY_BYTES_MAX, PROFILE_VALUE_BYTES_MAX, REPLICAS_MAX,
     VALUE_BYTES_MAX,
@@ -176,7 +177,11 @@ pub struct Table {
     pub epoch: Epoch,
     /// The cluster that it describes.
     pub cluster_id: ClusterId,
-    /// Slots per sector (N): the most copies a keyspace can ask for.
+    /// What its servers may send each other and store. It never falls.
+    pub level: Level,
+    /// Its managers. Clients are not told of them.
+    pub managers: Managers,
+    /// Slots per sector (N): the most copies that any keyspace has, or is getting.
     pub n: u8,
     /// Key and value limits.
     pub profile: Profile,
@@ -184,7 +189,7 @@ pub struct Table {
     pub members_min: u16,
     /// The next node id to give out.
     pub next_node: NodeId,
-    /// Every node that ever was a member, by id.
+    /// The members and some former ones, by id.
     pub members: BTreeMap<NodeId, Member>,
     /// Where clients reach the members that name an address for them (`--advertise-clients`).
     pub client_addrs: BTreeMap<NodeId, String>,
@@ -194,6 +199,8 @@ pub struct Table {
     pub revisions: BTreeMap<KeyspaceId, Revision>,
     /// The limits of those named keyspaces that do not have the defaults.
     pub limits: BTreeMap<KeyspaceId, KeyspaceLimits>,
+    /// The changes of keyspaces' numbers of copies.
+    pub resize: Resize,
     /// Q sectors, Q a power of two.
     pub sectors: Vec<Sector>,
     /// Changes that an operator has staged, in order.
@@ -364,6 +371,8 @@ impl Table {
         Self {
             epoch: Epoch(1),
             cluster_id,
+            level: Level::NEWEST,
+            managers: Managers::default(),
             n,
             profile: Profile::Default,
             members_min: u16::from(n),
@@ -373,6 +382,7 @@ impl Table {
             keyspaces: BTreeMap::from([(KeyspaceId(0), default)]),
             revisions: BTreeMap::new(),
             limits: BTreeMap::new(),
+            resize: Resize::default(),
             sectors: vec![Sector::default(); count],
             staged: Vec::new(),
             holders: Holders::default(),
@@ -465,11 +475,17 @@ impl Table {
         self.sectors.first().is_some_and(|sector| !sector.slots.is_empty())
     }
 
-    /// Whether any slot is moving.
+    /// Whether data is on its way: a slot is moving, or a number of copies is changing.
     #[inline]
     #[must_use]
     pub fn is_moving(&self) -> bool {
-        self.sectors.iter().any(Sector::is_moving)
+        self.is_resizing() || self.sectors.iter().any(Sector::is_moving)
+    }
+
+    /// The number of sectors of which data is on its way.
+    #[must_use]
+    pub fn moving_sectors(&self) -> usize {
+        self.sectors.iter().filter(|sector| self.is_resizing() || sector.is_moving()).count()
     }
 
     /// The nodes that stream a moving slot's data: the old node, or all the sector's other holders if it is

@@ -15,14 +15,20 @@ use std::fmt;
 /// Why a table must not follow another.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
-    /// The cluster id, sector count, N or profile differs. These never change.
+    /// The cluster id, sector count or profile differs. These never change, and N only with a keyspace's.
     Shape,
     /// The epoch did not increase.
     Epoch,
-    /// A member is missing: those that left stay in the table, so that no id is used twice.
+    /// The level has fallen.
+    Level,
+    /// It names managers that have been replaced.
+    Managers,
+    /// A member is missing that has not left, or its id could be given out again.
     MemberMissing(NodeId),
     /// A keyspace is missing, has changed or has returned, and no revision says so.
     KeyspaceMissing(KeyspaceId),
+    /// A keyspace's number of copies changes in one step, beside a move, or beyond the slots.
+    Resize(KeyspaceId),
     /// A changed sector does not have N slots.
     Copies(SectorId),
     /// A node is in a sector twice.
@@ -40,8 +46,8 @@ pub enum Fault {
     Zones(SectorId),
     /// A keyspace with fewer copies would look for its data in the wrong slots.
     Span(SectorId, KeyspaceId),
-    /// The sector's epoch must rise exactly when its slots change. Otherwise stale messages are accepted, or valid
-    /// ones refused.
+    /// The sector's epoch must rise exactly when its slots, the level or a number of copies change. Otherwise stale
+    /// messages are accepted, or valid ones refused.
     ConfEpoch(SectorId),
 }
 
@@ -53,14 +59,18 @@ pub enum Fault {
 /// # Errors
 /// The first [`Fault`] found.
 pub fn validate(before: &Table, after: &Table, away: &BTreeSet<NodeId>) -> Result<(), Fault> {
-    let shape = |table: &Table| (table.cluster_id, table.n, table.profile, table.sectors.len());
-    if shape(before) != shape(after) {
+    let shape = |table: &Table| (table.cluster_id, table.profile, table.sectors.len());
+    if shape(before) != shape(after) || (before.n != after.n && after.resize.epoch != after.epoch) {
         return Err(Fault::Shape);
     }
     if after.epoch <= before.epoch {
         return Err(Fault::Epoch);
     }
     check_descent(before, after)?;
+    if let Some((node, _)) = before.present().find(|(node, _)| !after.members.contains_key(node)) {
+        return Err(Fault::MemberMissing(node));
+    }
+    check_resize(before, after)?;
     // The first placement includes members that are away.
     let nobody = BTreeSet::new();
     let away = if before.is_serving() { away } else { &nobody };
@@ -69,7 +79,7 @@ pub fn validate(before: &Table, after: &Table, away: &BTreeSet<NodeId>) -> Resul
     for id in (0..=u16::MAX).map(SectorId).take(before.sectors.len()) {
         let change = Change { before, after, id };
         change.check_epoch()?;
-        if change.old_slots() == change.new_slots() {
+        if before.n == after.n && change.old_slots() == change.new_slots() {
             continue;
         }
         change.check_slots()?;
@@ -90,7 +100,11 @@ pub fn validate(before: &Table, after: &Table, away: &BTreeSet<NodeId>) -> Resul
 /// # Errors
 /// The first [`Fault`] found.
 pub fn check_descent(before: &Table, after: &Table) -> Result<(), Fault> {
-    if let Some(&node) = before.members.keys().find(|node| !after.members.contains_key(node)) {
+    if after.level < before.level {
+        return Err(Fault::Level);
+    }
+    let is_missing = |node: &&NodeId| !after.members.contains_key(node) && !after.has_forgotten(**node);
+    if let Some(&node) = before.members.keys().find(is_missing) {
         return Err(Fault::MemberMissing(node));
     }
     if let Some(id) = before.keyspace_lost_in(after) {
@@ -104,6 +118,16 @@ pub fn check_descent(before: &Table, after: &Table) -> Result<(), Fault> {
         }
     }
     Ok(())
+}
+
+/// Checks that a keyspace gets another N only after a table that had both, and that no slot moves meanwhile.
+fn check_resize(before: &Table, after: &Table) -> Result<(), Fault> {
+    let is_wrong = |id: &KeyspaceId| {
+        let (was, is) = (before.copies_of(*id), after.copies_of(*id));
+        let skips = before.keyspaces.contains_key(id) && is.now != was.now && is.now != was.next;
+        skips || is.stored() > after.n || (is.is_changing() && after.moves() > 0)
+    };
+    after.keyspaces.keys().copied().find(is_wrong).map_or(Ok(()), |id| Err(Fault::Resize(id)))
 }
 
 /// The zone that a member names, if it may own.
@@ -138,8 +162,9 @@ struct Change<'a> {
 }
 
 impl Change<'_> {
+    /// Without those that are dropped because no keyspace uses them.
     fn old_slots(&self) -> &[Slot] {
-        &self.before.sector(self.id).slots
+        self.before.slots(self.id, self.after.n)
     }
 
     fn new_slots(&self) -> &[Slot] {
@@ -148,7 +173,9 @@ impl Change<'_> {
 
     fn check_epoch(&self) -> Result<(), Fault> {
         let (old, new) = (self.before.sector(self.id).conf_epoch, self.after.sector(self.id).conf_epoch);
-        let is_same = self.old_slots() == self.new_slots();
+        let is_same = self.old_slots() == self.new_slots()
+            && self.before.level == self.after.level
+            && self.before.resize.epoch == self.after.resize.epoch;
         let is_right = if is_same { new == old } else { new > old && new <= self.after.epoch };
         if is_right { Ok(()) } else { Err(Fault::ConfEpoch(self.id)) }
     }
@@ -235,8 +262,11 @@ impl fmt::Display for Fault {
         match self {
             Fault::Shape => f.write_str("the cluster, its copies, sectors or profile differ"),
             Fault::Epoch => f.write_str("the epoch is not above the one before"),
+            Fault::Managers => f.write_str("it names managers that have been replaced"),
+            Fault::Level => f.write_str("the level is below the one before"),
             Fault::MemberMissing(node) => write!(f, "node {node} is missing"),
             Fault::KeyspaceMissing(id) => write!(f, "keyspace {} is missing, or is another one", id.0),
+            Fault::Resize(id) => write!(f, "keyspace {} would change its number of copies unsafely", id.0),
             Fault::Copies(sector) => write!(f, "sector {sector} has a wrong number of slots"),
             Fault::NodeTwice(sector, node) => write!(f, "sector {sector} has node {node} twice"),
             Fault::MayNotOwn(sector, node) => {

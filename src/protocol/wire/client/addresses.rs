@@ -6,8 +6,10 @@
 use super::ClientReply;
 use crate::ring::Table;
 use crate::types::NodeId;
-use crate::wire::keyspace_limits;
+use crate::wire::hello::{LEVELS, LIMITS};
 use crate::wire::table::{decode_table, encode_table, has_client_addrs};
+use crate::wire::{client_table, keyspace_limits, level};
+use bytes::Bytes;
 
 impl ClientReply {
     /// This reply as a client must get it, if that differs. `table` is the server's latest.
@@ -18,13 +20,13 @@ impl ClientReply {
         };
         if let ClientReply::Table(bytes) = self {
             // It may be older than `table`, and have addresses that are gone there.
-            let plain = keyspace_limits::inner(bytes).unwrap_or_else(|| bytes.clone());
+            let plain = table_within(bytes.clone(), 0);
             return has_client_addrs(&plain).then(|| decode_table(bytes.clone()).ok()).flatten().map(
                 |mut told| {
                     for (node, addr) in std::mem::take(&mut told.client_addrs) {
                         told.members.entry(node).and_modify(|member| member.addr = addr);
                     }
-                    ClientReply::Table(encode_table(&told))
+                    ClientReply::Table(client_table(&encode_table(&told)))
                 },
             );
         }
@@ -42,14 +44,26 @@ impl ClientReply {
         Some(ClientReply::Status(status))
     }
 
-    /// This reply for a client that cannot read the limits of keyspaces, if that differs.
+    /// This reply for a client with these capabilities, if that differs. They are looked up only for a table.
     #[inline]
     #[must_use]
     #[doc(hidden)]
-    pub fn without_limits(&self) -> Option<Self> {
+    pub fn within(&self, capabilities: impl FnOnce() -> u64) -> Option<Self> {
         let ClientReply::Table(bytes) = self else { return None };
-        keyspace_limits::inner(bytes).map(ClientReply::Table)
+        let readable = table_within(bytes.clone(), capabilities());
+        (readable.len() < bytes.len()).then_some(ClientReply::Table(readable))
     }
+}
+
+/// A client's table without the wrappers that need other capabilities than these.
+fn table_within(mut bytes: Bytes, capabilities: u64) -> Bytes {
+    if capabilities & (LEVELS | LIMITS) != LEVELS | LIMITS {
+        bytes = level::SHARED.inner(&bytes).unwrap_or(bytes);
+    }
+    if capabilities & LIMITS == 0 {
+        bytes = keyspace_limits::inner(&bytes).unwrap_or(bytes);
+    }
+    bytes
 }
 
 #[cfg(test)]
@@ -71,9 +85,9 @@ mod tests {
         let (mut inner, outer) = (table("n1:7401"), table("host:17401"));
         assert_eq!(ClientReply::Table(encode_table(&inner)).for_clients(&inner), None);
         inner.client_addrs.insert(NodeId(1), "host:17401".to_owned());
-        let bytes = encode_table(&inner);
+        let bytes = client_table(&encode_table(&inner));
         assert_eq!(decode_table(bytes.clone()).as_ref(), Ok(&inner));
         let told = ClientReply::Table(bytes).for_clients(&outer);
-        assert_eq!(told, Some(ClientReply::Table(encode_table(&outer))));
+        assert_eq!(told, Some(ClientReply::Table(client_table(&encode_table(&outer)))));
     }
 }

@@ -79,6 +79,7 @@ enums! {
     }
     Edit, "keyspace edit" {
         1 => Delete, 2 => Rename(name: Max<KEYSPACE_NAME_BYTES_MAX>), 3 => Set(settings), 4 => Limit(limits),
+        5 => Resize(settings),
     }
     TraceRole, "trace role" { 1 => Forwarder, 2 => Coordinator, 3 => Replica, 4 => Fallback }
     Health, "health" { 1 => Up, 2 => Suspected, 3 => CutOff, 4 => Down }

@@ -1,5 +1,5 @@
 //! The kind and the layout of every message between nodes. Requests have kinds from 0x41 on, replies from 0x61,
-//! and both go on from 0xd1. Gaps in the numbers are kinds of earlier protocol versions.
+//! and both go on from 0xc8. Gaps in the numbers are kinds of earlier protocol versions.
 
 use super::{
     ClusterReply, CompareReply, Exception, Heartbeat, Introduction, LEAVES, Listed, PeerReply, PeerRequest,
@@ -8,7 +8,7 @@ use super::{
 };
 use crate::limits::{
     ADDR_BYTES_MAX, BATCH_REQUESTS_MAX, COMPARE_PLACES_MAX, FORMER_LIVES_MAX, GOSSIP_RUMORS_MAX,
-    KEY_BYTES_MAX, KEYSPACES_MAX, LISTED_KEYS_MAX, MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX,
+    KEY_BYTES_MAX, KEYSPACES_MAX, LISTED_KEYS_MAX, MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, PEER_BODY_BYTES_MAX,
     READS_TOLD_MAX, REAPED_AT_ONCE, SECTORS_MAX, STRONG_FRAMES_MAX,
 };
 use crate::types::Lived;
@@ -53,6 +53,7 @@ messages! {
         0x55 => Propose(proposals: List<BATCH_REQUESTS_MAX>),
         0x56 => Tend { shard, stale: List<REAPED_AT_ONCE, OneKey> },
         0x57 => ConfirmArrival(places: List<KEYSPACES_MAX>),
+        0xf9 => OfferCopies { roots: List<KEYSPACES_MAX>, enforced },
         0x58 => AskTime(asked),
         0x59 => Steps(steps: List<BATCH_REQUESTS_MAX>),
         0x5a => Reap { fence, places: Candidates },
@@ -62,6 +63,8 @@ messages! {
         0x5e => Forget { shard, floor, dead: List<REAPED_AT_ONCE, OneKey> },
         0x5f => Frames { keyspace, sectors: List<SECTORS_MAX>, known: List<STRONG_FRAMES_MAX> },
         0x60 => ConfirmChosen { epoch, questions },
+        0xc8 => Down { nodes: List<MEMBERS_MAX>, hops },
+        0xc9 => AskClusterTime(asked),
         0xd1 => Poll { ticket, poll },
         0xd4 => Wait(notes: List<WAIT_NOTES_MAX>),
         0xd6 => Post(post),
@@ -111,6 +114,7 @@ messages! {
         0x76 => Introduced(introduction),
         0x7b => Time { asked, wall },
         0x7d => RedisAddr(addr: Optional<Max<ADDR_BYTES_MAX>>),
+        0xca => ClusterTime { asked, bounds },
         0xd9 => Names { ticket, names },
         0xdd => Woken(waiters: List<WAIT_NOTES_MAX>),
         0xdf => Posted(receipt),

@@ -189,6 +189,14 @@ pub enum PeerRequest {
     Steps(Vec<StepRequest>),
     /// Acknowledge that these strong shards, which are moving to the receiver, have accepted a checkpoint.
     ConfirmArrival(Vec<Place>),
+    /// [Confirm](PeerReply::Confirmed) which of these shards the receiver has synced already, so that a change of the
+    /// number of copies need not send them.
+    OfferCopies {
+        /// Shards, each with the root of the sender's hash tree.
+        roots: Vec<(Place, u64)>,
+        /// The fence that the sender enforces.
+        enforced: Fence,
+    },
     /// Asks for the wall clock. Carries the sender's monotonic clock.
     AskTime(Instant),
     /// A step of a fence round.
@@ -213,6 +221,10 @@ pub enum PeerRequest {
     PushTable(Bytes),
     /// An indirect probe: asks when the receiver last heard a node that is silent to the sender.
     AskAfter { node: NodeId },
+    /// Some node has found these to be down. The receiver checks, and passes it on if `hops` is not 0. From level 10.
+    Down { nodes: Vec<NodeId>, hops: u8 },
+    /// Asks for the cluster's time, as the receiver knows it. It has the sender's monotonic clock. From level 10.
+    AskClusterTime(Instant),
     /// Return a hash over the shards that both nodes own, for each of these keyspaces.
     AskSums(Vec<KeyspaceId>),
     /// Report which of these shards differ.
@@ -439,6 +451,12 @@ pub enum ClusterReply {
         asked: Instant,
         /// The sender's wall clock.
         wall: WallMs,
+    },
+    /// The reply to a question for the cluster's time.
+    ClusterTime {
+        asked: Instant,
+        /// The earliest and the latest that it can be; `None` if the sender does not know it.
+        bounds: Option<(WallMs, WallMs)>,
     },
     /// The reply to posts.
     Posted(Receipt),

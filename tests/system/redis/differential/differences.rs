@@ -58,7 +58,7 @@ pub const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         reason: "the same score is written with other digits, or without an exponent",
-        commands: "z* bz*",
+        commands: "z* bz* eval*",
         explains: |theirs, ours| alike(theirs, ours, is_same_number),
     },
     Difference {

@@ -41,6 +41,7 @@ pub fn run_backups(seed: u64, planted: Planted) -> Result<(), String> {
     let w = 1 + stage.rng.below(2) as u8;
     stage.create_with(CARTS, KeyspaceSettings { w, ..KeyspaceSettings::majority(3) })?;
     stage.world.climate = Climate { crash_per_mille: 0, ..Climate::draw(&mut stage.rng) };
+    stage.world.begin_course(seed, &[1, 3, 2, 3]);
     let mut run = Run { cluster: Cluster::new(stage, Books::default()), chain: Vec::new(), planted };
     for left in (0..RUNS).rev() {
         if left == 0 {

@@ -59,6 +59,7 @@ pub fn run_watches(seed: u64, planted: Planted) -> Result<(), String> {
         }
     }
     for _ in 0..STORMS {
+        run.stage.world.begin_course(seed, &[1, 3]);
         run.stage.world.climate = Climate { crash_per_mille: 0, ..Climate::draw(&mut run.stage.rng) };
         for _ in 0..4 {
             let (busy_ms, idle_ms) = (run.stage.rng.range(50, 400), run.stage.rng.range(0, 6000));

@@ -188,7 +188,7 @@ impl Keeper {
             return;
         }
         let mut read = std::mem::take(&mut gauge.read);
-        for peer in peers.linked() {
+        for peer in peers.all().filter(|&peer| peers.has_link(peer, Lane::Foreground)) {
             if let Some(read) = read.remove(&peer).or(tells_all.then(Vec::new)) {
                 base.notify(peer, Lane::Foreground, PeerRequest::Usage { keyspace, share: gauge.own, read });
             }

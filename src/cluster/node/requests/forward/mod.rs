@@ -33,7 +33,6 @@ use crate::node::pending::{Event, Owner, RowId, Wait};
 use gtstore_engine::Loaded;
 use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::Slot;
 use gtstore_protocol::types::{Instant, NodeId};
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{
@@ -209,6 +208,9 @@ impl Forward {
             return self.listen(env);
         }
         self.sends = self.sends.saturating_add(1);
+        if !env.base.view.is_current(self.checked.place) {
+            self.checked.follow_table(env);
+        }
         match self.next_owner(env) {
             Some(owner) => self.ask(owner, env),
             // A link may be back after the pause, but room will not.
@@ -228,7 +230,7 @@ impl Forward {
         }
         let holders: SmallVec<[NodeId; REPLICAS_MAX]> = match self.checked.needs_leader() {
             true => env.base.view.leaders(self.checked.place.shard()).collect(),
-            false => self.checked.slots(env).iter().map(Slot::holder).collect(),
+            false => self.checked.holders(env).collect(),
         };
         let open = holders.iter().copied().filter(|&node| !self.tried.contains(&node) && env.reaches(node));
         // All forwarders must agree on who stands in for a leader, so its speed does not count.
@@ -400,7 +402,7 @@ impl Forward {
 
     /// Whether another owner than an unresponsive one is heard.
     fn has_alternative(&self, silent: NodeId, env: &Env) -> bool {
-        self.checked.slots(env).iter().map(Slot::holder).any(|node| node != silent && env.hears(node))
+        self.checked.holders(env).any(|node| node != silent && env.hears(node))
     }
 
     /// Remembers a refusal that is the best explanation if no other owner serves the request either.
@@ -469,7 +471,7 @@ fn is_second_vote(checked: &Checked, env: &Env) -> bool {
     let (shard, replica) = (checked.place.shard(), &env.replica);
     let is_voter =
         checked.route.is_holder && !replica.withholds(shard) && !replica.engine.votes(shard).is_learner;
-    is_voter && checked.quorum == 2 && !env.base.view.is_moving(shard.1)
+    is_voter && checked.quorum.needed() == 2 && !env.base.view.is_moving(shard)
 }
 
 /// Whether a request only reads, and wants no trace of the owners that have voted.

@@ -172,7 +172,7 @@ impl Read {
         } else {
             self.replies.refuse(env.me());
         }
-        for _ in u8::from(has_own)..self.checked.quorum {
+        for _ in u8::from(has_own)..self.checked.quorum.needed() {
             self.ask_one_more(env);
         }
     }
@@ -392,10 +392,9 @@ impl Read {
     /// count: a node that owns its slot alone now may have replied "absent" while it was still being filled.
     fn restart(&mut self, env: &mut Env) {
         self.id = env.base.pending.renew(self.id, Owner::Requests);
-        self.checked.place = env.base.view.place(self.checked.place.shard());
+        self.checked.follow_table(env);
         (self.fence, self.enforced) = (env.replica.fence(), env.replica.enforced_fence());
-        (self.replies, self.witnesses) =
-            (self.replies.again(self.checked.slots(env)), witnesses(&self.checked, env));
+        (self.replies, self.witnesses) = (self.checked.tally(env), witnesses(&self.checked, env));
         (self.own, self.copies, self.asked, self.fallbacks) = Default::default();
         self.is_first_round = false;
         self.ask_first(env);
@@ -412,5 +411,5 @@ impl Read {
 }
 
 fn witnesses(checked: &Checked, env: &Env) -> Tally {
-    Tally::new(checked.slots(env), usize::from(checked.witnesses()), env.base.options.planted)
+    Tally::new(checked.slots(env), checked.witnesses(env), env.base.options.planted)
 }

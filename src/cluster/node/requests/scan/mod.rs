@@ -1,4 +1,4 @@
-//! Gathers one page of a keyspace's keys from the copies of all nodes (`docs/design/redis.md`, "Listing keys").
+//! Gathers one page of a keyspace's keys from the copies of their owners (`docs/design/redis.md`, "Listing keys").
 //!
 //! ```text
 //! a Scan to each node --the replies cover a majority of each sector's owners--> merged page
@@ -12,7 +12,7 @@ mod lister;
 pub use lister::{Lister, estimate_keys, keys_in_slot};
 
 use super::request::{Request, Step};
-use crate::limits::FORWARD_HOP_MS;
+use crate::limits::{FORWARD_HOP_MS, SCAN_NODES_MAX};
 use crate::node::env::Env;
 use crate::node::io::{Lane, Output};
 use crate::node::pending::{Event, Owner, RowId, Wait};
@@ -22,6 +22,7 @@ use gtstore_protocol::types::{Epoch, Instant, NodeId, RequestId, SectorId};
 use gtstore_protocol::wire::client::Rejection;
 use gtstore_protocol::wire::local::{KeyPage, ListedKey};
 use gtstore_protocol::wire::peer::{CopyPage, KeyCopy, PeerReply, PeerRequest, Position, Scan};
+use std::collections::BTreeSet;
 
 #[derive(Debug)]
 pub(super) struct Gather {
@@ -30,6 +31,8 @@ pub(super) struct Gather {
     /// All pages must have been made under this table, so that their nodes agree on the owners.
     epoch: Epoch,
     with_dead: bool,
+    /// The first sector whose owners were not all asked.
+    end: Option<Position>,
     id: RowId,
     deadline: Instant,
     /// This node is among them until [`Gather::list_own`] is called.
@@ -47,7 +50,10 @@ enum Lack {
 
 impl Request for Gather {
     fn start(&mut self, env: &mut Env) -> Step {
-        self.awaited = env.base.view.other_members().filter(|&node| env.reaches(node)).collect();
+        let (owners, end) =
+            env.table().map(|table| next_owners(table, self.scan.from.sector)).unwrap_or_default();
+        self.awaited = owners.into_iter().filter(|&node| node != env.me() && env.reaches(node)).collect();
+        self.end = end;
         let round_trip_ms = self.awaited.iter().map(|&node| env.peers.round_trip_ms(node)).max().unwrap_or(0);
         (self.id, self.deadline) =
             (env.base.pending.begin(Owner::Requests), env.now().after_ms(FORWARD_HOP_MS + round_trip_ms));
@@ -79,8 +85,8 @@ impl Request for Gather {
 
 impl Gather {
     pub(super) fn new(request: RequestId, scan: Scan, epoch: Epoch) -> Self {
-        let (with_dead, id, deadline, awaited, pages) = Default::default();
-        Self { request, scan, epoch, with_dead, id, deadline, awaited, pages }
+        let (with_dead, end, id, deadline, awaited, pages) = Default::default();
+        Self { request, scan, epoch, with_dead, end, id, deadline, awaited, pages }
     }
 
     /// Lists this node's copies, if the last step has asked for them.
@@ -116,7 +122,7 @@ impl Gather {
 
     /// The keys as far as all pages reach.
     fn merge(&self, table: &Table, env: &Env) -> Result<KeyPage, Lack> {
-        let next = self.pages.iter().filter_map(|(_, page)| page.next).min();
+        let next = self.pages.iter().filter_map(|(_, page)| page.next).chain(self.end).min();
         let is_before_next = |position: Position| next.is_none_or(|next| position < next);
         let sectors = (self.scan.from.sector.0..=u16::MAX).map(SectorId).take_while(|&sector| {
             usize::from(sector.0) < table.sectors.len() && is_before_next(Position { sector, tag: 0 })
@@ -159,4 +165,19 @@ impl Gather {
             || env.is_planted(Mutant::TrustTombstones);
         if are_final { Ok(listed.count_ones() as usize) } else { Err(Lack::DeadKeys) }
     }
+}
+
+/// The owners of as many sectors from `first` on as one page may ask, and where those sectors end.
+fn next_owners(table: &Table, first: SectorId) -> (BTreeSet<NodeId>, Option<Position>) {
+    if table.present().count() <= SCAN_NODES_MAX {
+        return (table.present().map(|(node, _)| node).collect(), None);
+    }
+    let mut owners = BTreeSet::new();
+    for (id, sector) in (0..=u16::MAX).map(SectorId).zip(&table.sectors).skip(first.0.into()) {
+        if owners.len() >= SCAN_NODES_MAX {
+            return (owners, Some(Position { sector: id, tag: 0 }));
+        }
+        owners.extend(sector.nodes(usize::MAX));
+    }
+    (owners, None)
 }

@@ -124,8 +124,8 @@ impl<'a> Attempt<'a> {
     ) -> Result<Vec<Option<Used<'k>>>, Later> {
         let (keyspace, mut all) = (self.home.0, Vec::with_capacity(keys.len()));
         let table = env.table().cloned().ok_or(Later::Never)?;
-        let n = table.keyspaces.get(&keyspace).ok_or(Later::Never)?.settings.n;
-        let group = env.base.view.route(self.home.1, n).group;
+        let copies = Some(table.copies_of(keyspace)).filter(|copies| copies.now > 0).ok_or(Later::Never)?;
+        let group = env.base.view.route(self.home.1, copies).group;
         while keys.len() > 0 {
             let placed = keys
                 .by_ref()
@@ -136,7 +136,7 @@ impl<'a> Attempt<'a> {
                 .engine
                 .prefetch(placed.iter().map(|&(asked, shard)| (asked.within(shard), Prefetch::Value)));
             for &(asked, shard) in &placed {
-                let is_here = env.base.view.route(shard.1, n).group == group;
+                let is_here = env.base.view.route(shard.1, copies).group == group;
                 all.push(if is_here { self.get(asked, shard, env) } else { None });
             }
         }

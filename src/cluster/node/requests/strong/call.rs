@@ -4,6 +4,7 @@ use crate::node::base::Asker;
 use crate::node::env::Env;
 use crate::node::requests::check::Checked;
 use crate::node::requests::request::{NotBegun, ReplyTo};
+use crate::quorum::{Quorum, select};
 use crate::register::{Holder, Operation, Ran, Register, Rules, is_reserved};
 use crate::values::batch::Paging;
 use crate::values::commands::Kind;
@@ -340,8 +341,13 @@ pub(super) fn check_room(shard: Shard, env: &Env) -> Result<(), Rejection> {
     let holders = || env.base.view.slots_of(shard).iter().map(Slot::holder);
     let lacks_room = |&node: &NodeId| env.peers.heartbeat(node).vitals.room != Room::Enough;
     let Some(node) = holders().find(lacks_room) else { return Ok(()) };
-    let fit = holders().filter(|node| env.reaches(*node) && !lacks_room(node));
-    if fit.count() > holders().count() / 2 { Ok(()) } else { Err(Rejection::DiskFull { node }) }
+    let is_fit = |slot: &Slot| env.reaches(slot.holder()) && !lacks_room(&slot.holder());
+    let majority = Quorum::majority(env.base.view.copies_of(shard.0), env.base.options.planted);
+    if majority.lack(select(env.base.view.slots_of(shard), is_fit)) == 0 {
+        Ok(())
+    } else {
+        Err(Rejection::DiskFull { node })
+    }
 }
 
 /// What a get learns of a collection, or of a string that is too long for its reply:

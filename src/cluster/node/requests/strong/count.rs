@@ -163,7 +163,7 @@ impl Count {
             differing: majority.nodes(usual.differing).collect(),
             unconfirmed: majority.nodes(unconfirmed).filter(|&node| node != turnout.me).collect(),
             holding: majority.nodes(usual.holding).collect(),
-            may_lack_writes: majority.count(agreed & !usual.learners) + needed <= slots,
+            may_lack_writes: majority.may_lack_writes(agreed & !usual.learners),
             by: Provenance { coordinator, answered, fallbacks: 0, needed, slots, trace: Vec::new() },
         })
     }

@@ -384,7 +384,7 @@ impl Job {
     /// Sends what a read has found to its forwarder, whose vote in these shards is the one that it lacks.
     pub(super) fn answer_unconfirmed(self, shards: Arc<Vec<Led>>, env: &mut Env) {
         let Work::Call(call @ Call { to: ReplyTo::Forwarder(to), checked, .. }) = self.work else { return };
-        let (needed, slots) = (checked.quorum, checked.settings.n);
+        let (needed, slots) = (checked.quorum.needed(), checked.quorum.copies.stored());
         let by =
             Provenance { coordinator: env.me(), answered: needed, needed, slots, ..Provenance::default() };
         if let Some(reply) = call.reply(&self.key, &by, env) {

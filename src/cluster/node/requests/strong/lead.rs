@@ -431,7 +431,7 @@ impl Lead {
         // An election does not wait for the slowest owner, which may be the one that has asked.
         let askers = if is_election { Vec::new() } else { std::mem::take(&mut self.askers) };
         // Anti-entropy makes the copies equal. A new owner's is left to its stream until it asks.
-        let is_streamed = |node: NodeId| askers.contains(&node) || !env.base.view.is_arriving(shard.1, node);
+        let is_streamed = |node: NodeId| askers.contains(&node) || !env.base.view.is_arriving(shard, node);
         let differing = decision.differing.iter().filter(|&&node| is_streamed(node));
         env.replica.ledger.unhinted.extend(differing.map(|&node| (node, shard)));
         let dead = self.dead.take_batch();

@@ -17,7 +17,7 @@
 //! | [`latest`], [`takeover`], [`fetch`] | finding the register to build on: of this term, and of an earlier one |
 //! | [`loads`] | jobs that wait for the disk |
 //! | [`flight`], [`propose`], [`own_frames`] | the changes and reads of one turn, as a proposal |
-//! | [`round`], [`count`] | sending proposals, and counting votes |
+//! | [`round`], [`prompt`], [`count`] | sending proposals, to whom first, and counting votes |
 //! | [`lead`], [`settle`] | the term of one shard and its checkpoints; the frames that earlier terms have left |
 //! | [`waiters`], [`line`](mod@line) | waking blocked Redis commands; their order at one key |
 //! | [`sweep`], [`dead`] | early elections, and finding keys to remove |
@@ -44,6 +44,7 @@ mod loads;
 mod orphans;
 mod own_frames;
 mod paging;
+mod prompt;
 mod propose;
 mod reclaim;
 mod round;
@@ -133,6 +134,11 @@ impl Strong {
         self.look_by(call.expiry());
         self.jobs.add((shard, key, checked.key_hash), Work::Call(call), env);
         Ok(())
+    }
+
+    /// A peer has forwarded a request, so it gets the next proposal at once.
+    pub fn note_forwarder(&mut self, peer: NodeId) {
+        self.leader.rounds.prompt.add(peer);
     }
 
     /// Queues a transaction's step, from a peer's connection or else from this node.

@@ -11,14 +11,16 @@
 
 use super::count::{Count, Decision, Proposer, Turnout};
 use super::own_frames::OwnFrames;
+use super::prompt::PromptOwners;
 use crate::limits::{BATCH_BYTES_MAX, FORWARD_LOOK_MS, FRAME_NEWS_MS, FRAME_OVERDUE_MS, PROPOSE_AGAIN_MS};
 use crate::node::env::Env;
-use crate::node::io::Lane;
+use crate::node::io::{Lane, Output};
 use crate::node::pending::{Event, Owner, RowId, Wait};
 use crate::node::requests::trace::Trace;
 use crate::register::{Majority, Owners};
 use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
 use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Epoch, Instant, KeyspaceId, NodeId, SectorId};
 use gtstore_protocol::wire::client::TraceRole;
 use gtstore_protocol::wire::peer::{Motion, PeerReply, PeerRequest, Proposal, Report, Vote, Voting};
@@ -30,6 +32,7 @@ use std::sync::Arc;
 pub(super) struct Rounds {
     drafts: Vec<Draft>,
     sent: BTreeMap<RowId, Round>,
+    pub(super) prompt: PromptOwners,
     /// For the caller to take.
     pub(super) decided: VecDeque<Decision>,
     /// For the caller to take: some round has no majority among the owners that this node hears.
@@ -97,7 +100,7 @@ impl Rounds {
     pub(super) fn seal(&mut self, env: &mut Env) {
         for draft in self.drafts.extract_if(.., |draft| draft.is_due(env)).collect::<Vec<_>>() {
             let id = env.base.pending.begin(Owner::Strong);
-            let round = Round::start(id, draft, env);
+            let round = Round::start(id, draft, &self.prompt, env);
             self.file(id, round, env);
         }
     }
@@ -167,12 +170,13 @@ impl Rounds {
         }
         if is_timed {
             env.traffic.latencies.rounds.note(round.started, env.base.now.mono);
+            self.prompt.note(round.majority.nodes(round.voted), round.started, env.now());
         }
         if round.counts.iter().all(|count| count.proposer.is_none()) {
             return env.base.pending.end(id);
         }
         if round.asked & round.awaited() == 0 {
-            round.ask(id, round.awaited(), env);
+            round.ask(id, round.awaited(), 0, env);
         }
         env.base.pending.wait(id, Wait::until(round.again_at.min(round.look_at)));
         self.sent.insert(id, round);
@@ -201,7 +205,7 @@ impl Draft {
 }
 
 impl Round {
-    fn start(id: RowId, draft: Draft, env: &mut Env) -> Self {
+    fn start(id: RowId, draft: Draft, prompt: &PromptOwners, env: &mut Env) -> Self {
         let Draft { class: (keyspace, _, confirms), majority, proposals, counts, .. } = draft;
         let (now, own) = (env.now(), majority.select(|node| node == env.me()));
         let is_traced = counts.iter().any(Count::is_traced);
@@ -235,8 +239,11 @@ impl Round {
             let agreed = Vote::Agreed { is_learner: false, report: Report::Nothing };
             round.counts.iter_mut().for_each(|count| count.add(round.voted, &agreed.into()));
         }
-        round.ask(id, first & round.awaited(), env);
         let durability = env.base.view.durability(keyspace);
+        // Syncs vary so much that the fastest owners differ from round to round.
+        let may_spare = durability != Durability::Sync && round.only_writes();
+        let spare = if may_spare { prompt.spare(&round.majority, lost, now) } else { 0 };
+        round.ask(id, first & round.awaited(), spare, env);
         if confirms
             || env.is_planted(Mutant::OwnVoteBeforeDurable)
             || env.replica.await_durable(id, env.replica.voter.ticket(durability), durability, &env.base)
@@ -246,13 +253,22 @@ impl Round {
         round
     }
 
-    fn ask(&mut self, id: RowId, owners: Owners, env: &mut Env) {
+    /// Sends the proposals to some owners. Those to the `spare` ones among them may wait for further messages.
+    fn ask(&mut self, id: RowId, owners: Owners, spare: Owners, env: &mut Env) {
         let me = env.me();
         for node in self.majority.nodes(owners & !self.asked) {
             self.trace.asked(env.now(), node, TraceRole::Replica);
         }
-        for node in self.majority.nodes(owners).filter(|&node| node != me) {
-            env.base.send(node, Lane::Foreground, id, PeerRequest::Propose(Arc::clone(&self.proposals)));
+        for to in self.majority.nodes(owners).filter(|&node| node != me) {
+            let message = PeerRequest::Propose(Arc::clone(&self.proposals));
+            let may_wait = self.majority.nodes(spare).any(|node| node == to);
+            env.base.out.push(Output::Peer {
+                to,
+                lane: Lane::Foreground,
+                request: id.into(),
+                message,
+                may_wait,
+            });
         }
         self.asked |= owners;
     }
@@ -264,7 +280,7 @@ impl Round {
         let (now, awaited) = (env.now(), self.awaited());
         env.peers.pass_over_silent(self.majority.nodes(awaited & self.asked), self.started, now);
         let (waited_us, patience_us) = (now.micros_since(self.started), self.patience_ms * 1000);
-        self.ask(id, if waited_us < patience_us { awaited & !self.asked } else { awaited }, env);
+        self.ask(id, if waited_us < patience_us { awaited & !self.asked } else { awaited }, 0, env);
         (self.again_at, self.is_overdue) = (now.after_us(waited_us.max(patience_us)), true);
     }
 
@@ -304,6 +320,11 @@ impl Round {
                 env.peers.hedges.answered(from, took_us);
             }
         }
+    }
+
+    fn only_writes(&self) -> bool {
+        use Motion::{Accept, Hold, Merge, Release};
+        self.proposals.iter().all(|it| matches!(it.motion, Accept(_) | Hold(_) | Merge(_) | Release(_)))
     }
 
     fn awaited(&self) -> Owners {

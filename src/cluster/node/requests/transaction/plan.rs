@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// for each key.
 ///
 /// Also returns its home: the first key of the safest keyspace. The record lives in that key's shard, so that it needs
-/// no other owners.
+/// no other owners. All attempts must find the same record, so a later change of N does not count.
 pub(super) fn split(
     transaction: Transaction,
     commits_at_once: bool,
@@ -35,7 +35,7 @@ pub(super) fn split(
     }
     let safety = |address: &&Address| {
         let settings = table.keyspaces.get(&address.keyspace).map(|keyspace| keyspace.settings);
-        settings.map(|settings| (settings.durability == Durability::Sync, settings.n))
+        settings.map(|settings| (settings.durability == Durability::Sync, table.first_n(address.keyspace)))
     };
     let home = used.iter().rev().max_by_key(safety).cloned();
     let mut positions = used.iter().map(|address| keys.partition_point(|other| other < address));

@@ -77,11 +77,11 @@ impl Write {
         if env.base.view.is_current(self.checked.place) {
             return Step::Wait;
         }
-        self.checked.place = env.base.view.place(self.checked.place.shard());
+        self.checked.follow_table(env);
         let object =
             self.records.at(0).and_then(|record| record.body.object().ok()).unwrap_or_default().owned();
         self.encode(&object);
-        let verdict = self.tally.retarget(self.checked.slots(env));
+        let verdict = self.tally.retarget(self.checked.slots(env), self.checked.quorum);
         if !std::mem::take(&mut self.fallbacks).is_empty() {
             // A fallback may be an owner now. Its late acknowledgement of a hint must not count as its own copy.
             return self.store_again(&object, verdict, env);

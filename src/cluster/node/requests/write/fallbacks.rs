@@ -3,7 +3,7 @@
 use super::Write;
 use crate::node::env::Env;
 use crate::node::peers::HintRoom;
-use crate::quorum::Verdict;
+use crate::quorum::{Verdict, select};
 use gtstore_protocol::limits::FALLBACKS_MAX;
 use gtstore_protocol::types::NodeId;
 use gtstore_protocol::wire::client::TraceRole;
@@ -125,8 +125,7 @@ impl Write {
     /// Whether the quorum can be reached without any fallback.
     fn owners_suffice(&self, env: &Env) -> bool {
         let takes_it = |owner| env.reaches(owner) && !self.tally.is_refused(owner);
-        let slots = self.checked.slots(env).iter().filter(|slot| slot.nodes().all(takes_it));
-        slots.count() >= usize::from(self.checked.quorum)
+        self.checked.quorum.lack(select(self.checked.slots(env), |slot| slot.nodes().all(takes_it))) == 0
     }
 
     /// Returns the owner that the fallback stands in for.

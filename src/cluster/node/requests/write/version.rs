@@ -107,7 +107,8 @@ fn check_not_stale(shard: Shard, env: &Env) -> Result<(), Rejection> {
         return Ok(());
     }
     let others = env.base.view.shared(shard).map(|shared| shared.others).unwrap_or_default();
-    let has_met_one = others.iter().any(|&owner| env.peers.is_up(owner, Lane::Foreground));
+    let has_met_one =
+        others.iter().any(|&owner| env.peers.is_linked(owner) && env.peers.is_up(owner, Lane::Foreground));
     if has_met_one || others.is_empty() { Ok(()) } else { Err(Rejection::NoQuorum) }
 }
 

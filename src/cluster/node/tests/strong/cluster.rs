@@ -70,6 +70,8 @@ pub(super) struct Cluster {
     pub(super) comparisons: usize,
     /// A node has reported that the moving slot has arrived.
     pub(super) has_arrived: bool,
+    /// Whether each node was done with the change of N at its last report.
+    pub(super) resized: BTreeMap<u32, bool>,
     /// The keyspaces that nodes have reported as drained.
     pub(super) drained: BTreeSet<(u32, KeyspaceId)>,
     pub(super) calls: u64,
@@ -143,6 +145,7 @@ impl Cluster {
             calls,
             results,
             drained: BTreeSet::new(),
+            resized: BTreeMap::new(),
             stepped: BTreeMap::new(),
             page: None,
             loses: |_| false,
@@ -373,6 +376,7 @@ impl Cluster {
                 self.send(own, Input::Manager(ManagerToNode::Time { asked, wall: self.now().wall }));
             }
             Output::Manager(NodeToManager::Streamed(_)) => self.has_arrived = true,
+            Output::Manager(NodeToManager::Resizing { is_done, .. }) => self.resized.extend([(id, is_done)]),
             Output::Manager(NodeToManager::Drained { keyspaces, .. }) => {
                 self.drained.extend(keyspaces.into_iter().map(|keyspace| (id, keyspace)));
             }

@@ -13,6 +13,7 @@ mod listing;
 mod losses;
 mod moves;
 mod prepared;
+mod resize;
 mod retries;
 mod steps;
 mod terms;

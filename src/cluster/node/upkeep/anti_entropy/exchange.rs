@@ -350,7 +350,7 @@ impl Exchange {
         let has_missed = env.replica.outdated_since().is_some_and(|since| since < self.reaped);
         if has_missed
             && env.replica.trust.unreaped.contains(&shard)
-            && !env.base.view.is_arriving(shard.1, self.peer)
+            && !env.base.view.is_arriving(shard, self.peer)
         {
             env.replica.drop_reaped(shard, key, &env.base.view);
         }

@@ -36,7 +36,7 @@ impl Gaps {
         }
         // A shard that is still being streamed is compared when it has arrived. A strong one must be equal to arrive.
         let has_arrived =
-            |&(owner, shard): &(NodeId, Shard)| shard.0.is_strong() || !view.is_arriving(shard.1, owner);
+            |&(owner, shard): &(NodeId, Shard)| shard.0.is_strong() || !view.is_arriving(shard, owner);
         let is_due = |owner: NodeId| self.again_at.get(&owner).is_none_or(|&at| at <= env.now());
         let mut owners = self.lacking.iter().copied().filter(has_arrived).map(|entry| entry.0);
         let peer = owners.find(|&owner| can_compare(owner, env) && is_due(owner))?;

@@ -174,7 +174,7 @@ impl AntiEntropy {
 
     /// The peers that may hold writes which this node has lost or missed.
     pub fn awaited(&self, env: &Env) -> BTreeSet<NodeId> {
-        let unlinked = self.unlinked.iter().copied().filter(|&peer| env.peers.is_peer(peer));
+        let unlinked = self.unlinked.iter().copied().filter(|&peer| env.peers.is_co_owner(peer));
         unlinked.chain(self.returned.awaited(env)).chain(self.rebuild.awaited(env)).collect()
     }
 

@@ -15,7 +15,6 @@ use crate::node::io::Lane;
 use crate::node::view::Shared;
 use gtstore_protocol::limits::{COMPARE_EVERY_MS, COMPARE_PLACES_MAX};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::Slot;
 use gtstore_protocol::types::{Epoch, Instant, NodeId, Shard};
 use gtstore_protocol::wire::peer::Place;
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,7 +58,7 @@ impl Rebuild {
             let trust = &env.replica.trust;
             let can_correct = |&peer: &NodeId| {
                 (!trust.is_put_back(shard) || trust.is_ahead(peer))
-                    && !(trust.unreaped.contains(&shard) && env.base.view.is_arriving(shard.1, peer))
+                    && !(trust.unreaped.contains(&shard) && env.base.view.is_arriving(shard, peer))
             };
             for peer in self.uncompared(&shared, env).filter(|_| is_unhealed(shard, env)).filter(can_correct)
             {
@@ -162,10 +161,10 @@ fn is_latest_copy(shard: Shard, env: &Env) -> bool {
             && heartbeat.enforced >= env.replica.enforced_fence()
             && heartbeat.outdated_since.is_some_and(|since| Some(since) <= own)
     };
-    let holders = view.slots_of(shard).iter().map(Slot::holder);
+    let holders = view.holders(shard);
     // A restored node may have taken part in those rounds, and forgotten it.
     let is_indispensable =
-        view.slots_of(shard).len() <= 2 && view.route_of(shard).is_holder && !env.replica.trust.is_restored();
+        holders.len() <= 2 && view.route_of(shard).is_holder && !env.replica.trust.is_restored();
     let others = holders.filter(|&peer| view.shares(shard, peer));
     let (missed, rest): (Vec<NodeId>, Vec<NodeId>) = others.partition(|&peer| has_missed_more(peer));
     // The rest were too few to reap. They are asked all the same, unless their damage makes them wait for this copy.

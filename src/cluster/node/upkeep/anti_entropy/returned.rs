@@ -30,7 +30,7 @@ impl Returned {
         let view = &env.base.view;
         while let Some((peer, from)) = self.ready(env) {
             // A shard that is being streamed arrives complete. An outdated one is left to the rebuild.
-            let holds = |node, shard: Shard| view.is_owner(node, shard) && !view.is_arriving(shard.1, node);
+            let holds = |node, shard: Shard| view.is_owner(node, shard) && !view.is_arriving(shard, node);
             let is_due = |&shard: &Shard| {
                 holds(env.me(), shard) && holds(peer, shard) && !env.replica.trust.is_outdated(shard)
             };

@@ -61,7 +61,7 @@ impl Rounds {
         (page, self.cursor) = env.base.view.owned_page(from, None);
         for Shared { place, others } in page.into_iter().filter(|it| !self.sums.is_equal(it.place.keyspace)) {
             // An incomplete shard is left to the rebuild, and an arriving one to its stream, which is paced.
-            let is_arriving = |node| env.base.view.is_arriving(place.sector, node);
+            let is_arriving = |node| env.base.view.is_arriving(place.shard(), node);
             if env.replica.is_incomplete(place.shard()) || is_arriving(env.me()) {
                 continue;
             }

@@ -28,11 +28,11 @@ pub fn shared_sums(peer: NodeId, keyspaces: &[KeyspaceId], env: &Env) -> Vec<(Ke
     let Some(table) = env.table() else { return Vec::new() };
     let (view, mut shared) = (&env.base.view, BTreeMap::new());
     let mut sum = |keyspace: KeyspaceId| {
-        let sectors: &Vec<_> =
-            shared.entry(table.keyspaces.get(&keyspace)?.settings.n).or_insert_with(|| {
-                let all = (0..=u16::MAX).take(table.sectors.len()).map(SectorId);
-                all.filter(|&sector| view.shares((keyspace, sector), peer)).collect()
-            });
+        let stored = Some(table.copies_of(keyspace).stored()).filter(|&slots| slots > 0)?;
+        let sectors: &Vec<_> = shared.entry(stored).or_insert_with(|| {
+            let all = (0..=u16::MAX).take(table.sectors.len()).map(SectorId);
+            all.filter(|&sector| view.shares((keyspace, sector), peer)).collect()
+        });
         let hash = |&sector: &SectorId| {
             let root = env.replica.engine.tree_root((keyspace, sector));
             XxHash3_64::oneshot_with_seed(sector.0.into(), &root.to_le_bytes())

@@ -32,7 +32,10 @@ pub(super) fn choose(shelf: Shard, owed_to: NodeId, refused_by: &[NodeId], env: 
     let is_alive = |slot: &&Slot| living(slot).next().is_some();
     let is_reachable = |slot: &&Slot| is_alive(slot) && living(slot).all(is_up);
     let slots = view.slots_of(shard);
-    let own_slot = slots.iter().find(|slot| slot.nodes().any(|node| node == owed_to));
+    // An owner that a smaller N leaves out may have sent its copy already, so it has no slot of its own here.
+    let copies = view.copies_of(shard.0);
+    let own_slot =
+        slots.iter().take(copies.next.into()).find(|slot| slot.nodes().any(|node| node == owed_to));
     let wanted = own_slot.map_or(slots, std::slice::from_ref);
     if wanted.iter().all(|slot| is_reachable(&slot)) {
         return Some(owners(wanted.iter().flat_map(living).collect()));
@@ -47,6 +50,12 @@ pub(super) fn choose(shelf: Shard, owed_to: NodeId, refused_by: &[NodeId], env: 
         && let Some(node) = env.fallbacks(shard.1).find(|node| is_up(*node) && !refused_by.contains(node))
     {
         return Some(Receivers { role: TransferRole::Fallback(owed_to), nodes: vec![node] });
+    }
+    if copies.is_changing() {
+        // The reachable owners may be those that go, and the change waits for the others anyway.
+        let alive = || slots.iter().filter(is_alive);
+        let nodes: Vec<_> = alive().flat_map(living).collect();
+        return (!nodes.is_empty() && alive().all(|slot| is_reachable(&slot))).then(|| owners(nodes));
     }
     // W slots are what the keyspace promises, and the others get the write from them. If owners were evicted and no
     // fallback is left, the living slots must do: moves have to finish before the evicted copies can be rebuilt.

@@ -174,6 +174,7 @@ impl Batch {
 }
 
 fn takes_part(node: NodeId, place: Place, env: &Env) -> bool {
-    let is_skipped = env.is_planted(Mutant::ReapWhileMoving) && env.base.view.is_arriving(place.sector, node);
+    let is_skipped =
+        env.is_planted(Mutant::ReapWhileMoving) && env.base.view.is_arriving(place.shard(), node);
     env.base.view.is_owner(node, place.shard()) && !is_skipped
 }

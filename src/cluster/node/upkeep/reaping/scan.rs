@@ -130,7 +130,7 @@ fn leads(shard: Shard, env: &Env) -> bool {
 }
 
 fn is_settled(shard: Shard, env: &Env) -> bool {
-    (!env.base.view.is_moving(shard.1) || env.is_planted(Mutant::ReapWhileMoving))
+    (!env.base.view.is_moving(shard) || env.is_planted(Mutant::ReapWhileMoving))
         && env.replica.may_reap(shard)
 }
 

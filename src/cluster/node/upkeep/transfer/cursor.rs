@@ -5,20 +5,32 @@ use crate::node::env::Env;
 use crate::node::upkeep::bulk::{Batch, value_bytes};
 use gtstore_engine::{Loaded, Outline};
 use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard};
-use gtstore_protocol::wire::peer::TRANSFER_ENTRIES_MAX;
+use gtstore_protocol::wire::peer::{Place, TRANSFER_ENTRIES_MAX};
 
 /// A position in a slot's data. Everything before it has arrived.
 #[derive(Clone, Debug)]
 pub(super) struct Cursor {
     pub(super) shard: Shard,
-    /// The slot's index in its sector. Keyspaces with fewer replicas have no data in it.
-    pub(super) rank: usize,
+    pub(super) scope: Scope,
     after: Option<Key>,
+}
+
+/// The keyspaces that a cursor walks.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Scope {
+    /// Those of a moving slot with this index in its sector. Keyspaces with fewer replicas have no data in it.
+    Slot(usize),
+    /// These, whose number of copies changes. The receiver has yet to say which of them it has already.
+    Offered(Vec<KeyspaceId>),
+    /// Those of which the receiver has another copy, or none.
+    Wanted(Vec<KeyspaceId>),
 }
 
 /// What follows a cursor.
 pub(super) enum Next {
     End,
+    /// The hash roots of its shards.
+    Offer(Vec<(Place, u64)>),
     /// A chunk, and the position behind it.
     Chunk(Batch, Cursor),
     Unreadable(Key),
@@ -27,24 +39,41 @@ pub(super) enum Next {
 }
 
 impl Cursor {
-    pub(super) fn start(sector: SectorId, rank: usize) -> Self {
-        Self { shard: (KeyspaceId(0), sector), rank, after: None }
+    pub(super) fn start(sector: SectorId, scope: Scope) -> Self {
+        Self { shard: (KeyspaceId(0), sector), scope, after: None }
     }
 
     /// The slot's shards from the cursor's on.
     pub(super) fn shards(&self, env: &Env) -> impl Iterator<Item = Shard> {
         let keyspaces = env.table().into_iter().flat_map(|table| table.keyspaces.range(self.shard.0..));
         keyspaces
-            .filter(|(_, entry)| self.rank < usize::from(entry.settings.n))
+            .filter(|(id, entry)| match &self.scope {
+                Scope::Slot(rank) => *rank < usize::from(entry.settings.n),
+                Scope::Offered(ids) | Scope::Wanted(ids) => ids.binary_search(id).is_ok(),
+            })
             .map(|(&id, _)| (id, self.shard.1))
     }
 
+    /// Keeps those of the offered keyspaces that have these indexes.
+    pub(super) fn want(&mut self, indexes: &[u16]) {
+        if let Scope::Offered(ids) = &self.scope {
+            let wanted = ids.iter().zip(0..).filter(|(_, at)| indexes.contains(at));
+            self.scope = Scope::Wanted(wanted.map(|(&id, _)| id).collect());
+        }
+    }
+
     pub(super) fn is_at_end(&self, env: &Env) -> bool {
-        self.next_shard(env).is_none()
+        !matches!(self.scope, Scope::Offered(_)) && self.next_shard(env).is_none()
     }
 
     /// Reads the next chunk. It has at least one key, however large.
     pub(super) fn read(&self, loaded: &Loaded, env: &mut Env) -> Next {
+        if let Scope::Offered(ids) = &self.scope {
+            let shards = || ids.iter().map(|&id| (id, self.shard.1));
+            let offer = |shard| (env.base.view.place(shard), env.replica.engine.tree_root(shard));
+            let is_withheld = shards().any(|shard| env.replica.is_incomplete(shard));
+            return if is_withheld { Next::Withheld } else { Next::Offer(shards().map(offer).collect()) };
+        }
         let Some(shard) = self.next_shard(env) else { return Next::End };
         if env.replica.is_incomplete(shard) {
             return Next::Withheld;
@@ -61,7 +90,7 @@ impl Cursor {
         let mut batch = Batch::default();
         match keys.iter().find(|key| !batch.read(shard, key, loaded, env)) {
             Some(key) => Next::Unreadable(key.clone()),
-            None => Next::Chunk(batch, Self { shard, rank: self.rank, after: keys.pop() }),
+            None => Next::Chunk(batch, Self { shard, scope: self.scope.clone(), after: keys.pop() }),
         }
     }
 

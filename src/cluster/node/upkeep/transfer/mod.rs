@@ -12,6 +12,9 @@
 //!
 //! A strong shard has arrived only when the new owner has also accepted a checkpoint, which proves its copy complete.
 //!
+//! A change of the number of copies uses the same streams, but each first offers its hash roots, and sends only the
+//! shards that differ (`docs/design/copies.md`).
+//!
 //! Each receiver gets a few sectors at a time. So sectors change hands one by one, and a receiver that hangs holds up
 //! no other. A stream that cannot go on is queued behind all others.
 //!
@@ -20,27 +23,29 @@
 //! and to the shards that it may have dropped since.
 
 mod cursor;
+mod duties;
 
 use super::bulk;
 use crate::limits::{TRANSFER_AGAIN_MS, TRANSFER_RETRY_MS, TRANSFERS_TO_ONE};
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, RowId, Task, Wait};
-use cursor::{Cursor, Next};
+use cursor::{Cursor, Next, Scope};
 use gtstore_engine::Loaded;
-use gtstore_protocol::limits::{SECTORS_MAX, TRANSFERS_TOLD_MAX};
+use gtstore_protocol::limits::{REPLICAS_MAX, SECTORS_MAX, TRANSFERS_TOLD_MAX};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::Slot;
 use gtstore_protocol::types::{Instant, NodeId, SectorId, Shard};
 use gtstore_protocol::wire::client::TransferStatus;
 use gtstore_protocol::wire::manager::Arrived;
 use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, Place, Refusal, TransferRole};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// All streams from this node.
 #[derive(Debug, Default)]
 pub struct Transfers {
     streams: BTreeMap<Arrived, Stream>,
+    /// The ready streams by receiver, in the order in which they are served.
+    ready: BTreeMap<NodeId, BTreeSet<(Precedence, Arrived)>>,
     /// Messages that await their acknowledgement, and chunks that await the disk.
     chunks: BTreeMap<RowId, Chunk>,
     loads: BTreeMap<RowId, (Arrived, Cursor)>,
@@ -51,6 +56,9 @@ pub struct Transfers {
     /// The last turn given out.
     turns: u64,
 }
+
+/// A stream's turn, and whether it has yet to begin.
+type Precedence = (u64, bool);
 
 /// One replica slot on its way to a new owner.
 #[derive(Debug)]
@@ -99,6 +107,8 @@ struct Chunk {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Cargo {
     Keys(u64),
+    /// The question which shards the receiver needs.
+    Offer,
     /// The doubt about a shard.
     Doubt(Shard),
     /// The question whether the strong shards have had their checkpoints.
@@ -113,8 +123,10 @@ impl Stream {
             turn: 0,
             is_held_up: false,
             starts_over: false,
+            // When the number of copies changes, the owners that could end a doubt are sources too.
             doubted: start
                 .shards(env)
+                .filter(|shard| !env.base.view.is_resizing(shard.0))
                 .filter(|&shard| !shard.0.is_strong() && env.replica.trust.may_lack_writes(shard))
                 .collect(),
             is_confirmed: env.is_planted(Mutant::MoveWithoutCheckpoint),
@@ -149,13 +161,19 @@ impl Stream {
 
     fn resume_at(&mut self, mut cursor: Cursor) -> Cursor {
         // The slot may have changed its index while the cursor was in flight.
-        cursor.rank = self.start.rank;
+        if let Scope::Slot(rank) = self.start.scope {
+            cursor.scope = Scope::Slot(rank);
+        }
         if std::mem::take(&mut self.starts_over) { self.start.clone() } else { cursor }
     }
 
     /// Marks the stream as held up. Returns whether that is news, and so worth logging.
     fn hold_up(&mut self) -> bool {
         !std::mem::replace(&mut self.is_held_up, true)
+    }
+
+    fn precedence(&self) -> Precedence {
+        (self.turn, self.bytes_sent == 0)
     }
 
     fn is_in_flight(&self) -> bool {
@@ -172,16 +190,17 @@ impl Transfers {
     pub fn follow_table(&mut self, env: &mut Env) {
         let ignores_epoch = env.is_planted(Mutant::SnapshotBeforeEpoch);
         let mut before = std::mem::take(&mut self.streams);
-        for (slot, rank) in slots_to_stream(env) {
+        for (slot, scope, turn) in duties::of_node(env) {
             // A stream that set out in an earlier epoch has missed the writes since.
             let same_way = |known: &Arrived| (known.sector, known.to) == (slot.sector, slot.to);
             let known = if ignores_epoch { before.keys().copied().find(same_way) } else { Some(slot) };
             let known =
-                known.and_then(|known| before.remove(&known)).filter(|stream| stream.start.rank == rank);
-            let new = || Stream::new(slot.to, Cursor::start(slot.sector, rank), env);
+                known.and_then(|known| before.remove(&known)).filter(|stream| stream.start.scope == scope);
+            let new = || Stream { turn, ..Stream::new(slot.to, Cursor::start(slot.sector, scope), env) };
             self.streams.insert(slot, known.unwrap_or_else(new));
         }
         self.streams.extend(before.into_iter().filter(|(_, stream)| ignores_epoch && stream.is_streamed()));
+        self.line_up_all();
         env.traffic.is_streaming = !self.streams.is_empty();
         self.stream(env);
     }
@@ -191,12 +210,11 @@ impl Transfers {
         self.paced_until = None;
         self.retry_stuck(env.now());
         while !self.streams.is_empty() {
-            // The pace comes first, because it is cheaper than a search of all streams.
             self.paced_until = env.traffic.pace.wait(env.base.now);
             if self.paced_until.is_some() {
                 return;
             }
-            let Some(slot) = self.next_ready(env) else { return };
+            let Some(slot) = self.take_ready(env) else { return };
             self.send_next(slot, &Loaded::new(), env);
         }
     }
@@ -225,8 +243,13 @@ impl Transfers {
                 self.end_chunk(id, true, env);
                 self.stream(env);
             }
-            // The new owner now asks the leaders for checkpoints. Other sectors are streamed meanwhile.
-            Event::Reply(..) if chunk.cargo == Cargo::Arrival => {
+            Event::Reply(_, PeerReply::Confirmed { except }) if chunk.cargo == Cargo::Offer => {
+                chunk.next.want(&except);
+                self.end_chunk(id, true, env);
+                self.stream(env);
+            }
+            // The receiver now asks the leaders for checkpoints, or heals its copy. Other sectors go on meanwhile.
+            Event::Reply(..) if matches!(chunk.cargo, Cargo::Arrival | Cargo::Offer) => {
                 let from = chunk.from.clone();
                 env.base.pending.end(id);
                 self.chunks.remove(&id);
@@ -265,6 +288,7 @@ impl Transfers {
                 (stream.phase, stream.starts_over) = (before.phase, true);
             }
         }
+        self.line_up_all();
         self.stream(env);
     }
 
@@ -272,10 +296,15 @@ impl Transfers {
     pub fn streamed(&self) -> Vec<Arrived> {
         self.streams
             .iter()
-            .filter(|entry| entry.1.is_streamed())
+            .filter(|entry| entry.1.is_streamed() && matches!(entry.1.start.scope, Scope::Slot(_)))
             .map(|entry| *entry.0)
             .take(SECTORS_MAX)
             .collect()
+    }
+
+    /// Whether all that the durable table asks of this node has arrived.
+    pub fn are_done(&self) -> bool {
+        self.streams.values().all(Stream::is_streamed)
     }
 
     pub fn status(&self) -> Vec<TransferStatus> {
@@ -299,20 +328,29 @@ impl Transfers {
     }
 
     /// The stream to serve next, among those whose receiver is up and can take more. A begun one precedes a new one.
-    fn next_ready(&self, env: &Env) -> Option<Arrived> {
-        let mut in_flight = BTreeMap::<NodeId, usize>::new();
-        for (slot, _) in self.streams.iter().filter(|entry| entry.1.is_in_flight()) {
-            *in_flight.entry(slot.to).or_default() += 1;
-        }
-        let takes_more = |to| {
-            in_flight.get(&to).is_none_or(|&count| count < TRANSFERS_TO_ONE)
-                && env.peers.is_up(to, Lane::Bulk)
+    fn take_ready(&mut self, env: &Env) -> Option<Arrived> {
+        let busy =
+            self.chunks.values().map(|chunk| &chunk.slot).chain(self.loads.values().map(|load| &load.0));
+        let in_flight = |to| {
+            let streams = busy.clone().filter(|slot| slot.to == to).filter_map(|slot| self.streams.get(slot));
+            streams.filter(|stream| stream.is_in_flight()).count()
         };
-        let ready = self
-            .streams
-            .iter()
-            .filter(|(slot, stream)| matches!(stream.phase, Phase::Ready(_)) && takes_more(slot.to));
-        ready.min_by_key(|(_, stream)| (stream.turn, stream.bytes_sent == 0)).map(|(&slot, _)| slot)
+        let takes_more = |to| in_flight(to) < TRANSFERS_TO_ONE && env.peers.is_up(to, Lane::Bulk);
+        let firsts = self.ready.values().filter_map(BTreeSet::first);
+        let &(_, slot) = firsts.filter(|(_, slot)| takes_more(slot.to)).min()?;
+        self.ready.get_mut(&slot.to)?.pop_first().map(|_| slot)
+    }
+
+    /// Enters a stream among the ready ones, if it is.
+    fn line_up(&mut self, slot: Arrived) {
+        if let Some(stream @ Stream { phase: Phase::Ready(_), .. }) = self.streams.get(&slot) {
+            self.ready.entry(slot.to).or_default().insert((stream.precedence(), slot));
+        }
+    }
+
+    fn line_up_all(&mut self) {
+        self.ready.clear();
+        Vec::from_iter(self.streams.keys().copied()).into_iter().for_each(|slot| self.line_up(slot));
     }
 
     /// Sends a ready stream's next message, or has its values read.
@@ -339,6 +377,15 @@ impl Transfers {
                 let message = PeerRequest::ConfirmArrival(stream.unconfirmed(env));
                 self.send(
                     Chunk { slot, cargo: Cargo::Arrival, next: from.clone(), from, retry_at },
+                    message,
+                    env,
+                );
+            }
+            Next::Offer(roots) => {
+                stream.phase = Phase::Sending;
+                let message = PeerRequest::OfferCopies { roots, enforced: env.replica.enforced_fence() };
+                self.send(
+                    Chunk { slot, cargo: Cargo::Offer, next: from.clone(), from, retry_at },
                     message,
                     env,
                 );
@@ -391,10 +438,15 @@ impl Transfers {
             match chunk.cargo {
                 Cargo::Keys(keys) => stream.keys_arrived += keys,
                 Cargo::Doubt(told) => stream.doubted.retain(|&shard| shard != told),
+                Cargo::Offer => {
+                    stream.keys_total =
+                        chunk.next.shards(env).map(|shard| env.replica.engine.count(shard)).sum();
+                }
                 Cargo::Arrival => stream.is_confirmed = true,
             }
         }
         stream.go_on(if has_arrived { chunk.next } else { chunk.from }, env);
+        self.line_up(chunk.slot);
     }
 
     fn on_loaded(&mut self, id: RowId, loaded: Option<Loaded>, env: &mut Env) {
@@ -422,7 +474,8 @@ impl Transfers {
     }
 
     fn queue_last(&mut self, slot: Arrived) {
-        self.turns += 1;
+        // Streams begin with a turn below the number of copies.
+        self.turns = self.turns.max(REPLICAS_MAX as u64) + 1;
         self.streams.entry(slot).and_modify(|stream| stream.turn = self.turns);
     }
 
@@ -430,32 +483,16 @@ impl Transfers {
         if self.retry_at.take_if(|at| *at <= now).is_none() {
             return;
         }
-        for stream in self.streams.values_mut() {
+        for (&slot, stream) in &mut self.streams {
             let Phase::Stuck(ref from, at) = stream.phase else { continue };
             if at <= now {
                 stream.phase = Phase::Ready(from.clone());
+                self.ready.entry(slot.to).or_default().insert((stream.precedence(), slot));
             } else {
                 self.retry_at = Some(self.retry_at.map_or(at, |first| first.min(at)));
             }
         }
     }
-}
-
-/// The moving slots of which this node is a source, each with its index in its sector.
-fn slots_to_stream(env: &Env) -> Vec<(Arrived, usize)> {
-    let Some(table) = env.table() else { return Vec::new() };
-    let sources_max = if env.is_planted(Mutant::RebuildFromOneSource) { 1 } else { usize::MAX };
-    let mut slots = Vec::new();
-    for (sector, id) in table.sectors.iter().zip((0..=u16::MAX).map(SectorId)) {
-        for (rank, &slot) in sector.slots.iter().enumerate() {
-            if let Slot::Moving { new: to, since, .. } = slot
-                && table.sources(id, slot).into_iter().take(sources_max).any(|source| source == env.me())
-            {
-                slots.push((Arrived { sector: id, to, since }, rank));
-            }
-        }
-    }
-    slots
 }
 
 /// A planted bug: a stream ends only at an instant when no quorum runs.

@@ -29,4 +29,7 @@ pub(crate) use refusals::collection_in;
 pub use replies::{access_reply, access_reply_in, http_addr_in, http_addr_reply};
 pub use requests::{Payload, QUORUM_MAX, Request, access_request, http_addr_request};
 pub use results::{KeyResult, RedisReplies};
-pub use texts::{Denial, Denied, LACKS_RIGHT, Objection, denials};
+pub use texts::{
+    Denial, Denied, LACKS_RIGHT, NO_MAJORITY, Objection, TAKING_OVER, acting_in, denials, is_declined,
+    stands_by,
+};

@@ -2,9 +2,9 @@
 
 use crate::types::{Dot, SectorId, Stamp};
 use crate::version::Context;
-use crate::wire::SelfReport;
 use crate::wire::client::{ClientReply, DataReply, DataResult, DumpEntry, Provenance, Version, erasure};
 use crate::wire::field::{decode, encode};
+use crate::wire::{SelfReport, StorageUse};
 use bytes::Bytes;
 use core::net::SocketAddr;
 
@@ -25,6 +25,25 @@ impl SelfReport {
     pub fn from_reply(reply: ClientReply) -> Option<Self> {
         let ClientReply::Table(bytes) = reply else { return None };
         decode(bytes).ok()
+    }
+}
+
+impl StorageUse {
+    /// Its first byte. An older node replies with its [`SelfReport`], which begins with 0 or 1.
+    const MARK: u8 = 2;
+
+    /// The message that carries it.
+    #[must_use]
+    pub fn into_reply(self) -> ClientReply {
+        ClientReply::Table(encode(&(Self::MARK, self)))
+    }
+
+    /// The figures in a reply, if there are any.
+    #[must_use]
+    pub fn from_reply(reply: ClientReply) -> Option<Self> {
+        let ClientReply::Table(bytes) = reply else { return None };
+        let (mark, used): (u8, Self) = decode(bytes).ok()?;
+        (mark == Self::MARK).then_some(used)
     }
 }
 

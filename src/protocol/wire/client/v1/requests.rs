@@ -4,13 +4,13 @@ use crate::limits::REQUEST_TTL_MS;
 use crate::ring::{Edit, KeyspaceSettings};
 use crate::types::{Epoch, Key, KeyspaceId, NodeId, SectorId, WallMs};
 use crate::version::Content;
-use crate::wire::SelfReport;
 use crate::wire::client::{
     ClientRequest, ClusterCommand, DataRequest, Terms, TransactionCall, Write, erasure,
 };
 use crate::wire::codec::{DecodeError, Writer};
 use crate::wire::field::{Field, decode, encode};
 use crate::wire::time_left::TimeLeft;
+use crate::wire::{SelfReport, StorageUse};
 use bytes::Bytes;
 
 /// The highest R or W that a plain read or write can ask for.
@@ -24,6 +24,7 @@ pub(super) const ERASURE: &str = "/erase";
 const HTTP_ADDR: &str = "/http";
 const SELF_REPORT: &str = "/self";
 const WITH_CONDITION: &[u8] = b"condition";
+const STORAGE_USE: &[u8] = b"storage";
 
 /// What a client asks of a server.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -61,6 +62,8 @@ pub enum Request<'a> {
     SelfReport {
         with_condition: bool,
     },
+    /// Get the part of a node's report that visits every shard.
+    StorageUse,
     /// Get the address of the server's HTTP port.
     HttpAddr,
 }
@@ -91,6 +94,7 @@ impl<'a> Request<'a> {
                 ACCESS => Self::Access(prefix),
                 ERASURE => Self::Erasure(decode(prefix.clone())),
                 HTTP_ADDR => Self::HttpAddr,
+                SELF_REPORT if prefix == STORAGE_USE => Self::StorageUse,
                 SELF_REPORT => Self::SelfReport { with_condition: prefix == WITH_CONDITION },
                 keyspace => Self::Dump { keyspace, prefix, after },
             },
@@ -199,6 +203,14 @@ impl SelfReport {
     #[must_use]
     pub fn request() -> ClientRequest {
         dump(SELF_REPORT, Bytes::from_static(WITH_CONDITION))
+    }
+}
+
+impl StorageUse {
+    /// The request for it.
+    #[must_use]
+    pub fn request() -> ClientRequest {
+        dump(SELF_REPORT, Bytes::from_static(STORAGE_USE))
     }
 }
 

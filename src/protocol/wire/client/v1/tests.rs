@@ -16,6 +16,7 @@ fn a_later_request_travels_as_the_dump_that_released_servers_know() {
         (access_request(access.clone()), "/access", vec![1], Request::Access(&access)),
         (end.message(), "/erase", [&[0; 16][..], &[4]].concat(), Request::Erasure(Ok(end))),
         (http_addr_request(), "/http", Vec::new(), Request::HttpAddr),
+        (crate::wire::StorageUse::request(), "/self", b"storage".to_vec(), Request::StorageUse),
         (SelfReport::request(), "/self", b"condition".to_vec(), Request::SelfReport { with_condition: true }),
     ] {
         assert_eq!(

@@ -8,6 +8,30 @@ use crate::wire::hello::{DENIED, NO_TLS};
 /// Stands between the user and the right in an [`Objection::LacksRight`].
 pub const LACKS_RIGHT: &str = " lacks a right: ";
 
+/// Begins the refusal of a manager that hears too few others. Another manager may hear more.
+pub const NO_MAJORITY: &str = "no majority of the managers answers";
+/// Begins the refusal of a manager during a takeover.
+pub const TAKING_OVER: &str = "the managers are choosing the one that acts";
+const STANDS_BY: &str = "this manager stands by, and the acting one is at ";
+
+/// Whether an error says that nothing was done because no manager acts.
+#[must_use]
+pub fn is_declined(text: &str) -> bool {
+    text.starts_with(NO_MAJORITY) || text.starts_with(TAKING_OVER)
+}
+
+/// A standby's refusal of a node or an applicant.
+#[must_use]
+pub fn stands_by(acting: &str) -> String {
+    format!("{STANDS_BY}{acting}")
+}
+
+/// The address of the acting manager, if a standby has refused this dial.
+#[must_use]
+pub fn acting_in(failure: &str) -> Option<&str> {
+    failure.split_once(STANDS_BY)?.1.split([' ', ';']).next()
+}
+
 /// What a [`ClientReply::Error`](crate::wire::client::ClientReply::Error) means.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Objection {

@@ -1,7 +1,9 @@
-//! The manager's process: its settings, its start, and the inputs and outputs of its [`Manager`].
+//! The manager's process: its settings, its start, and the inputs and outputs of its [`Seat`].
+
+mod peers;
 
 use super::certs;
-use super::event::Event;
+use super::event::{Dialed, Event};
 use super::files::{Files, ListFile};
 use super::logging::announce;
 use super::notify;
@@ -12,26 +14,31 @@ use super::turn::Driver;
 use gtstore_cluster::access::admin::Reach;
 use gtstore_cluster::access::sync::ToManager;
 use gtstore_cluster::access::{Exposure, ManagerInput};
+use gtstore_cluster::manager::Options;
 use gtstore_cluster::manager::access::Setup;
-use gtstore_cluster::manager::io::{Input, Output};
-use gtstore_cluster::manager::{Manager, Options};
+use gtstore_cluster::manager::group::messages::{GroupMessage, Relayed};
+use gtstore_cluster::manager::group::{self, Bootstrap, Seat, io as seat};
+use gtstore_cluster::manager::io::{Input, Output, UpgradeInput};
 use gtstore_net::{clock, random, tls};
-use gtstore_ports::gateway::Hosts;
+use gtstore_ports::gateway::{self, Hosts};
 use gtstore_ports::service::Question;
+use gtstore_protocol::certificate::Certificate;
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::ring::{Profile, Table};
-use gtstore_protocol::types::{ConnId, Instant, RequestId};
+use gtstore_protocol::ring::{Level, Profile, Table};
+use gtstore_protocol::types::{ClusterId, ConnId, DiskUuid, Instant, RequestId};
 use gtstore_protocol::version::new_cluster_id;
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::certs::Applying;
 use gtstore_protocol::wire::codec::DecodeError;
 use gtstore_protocol::wire::frame::Frame;
-use gtstore_protocol::wire::hello::Role;
+use gtstore_protocol::wire::hello::{Identity, Role};
 use gtstore_protocol::wire::manager::NodeToManager;
+use peers::Peers;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Arc;
 
 /// The program's name, as in its messages and ready lines.
 pub const NAME: &str = settings::Server::Manager.name();
@@ -52,6 +59,7 @@ struct Settings {
     listen: SocketAddr,
     host: Option<Addr>,
     data_dir: PathBuf,
+    bootstrap: Bootstrap,
     rep: Option<u8>,
     sectors: Option<u16>,
     profile: Option<Profile>,
@@ -88,6 +96,7 @@ impl Configured for Settings {
             listen,
             host: Addr::of_machine(values),
             data_dir: values.path(&table::DATA_DIR).unwrap_or_else(|| DATA_DIR_DEFAULT.into()),
+            bootstrap: bootstrap(values)?,
             rep,
             sectors,
             profile: values.text(&table::PROFILE).map(|name| name.parse()).transpose()?,
@@ -118,6 +127,25 @@ impl Settings {
     }
 }
 
+/// What the flags say about other managers. `--alone` is for one start, so the others may stay in a file.
+fn bootstrap(values: &Values) -> Result<Bootstrap, String> {
+    let (group, joined) = (values.list(&table::MANAGERS), values.list(&table::JOIN));
+    match (group.is_empty(), joined.is_empty()) {
+        _ if values.flag(&table::ALONE) => Ok(Bootstrap::Alone),
+        (true, true) => Ok(Bootstrap::Unnamed),
+        (true, false) => Ok(Bootstrap::Join(joined)),
+        (false, true) => match group::check_addrs(&group) {
+            Ok(()) => Ok(Bootstrap::Found(group)),
+            Err(why) => Err(format!("--managers: {why}")),
+        },
+        (false, false) => Err("give --managers or --join, not both".to_owned()),
+    }
+}
+
+fn random_id() -> Result<u128, String> {
+    random::id().map_err(|error| format!("no random numbers: {error}"))
+}
+
 /// Where the manager reaches itself.
 fn reached_at(bound: SocketAddr) -> SocketAddr {
     match bound.ip() {
@@ -138,48 +166,70 @@ fn run(settings: &Settings, reloads: &Reloads<Settings>) -> Result<(), String> {
         members_min: settings.min_nodes,
         evict_after_ms: settings.evict_after_ms,
         evicts_single_copies: settings.evicts_single_copies,
-        fresh_cluster: new_cluster_id(random::id().map_err(|error| format!("no random numbers: {error}"))?),
+        fresh_cluster: new_cluster_id(random_id()?),
         planted: Planted::default(),
     };
-    let mut manager = Manager::open(&mut files, options)?;
-    let identity = manager.identity();
-    net.set_identity(identity);
     let hosts = Hosts::new(settings.http.names.clone());
     let web = Web::start(&settings.http, &mut net, (Settings::SERVER, addr), vec![addr.to_string()], hosts)?;
     let ports = [addr].into_iter().chain(web.as_ref().map(|web| web.bound));
     let list_file = ListFile::new(&settings.data_dir, net.waker());
     let setup = Setup {
-        author: random::id().map_err(|error| format!("no random numbers: {error}"))? as u64,
+        author: random_id()? as u64,
         exposure: Exposure::new(settings.is_open_meant, ports),
         reach: settings.reach(addr),
         has_tls: net.tls().is_some(),
     };
-    manager.open_access(clock::mono(), list_file.read()?, setup, |bytes| list_file.store_now(bytes))?;
+    let options = group::Options {
+        manager: options,
+        addr: if let Reach::At(addr) = &setup.reach { addr.clone() } else { reached_at(addr).to_string() },
+        access: setup,
+        bootstrap: settings.bootstrap.clone(),
+        fresh_id: DiskUuid(random_id()?),
+        gateway: Some(gateway::OWN),
+    };
+    let seat = Seat::open(
+        clock::mono(),
+        &mut files,
+        options,
+        || list_file.read(),
+        |bytes| list_file.store_now(bytes),
+    )?;
+    let identity = seat.identity();
+    net.set_identity(identity);
     let managers = vec![reached_at(addr).to_string()];
     let mut server = Server::start(net, (files, list_file), (web, None), managers, reloads)?;
-    announce(&format_args!("{NAME}: cluster {} listening on {addr}", identity.cluster_id));
+    match identity.cluster_id {
+        ClusterId(0) => announce(&format_args!("{NAME}: candidate listening on {addr}")),
+        cluster => announce(&format_args!("{NAME}: cluster {cluster} listening on {addr}")),
+    }
     notify::started();
-    server.set_list(manager.access_list(), manager.is_exposed());
-    server.run(&mut Process { manager, outputs: Vec::new() }, reloads, Vec::new())?;
+    server.set_list(seat.access_list(), seat.is_exposed());
+    server.run(&mut Process { seat, identity, peers: Peers::default() }, reloads, Vec::new())?;
     server.finish()
 }
 
 /// The manager's side of the running process.
 struct Process {
-    manager: Manager,
-    /// Kept for its allocation.
-    outputs: Vec<Output>,
+    seat: Seat,
+    /// What Welcomes say.
+    identity: Identity,
+    peers: Peers,
 }
 
 impl Driver for Process {
     type Settings = Settings;
 
-    fn before_wait(&mut self, _: &mut Server) -> Option<Instant> {
-        self.manager.deadline()
+    fn before_wait(&mut self, server: &mut Server) -> Option<Instant> {
+        if std::mem::replace(&mut self.identity, self.seat.identity()) != self.identity {
+            server.net.set_identity(self.identity);
+        }
+        server.net.set_standing_by(self.seat.refusal());
+        self.peers.dial_due(&mut server.net, server.now.mono, self.identity.cluster_id);
+        self.seat.deadline().into_iter().chain(self.peers.due()).min()
     }
 
     fn reload(&mut self, server: &mut Server, fresh: Settings) {
-        self.manager.set_eviction(server.now.mono, fresh.evict_after_ms, fresh.evicts_single_copies);
+        self.seat.set_eviction(server.now.mono, fresh.evict_after_ms, fresh.evicts_single_copies);
         server.set_hosts(&fresh.tls, Hosts::new(fresh.http.names));
     }
 
@@ -192,12 +242,27 @@ impl Driver for Process {
                 server.reject(conn, &"the manager has no keys to back up");
                 None
             }
-            Event::Question(Question::Access(asked)) => Some(Input::Access(ManagerInput::Asked(asked))),
+            Event::Question(Question::Access(mut asked)) => {
+                asked.issuer.iter_mut().for_each(|issuer| issuer.group = self.group_certificates(server));
+                Some(Input::Access(ManagerInput::Asked(asked)))
+            }
             Event::Question(Question::Process { conn, request }) => {
                 server.tell_figures(conn, request, server.figures(), None);
                 None
             }
-            Event::Opened { conn, hello } => opened(server, conn, hello.role),
+            Event::FinishUpgrade { conn, request, level } => {
+                Some(Input::Upgrade(UpgradeInput::Finish { conn, request, level }))
+            }
+            Event::Opened { conn, hello } if hello.role == Role::Manager => return self.linked(server, conn),
+            Event::Received { conn, role: Role::Manager, frame } => return self.heard(server, conn, frame),
+            Event::Dialed(conn, event) => return self.dialed(server, conn, event),
+            Event::Opened { conn, hello } => {
+                if let Role::Member(_) = hello.role {
+                    let level = Level(hello.versions.1);
+                    self.handle(server, Input::Upgrade(UpgradeInput::Speaks { conn, level }))?;
+                }
+                opened(server, conn, hello.role)
+            }
             Event::Received { conn, role, frame } => received(server, conn, role, frame)
                 .inspect_err(|error| server.reject(conn, error))
                 .ok()
@@ -210,47 +275,111 @@ impl Driver for Process {
                 server.end_soon();
                 Some(Input::Stop)
             }
-            // The manager holds no keys, and never dials.
-            Event::Requests(_) | Event::Local(_) | Event::Dialed(..) => None,
+            // The manager holds no keys.
+            Event::Requests(_) | Event::Local(_) => None,
         };
         input.map_or(Ok(()), |input| self.handle(server, input))
     }
 
     fn settle(&mut self, server: &mut Server) -> Result<(), String> {
-        let is_due = self.manager.deadline().is_some_and(|due| due <= server.now.mono);
+        let is_due = self.seat.deadline().is_some_and(|due| due <= server.now.mono);
         if is_due { self.handle(server, Input::Tick) } else { Ok(()) }
     }
 
+    fn level(&self) -> Level {
+        self.seat.identity().level
+    }
+
     fn audited_table(&self) -> Option<&Table> {
-        Some(self.manager.table())
+        self.seat.table()
     }
 }
 
 impl Process {
-    /// Feeds the manager one input and executes its outputs in order. A closed connection is not an error.
     fn handle(&mut self, server: &mut Server, input: Input) -> Result<(), String> {
-        let Self { manager, outputs } = self;
-        manager.handle(server.now, input, outputs);
-        for output in outputs.drain(..) {
+        self.feed(server, seat::Input::Manager(input))
+    }
+
+    /// Feeds the seat one input and executes its outputs in order. A closed connection is not an error.
+    fn feed(&mut self, server: &mut Server, input: seat::Input) -> Result<(), String> {
+        let mut outputs = Vec::new();
+        self.seat.handle(server.now, input, &mut outputs);
+        for output in outputs {
             match output {
-                Output::Reply { conn, request, message } => {
-                    server.reply(Some(manager.table()), conn, request, &message);
-                }
-                Output::Node { conn, message } => drop(server.net.send(conn, RequestId(0), &message)),
-                Output::Access(output) => {
-                    server.carry_out_access(output, manager.access_list(), manager.is_exposed());
-                }
-                Output::Disk(request) => server.submit(request)?,
-                Output::Stopped => server.is_ended = true,
+                seat::Output::Manager(output) => self.carry_out(server, output)?,
+                seat::Output::Dial(addrs) => self.peers.keep(&mut server.net, server.now.mono, addrs),
+                seat::Output::Peer { conn, message } => drop(server.net.send(conn, RequestId(0), &message)),
+                seat::Output::Close(conn) if self.peers.has(conn) => server.net.end(conn, &"it is silent"),
+                seat::Output::Close(conn) => server.close(conn),
+                seat::Output::Fatal(text) => return Err(text),
             }
         }
         Ok(())
+    }
+
+    fn carry_out(&self, server: &mut Server, output: Output) -> Result<(), String> {
+        match output {
+            Output::Reply { conn, request, message } => {
+                server.reply(self.seat.table(), conn, request, &message);
+            }
+            Output::Node { conn, message } => drop(server.net.send(conn, RequestId(0), &message)),
+            Output::Access(output) => {
+                server.carry_out_access(output, self.seat.access_list(), self.seat.is_exposed());
+            }
+            Output::Disk(request) => server.submit(request)?,
+            Output::Stopped => server.is_ended = true,
+        }
+        Ok(())
+    }
+
+    fn dialed(&mut self, server: &mut Server, conn: ConnId, event: Dialed) -> Result<(), String> {
+        match event {
+            _ if !self.peers.has(conn) => Ok(()),
+            Dialed::Welcomed(_) => self.linked(server, conn),
+            Dialed::Frame(frame) => self.heard(server, conn, frame),
+            Dialed::Closed(why) => {
+                let Some(addr) = self.peers.lost(conn, server.now.mono, &why) else { return Ok(()) };
+                self.feed(server, seat::Input::Unreachable { addr, why })?;
+                self.handle(server, Input::Gone { conn })
+            }
+        }
+    }
+
+    /// A connection to another manager is open, dialed or accepted.
+    fn linked(&mut self, server: &mut Server, conn: ConnId) -> Result<(), String> {
+        let shown = server.net.proof(conn).and_then(|proof| proof.certificate);
+        if let Err(why) =
+            self.seat.check_link(shown.as_deref(), server.net.tls().map_or("", tls::Tls::member_name))
+        {
+            server.net.end(conn, &why);
+            return Ok(());
+        }
+        let addr = self.peers.addr(conn).cloned();
+        self.feed(server, seat::Input::Linked { conn, addr })
+    }
+
+    /// Takes a frame of another manager.
+    fn heard(&mut self, server: &mut Server, conn: ConnId, frame: Frame) -> Result<(), String> {
+        let decoded = GroupMessage::decode(frame.kind, frame.body);
+        let Ok(message) = decoded.inspect_err(|error| server.net.end(conn, error)) else { return Ok(()) };
+        self.peers.came_up(conn);
+        let mut issuer = None;
+        if let GroupMessage::Relay { request: Relayed::Access { request, .. }, .. } = &message
+            && let Some(tls) = server.net.tls().filter(|_| request.needs_issuer())
+        {
+            issuer.insert(Box::new(certs::issuer(tls))).group = self.group_certificates(server);
+        }
+        self.feed(server, seat::Input::Peer { conn, message, issuer })
+    }
+
+    fn group_certificates(&self, server: &Server) -> Vec<Arc<Certificate>> {
+        self.seat.member_links().filter_map(|conn| server.net.proof(conn)?.certificate).collect()
     }
 }
 
 fn opened(server: &mut Server, conn: ConnId, role: Role) -> Option<Input> {
     match role {
-        Role::Client(_) | Role::Applicant => None,
+        Role::Client(_) | Role::Applicant | Role::Manager => None,
         Role::Member(_) => {
             note_own_address(server, conn);
             Some(Input::Access(ManagerInput::Member { conn, proof: server.net.proof(conn)? }))

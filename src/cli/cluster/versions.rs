@@ -1,0 +1,75 @@
+//! The servers' versions and the cluster's level, as `status` shows them.
+
+use super::servers::{self, node_of};
+use crate::direct::Direct;
+use crate::exit::Failure;
+use crate::output::joined;
+use gtstore_client::Store;
+use gtstore_ports::report::survey::Survey;
+use gtstore_protocol::text::escaped;
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::group::State;
+use gtstore_protocol::wire::hello::{LEVELS, Server};
+use gtstore_protocol::wire::operator::Release;
+use serde_json::{Map, Value};
+use std::collections::BTreeSet;
+
+/// The releases of the servers that have answered.
+pub(super) struct Versions(Vec<(Server, Release)>);
+
+impl Versions {
+    /// Asks only those that have answered the survey, so that no timeout is waited for twice.
+    pub(super) fn ask(store: &mut Store, survey: &Survey) -> Result<Self, Failure> {
+        let status = &survey.status;
+        let mut all = if matches!(survey.manager, Some(Ok(_))) {
+            servers::managers(store, status).unwrap_or_default()
+        } else {
+            Vec::new()
+        };
+        all.retain(|at| {
+            !survey.group.managers.iter().any(|it| it.addr == at.addr && it.state == State::Down)
+        });
+        all.extend(servers::nodes(status));
+        all.retain(|at| node_of(at.server).is_none_or(|node| survey.views.contains_key(&node)));
+        let releases = servers::releases(&mut Direct::new(status.cluster_id, LEVELS)?, &all)?;
+        Ok(Self(
+            all.iter().zip(releases).filter_map(|(at, release)| Some((at.server, release.ok()?))).collect(),
+        ))
+    }
+
+    /// Of several managers, the version of the one that acts.
+    pub(super) fn of(&self, server: Server) -> Option<String> {
+        self.0.iter().rfind(|known| known.0 == server).map(|(_, release)| escaped(release.version.as_bytes()))
+    }
+
+    pub(super) fn differ(&self) -> bool {
+        self.distinct().len() > 1
+    }
+
+    /// A line for people; empty if no server has answered.
+    pub(super) fn line(&self) -> String {
+        let Some(level) = self.level() else { return String::new() };
+        let is_unfinished = self.differ() || self.0.iter().any(|(_, release)| release.level_max.0 > level);
+        let hint =
+            if is_unfinished { "; an upgrade is unfinished: see 'gtstore cluster upgrade'" } else { "" };
+        format!("Version {}, level {level}{hint}\n", joined(self.distinct(), " and "))
+    }
+
+    /// Adds `level` and `manager_version` to a status, and `version` to each of its `nodes`.
+    pub(super) fn add_to(&self, status: &mut Map<String, Value>) {
+        status.insert("level".to_owned(), self.level().into());
+        status.insert("manager_version".to_owned(), self.of(Server::Manager).into());
+        for row in status.get_mut("nodes").and_then(Value::as_array_mut).into_iter().flatten() {
+            let node = row["id"].as_u64().and_then(|id| u32::try_from(id).ok());
+            row["version"] = node.and_then(|node| self.of(Server::Node(NodeId(node)))).into();
+        }
+    }
+
+    fn level(&self) -> Option<u16> {
+        self.0.iter().map(|(_, release)| release.level.0).max()
+    }
+
+    fn distinct(&self) -> BTreeSet<String> {
+        self.0.iter().map(|(_, release)| escaped(release.version.as_bytes())).collect()
+    }
+}

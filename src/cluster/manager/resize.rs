@@ -1,0 +1,86 @@
+//! Lets a change of the number of copies begin, and ends it when every owner is done (`docs/design/copies.md`).
+//!
+//! `ring::resize` has the rules for the table. A node's report holds only on its connection and until its next one,
+//! since a node that has restarted may have lost data. So a new manager needs to know nothing of an earlier one's.
+
+use super::Manager;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::{Edit, Table};
+use gtstore_protocol::types::{ConnId, Epoch, Instant, KeyspaceId, NodeId};
+use std::collections::BTreeMap;
+
+/// The nodes that are done with a change: its epoch, and the connection on which they said so.
+pub(super) type Resized = BTreeMap<NodeId, (Epoch, ConnId)>;
+
+impl Manager {
+    /// Refuses an edit that begins a change while a member is away. Requests might need it, and the change would.
+    pub(super) fn check_all_up_for(
+        &self,
+        now: Instant,
+        table: &Table,
+        id: KeyspaceId,
+        edit: &Edit,
+    ) -> Result<(), String> {
+        let copies = table.copies_of(id);
+        let begins =
+            matches!(edit, Edit::Resize(settings) if ![copies.now, copies.next].contains(&settings.n));
+        match self.away(now, table).first().filter(|_| begins) {
+            None => Ok(()),
+            Some(node) => Err(format!(
+                "node {node} is away, and a change of n needs all nodes: start it, or see `gtstore help cluster \
+                 replace`"
+            )),
+        }
+    }
+
+    /// Refuses to cancel a change to more copies while a sector's new copies may be all that is left of it.
+    pub(super) fn check_cancel_drops_no_last_copy(&self, now: Instant, table: &Table) -> Result<(), String> {
+        let away = self.away(now, table);
+        let changing = table.resize.next.keys().map(|&id| table.copies_of(id));
+        let Some(n) = changing.filter(|it| it.now < it.next).map(|it| usize::from(it.now)).min() else {
+            return Ok(());
+        };
+        let is_gone = |node| away.contains(&node) || table.is_lost(node);
+        match table.sectors.iter().find(|it| it.holders(n).all(is_gone)).and_then(|it| it.holders(n).next()) {
+            None => Ok(()),
+            Some(node) => Err(format!(
+                "node {node} is away, and the new copies of its sectors may be the last ones; cancelling would drop \
+                 them. Start it, or replace it and let the change end (`gtstore help cluster replace`)"
+            )),
+        }
+    }
+
+    pub(super) fn note_resizing(&mut self, now: Instant, conn: ConnId, since: Epoch, is_done: bool) {
+        let Some(node) = self.members.on_connection(conn) else { return };
+        self.resized.remove(&node);
+        self.resized.extend(is_done.then_some((node, (since, conn))));
+        if is_done && self.is_resized(now, &self.table) {
+            self.settle_soon();
+        }
+    }
+
+    /// Ends the change if all owners are done, and drops the slots that no keyspace needs any more.
+    pub(super) fn end_resize(&mut self, now: Instant, next: &mut Table) {
+        if self.is_resized(now, next) {
+            next.finish_resize();
+            self.resized.clear();
+        }
+        for &id in self.table.resize.next.keys().filter(|&&id| next.next_n(id).is_none()) {
+            let (before, n) = (self.table.copies_of(id), next.copies_of(id).now);
+            let end = if n == before.next { "is done" } else { "is cancelled" };
+            log::info!("the change of keyspace {} from n {} to n {} {end}", id.0, before.now, before.next);
+        }
+        if next.drop_unused_slots() {
+            // The remaining slots need not span the zones, nor follow the weights.
+            self.plan_soon(now);
+        }
+    }
+
+    fn is_resized(&self, now: Instant, table: &Table) -> bool {
+        let is_done = |node| match self.members.connection(node).filter(|_| self.members.is_up(node, now)) {
+            Some(conn) => self.resized.get(&node) == Some(&(table.resize.epoch, conn)),
+            None => self.planted.is(Mutant::ResizeWithoutOwner),
+        };
+        table.is_resizing() && table.resizing_owners().into_iter().all(is_done)
+    }
+}

@@ -1,0 +1,46 @@
+//! The level: the version of the server protocol that a cluster uses.
+//!
+//! A release speaks its own level and the one before, so that servers can be replaced one at a time. The table's level
+//! decides what a server sends and stores, whatever the two ends of a link could agree on. See
+//! `docs/design/upgrades.md`.
+
+use std::fmt;
+
+/// A version of what servers send each other and store.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Level(pub u16);
+
+impl Level {
+    /// The oldest level of this build, and that of a table that names none.
+    pub const OLDEST: Self = Self(9);
+    /// `docs/design/upgrades.md` lists what it adds.
+    pub const TEN: Self = Self(10);
+    /// The newest level of this build. A new cluster starts at it.
+    pub const NEWEST: Self = Self::TEN;
+
+    /// Checks that a cluster at this level may use a feature. `feature` is the subject of the refusal.
+    ///
+    /// # Errors
+    /// The refusal, which says how to raise the level.
+    pub fn permit(self, needed: Self, feature: &str) -> Result<(), String> {
+        if self >= needed {
+            return Ok(());
+        }
+        Err(format!(
+            "{feature} needs level {needed}, and the cluster is at level {self}: upgrade every server, and then run \
+             `gtstore cluster upgrade --finish`"
+        ))
+    }
+}
+
+impl Default for Level {
+    fn default() -> Self {
+        Self::OLDEST
+    }
+}
+
+impl fmt::Display for Level {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}

@@ -1,0 +1,229 @@
+//! The rules by which a keyspace's number of copies changes while it serves (`docs/design/copies.md`).
+//!
+//! ```text
+//! N --begin--> N and next N: a request needs its quorum under both --every owner has sent its copies--> next N
+//! ^-------------------'cancel
+//! ```
+//! Each step raises every sector's `conf_epoch`. The settings stay the old ones until the end, so only nodes with
+//! complete copies coordinate and lead. No sector moves meanwhile.
+
+#[cfg(test)]
+mod tests;
+
+use super::plan::widen;
+use super::{KeyspaceError, KeyspaceSettings, Level, MemberState, Sector, Slot, Table};
+use crate::types::{Epoch, KeyspaceId, NodeId, SectorId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A table's changes of the number of copies.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Resize {
+    /// When one last began or ended, or the sectors lost slots; 0 if never.
+    pub epoch: Epoch,
+    /// The keyspaces that are changing, with the settings that they will have.
+    pub next: BTreeMap<KeyspaceId, KeyspaceSettings>,
+    /// The N that keyspaces were created with, for those that have had another.
+    pub first_n: BTreeMap<KeyspaceId, u8>,
+}
+
+/// A keyspace's number of copies. The two are equal unless it is changing.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Copies {
+    /// This many slots have complete copies.
+    pub now: u8,
+    /// This many will have.
+    pub next: u8,
+}
+
+impl Copies {
+    /// A number that is not changing.
+    #[inline]
+    #[must_use]
+    pub fn steady(n: u8) -> Self {
+        Self { now: n, next: n }
+    }
+
+    /// Whether the number is changing.
+    #[inline]
+    #[must_use]
+    pub fn is_changing(self) -> bool {
+        self.now != self.next
+    }
+
+    /// How many slots store the keyspace.
+    #[inline]
+    #[must_use]
+    pub fn stored(self) -> u8 {
+        self.now.max(self.next)
+    }
+}
+
+impl Table {
+    /// The refusal of a change while there are [moves to end](Self::has_moves_to_end). A reply carries only the text.
+    pub const MOVES_FIRST: &str = "sectors are moving; wait until `gtstore cluster transfers --watch` ends";
+
+    /// A keyspace's number of copies; 0 if it is unknown.
+    #[inline]
+    #[must_use]
+    pub fn copies_of(&self, id: KeyspaceId) -> Copies {
+        let now = self.keyspaces.get(&id).map_or(0, |keyspace| keyspace.settings.n);
+        Copies { now, next: self.next_n(id).unwrap_or(now) }
+    }
+
+    /// The N that a keyspace is on its way to, if it is changing.
+    #[inline]
+    #[must_use]
+    pub fn next_n(&self, id: KeyspaceId) -> Option<u8> {
+        self.resize.next.get(&id).map(|next| next.n)
+    }
+
+    /// The N that a keyspace was created with.
+    #[must_use]
+    pub fn first_n(&self, id: KeyspaceId) -> u8 {
+        self.resize.first_n.get(&id).copied().unwrap_or_else(|| self.copies_of(id).now)
+    }
+
+    /// The most complete copies that any keyspace has.
+    #[must_use]
+    pub fn complete_n(&self) -> u8 {
+        self.keyspaces.values().map(|keyspace| keyspace.settings.n).max().unwrap_or(self.n)
+    }
+
+    /// The N of a new keyspace that names none: what `default` has, or is getting.
+    #[must_use]
+    pub fn usual_n(&self) -> u8 {
+        self.copies_of(KeyspaceId(0)).next
+    }
+
+    /// Whether some keyspace's number of copies is changing.
+    #[inline]
+    #[must_use]
+    pub fn is_resizing(&self) -> bool {
+        !self.resize.next.is_empty()
+    }
+
+    /// The nodes that store a keyspace whose number of copies is changing, and are not evicted.
+    #[must_use]
+    pub fn resizing_owners(&self) -> BTreeSet<NodeId> {
+        let slots = self.resize.next.keys().map(|&id| self.copies_of(id).stored()).max().unwrap_or(0);
+        let owners = self.sectors.iter().flat_map(|sector| sector.holders(slots.into()));
+        owners.filter(|&node| !self.is_lost(node)).collect()
+    }
+
+    /// What must be sent of a sector before the change ends: the keyspaces, by source and target. An acknowledged write
+    /// may be on any of the present owners, so each of them is a source for each of the next ones.
+    #[must_use]
+    pub fn resize_streams(&self, sector: SectorId) -> BTreeMap<(NodeId, NodeId), Vec<KeyspaceId>> {
+        let living = |n| self.slots(sector, n).iter().map(Slot::holder).filter(|&node| !self.is_lost(node));
+        let mut streams = BTreeMap::<_, Vec<_>>::new();
+        for &id in self.resize.next.keys() {
+            let copies = self.copies_of(id);
+            for source in living(copies.now) {
+                for target in living(copies.next).filter(|&target| target != source) {
+                    streams.entry((source, target)).or_default().push(id);
+                }
+            }
+        }
+        streams
+    }
+
+    /// The names of the keyspaces that have two copies of a sector in one zone, and none in the zone of a later slot.
+    /// The planner spreads only a sector's slots as a whole.
+    #[must_use]
+    pub fn keyspaces_in_few_zones(&self) -> Vec<&str> {
+        // A member without a zone is a zone of its own.
+        let zone = |node| self.members.get(&node).map(|it| &it.zone).filter(|it| !it.is_empty()).ok_or(node);
+        let zones = |sector: &Sector, n: u8| BTreeSet::from_iter(sector.holders(n.into()).map(zone)).len();
+        let is_short = |&n: &u8| self.sectors.iter().any(|it| zones(it, n) < zones(it, self.n).min(n.into()));
+        let short = Vec::from_iter((2..self.n).filter(is_short));
+        let named = self.keyspaces.iter().filter(|(_, keyspace)| !keyspace.is_draining());
+        named
+            .filter(|&(&id, _)| short.contains(&self.copies_of(id).next))
+            .map(|(_, it)| it.name.as_str())
+            .collect()
+    }
+
+    /// Gives the changing keyspaces their next settings.
+    pub fn finish_resize(&mut self) {
+        for (id, next) in std::mem::take(&mut self.resize.next) {
+            if let Some(keyspace) = self.keyspaces.get_mut(&id) {
+                self.resize.first_n.entry(id).or_insert(keyspace.settings.n);
+                keyspace.settings = next;
+            }
+        }
+        self.reconfigure();
+    }
+
+    /// Cancels the changes for which `is_meant` holds. Each write has had its old quorum too.
+    pub fn cancel_resize(&mut self, is_meant: impl Fn(KeyspaceId, Copies) -> bool) {
+        let mut kept = self.resize.next.clone();
+        kept.retain(|&id, _| !is_meant(id, self.copies_of(id)));
+        if kept.len() < self.resize.next.len() {
+            self.resize.next = kept;
+            self.reconfigure();
+        }
+    }
+
+    /// Removes the slots that no keyspace uses any more, so that their nodes can leave. Returns whether it did.
+    pub fn drop_unused_slots(&mut self) -> bool {
+        let used = self.complete_n();
+        let is_due = used < self.n && self.level >= Level::TEN && !self.is_moving();
+        if is_due {
+            self.n = used;
+            self.sectors.iter_mut().for_each(|sector| sector.slots.truncate(used.into()));
+            self.reconfigure();
+        }
+        is_due
+    }
+
+    /// Begins a keyspace's change to valid settings with another N, and adds the slots that it needs.
+    pub(super) fn begin_resize(
+        &mut self,
+        id: KeyspaceId,
+        next: KeyspaceSettings,
+    ) -> Result<(), KeyspaceError> {
+        if self.keyspaces.get(&id).is_some_and(|keyspace| keyspace.settings.durability != next.durability) {
+            return Err(KeyspaceError::Invalid("change n and the durability one after the other".to_owned()));
+        }
+        self.check_may_resize(next.n).map_err(KeyspaceError::NotNow)?;
+        if next.n > self.n {
+            self.n = next.n;
+            for (sector, slots) in widen(self).changes {
+                self.sectors[usize::from(sector.0)].slots = slots;
+            }
+        }
+        self.resize.next.insert(id, next);
+        self.reconfigure();
+        Ok(())
+    }
+
+    /// Whether sectors move, or are about to for a member that goes. No change of N begins meanwhile.
+    #[must_use]
+    pub fn has_moves_to_end(&self) -> bool {
+        let goes = |state| matches!(state, MemberState::Leaving | MemberState::Lost);
+        self.moves() > 0 || self.members.values().any(|member| goes(member.state))
+    }
+
+    fn check_may_resize(&self, n: u8) -> Result<(), String> {
+        self.level.permit(Level::TEN, "changing the number of copies")?;
+        let nodes = self.eligible().count();
+        if !self.is_serving() {
+            Err("the cluster does not serve yet; see `gtstore status`".to_owned())
+        } else if nodes < usize::from(n) {
+            Err(format!(
+                "{n} copies need {n} nodes that may own sectors, and the cluster has {nodes}; start more, or have \
+                 waiting ones join (`gtstore cluster join`)"
+            ))
+        } else if self.has_moves_to_end() {
+            Err(Self::MOVES_FIRST.to_owned())
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Ends all terms, and makes owners refuse what was counted by the earlier quorums.
+    fn reconfigure(&mut self) {
+        self.resize.epoch = self.epoch;
+        self.sectors.iter_mut().for_each(|sector| sector.conf_epoch = self.epoch);
+    }
+}

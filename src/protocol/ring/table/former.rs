@@ -1,0 +1,41 @@
+//! Former members. The table keeps those with the highest ids, to tell their processes why they are refused.
+//!
+//! An id below [`Table::next_node`] without a member is that of a *forgotten* one. So no id is given out twice.
+
+use super::{MemberState, Table};
+use crate::limits::{FORMER_MEMBERS_MAX, MEMBERS_MAX};
+use crate::ring::Level;
+use crate::types::NodeId;
+
+impl Table {
+    /// Makes room for a new member. It forgets the older half of the former members at once, because nodes must
+    /// then be sent the whole table. Those that `is_needed` names stay.
+    #[doc(hidden)]
+    pub fn forget_former(&mut self, is_needed: impl Fn(NodeId) -> bool) {
+        let former: Vec<NodeId> = self.members.keys().copied().filter(|&node| self.is_former(node)).collect();
+        let is_crowded = former.len() >= FORMER_MEMBERS_MAX || self.members.len() >= MEMBERS_MAX;
+        if is_crowded && self.level >= Level::TEN {
+            let kept = former.len().min(FORMER_MEMBERS_MAX) / 2;
+            for node in former.iter().filter(|&&node| !is_needed(node)).take(former.len() - kept) {
+                self.members.remove(node);
+                self.client_addrs.remove(node);
+            }
+        }
+    }
+
+    /// Whether the table lists a node as one that has left, or was evicted and owns nothing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_former(&self, node: NodeId) -> bool {
+        self.members.get(&node).is_some_and(|it| matches!(it.state, MemberState::Left | MemberState::Removed))
+    }
+
+    /// Whether a node was a member that the table no longer lists.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_forgotten(&self, node: NodeId) -> bool {
+        self.level >= Level::TEN
+            && (NodeId(1)..self.next_node).contains(&node)
+            && !self.members.contains_key(&node)
+    }
+}

@@ -1,0 +1,68 @@
+//! Answers an operator's requests about this process: its release, its diagnostics, and pages of its audit.
+
+mod audit_pages;
+
+pub(crate) use audit_pages::AuditReader;
+
+use crate::event::Event;
+use crate::server::Server;
+use crate::{logging, settings};
+use gtstore_protocol::ring::Level;
+use gtstore_protocol::types::{ConnId, RequestId};
+use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::client::ClientReply;
+use gtstore_protocol::wire::frame::Frame;
+use gtstore_protocol::wire::operator::{Diagnostics, OperatorReply, OperatorRequest, Release};
+use std::env::consts::{ARCH, OS};
+
+impl Server {
+    /// Handles a request that has passed the door. Returns an event if it is for the driver.
+    pub(crate) fn on_operator(&mut self, conn: ConnId, frame: Frame) -> Option<Event> {
+        let Frame { kind, request, body } = frame;
+        let reply =
+            match OperatorRequest::decode(kind, body).inspect_err(|error| self.reject(conn, error)).ok()? {
+                OperatorRequest::FinishUpgrade(level) => {
+                    return Some(Event::FinishUpgrade { conn, request, level });
+                }
+                OperatorRequest::Release => Ok(OperatorReply::Release(Release {
+                    version: env!("CARGO_PKG_VERSION").to_owned(),
+                    level_max: Level::NEWEST,
+                    level: self.net.level(),
+                })),
+                OperatorRequest::Diagnostics => Ok(OperatorReply::Diagnostics(Diagnostics {
+                    platform: platform(),
+                    settings: settings::in_force(),
+                    warnings: logging::warnings(),
+                })),
+                OperatorRequest::Audit { trail, since, after } => match &self.audit_reader {
+                    Some(reader) if reader.begin((conn, request), (trail, since, after)) => return None,
+                    Some(_) => Err("too many requests for its audit are waiting; try again".to_owned()),
+                    None => Err("it keeps no audit, because it runs without --tls".to_owned()),
+                },
+            };
+        self.tell_operator((conn, request), reply);
+        None
+    }
+
+    /// Sends the pages of the audit that have been read since the last call.
+    pub(crate) fn send_audit_pages(&mut self) {
+        while let Some((asker, page)) = self.audit_reader.as_ref().and_then(AuditReader::finished) {
+            let page = page.map_err(|error| format!("its audit cannot be read: {error}"));
+            self.tell_operator(asker, page.map(OperatorReply::Audit));
+        }
+    }
+
+    /// A closed connection is not an error.
+    fn tell_operator(&mut self, (conn, request): (ConnId, RequestId), reply: Result<OperatorReply, String>) {
+        match reply {
+            Ok(reply) => self.net.send(conn, request, &reply),
+            Err(text) => self.net.send(conn, request, &ClientReply::Error(text)),
+        };
+    }
+}
+
+fn platform() -> String {
+    let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    format!("{OS} {}, {ARCH}, {cores} cores", kernel.trim())
+}

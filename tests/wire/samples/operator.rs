@@ -1,0 +1,26 @@
+//! What an operator and a server say to each other.
+
+use super::*;
+use gtstore_protocol::wire::operator::{AuditCursor, AuditPage, Diagnostics, Release, Trail, Warning};
+
+const CURSOR: Option<AuditCursor> = Some(AuditCursor { file: 3, offset: 4 });
+
+pub(super) fn requests() -> Vec<(&'static str, OperatorRequest)> {
+    vec![
+        ("", OperatorRequest::Release),
+        ("", OperatorRequest::FinishUpgrade(Level(10))),
+        ("", OperatorRequest::Audit { trail: Trail::Refusals, since: WallMs(5), after: CURSOR }),
+        ("", OperatorRequest::Diagnostics),
+    ]
+}
+
+pub(super) fn replies() -> Vec<(&'static str, OperatorReply)> {
+    let release = Release { version: "1.2.3".into(), level_max: Level(10), level: Level(9) };
+    let warnings = vec![Warning { source: "node:7".into(), count: 2, last: WallMs(5) }];
+    let diagnostics = Diagnostics { platform: "linux".into(), settings: "rep = 3".into(), warnings };
+    vec![
+        ("", OperatorReply::Release(release)),
+        ("", OperatorReply::Audit(AuditPage { lines: "{}\n".into(), next: CURSOR, has_gap: true })),
+        ("", OperatorReply::Diagnostics(diagnostics)),
+    ]
+}

@@ -1,0 +1,73 @@
+//! What a run does if its number of copies changes.
+//!
+//! Even seeds go from 1 to 3, 5, 3 and 1 copies, without the faults that lose a disk's data. Odd ones begin with 3,
+//! draw numbers from 2 to 5, and have all faults.
+
+use super::Run;
+use crate::resize::{LOOSE, RESIZING_SEEDS};
+use crate::weather::Fault;
+use crate::workload::Told;
+use crate::world::{MANAGER, Outside};
+use gtstore_engine::testing::Rng;
+
+/// Long enough for both sides to find each other down, and to go on alone if their quorums allow it.
+const SPLIT_US: u64 = 2_500_000;
+
+/// The copies and the nodes that a seed begins with; none if its number of copies stays.
+pub(super) fn start_of(seed: u64) -> Option<(u8, usize)> {
+    (seed >= RESIZING_SEEDS).then_some(if seed.is_multiple_of(2) {
+        (1, 5)
+    } else {
+        (3, 5 + (seed / 2 % 2) as usize)
+    })
+}
+
+fn course_of(seed: u64) -> Vec<u8> {
+    let mut rng = Rng::new(seed.rotate_left(23));
+    let next = |n: &u8| Some(2 + (n - 2 + rng.range(1, 3) as u8) % 4);
+    match start_of(seed) {
+        None => Vec::new(),
+        Some((1, _)) => vec![3, 5, 3, 1],
+        Some((n, _)) => std::iter::successors(Some(n), next).skip(1).take(3).collect(),
+    }
+}
+
+impl Run {
+    pub(super) fn begin_course(&mut self) {
+        let seed = self.settings.seed;
+        let Some((n, _)) = start_of(seed) else { return };
+        self.world.begin_course(seed, &course_of(seed));
+        self.weather.add(Fault::Kill);
+        self.strong.iter_mut().for_each(|strong| strong.stretch(self.world.now_us));
+        self.transactions.iter_mut().for_each(|transactions| transactions.stretch(self.world.now_us));
+        // Its quorums do not meet for long.
+        self.spaces.iter_mut().filter(|space| space.name == LOOSE).for_each(|space| space.settings.n = 5);
+        if n == 1 {
+            // No node is the one that may lose data.
+            self.weather.rotten = Some(MANAGER);
+        }
+    }
+
+    /// The manager has just made a table with other quorums. Half the time some nodes are cut off before they get it,
+    /// while clients reach both sides.
+    pub(super) fn split_at_resize(&mut self) {
+        let world = &mut self.world;
+        if !std::mem::take(&mut world.course.has_news) || world.rng.once_in(2) {
+            return;
+        }
+        let nodes = Vec::from_iter(world.all().filter(|proc| world.procs[proc.0].is_node()));
+        let (behind, ahead): (Vec<_>, Vec<_>) = nodes.into_iter().partition(|_| world.rng.once_in(2));
+        for node in behind {
+            ahead.iter().chain([&MANAGER]).for_each(|&other| world.part(node, other));
+        }
+        world.order(SPLIT_US, Outside::Reunite);
+    }
+
+    /// Lowers the copies that acknowledged writes must keep to the smallest W of the course.
+    pub(super) fn allow_fewer_copies(&mut self) {
+        let Some(fewest) = course_of(self.settings.seed).into_iter().min() else { return };
+        for op in self.history.iter_mut().filter(|op| matches!(op.told, Told::Stored(_))) {
+            op.needed = op.needed.min(fewest / 2 + 1).min(self.spaces[op.space].settings.w);
+        }
+    }
+}
