@@ -1,4 +1,4 @@
-# A cluster on one machine: a manager, five nodes and the example application. docs/deploy.md has the details.
+# A cluster on one machine: three managers, five nodes and the example application. docs/deploy.md has the details.
 #
 #   docker compose up -d --wait                    localhost:3000 is the application, :8400 the web console, :7379 Redis
 #   docker compose --profile sixth up -d --wait    adds a sixth node; give later commands the profile too
@@ -8,6 +8,9 @@
 # and users. A second cluster needs volumes and ports of its own: COMPOSE_PROJECT_NAME=second GTSTORE_PORT_PREFIX=1.
 #
 # Clients are told to reach node N as nodeN.localhost:740N. That is a container's alias inside, and loopback outside.
+
+x-managers: &managers "manager.localhost:${GTSTORE_PORT_PREFIX-}7400,manager2.localhost:${GTSTORE_PORT_PREFIX-}7302,\
+  manager3.localhost:${GTSTORE_PORT_PREFIX-}7303"
 
 x-container: &container
   image: ${GTSTORE_IMAGE:-gtstore}
@@ -24,34 +27,58 @@ x-server: &server
   # The image's check, more often, so that `up --wait` returns soon.
   healthcheck: {interval: 4s}
 
+x-manager: &manager
+  <<: *server
+  environment:
+    GTSTORE_MANAGER: *managers
+    GTSTORE_MANAGER_MANAGERS: *managers
+    GTSTORE_MANAGER_MIN_NODES: "5"
+    GTSTORE_MANAGER_OPEN: "true"
+
 x-node: &node
   <<: *server
   depends_on: [manager]
   environment:
-    GTSTORE_MANAGER: manager.localhost:${GTSTORE_PORT_PREFIX-}7400
+    GTSTORE_MANAGER: *managers
     GTSTORE_NODE_OPEN: "true"
     GTSTORE_NODE_CACHE_BYTES: 256MiB
 
 services:
   manager:
-    <<: *server
+    <<: *manager
     build: .
-    command: >-
-      gtstore-manager --host manager --listen 0.0.0.0:${GTSTORE_PORT_PREFIX-}7400 --http 0.0.0.0:8400 --min-nodes 5
-    environment:
-      GTSTORE_MANAGER: manager.localhost:${GTSTORE_PORT_PREFIX-}7400
-      GTSTORE_MANAGER_OPEN: "true"
+    command: gtstore-manager --host manager --listen 0.0.0.0:${GTSTORE_PORT_PREFIX-}7400 --http 0.0.0.0:8400
     networks: {default: {aliases: [manager.localhost]}}
     volumes: [manager:/data]
     ports:
       - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7400:${GTSTORE_PORT_PREFIX-}7400
       - 127.0.0.1:${GTSTORE_PORT_PREFIX-}8400:8400
 
+  manager2:
+    <<: *manager
+    depends_on: [manager]
+    command: gtstore-manager --host manager2 --listen 0.0.0.0:${GTSTORE_PORT_PREFIX-}7302 --http 0.0.0.0:8400
+    networks: {default: {aliases: [manager2.localhost]}}
+    volumes: [manager2:/data]
+    ports:
+      - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7302:${GTSTORE_PORT_PREFIX-}7302
+      - 127.0.0.1:${GTSTORE_PORT_PREFIX-}8302:8400
+
+  manager3:
+    <<: *manager
+    depends_on: [manager]
+    command: gtstore-manager --host manager3 --listen 0.0.0.0:${GTSTORE_PORT_PREFIX-}7303 --http 0.0.0.0:8400
+    networks: {default: {aliases: [manager3.localhost]}}
+    volumes: [manager3:/data]
+    ports:
+      - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7303:${GTSTORE_PORT_PREFIX-}7303
+      - 127.0.0.1:${GTSTORE_PORT_PREFIX-}8303:8400
+
   social:
     <<: *container
     command: gtstore-social --listen 0.0.0.0:3000 --seed
     environment:
-      # With a node in the list, it also starts while the manager is down.
+      # With a node in the list, it also starts while that manager is down.
       GTSTORE_MANAGER: manager.localhost:${GTSTORE_PORT_PREFIX-}7400,node1.localhost:${GTSTORE_PORT_PREFIX-}7401
     depends_on: [manager]
     healthcheck: {test: [CMD, gtstore, ready, "127.0.0.1:3000"], interval: 4s}
@@ -133,6 +160,8 @@ services:
 
 volumes:
   manager:
+  manager2:
+  manager3:
   node1:
   node2:
   node3:

@@ -81,11 +81,31 @@ step "the commands of docs/deploy.md"
 invitation=
 while read -r prompt command; do
   echo "$prompt $command"
+  case "$prompt $command" in
+    all*) for host in "${hosts[@]}"; do on "$host" "${command//gtsi_.../$invitation}"; done; continue ;;
+    *'invite nodes'*) await db1 "$admin user list" ;;
+    # The machines have no SSH.
+    *' && sudo scp -r '*)
+      read -r from to <<<"${command#* scp -r }"
+      on "${prompt%\$}" "${command% && *}"
+      docker cp --quiet "$name-${prompt%\$}:/$from" "$work/$from"
+      docker cp --quiet "$work/$from" "$name-$to"
+      continue
+      ;;
+  esac
   said=$(on "${prompt%\$}" "${command//gtsi_.../$invitation}")
   invitation=$(grep -o 'gtsi_[^ ]*' <<<"$said" || echo "$invitation")
-done < <(sed -n '/^## As systemd services/,/^## [^A]/{/^db[1-3]\$ /p}' "$project/docs/deploy.md")
+done < <(sed -n '/^## As systemd services/,/^## [^A]/{/^\(db[1-3]\|all\)\$ /p}' "$project/docs/deploy.md")
 await db1 "$admin health"
 on db1 "$admin status; $admin put -w 3 greeting hello"
+
+step "a change without each manager"
+for host in "${hosts[@]}"; do
+  on "$host" 'systemctl stop gtstore-manager'
+  await db1 "$admin -m db1,db2,db3 keyspace create without-$host"
+  on "$host" 'systemctl start gtstore-manager'
+  await db1 "$admin health"
+done
 
 step "the nightly backup"
 on db2 'systemctl start gtstore-backup; gtstore backup verify /var/lib/gtstore-backup/runs'

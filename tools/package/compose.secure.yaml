@@ -22,29 +22,66 @@ x-secure-node: &node
   volumes: ["invitation:/invitation:ro"]
 
 services:
-  ca:
+  # Each manager has the CA in its own volume. An empty volume gets it from another manager's, if that has it.
+  ca: &ca
     <<: *once
-    command: gtstore certs init /data/secure/tls --admin
+    command:
+      - sh
+      - -ec
+      - |
+        if [ ! -e secure/tls/cert.pem ] && [ -e /other/secure/tls/cert.pem ]; then set -- --from /other/secure/tls; fi
+        gtstore certs init /data/secure/tls --admin "$$@"
     network_mode: none
-    volumes: [manager:/data]
+    volumes: [manager:/data, "manager2:/other:ro"]
+
+  ca2:
+    <<: *ca
+    depends_on:
+      ca: {condition: service_completed_successfully}
+    volumes: [manager2:/data, "manager:/other:ro"]
+
+  ca3:
+    <<: *ca
+    depends_on:
+      ca: {condition: service_completed_successfully}
+    volumes: [manager3:/data, "manager:/other:ro"]
 
   manager:
     depends_on:
       ca: {condition: service_completed_successfully}
-    environment:
+    environment: &manager
       GTSTORE_MANAGER_DATA_DIR: /data/secure/manager
       GTSTORE_MANAGER_TLS: /data/secure/tls
       # For `docker compose exec manager gtstore ...`.
       GTSTORE_TLS: /data/secure/tls/admin
 
+  manager2:
+    depends_on:
+      ca2: {condition: service_completed_successfully}
+    environment: *manager
+
+  manager3:
+    depends_on:
+      ca3: {condition: service_completed_successfully}
+    environment: *manager
+
   # One invitation for all nodes, also later ones. `gtstore certs revoke nodes` ends it.
   invite:
     <<: *once
-    depends_on: [manager]
+    depends_on: [manager, manager2, manager3]
     environment: &admin
       GTSTORE_MANAGER: manager.localhost:${GTSTORE_PORT_PREFIX-}7400
       GTSTORE_TLS: /manager/secure/tls/admin
-    command: [sh, -ec, "[ -s nodes ] || gtstore certs invite nodes 20 --expires 365d >nodes"]
+    # The managers must first find each other. The image has no `sleep`, so `ready` makes the pause.
+    command:
+      - sh
+      - -ec
+      - |
+        tries=0
+        until [ -s nodes ] || gtstore certs invite nodes 20 --expires 365d >nodes; do
+          [ $$((tries += 1)) -lt 60 ]
+          gtstore ready manager:8400 --wait 1s || true
+        done
     volumes: ["manager:/manager:ro", invitation:/data]
 
   # The application's keyspace, user and certificate. Erasing needs the role `cluster`.

@@ -8,7 +8,8 @@ use std::process::{Command, Output};
 use std::sync::{PoisonError, RwLockWriteGuard};
 
 /// The published ports, without their prefix.
-const PORTS: [std::ops::RangeInclusive<u16>; 4] = [3000..=3000, 7379..=7384, 7400..=7406, 8400..=8406];
+const PORTS: [std::ops::RangeInclusive<u16>; 6] =
+    [3000..=3000, 7302..=7303, 8302..=8303, 7379..=7384, 7400..=7406, 8400..=8406];
 
 /// A Compose project.
 pub struct Compose {
@@ -83,6 +84,10 @@ impl Compose {
         format!("127.0.0.1:{}", self.port_prefix * 10_000 + port)
     }
 
+    fn managers(&self) -> String {
+        [7400, 7302, 7303].map(|port| self.addr(port)).join(",")
+    }
+
     /// The id of a service's container.
     pub fn container(&self, service: &str) -> String {
         docker(&format!("ps -aq {} -f label=com.docker.compose.service={service}", self.filter()))
@@ -96,12 +101,12 @@ impl Compose {
     /// The command line, outside the containers.
     pub fn gtstore(&self, line: &str) -> Output {
         let mut command = Command::new(env!("CARGO_BIN_EXE_gtstore"));
-        command.args(["--manager", &self.addr(7400)]).args(line.split_whitespace()).output().unwrap()
+        command.args(["--manager", &self.managers()]).args(line.split_whitespace()).output().unwrap()
     }
 
     /// A native client, outside the containers.
     pub fn store(&self) -> Store {
-        Store::connect(&self.addr(7400)).unwrap()
+        Store::connect(&self.managers()).unwrap()
     }
 
     /// Waits until the health checks of `count` containers pass. The older Compose has no `--wait`.

@@ -8,8 +8,8 @@ use crate::http::client::Http;
 use crate::redis::client::Client as Redis;
 
 const KEYS_A_ROUND: usize = 50;
-/// The manager, five nodes and the application.
-const CONTAINERS: usize = 7;
+/// Three managers, five nodes and the application.
+const CONTAINERS: usize = 9;
 
 fn started(files: &'static str) -> Option<Compose> {
     let compose = Compose::new(files)?;
@@ -75,9 +75,11 @@ fn containers_that_are_cut_off_killed_or_removed_lose_no_write() {
     write(&compose, "cut");
     docker(&format!("network connect --alias node2 --alias node2.localhost {network} {cut}"));
     compose.wait_until_well(5);
-    docker(&format!("kill {killed}"));
+    let manager = compose.container("manager");
+    docker(&format!("kill {killed} {manager}"));
     write(&compose, "killed");
-    docker(&format!("start {killed}"));
+    wait_until("a takeover", || compose.gtstore("keyspace create later").status.success().then_some(()));
+    docker(&format!("start {killed} {manager}"));
     compose.wait_until_well(5);
 
     let all = docker(&format!("ps -q {}", compose.filter()));
@@ -136,6 +138,7 @@ fn secure_containers_serve_only_clients_that_log_in() {
     assert_eq!(Http::to(&compose.addr(8401)).get("/v1/kv/greeting").status, 403);
 
     compose.run("down");
+    docker(&format!("volume rm {}_manager", compose.name));
     compose.run("--profile sixth up -d");
     compose.wait_until_healthy(CONTAINERS + 1);
     assert_eq!(compose.gtstore(&format!("--tls {admin} get greeting")).stdout.trim_ascii(), b"hello");

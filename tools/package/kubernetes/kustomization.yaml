@@ -1,4 +1,4 @@
-# A secure cluster of a manager and five nodes. docs/deploy.md has the steps.
+# A secure cluster of three managers and five nodes. docs/deploy.md has the steps.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [manager.yaml, nodes.yaml]

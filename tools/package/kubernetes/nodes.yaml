@@ -42,7 +42,7 @@ metadata:
 spec:
   serviceName: gtstore-nodes
   replicas: 5
-  # Updates still go one pod at a time.
+  # OrderedReady would create no later pod while an earlier one has lost its quorum. Updates still go one at a time.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app.kubernetes.io/name: gtstore, app.kubernetes.io/component: node}
@@ -80,7 +80,10 @@ spec:
             - {name: GTSTORE_NODE_HOST, value: "$(POD).gtstore-nodes.$(NAMESPACE).svc"}
             # This puts the Service's names into the certificate.
             - {name: GTSTORE_NODE_HTTP_HOST, value: "gtstore,gtstore.$(NAMESPACE).svc"}
-            - {name: GTSTORE_NODE_MANAGER, value: "gtstore-manager.$(NAMESPACE).svc"}
+            - name: GTSTORE_NODE_MANAGER
+              value: "gtstore-manager-0.gtstore-manager.$(NAMESPACE).svc,\
+                gtstore-manager-1.gtstore-manager.$(NAMESPACE).svc,\
+                gtstore-manager-2.gtstore-manager.$(NAMESPACE).svc"
             - {name: GTSTORE_NODE_TLS, value: /data/tls}
             - {name: GTSTORE_NODE_INVITATION_FILE, value: /invitation/nodes}
           ports:
