@@ -1,0 +1,203 @@
+#!/usr/bin/env python3
+"""The clients of bench/upgrade.sh.
+
+  upgrade.py ports COUNT                             free ports that no outgoing connection will take
+  upgrade.py clients DIR OLD NEW RATE REDIS_PORT...  makes DIR/loaded, and runs until that is removed
+"""
+
+import collections
+import contextlib
+import itertools
+import json
+import os
+import pathlib
+import random
+import socket
+import ssl
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from subprocess import PIPE, STDOUT
+from typing import Any
+
+ACCOUNTS = [f"account{number}" for number in range(8)]
+# The pause between a client's requests, in seconds.
+GAP = 0.02
+# How long a Redis client tries, and the watcher may lag in the end, in seconds.
+PATIENCE = 10
+
+errors: list[str] = []
+is_over = threading.Event()
+
+
+def is_free(port: int) -> bool:
+    with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", port)):
+        return True
+    return False
+
+
+def complain(text: str) -> None:
+    errors.append(text)
+    print(f"  {time.strftime('%T')} {text}", flush=True)
+
+
+class Bank:
+    """Transfers through one `gtstore shell`, and a `gtstore watch` of all that they write. Nothing is repeated."""
+
+    def __init__(self, programs: str) -> None:
+        command = [f"{programs}/gtstore", "-k", "bank", "-o", "json"]
+        self.shell = subprocess.Popen([*command, "shell"], stdin=PIPE, stdout=PIPE, stderr=STDOUT, text=True)
+        self.watcher = subprocess.Popen([*command, "watch", "--prefix", ""], stdin=PIPE, stdout=PIPE, text=True)
+        self.expected: dict[str, int] = dict.fromkeys(ACCOUNTS, 0)
+        self.watched: dict[str, int] = {}
+        threading.Thread(target=self.watch, daemon=True).start()
+        self.transact([f"put {account} 0" for account in ACCOUNTS])
+
+    def watch(self) -> None:
+        for event in map(json.loads, self.watcher.stdout or ()):
+            if event["event"] == "reset":
+                self.watched.clear()
+            elif event["event"] == "put":
+                self.watched[event["key"]] = int(event["value"])
+
+    def transact(self, operations: list[str]) -> list[dict[str, Any]]:
+        print("txn", "; ".join(operations), file=self.shell.stdin, flush=True)
+        assert self.shell.stdout
+        line = self.shell.stdout.readline()
+        if not line.startswith('{"succeeded":true'):
+            complain(f"bank: {line.strip()}")
+            return []
+        return list(json.loads(line)["results"])
+
+    def read(self, keys: list[str]) -> dict[str, int]:
+        results = self.transact([f"get {key}" for key in keys])
+        return {result["key"]: int(found["value"]) for result in results for found in result["values"]}
+
+    def run(self) -> tuple[str, int]:
+        transfers, slowest = 0, 0.0
+        while not is_over.wait(GAP):
+            (payer, payee), amount, began = random.sample(ACCOUNTS, 2), random.randint(1, 9), time.monotonic()
+            changes = {payer: -amount, payee: amount, f"receipt{transfers}": amount}
+            # After an error, the receipt tells whether the transfer was applied.
+            if self.transact([f"incr {key} {by}" for key, by in changes.items()]) or self.read([f"receipt{transfers}"]):
+                self.expected.update({key: self.expected.get(key, 0) + by for key, by in changes.items()})
+            transfers, slowest = transfers + 1, max(slowest, time.monotonic() - began)
+            if transfers % 5 == 0 and (total := sum(self.read(ACCOUNTS).values())):
+                complain(f"bank: the total is {total}")
+        keys, stored = list(self.expected), {}
+        for at in range(0, len(keys), 100):
+            stored.update(self.read(keys[at : at + 100]))
+        until = time.monotonic() + PATIENCE
+        while stored.items() - self.watched.copy().items() and time.monotonic() < until:
+            time.sleep(GAP)
+        wrong, missed = len(self.expected.items() - stored.items()), len(stored.items() - self.watched.copy().items())
+        self.shell.terminate()
+        self.watcher.terminate()
+        bank = f"bank: {transfers} transfers, the slowest in {slowest * 1000:.0f} ms, {wrong} keys wrong"
+        return f"{bank}\n  watcher: {len(stored)} keys, {missed} missed", wrong + missed
+
+
+class Redis:
+    """Like a cluster client, it repeats a command at the next node after a lost connection or TRYAGAIN."""
+
+    def __init__(self, ports: list[str]) -> None:
+        self.ports = itertools.cycle(ports)
+        self.stream: socket.SocketIO | None = None
+        self.retries: collections.Counter[str] = collections.Counter()
+
+    def connect(self) -> socket.SocketIO:
+        connection = socket.create_connection(("127.0.0.1", int(next(self.ports))), PATIENCE)
+        if tls := os.environ.get("GTSTORE_TLS"):
+            context = ssl.create_default_context(cafile=f"{tls}/ca.pem")
+            context.load_cert_chain(f"{tls}/cert.pem", f"{tls}/key.pem")
+            connection = context.wrap_socket(connection, server_hostname="member.gtstore.internal")
+        return connection.makefile("rwb", buffering=0)
+
+    def line(self) -> str:
+        line = self.stream.readline().decode() if self.stream else ""
+        if not line.endswith("\r\n"):
+            raise ConnectionError
+        return line.strip()
+
+    def ask(self, command: str) -> str | None:
+        """The reply, which must be a number or one word; None for nil or an error."""
+        until = time.monotonic() + PATIENCE
+        while True:
+            try:
+                self.stream = self.stream or self.connect()
+                self.stream.write(f"{command}\r\n".encode())
+                reply = self.line()
+                if reply[0] != "-":
+                    return None if reply[1:] == "-1" else self.line() if reply[0] == "$" else reply[1:]
+            except OSError:
+                reply = "-reconnect"
+            cause = reply[1:].split()[0]
+            if cause not in ("reconnect", "TRYAGAIN") or time.monotonic() > until:
+                complain(f"queue: {command}: {reply}")
+                return None
+            self.retries[cause] += 1
+            self.stream = None
+            time.sleep(GAP)
+
+
+def queue(producer: Redis, worker: Redis) -> tuple[str, int]:
+    """A reliable queue. A job stays in `taken` until it is done, so a lost reply delays or repeats it."""
+    pushed, done = set(), []
+
+    def work() -> None:
+        while not is_over.is_set():
+            if job := worker.ask("BLMOVE jobs taken LEFT RIGHT 1"):
+                done.append(job)
+                worker.ask(f"LREM taken 1 {job}")
+
+    working = threading.Thread(target=work)
+    working.start()
+    while not is_over.wait(GAP):
+        job = f"job{time.monotonic_ns()}"
+        if producer.ask(f"RPUSH jobs {job}"):
+            pushed.add(job)
+    working.join()
+    while left := worker.ask("LPOP taken") or worker.ask("LPOP jobs"):
+        done.append(left)
+    lost, retries = len(pushed - set(done)), dict(producer.retries + worker.retries)
+    return f"queue: {len(pushed)} jobs, {lost} lost, {len(done) - len(set(done))} twice; retries: {retries}", lost
+
+
+def eventual(programs: str, rate: str) -> tuple[str, int]:
+    """`gtstore-load`, which in the end reads back what it has written."""
+    options = f"--rate {rate} --conns 8 --pipeline 64 --duration 86400 --verify -o json".split()
+    load = subprocess.Popen([f"{programs}/gtstore-load", *options], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+    is_over.wait()
+    load.terminate()
+    result = json.loads(load.communicate()[0])
+    if result["error_count"]:
+        complain(f"eventual: {result['errors']}")
+    found, lost = result["read_back"]["operations"], result["read_back"]["error_count"]
+    return f"eventual: {result['operations']} requests, {found} keys read back, {lost} lost", lost
+
+
+def clients(directory: str, old: str, new: str, rate: str, *ports: str) -> None:
+    bank, producer, worker = Bank(old), Redis(list(ports)), Redis(list(reversed(ports)))
+    producer.ask("DEL jobs")
+    loaded = pathlib.Path(directory, "loaded")
+    with ThreadPoolExecutor() as pool:
+        runs = [pool.submit(bank.run), pool.submit(queue, producer, worker), pool.submit(eventual, new, rate)]
+        loaded.touch()
+        while loaded.exists():
+            time.sleep(0.1)
+        is_over.set()
+    lines, losses = zip(*(run.result() for run in runs), strict=True)
+    print("".join(f"  {line}\n" for line in lines) + f"  {sum(losses)} lost, {len(errors)} errors")
+    sys.exit(1 if errors or sum(losses) else 0)
+
+
+if __name__ == "__main__":
+    match sys.argv[1:]:
+        case ["ports", count]:
+            print(*itertools.islice(filter(is_free, random.sample(range(20000, 30000), 1000)), int(count)))
+        case ["clients", *arguments]:
+            clients(*arguments)
+        case _:
+            sys.exit(__doc__)
