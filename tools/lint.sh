@@ -47,12 +47,14 @@ lint ${#shell[@]} shellcheck --external-sources "${shell[@]}"
 lint ${#python[@]} ruff check --quiet --no-cache --config tools/lint/ruff.toml "${python[@]}"
 lint ${#typed_python[@]} mypy --strict --scripts-are-modules --cache-dir target/mypy "${typed_python[@]}"
 lint ${#script[@]} eslint --no-eslintrc --config tools/lint/eslint.json --format unix --max-warnings 0 "${script[@]}"
-# Each directory is a program of its own, since the scripts of one page share their globals.
+# Each directory is a program of its own, since the scripts of one page share their globals. The web console
+# is one program with its subdirectories.
+program_of() { dirname "$1" | sed 's|/ui/.*|/ui|'; }
 while read -r directory; do
   together=()
-  for file in "${typed_script[@]}"; do [ "$(dirname "$file")" != "$directory" ] || together+=("$file"); done
+  for file in "${typed_script[@]}"; do [ "$(program_of "$file")" != "$directory" ] || together+=("$file"); done
   lint ${#together[@]} tsc --allowJs --checkJs --noEmit --strict --target es2020 --lib es2020,dom,dom.iterable \
     --moduleResolution node --skipLibCheck "${together[@]}"
-done < <(for file in "${typed_script[@]}"; do dirname "$file"; done | sort -u)
+done < <(for file in "${typed_script[@]}"; do program_of "$file"; done | sort -u)
 lint ${#manifests[@]} kubernetes-validate --strict --quiet "${manifests[@]}"
 [ ${#failed[@]} = 0 ] || { echo "failed: ${failed[*]}" >&2; exit 1; }

@@ -118,14 +118,24 @@ impl Browser {
     /// Opens an address in a window of its own. From now on that one is led.
     pub fn open_beside(&self, url: &str) {
         let window = self.post("/window/new", &json!({ "type": "window" }));
-        self.post("/window", &json!({ "handle": window["handle"] }));
+        self.lead(&window["handle"]);
         self.open(url);
+    }
+
+    /// The handle of the window that is led.
+    pub fn window(&self) -> Value {
+        call(self.port, "GET", &format!("{}/window", self.session), &json!({}))
+    }
+
+    /// Leads the window with this handle from now on.
+    pub fn lead(&self, window: &Value) {
+        self.post("/window", &json!({ "handle": window }));
     }
 
     /// Closes the window that is led, and leads the first one again.
     pub fn close_window(&self) {
         let left = call(self.port, "DELETE", &format!("{}/window", self.session), &json!({}));
-        self.post("/window", &json!({ "handle": left[0] }));
+        self.lead(&left[0]);
     }
 
     /// Runs a function's body in the page, and returns what it returns.
@@ -152,13 +162,15 @@ impl Browser {
         wait_until(xpath, || id(&self.post("/elements", &query)))
     }
 
-    /// Acts on an element. If the page has redrawn it since it was found, nothing was done, and it is found again.
+    /// Acts on an element. If the page has redrawn, hidden or moved it, nothing was done, and it is found again.
     fn act_on(&self, xpath: &str, action: &str, body: &Value) {
         wait_until(xpath, || {
             let path = format!("{}/element/{}/{action}", self.session, self.element(xpath));
             let (status, answer) = exchange(self.port, "POST", &path, &body.to_string()).unwrap();
+            let passing =
+                ["stale element reference", "element not interactable", "element click intercepted"];
             assert!(
-                status == "200" || answer.contains("stale element reference"),
+                status == "200" || passing.iter().any(|error| answer.contains(error)),
                 "{action} {xpath}: {answer}"
             );
             (status == "200").then_some(())
@@ -167,14 +179,25 @@ impl Browser {
 
     /// Presses the button, link or label with this text, as a person's mouse would.
     pub fn press(&self, text: &str) {
-        let xpath = format!("//*[self::a or self::button or self::label][normalize-space()='{text}']");
+        let xpath = format!(
+            "//*[self::a or self::button or self::label or self::summary][normalize-space()='{text}']"
+        );
         self.act_on(&xpath, "click", &json!({}));
     }
 
     /// Types into the field of this XPath, in the place of what it holds.
     pub fn fill(&self, xpath: &str, text: &str) {
-        self.act_on(xpath, "clear", &json!({}));
-        self.act_on(xpath, "value", &json!({ "text": text }));
+        // Ctrl-A and Backspace. The driver's own "clear" raises no input event, so the page would not know of it.
+        self.act_on(xpath, "value", &json!({ "text": format!("\u{e009}a\u{e000}\u{e003}{text}") }));
+    }
+
+    /// Presses keys, wherever the focus is.
+    pub fn type_keys(&self, keys: &str) {
+        let keys = keys.replace('\n', "\u{e006}").replace('\t', "\u{e004}");
+        let strokes =
+            keys.chars().flat_map(|key| ["keyDown", "keyUp"].map(|way| json!({ "type": way, "value": key })));
+        let keyboard = json!({ "type": "key", "id": "keyboard", "actions": strokes.collect::<Value>() });
+        self.post("/actions", &json!({ "actions": [keyboard] }));
     }
 
     /// Runs a script in every page from now on, before its own.

@@ -1,0 +1,65 @@
+// Faults: partitions, for trying out what the cluster does then.
+
+import { ask, refusalOf } from "../core/api.js";
+import { capital, nodes, UNKNOWN } from "../core/format.js";
+import { known, refresh } from "../core/poll.js";
+import { confirmAction } from "../parts/confirm.js";
+import { el, fill, update } from "../parts/dom.js";
+import { nodeLabel, nodeState } from "../parts/health.js";
+import { table } from "../parts/table.js";
+import { button, card, code, empty, note, notice } from "../parts/widgets.js";
+
+/** @param {Page} page */
+export function faults(page) {
+  const [rows, answer] = [el("div"), el("output")];
+  const heal = button("Heal everything", () => partition([], "All nodes hear each other again."));
+  const buttons = el("div.buttons", { hidden: true }, button("Cut them off", cutOff, ".danger"), heal);
+  const words = note("The chosen nodes go on serving clients, but they and the others do not hear each other.");
+  page.root.append(card("Inject a partition", null, words, rows, buttons, answer));
+
+  /** @param {number[][]} groups @param {string} done */
+  async function partition(groups, done) {
+    try {
+      await ask("PUT", "/v1/cluster/faults", { body: JSON.stringify({ partition: groups }) });
+      fill(answer, notice("good", done));
+      refresh("faults");
+    } catch (error) {
+      fill(answer, notice("bad", `${capital(refusalOf(error).message)}.`));
+    }
+  }
+
+  async function cutOff() {
+    const boxes = [...rows.querySelectorAll("input")];
+    const sides = [true, false].map((is) => boxes.filter((box) => box.checked === is).map((box) => Number(box.value)));
+    if (sides.some((side) => !side.length)) return fill(answer, notice("info", "Choose some nodes, but not all."));
+    const [away, rest] = sides.map(nodes);
+    const isAgreed = await confirmAction({
+      title: `Cut ${away} off from ${rest}?`,
+      effect: "Until you heal it, each side refuses the keys for which it lacks a quorum.",
+      command: `partition ${sides.join("|")}   # at the prompt of gtstore dev`,
+      verb: "Yes, cut them off",
+    });
+    if (isAgreed) await partition(sides, `The sides do not hear each other: ${away}; ${rest}.`);
+  }
+
+  page.follow(["faults", "health"], ({ faults, health }) => {
+    if (!faults || !health) return;
+    buttons.hidden = words.hidden = !faults.nodes.length;
+    const off = empty("Fault injection is off.", "Nodes allow it with ", code("--allow-fault-injection"), ".");
+    update(rows, buttons.hidden ? off : nodeTable(health.members));
+  });
+}
+
+/** @param {Member[]} members */
+function nodeTable(members) {
+  /** @param {Member} member */
+  const drops = ({ id }) => {
+    const told = known.faults?.nodes.find((node) => node.id === id);
+    return told ? nodes(told.drops) : UNKNOWN;
+  };
+  return table("Nodes to cut off", members, [
+    { head: "Node", cell: ({ id }) => el("label", null, el("input", { type: "checkbox", value: id }), nodeLabel(id)) },
+    { head: "State", cell: ({ id }) => nodeState(id) },
+    { head: "Ignores", cell: drops },
+  ]);
+}

@@ -1,0 +1,82 @@
+// The page of one node: its findings, load, storage, process and events.
+
+import { bytes, count, latency, nodes, percent, rate, seconds, span } from "../core/format.js";
+import { requestsAt } from "../core/series.js";
+import { chart } from "../parts/chart.js";
+import { el, update } from "../parts/dom.js";
+import { eventLog } from "../parts/event-log.js";
+import { diskMeter, findingList, machines, nodeLabel, nodeState } from "../parts/health.js";
+import { card, empty, facts, figure, link } from "../parts/widgets.js";
+
+/** @typedef {ReturnType<typeof machines>[0]} Machine */
+
+const EVENTS_SHOWN = 6;
+
+/** @param {Page} page */
+export function node(page) {
+  const id = Number(page.path);
+  const [top, bottom, log, lines] = [el("div.stack"), el("div.columns"), el("div"), chart(page, { format: rate })];
+  const more = link(`#/activity/events?node=${id}`, "All its events");
+  const history = el("div.columns", null, card("Requests a second", null, lines.node), card("Events", more, log));
+  page.root.append(top, history, bottom);
+
+  page.follow(["health", "nodes", "usage"], (known) => {
+    const [{ health }, machine] = [known, machines(known).find((it) => it.id === id)];
+    history.hidden = bottom.hidden = !machine;
+    if (!health) return;
+    if (!machine) return update(top, empty(`There is no node ${page.path}.`, link("#/cluster/nodes", "All nodes")));
+    const findings = health.findings.filter((finding) => finding.node === id);
+    update(
+      top,
+      el("div.buttons.node", null, el("h2", null, nodeLabel(id)), nodeState(id)),
+      findings.length > 0 && card("Findings", null, findingList(findings)),
+      el("div.tiles", null, figures(machine).map((it) => el("div.tile", null, it))),
+    );
+    update(bottom, storageCard(machine), networkCard(machine, health));
+  });
+  page.follow(["load", "events"], ({ load, events }) => {
+    const own = events?.events.filter((event) => event.node === id) ?? [];
+    update(log, eventLog(own.slice(0, EVENTS_SHOWN)));
+    if (!load) return;
+    lines.draw(load, [{ label: "Requests", colour: "accent", values: requestsAt(load, id), isFilled: true }], own);
+  });
+}
+
+/** @param {Machine} machine */
+const figures = ({ row }) => [
+  figure("Latency, p99", latency(row?.p99_us), `p50 ${latency(row?.p50_us)}`),
+  figure("CPU", percent(row?.cpu_percent), "of one core"),
+  figure("Memory", bytes(row?.process?.resident_bytes), "resident"),
+  figure("Uptime", span(row?.uptime_ms), `table epoch ${count(row?.epoch)}`),
+];
+
+/** @param {Machine} machine */
+function storageCard({ id, row, disk }) {
+  const all = facts({
+    Disk: diskMeter(disk),
+    Log: bytes(disk?.log_bytes),
+    Keys: `${count(row?.keys)}, with ${bytes(row?.bytes)}`,
+    Sectors: `${count(row?.sectors)}, first owner of ${count(row?.first_in)}`,
+    "Damaged sectors": !!row?.damaged && count(row.damaged),
+    "Hints for others": bytes(row?.hint_bytes),
+    "Syncs, p99": latency(row?.process?.sync_p99_us),
+  });
+  return card("Storage", link(`#/cluster/ring?node=${id}`, "On the ring"), all);
+}
+
+/** @param {Machine} machine @param {Health} health */
+function networkCard({ id, row, clock_offset_ms: offset, certificate_left_seconds: left }, { hearing }) {
+  const [process, view] = [row?.process, hearing.find(({ observer }) => observer === id)];
+  const unheard = Object.keys(view?.unheard ?? {});
+  const all = facts({
+    Address: row?.addr,
+    HTTP: row?.http,
+    Zone: row?.zone,
+    Hears: view && (unheard.length ? `all but ${nodes(unheard)}` : "all nodes"),
+    Connections: process && `${count(process.connections)} native, ${count(process.http_connections)} HTTP`,
+    Traffic: process && `${bytes(process.received_bytes)} in, ${bytes(process.sent_bytes)} out`,
+    "Clock offset": offset !== null && `${count(offset)} ms`,
+    Certificate: left !== null && (left ? `expires in ${seconds(left)}` : "expired"),
+  });
+  return card("Network", link("#/cluster/network", "Who hears whom"), all);
+}

@@ -1,0 +1,98 @@
+// The prompt: its line, history, completion and keyspace. The history may hold values, so it is never stored.
+
+import { refusalOf } from "../core/api.js";
+import { known } from "../core/poll.js";
+import { el, fill, VERBATIM } from "../parts/dom.js";
+import { offered, run } from "./commands.js";
+import { transcript } from "./transcript.js";
+
+export function commandPrompt() {
+  const log = transcript("Type a gtstore command, or help. Tab completes, ↑ recalls, Esc closes.");
+  const [label, hints] = [el("b.prompt"), el("p.note.hints", { role: "status" })];
+  const field = el("input", { ...VERBATIM, name: "command", "aria-label": "Command", keydown });
+  const history = lineHistory();
+  let keyspace = "";
+  /** Lines run in their order, so that `use` holds for those typed ahead. */
+  let running = Promise.resolve();
+
+  /** @param {string} name */
+  function use(name) {
+    keyspace = name;
+    fill(label, `gtstore:${name}>`);
+  }
+
+  /** @param {string} line */
+  async function execute(line) {
+    log.add("asked", `${label.textContent} ${line}`);
+    try {
+      log.add("good", await run(line, keyspace, { use, clear: log.clear }));
+    } catch (error) {
+      log.add("bad", `error: ${refusalOf(error).message}`);
+    }
+  }
+
+  /** @param {Event} event */
+  function submit(event) {
+    event.preventDefault();
+    const line = field.value;
+    if (!line.trim()) return;
+    history.add(line);
+    field.value = "";
+    running = running.then(() => execute(line)).catch(reportError);
+  }
+
+  /** @param {KeyboardEvent} event */
+  function keydown(event) {
+    // Where there is nothing to complete, Tab moves the focus as usual.
+    const words = event.key === "Tab" && !event.shiftKey && field.value ? completions(field.value) : [];
+    fill(hints, words.length > 1 && words.join("  "));
+    if (words.length) field.value = field.value.replace(/\S*$/, "") + commonStart(words.map((word) => `${word} `));
+    else if (event.key === "ArrowUp") field.value = history.step(-1, field.value);
+    else if (event.key === "ArrowDown") field.value = history.step(1, field.value);
+    else return;
+    event.preventDefault();
+  }
+
+  use("default");
+  return { node: el("div.pane", null, log.node, hints, el("form.line", { submit }, label, field)), field, use };
+}
+
+function lineHistory() {
+  /** The last is the line being typed. */
+  const lines = [""];
+  let at = 0;
+  return {
+    /** @param {string} line */
+    add(line) {
+      if (lines[lines.length - 2] !== line) lines.splice(-1, 0, line);
+      at = lines.length - 1;
+    },
+    /** @param {number} by @param {string} typed */
+    step(by, typed) {
+      if (at === lines.length - 1) lines[at] = typed;
+      at = Math.min(Math.max(at + by, 0), lines.length - 1);
+      return lines[at];
+    },
+  };
+}
+
+/** The commands, options or keyspaces that the last word of a line may become.
+ * @param {string} line */
+function completions(line) {
+  const before = line.replace(/^\s*(gtstore\s+)?(help\s+)?/, "").split(/\s+/);
+  const [begun = "", head] = [before.pop(), before.map((word) => `${word} `).join("")];
+  const keyspaces = known.keyspaces?.map(({ name }) => name) ?? [];
+  const all = offered().flatMap(({ name, options }) => {
+    if (name.startsWith(head)) return [name.slice(head.length)];
+    return head.startsWith(`${name} `) && begun.startsWith("-") ? options : [];
+  });
+  if (/(^use| -k| --keyspace) $/.test(head)) all.push(...keyspaces);
+  if (begun.startsWith("@")) all.push(...keyspaces.map((name) => `@${name}`));
+  return [...new Set(all.map((words) => words.split(" ")[0]))].filter((word) => word.startsWith(begun));
+}
+
+/** @param {string[]} words */
+function commonStart([first, ...others]) {
+  const end = [...first].findIndex((letter, at) => others.some((other) => other[at] !== letter));
+  return end < 0 ? first : first.slice(0, end);
+}

@@ -1,0 +1,66 @@
+// What the page can know of the cluster: each subject's route, its interval, and how a poll adds to the last one.
+/// <reference path="types.d.ts" />
+
+const HISTORY_MS = 15 * 60 * 1000;
+const EVENTS_MAX = 1000;
+
+/**
+ * @typedef {object} Subject
+ * @property {string} path
+ * @property {number} everyMs
+ * @property {number} [hiddenMs] The interval while the tab is hidden. Without it, polling stops there.
+ * @property {boolean} [isLog] Only what is new is fetched.
+ * @property {(news: any, before: any) => any} [merge]
+ */
+
+/** @type {Record<keyof Subjects, Subject>} */
+export const SUBJECTS = {
+  about: { path: "/v1/about", everyMs: 30000, hiddenMs: 300000 },
+  health: { path: "/v1/cluster/health", everyMs: 5000, hiddenMs: 30000 },
+  nodes: { path: "/v1/cluster/nodes", everyMs: 3000, merge: withCpu },
+  usage: { path: "/v1/cluster/usage", everyMs: 10000 },
+  keyspaces: { path: "/v1/keyspaces", everyMs: 30000 },
+  ring: { path: "/v1/cluster/ring", everyMs: 5000 },
+  load: { path: "/v1/cluster/load", everyMs: 5000, isLog: true, merge: everyStep },
+  events: { path: "/v1/events", everyMs: 2000, isLog: true, merge: newestFirst },
+  transfers: { path: "/v1/cluster/transfers", everyMs: 2000 },
+  hints: { path: "/v1/cluster/hints", everyMs: 3000 },
+  faults: { path: "/v1/cluster/faults", everyMs: 3000 },
+  transactions: { path: "/v1/transactions", everyMs: 2000 },
+};
+
+/** Adds each node's uptime, and its share of a core since the last poll.
+ * @param {Subjects["nodes"]} news @param {Subjects["nodes"]} [before] */
+function withCpu(news, before) {
+  const spanMs = news.at_ms - (before?.at_ms ?? 0);
+  for (const row of news.nodes) {
+    if (!row.process) continue;
+    row.uptime_ms = Math.max(news.at_ms - row.process.started_ms, 0);
+    const last = before?.nodes.find(({ id }) => id === row.id);
+    if (last?.process?.started_ms !== row.process.started_ms) continue;
+    // CPU time is too coarse for a shorter span.
+    row.cpu_percent = spanMs < 1000 ? last.cpu_percent : (row.process.cpu_us - last.process.cpu_us) / spanMs / 10;
+  }
+  return news;
+}
+
+/** One point for each interval, since the server omits idle ones.
+ * @param {Load} news @param {Load} [before] */
+function everyStep(news, before) {
+  const { until_ms: until, step_ms: step, started_ms: started } = news;
+  const since = { ...before?.since };
+  // A restart clears a node's metrics.
+  for (const id of news.nodes) since[id] = Math.max(started[id], since[id] ?? before?.until_ms ?? 0);
+  const start = Math.min(...Object.values(since));
+  const told = new Map((before?.points ?? []).concat(news.points).map((point) => [point.at_ms, point]));
+  const points = Array.from({ length: HISTORY_MS / step }, (_, at) => {
+    const end = until - HISTORY_MS + (at + 1) * step;
+    return told.get(end) ?? { ...(end > start ? { reads: 0, writes: 0, failed: 0 } : {}), nodes: {}, at_ms: end };
+  });
+  return { ...news, points, since };
+}
+
+/** @param {Subjects["events"]} news @param {Subjects["events"]} [before] */
+function newestFirst(news, before) {
+  return { ...news, events: news.events.reverse().concat(before?.events ?? []).slice(0, EVENTS_MAX) };
+}

@@ -1,0 +1,171 @@
+// One open key. It follows the key's changes, and never lets them replace what the user has typed.
+
+import { refusalOf } from "../core/api.js";
+import { capital, quoted } from "../core/format.js";
+import { keyAddress, keyBytes, keyText, valueBytes } from "../core/keys.js";
+import { follow, refresh } from "../core/poll.js";
+import { may } from "../core/rights.js";
+import { confirmAction } from "../parts/confirm.js";
+import { el, fill, update } from "../parts/dom.js";
+import { badge, button, empty, notice } from "../parts/widgets.js";
+import { copies } from "./copies.js";
+import { holdersIn } from "./holders.js";
+import { heldBy, summary, unreadable, valueBlock } from "./key-notes.js";
+import { drafts, valueForm } from "./value-form.js";
+import { identity, read, secondsLeft, writeIfUnchanged } from "./versions.js";
+import { watchKey } from "./watch.js";
+
+/** The least time between two reads of a key that keeps changing. */
+const LIVE_MS = 300;
+const OVERTAKEN = "Nothing was done: this key has changed meanwhile. To replace what it has now, do it again.";
+
+/** Fills `box` with a key, and returns the function that closes it.
+ * @param {HTMLElement} box @param {Place} place @param {() => void} written Called after each of the user's writes. */
+export function openKey(box, place, written) {
+  if (!may("read", place)) {
+    fill(box, empty("You may not read this key.", keyText(place.path)));
+    return () => {};
+  }
+  const editor = new Editor(place, written);
+  fill(box, editor.parts);
+  return editor.follow();
+}
+
+class Editor {
+  /** @param {Place} place @param {() => void} written */
+  constructor(place, written) {
+    this.place = place;
+    this.name = keyAddress(place);
+    this.written = written;
+    /** The last read, or why it failed.
+     * @type {{found?: Found, refusal?: import("../core/api.js").Refusal}} */
+    this.last = {};
+    /** Reads run one after the other, so that an older one never wins. */
+    this.reading = Promise.resolve();
+    /** The type of a Redis collection, which only the watch tells. */
+    this.type = "";
+    this.isWriting = false;
+    /** Whether the draft needs a word, because it was not typed just now. */
+    this.isDraftOld = drafts.has(this.name);
+
+    this.live = el("span.live");
+    this.about = el("div.stack");
+    this.result = el("div.stack");
+    this.unsaved = el("div.stack");
+    this.form = valueForm(place, this.write.bind(this), this.remove.bind(this));
+    this.copies = copies(place);
+    const header = el("header", null, el("h2.key", null, keyText(place.path)), this.live);
+    const answer = el("output", null, this.result, this.unsaved);
+    this.parts = [header, this.about, this.form.node, answer, this.copies.node];
+  }
+
+  follow() {
+    let timer = 0;
+    const readNext = async () => {
+      await this.reading;
+      timer = 0;
+      this.read();
+    };
+    const readSoon = () => (timer = timer || setTimeout(readNext, LIVE_MS));
+    const endWatch = watchKey(
+      this.place,
+      ({ type }) => {
+        this.type = type ?? this.type;
+        readSoon();
+      },
+      (isLive) => update(this.live, isLive ? badge("good", "live") : badge("info", "not live")),
+    );
+    const endHealth = follow("health", () => {
+      const { refusal } = this.last;
+      if (refusal && refusal.code !== "wrong_kind") readSoon();
+      this.draw();
+    });
+    this.read();
+    return () => {
+      clearTimeout(timer);
+      endWatch();
+      endHealth();
+    };
+  }
+
+  read() {
+    this.reading = this.reading.then(async () => {
+      this.last = await read(this.place).then((found) => ({ found }), (error) => ({ refusal: refusalOf(error) }));
+      this.draw();
+    });
+    return this.reading;
+  }
+
+  draw() {
+    if (this.isWriting) return;
+    const [{ place }, { found, refusal }, draft] = [this, this.last, drafts.get(this.name)];
+    const holder = holdersIn(place.keyspace).get(keyBytes(place.path));
+    const isWritable = may("write", place) && !holder;
+    const state = found && summary(found, isWritable ? (dot) => this.resolve(dot) : null);
+    update(this.about, holder && heldBy(holder), refusal ? unreadable(place, refusal, this.type) : state);
+    this.copies.node.hidden = !found;
+    if (!found) {
+      this.form.node.hidden = this.form.node.hidden || !draft;
+      return;
+    }
+    this.form.show(found, isWritable);
+    const isOvertaken = draft?.base !== identity(found);
+    const words = ["What you have typed here is not saved. ", isOvertaken && "Since then the key has changed. "];
+    const stored = found.versions.length === 1 && ["It has now:", valueBlock(found.versions[0])];
+    const discard = el("div", null, button("Discard my text", () => this.discard()));
+    update(this.unsaved, draft && (isOvertaken || this.isDraftOld) && notice("warn", words, stored, discard));
+  }
+
+  discard() {
+    drafts.delete(this.name);
+    this.isDraftOld = false;
+    fill(this.result);
+    this.draw();
+  }
+
+  /** @param {import("./versions.js").Change} change @param {import("./value-form.js").Draft} [sent] */
+  async write(change, sent) {
+    if (this.isWriting) return;
+    this.isWriting = true;
+    fill(this.result);
+    try {
+      const done = await writeIfUnchanged(this.place, change);
+      await this.read();
+      if (done && drafts.get(this.name) === sent) drafts.delete(this.name);
+      // The user is now shown what is stored, so saving the draft again is meant to replace that.
+      const draft = drafts.get(this.name);
+      if (draft && this.last.found && this.result.isConnected) draft.base = identity(this.last.found);
+      this.isDraftOld = Boolean(draft);
+      fill(this.result, done ? notice("good", done) : notice("warn", OVERTAKEN));
+      this.written();
+      this.copies.read();
+    } catch (error) {
+      const { code, message } = refusalOf(error);
+      fill(this.result, notice("bad", `${capital(message)}.`));
+      if (code === "held") refresh("health");
+    }
+    this.isWriting = false;
+    this.draw();
+  }
+
+  /** @param {string} dot */
+  resolve(dot) {
+    const { found } = this.last;
+    const kept = found?.versions.find((version) => version.dot === dot);
+    if (found && kept) this.write({ base: identity(found), body: valueBytes(kept), ttl: secondsLeft(kept) });
+  }
+
+  async remove() {
+    const [{ found }, { keyspace, path }] = [this.last, this.place];
+    if (!found) return;
+    const key = keyText(path);
+    const escaped = keyBytes(encodeURIComponent(key)) === keyBytes(path) ? "" : "--escaped ";
+    const isAgreed = await confirmAction({
+      title: `Delete ${key}?`,
+      effect: `The key is deleted from keyspace ${keyspace}. This cannot be undone.`,
+      command: `gtstore del -k ${quoted(keyspace)} ${escaped}${key.startsWith("-") ? "-- " : ""}${quoted(key)}`,
+      verb: "Yes, delete it",
+    });
+    if (isAgreed) await this.write({ base: identity(found) });
+  }
+}

@@ -1,0 +1,35 @@
+// Reads a key, and writes it without replacing a version that the user has not seen.
+
+import { ask, get, refusalOf } from "../core/api.js";
+import { keyRoute } from "../core/keys.js";
+
+/** A change of a key. `base` is the `identity` that the user has seen. Without a body it is a delete.
+ * @typedef {{base: string, body?: BodyInit, ttl?: string}} Change */
+
+/** @param {Place} place @returns {Promise<Found>} */
+export const read = (place) => get(keyRoute("siblings/", place));
+
+/** A strong key's version, or the dots of an eventual key's siblings.
+ * @param {Found} found */
+export const identity = ({ version, versions }) => version ?? versions.map(({ dot }) => dot).join(" ");
+
+/** Seconds until a value expires; "" if it never does.
+ * @param {Version} version */
+export const secondsLeft = ({ expires_ms: until }) =>
+  until === null ? "" : `${Math.max(Math.ceil((until - Date.now()) / 1000), 1)}`;
+
+/** Says what was done, or returns "" if the key has changed. A strong keyspace checks that atomically, by the context.
+ * @param {Place} place @param {Change} change */
+export async function writeIfUnchanged(place, { base, body, ttl }) {
+  const found = await read(place);
+  if (identity(found) !== base) return "";
+  const headers = found.context ? { "X-GTStore-Context": found.context } : undefined;
+  const [method, word] = body === undefined ? ["DELETE", "Deleted"] : ["PUT", "Stored"];
+  try {
+    const by = await ask(method, keyRoute("kv/", place, { ttl }), { body, headers });
+    return `${word} by node ${by.coordinator}: ${by.answered} of ${by.replicas} copies confirmed, ${by.needed} needed.`;
+  } catch (error) {
+    if (refusalOf(error).status === 412) return "";
+    throw error;
+  }
+}

@@ -1,0 +1,99 @@
+// Opens the page that the URL names, and draws the tabs.
+
+import { openConsole } from "../console/drawer.js";
+import { address, remember } from "../core/address.js";
+import { follow, known } from "../core/poll.js";
+import { hasRole } from "../core/rights.js";
+import { byId, el, fill, icon, update } from "../parts/dom.js";
+import { code, empty, notice } from "../parts/widgets.js";
+import { nameView } from "./bar.js";
+import { resolve, ROUTES } from "./views.js";
+
+/** @typedef {import("./views.js").Route} Route */
+
+const main = byId("main");
+/** What ends the open page's subscriptions.
+ * @type {(() => void)[]} */
+const endings = [];
+/** @type {{route: Route, navigate: Navigate | void} | null} */
+let opened = null;
+
+/** @param {Route} route */
+const isAllowed = ({ role }) => !role || hasRole(role);
+
+export function closeView() {
+  for (const end of endings.splice(0)) end();
+  opened = null;
+  fill(main);
+}
+
+export function openView() {
+  const { path, query } = address();
+  // The page of the earlier store's follower is its form.
+  const wantsConsole = path === "console" || (!location.hash && known.about?.role === "follower");
+  const { route, rest } = resolve(path);
+  remember({}, rest ? `${route.path}/${rest}` : route.path);
+  if (opened?.route === route && opened.navigate) return opened.navigate(rest, query);
+  if (opened) main.focus({ preventScroll: true });
+  closeView();
+  scrollTo(0, 0);
+  const [troubles, root] = [el("div.stack"), el("div.view")];
+  fill(main, el("header", null, el("h1", null, route.view), pageTabs(route)), troubles, root);
+  update(byId("tabs"), viewTabs(route));
+  nameView(route.title);
+  const refuse = () => fill(root, empty("You may not use this.", "It needs the role ", code(route.role ?? ""), "."));
+  const page = { root, path: rest, query, ...ties(troubles) };
+  opened = { route, navigate: isAllowed(route) ? route.open(page) : refuse() };
+  if (wantsConsole) openConsole();
+}
+
+/** A page's subscriptions. `box` shows why a subject is unavailable.
+ * @param {HTMLElement} box @returns {Pick<Page, "until" | "follow" | "onTheme">} */
+function ties(box) {
+  /** @type {Record<string, string>} */
+  const troubles = {};
+  return {
+    until: (end) => endings.push(end),
+    follow(names, draw) {
+      for (const name of names) {
+        const end = follow(name, (trouble) => {
+          troubles[name] = trouble;
+          const first = Object.values(troubles).find(Boolean);
+          update(box, first && notice("warn", `Part of this cannot be shown: ${first}.`));
+          draw(known);
+        });
+        endings.push(end);
+      }
+      draw(known);
+    },
+    onTheme(redraw) {
+      addEventListener("theme", redraw);
+      endings.push(() => removeEventListener("theme", redraw));
+    },
+  };
+}
+
+/** @param {string} path @param {boolean} isOpen @param {Child[]} label */
+const tab = (path, isOpen, ...label) => el("a", { href: `#/${path}`, "aria-current": isOpen && "page" }, label);
+
+/** @param {Route} open */
+function viewTabs(open) {
+  const firsts = ROUTES.filter(({ view }, at) => ROUTES[at - 1]?.view !== view);
+  return firsts.map(({ view, path }) => tab(path, view === open.view, icon(view.toLowerCase()), view));
+}
+
+/** @param {Route} open */
+function pageTabs(open) {
+  const pages = ROUTES.filter((route) => route.view === open.view && isAllowed(route));
+  const tabs = pages.map((route) => tab(route.path, route === open, route.title));
+  return open.title !== open.view && el("nav.pages", { "aria-label": open.view }, tabs);
+}
+
+export function watchAddress() {
+  addEventListener("hashchange", () => opened && openView());
+  // The fragment selects the view, so following this link would open another one.
+  byId("skip").addEventListener("click", (event) => {
+    event.preventDefault();
+    main.focus();
+  });
+}

@@ -1,0 +1,28 @@
+// Light and dark. The window gets "theme" at each change, for what is drawn on canvases.
+
+import { byId } from "../parts/dom.js";
+
+/** A browser that blocks site data throws at any use of `localStorage`. The theme is then not remembered.
+ * @template T @param {(storage: Storage) => T} use */
+function withStorage(use) {
+  try {
+    return use(localStorage);
+  } catch {
+    return null;
+  }
+}
+
+export function watchTheme() {
+  const theme = /** @type {HTMLSelectElement} */ (byId("theme"));
+  const apply = () => {
+    document.documentElement.dataset.theme = theme.value;
+    dispatchEvent(new Event("theme"));
+  };
+  theme.value = withStorage((storage) => storage.getItem("theme")) ?? "auto";
+  theme.addEventListener("change", () => {
+    withStorage((storage) => storage.setItem("theme", theme.value));
+    apply();
+  });
+  matchMedia("(prefers-color-scheme: dark)").addEventListener("change", apply);
+  apply();
+}

@@ -1,0 +1,45 @@
+// The views and their pages, by address.
+
+import { events } from "../activity/events.js";
+import { transactions } from "../activity/transactions.js";
+import { faults } from "../cluster/faults.js";
+import { network } from "../cluster/network.js";
+import { node } from "../cluster/node.js";
+import { nodes } from "../cluster/nodes.js";
+import { ring } from "../cluster/ring.js";
+import { transfers } from "../cluster/transfers.js";
+import { keys } from "../data/keys.js";
+import { keyspaces } from "../data/keyspaces.js";
+import { metrics } from "../metrics/metrics.js";
+import { overview } from "../overview/overview.js";
+
+/** `path` follows `#/`. A page with a `role` is offered only to users who have it.
+ * @typedef {{view: string, title: string, path: string, role?: string, open: (page: Page) => Navigate | void}} Route */
+
+/** A view begins at its first page.
+ * @type {Route[]} */
+export const ROUTES = [
+  { view: "Overview", title: "Overview", path: "", open: overview },
+  { view: "Cluster", title: "Nodes", path: "cluster/nodes", open: (page) => (page.path ? node : nodes)(page) },
+  { view: "Cluster", title: "Network", path: "cluster/network", open: network },
+  { view: "Cluster", title: "Ring", path: "cluster/ring", open: ring },
+  { view: "Cluster", title: "Transfers", path: "cluster/transfers", open: transfers },
+  { view: "Cluster", title: "Faults", path: "cluster/faults", role: "faults", open: faults },
+  { view: "Data", title: "Keyspaces", path: "data/keyspaces", open: keyspaces },
+  { view: "Data", title: "Keys", path: "data/keys", open: keys },
+  { view: "Metrics", title: "Metrics", path: "metrics", open: metrics },
+  { view: "Activity", title: "Events", path: "activity/events", open: events },
+  { view: "Activity", title: "Transactions", path: "activity/transactions", role: "transactions", open: transactions },
+];
+
+/** The page of a path, and the rest of the path. A page's or a view's name alone is enough, as in the bookmarks of
+ * earlier releases: `nodes/2`.
+ * @param {string} given */
+export function resolve(given) {
+  const path = given === "charts" ? "metrics" : given;
+  for (const route of ROUTES) {
+    const name = [route.path, route.title.toLowerCase()].find((name) => `${path}/`.startsWith(`${name}/`));
+    if (name) return { route, rest: path.slice(name.length + 1) };
+  }
+  return { route: ROUTES.find(({ view }) => view.toLowerCase() === path.split("/")[0]) ?? ROUTES[0], rest: "" };
+}
