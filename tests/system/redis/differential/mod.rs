@@ -76,7 +76,7 @@ fn compare(nodes: usize) {
     for round in 0..rounds as usize {
         let connect = |label, node: usize| Pair::connect(label, [addr.clone(), addrs[node % nodes].clone()]);
         let (main, other) = (connect("main", round), connect("other", round + 1));
-        Round { grammar: &mut grammar, tally: &mut tally, main, other }.run(2 + round % 2);
+        Round { grammar: &mut grammar, tally: &mut tally, main, other, nodes }.run(2 + round % 2);
         if tally.unexplained.len() >= UNEXPLAINED_MAX {
             break;
         }
@@ -116,6 +116,7 @@ struct Round<'a> {
     main: Pair,
     /// To another node, if there is one. It writes between WATCH and EXEC.
     other: Pair,
+    nodes: usize,
 }
 
 impl Round<'_> {
@@ -141,6 +142,8 @@ impl Round<'_> {
             match name_of(&words) {
                 "flushall" | "flushdb" => (0..8).for_each(|_| self.on_main("$fill")),
                 "quit" | "monitor" | "reset" => self.on_main(&format!("HELLO {protocol}")),
+                // A GET would read one copy from now on, which may be stale.
+                "readonly" if self.nodes > 1 => self.on_main("READWRITE"),
                 _ if step % 25 == 0 => self.transaction(&on_keys),
                 _ => {}
             }
