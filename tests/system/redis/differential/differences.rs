@@ -62,6 +62,16 @@ pub const DIFFERENCES: &[Difference] = &[
         explains: |theirs, ours| alike(theirs, ours, is_same_number),
     },
     Difference {
+        reason: "a script's number above the integers becomes the highest, and in Redis on x86 the lowest",
+        commands: "eval*",
+        explains: |theirs, ours| {
+            alike(theirs, ours, |theirs, ours| {
+                theirs == ours
+                    || matches!((theirs, ours), (Value::Integer(i64::MIN), Value::Integer(i64::MAX)))
+            })
+        },
+    },
+    Difference {
         reason: "values are stored in another way, and reads are not tracked",
         commands: "object|encoding object|refcount object|idletime memory|usage",
         explains: is_same_type,

@@ -63,9 +63,9 @@ fn compare(nodes: usize) {
 fn is_compared(words: &Words) -> bool {
     let spec = table::find(words[0].as_bytes())
         .map(|spec| words.get(1).and_then(|it| spec.subcommand(it.as_bytes())).unwrap_or(spec));
-    // Fields that expire as they are set may change nothing, and then have no events here.
-    let expires_at_once =
-        name_of(words) == "hsetex" && words.windows(2).any(|it| it[0].ends_with("XAT") && it[1] == "1");
+    // Keys and fields that expire as they are set may change nothing, and then have no events here.
+    let expires_at_once = ["hsetex", "msetex"].contains(&name_of(words))
+        && words.windows(2).any(|it| it[0].ends_with("XAT") && it[1] == "1");
     spec.is_some_and(|spec| matches!(spec.class, Class::Keys(_)) && spec.flags.has(Flags::WRITE))
         && !LEFT_OUT.contains(&name_of(words))
         && !name_of(words).starts_with("eval")
