@@ -48,6 +48,9 @@ count() {
     awk -v name="$1" -v ops="$ops" '{ sum += $1 } END { printf "%s: %.0f instructions\n", name, sum / ops }'
 }
 
+# Valgrind translates code when it first runs, and a node that stalls for that refuses requests. So the first fill only
+# warms up.
+load --fill --ratio 1 --ops "$keys" 2>/dev/null || true
 load --fill --ratio 1 --ops "$keys"
 count put 0
 count get 1
