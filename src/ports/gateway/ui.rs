@@ -80,6 +80,7 @@ const FILES: &[(&str, &str, &[u8])] = &[
     ("parts/confirm.js", SCRIPT, include_bytes!("ui/parts/confirm.js")),
     ("parts/dom.js", SCRIPT, include_bytes!("ui/parts/dom.js")),
     ("parts/event-log.js", SCRIPT, include_bytes!("ui/parts/event-log.js")),
+    ("parts/form.js", SCRIPT, include_bytes!("ui/parts/form.js")),
     ("parts/health.js", SCRIPT, include_bytes!("ui/parts/health.js")),
     ("parts/palette.js", SCRIPT, include_bytes!("ui/parts/palette.js")),
     ("parts/style.css", CSS, include_bytes!("ui/parts/style.css")),
