@@ -4,34 +4,14 @@ use crate::exit::Failure;
 use crate::{credentials, interrupt};
 use gtstore_net::sockets::{Net, NetEvent};
 use gtstore_net::{clock, random};
+use gtstore_ports::report::servers::reply_in;
+pub(crate) use gtstore_ports::report::servers::{Endpoint, NoReply};
 use gtstore_protocol::limits::cli::INTERRUPT_POLL;
 use gtstore_protocol::types::{ClientId, ClusterId, ConnId, Incarnation, RequestId};
 use gtstore_protocol::wire::Message;
-use gtstore_protocol::wire::client::ClientReply;
-use gtstore_protocol::wire::frame::Frame;
 use gtstore_protocol::wire::hello::{Hello, Role, Server};
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
-
-/// A server, and where it should be.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Endpoint {
-    pub(crate) server: Server,
-    pub(crate) addr: String,
-}
-
-/// Why a server has given no reply of the family.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum NoReply {
-    /// Its release lacks the capability, and has these. Nothing was sent.
-    TooOld {
-        capabilities: u64,
-    },
-    Refused(String),
-    /// It may have received the request.
-    Silent(String),
-}
 
 pub(crate) struct Direct {
     net: Net,
@@ -122,23 +102,16 @@ impl Direct {
     ) -> Option<Result<R, NoReply>> {
         match event {
             NetEvent::Welcomed { conn, welcome } => {
-                let unfit = if welcome.server != from.server {
-                    NoReply::Silent(format!("{} answers at its address", welcome.server))
-                } else if welcome.capabilities & self.capability == 0 {
-                    NoReply::TooOld { capabilities: welcome.capabilities }
-                } else {
+                let Err(unfit) = from.check(&welcome, self.capability) else {
                     self.net.send(conn, RequestId(1), request);
                     return None;
                 };
                 self.net.close(conn);
                 Some(Err(unfit))
             }
-            NetEvent::Frame { conn, frame: Frame { kind, body, .. } } => {
+            NetEvent::Frame { conn, frame } => {
                 self.idle.insert(from.addr.clone(), (from.server, conn));
-                Some(match ClientReply::decode(kind, body.clone()) {
-                    Ok(ClientReply::Error(text)) => Err(NoReply::Refused(text)),
-                    Ok(_) | Err(_) => R::decode(kind, body).map_err(|_| NoReply::unexpected()),
-                })
+                Some(reply_in(frame))
             }
             NetEvent::Closed { why, .. } => Some(Err(NoReply::Silent(why))),
             NetEvent::Opened { .. }
@@ -149,26 +122,5 @@ impl Direct {
             | NetEvent::Drained { .. }
             | NetEvent::Woken => None,
         }
-    }
-}
-
-impl NoReply {
-    pub(crate) fn unexpected() -> Self {
-        Self::Silent("its reply does not match the request".to_owned())
-    }
-}
-
-impl fmt::Display for NoReply {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::TooOld { .. } => f.write_str("its release does not know this request; upgrade it"),
-            Self::Refused(why) | Self::Silent(why) => f.write_str(why),
-        }
-    }
-}
-
-impl fmt::Display for Endpoint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} at {}", self.server, self.addr)
     }
 }

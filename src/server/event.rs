@@ -18,6 +18,8 @@ pub(super) enum Event {
     Question(Question),
     /// An operator asks for this level.
     FinishUpgrade { conn: ConnId, request: RequestId, level: Level },
+    /// An operator asks for the round trips to the peers.
+    RoundTrips { conn: ConnId, request: RequestId },
     /// An accepted connection has completed its handshake.
     Opened { conn: ConnId, hello: Hello },
     /// A frame on an accepted connection that is not a client's.

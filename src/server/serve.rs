@@ -64,6 +64,10 @@ impl Server {
                 let input = conn.input(event)?;
                 self.call(|service, cx| service.watch_link(cx, input));
             }
+            _ if self.ports.operator_conns.has(&event) => {
+                let (addr, heard) = self.ports.operator_conns.input(event)?;
+                self.call(|service, cx| service.operator_link(cx, addr, heard));
+            }
             NetEvent::Welcomed { conn, welcome } => {
                 return Some(Event::Dialed(conn, Dialed::Welcomed(welcome)));
             }
@@ -166,6 +170,7 @@ impl Server {
                 }
                 Output::EndStream { conn, bytes } => net.end_stream(conn, &bytes),
                 Output::Watched { name: (conn, id), message } => drop(net.send(conn, id, &message)),
+                Output::Operator(addr, order) => ports.operator_conns.carry_out(net, addr, order),
                 Output::Link(link) => drop(ports.watch_conn.as_mut().map(|conn| conn.carry_out(net, link))),
                 Output::Reply { conn, request, message } => self.reply(None, conn, request, &message),
                 Output::Ask(question) => {

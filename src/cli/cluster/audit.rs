@@ -114,7 +114,7 @@ impl Reader {
                     self.fail(source, NoReply::Silent(why));
                 }
             }
-            Ok(OperatorReply::Release(_) | OperatorReply::Diagnostics(_)) => {
+            Ok(OperatorReply::Release(_) | OperatorReply::Diagnostics(_) | OperatorReply::RoundTrips(_)) => {
                 self.fail(source, NoReply::unexpected());
             }
             Err(why) => self.fail(source, why),

@@ -25,16 +25,7 @@ fn ask(store: &mut Store) -> Result<Heat, Failure> {
 
 /// Measures the load to balance by.
 pub(super) fn measure(store: &mut Store) -> Result<Vec<SectorLoad>, Failure> {
-    let heat = ask(store)?;
-    if heat.total() == 0 {
-        let text = "the cluster had no requests in the last 30 s: there is no load to plan by";
-        return Err(Failure::new(Exit::Conflict, text));
-    }
-    let load = |(&sector, &rate): (&SectorId, &u64)| SectorLoad {
-        sector,
-        operations: u32::try_from(rate).unwrap_or(u32::MAX),
-    };
-    Ok(heat.rates.iter().map(load).collect())
+    ask(store)?.loads().map_err(|why| Failure::new(Exit::Conflict, why))
 }
 
 pub(crate) fn heat(store: &mut Store, out: &mut Output<'_>) -> CommandResult {

@@ -5,7 +5,7 @@
 
 use super::heat;
 use super::plan::Outlook;
-use super::replace::{answering, certificate_note, confirm_loss, evicted_by, losses};
+use super::replace::{answering, certificate_note, confirm_loss};
 use crate::ask::{ask_certain_names, ask_names};
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::interrupt;
@@ -13,17 +13,19 @@ use crate::options::{Balance, Format, Named, Typed};
 use crate::output::{Output, joined};
 use gtstore_client::store::unexpected;
 use gtstore_client::{ErrorKind, Store, Target};
+use gtstore_ports::report::eviction::{evicted_by, losses};
 use gtstore_ports::report::names::Names;
+use gtstore_ports::report::plan::{called_off, weights};
 use gtstore_ports::report::survey::Replies;
 use gtstore_protocol::ring::change::{enact, stage};
-use gtstore_protocol::ring::{Change, ChangeError, Slot, Table};
+use gtstore_protocol::ring::{Change, ChangeError, Table};
 use gtstore_protocol::text::counted;
 use gtstore_protocol::types::{Epoch, NodeId};
 use gtstore_protocol::wire::client::{
     ClientReply, ClientRequest, ClusterCommand, ClusterPlan, Objection, v1,
 };
 use gtstore_server::console::say;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
@@ -62,17 +64,6 @@ fn look(store: &mut Store) -> Result<Outlook, Failure> {
     let losses = losses(&table, &evicted_by(&plan.staged), &Replies::new());
     let names = ask_names(store, Target::Manager);
     Ok(Outlook { plan, names, obstacle, weights: weights(&table), losses, ..Outlook::default() })
-}
-
-/// The members' weights, including staged changes.
-fn weights(table: &Table) -> BTreeMap<NodeId, u16> {
-    let mut weights: BTreeMap<_, _> = table.present().map(|(node, member)| (node, member.weight)).collect();
-    for change in &table.staged {
-        if let Change::Weight { node, weight } = *change {
-            weights.insert(node, weight);
-        }
-    }
-    weights
 }
 
 /// Sends a command to the manager. It replied a moment ago, so a missing reply means that the outcome is unknown.
@@ -207,9 +198,7 @@ pub(crate) fn stage_all(
 
 /// Refuses to evict a node that answers.
 fn check_silent(store: &mut Store, table: &Table, dead: &BTreeSet<NodeId>) -> CommandResult {
-    answering(store, table, dead).map_or(Ok(()), |node| {
-        Err(refused(&format_args!("node {node} is up: it answers; have it leave, or stop its process first")))
-    })
+    answering(store, table, dead).map_or(Ok(()), |why| Err(refused(&why)))
 }
 
 /// Unstages the changes of a refused `--apply`, which would block the next one. `before` holds the changes that
@@ -276,44 +265,6 @@ pub(crate) fn cancel(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     command(store, ClusterCommand::Cancel)?;
     let after = store.table(Target::Manager)?;
     look(store)?.print(out, &called_off(&before, &after))
-}
-
-/// Describes the effects of `cluster cancel`, one per line.
-fn called_off(before: &Table, after: &Table) -> String {
-    let slots = |table: &Table| table.sectors.iter().map(|sector| sector.slots.clone()).collect::<Vec<_>>();
-    let pairs = slots(before).into_iter().flatten().zip(slots(after).into_iter().flatten());
-    let stays =
-        |(was, is): &(Slot, Slot)| matches!(*was, Slot::Moving { old, .. } if *is == Slot::Settled(old));
-    let stay = pairs.filter(stays).count();
-    let mut text = match stay {
-        0 if !before.is_moving() => "Nothing was moving.\n".to_owned(),
-        0 => String::new(),
-        1 => "Called off: 1 copy of a sector stays where it is.\n".to_owned(),
-        _ => format!("Called off: {stay} copies of sectors stay where they are.\n"),
-    };
-    for (&id, keyspace) in &after.keyspaces {
-        if before.next_n(id).is_some_and(|next| next != keyspace.settings.n) {
-            text += &format!("Called off: keyspace {} keeps n {}.\n", keyspace.name, keyspace.settings.n);
-        }
-    }
-    for (node, member) in after.present() {
-        let Some(was) = before.members.get(&node) else { continue };
-        if was.state != member.state {
-            text += &format!("Node {node} is {} again.\n", member.state);
-        }
-        if was.weight != member.weight {
-            text += &format!("Node {node} weighs {} again.\n", member.weight);
-        }
-    }
-    match after.moves() {
-        0 => {}
-        1 => text += "1 copy that is rebuilt for an evicted node goes on.\n",
-        moves => text += &format!("{moves} copies that are rebuilt for evicted nodes go on.\n"),
-    }
-    if !after.staged.is_empty() {
-        text += "What is staged stays staged: 'gtstore cluster revert' forgets it.\n";
-    }
-    text
 }
 
 #[cfg(test)]

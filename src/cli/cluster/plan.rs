@@ -1,18 +1,17 @@
 //! Prints the staged membership changes and their effect.
 
 use crate::exit::CommandResult;
-use crate::output::{Output, cell, cells, object, table};
+use crate::output::{Output, cell, cells, joined, object, table};
+use gtstore_ports::report::eviction::Loss;
 use gtstore_ports::report::names::Names;
+use gtstore_ports::report::plan::{WEIGHT_USUAL, json_plan, parts};
 use gtstore_ports::report::standing::word;
-use gtstore_protocol::ring::{Change, ChangeError, MemberState};
+use gtstore_protocol::ring::{ChangeError, MemberState};
 use gtstore_protocol::text::{human_bytes, human_span};
 use gtstore_protocol::types::NodeId;
 use gtstore_protocol::wire::client::{ClusterPlan, PlanRow};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
-
-/// A node's default weight.
-pub(super) const WEIGHT_USUAL: u16 = 100;
 
 /// A plan with the context needed to print it.
 #[derive(Debug, Default)]
@@ -27,8 +26,8 @@ pub(super) struct Outlook {
     pub(super) bytes_per_second: Option<u64>,
     /// The members' weights, including staged changes.
     pub(super) weights: BTreeMap<NodeId, u16>,
-    /// A line for each keyspace that has keys only on the nodes to be evicted.
-    pub(super) losses: Vec<String>,
+    /// Each keyspace that has keys only on the nodes to be evicted.
+    pub(super) losses: Vec<Loss>,
 }
 
 impl Outlook {
@@ -86,8 +85,8 @@ impl Outlook {
         }
         if !self.losses.is_empty() {
             text += &format!(
-                "\nWARNING: these keys are lost for good, since all their copies are on nodes that are evicted:\n{}\n",
-                self.losses.join("\n")
+                "\nWARNING: these keys are lost for good, since all their copies are on nodes that are evicted:\n  {}\n",
+                joined(&self.losses, "\n  ")
             );
         }
         text
@@ -155,57 +154,12 @@ impl Outlook {
     }
 
     fn json(&self) -> Map<String, Value> {
-        let plan = &self.plan;
-        let staged = |change: &Change| {
-            let (name, node, further) = parts(change);
-            let mut row = object([("change", name.into()), ("node", node.into())]);
-            row.extend(further.into_iter().map(|(name, number)| (name.to_owned(), number.into())));
-            row
-        };
-        let node = |row: &PlanRow| {
-            object([
-                ("id", row.node.0.into()),
-                ("state", word(row.state.0).into()),
-                ("state_after", word(row.state.1).into()),
-                ("sectors", row.sectors.0.into()),
-                ("sectors_after", row.sectors.1.into()),
-                ("first_in", row.first.0.into()),
-                ("first_in_after", row.first.1.into()),
-                ("gets", row.gets.into()),
-                ("bytes", row.bytes.into()),
-                ("weight", self.weight(row.node).into()),
-            ])
-        };
-        object([
-            ("epoch", plan.epoch.0.into()),
-            ("applied", self.is_applied.into()),
-            ("staged", plan.staged.iter().map(staged).collect()),
+        let mut json = json_plan(&self.plan, &self.weights, self.is_applied);
+        json.extend(object([
             ("obstacle", self.obstacle.as_ref().map(ToString::to_string).into()),
-            ("moves", plan.moves.into()),
-            ("bytes", self.bytes().into()),
             ("seconds", self.seconds().into()),
-            ("orphans", plan.orphans.into()),
-            ("nodes", plan.rows.iter().map(node).collect()),
-        ])
-    }
-}
-
-/// A named parameter of a change; `None` if the planner chooses it.
-type Named = (&'static str, Option<u32>);
-
-/// A change's kind, its node if it has one, and its other parameters.
-fn parts(change: &Change) -> (&'static str, Option<u32>, Vec<Named>) {
-    match *change {
-        Change::Join(node) => ("join", Some(node.0), Vec::new()),
-        Change::Leave(node) => ("leave", Some(node.0), Vec::new()),
-        Change::Replace { dead, by } => ("replace", Some(dead.0), vec![("by", by.map(|by| by.0))]),
-        Change::Move { to, first, last } => {
-            let ends = [("first", first), ("last", last)];
-            ("move", Some(to.0), ends.map(|(name, sector)| (name, Some(sector.0.into()))).to_vec())
-        }
-        Change::Weight { node, weight } => ("weight", Some(node.0), vec![("weight", Some(weight.into()))]),
-        Change::Balance { load: 0 } => ("balance-count", None, Vec::new()),
-        Change::Balance { .. } => ("balance-load", None, Vec::new()),
+        ]));
+        json
     }
 }
 
@@ -227,6 +181,7 @@ fn copies_move(moves: u32) -> String {
 mod tests {
     use super::*;
     use crate::output::plain;
+    use gtstore_protocol::ring::Change;
     use gtstore_protocol::types::{Epoch, SectorId};
 
     fn outlook() -> Outlook {
@@ -272,7 +227,7 @@ mod tests {
     #[test]
     fn what_is_lost_or_in_the_way_is_not_passed_over() {
         let mut outlook = outlook();
-        outlook.losses = vec!["  the keys of keyspace one in 2 of 8 sectors".to_owned()];
+        outlook.losses = vec![Loss { keyspace: "one".to_owned(), sectors: 2, all: 8 }];
         let text = outlook.text();
         let (before, warning) = text.split_once("WARNING: these keys are lost for good").unwrap();
         assert!(

@@ -4,14 +4,13 @@ use crate::ask::{ask_each, ask_labels, ask_status, roll_call, warn_silent};
 use crate::exit::{CommandResult, Exit, Failure, warn};
 use crate::interrupt;
 use crate::options::Format;
-use crate::output::{Output, cells, object};
+use crate::output::{Output, cells};
 use crate::progress::Progress;
 use gtstore_client::Store;
-use gtstore_ports::report::json::json_silent;
+use gtstore_ports::report::repair::json_repair;
 use gtstore_ports::report::survey::{self, Replies, Roster, all_silent, answered};
 use gtstore_protocol::types::{NodeId, SectorId};
 use gtstore_protocol::wire::client::{ClusterStatus, RepairStatus};
-use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::{Duration, Instant};
@@ -43,7 +42,7 @@ pub(crate) fn repair(
         wait(store, &present, &mut rows)?;
     }
     match out.format {
-        Format::Json => out.json(json(&rows))?,
+        Format::Json => out.json(json_repair(&rows))?,
         Format::Table | Format::Plain => {
             let headings = ["Node", "Compared", "Sent", "Fetched", "Left", "Missed"];
 
@@ -128,18 +127,4 @@ fn conclude(status: &ClusterStatus, rows: &Rows, waits: bool) -> CommandResult {
 
 fn row((node, status): (NodeId, &RepairStatus)) -> Vec<String> {
     cells(&[&node, &status.compared, &status.sent, &status.fetched, &status.left, &status.missed])
-}
-
-fn json(rows: &Rows) -> Map<String, Value> {
-    let nodes = answered(rows).map(|(node, status)| {
-        object([
-            ("node", node.0.into()),
-            ("compared", status.compared.into()),
-            ("sent", status.sent.into()),
-            ("fetched", status.fetched.into()),
-            ("left", status.left.into()),
-            ("missed", status.missed.into()),
-        ])
-    });
-    object([("nodes", nodes.collect()), ("silent", json_silent(rows))])
 }

@@ -1,6 +1,5 @@
 //! `ring` and `owners`: how sectors and keys are spread over the nodes.
 
-use super::plan::WEIGHT_USUAL;
 use crate::ask::{ask_labels, ask_status};
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::options::Format;
@@ -11,6 +10,7 @@ use crate::suggest;
 use gtstore_client::{Store, Target};
 use gtstore_ports::report::diagnosis::explain_damage;
 use gtstore_ports::report::json::{json_owners, json_shares, share};
+use gtstore_ports::report::plan::WEIGHT_USUAL;
 use gtstore_ports::report::standing::state_letters;
 use gtstore_ports::report::status::Known;
 use gtstore_protocol::ring::{Slot, hash_slot};

@@ -4,19 +4,17 @@ use super::health::manager_of_node;
 use crate::ask::call_nodes;
 use crate::direct::{Direct, Endpoint, NoReply};
 use crate::exit::{Exit, Failure};
-use crate::output::object;
 use gtstore_client::{Store, Target};
+use gtstore_ports::report::servers::release_in;
+pub(super) use gtstore_ports::report::servers::{json_server, node_of, nodes};
 use gtstore_ports::report::survey::{self, Question, REPLY_TIMEOUT_MS};
-use gtstore_protocol::ring::{Level, MemberState};
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::NodeId;
 use gtstore_protocol::wire::client::ClusterStatus;
 use gtstore_protocol::wire::group::{ManagerView, State};
-use gtstore_protocol::wire::hello::{LIMITS, Server};
-use gtstore_protocol::wire::operator::{OperatorReply, OperatorRequest, Release};
-use serde_json::{Map, Value};
+use gtstore_protocol::wire::hello::Server;
+use gtstore_protocol::wire::operator::{OperatorRequest, Release};
 
-/// The version of the servers that cannot be asked for theirs.
-const VERSION_UNASKED: &str = "0.1.0";
 pub(super) const NO_MANAGER: &str = "no manager answers; start it, or name it with --manager";
 
 /// The managers, and then the nodes. The failure says why the managers are missing.
@@ -25,12 +23,6 @@ pub(super) fn all(store: &mut Store, status: &ClusterStatus) -> (Vec<Endpoint>, 
         Ok(managers) => (managers.into_iter().chain(nodes(status)).collect(), None),
         Err(failure) => (nodes(status).collect(), Some(failure)),
     }
-}
-
-/// The members that have not been evicted.
-pub(super) fn nodes(status: &ClusterStatus) -> impl Iterator<Item = Endpoint> {
-    let members = status.nodes.iter().filter(|row| row.state != MemberState::Lost);
-    members.map(|row| Endpoint { server: Server::Node(row.node), addr: row.addr.clone() })
 }
 
 /// All managers, found through the seeds or else through the contacted node. The one that acts is last.
@@ -84,35 +76,19 @@ fn answers<T>(store: &mut Store, addrs: &[String], question: &Question<T>) -> Ve
         .collect()
 }
 
-/// Each server's release. [`NoReply::TooOld`] stands for one from before the first level.
+/// Each server's release.
 pub(super) fn releases(
     direct: &mut Direct,
     servers: &[Endpoint],
 ) -> Result<Vec<Result<Release, NoReply>>, Failure> {
-    let read = |reply| match reply {
-        Ok(OperatorReply::Release(release)) => Ok(release),
-        Ok(OperatorReply::Audit(_) | OperatorReply::Diagnostics(_)) => Err(NoReply::unexpected()),
-        // Of the releases that lack the request, only that of level 9 has this capability.
-        Err(NoReply::TooOld { capabilities }) if capabilities & LIMITS != 0 => Ok(Release {
-            version: VERSION_UNASKED.to_owned(),
-            level_max: Level::OLDEST,
-            level: Level::OLDEST,
-        }),
-        Err(why) => Err(why),
-    };
-    Ok(direct.ask(servers, &OperatorRequest::Release, REPLY_TIMEOUT_MS)?.into_iter().map(read).collect())
+    Ok(direct
+        .ask(servers, &OperatorRequest::Release, REPLY_TIMEOUT_MS)?
+        .into_iter()
+        .map(release_in)
+        .collect())
 }
 
 /// `manager`, or `node 2`.
 pub(super) fn label(server: Server) -> String {
     node_of(server).map_or_else(|| "manager".to_owned(), |node| format!("node {node}"))
-}
-
-pub(super) fn node_of(server: Server) -> Option<NodeId> {
-    if let Server::Node(node) = server { Some(node) } else { None }
-}
-
-/// The fields that name a server in JSON. A manager's `node` is null.
-pub(super) fn json_server(at: &Endpoint) -> Map<String, Value> {
-    object([("node", node_of(at.server).map(|node| node.0).into()), ("addr", at.addr.as_str().into())])
 }

@@ -180,7 +180,7 @@ pub fn permit_backup(caller: &Caller, request: &BackupRequest) -> Result<(), Ref
 /// Decides on an operator's request. The audit gets the end of an upgrade, and each reading of its keys.
 pub fn permit_operator(caller: &Caller, request: &OperatorRequest) -> Result<(), Refusal> {
     match request {
-        OperatorRequest::Release => caller.permit("status", &[Need::Login]),
+        OperatorRequest::Release | OperatorRequest::RoundTrips => caller.permit("status", &[Need::Login]),
         OperatorRequest::FinishUpgrade(level) => caller
             .permit("cluster", &[Need::Role(Role::Cluster)])
             .map(|()| caller.changed_cluster("cluster", format!("finish the upgrade to level {level}"))),

@@ -143,6 +143,12 @@ impl Node {
         self.env.traffic.usage.gauges.get(&keyspace).map(|gauge| (gauge.used, gauge.evicted()))
     }
 
+    /// The peers that it has timed, each with its round trip in microseconds.
+    #[must_use]
+    pub fn round_trips_us(&self) -> Vec<(NodeId, u32)> {
+        self.env.peers.round_trips_us()
+    }
+
     /// The owner that should lead a strong shard, as far as this node knows.
     #[must_use]
     pub fn leader_of(&self, shard: Shard) -> Option<NodeId> {

@@ -14,6 +14,7 @@ use gtstore_protocol::ring::Table;
 use gtstore_protocol::text::host_of;
 use gtstore_protocol::types::Instant;
 use gtstore_protocol::wire::client::{self, Payload};
+use gtstore_protocol::wire::operator::OperatorRequest;
 use gtstore_protocol::wire::watch::Subject;
 
 /// Checks the right to a route, and the caller's limits. `right` is the route's name and what the method needs there,
@@ -99,6 +100,11 @@ pub(super) fn permit_erasure(caller: &Caller, keyspace: &str, erasure: &Erasure)
     let (action, detail) = native::erasure_change(keyspace);
     caller.changed_cluster(action, detail);
     Ok(())
+}
+
+/// Checks and audits an operator's request.
+pub(super) fn permit_operator(caller: &Caller, request: &OperatorRequest) -> Result<(), Response> {
+    native::permit_operator(caller, request).map_err(|why| refused(&why))
 }
 
 /// Checks and audits the start of a watch. The service checks each of its batches.

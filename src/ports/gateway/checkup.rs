@@ -29,7 +29,10 @@ pub(super) fn ask_checkup(
     ask_survey(listing, |survey| then(Checkup::of(&survey)))
 }
 
-fn ask_survey(listing: Listing, then: impl FnOnce(Survey) -> Answered + Send + 'static) -> Answered {
+pub(super) fn ask_survey(
+    listing: Listing,
+    then: impl FnOnce(Survey) -> Answered + Send + 'static,
+) -> Answered {
     let begin = move |status: ClusterStatus, table| match status.nodes.is_empty() {
         true => then(Survey { status, table, ..Survey::default() }),
         false => take(rounds::begin(status, table, listing), Box::new(then)),

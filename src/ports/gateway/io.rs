@@ -1,5 +1,6 @@
 //! The gateway's inputs and outputs.
 
+use super::operator::{Heard, Order};
 use bytes::Bytes;
 use gtstore_cluster::access::Caller;
 use gtstore_protocol::client::{self, watcher};
@@ -30,6 +31,8 @@ pub enum Input {
     Client(client::Input),
     /// An event on the link of the watches.
     Link(watcher::Input),
+    /// An event on the connection for an operator's requests to this address.
+    Operator(String, Heard),
     /// A connection has taken its [`Output::Events`], and may get more from this time on.
     Drained { conn: ConnId, at: Instant },
     /// A stream's caller may no longer read its keys, for this reason.
@@ -51,6 +54,8 @@ pub enum Output {
     EndStream { conn: ConnId, bytes: Bytes },
     /// Use the link of the watches.
     Link(watcher::Link),
+    /// Use the connection for an operator's requests to this address.
+    Operator(String, Order),
     /// Send a client request to the local node or manager, under the gateway's id for it.
     Ask { request: RequestId, message: ClientRequest },
     /// An effect of the embedded client; never [`client::Output::Done`].

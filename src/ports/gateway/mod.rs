@@ -27,6 +27,8 @@
 //! | `watch` | streams of changed keys |
 //! | `erasures` | erasures, which run apart from any request |
 //! | `compat` | the routes of two earlier systems |
+//! | `membership`, `repair`, `upgrade` | changes of the cluster |
+//! | `operator` | an operator's requests to other servers |
 //! | `ask` | requests about the cluster |
 //! | `cluster`, `moves`, `pace`, `checkup` | reports about the cluster |
 //! | `events`, `troubles` | the event stream; counts of troubles that are over |
@@ -50,11 +52,14 @@ mod keyspaces;
 mod kv;
 mod late;
 mod listing;
+mod membership;
 mod metrics;
 mod moves;
+pub mod operator;
 mod pace;
 mod params;
 mod problem;
+mod repair;
 mod room;
 mod routes;
 mod strong;
@@ -65,6 +70,7 @@ mod tests;
 mod transactions;
 mod troubles;
 mod ui;
+mod upgrade;
 mod upload;
 mod watch;
 
@@ -133,6 +139,7 @@ pub struct Gateway {
     streams: watch::Streams,
     erasures: erasures::Erasures,
     follower: Follower,
+    operator: operator::Rounds,
     http_addrs: targets::HttpAddrs,
     /// Progress of moving sectors, kept while clients poll for it.
     moves: Tally,
@@ -226,6 +233,8 @@ enum Next {
     Located(Vec<String>),
     /// Send this text to all event subscribers.
     Tell(String),
+    /// Put an operator's request to servers, then continue.
+    Operate(Box<operator::Round>),
     /// Do nothing.
     Nothing,
     /// Make these calls with a timeout in milliseconds (0 for the default), then continue.
@@ -280,6 +289,7 @@ impl Gateway {
             streams: watch::Streams::new(),
             erasures: erasures::Erasures::default(),
             follower: Follower::default(),
+            operator: operator::Rounds::default(),
             http_addrs: targets::HttpAddrs::default(),
             moves: Tally::default(),
             readiness: Readiness::default(),
@@ -366,6 +376,7 @@ impl Gateway {
                 }
                 return;
             }
+            Ok(Next::Operate(round)) => return self.begin_round(now, asker, *round, out),
             Ok(Next::Nothing) => return,
             Ok(Next::Tell(text)) => {
                 let bytes = Bytes::from(text);
@@ -515,12 +526,14 @@ impl Machine for Gateway {
                 self.end_stream(now, conn, out);
             }
             Input::Link(input) => self.tell_watcher(now, input, out),
+            Input::Operator(addr, heard) => self.hear_server(now, &addr, heard, out),
             Input::Drained { conn, at } => self.continue_stream(now, conn, at, out),
             Input::Forbidden { conn, why } => self.fail_stream(now, conn, ("right_missing", &why), out),
             Input::Told { request, message } => self.told(now, request.0, message, out),
             Input::Client(input) => self.tell_client(now, input, out),
             Input::Tick => {
                 self.readiness.start(now.mono);
+                self.expire_rounds(now, out);
                 if self.client.deadline().is_some_and(|due| due <= now.mono) {
                     self.tell_client(now, client::Input::Tick, out);
                 }
@@ -537,6 +550,7 @@ impl Machine for Gateway {
         [self.client.deadline(), self.erasures.deadline(), self.streams.deadline(), Some(self.events.look_at)]
             .into_iter()
             .flatten()
+            .chain(self.operator.deadline())
             .min()
     }
 }

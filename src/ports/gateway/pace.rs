@@ -1,15 +1,18 @@
-//! `/v1/cluster/load` and `/v1/cluster/nodes`: throughput and latency.
+//! `/v1/cluster/load`, `nodes` and `links`: throughput and latency.
 
 use super::Answered;
 use super::ask::{ask_each, ask_json_status, ask_members, ask_status};
 use super::keys::respond;
+use super::operator::ask_servers;
 use super::params::Params;
 use super::targets::ask_status_and_addrs;
 use crate::report::json::{json_process, json_silent, object};
-use crate::report::survey::{self, Replies, Roster, answered};
+use crate::report::servers;
+use crate::report::survey::{self, REPLY_TIMEOUT_MS, Replies, Roster, answered};
 use gtstore_protocol::limits::FIGURE_STEP_MS;
 use gtstore_protocol::types::{NodeId, Now, WallMs};
 use gtstore_protocol::wire::client::{ClusterStatus, Figures, Work};
+use gtstore_protocol::wire::operator::{OperatorReply, OperatorRequest};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
@@ -112,8 +115,30 @@ fn ask_processes(roster: &Roster, status: ClusterStatus, mut rows: Value) -> Ans
         let each = rows.as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut);
         for (row, node) in each.zip(&status.nodes) {
             let process = replies.get(&node.node).and_then(|reply| reply.as_deref().ok());
+            row.insert("manager".to_owned(), process.map(|process| process.manager.as_str()).into());
             row.insert("process".to_owned(), process.map(json_process).into());
         }
         respond(object([("nodes", rows), ("at_ms", now.wall.0.into())]))
+    })
+}
+
+/// `GET /v1/cluster/links`: the round trips that each node has measured. Silent and older nodes are left out.
+pub(super) fn links() -> Answered {
+    ask_status(|_, _, status| {
+        let nodes: Vec<_> = servers::nodes(&status).collect();
+        ask_servers(
+            status.cluster_id,
+            nodes.clone(),
+            OperatorRequest::RoundTrips,
+            REPLY_TIMEOUT_MS,
+            move |replies| {
+                let rows = nodes.iter().zip(replies).filter_map(|(at, reply)| {
+                    let Ok(OperatorReply::RoundTrips(peers)) = reply else { return None };
+                    let trips = peers.into_iter().map(|(peer, us)| (peer.to_string(), us)).collect();
+                    Some(object([("id", servers::node_of(at.server)?.0.into()), ("round_trips_us", trips)]))
+                });
+                respond(object([("nodes", rows.collect())]))
+            },
+        )
     })
 }

@@ -1,8 +1,11 @@
 //! The table of routes: path, methods, right and handler. A new route is a row here, and a path in `openapi.json`.
 
 use super::compat::{dynamo, two_phase, two_phase::follower};
+use super::membership::{apply, cancel, plan};
 use super::params::Params;
 use super::problem::{no_route, other_method, wrong};
+use super::repair::repair;
+use super::upgrade::upgrade;
 use super::{
     Answered, Gateway, Next, access, batch, checkup, cluster, erasures, guard, keys, keyspaces, kv, late,
     listing, metrics, moves, pace, targets, transactions, ui, watch,
@@ -60,6 +63,12 @@ const ROUTES: &[Route] = &[
     route("/v1/cluster/health", LOGIN, Bare(Read, |_| checkup::health())),
     route("/v1/cluster/ring", LOGIN, Bare(Read, |it| cluster::ring(it.request))),
     route("/v1/cluster/nodes", LOGIN, Bare(Read, |_| pace::nodes())),
+    route("/v1/cluster/plan", CLUSTER, Plain(Own, |it| plan(it.request, it.params))).read_with(LOGIN),
+    route("/v1/cluster/apply", CLUSTER, Plain(Post("this is a POST"), |it| apply(it.params))),
+    route("/v1/cluster/cancel", CLUSTER, Bare(Post("this is a POST"), |_| cancel())),
+    route("/v1/cluster/repair", CLUSTER, Bare(Own, |it| repair(it.request))).read_with(LOGIN),
+    route("/v1/cluster/upgrade", CLUSTER, Plain(Own, |it| upgrade(it.request, it.params))).read_with(LOGIN),
+    route("/v1/cluster/links", LOGIN, Bare(Read, |_| pace::links())),
     route("/v1/cluster/targets", LOGIN, Bare(Read, |it| targets::targets(it.gateway, it.request))),
     route("/v1/cluster/usage", LOGIN, Bare(Read, |_| cluster::usage())),
     route("/v1/cluster/hints", LOGIN, Bare(Read, |_| cluster::hints())),

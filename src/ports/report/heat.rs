@@ -36,6 +36,18 @@ impl Heat {
         rates
     }
 
+    /// The load to balance by, or why there is none.
+    pub fn loads(&self) -> Result<Vec<SectorLoad>, &'static str> {
+        if self.total() == 0 {
+            return Err("the cluster had no requests in the last 30 s: there is no load to plan by");
+        }
+        let load = |(&sector, &rate): (&SectorId, &u64)| SectorLoad {
+            sector,
+            operations: u32::try_from(rate).unwrap_or(u32::MAX),
+        };
+        Ok(self.rates.iter().map(load).collect())
+    }
+
     pub fn total(&self) -> u64 {
         self.rates.values().sum()
     }

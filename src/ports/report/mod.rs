@@ -10,6 +10,9 @@
 //! | `outlook` | the verdict in a sentence, the nodes' states and who hears whom, for HTTP |
 //! | `certificates` | the problems of certificates |
 //! | `status`, `standing` | reading one status: vitals, member states, a quorum |
+//! | `plan`, `eviction` | changes of the membership; the safeguards around an eviction |
+//! | `repair`, `upgrade` | the progress of a repair; the next step of an upgrade |
+//! | `servers` | servers that are asked directly, and their replies |
 //! | `readiness` | whether one process is ready |
 //! | `heat`, `tally`, `ranges` | load per sector; progress of moves; the table as ranges |
 //! | `usage` | the sizes of keyspaces, and the nodes' disks |
@@ -18,15 +21,19 @@
 mod certificates;
 pub mod checkup;
 pub mod diagnosis;
+pub mod eviction;
 mod finding;
 pub mod heat;
 pub mod json;
 pub mod names;
 pub(crate) mod outlook;
+pub mod plan;
 pub mod ranges;
 pub mod readiness;
+pub mod repair;
 pub(crate) mod rights;
 pub mod rounds;
+pub mod servers;
 pub(crate) mod service;
 mod sides;
 pub mod standing;
@@ -34,4 +41,5 @@ pub mod status;
 pub mod survey;
 pub mod tally;
 pub mod transaction;
+pub mod upgrade;
 pub mod usage;

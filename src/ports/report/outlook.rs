@@ -27,6 +27,7 @@ pub(crate) fn json_outlook(survey: &Survey) -> Map<String, Value> {
         ("verdict", verdict(survey, &checkup, &states).into()),
         ("members", survey.status.nodes.iter().filter_map(member).collect()),
         ("hearing", views.map(json_hearing).collect()),
+        ("staged", survey.table.iter().flat_map(|table| &table.staged).map(ToString::to_string).collect()),
         ("managers", json_managers(survey)),
         ("level", survey.table.as_ref().map(|table| table.level.0).into()),
         ("level_max", Level::NEWEST.0.into()),
@@ -94,6 +95,7 @@ fn json_member(survey: &Survey, checkup: &Checkup, row: &NodeStatus, state: Node
         ("name", checkup.names.of(row.node).into()),
         ("state", state.word().into()),
         ("membership", word(row.state).into()),
+        ("weight", survey.table.as_ref().and_then(|table| Some(table.members.get(&row.node)?.weight)).into()),
         ("clock_offset_ms", report.and_then(|report| report.clock_offset_ms).into()),
         ("certificate_left_seconds", expiry.map(|expiry| expiry.left_s).into()),
     ])

@@ -94,6 +94,8 @@ pub enum Output {
     Watched { name: watch::Name, message: WatchReply },
     /// Use the connection by which a manager's gateway watches.
     Link(watcher::Link),
+    /// Use the gateway's connection for an operator's requests to this address.
+    Operator(String, gateway::operator::Order),
     /// An effect of the gateway's client, which talks to other servers.
     Client(client::Output),
     /// Pass a request of the gateway on to the machine. Its connection is [`gateway::OWN`].
@@ -269,6 +271,11 @@ impl Service {
     /// Something has happened on a connection of the gateway's client.
     pub fn client(&mut self, cx: &mut Context<'_>, input: client::Input) {
         self.at_gateway(cx, gateway::Input::Client(input));
+    }
+
+    /// Something has happened on the gateway's connection for an operator's requests to this address.
+    pub fn operator_link(&mut self, cx: &mut Context<'_>, addr: String, heard: gateway::operator::Heard) {
+        self.at_gateway(cx, gateway::Input::Operator(addr, heard));
     }
 
     /// Ticks the gateway if its deadline has passed.
@@ -458,6 +465,7 @@ impl Service {
                     self.stream_events(cx, conn, &subject, bytes);
                 }
                 gateway::Output::EndStream { conn, bytes } => cx.out.push(Output::EndStream { conn, bytes }),
+                gateway::Output::Operator(addr, order) => cx.out.push(Output::Operator(addr, order)),
                 gateway::Output::Link(link) => self.use_link(cx, link),
                 gateway::Output::Ask { request, message } => {
                     let question = self.sort(cx, gateway::OWN, request, message);

@@ -5,9 +5,9 @@
 
 use super::field::{Clipped, List, Max};
 use super::layout::{enums, messages, structs};
-use crate::limits::TEXT_BYTES_MAX;
+use crate::limits::{MEMBERS_MAX, TEXT_BYTES_MAX};
 use crate::ring::Level;
-use crate::types::WallMs;
+use crate::types::{NodeId, WallMs};
 use bytes::Bytes;
 
 /// The most bytes in a page of the audit. A reader holds one for each trail of each server.
@@ -19,6 +19,7 @@ const SETTINGS_BYTES_MAX: usize = 64 << 10;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OperatorRequest {
     Release,
+    RoundTrips,
     /// For the manager: raise the cluster's level to this one. Once a table with it is durable, the reply is
     /// `ClientReply::TableIsCurrent` with that table's epoch.
     FinishUpgrade(Level),
@@ -34,6 +35,8 @@ pub enum OperatorRequest {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum OperatorReply {
     Release(Release),
+    /// The peers that a node has timed, each with its round trip in microseconds. A manager times none.
+    RoundTrips(Vec<(NodeId, u32)>),
     Audit(AuditPage),
     Diagnostics(Diagnostics),
 }
@@ -121,11 +124,13 @@ messages! {
         0xf1 => FinishUpgrade(level),
         0xf2 => Audit { trail, since, after },
         0xf3 => Diagnostics,
+        0xfd => RoundTrips,
     }
     OperatorReply {
         0xf4 => Release(release),
         0xf5 => Audit(page),
         0xf6 => Diagnostics(diagnostics),
+        0xfe => RoundTrips(peers: List<MEMBERS_MAX>),
     }
 }
 

@@ -250,6 +250,10 @@ impl Driver for Process {
                 server.tell_figures(conn, request, server.figures(), None);
                 None
             }
+            Event::RoundTrips { conn, request } => {
+                server.tell_round_trips((conn, request), Vec::new());
+                None
+            }
             Event::FinishUpgrade { conn, request, level } => {
                 Some(Input::Upgrade(UpgradeInput::Finish { conn, request, level }))
             }

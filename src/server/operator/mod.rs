@@ -8,7 +8,7 @@ use crate::event::Event;
 use crate::server::Server;
 use crate::{logging, settings};
 use gtstore_protocol::ring::Level;
-use gtstore_protocol::types::{ConnId, RequestId};
+use gtstore_protocol::types::{ConnId, NodeId, RequestId};
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::client::ClientReply;
 use gtstore_protocol::wire::frame::Frame;
@@ -24,6 +24,7 @@ impl Server {
                 OperatorRequest::FinishUpgrade(level) => {
                     return Some(Event::FinishUpgrade { conn, request, level });
                 }
+                OperatorRequest::RoundTrips => return Some(Event::RoundTrips { conn, request }),
                 OperatorRequest::Release => Ok(OperatorReply::Release(Release {
                     version: env!("CARGO_PKG_VERSION").to_owned(),
                     level_max: Level::NEWEST,
@@ -42,6 +43,11 @@ impl Server {
             };
         self.tell_operator((conn, request), reply);
         None
+    }
+
+    /// Answers [`Event::RoundTrips`].
+    pub(crate) fn tell_round_trips(&mut self, asker: (ConnId, RequestId), peers: Vec<(NodeId, u32)>) {
+        self.tell_operator(asker, Ok(OperatorReply::RoundTrips(peers)));
     }
 
     /// Sends the pages of the audit that have been read since the last call.

@@ -6,6 +6,7 @@
 //! | `checkers` | the threads that check passwords |
 
 pub(crate) mod checkers;
+mod operator_conns;
 pub(crate) mod web;
 
 use crate::{audit, settings};
@@ -30,6 +31,7 @@ pub(crate) struct Ports {
     pub(crate) conns: Option<ClientConns>,
     /// The connection by which a manager's gateway watches.
     pub(crate) watch_conn: Option<WatchConn>,
+    pub(crate) operator_conns: operator_conns::OperatorConns,
     /// The server's certificate when those connections were last replaced.
     pub(crate) certificate: Option<Fingerprint>,
     /// Kept for its allocation.
@@ -60,8 +62,14 @@ impl Ports {
         let mut conns = web.as_ref().map(|web| ClientConns::new(web.gateway.client_id()));
         conns.iter_mut().for_each(|conns| conns.capabilities = hello::INSIDE);
         let watch_conn = web.as_ref().map(|web| WatchConn::new(web.gateway.client_id()));
-        let ports =
-            Self { checkers, conns, watch_conn, certificate: certificate_of(net), outputs: Vec::new() };
+        let ports = Self {
+            checkers,
+            conns,
+            watch_conn,
+            operator_conns: Default::default(),
+            certificate: certificate_of(net),
+            outputs: Vec::new(),
+        };
         Ok((ports, Service::new(door, web.map(|web| (web.gateway, web.bound)), redis)))
     }
 }

@@ -196,6 +196,10 @@ impl Driver for Process<'_> {
             Event::Requests(frames) => Some(Input::Requests(frames)),
             Event::Local(request) => Some(Input::Local(request)),
             Event::Question(question) => self.question(server, question),
+            Event::RoundTrips { conn, request } => {
+                server.tell_round_trips((conn, request), self.node.round_trips_us());
+                None
+            }
             Event::FinishUpgrade { conn, request, .. } => {
                 let text = "only the manager finishes an upgrade; name it with --manager";
                 server.reply(None, conn, request, &ClientReply::Error(text.to_owned()));

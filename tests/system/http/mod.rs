@@ -6,6 +6,7 @@ mod compat;
 mod dynamo;
 mod late;
 mod mean;
+mod membership;
 mod monitoring;
 mod proxies;
 mod ready;

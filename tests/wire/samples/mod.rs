@@ -123,8 +123,8 @@ family!(Applying { Apply, Issued, Refused });
 family!(GroupMessage { Heartbeat, Decree, Vote, Relay, Reply });
 family!(BackupRequest { Greet, Hold, Mark, Check, Release, Read, End });
 family!(BackupReply { Time, Done, Unchanged, Page, Refused });
-family!(OperatorRequest { Release, FinishUpgrade, Audit, Diagnostics });
-family!(OperatorReply { Release, Audit, Diagnostics });
+family!(OperatorRequest { Release, RoundTrips, FinishUpgrade, Audit, Diagnostics });
+family!(OperatorReply { Release, RoundTrips, Audit, Diagnostics });
 family!(WatchRequest { Next, End });
 family!(WatchReply { Batch, Unavailable, Refused });
 family!(ClientRequest {

@@ -8,6 +8,7 @@ const CURSOR: Option<AuditCursor> = Some(AuditCursor { file: 3, offset: 4 });
 pub(super) fn requests() -> Vec<(&'static str, OperatorRequest)> {
     vec![
         ("", OperatorRequest::Release),
+        ("", OperatorRequest::RoundTrips),
         ("", OperatorRequest::FinishUpgrade(Level(10))),
         ("", OperatorRequest::Audit { trail: Trail::Refusals, since: WallMs(5), after: CURSOR }),
         ("", OperatorRequest::Diagnostics),
@@ -20,6 +21,7 @@ pub(super) fn replies() -> Vec<(&'static str, OperatorReply)> {
     let diagnostics = Diagnostics { platform: "linux".into(), settings: "rep = 3".into(), warnings };
     vec![
         ("", OperatorReply::Release(release)),
+        ("", OperatorReply::RoundTrips(vec![(NodeId(2), 250)])),
         ("", OperatorReply::Audit(AuditPage { lines: "{}\n".into(), next: CURSOR, has_gap: true })),
         ("", OperatorReply::Diagnostics(diagnostics)),
     ]

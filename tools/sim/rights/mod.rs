@@ -332,6 +332,7 @@ impl Run {
                 | Output::Events { .. }
                 | Output::EndStream { .. }
                 | Output::Watched { .. }
+                | Output::Operator(..)
                 | Output::Link(_) => {
                     self.broken.push(format!("nobody has asked for {output:?}"));
                 }

@@ -11,31 +11,36 @@ const SLOW_TRIPS_MIN: u8 = 3;
 pub(super) struct Distance {
     slow_trips: u8,
     /// The newest first.
-    latest_ms: [u32; 3],
+    latest_us: [u32; 3],
 }
 
 impl Distance {
     /// Records a round trip. One that is long enough to count as silence tells of an outage, not of a distance.
-    pub(super) fn note(&mut self, took_ms: u32) {
-        let is_slow = (ROUND_TRIP_MS_MAX + 1..=PEER_SILENT_MS).contains(&u64::from(took_ms));
+    pub(super) fn note(&mut self, took_us: u32) {
+        let is_slow = (ROUND_TRIP_MS_MAX + 1..=PEER_SILENT_MS).contains(&u64::from(took_us / 1000));
         self.slow_trips = if is_slow { self.slow_trips.saturating_add(1) } else { 0 };
-        self.latest_ms = [took_ms, self.latest_ms[0], self.latest_ms[1]];
+        self.latest_us = [took_us, self.latest_us[0], self.latest_us[1]];
     }
 
     /// Goes by the latest round trip alone, because the one before may be minutes old.
     pub(super) fn forget_earlier(&mut self) {
-        self.latest_ms = [self.latest_ms[0]; 3];
+        self.latest_us = [self.latest_us[0]; 3];
     }
 
     /// The round trip that timeouts allow for, in milliseconds. It is the median, which one stall does not move.
     pub(super) fn round_trip_ms(self) -> u64 {
-        let [one, two, three] = self.latest_ms;
-        u64::from(three.clamp(one.min(two), one.max(two))).min(ROUND_TRIP_ALLOWED_MS_MAX)
+        u64::from(self.median_us() / 1000).min(ROUND_TRIP_ALLOWED_MS_MAX)
+    }
+
+    /// 0 until the peer has been timed.
+    pub(super) fn median_us(self) -> u32 {
+        let [one, two, three] = self.latest_us;
+        three.clamp(one.min(two), one.max(two))
     }
 
     /// The round trip in milliseconds, if the peer is too far away.
     pub(super) fn too_far_ms(self) -> Option<u32> {
-        (self.slow_trips >= SLOW_TRIPS_MIN).then_some(self.latest_ms[0])
+        (self.slow_trips >= SLOW_TRIPS_MIN).then_some(self.latest_us[0] / 1000)
     }
 }
 
@@ -47,7 +52,7 @@ mod tests {
     fn a_peer_is_far_while_every_round_trip_is_slow_and_not_after_a_pause() {
         let after = |trips: &[u32]| {
             let mut distance = Distance::default();
-            trips.iter().for_each(|&took_ms| distance.note(took_ms));
+            trips.iter().for_each(|&took_ms| distance.note(took_ms * 1000));
             distance.too_far_ms()
         };
         assert_eq!(after(&[410, 450, 420]), Some(420));

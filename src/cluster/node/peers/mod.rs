@@ -362,7 +362,7 @@ impl Peers {
     pub fn note_round_trip(&mut self, node: NodeId, asked: Instant, now: Instant) {
         let Some(Peer { distance, tie, .. }) = self.peers.get_mut(&node) else { return };
         let was_near = distance.too_far_ms().is_none();
-        distance.note(u32::try_from(now.micros_since(asked) / 1000).unwrap_or(u32::MAX));
+        distance.note(u32::try_from(now.micros_since(asked)).unwrap_or(u32::MAX));
         if *tie == Tie::Distant {
             distance.forget_earlier();
         }
@@ -377,6 +377,12 @@ impl Peers {
     pub fn too_far(&self) -> Vec<(NodeId, u32)> {
         let answering = self.peers.iter().filter(|(_, peer)| peer.answers());
         answering.filter_map(|(&node, peer)| Some((node, peer.distance.too_far_ms()?))).collect()
+    }
+
+    /// The peers that answer and have been timed, each with its round trip in microseconds.
+    pub fn round_trips_us(&self) -> Vec<(NodeId, u32)> {
+        let answering = self.peers.iter().filter(|(_, peer)| peer.answers());
+        answering.map(|(&node, peer)| (node, peer.distance.median_us())).filter(|&(_, us)| us > 0).collect()
     }
 
     /// Discounts a stall of this node from every peer's silence.

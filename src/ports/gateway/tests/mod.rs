@@ -4,6 +4,7 @@ mod clients;
 mod erasures;
 mod keyspaces;
 mod late;
+mod membership;
 mod transactions;
 
 use super::*;
@@ -195,6 +196,8 @@ impl Node {
             ClientRequest::Faults { .. } if self != Node::Waits => ClientReply::FaultsSet,
             ClientRequest::Dropped if self != Node::Waits => ClientReply::Dropped(vec![NodeId(2)]),
             ClientRequest::Process => ClientReply::Process(Box::default()),
+            ClientRequest::Cluster(_) if self == Node::Follows => ClientReply::Plan(Default::default()),
+            ClientRequest::Repair { .. } if self != Node::Waits => ClientReply::Repair(Default::default()),
             ClientRequest::Contact
             | ClientRequest::Repair { .. }
             | ClientRequest::Cluster(_)
@@ -279,6 +282,10 @@ impl Bench {
                     Output::Ask { request, message } => {
                         let message = self.node.answer(&message);
                         self.gateway.handle(self.now, Input::Told { request, message }, &mut out);
+                    }
+                    Output::Operator(addr, order) => {
+                        let heard = membership::old_server(&addr, &order);
+                        self.gateway.handle(self.now, Input::Operator(addr, heard), &mut out);
                     }
                     Output::Client(client::Output::Dial { server, addr, .. }) => {
                         if addr == SILENT {
@@ -499,8 +506,12 @@ fn head(method: &str, target: &str) -> String {
 #[test]
 fn the_api_is_what_its_file_says() {
     let mut done = BTreeSet::from([erasures::report_after_post()]);
-    for &(method, path, target, body, node, status) in
-        CASES.iter().chain(transactions::CASES).chain(keyspaces::CASES).chain(erasures::CASES)
+    for &(method, path, target, body, node, status) in CASES
+        .iter()
+        .chain(transactions::CASES)
+        .chain(keyspaces::CASES)
+        .chain(membership::CASES)
+        .chain(erasures::CASES)
     {
         let response = Bench::new(node).ask(&head(method, target), body);
         let text = String::from_utf8_lossy(&response.body);

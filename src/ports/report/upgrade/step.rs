@@ -1,19 +1,20 @@
 //! Decides the next step of a rolling upgrade from what the servers report.
 
-use crate::direct::{Endpoint, NoReply};
+use crate::report::servers::{Endpoint, NoReply};
 use gtstore_protocol::ring::Level;
+use gtstore_protocol::text::escaped;
 use gtstore_protocol::wire::operator::Release;
 
 /// One server.
-pub(super) struct Row {
-    pub(super) at: Endpoint,
-    pub(super) release: Result<Release, NoReply>,
+pub struct Row {
+    pub at: Endpoint,
+    pub release: Result<Release, NoReply>,
     /// Why no other server may stop yet, although this one answers. It continues a sentence about the server.
-    pub(super) unready: Option<&'static str>,
+    pub unready: Option<&'static str>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Step {
+pub enum Step {
     /// No server may be stopped now, for this reason.
     Wait(String),
     /// This server is next to get this version.
@@ -23,9 +24,16 @@ pub(super) enum Step {
     Done,
 }
 
+impl Row {
+    /// Its version and its newest level, if it has answered.
+    pub fn known(&self) -> Option<(String, u16)> {
+        self.release.as_ref().ok().map(|it| (escaped(it.version.as_bytes()), it.level_max.0))
+    }
+}
+
 impl Step {
     /// The step toward the newest release among the servers and `own`. Servers go in the order of `rows`.
-    pub(super) fn of(rows: &[Row], own: &Release) -> Self {
+    pub fn of(rows: &[Row], own: &Release) -> Self {
         let mut known = Vec::new();
         for Row { at, release, .. } in rows {
             match release {
@@ -51,7 +59,7 @@ impl Step {
     }
 
     /// The stable name in JSON.
-    pub(super) fn word(&self) -> &'static str {
+    pub fn word(&self) -> &'static str {
         match self {
             Self::Wait(_) => "wait",
             Self::Restart(..) => "restart",
@@ -60,7 +68,7 @@ impl Step {
         }
     }
 
-    pub(super) fn advice(&self) -> String {
+    pub fn advice(&self) -> String {
         match self {
             Self::Wait(why) => format!("Wait: {why}."),
             Self::Restart(at, version) => format!("Next: restart {at} with version {version}."),
