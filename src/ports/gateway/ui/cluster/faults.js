@@ -7,15 +7,16 @@ import { confirmAction } from "../parts/confirm.js";
 import { el, fill, update } from "../parts/dom.js";
 import { nodeLabel, nodeState } from "../parts/health.js";
 import { table } from "../parts/table.js";
-import { button, card, code, empty, note, notice } from "../parts/widgets.js";
+import { button, card, code, empty, facts, note, notice } from "../parts/widgets.js";
 
 /** @param {Page} page */
 export function faults(page) {
-  const [rows, answer] = [el("div"), el("output")];
+  const [rows, answer] = [el("div.scrolls"), el("output")];
   const heal = button("Heal everything", () => partition([], "All nodes hear each other again."));
   const buttons = el("div.buttons", { hidden: true }, button("Cut them off", cutOff, ".danger"), heal);
   const words = note("The chosen nodes go on serving clients, but they and the others do not hear each other.");
-  page.root.append(card("Inject a partition", null, words, rows, buttons, answer));
+  const more = processes();
+  page.root.append(card("Inject a partition", null, words, rows, buttons, answer), more);
 
   /** @param {number[][]} groups @param {string} done */
   async function partition(groups, done) {
@@ -44,10 +45,23 @@ export function faults(page) {
 
   page.follow(["faults", "health"], ({ faults, health }) => {
     if (!faults || !health) return;
-    buttons.hidden = words.hidden = !faults.nodes.length;
+    buttons.hidden = words.hidden = more.hidden = !faults.nodes.length;
     const off = empty("Fault injection is off.", "Nodes allow it with ", code("--allow-fault-injection"), ".");
     update(rows, buttons.hidden ? off : nodeTable(health.members));
   });
+}
+
+/** Nodes only drop messages: none could be asked to return once its process had stopped. */
+function processes() {
+  const commands = facts({
+    "Kill node 2": code("kill 2"),
+    "Start it again": code("restart 2"),
+    "Pause it": code("pause 2"),
+    "Let it go on": code("resume 2"),
+  });
+  const how = ["To stop its process, type these at the prompt of ", code("gtstore dev"), "."];
+  const words = note("To the other nodes, one that is cut off looks paused. ", how);
+  return card("Kill or pause a node", null, words, commands);
 }
 
 /** @param {Member[]} members */

@@ -1,27 +1,66 @@
-// Network: who hears whom as a matrix, and what each side of a partition refuses.
+// Network: who hears whom and how quickly, as a matrix, and what each side of a partition refuses.
 
-import { capital, counted, nodes } from "../core/format.js";
+import { capital, counted, latency, nodes } from "../core/format.js";
 import { el, update } from "../parts/dom.js";
 import { nodeLink, nodeState, noNodes } from "../parts/health.js";
-import { badge, card, facts, note } from "../parts/widgets.js";
+import { table } from "../parts/table.js";
+import { badge, card, empty, facts, note } from "../parts/widgets.js";
 
-/** Above this many nodes the cells shrink. */
+/** How an observer sees a node. The manager is observer 0.
+ * @typedef {{observer: number, id: number, seen: string, us?: number}} Sight */
+
+/** Above this many nodes the matrix is a picture without words, and tables beside it name what stands out. */
 const ROOMY_MAX = 12;
+const SLOWEST_SHOWN = 8;
+const OBSERVERS_NAMED_MAX = 5;
+/** A round trip stands out from this many times the median on, unless it is below this many microseconds. */
+const SLOW = { factor: 3, us: 2000 };
 /** By what an observer sees: the level, and a mark that needs no colour.
  * @type {Record<string, [Level, string]>} */
 const CELLS = { up: ["good", "✓"], suspected: ["warn", "!"], unknown: ["info", "?"] };
+const LEGEND = {
+  "good.timed": "heard",
+  "good.slow": "much slower than most",
+  good: "up, not timed",
+  warn: "suspected",
+  bad: "not heard",
+  info: "unknown",
+};
 
 /** @param {Page} page */
 export function network(page) {
-  page.follow(["health"], ({ health }) => {
+  page.follow(["health", "links"], ({ health, links }) => {
     if (!health) return;
     if (!health.members.length) return update(page.root, noNodes());
-    const legend = note("Each row is one server's view: heard (✓), suspected (!), not heard (✕), or unknown (?).");
+    const [rows, isRoomy] = [sightsOf(health, links), health.members.length <= ROOMY_MAX];
+    const timed = rows.flat().filter(({ us }) => us).sort((one, other) => (other.us ?? 0) - (one.us ?? 0));
+    const medianUs = timed[Math.floor(timed.length / 2)]?.us;
+    const keys = Object.entries(LEGEND).map(([kind, words]) => el("small", null, el(`i.swatch.${kind}`), words));
+    const whole = card(
+      "Who hears whom",
+      timed.length > 0 && note(`Median round trip ${latency(medianUs)}`),
+      note("Each row is one server's view. ", !isRoomy && "In a large cluster a node probes only some of the others."),
+      matrix(rows, isRoomy, Math.max((medianUs ?? 0) * SLOW.factor, SLOW.us)),
+      el("div.buttons.sights", null, keys),
+    );
     update(
       page.root,
       health.sides.length > 1 && el("div.columns.sides", null, health.sides.map(sideCard)),
-      card("Who hears whom", null, legend, matrix(health)),
+      isRoomy ? whole : el("div.columns.links", null, whole, el("div.stack", null, unheard(rows), slowest(timed))),
     );
+  });
+}
+
+/** A row for each observer.
+ * @param {Health} health @param {Subjects["links"]} [links] @returns {Sight[][]} */
+function sightsOf({ members, hearing }, links) {
+  return [...members.map(({ id }) => id), 0].map((observer) => {
+    const view = hearing.find((it) => it.observer === observer);
+    const trips = links?.nodes.find(({ id }) => id === observer)?.round_trips_us;
+    return members.map(({ id }) => {
+      const seen = view ? (view.unheard[id] ?? "up") : "unknown";
+      return { observer, id, seen, us: seen === "up" ? trips?.[id] : undefined };
+    });
   });
 }
 
@@ -40,21 +79,54 @@ function sideCard(side) {
   return card(capital(nodes(side.nodes)), note("one side of the partition"), all);
 }
 
-/** @param {Health} health */
-function matrix({ members, hearing }) {
-  const [ids, isRoomy] = [members.map(({ id }) => id), members.length <= ROOMY_MAX];
-  const rows = [...ids, 0].map((observer) => {
-    const view = hearing.find((it) => it.observer === observer);
-    const cells = ids.map((id) => {
-      const seen = view ? (view.unheard[id] ?? "up") : "unknown";
-      const [level, mark] = CELLS[seen] ?? ["bad", "✕"];
-      const words = `node ${id}: ${seen}`;
-      return id === observer ? el("td") : el(`td.${level}`, { title: words, "aria-label": words }, mark);
-    });
-    const name = observer ? [nodeLink(observer), " ", nodeState(observer)] : "Manager";
-    return el("tr", null, el("th", { scope: "row" }, name), cells);
-  });
-  const heads = ["hears node", ...ids].map((head) => el("th", { scope: "col" }, `${head}`));
-  const whole = el("table", null, el("thead", null, el("tr", null, heads)), el("tbody", null, rows));
-  return el(isRoomy ? "div.matrix" : "div.matrix.dense", null, whole);
+/** @param {Sight[][]} rows @param {boolean} isRoomy @param {number} slowUs */
+function matrix(rows, isRoomy, slowUs) {
+  /** @param {Sight} sight */
+  function cell({ observer, id, seen, us }) {
+    if (id === observer) return el("td");
+    const [level, mark] = CELLS[seen] ?? ["bad", "✕"];
+    const title = `${observer ? `Node ${observer}` : "Manager"} to node ${id}: ${us ? latency(us) : seen}`;
+    const pace = us ? (us >= slowUs ? ".slow" : ".timed") : "";
+    return el(`td.${level}${pace}`, { title, "aria-label": isRoomy && title }, isRoomy && (us ? latency(us) : mark));
+  }
+  const step = isRoomy ? 1 : Math.ceil(rows[0].length / 10);
+  /** @param {number} id @param {number} at */
+  const tick = (id, at) => at % step === 0 && el("span", null, `${id || "M"}`);
+  /** @param {number} id */
+  const name = (id) => (id ? [nodeLink(id), " ", nodeState(id)] : "Manager");
+  const lines = rows.map((row, at) =>
+    el("tr", null, el("th", { scope: "row" }, (isRoomy ? name : tick)(row[0].observer, at)), row.map(cell)),
+  );
+  const heads = [isRoomy && "hears node", ...rows[0].map(({ id }, at) => tick(id, at))];
+  const head = el("thead", null, el("tr", null, heads.map((it) => el("th", { scope: "col" }, it))));
+  const whole = el("table", { "aria-hidden": !isRoomy && "true" }, head, el("tbody", null, lines));
+  return el(isRoomy ? "div.matrix.sights" : "div.matrix.sights.dense", null, whole);
+}
+
+/** @param {Sight[][]} rows */
+function unheard(rows) {
+  const benign = ["up", "unknown"];
+  const columns = rows[0].map((_, at) => rows.map((row) => row[at]).filter(({ seen }) => !benign.includes(seen)));
+  const missed = columns.filter((column) => column.length).sort((one, other) => other.length - one.length);
+  /** @param {Sight[]} sights */
+  const observers = (sights) =>
+    sights.length > OBSERVERS_NAMED_MAX
+      ? counted(sights.length, "server")
+      : sights.map(({ observer }) => (observer ? `node ${observer}` : "the manager")).join(", ");
+  const list = table("Nodes that are not heard", missed, [
+    { head: "Node", cell: ([{ id }]) => nodeLink(id) },
+    { head: "State", cell: ([{ id }]) => nodeState(id) },
+    { head: "Missed by", cell: observers },
+  ]);
+  return card("Not heard", null, missed.length ? el("div.scrolls", null, list) : empty("All nodes are heard."));
+}
+
+/** @param {Sight[]} timed */
+function slowest(timed) {
+  const list = table("Slowest round trips", timed.slice(0, SLOWEST_SHOWN), [
+    { head: "From", cell: ({ observer }) => nodeLink(observer) },
+    { head: "To", cell: ({ id }) => nodeLink(id) },
+    { head: "Round trip", kind: "number", cell: ({ us }) => latency(us) },
+  ]);
+  return timed.length > 0 && card("Slowest links", null, list);
 }

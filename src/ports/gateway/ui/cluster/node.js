@@ -1,12 +1,19 @@
 // The page of one node: its findings, load, storage, process and events.
 
+import { remember } from "../core/address.js";
 import { bytes, count, latency, nodes, percent, rate, seconds, span } from "../core/format.js";
+import { hasRole } from "../core/rights.js";
 import { requestsAt } from "../core/series.js";
 import { chart } from "../parts/chart.js";
 import { el, update } from "../parts/dom.js";
 import { eventLog } from "../parts/event-log.js";
-import { diskMeter, findingList, machines, nodeLabel, nodeState } from "../parts/health.js";
+import { diskMeter, findingList, isReplaceable, machines, nodeLabel, nodeState } from "../parts/health.js";
 import { card, empty, facts, figure, link } from "../parts/widgets.js";
+import { drain, join, weigh } from "./actions.js";
+import { replace } from "./add.js";
+import { actionButton, attempt } from "./outcome.js";
+import { stagedNotice } from "./plan.js";
+import { versionOf } from "./upgrade.js";
 
 /** @typedef {ReturnType<typeof machines>[0]} Machine */
 
@@ -20,15 +27,22 @@ export function node(page) {
   const history = el("div.columns", null, card("Requests a second", null, lines.node), card("Events", more, log));
   page.root.append(top, history, bottom);
 
-  page.follow(["health", "nodes", "usage"], (known) => {
+  // A finding's button leads here.
+  let wantsReplace = page.query.get("do") === "replace";
+  remember({ do: null });
+
+  page.follow(["health", "nodes", "usage", "upgrade"], (known) => {
     const [{ health }, machine] = [known, machines(known).find((it) => it.id === id)];
     history.hidden = bottom.hidden = !machine;
     if (!health) return;
     if (!machine) return update(top, empty(`There is no node ${page.path}.`, link("#/cluster/nodes", "All nodes")));
+    if (wantsReplace && known.nodes && isReplaceable(id)) attempt(() => replace(id));
+    if (known.nodes) wantsReplace = false;
     const findings = health.findings.filter((finding) => finding.node === id);
     update(
       top,
-      el("div.buttons.node", null, el("h2", null, nodeLabel(id)), nodeState(id)),
+      el("div.buttons.node", null, el("h2", null, nodeLabel(id)), nodeState(id), actions(machine)),
+      stagedNotice(health),
       findings.length > 0 && card("Findings", null, findingList(findings)),
       el("div.tiles", null, figures(machine).map((it) => el("div.tile", null, it))),
     );
@@ -43,20 +57,34 @@ export function node(page) {
 }
 
 /** @param {Machine} machine */
-const figures = ({ row }) => [
+function actions({ id, state, membership }) {
+  if (!hasRole("cluster")) return null;
+  const stays = state !== "down" && !["leaving", "lost"].includes(membership);
+  return el(
+    "div.buttons",
+    null,
+    stays && membership === "waiting" && actionButton("Join", () => join([id]), ".main"),
+    stays && [actionButton("Weight", () => weigh(id)), actionButton("Drain", () => drain(id), ".danger")],
+    isReplaceable(id) && actionButton("Replace", () => replace(id), ".danger"),
+  );
+}
+
+/** @param {Machine} machine */
+const figures = ({ id, row }) => [
   figure("Latency, p99", latency(row?.p99_us), `p50 ${latency(row?.p50_us)}`),
   figure("CPU", percent(row?.cpu_percent), "of one core"),
   figure("Memory", bytes(row?.process?.resident_bytes), "resident"),
-  figure("Uptime", span(row?.uptime_ms), `table epoch ${count(row?.epoch)}`),
+  figure("Uptime", span(row?.uptime_ms), `version ${versionOf(id)}, table epoch ${count(row?.epoch)}`),
 ];
 
 /** @param {Machine} machine */
-function storageCard({ id, row, disk }) {
+function storageCard({ id, row, disk, weight }) {
   const all = facts({
     Disk: diskMeter(disk),
     Log: bytes(disk?.log_bytes),
     Keys: `${count(row?.keys)}, with ${bytes(row?.bytes)}`,
     Sectors: `${count(row?.sectors)}, first owner of ${count(row?.first_in)}`,
+    Weight: count(weight),
     "Damaged sectors": !!row?.damaged && count(row.damaged),
     "Hints for others": bytes(row?.hint_bytes),
     "Syncs, p99": latency(row?.process?.sync_p99_us),

@@ -1,37 +1,115 @@
-// Nodes: a row for each node, the managers, and the state of an upgrade.
+// Nodes: a row for each node, the actions on the cluster as a whole, the managers and the upgrade.
 
-import { bytes, count, latency, percent, rate, span } from "../core/format.js";
-import { el, update } from "../parts/dom.js";
-import { diskMeter, levelOf, machines, nodeLink, nodeState, noNodes } from "../parts/health.js";
+import { remember } from "../core/address.js";
+import { bytes, count, latency, nodes as named, percent, rate, seconds, span, UNKNOWN } from "../core/format.js";
+import { known } from "../core/poll.js";
+import { hasRole } from "../core/rights.js";
+import { el, update, VERBATIM } from "../parts/dom.js";
+import { diskMeter, diskShare, machines, nodeLabel, nodeLink, nodeState, noNodes } from "../parts/health.js";
 import { table } from "../parts/table.js";
-import { badge, card, code, facts, note } from "../parts/widgets.js";
+import { button, card, empty, note, notice } from "../parts/widgets.js";
+import { balance, join, repair } from "./actions.js";
+import { add, waitingNodes } from "./add.js";
+import { actionButton } from "./outcome.js";
+import { stagedNotice } from "./plan.js";
+import { managersCard, upgradeCard, versionOf } from "./upgrade.js";
+
+/** @typedef {ReturnType<typeof machines>[0]} Machine */
+
+/** With more nodes than this the list has a filter and an order, and shows this many at first. */
+const ROWS = 12;
+/** The highest comes first.
+ * @type {Record<string, (machine: Machine) => Maybe<number>>} */
+const ORDERS = {
+  trouble: ({ id, state, membership }) =>
+    state !== "up" ? 2 : Number(membership !== "normal" || known.health?.findings.some(({ node }) => node === id)),
+  number: ({ id }) => -id,
+  requests: ({ row }) => row?.ops_per_second,
+  p99: ({ row }) => row?.p99_us,
+  CPU: ({ row }) => row?.cpu_percent,
+  memory: ({ row }) => row?.process?.resident_bytes,
+  disk: ({ disk }) => disk && diskShare(disk),
+  hints: ({ row }) => row?.hint_bytes,
+};
 
 /** @param {Page} page */
 export function nodes(page) {
-  page.follow(["health", "nodes", "usage"], (known) => {
-    const { health, about } = known;
-    if (!health || !about) return;
-    if (!health.members.length) return update(page.root, noNodes());
+  const [notices, tally, below, list] = [el("div.stack"), note(), el("div.columns"), nodeList(page.query)];
+  const adding = actionButton("Add a node", add, ".main");
+  const actions = [actionButton("Repair", repair), actionButton("Balance", balance), adding];
+  const aside = el("div.buttons", null, tally, hasRole("cluster") && actions);
+  page.root.append(notices, card("Nodes", aside, list.node), below);
+
+  page.follow(["health", "nodes", "usage", "upgrade"], ({ health, upgrade }) => {
+    if (!health) return;
     const states = health.members.map(({ state }) => state);
-    const tally = [...new Set(states)].map((state) => `${states.filter((it) => it === state).length} ${state}`);
-    update(
-      page.root,
-      card("Nodes", note(tally.join(", ")), nodeTable(known)),
-      el("div.columns", null, card("Managers", null, managerTable(health.managers)), upgradeCard(health, about)),
-    );
+    const counts = [...new Set(states)].map((state) => `${states.filter((it) => it === state).length} ${state}`);
+    update(tally, counts.join(", "));
+    update(notices, stagedNotice(health) || waitingNotice());
+    list.draw();
+    update(below, health.managers.length > 0 && managersCard(health.managers), upgrade && upgradeCard(upgrade));
   });
 }
 
-/** @param {Partial<Subjects>} known */
-const nodeTable = (known) =>
-  table("Nodes", machines(known), [
-    {
-      head: "Node",
-      kind: "wide",
-      cell: ({ id, row }) =>
-        el("span.named", null, nodeLink(id), el("small", null, row?.addr, row?.zone && `, zone ${row.zone}`)),
-    },
+function waitingNotice(ids = waitingNodes()) {
+  const admit = hasRole("cluster") && el("div.buttons", null, actionButton("Join", () => join(waitingNodes())));
+  return ids.length > 0 && notice("info", `Waiting to join: ${named(ids)}.`, admit);
+}
+
+/** @param {URLSearchParams} query */
+function nodeList(query) {
+  const label = "Name, zone, state or version";
+  const filter = el("input", { ...VERBATIM, type: "search", "aria-label": label, placeholder: label });
+  filter.value = query.get("filter") ?? "";
+  const by = query.get("by");
+  const options = Object.keys(ORDERS).map((value) => el("option", { value, selected: value === by }, `By ${value}`));
+  const order = el("select", { "aria-label": "Order" }, options);
+  const [tools, rows] = [el("div.inline", { hidden: true, input: choose }, filter, order), el("div.machines")];
+  const more = button("", showAll);
+  let shownMax = ROWS;
+  more.hidden = true;
+
+  function choose() {
+    remember({ filter: filter.value, by: order.value });
+    draw();
+  }
+
+  function showAll() {
+    shownMax = Infinity;
+    draw();
+  }
+
+  function draw() {
+    const [all, wanted, rank] = [machines(known), filter.value.trim().toLowerCase(), ORDERS[order.value]];
+    const found = all.filter(({ id, state, membership, row }) =>
+      [nodeLabel(id), state, membership, row?.addr, row?.zone, versionOf(id)].join(" ").toLowerCase().includes(wanted),
+    );
+    if (all.length > ROWS || wanted) tools.hidden = false;
+    if (!tools.hidden) found.sort((one, other) => (rank(other) ?? -1) - (rank(one) ?? -1));
+    [more.hidden, more.textContent] = [found.length <= shownMax, `Show all ${found.length} nodes`];
+    const none = all.length ? empty("No node matches.") : noNodes();
+    update(rows, found.length ? nodeTable(found.slice(0, shownMax)) : none);
+  }
+  return { node: el("div.stack", null, tools, rows, more), draw };
+}
+
+/** @param {Machine} machine */
+function nameCell({ id, row, weight }) {
+  const details = [row?.addr, row?.zone && `zone ${row.zone}`, (weight ?? 100) !== 100 && `weight ${weight}`];
+  return el("span.named", null, nodeLink(id), el("small", null, details.filter(Boolean).join(", ")));
+}
+
+/** Marks a figure that a finding of this kind is about.
+ * @param {number} id @param {string} kind @param {string} text */
+const flagged = (id, kind, text) =>
+  known.health?.findings.some((it) => it.node === id && it.kind === kind) ? el("mark", null, text) : text;
+
+/** @param {Machine[]} all */
+const nodeTable = (all) =>
+  table("Nodes", all, [
+    { head: "Node", kind: "wide", cell: nameCell },
     { head: "State", cell: ({ id }) => nodeState(id) },
+    { head: "Version", cell: ({ id }) => versionOf(id) },
     { head: "Uptime", kind: "number", cell: ({ row }) => span(row?.uptime_ms) },
     { head: "Requests/s", kind: "number", cell: ({ row }) => rate(row?.ops_per_second) },
     { head: "p99", kind: "number", cell: ({ row }) => latency(row?.p99_us) },
@@ -39,22 +117,18 @@ const nodeTable = (known) =>
     { head: "Memory", kind: "number", cell: ({ row }) => bytes(row?.process?.resident_bytes) },
     { head: "Keys", kind: "number", cell: ({ row }) => count(row?.keys) },
     { head: "Hints", kind: "number", hint: "Held for other nodes", cell: ({ row }) => bytes(row?.hint_bytes) },
+    {
+      head: "Clock",
+      kind: "number",
+      hint: "Ahead of the median of all clocks",
+      cell: ({ id, clock_offset_ms: ms }) => flagged(id, "clock", ms === null ? UNKNOWN : `${count(ms)} ms`),
+    },
+    all.some((it) => it.certificate_left_seconds !== null) && {
+      head: "Certificate",
+      kind: "number",
+      hint: "Time until it expires",
+      cell: ({ id, certificate_left_seconds: left }) =>
+        flagged(id, "certificate", left === 0 ? "expired" : seconds(left)),
+    },
     { head: "Disk", kind: "wide", cell: ({ disk }) => diskMeter(disk) },
   ]);
-
-/** @param {Manager[]} managers */
-const managerTable = (managers) =>
-  table("Managers", managers, [
-    { head: "Manager", cell: ({ addr, why }) => [addr ?? "The manager", why && note(why)] },
-    { head: "State", cell: ({ state }) => badge(levelOf(state), state) },
-  ]);
-
-/** @param {Health} health @param {About} about */
-function upgradeCard({ level, level_max: most }, { version }) {
-  return card(
-    "Version",
-    level !== null && level < most && badge("warn", "upgrade unfinished"),
-    facts({ "This server": `${version}, up to level ${most}`, "The cluster's level": count(level) }),
-    note(code("gtstore cluster upgrade"), " shows each server's version, and the next step."),
-  );
-}

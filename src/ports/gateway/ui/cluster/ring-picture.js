@@ -20,7 +20,7 @@ import { colour, nodeColour } from "../parts/palette.js";
 const TURN = 2 * Math.PI;
 /** Fractions of the picture's radius. */
 const TRACKS = { inner: 0.46, outer: 0.82 };
-const RIM = { inner: 0.86, outer: 0.98 };
+const RIM = { inner: 0.86, alone: 0.66, outer: 0.98 };
 /** More tracks than this are too thin to find one in. */
 const TRACKS_SEEN = 24;
 /** A fraction of a track's thickness. */
@@ -61,7 +61,7 @@ export function drawRing(canvas, scene) {
     }
   };
   drawTracks(band, scene);
-  band(RIM.inner, RIM.outer, rimPaint(scene));
+  band(tracked(scene).length ? RIM.inner : RIM.alone, RIM.outer, rimPaint(scene));
   if (scene.sector === null) return;
   pen.rotate(angle(sectors.findIndex(({ id }) => id === scene.sector) + 0.5));
   pen.fillStyle = colour("text");
@@ -73,9 +73,17 @@ export function drawRing(canvas, scene) {
 export const trackColour = ({ id, state }, by) =>
   by === "owner" ? nodeColour(id) : state === "up" ? "track" : `${levelOf(state)}-fill`;
 
+/** Of many nodes only the chosen one has a track, or else those in trouble or in change.
+ * @param {Scene} scene */
+export function tracked({ members, node }) {
+  if (members.length <= TRACKS_SEEN) return members;
+  const notable = members.filter((it) => (node ? it.id === node : it.state !== "up" || it.membership !== "normal"));
+  return notable.slice(0, TRACKS_SEEN);
+}
+
 /** @param {Band} band @param {Scene} scene */
-function drawTracks(band, { members, by, node }) {
-  const shown = node && members.length > TRACKS_SEEN ? members.filter(({ id }) => id === node) : members;
+function drawTracks(band, scene) {
+  const [{ by, node }, shown] = [scene, tracked(scene)];
   const thickness = (TRACKS.outer - TRACKS.inner) / shown.length;
   const [ground, arriving] = [colour("sunken"), colour("writes")];
   shown.forEach((member, track) => {

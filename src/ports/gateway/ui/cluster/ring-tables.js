@@ -6,7 +6,7 @@ import { nodeLabel, nodeState } from "../parts/health.js";
 import { swatch } from "../parts/palette.js";
 import { table } from "../parts/table.js";
 import { badge, button } from "../parts/widgets.js";
-import { trackColour } from "./ring-picture.js";
+import { trackColour, tracked } from "./ring-picture.js";
 
 /** @typedef {import("./sectors.js").Sector} Sector */
 /** @typedef {import("./ring-picture.js").Scene} Scene */
@@ -29,7 +29,9 @@ export function healthSummary(sectors, isSplit) {
 }
 
 /** @param {Scene} scene @param {(id: number) => void} toggle */
-export function sharesTable({ sectors, members, by, node }, toggle) {
+export function sharesTable(scene, toggle) {
+  const { sectors, by, node } = scene;
+  const members = [...new Set([...tracked({ ...scene, node: null }), ...scene.members])];
   const all = sectors.flatMap(({ owners }) => owners);
   const rows = members.map((member) => ({ ...member, owned: all.filter((id) => id === member.id).length }));
   /** @param {Member} member */
@@ -41,7 +43,7 @@ export function sharesTable({ sectors, members, by, node }, toggle) {
       nodeLabel(member.id),
     );
   return table("Shares of the nodes", rows, [
-    { head: "Track, from outside", cell: chooser },
+    { head: tracked(scene) === scene.members ? "Track, from outside" : "Node", cell: chooser },
     { head: "State", cell: ({ id }) => nodeState(id) },
     { head: "Sectors", kind: "number", cell: ({ owned }) => count(owned) },
     { head: "Share", kind: "number", cell: ({ owned }) => percent((100 * owned) / all.length) },

@@ -7,7 +7,7 @@ import { keyRoute } from "../core/keys.js";
 import { known } from "../core/poll.js";
 import { el, fill, update, VERBATIM } from "../parts/dom.js";
 import { card, choice, empty, keyspaceOptions, note, notice } from "../parts/widgets.js";
-import { drawRing, sectorAt } from "./ring-picture.js";
+import { drawRing, sectorAt, tracked } from "./ring-picture.js";
 import { copiesText, healthSummary, movesText, sectorsTable, sharesTable } from "./ring-tables.js";
 import { byOwners, sectorsOf } from "./sectors.js";
 
@@ -28,7 +28,7 @@ export function ring(page) {
   /** @type {Scene} */
   const scene = { sectors: [], around: [], members: [], by, sector, node: Number(page.query.get("node")) || null };
   const keyspaces = el("select", { "aria-label": "Keyspace", change: () => choose({}) });
-  const [told, summary, shares, legend] = [el("div.stack"), el("div.buttons.copies"), el("div"), note()];
+  const [told, summary, shares, legend] = [el("div.stack"), el("div.buttons.copies"), el("div.scrolls"), note()];
   const [picture, all] = [dial(page, scene, choose), sectorsTable(scene)];
   const body = el(
     "div.columns.ring",
@@ -70,7 +70,8 @@ export function ring(page) {
     update(summary, healthSummary(scene.sectors, health.sides.length > 1));
     update(shares, sharesTable(scene, (id) => choose({ node: scene.node === id ? null : id })));
     const moving = ring.moves.length > 0 && " Purple sectors are moving to that node.";
-    update(legend, `Sectors are grouped by owners, with a track for each. The rim shows ${RIMS[scene.by]}.`, moving);
+    const whom = tracked(scene) === scene.members ? "each" : "the node that you choose, or those in trouble";
+    update(legend, `Sectors are grouped by owners, with a track for ${whom}. The rim shows ${RIMS[scene.by]}.`, moving);
   }
   page.follow(["ring", "health", "keyspaces"], draw);
 }

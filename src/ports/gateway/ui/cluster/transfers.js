@@ -1,21 +1,48 @@
-// Transfers: sectors on their way to new owners, and the hints for nodes that were away.
+// Transfers: sectors on their way to new owners, a repair, and the hints for nodes that were away.
 
+import { remember } from "../core/address.js";
 import { bytes, count, counted, nodes, seconds, sum } from "../core/format.js";
-import { update } from "../parts/dom.js";
-import { nodeLink } from "../parts/health.js";
+import { hasRole } from "../core/rights.js";
+import { el, update } from "../parts/dom.js";
+import { memberOf, nodeLink } from "../parts/health.js";
 import { table } from "../parts/table.js";
-import { card, empty, meter, note } from "../parts/widgets.js";
+import { card, empty, meter, note, notice } from "../parts/widgets.js";
+import { cancelMoves, repair } from "./actions.js";
+import { actionButton, attempt } from "./outcome.js";
 
 /** @param {Page} page */
 export function transfers(page) {
-  page.follow(["transfers", "hints"], (known) => {
+  const mayAct = hasRole("cluster");
+  if (mayAct && page.query.get("do") === "repair") attempt(repair);
+  remember({ do: null });
+  page.follow(["transfers", "repair", "hints", "health"], (known) => {
     const silent = known.hints?.silent ?? [];
+    const isStuck = known.health?.findings.some(({ kind }) => kind === "copies_stuck");
+    const isMoving = isStuck || Boolean(known.transfers?.pairs.length);
+    const cancel = mayAct && isMoving && actionButton("Cancel the moves", cancelMoves, ".danger");
     update(
       page.root,
-      card("Moves", null, known.transfers && moves(known.transfers)),
+      card("Moves", cancel, known.transfers && moves(known.transfers)),
+      card("Repair", mayAct && actionButton("Repair", repair), known.repair && repairs(known.repair)),
       card("Hints", silent.length > 0 && note(`No answer from ${nodes(silent)}`), known.hints && hints(known.hints)),
     );
   });
+}
+
+/** @param {Subjects["repair"]} all */
+function repairs({ nodes: rows, silent }) {
+  const [compared, left] = [sum(rows, (it) => it.compared), sum(rows, (it) => it.left)];
+  const missed = sum(rows, (it) => it.missed);
+  const total = compared + left + missed;
+  if (!total) return empty("No repair was asked for.", "Nodes also compare their copies in the background.");
+  const keys = `${counted(sum(rows, (it) => it.sent), "key")} sent, ${count(sum(rows, (it) => it.fetched))} fetched`;
+  const shards = `${count(compared)} of ${counted(total, "shard")} compared`;
+  const absent = silent.filter((id) => memberOf(id)?.membership !== "lost");
+  return [
+    meter(compared, total, `${left ? "Running" : "Finished"}: ${shards}; ${keys}`),
+    missed > 0 && notice("warn", `${counted(missed, "shard")} could not be compared: other owners are away or busy.`),
+    absent.length > 0 && notice("warn", `No answer from ${nodes(absent)}.`),
+  ];
 }
 
 /** @param {Subjects["transfers"]} all */
@@ -34,7 +61,8 @@ function moves(all) {
     { head: "A second", kind: "number", cell: (it) => bytes(it.bytes_per_second) },
     { head: "Time left", kind: "number", cell: (it) => (it.done === it.copies ? "done" : seconds(it.seconds_left)) },
   ]);
-  return [meter(done, all.copies, `${copies} moved, with ${bytes(all.bytes)}${left}`), pairs];
+  const whole = meter(done, all.copies, `${copies} moved, with ${bytes(all.bytes)}${left}`);
+  return [whole, el("div.scrolls", null, pairs)];
 }
 
 /** @param {number} done @param {number} total */

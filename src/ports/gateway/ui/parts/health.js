@@ -2,6 +2,7 @@
 
 import { bytes, capital, UNKNOWN } from "../core/format.js";
 import { known } from "../core/poll.js";
+import { hasRole } from "../core/rights.js";
 import { el } from "./dom.js";
 import { badge, code, empty, link, meter, note } from "./widgets.js";
 
@@ -16,10 +17,18 @@ const DISK_WARNING = 0.9;
 const DETAILS = [
   [["split", "manager_cut_off", "distance"], "cluster/network", "Show the network"],
   [["short", "lost", "no_quorum", "no_majority"], "cluster/ring", "Show the ring"],
-  [["hints", "hints_dropped", "given_up"], "cluster/transfers", "Show transfers"],
+  [["hints", "hints_dropped", "given_up", "copies_stuck"], "cluster/transfers", "Show transfers"],
   [["manager", "manager_disk", "standby"], "cluster/nodes", "Show the managers"],
-  [["in_doubt"], "activity/transactions", "Decide"],
 ];
+/** The page that mends a kind of finding, its button, and the role that it needs.
+ * @type {[string[], string, string, string][]} */
+const REMEDIES = [
+  [["damaged", "hints_dropped", "unreaped"], "cluster/transfers?do=repair", "Repair", "cluster"],
+  [["in_doubt"], "activity/transactions", "Decide", "transactions"],
+  [["certificate"], "access/certificates", "Renew", "admin"],
+];
+/** So many dead nodes get a button each. */
+const REPLACE_BUTTONS_MAX = 3;
 
 /** @param {string} state */
 export const levelOf = (state) => LEVELS[state] ?? "warn";
@@ -67,6 +76,27 @@ export function diskMeter(disk) {
 
 export const noNodes = () => empty("No node has joined yet.", "Start one with ", code("gtstore-storage"), ".");
 
+/** @param {number} id */
+export const isReplaceable = (id) =>
+  hasRole("cluster") && memberOf(id)?.state === "down" && memberOf(id)?.membership !== "lost";
+
+/** The buttons that mend findings with the same advice.
+ * @param {Finding[]} alike */
+function remedies(alike) {
+  /** @param {string} path @param {string} words */
+  const remedy = (path, words) => el("a.button.remedy", { href: `#/${path}` }, words);
+  const [{ kind }] = alike;
+  const dead = alike.flatMap(({ node }) => (node && isReplaceable(node) ? [node] : []));
+  if (kind === "node") {
+    const first = dead.slice(0, REPLACE_BUTTONS_MAX);
+    return first.map((id) => remedy(`cluster/nodes/${id}?do=replace`, `Replace node ${id}`));
+  }
+  const offered = REMEDIES.filter(([kinds, , , role]) => kinds.includes(kind) && hasRole(role));
+  // No repair reaches a node that is down.
+  const helpful = offered.filter(([, , words]) => words !== "Repair" || dead.length < alike.length);
+  return helpful.map(([, path, words]) => remedy(path, words));
+}
+
 /** Findings, grouped by their remedy. One that `verdict` quotes is not repeated.
  * @param {Finding[]} findings */
 export function findingList(findings, verdict = "") {
@@ -77,7 +107,8 @@ export function findingList(findings, verdict = "") {
     const [path, words] = DETAILS.find(([kinds]) => kinds.includes(kind))?.slice(1) ?? (node ? ofNodes : []);
     const more = path && location.hash !== `#/${path}` && el("a.button", { href: `#/${path}` }, words);
     const texts = alike.filter(({ text }) => !verdict.includes(text.slice(1))).map(({ text }) => `${capital(text)}.`);
-    return el("li", null, el("div", null, texts.length ? [texts.join(" "), note(advice)] : advice), more);
+    const buttons = el("div.buttons", null, more, remedies(alike));
+    return el("li", null, el("div", null, texts.length ? [texts.join(" "), note(advice)] : advice), buttons);
   });
   return el("ul.findings", null, items);
 }
