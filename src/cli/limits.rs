@@ -7,12 +7,6 @@ pub(crate) const ACCESS_CONFIRM_MS: u64 = 2000;
 /// How long `gtstore security close` watches a client without an open connection before it takes it for gone.
 pub(crate) const CLIENT_QUIET_MS: u64 = 5000;
 
-/// Fewest characters of a new password.
-pub(crate) const PASSWORD_CHARS_MIN: usize = 8;
-
-/// Default time in which an invitation must be used: enough to paste it, too short to be found in old notes.
-pub(crate) const INVITATION_MS: u64 = 3_600_000;
-
 /// Longest lifetime of a server's certificate that Apple's systems accept, in days.
 pub(crate) const APPLE_VALID_DAYS_MAX: u64 = 825;
 

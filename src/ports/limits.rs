@@ -129,6 +129,12 @@ pub(crate) const ENDED_SESSION_MS: u64 = 500;
 /// Longest pause between two looks at the wall clock, for tokens and certificates that end. With [`ENDED_SESSION_MS`]
 /// it stays below a second.
 pub(crate) const SESSION_LOOK_MS: u64 = 250;
+/// Default lifetime of a token.
+pub const TOKEN_LIFETIME_MS_DEFAULT: u64 = 90 * 86_400_000;
+/// Fewest characters of a new password.
+pub(crate) const PASSWORD_CHARS_MIN: usize = 8;
+/// Default time in which an invitation must be used: enough to paste it, too short to be found in old notes.
+pub const INVITATION_MS: u64 = 3_600_000;
 /// How long a node that was turned away for a revoked certificate is reported, in milliseconds. It redials within one
 /// second.
 pub(crate) const REVOKED_SHOWN_MS: u64 = 5000;

@@ -2,10 +2,10 @@
 
 use super::random_bits;
 use crate::exit::{Exit, Failure};
-use crate::limits::PASSWORD_CHARS_MIN;
 use crate::terminal;
 use gtstore_cluster::access::PasswordHash;
-use gtstore_protocol::limits::access::{PASSWORD_BYTES_MAX, PASSWORD_COST};
+use gtstore_ports::report::access::check_password;
+use gtstore_protocol::limits::access::PASSWORD_COST;
 use gtstore_protocol::secret::Secret;
 use gtstore_server::console::say;
 use std::io::{self, IsTerminal};
@@ -49,10 +49,5 @@ pub(super) fn new_hash(source: PasswordSource, prompt: &str) -> Result<Option<Pa
 
 /// The password in a line, if it is of a valid length.
 fn checked(line: &[u8]) -> Result<&str, Failure> {
-    let fits = |text: &&str| text.chars().count() >= PASSWORD_CHARS_MIN && text.len() <= PASSWORD_BYTES_MAX;
-    str::from_utf8(line.strip_suffix(b"\r").unwrap_or(line)).ok().filter(fits).ok_or_else(|| {
-        let rule =
-            format!("at least {PASSWORD_CHARS_MIN} characters, and at most {PASSWORD_BYTES_MAX} bytes");
-        Failure::new(Exit::Usage, format!("a password is text of {rule}; nothing was changed"))
-    })
+    check_password(line.strip_suffix(b"\r").unwrap_or(line)).map_err(|why| Failure::new(Exit::Usage, why))
 }

@@ -11,6 +11,7 @@ use gtstore_client::{Store, Target};
 use gtstore_cluster::access::Mode;
 use gtstore_cluster::access::admin::{Change, Link, Posture, Standing};
 use gtstore_cluster::access::lately::Unready;
+use gtstore_ports::report::access::json_standing;
 use gtstore_ports::report::survey::{self, Replies, answered};
 use gtstore_protocol::limits::access::CLIENT_SEEN_LATELY_MS;
 use gtstore_protocol::text::human_span;
@@ -34,14 +35,7 @@ pub(crate) fn status(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     let rows = rows(&standing, &postures(store)?);
     let clients = Clients::ask(store)?;
     if out.format == Format::Json {
-        let fields = object([
-            ("mode", standing.mode.name().into()),
-            ("allow_plain", standing.mode.allows_plain().into()),
-            ("version", standing.version.number.into()),
-            ("audited", standing.audited.into()),
-            ("servers", rows.iter().map(|row| row.json(&clients)).collect()),
-        ]);
-        return out.json(fields);
+        return out.json(json_standing(&standing, rows.iter().map(|row| row.json(&clients)).collect()));
     }
     if out.format == Format::Table {
         writeln!(out, "{}", summary(&standing))?;

@@ -8,6 +8,7 @@ use crate::output::{Output, object};
 use gtstore_client::{Store, Target};
 use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Change, TokenInfo};
 use gtstore_cluster::access::{Digest, Token};
+use gtstore_ports::report::access::json_token;
 use gtstore_protocol::text::{human_span, utc};
 use gtstore_server::console::say;
 use serde_json::Value;
@@ -43,16 +44,7 @@ pub(crate) fn list(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     let reply = ask(store, &Target::Manager, &AccessRequest::Tokens)?;
     let AccessReply::Tokens(tokens) = reply else { return Err(unexpected()) };
     if out.format == Format::Json {
-        let json = |token: TokenInfo| {
-            object([
-                ("id", token.id.into()),
-                ("user", token.user.into()),
-                ("created", utc(token.created.0).into()),
-                ("expires", token.expires.map(|expires| utc(expires.0)).into()),
-                ("note", token.note.into()),
-            ])
-        };
-        return out.json(tokens.into_iter().map(json).collect::<Value>());
+        return out.json(tokens.into_iter().map(json_token).collect::<Value>());
     }
     let row = |token: TokenInfo| {
         let expires = token.expires.map_or("never".to_owned(), |expires| utc(expires.0));

@@ -4,10 +4,10 @@ use crate::ask::ask_status;
 use crate::exit::Failure;
 use crate::interrupt;
 use crate::limits::CLIENT_QUIET_MS;
-use crate::output::object;
 use gtstore_client::{Answer, Call, Store, Target};
 use gtstore_cluster::access::admin::{AccessReply, AccessRequest};
 use gtstore_cluster::access::lately::Unready;
+use gtstore_ports::report::access::json_client;
 use gtstore_protocol::limits::access::CLIENT_SEEN_LATELY_MS;
 use gtstore_protocol::text::{escaped, human_span};
 use gtstore_protocol::types::NodeId;
@@ -95,17 +95,7 @@ impl Clients {
 
     /// The clients of one server; null if it has not told them.
     pub(super) fn json(&self, server: NodeId) -> Value {
-        let json = |client: &Unready| {
-            Value::Object(object([
-                ("address", client.host.clone().into()),
-                ("protocol", client.protocol.clone().into()),
-                ("anonymous", client.is_anonymous.into()),
-                ("plain", client.is_plain.into()),
-                ("idle_ms", client.idle_ms.into()),
-                ("connected", client.is_connected.into()),
-            ]))
-        };
-        self.told.get(&server).map_or(Value::Null, |clients| clients.iter().map(json).collect())
+        self.told.get(&server).map_or(Value::Null, |clients| clients.iter().map(json_client).collect())
     }
 
     fn retain(&mut self, is_kept: impl Fn(&Unready) -> bool) {

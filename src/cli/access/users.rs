@@ -8,7 +8,8 @@ use crate::output::{Output, bytes_cell, cell, object, plain};
 use gtstore_client::{Store, Target};
 use gtstore_cluster::access::admin::{AccessReply, AccessRequest, CallerInfo, Change, UserEdit, UserInfo};
 use gtstore_cluster::access::{Rights, User};
-use serde_json::{Map, Value};
+use gtstore_ports::report::access::{json_user, texts};
+use serde_json::Value;
 use std::io::Write;
 
 const HEADINGS: [&str; 7] = ["User", "Password", "Roles", "Requests/s", "Bytes/s", "Read", "Write"];
@@ -59,7 +60,7 @@ pub(crate) fn list(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     let AccessReply::Users(mut users) = reply else { return Err(unexpected()) };
     users.sort_by(|a, b| a.name.cmp(&b.name));
     if out.format == Format::Json {
-        return out.json(users.iter().map(json).collect::<Value>());
+        return out.json(users.iter().map(json_user).collect::<Value>());
     }
     out.rows(&HEADINGS, &[3, 4], users.iter().map(|user| row(user, out.format)).collect())
 }
@@ -69,7 +70,7 @@ pub(crate) fn whoami(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     let tls = if is_encrypted { "over TLS" } else { "without TLS" };
     match (out.format, user) {
         (Format::Json, user) => {
-            let mut fields = user.as_ref().map_or_else(|| object([("user", Value::Null)]), json);
+            let mut fields = user.as_ref().map_or_else(|| object([("user", Value::Null)]), json_user);
             fields.extend(object([("login", proved_by.into()), ("encrypted", is_encrypted.into())]));
             out.json(fields)?;
         }
@@ -101,10 +102,6 @@ pub(super) fn own_name(caller: &CallerInfo) -> Result<String, Failure> {
     caller.user.as_ref().map(|user| user.name.clone()).ok_or_else(nobody)
 }
 
-fn texts<T: ToString>(items: &[T]) -> Vec<String> {
-    items.iter().map(T::to_string).collect()
-}
-
 fn row(user: &UserInfo, format: Format) -> Vec<String> {
     let UserInfo { name, rights, limits, has_password } = user;
     let list = |items: Vec<String>| cell((!items.is_empty()).then(|| items.join(",")));
@@ -118,16 +115,4 @@ fn row(user: &UserInfo, format: Format) -> Vec<String> {
         list(texts(&rights.read)),
         list(texts(&rights.write)),
     ]
-}
-
-fn json(user: &UserInfo) -> Map<String, Value> {
-    object([
-        ("user", user.name.clone().into()),
-        ("password", user.has_password.into()),
-        ("roles", texts(&user.rights.roles).into()),
-        ("read", texts(&user.rights.read).into()),
-        ("write", texts(&user.rights.write).into()),
-        ("requests_per_s", user.limits.requests_per_s.into()),
-        ("bytes_per_s", user.limits.bytes_per_s.into()),
-    ])
 }

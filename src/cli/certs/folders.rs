@@ -1,6 +1,5 @@
 //! `certs init`, `join`, `renew DIR` and `show`: the commands about a folder on this machine.
 
-use super::{date, kind};
 use crate::exit::{CommandResult, Failure, warn};
 use crate::options::Format;
 use crate::output::{Output, object, plain};
@@ -8,6 +7,7 @@ use crate::terminal;
 use gtstore_cluster::access::certs::Invitation;
 use gtstore_cluster::access::names::is_loopback;
 use gtstore_net::tls::{CA_FILE, CERT_FILE, locate};
+use gtstore_ports::report::access::{date, kind};
 use gtstore_protocol::certificate::Certificate;
 use gtstore_protocol::text::escaped;
 use gtstore_server::certs::{self, ADMIN_FOLDER, AUTHORITY_KEY_FILE, INVITATION_VARIABLE};

@@ -1,6 +1,5 @@
 //! `certs invite`, `list`, `renew` and `revoke`: the commands about the manager's records.
 
-use super::{date, kind};
 use crate::access::{self, Changed};
 use crate::ask::ask_names;
 use crate::cluster::managers::ask_group;
@@ -8,7 +7,7 @@ use crate::exit::{CommandResult, Exit, Failure};
 use crate::interrupt;
 use crate::limits::APPLE_VALID_DAYS_MAX;
 use crate::options::Format;
-use crate::output::{Output, cell, joined, object};
+use crate::output::{Output, cell, joined};
 use gtstore_client::{Store, Target};
 use gtstore_cluster::access::Version;
 use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Reach};
@@ -17,12 +16,12 @@ use gtstore_cluster::access::names::is_loopback;
 use gtstore_net::clock;
 use gtstore_net::random;
 use gtstore_net::tls::{CERT_FILE, locate};
+use gtstore_ports::report::access::{Record, json_invitation};
 use gtstore_ports::report::names::Names;
 use gtstore_ports::report::survey::answered;
 use gtstore_protocol::certificate::{Fingerprint, Holder};
 use gtstore_protocol::limits::certs::DAY_MS;
 use gtstore_protocol::text::{counted, human_span};
-use gtstore_protocol::types::WallMs;
 use gtstore_protocol::wire::certs::{CertsReply, CertsRequest, Terms};
 use gtstore_server::certs::{self, INVITATION_VARIABLE};
 use gtstore_server::console::say;
@@ -47,17 +46,6 @@ pub(crate) struct Invite {
     pub(crate) at: Option<Vec<String>>,
 }
 
-/// One line of `certs list`.
-struct Record {
-    id: Holder,
-    name: String,
-    is_member: Option<bool>,
-    state: &'static str,
-    ends: Option<WallMs>,
-    /// How many more nodes may use an invitation for several.
-    uses_left: Option<usize>,
-}
-
 /// `certs invite`. Standard output has the invitation alone, so that a script can capture it.
 pub(crate) fn invite(store: &mut Store, out: &mut Output<'_>, asked: &Invite) -> CommandResult {
     let invitation = new_invitation(store, asked)?;
@@ -70,14 +58,7 @@ pub(crate) fn invite(store: &mut Store, out: &mut Output<'_>, asked: &Invite) ->
     }
     let (text, name) = (invitation.text(), &asked.terms.name);
     if out.format == Format::Json {
-        let fields = [
-            ("invitation", text.expose().into()),
-            ("name", name.clone().into()),
-            ("kind", kind(invitation.is_member).into()),
-            ("id", invitation.holder().to_string().into()),
-            ("uses", asked.nodes.unwrap_or(1).into()),
-        ];
-        return out.json(object(fields));
+        return out.json(json_invitation(&invitation, name, asked.nodes));
     }
     writeln!(out, "{}", text.expose())?;
     out.flush()?;
@@ -247,59 +228,15 @@ fn find(records: &[Record], which: &str) -> Result<Holder, Failure> {
 }
 
 fn records(reply: CertsReply) -> Vec<Record> {
-    let now = clock::wall();
-    let issued = reply.issued.into_iter().map(|issued| Record {
-        id: issued.holder,
-        name: issued.name,
-        is_member: Some(issued.is_member),
-        state: match (issued.ends <= now, issued.must_renew) {
-            (true, _) => "ended",
-            (false, true) => "renewing",
-            (false, false) => "valid",
-        },
-        ends: Some(issued.ends),
-        uses_left: None,
-    });
-    let invited = reply.invited.chunk_by(|one, other| one.digest == other.digest).map(|uses| Record {
-        id: uses[0].holder(),
-        name: uses[0].name().to_owned(),
-        is_member: Some(uses[0].terms.is_member),
-        state: "invited",
-        ends: Some(uses[0].expires),
-        uses_left: uses[0].is_shared().then_some(uses.len()),
-    });
-    let revoked = reply.revoked.into_iter().map(|revoked| Record {
-        id: revoked.id,
-        name: revoked.name,
-        is_member: None,
-        state: "revoked",
-        ends: revoked.ends,
-        uses_left: None,
-    });
-    issued.chain(invited).chain(revoked).collect()
+    gtstore_ports::report::access::records(reply, clock::wall())
 }
 
 fn print(out: &mut Output<'_>, records: &[Record], names: &Names) -> CommandResult {
-    let fields = |record: &Record| {
-        [
-            ("name", Some(record.name.clone()).filter(|name| !name.is_empty())),
-            ("kind", record.is_member.map(|is_member| kind(is_member).to_owned())),
-            ("state", Some(record.state.to_owned())),
-            ("ends", record.ends.map(date)),
-            ("id", Some(record.id.to_string())),
-        ]
-    };
     if out.format == Format::Json {
-        let json = |record: &Record| {
-            let mut json = object(fields(record).map(|(name, text)| (name, text.into())));
-            json.insert("uses_left".to_owned(), record.uses_left.into());
-            json.insert("node".to_owned(), names.held_by(record.id).last().map(|node| node.0).into());
-            json
-        };
-        return out.json(records.iter().map(json).collect::<Value>());
+        return out.json(records.iter().map(|record| record.json(names)).collect::<Value>());
     }
     let row = |record: &Record| {
-        let mut row = fields(record).map(|(_, text)| cell(text)).to_vec();
+        let mut row = record.fields().map(|(_, text)| cell(text)).to_vec();
         if let Some(left) = record.uses_left.filter(|_| out.format == Format::Table) {
             row[2] += &format!(", {left} left");
         }

@@ -8,6 +8,8 @@ use crate::execute::Command;
 use crate::exit::Failure;
 use gtstore_cluster::access::User;
 use gtstore_cluster::access::admin::{Change, UserEdit};
+use gtstore_ports::limits::TOKEN_LIFETIME_MS_DEFAULT;
+use gtstore_ports::report::access::check_token_id;
 use gtstore_protocol::limits::access::{PATTERNS_MAX, TOKEN_NOTE_BYTES_MAX};
 use gtstore_protocol::limits::{KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX};
 use gtstore_server::args;
@@ -21,8 +23,6 @@ const REQUESTS: Opt = value("requests-per-s");
 const BYTES: Opt = value("bytes-per-s");
 const PASSWORD_STDIN: Opt = flag("password-stdin");
 const NO_PASSWORD: Opt = flag("no-password");
-
-const TOKEN_LIFETIME_MS_DEFAULT: u64 = 90 * 86_400_000;
 
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {
@@ -251,11 +251,7 @@ fn create_token(given: &Arguments<'_>) -> Result<Command, Failure> {
 
 fn revoke_token(given: &Arguments<'_>) -> Result<Command, Failure> {
     let [id] = given.exactly()?;
-    if id.len() != 12 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        // The word is not repeated: it may be the token itself.
-        return Err(Failure::usage_of("token", "a token's id has 12 hex digits; see 'gtstore token list'"));
-    }
-    let id = id.to_ascii_lowercase();
+    let id = check_token_id(&id).map_err(|why| Failure::usage_of("token", why))?;
     Ok(change(Change::RevokeToken(id.clone()), format!("revoked token {id}")))
 }
 

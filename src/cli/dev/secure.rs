@@ -8,10 +8,10 @@
 
 use crate::certs::records::{Invite, new_invitation};
 use crate::exit::{CommandResult, Failure};
-use crate::limits::INVITATION_MS;
 use gtstore_client::{Credentials, Store, StoreOptions};
 use gtstore_net::clock;
 use gtstore_net::tls::{CA_FILE, CERT_FILE};
+use gtstore_ports::limits::INVITATION_MS;
 use gtstore_protocol::limits::certs::MEMBER_VALID_MS;
 use gtstore_protocol::wire::certs::Terms;
 use gtstore_server::certs::{self, ADMIN_FOLDER};

@@ -8,6 +8,7 @@
 //! | `sides`, `service` | the sides of a partition, and the keys that each refuses |
 //! | `diagnosis`, `finding`, `checkup` | problems with their text and advice; their common form; the health report |
 //! | `outlook` | the verdict in a sentence, the nodes' states and who hears whom, for HTTP |
+//! | `access` | users, tokens and the records of certificates |
 //! | `certificates` | the problems of certificates |
 //! | `status`, `standing` | reading one status: vitals, member states, a quorum |
 //! | `plan`, `eviction` | changes of the membership; the safeguards around an eviction |
@@ -18,6 +19,7 @@
 //! | `usage` | the sizes of keyspaces, and the nodes' disks |
 //! | `json`, `transaction`, `rights` | the JSON forms |
 
+pub mod access;
 mod certificates;
 pub mod checkup;
 pub mod diagnosis;
