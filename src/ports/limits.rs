@@ -129,6 +129,18 @@ pub(crate) const ENDED_SESSION_MS: u64 = 500;
 /// Longest pause between two looks at the wall clock, for tokens and certificates that end. With [`ENDED_SESSION_MS`]
 /// it stays below a second.
 pub(crate) const SESSION_LOOK_MS: u64 = 250;
+/// How long a login of the web console lasts at most, in milliseconds: a long working day.
+pub(crate) const TICKET_LIFETIME_MS: u64 = 12 * 3_600_000;
+/// How long it lasts without a request. An open page polls, so this counts from the closing of the last one.
+pub(crate) const TICKET_IDLE_MS: u64 = 30 * 60_000;
+/// Most such logins at one server. Each takes about 200 bytes.
+pub(crate) const TICKETS_MAX: usize = 1024;
+/// Most new passwords that wait for their hash. Logins wait behind them.
+pub(crate) const NEW_PASSWORDS_MAX: usize = 4;
+/// How long HTTP waits for its own manager's reply about access, in milliseconds. The web console waits longer.
+pub(crate) const ACCESS_REPLY_MS: u64 = 7000;
+/// How long a server may take to search its audit, of up to 64 MiB.
+pub(crate) const AUDIT_SEARCH_MS: u32 = 3000;
 /// Default lifetime of a token.
 pub const TOKEN_LIFETIME_MS_DEFAULT: u64 = 90 * 86_400_000;
 /// Fewest characters of a new password.

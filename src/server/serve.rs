@@ -26,6 +26,9 @@ impl Server {
         let checked: Vec<_> = self.ports.checkers.iter().flat_map(Checkers::finished).collect();
         let lag_us = self.lag_us();
         self.call(|service, cx| service.begin_turn(cx, table, &checked, lag_us, events));
+        while let Some(hash) = self.ports.checkers.as_ref().and_then(Checkers::hashed) {
+            self.call(|service, cx| service.hashed(cx, hash));
+        }
     }
 
     /// Passes an event to the service, and returns what the driver must hear of it.
@@ -37,7 +40,7 @@ impl Server {
                     return self.on_operator(conn, frame);
                 }
                 match self.call(|service, cx| service.requested(cx, conn, frame)) {
-                    Ok(question) => return question.map(|question| self.complete(question)),
+                    Ok(question) => return question.and_then(|question| self.complete(question)),
                     Err(error) => self.reject(conn, &error),
                 }
             }
@@ -157,6 +160,11 @@ impl Server {
             let (net, ports) = (&mut self.net, &mut self.ports);
             match output {
                 Output::Door(output) => carry_out_door(net, ports.checkers.as_ref(), output),
+                Output::Hash { password, salt } => {
+                    if let Some(checkers) = &ports.checkers {
+                        checkers.hash(password, salt);
+                    }
+                }
                 Output::Respond { conn, response } => net.respond(conn, &response),
                 Output::Stream { conn, bytes } => {
                     if !net.stream(conn, &bytes) {
@@ -175,7 +183,7 @@ impl Server {
                 Output::Reply { conn, request, message } => self.reply(None, conn, request, &message),
                 Output::Ask(question) => {
                     let event = self.complete(question);
-                    self.events.push_back(event);
+                    self.events.extend(event);
                 }
                 // Outcomes stay inside the gateway.
                 Output::Client(output) => {
@@ -186,8 +194,14 @@ impl Server {
         self.ports.outputs = outputs;
     }
 
-    /// Adds the state of the server's certificate to a question about access.
-    fn complete(&self, mut question: Question) -> Event {
+    /// Adds the state of the server's certificate to a question about access. A search of the audit ends here.
+    fn complete(&mut self, mut question: Question) -> Option<Event> {
+        if let Question::Access(asked) = &question
+            && let Ok(AccessRequest::Audit(search)) = &asked.request
+        {
+            self.search_audit((asked.conn, asked.id), search.clone());
+            return None;
+        }
         if let (Question::Access(asked), Some(tls)) = (&mut question, self.net.tls()) {
             let (certificate, issuers) = (tls.certificate(), tls.issuers());
             asked.expiry = Some(Expiry::of(&certificate, &issuers, self.now.wall));
@@ -196,7 +210,7 @@ impl Server {
             let needs_issuer = asked.request.as_ref().is_ok_and(AccessRequest::needs_issuer);
             asked.issuer = needs_issuer.then(|| certs::issuer(tls));
         }
-        Event::Question(question)
+        Some(Event::Question(question))
     }
 
     /// Replaces the client's connections after a renewal, while they carry no call. Other servers refuse requests on

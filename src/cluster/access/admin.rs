@@ -7,6 +7,7 @@ use super::lately::Unready;
 use super::list::{Mode, Version};
 use super::names::NodeName;
 use super::rights::{Limits, Pattern, Rights, Role};
+use super::search::{Found, Search};
 use super::user::{Token, User};
 use crate::limits::{CLIENTS_LISTED_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX, USERS_MAX};
 use bytes::Bytes;
@@ -22,7 +23,7 @@ use gtstore_protocol::wire::field::{Clipped, List, Max, NoneIsZero, Optional, de
 use gtstore_protocol::wire::group::GroupView;
 use gtstore_protocol::wire::layout::{enums, structs};
 
-/// A request about access. All but the first four go to the manager.
+/// A request about access. All but the first five go to the manager.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AccessRequest {
     /// Who is logged in on this connection.
@@ -33,6 +34,8 @@ pub enum AccessRequest {
     Report,
     /// Who reads or writes keys here without a login or without TLS.
     Clients,
+    /// Search this server's audit. Since level 10.
+    Audit(Search),
     /// Which list each node holds.
     Standing,
     /// List the users.
@@ -105,6 +108,7 @@ pub enum AccessReply {
     Posture(Posture),
     Report(Report),
     Clients(Vec<Unready>),
+    Audit(Found),
     Standing(Standing),
     Users(Vec<UserInfo>),
     Tokens(Vec<TokenInfo>),
@@ -252,7 +256,7 @@ enums! {
     AccessRequest, "access request" {
         1 => WhoAmI, 2 => Posture, 3 => Standing, 4 => Users, 5 => Tokens, 6 => OwnPassword(hash), 7 => Change(change),
         8 => Certs(request), 9 => Clients, 10 => Report, 11 => Logins, 12 => Managers,
-        13 => SetManagers(addrs: List<MANAGERS_MAX, Max<ADDR_BYTES_MAX>>),
+        13 => SetManagers(addrs: List<MANAGERS_MAX, Max<ADDR_BYTES_MAX>>), 14 => Audit(search),
     }
     Change, "access change" {
         1 => AddUser(user),
@@ -278,6 +282,7 @@ enums! {
         11 => Reach(reach),
         12 => Logins(logins),
         13 => Managers(view),
+        14 => Audit(found),
     }
     Refusal, "access refusal" {
         1 => Invalid(text: Text), 2 => Missing(text: Text), 3 => Conflict(text: Text), 4 => NotYet(text: Text),

@@ -90,7 +90,8 @@ impl PasswordHash {
         Self::new_in(password, salt, cost, &mut HashMemory::default())
     }
 
-    fn new_in(password: &Secret, salt: u128, cost: (u32, u32), memory: &mut HashMemory) -> Option<Self> {
+    /// Like [`new`](Self::new), in memory that is used again.
+    pub fn new_in(password: &Secret, salt: u128, cost: (u32, u32), memory: &mut HashMemory) -> Option<Self> {
         let params = Params::new(cost.0, cost.1, 1, None).ok()?;
         if memory.0.len() < params.block_count() {
             memory.0 = vec![Block::default(); params.block_count()];

@@ -13,7 +13,7 @@
 //! | `gate` | from a certificate or a login to a caller |
 //! | [`lately`] | the clients that closing the cluster would cut off |
 //! | `native` | the needs of the native protocol's requests |
-//! | [`audit`] | the entries of the audit trail |
+//! | [`audit`], [`search`] | the entries of the audit trail; a search in it |
 
 pub mod admin;
 mod asked;
@@ -35,6 +35,7 @@ pub mod native;
 mod need;
 pub mod registry;
 mod rights;
+pub mod search;
 pub mod sync;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -225,6 +225,7 @@ fn need_of(request: &AccessRequest) -> Need<'static> {
         | AccessRequest::OwnPassword(_) => Need::Login,
         AccessRequest::SetManagers(_) => Need::Role(Role::Cluster),
         AccessRequest::Clients
+        | AccessRequest::Audit(_)
         | AccessRequest::Users
         | AccessRequest::Tokens
         | AccessRequest::Logins

@@ -1,7 +1,8 @@
 //! The requests of native clients. Each is permitted or answered here, before the event loop sees it.
 
 use super::{Context, Door, Kind, Output};
-use gtstore_cluster::access::{Caller, Refusal, native};
+use gtstore_cluster::access::admin::AccessRequest;
+use gtstore_cluster::access::{Caller, Principal, Refusal, native};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::transport::NetEvent;
@@ -48,11 +49,27 @@ impl Door {
             false if OperatorRequest::rows_of(frame.kind) > 0 => {
                 screen_unmetered(cx, (caller, native::permit_operator), (conn, frame), passed)
             }
+            false
+                if matches!(caller.principal(), Principal::Member)
+                    && self.is_managers_survey(conn, &frame) =>
+            {
+                return passed.push(NetEvent::Frame { conn, frame });
+            }
             false => screen_other(cx, (caller, table), (conn, frame), passed),
         };
         if let Err(error) = screened {
             cx.end(conn, error);
         }
+    }
+
+    /// Whether a manager asks for this server's clients or audit, which it does for an administrator. That gives it
+    /// no new power, since it writes the access list. A node's certificate is not enough.
+    fn is_managers_survey(&self, conn: ConnId, frame: &Frame) -> bool {
+        let Ok(message) = ClientRequest::decode(frame.kind, frame.body.clone()) else { return false };
+        let Request::Access(encoded) = Request::at_manager(&message) else { return false };
+        let shown = self.sessions.get(&conn).and_then(|session| session.evidence.certificate.as_ref());
+        matches!(AccessRequest::decode(encoded), Ok(AccessRequest::Clients | AccessRequest::Audit(_)))
+            && shown.is_some_and(|shown| shown.is_manager(&self.member_name))
     }
 
     /// Counts the bytes of an answer against the limits of a native client.

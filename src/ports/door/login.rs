@@ -6,7 +6,7 @@
 //! ```
 
 use super::passwords::Check;
-use super::{Checker, Context, Door, Kind, Output, Session, Waiting};
+use super::{Checker, Context, Door, Kind, Output, Session, TicketId, Waiting};
 use gtstore_cluster::access::audit::Entry;
 use gtstore_cluster::access::{Digest, Evidence, Principal, Refusal, Shown, login_of};
 use gtstore_protocol::http::Header;
@@ -65,10 +65,15 @@ impl Door {
             std::mem::replace(header, digest) == digest || self.options.planted.is(Mutant::KeepHttpLogin);
         let is_known = is_same && session.caller.refusal().is_none();
         *waiting = Some(asked);
-        match text.as_ref().map(login_in_header) {
+        let login = text.as_ref().map(login_in_header);
+        // After a logout, the browser loads the form over the same connections.
+        session.is_ended &= is_same || session.ticket.is_none();
+        session.ticket = login.as_ref().and_then(|login| TicketId::of(login.as_ref()?));
+        match (login, session.ticket.map(|id| self.tickets.redeem(id, cx.now.wall))) {
             _ if is_known => self.go_on(cx, conn, None),
-            Some(None) => self.settle(cx, conn, Shown::Refused(Refusal::WrongLogin), None),
-            login => self.prove(cx, conn, login.flatten()),
+            (_, Some(shown)) => self.settle(cx, conn, shown, None),
+            (Some(None), None) => self.settle(cx, conn, Shown::Refused(Refusal::WrongLogin), None),
+            (login, None) => self.prove(cx, conn, login.flatten()),
         }
     }
 
@@ -188,7 +193,7 @@ impl Door {
 }
 
 /// The login of `Basic` (RFC 7617) or `Bearer` (RFC 6750).
-fn login_in_header(header: &Secret) -> Option<Login> {
+pub(super) fn login_in_header(header: &Secret) -> Option<Login> {
     let (scheme, rest) = header.expose().split_once(' ')?;
     if scheme.eq_ignore_ascii_case("bearer") {
         return Some(Login::Token(Secret::new(rest.trim())));

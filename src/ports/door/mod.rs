@@ -13,6 +13,7 @@
 //! | `login` | from a Hello, a header or AUTH to a session's caller |
 //! | `frames` | the requests of native clients |
 //! | `passwords` | the queue of passwords |
+//! | `tickets` | the web console's logins, which outlast a connection |
 
 mod frames;
 mod io;
@@ -20,15 +21,17 @@ mod login;
 mod passwords;
 #[cfg(test)]
 mod tests;
+mod tickets;
 
 pub use io::{Checker, Context, Options, Output};
+pub use tickets::TicketId;
 
 use crate::limits::{ENDED_SESSION_MS, REVOKED_SHOWN_MS, SESSION_LOOK_MS};
 use ahash::AHashMap;
 use gtstore_cluster::access::audit::Entry;
 use gtstore_cluster::access::lately::Unready;
 use gtstore_cluster::access::{AccessList, Caller, Digest, Evidence, Gate, Line, Principal, Refusal, Shown};
-use gtstore_protocol::certificate::Proof;
+use gtstore_protocol::certificate::{MEMBER_NAME, Proof};
 use gtstore_protocol::http::Request;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
@@ -38,12 +41,16 @@ use passwords::Passwords;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use tickets::Tickets;
 
 /// The sessions of a server's accepted connections.
 pub struct Door {
     pub(crate) options: Options,
     passwords: Passwords,
+    tickets: Tickets,
     gate: Gate,
+    /// The name in the certificates of servers.
+    member_name: String,
     /// Read for each request. No output may depend on its order.
     sessions: AHashMap<ConnId, Session>,
     /// The number of sessions at which those of closed connections are dropped. Not every close raises an event.
@@ -63,6 +70,8 @@ pub struct Door {
 struct Session {
     kind: Kind,
     evidence: Evidence,
+    /// The ticket of its last HTTP request.
+    ticket: Option<TicketId>,
     caller: Arc<Caller>,
     /// When its token or certificate ends.
     ends: Option<WallMs>,
@@ -99,7 +108,9 @@ impl Door {
         Self {
             options,
             passwords: Passwords::default(),
+            tickets: Tickets::default(),
             gate: Gate::new(options.audit),
+            member_name: MEMBER_NAME.to_owned(),
             sessions: AHashMap::new(),
             tidy_at: 0,
             first_end: None,
@@ -108,6 +119,11 @@ impl Door {
             revoked: BTreeMap::new(),
             passed: Vec::new(),
         }
+    }
+
+    /// Sets the name of `--member-name`, by which it knows a manager's certificate.
+    pub fn set_member_name(&mut self, name: &str) {
+        name.clone_into(&mut self.member_name);
     }
 
     /// Takes a new access list. From now on every session has the rights of that list, or none.
@@ -221,7 +237,8 @@ impl Door {
         let lapse = certificate.as_ref().and_then(|certificate| certificate.lapse(cx.now.wall));
         let evidence = Evidence { line, certificate, lapse, login: Shown::Refused(Refusal::NoLogin) };
         let caller = Arc::new(self.gate.stranger(line, Refusal::NoLogin));
-        self.sessions.insert(conn, Session { kind, evidence, caller, ends: None, is_ended: false });
+        self.sessions
+            .insert(conn, Session { kind, evidence, ticket: None, caller, ends: None, is_ended: false });
         true
     }
 
@@ -233,6 +250,7 @@ impl Door {
     fn keep_time(&mut self, cx: &mut Context<'_>) {
         self.gate.note_time(cx.now.mono);
         self.look_at = cx.now.mono.after_ms(SESSION_LOOK_MS);
+        self.expire_tickets(cx);
         let wall = cx.now.wall;
         if self.first_end.is_some_and(|end| end <= wall) && !self.options.planted.is(Mutant::OutliveToken) {
             self.review(cx, |session| session.ends.is_some_and(|end| end <= wall));

@@ -1,6 +1,7 @@
 //! Logins by each protocol, without sockets or threads.
 
 use super::*;
+use crate::limits::{TICKET_IDLE_MS, TICKET_LIFETIME_MS, TICKETS_MAX};
 use gtstore_cluster::access::{Mode, PasswordHash, Rights, Token, User};
 use gtstore_protocol::http::{Decoder, Part};
 use gtstore_protocol::mutant::Planted;
@@ -86,6 +87,24 @@ impl Bench {
     fn pass(&mut self, ms: u64) {
         self.now = Now { mono: self.now.mono.after_ms(ms), wall: WallMs(self.now.wall.0 + ms) };
         self.screen(Vec::new());
+    }
+
+    /// Gives the connection's login a ticket, and returns the header with it.
+    fn ticket(&mut self, number: u128) -> String {
+        let (id, text) = TicketId::new(1, [number, 0]);
+        self.with(|door, cx| door.open_ticket(cx, CONN, id));
+        format!("Authorization: Bearer {}\r\n", text.expose())
+    }
+
+    fn ticket_of_ann(&mut self) -> String {
+        self.screen(asked(RIGHT));
+        self.check();
+        self.ticket(0)
+    }
+
+    fn takes(&mut self, header: &str) -> bool {
+        self.screen(asked(header));
+        self.user().is_some()
     }
 
     fn user(&self) -> Option<String> {
@@ -192,6 +211,46 @@ fn the_body_of_an_http_request_with_a_wrong_password_is_never_read() {
     bench.screen(vec![NetEvent::Door(DoorEvent::Head { conn: CONN, request: http(WRONG) })]);
     assert!(matches!(&bench.check()[..], [NetEvent::Asked { request: Ok(request), .. }] if !request.keeps));
     assert!(matches!(bench.out[..], [Output::Dismiss(CONN)]));
+}
+
+#[test]
+fn an_unused_ticket_ends_and_so_does_its_connection() {
+    let mut bench = Bench::new();
+    let ticket = bench.ticket_of_ann();
+    assert!(bench.takes(&ticket));
+    bench.pass(TICKET_IDLE_MS);
+    bench.pass(ENDED_SESSION_MS);
+    assert!(matches!(bench.out[..], [Output::End { conn: CONN, .. }]));
+    assert!(!bench.takes(&ticket));
+}
+
+#[test]
+fn a_ticket_in_use_lasts_its_lifetime_and_gets_no_other() {
+    let mut bench = Bench::new();
+    let ticket = bench.ticket_of_ann();
+    assert!(bench.takes(&ticket));
+    let second = bench.ticket(1);
+    assert!(!bench.takes(&second));
+    while bench.now.wall.0 < TICKET_LIFETIME_MS {
+        assert!(bench.takes(&ticket));
+        bench.pass(TICKET_IDLE_MS / 2);
+    }
+    assert!(!bench.takes(&ticket));
+}
+
+#[test]
+fn a_user_with_too_many_tickets_loses_only_its_own() {
+    let mut bench = Bench::new();
+    let (anns, mut list) = (bench.ticket_of_ann(), bench.door.gate.list().clone());
+    list.tokens[0].user = "admin".to_owned();
+    bench.with(|door, cx| door.set_list(cx, Arc::new(list)));
+    assert!(bench.takes(&format!("Authorization: Bearer {}\r\n", token().expose())));
+    let make = |number| {
+        bench.pass(1);
+        bench.ticket(number)
+    };
+    let many: Vec<_> = (1..=TICKETS_MAX as u128).map(make).collect();
+    assert_eq!([&anns, &many[0], &many[1]].map(|ticket| bench.takes(ticket)), [true, false, true]);
 }
 
 #[test]

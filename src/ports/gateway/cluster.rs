@@ -32,6 +32,7 @@ pub(super) fn about(gateway: &Gateway) -> Answered {
                 ("cluster", status.cluster_id.to_string().into()),
                 ("role", role.name().into()),
                 ("user", caller.and_then(|caller| Some(caller.user()?.name.as_str())).into()),
+                ("mode", caller.map_or("open", |caller| caller.list().mode.name()).into()),
                 ("exposed", is_exposed.into()),
                 ("rights", json_rights(caller).into()),
             ]);

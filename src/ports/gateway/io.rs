@@ -1,8 +1,9 @@
 //! The gateway's inputs and outputs.
 
+use super::Chore;
 use super::operator::{Heard, Order};
 use bytes::Bytes;
-use gtstore_cluster::access::Caller;
+use gtstore_cluster::access::{Caller, PasswordHash};
 use gtstore_protocol::client::{self, watcher};
 use gtstore_protocol::http::{Fault, Request, Response};
 use gtstore_protocol::types::{ConnId, Instant, RequestId};
@@ -23,6 +24,8 @@ pub enum Input {
         /// Upper bound, in microseconds, on how long the request waited to be read.
         waited_us: u64,
     },
+    /// The answer to the oldest [`Chore::Hash`].
+    Hashed(Option<PasswordHash>),
     /// A connection closed.
     Gone { conn: ConnId },
     /// The local node or manager has replied to an [`Output::Ask`].
@@ -46,6 +49,8 @@ pub enum Input {
 pub enum Output {
     /// Send a response.
     Respond { conn: ConnId, response: Response },
+    /// Do something for a route about access.
+    Chore(Chore),
     /// Continue a streaming response.
     Stream { conn: ConnId, bytes: Bytes },
     /// Continue the stream of a watch, if its caller may still read these keys.

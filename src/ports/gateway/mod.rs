@@ -16,6 +16,7 @@
 //! | `http` | requests and responses as bytes |
 //! | `guard`, `cors` | host and cross-site checks; the origins that may ask |
 //! | `access` | the checks of a caller's rights |
+//! | `admin` | users, tokens, certificates, the mode and the audit; the web console's login |
 //! | `routes`, `params` | the table of paths, methods, rights and handlers; query parameters |
 //! | `problem` | error responses |
 //! | `upload`, `body` | checks on request bodies; JSON bodies |
@@ -36,6 +37,7 @@
 //! | `ui` | the page's files |
 
 mod access;
+mod admin;
 mod ask;
 mod batch;
 mod body;
@@ -74,6 +76,7 @@ mod upgrade;
 mod upload;
 mod watch;
 
+pub use admin::Chore;
 pub use checkup::answer_while_recovering;
 pub use compat::{Compat, Role};
 pub use cors::Origins;
@@ -140,6 +143,7 @@ pub struct Gateway {
     erasures: erasures::Erasures,
     follower: Follower,
     operator: operator::Rounds,
+    errands: admin::Errands,
     http_addrs: targets::HttpAddrs,
     /// Progress of moving sectors, kept while clients poll for it.
     moves: Tally,
@@ -241,6 +245,8 @@ enum Next {
     Ask(Vec<Call>, u32, Then),
     /// Continue with the request's caller.
     WithCaller(WithCaller),
+    /// Run an errand for a route about access.
+    Errand(admin::Errand),
 }
 
 /// A continuation that receives the request's caller, which is `None` without `--tls`.
@@ -290,6 +296,7 @@ impl Gateway {
             erasures: erasures::Erasures::default(),
             follower: Follower::default(),
             operator: operator::Rounds::default(),
+            errands: admin::Errands::default(),
             http_addrs: targets::HttpAddrs::default(),
             moves: Tally::default(),
             readiness: Readiness::default(),
@@ -356,6 +363,7 @@ impl Gateway {
                 let next = then(asker.as_ref().and_then(|asker| asker.caller.as_deref()));
                 return self.go_on(now, asker, next, out);
             }
+            Ok(Next::Errand(errand)) => return self.run_errand(now, asker, errand, out),
             Ok(Next::Ask(_, ttl_ms, _)) if asker.as_ref().is_some_and(|asker| asker.is_late(ttl_ms)) => {
                 problem::too_late()
             }
@@ -529,11 +537,13 @@ impl Machine for Gateway {
             Input::Operator(addr, heard) => self.hear_server(now, &addr, heard, out),
             Input::Drained { conn, at } => self.continue_stream(now, conn, at, out),
             Input::Forbidden { conn, why } => self.fail_stream(now, conn, ("right_missing", &why), out),
+            Input::Hashed(hash) => self.hashed(now, hash, out),
             Input::Told { request, message } => self.told(now, request.0, message, out),
             Input::Client(input) => self.tell_client(now, input, out),
             Input::Tick => {
                 self.readiness.start(now.mono);
                 self.expire_rounds(now, out);
+                self.time_errands(now, out);
                 if self.client.deadline().is_some_and(|due| due <= now.mono) {
                     self.tell_client(now, client::Input::Tick, out);
                 }
@@ -551,6 +561,7 @@ impl Machine for Gateway {
             .into_iter()
             .flatten()
             .chain(self.operator.deadline())
+            .chain(self.errands.deadline())
             .min()
     }
 }

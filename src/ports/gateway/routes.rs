@@ -7,8 +7,8 @@ use super::problem::{no_route, other_method, wrong};
 use super::repair::repair;
 use super::upgrade::upgrade;
 use super::{
-    Answered, Gateway, Next, access, batch, checkup, cluster, erasures, guard, keys, keyspaces, kv, late,
-    listing, metrics, moves, pace, targets, transactions, ui, watch,
+    Answered, Gateway, Next, access, admin, batch, checkup, cluster, erasures, guard, keys, keyspaces, kv,
+    late, listing, metrics, moves, pace, targets, transactions, ui, watch,
 };
 use Handler::{Bare, OfKey, Plain, Raw};
 use Methods::{Own, Post, Probe, Read};
@@ -22,6 +22,7 @@ use std::sync::Arc;
 pub(super) const OPENAPI: &str = include_str!("openapi.json");
 
 const LOGIN: Need<'_> = Need::Login;
+const ADMIN: Need<'_> = Need::Role(Role::Admin);
 const CLUSTER: Need<'_> = Need::Role(Role::Cluster);
 const KEYSPACES: Need<'_> = Need::Role(Role::Keyspaces);
 const TRANSACTIONS: Need<'_> = Need::Role(Role::Transactions);
@@ -52,6 +53,8 @@ const ROUTES: &[Route] = &[
     ),
     route("/v1/erasures/*", CLUSTER, Bare(Read, |it| it.gateway.erasures.report(&it.rest))),
     route("/v1/about", LOGIN, Bare(Read, |it| cluster::about(it.gateway))),
+    route("/v1/session", LOGIN, Bare(Own, |it| admin::session(it.gateway, it.request))),
+    route("/v1/access/*", ADMIN, Plain(Own, |it| admin::answer(it.gateway, it.request, &it.rest, it.params))),
     route("/v1/keyspaces", LOGIN, Bare(Read, |_| cluster::keyspaces())),
     route(
         "/v1/keyspaces/*",

@@ -112,6 +112,11 @@ pub fn posture() -> Question<Report> {
     Question { request: AccessRequest::Report.message(), extract }
 }
 
+/// Any request about access. A refusal is a reply.
+pub(crate) fn access(request: &AccessRequest) -> Question<AccessReply> {
+    Question { request: request.message(), extract: |reply| AccessReply::of(&reply) }
+}
+
 /// The managers, as one of them sees them.
 pub fn managers() -> Question<GroupView> {
     let extract = |reply| {

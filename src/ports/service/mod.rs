@@ -12,6 +12,7 @@
 //! ```
 //! A node's native reads and writes do not pass through it: the door only looks at them.
 
+mod access;
 mod watching;
 
 use crate::door::{self, Checker, Door};
@@ -22,6 +23,7 @@ use crate::watch::{self, Watches};
 use ahash::AHashMap;
 use bytes::Bytes;
 use gtstore_cluster::access::admin::AccessRequest;
+use gtstore_cluster::access::audit::Trail;
 use gtstore_cluster::access::{AccessList, Asked};
 use gtstore_cluster::node::Node;
 use gtstore_protocol::certificate::Proof;
@@ -31,6 +33,7 @@ use gtstore_protocol::limits::access::CLIENT_SEEN_LATELY_MS;
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
+use gtstore_protocol::secret::Secret;
 use gtstore_protocol::transport::{NetEvent, RedisEvent, Unsent};
 use gtstore_protocol::types::{ConnId, Instant, Now, RequestId};
 use gtstore_protocol::wire::Message;
@@ -82,6 +85,8 @@ pub struct Context<'a> {
 pub enum Output {
     /// An effect of the door; never one for the Redis sessions.
     Door(door::Output),
+    /// Hash a new password, which is slow. [`Service::hashed`] takes the answers, in order.
+    Hash { password: Secret, salt: u128 },
     /// Send an HTTP response.
     Respond { conn: ConnId, response: Response },
     /// Continue a streaming response. If its connection has closed, say so by [`Service::closed`].
@@ -409,6 +414,12 @@ impl Service {
         let (request, now) = (AccessRequest::decode(encoded), cx.now.mono);
         let is_recent = |at: Option<Instant>| at.is_some_and(|at| now < at.after_ms(CLIENT_SEEN_LATELY_MS));
         let (anonymous, plain) = self.door.lately();
+        let caller = self.sender(conn, id);
+        if let (Some(caller), Ok(AccessRequest::Audit(search))) = (&caller, &request)
+            && search.trails.contains(&Trail::Keys)
+        {
+            caller.changed_cluster("audit", "read the trail of keys");
+        }
         Box::new(Asked {
             clients: if request == Ok(AccessRequest::Clients) {
                 self.door.unready(now, |conn| (cx.proof)(conn).is_some())
@@ -418,7 +429,7 @@ impl Service {
             conn,
             id,
             request,
-            caller: self.door.caller(conn).map(|caller| caller.requester()),
+            caller: caller.map(|caller| caller.requester()),
             shown: (cx.proof)(conn).and_then(|proof| proof.certificate),
             saw_anonymous: is_recent(anonymous),
             saw_plain: is_recent(plain),
@@ -460,6 +471,7 @@ impl Service {
                     let response = Response { is_private: self.door.options.has_tls, ..response };
                     cx.out.push(Output::Respond { conn, response });
                 }
+                gateway::Output::Chore(chore) => self.do_chore(cx, chore),
                 gateway::Output::Stream { conn, bytes } => cx.out.push(Output::Stream { conn, bytes }),
                 gateway::Output::Events { conn, subject, bytes } => {
                     self.stream_events(cx, conn, &subject, bytes);

@@ -1,7 +1,9 @@
 //! Reads the audit's files page by page, on a thread, while they are appended to and rotated.
 
+use super::audit_search;
 use crate::audit;
 use crate::limits::AUDIT_READS_MAX;
+use gtstore_cluster::access::search::{Found, Search, time_of};
 use gtstore_protocol::text::utc;
 use gtstore_protocol::types::{ConnId, RequestId, WallMs};
 use gtstore_protocol::wire::operator::{AUDIT_PAGE_BYTES_MAX, AuditCursor, AuditPage, Trail};
@@ -12,17 +14,25 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, channel, sync_channel};
 
-/// Every entry's line begins with this, and then has its time.
-const BEFORE_TIME: &[u8] = br#"{"time":""#;
-
 type Asker = (ConnId, RequestId);
 /// The trail, the time of the oldest line that is wanted, and the end of the previous page.
 type Query = (Trail, WallMs, Option<AuditCursor>);
 
+pub(super) enum Job {
+    Page(Query),
+    Search(Search),
+}
+
+/// The outcome of the [`Job`] of the same name.
+pub(super) enum Done {
+    Page(io::Result<AuditPage>),
+    Search(io::Result<Found>),
+}
+
 /// The loop's end of the thread.
 pub(crate) struct AuditReader {
-    queries: SyncSender<(Asker, Query)>,
-    pages: Receiver<(Asker, io::Result<AuditPage>)>,
+    queries: SyncSender<(Asker, Job)>,
+    pages: Receiver<(Asker, Done)>,
 }
 
 impl AuditReader {
@@ -31,9 +41,13 @@ impl AuditReader {
         let Some(folder) = audit::folder() else { return Ok(None) };
         let ((queries, asked), (done, pages)) = (sync_channel(AUDIT_READS_MAX), channel());
         let work = move || {
-            for (asker, query) in asked {
+            for (asker, job) in asked {
+                let outcome = match job {
+                    Job::Page(query) => Done::Page(read_page(folder, query)),
+                    Job::Search(search) => Done::Search(audit_search::find(folder, &search)),
+                };
                 // The loop may have ended.
-                let _ = done.send((asker, read_page(folder, query)));
+                let _ = done.send((asker, outcome));
                 let _ = waker.wake();
             }
         };
@@ -44,22 +58,18 @@ impl AuditReader {
         Ok(Some(Self { queries, pages }))
     }
 
-    /// Queues a query. Returns false if the queue is full.
-    pub(super) fn begin(&self, asker: Asker, query: Query) -> bool {
-        self.queries.try_send((asker, query)).is_ok()
+    /// Queues a job. Returns false if the queue is full.
+    pub(super) fn begin(&self, asker: Asker, job: Job) -> bool {
+        self.queries.try_send((asker, job)).is_ok()
     }
 
-    pub(super) fn finished(&self) -> Option<(Asker, io::Result<AuditPage>)> {
+    pub(super) fn finished(&self) -> Option<(Asker, Done)> {
         self.pages.try_recv().ok()
     }
 }
 
 fn read_page(folder: &Path, (trail, since, after): Query) -> io::Result<AuditPage> {
-    // In this order, a rotation in between shows one file twice and hides none.
-    let (current, older) = audit::paths(folder, trail);
-    let (current, older) = (open(&current)?, open(&older)?);
-    let mut files: Vec<_> = older.into_iter().chain(current).collect();
-    files.dedup_by_key(|(id, _)| *id);
+    let files = open_trail(folder, trail)?;
     let resumed = after.and_then(|after| files.iter().position(|(id, _)| *id == after.file));
     let (has_gap, since) = (after.is_some() && resumed.is_none(), utc(since.0));
     let (mut lines, mut line) = (Vec::new(), Vec::new());
@@ -67,7 +77,7 @@ fn read_page(folder: &Path, (trail, since, after): Query) -> io::Result<AuditPag
         let mut offset = after.filter(|after| after.file == file).map_or(0, |after| after.offset);
         reader.seek(SeekFrom::Start(offset))?;
         while read_line(&mut reader, &mut line)? {
-            if line.strip_prefix(BEFORE_TIME).is_none_or(|time| time >= since.as_bytes()) {
+            if time_of(&line).is_none_or(|time| *time >= *since) {
                 if lines.len() + line.len() > AUDIT_PAGE_BYTES_MAX {
                     return Ok(AuditPage {
                         lines: lines.into(),
@@ -83,6 +93,16 @@ fn read_page(folder: &Path, (trail, since, after): Query) -> io::Result<AuditPag
     Ok(AuditPage { lines: lines.into(), next: None, has_gap })
 }
 
+/// The files of a trail, the older one first.
+pub(super) fn open_trail(folder: &Path, trail: Trail) -> io::Result<Vec<(u64, BufReader<File>)>> {
+    // In this order, a rotation in between shows one file twice and hides none.
+    let (current, older) = audit::paths(folder, trail);
+    let (current, older) = (open(&current)?, open(&older)?);
+    let mut files: Vec<_> = older.into_iter().chain(current).collect();
+    files.dedup_by_key(|(id, _)| *id);
+    Ok(files)
+}
+
 /// Opens a file that has a line, and identifies it by that line. Rotation changes names and reuses inode numbers.
 fn open(path: &Path) -> io::Result<Option<(u64, BufReader<File>)>> {
     let mut reader = match File::open(path) {
@@ -96,7 +116,7 @@ fn open(path: &Path) -> io::Result<Option<(u64, BufReader<File>)>> {
 }
 
 /// Reads a line, or a page's worth of a damaged file. Returns false at the end, where a line may be half written.
-fn read_line(reader: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<bool> {
+pub(super) fn read_line(reader: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<bool> {
     line.clear();
     reader.take(AUDIT_PAGE_BYTES_MAX as u64).read_until(b'\n', line)?;
     Ok(line.ends_with(b"\n") || line.len() == AUDIT_PAGE_BYTES_MAX)

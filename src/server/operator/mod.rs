@@ -1,12 +1,16 @@
 //! Answers an operator's requests about this process: its release, its diagnostics, and pages of its audit.
 
 mod audit_pages;
+mod audit_search;
 
 pub(crate) use audit_pages::AuditReader;
 
 use crate::event::Event;
 use crate::server::Server;
 use crate::{logging, settings};
+use audit_pages::{Done, Job};
+use gtstore_cluster::access::admin::{AccessReply, Refusal};
+use gtstore_cluster::access::search::Search;
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ConnId, NodeId, RequestId};
 use gtstore_protocol::wire::Message;
@@ -35,11 +39,9 @@ impl Server {
                     settings: settings::in_force(),
                     warnings: logging::warnings(),
                 })),
-                OperatorRequest::Audit { trail, since, after } => match &self.audit_reader {
-                    Some(reader) if reader.begin((conn, request), (trail, since, after)) => return None,
-                    Some(_) => Err("too many requests for its audit are waiting; try again".to_owned()),
-                    None => Err("it keeps no audit, because it runs without --tls".to_owned()),
-                },
+                OperatorRequest::Audit { trail, since, after } => {
+                    Err(self.read_audit((conn, request), Job::Page((trail, since, after))).err()?)
+                }
             };
         self.tell_operator((conn, request), reply);
         None
@@ -52,10 +54,38 @@ impl Server {
 
     /// Sends the pages of the audit that have been read since the last call.
     pub(crate) fn send_audit_pages(&mut self) {
-        while let Some((asker, page)) = self.audit_reader.as_ref().and_then(AuditReader::finished) {
-            let page = page.map_err(|error| format!("its audit cannot be read: {error}"));
-            self.tell_operator(asker, page.map(OperatorReply::Audit));
+        let unreadable = |error| format!("its audit cannot be read: {error}");
+        while let Some((asker, done)) = self.audit_reader.as_ref().and_then(AuditReader::finished) {
+            match done {
+                Done::Page(page) => {
+                    self.tell_operator(asker, page.map(OperatorReply::Audit).map_err(unreadable));
+                }
+                Done::Search(found) => {
+                    self.tell_found(asker, found.map(AccessReply::Audit).map_err(unreadable));
+                }
+            }
         }
+    }
+
+    /// Begins a search of a client or of the gateway.
+    pub(crate) fn search_audit(&mut self, asker: (ConnId, RequestId), search: Search) {
+        if let Err(why) = self.read_audit(asker, Job::Search(search)) {
+            self.tell_found(asker, Err(why));
+        }
+    }
+
+    /// Gives a job to the thread that reads the audit.
+    fn read_audit(&self, asker: (ConnId, RequestId), job: Job) -> Result<(), String> {
+        match self.audit_reader.as_ref().map(|reader| reader.begin(asker, job)) {
+            Some(true) => Ok(()),
+            Some(false) => Err("too many requests for its audit are waiting; try again".to_owned()),
+            None => Err("it keeps no audit, because it runs without --tls".to_owned()),
+        }
+    }
+
+    fn tell_found(&mut self, (conn, request): (ConnId, RequestId), reply: Result<AccessReply, String>) {
+        let reply = reply.unwrap_or_else(|why| AccessReply::Refused(Refusal::Failed(why)));
+        self.reply(None, conn, request, &reply.message());
     }
 
     /// A closed connection is not an error.

@@ -3,6 +3,7 @@
 use crate::limits::{GUESSES_NICE, WRONG_PASSWORD_REST_MS_MAX, WRONG_PASSWORD_REST_TIMES};
 use gtstore_cluster::access::{HashMemory, PasswordHash};
 use gtstore_ports::door::Checker;
+use gtstore_protocol::limits::access::PASSWORD_COST;
 use gtstore_protocol::secret::Secret;
 use mio::Waker;
 use std::io;
@@ -14,8 +15,15 @@ use std::time::{Duration, Instant};
 pub(crate) struct Checkers([Thread; Checker::ALL.len()]);
 
 struct Thread {
-    questions: Sender<(PasswordHash, Secret)>,
+    questions: Sender<(Job, Secret)>,
     answers: Receiver<bool>,
+    hashes: Receiver<Option<PasswordHash>>,
+}
+
+/// What to do with a password.
+enum Job {
+    Verify(PasswordHash),
+    Hash { salt: u128 },
 }
 
 impl Checkers {
@@ -27,7 +35,17 @@ impl Checkers {
 
     pub(crate) fn begin(&self, by: Checker, hash: PasswordHash, password: Secret) {
         // The thread ends only when this sender is dropped.
-        let _ = self.0[by as usize].questions.send((hash, password));
+        let _ = self.0[by as usize].questions.send((Job::Verify(hash), password));
+    }
+
+    /// Queues a new password.
+    pub(crate) fn hash(&self, password: Secret, salt: u128) {
+        let _ = self.0[Checker::Usual as usize].questions.send((Job::Hash { salt }, password));
+    }
+
+    /// The hash of the oldest new password, if it is finished.
+    pub(crate) fn hashed(&self) -> Option<Option<PasswordHash>> {
+        self.0[Checker::Usual as usize].hashes.try_recv().ok()
     }
 
     /// The checks that have finished, each with whether its password was right.
@@ -39,21 +57,36 @@ impl Checkers {
 impl Thread {
     fn start(waker: Arc<Waker>, checker: Checker) -> io::Result<Self> {
         let ((questions, asked), (answer, answers)) = (mpsc::channel(), mpsc::channel());
+        let (hashed, hashes) = mpsc::channel();
         let name = if checker == Checker::Guesses { "guesses" } else { "passwords" };
         std::thread::Builder::new().name(name.to_owned()).spawn(move || {
             // Only on Linux is the priority that of one thread.
             if checker == Checker::Guesses && cfg!(target_os = "linux") {
                 let _ = rustix::process::nice(GUESSES_NICE);
             }
-            verify(&asked, &answer, &waker);
+            work(&asked, &answer, &hashed, &waker);
         })?;
-        Ok(Self { questions, answers })
+        Ok(Self { questions, answers, hashes })
     }
 }
 
-fn verify(questions: &Receiver<(PasswordHash, Secret)>, answers: &Sender<bool>, waker: &Waker) {
+fn work(
+    questions: &Receiver<(Job, Secret)>,
+    answers: &Sender<bool>,
+    hashes: &Sender<Option<PasswordHash>>,
+    waker: &Waker,
+) {
     let mut memory = HashMemory::default();
-    for (hash, password) in questions {
+    for (job, password) in questions {
+        let hash = match job {
+            Job::Verify(hash) => hash,
+            Job::Hash { salt } => {
+                // The loop may have ended.
+                let _ = hashes.send(PasswordHash::new_in(&password, salt, PASSWORD_COST, &mut memory));
+                let _ = waker.wake();
+                continue;
+            }
+        };
         let began = Instant::now();
         let is_right = hash.verify(&password, &mut memory);
         let rest = began.elapsed() * WRONG_PASSWORD_REST_TIMES;

@@ -53,12 +53,13 @@ impl Ports {
                 .map_err(|error| format!("cannot start the threads for passwords: {error}"))
         };
         let checkers = net.tls().map(start).transpose()?;
-        let door = Door::new(door::Options {
+        let mut door = Door::new(door::Options {
             has_tls: net.tls().is_some(),
             holds_keys: server == settings::Server::Node,
             audit: audit::record,
             planted: Planted::NONE,
         });
+        net.tls().iter().for_each(|tls| door.set_member_name(tls.member_name()));
         let mut conns = web.as_ref().map(|web| ClientConns::new(web.gateway.client_id()));
         conns.iter_mut().for_each(|conns| conns.capabilities = hello::INSIDE);
         let watch_conn = web.as_ref().map(|web| WatchConn::new(web.gateway.client_id()));

@@ -86,6 +86,7 @@ impl Web {
         let bound =
             bound.map_err(|error| format!("{CANNOT_LISTEN} for HTTP: {error}; choose another --http"))?;
         let Some(bound) = bound else { return Ok(None) };
+        let random = || random::id().map_err(|error| format!("no random numbers: {error}"));
         let options = Options {
             program: server.name(),
             holds_keys: server == Server::Node,
@@ -93,11 +94,11 @@ impl Web {
             hosts,
             origins: settings.origins.clone(),
             compat: settings.compat.clone(),
-            id: ClientId(random::id().map_err(|error| format!("no random numbers: {error}"))?),
+            id: ClientId(random()?),
         };
         let scheme = if net.tls().is_some() { "https" } else { "http" };
         announce(&format_args!("{}: HTTP at {scheme}://{bound}/", options.program));
-        Ok(Some(Self { gateway: Gateway::new(options), bound }))
+        Ok(Some(Self { gateway: Gateway::new(options).with_seed([random()?, random()?]), bound }))
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod audit;
 mod channels;
+mod console;
 mod logins;
 mod probes;
 mod requests;

@@ -141,6 +141,7 @@ fn others() -> Vec<ClientRequest> {
         AccessRequest::Posture,
         AccessRequest::Report,
         AccessRequest::Clients,
+        AccessRequest::Audit(Default::default()),
         AccessRequest::Standing,
         AccessRequest::Managers,
         AccessRequest::SetManagers(Vec::new()),
@@ -181,7 +182,7 @@ fn others() -> Vec<ClientRequest> {
 }
 
 /// The number of names below.
-const NAMES: usize = 37;
+const NAMES: usize = 38;
 
 fn name(request: &ClientRequest) -> &'static str {
     use gtstore_protocol::wire::client::Request;
@@ -195,6 +196,7 @@ fn name(request: &ClientRequest) -> &'static str {
             AccessRequest::Posture => "a server's mode",
             AccessRequest::Report => "a server's mode and certificate",
             AccessRequest::Clients => "a server's clients without a login",
+            AccessRequest::Audit(_) => "search a server's audit",
             AccessRequest::Standing => "security status",
             AccessRequest::Managers => "list the managers",
             AccessRequest::SetManagers(_) => "change the managers",
@@ -256,6 +258,26 @@ const ROUTES: &[(&str, &str, &str)] = &[
     ("POST", "/v1/erasures?keyspace=KEYSPACE", r#"{"keys": ["KEY"], "prefixes": ["PREFIX"]}"#),
     ("GET", "/v1/erasures/00000000000000000000000000000000", ""),
     ("GET", "/v1/about", ""),
+    // A body that is no object is refused after the right is checked, so these change nothing.
+    ("POST", "/v1/session", ""),
+    ("DELETE", "/v1/session", ""),
+    ("GET", "/v1/access/status", ""),
+    ("POST", "/v1/access/close", "0"),
+    ("POST", "/v1/access/open", "0"),
+    ("PUT", "/v1/access/audited", "0"),
+    ("GET", "/v1/access/audit", ""),
+    ("GET", "/v1/access/users", ""),
+    ("PUT", "/v1/access/users/NAME", "0"),
+    ("POST", "/v1/access/users/NAME", "0"),
+    ("DELETE", "/v1/access/users/NAME", "0"),
+    ("GET", "/v1/access/check", ""),
+    ("GET", "/v1/access/tokens", ""),
+    ("POST", "/v1/access/tokens", "0"),
+    ("DELETE", "/v1/access/tokens/00000000000000000000000000000000", "0"),
+    ("GET", "/v1/access/certificates", ""),
+    ("DELETE", "/v1/access/certificates/00000000000000000000000000000000", "0"),
+    ("POST", "/v1/access/renew", "0"),
+    ("POST", "/v1/access/invitations", "0"),
     ("GET", "/v1/watch?keyspace=KEYSPACE&prefix=PREFIX", ""),
     ("GET", "/v1/keyspaces", ""),
     ("GET", "/v1/keyspaces/NAME", ""),

@@ -328,6 +328,7 @@ impl Run {
                     self.questions.push(node::Input::Client { conn, request, message });
                 }
                 Output::Ask(_)
+                | Output::Hash { .. }
                 | Output::Reply { .. }
                 | Output::Events { .. }
                 | Output::EndStream { .. }

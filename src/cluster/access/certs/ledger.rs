@@ -423,7 +423,11 @@ fn own_name(application: &Application) -> Result<String, String> {
     Ok(name)
 }
 
-fn check_terms(terms: &Terms) -> Result<(), String> {
+/// Checks what a certificate is to say.
+///
+/// # Errors
+/// The rule that it breaks.
+pub fn check_terms(terms: &Terms) -> Result<(), String> {
     let name = &terms.name;
     if name.is_empty() || name.len() > COMMON_NAME_BYTES_MAX || name.contains(char::is_control) {
         return Err(format!("a certificate's name has 1 to {COMMON_NAME_BYTES_MAX} bytes of printable text"));

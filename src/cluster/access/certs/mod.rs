@@ -10,4 +10,4 @@ mod tests;
 pub use expiry::{Concern, Expiry, is_near};
 pub use invitation::Invitation;
 pub use issuer::Issuer;
-pub use ledger::{Grant, Ledger, check_host};
+pub use ledger::{Grant, Ledger, check_host, check_terms};

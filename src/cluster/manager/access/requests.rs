@@ -42,7 +42,7 @@ impl Access {
             (AccessRequest::Certs(CertsRequest::Reach), _) => {
                 return Some(AccessReply::Reach(self.reach.clone()));
             }
-            (AccessRequest::Managers | AccessRequest::SetManagers(_), _) => {
+            (AccessRequest::Managers | AccessRequest::SetManagers(_) | AccessRequest::Audit(_), _) => {
                 Err(Refusal::Failed("this manager runs outside a server process".to_owned()))
             }
             (_, None) => Err(Refusal::Conflict(NO_USERS.to_owned())),

@@ -276,6 +276,7 @@ impl Bench {
                 match output {
                     Output::Respond { response, .. } => responses.push(response),
                     Output::Stream { .. }
+                    | Output::Chore(_)
                     | Output::Events { .. }
                     | Output::EndStream { .. }
                     | Output::Link(_) => {}
@@ -522,6 +523,12 @@ fn the_api_is_what_its_file_says() {
     let mut promised = BTreeSet::new();
     for (path, methods) in file["paths"].as_object().unwrap() {
         for (method, operation) in methods.as_object().unwrap() {
+            // These need users, so the system test `rights::console` asks them.
+            if operation["tags"][0] == "access" {
+                let target = path.replace(['{', '}'], "");
+                assert_eq!(Bench::new(ONE).ask(&head(method, &target), "").status, 409, "{method} {path}");
+                continue;
+            }
             let statuses = operation["responses"].as_object().unwrap().keys();
             let statuses = statuses.filter(|status| *status != "default");
             promised.extend(statuses.map(|status| (method.clone(), path.clone(), status.clone())));
@@ -552,6 +559,18 @@ fn a_page_of_another_site_learns_nothing() {
     let response = Bench::new(ONE).ask(&format!("GET /v1/kv/k{OTHER}"), "");
     assert_eq!(response.status, 403);
     assert!(!response.body.windows(2).any(|window| window == b"v1"));
+}
+
+#[test]
+fn an_allowed_origin_gets_no_ticket_and_manages_no_users() {
+    let mut bench = Bench::new(ONE);
+    bench.gateway.options.origins = Origins::parse("https://app.example").unwrap();
+    for (request, status) in
+        [("GET /v1/about", 200), ("POST /v1/session", 403), ("GET /v1/access/users", 403)]
+    {
+        let head = format!("{request} HTTP/1.1\r\nOrigin: https://app.example\r\nX-GTStore-Page: 1");
+        assert_eq!(bench.ask(&head, "").status, status, "{request}");
+    }
 }
 
 #[test]

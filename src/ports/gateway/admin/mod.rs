@@ -1,0 +1,157 @@
+//! `/v1/access/...`: what an administrator sees and changes of the access list. And `/v1/session`.
+//!
+//! Only a manager answers the former. Its machine gets each request with the HTTP caller, as from a native client. A
+//! node must never pass one on: the manager would have to believe a node about who is asking.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `users`, `certificates`, `security`, `audit` | the handlers |
+//! | `session` | the web console's login |
+//! | `fields` | the fields of a JSON body |
+//! | `servers` | one request to all servers |
+//! | `errands` | random numbers, and what the handlers need of the door and the shell |
+
+mod audit;
+mod certificates;
+mod errands;
+mod fields;
+mod security;
+mod servers;
+mod session;
+mod users;
+
+pub use errands::Chore;
+pub(super) use errands::{Errand, Errands};
+pub(super) use session::session;
+
+use super::keys::respond;
+use super::params::Params;
+use super::problem::{failed, no_route, other_method, problem, wrong};
+use super::{Answered, Gateway, Next};
+use crate::report::survey;
+use bytes::Bytes;
+use fields::Fields;
+use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Change, Refusal};
+use gtstore_protocol::client::{ErrorKind, Target};
+use gtstore_protocol::http::{Header, Method, Request, Response, decoded};
+use gtstore_protocol::types::Now;
+use serde_json::json;
+
+type Handler = fn(&mut Given) -> Answered;
+
+/// The paths after `/v1/access/`. A final slash is followed by a name or an id.
+const ROUTES: &[(&str, &[(&str, Handler)])] = &[
+    ("status", &[("GET", security::status)]),
+    ("close", &[("POST", security::close)]),
+    ("open", &[("POST", |_| change(Change::Open))]),
+    ("audited", &[("PUT", security::set_audited)]),
+    ("audit", &[("GET", audit::search)]),
+    ("users", &[("GET", users::list)]),
+    ("users/", &[("PUT", users::add), ("POST", users::set), ("DELETE", users::remove)]),
+    ("check", &[("GET", users::check)]),
+    ("tokens", &[("GET", users::list_tokens), ("POST", users::create_token)]),
+    ("tokens/", &[("DELETE", users::revoke_token)]),
+    ("certificates", &[("GET", certificates::list)]),
+    ("certificates/", &[("DELETE", certificates::revoke)]),
+    ("renew", &[("POST", certificates::renew)]),
+    ("invitations", &[("POST", certificates::invite)]),
+];
+
+/// What a handler gets. Any parameter or field that it leaves is refused before anything is done.
+struct Given {
+    /// The end of the path.
+    name: String,
+    params: Params,
+    fields: Fields,
+    /// The `Host` header.
+    host: Option<String>,
+}
+
+/// Answers a request whose caller is an administrator, or any request of a server without `--tls`.
+pub(super) fn answer(gateway: &Gateway, request: &Request, path: &Bytes, params: Params) -> Answered {
+    let split = path.iter().position(|&byte| byte == b'/').map_or(path.len(), |at| at + 1);
+    let (_, handlers) = ROUTES.iter().find(|route| path.slice(..split) == route.0).ok_or_else(no_route)?;
+    let method = match request.method {
+        Method::Get | Method::Head => "GET",
+        Method::Put => "PUT",
+        Method::Post => "POST",
+        Method::Delete => "DELETE",
+        _ => "",
+    };
+    let Some(&(_, handler)) = handlers.iter().find(|handler| handler.0 == method) else {
+        let allowed: Vec<_> =
+            handlers.iter().map(|it| if it.0 == "GET" { "GET, HEAD" } else { it.0 }).collect();
+        return Err(other_method("this route does not have that method", &allowed.join(", ")));
+    };
+    refuse_other_origins(gateway, request)?;
+    let text = |bytes: Bytes| String::from_utf8_lossy(&bytes).into_owned();
+    let name = decoded(&path.slice(split..))
+        .map(text)
+        .ok_or_else(|| wrong("the path has a % without two digits"))?;
+    let (host, is_node) = (request.header(Header::Host).map(text), gateway.options.holds_keys);
+    let mut given = Given { name, params, fields: Fields::of(&request.body)?, host };
+    Next::with_caller(move |caller| {
+        caller.ok_or_else(no_tls)?;
+        if is_node {
+            return Err(problem(409, "manager_only", "only a manager answers this; see /v1/cluster/targets"));
+        }
+        let next = handler(&mut given)?;
+        given.params.finish().and(given.fields.finish()).map(|()| next)
+    })
+}
+
+/// `--http-origin` is for applications. It must not put a browser's client certificate to an administrator's work.
+fn refuse_other_origins(gateway: &Gateway, request: &Request) -> Result<(), Response> {
+    let (hosts, none) = (&gateway.options.hosts, super::Origins::default());
+    // Behind a proxy that rewrites `Host`, the console's own origin is among the allowed ones.
+    let is_own = request.header(Header::FetchSite).is_some_and(|site| site == "same-origin");
+    if is_own || super::guard::check(request, hosts, &none, false).is_ok() {
+        return Ok(());
+    }
+    Err(problem(403, "other_site", "pages of other sites may not use this route, even with --http-origin"))
+}
+
+fn no_tls() -> Response {
+    problem(409, "no_tls", "this server runs without --tls, so it has no users; see `gtstore help security`")
+}
+
+fn mismatch() -> Response {
+    problem(500, "internal", "the reply does not match the request")
+}
+
+/// Asks the local manager in the caller's name. A refusal becomes the response.
+fn ask(
+    request: &AccessRequest,
+    then: impl FnOnce(&mut Gateway, Now, AccessReply) -> Answered + Send + 'static,
+) -> Answered {
+    let question = survey::access(request);
+    let next = Next::ask(question.call(Target::Any), 0, move |gateway, now, outcome| {
+        let outcome = match outcome {
+            Err(error) if error.kind == ErrorKind::Unknown => return Err(failed(&error)),
+            outcome => outcome,
+        };
+        match question.read(outcome).map_err(|why| problem(503, "unavailable", &why))? {
+            AccessReply::Refused(why) => Err(refused(&why)),
+            reply => then(gateway, now, reply),
+        }
+    })?;
+    Ok(Next::Errand(Errand::Timed(Box::new(next))))
+}
+
+fn refused(why: &Refusal) -> Response {
+    let (status, code) = match why {
+        Refusal::Invalid(_) => (400, "bad_request"),
+        Refusal::Missing(_) => (404, "not_found"),
+        Refusal::Conflict(_) => (409, "conflict"),
+        Refusal::NotYet(_) | Refusal::Failed(_) => (503, "unavailable"),
+    };
+    problem(status, code, why.text())
+}
+
+/// Makes a change, and responds once it is durable at the manager.
+fn change(change: Change) -> Answered {
+    ask(&AccessRequest::Change(change), |_, _, reply| {
+        let AccessReply::Changed(version) = reply else { return Err(mismatch()) };
+        respond(json!({ "version": version.number }))
+    })
+}
