@@ -1,8 +1,13 @@
 //! The page of a closed cluster.
 
-use super::{browser, driver::Browser, photograph};
+use super::{browser, driver::Browser, empty_site, photograph};
 use crate::rights::Closed;
 use gtstore_cluster::access::admin::Change;
+
+pub(super) fn log_in(browser: &Browser, user: &str, secret: &str) {
+    browser.fill("//input[@name='user']", user);
+    browser.fill("//input[@name='secret']", &format!("{secret}\n"));
+}
 
 #[test]
 fn a_login_is_asked_for_decides_what_is_offered_and_is_asked_for_again_when_it_has_ended() {
@@ -14,16 +19,13 @@ fn a_login_is_asked_for_decides_what_is_offered_and_is_asked_for_again_when_it_h
         closed.cluster.store().put(key, "apples").unwrap();
     }
     browser.open(&format!("http://{}/#/nodes", closed.http[0]));
-    let log_in = |user, secret| {
-        browser.fill("//input[@name='user']", user);
-        browser.fill("//input[@name='secret']", secret);
-        browser.press("Log in");
-    };
+    let log_in = |user, secret| log_in(&browser, user, secret);
     log_in("ann", "wrong");
     browser.wait_for("#login", "is wrong");
     photograph(&browser, "login");
     log_in("ann", "ann-secret");
     browser.wait_for("#user", "ann");
+    lasts_through_a_reload_and_is_hidden_from_other_ports(&browser, &closed);
     browser.wait_for("tbody tr", "up");
     offers_a_reader_of_one_prefix_nothing_else(&browser);
 
@@ -32,12 +34,28 @@ fn a_login_is_asked_for_decides_what_is_offered_and_is_asked_for_again_when_it_h
     log_in("", &token);
     browser.wait_for("#user", "bob");
     assert!(!browser.text(".transcript").contains("get KEY"), "the last user's console is shown");
+    let first = browser.window();
+    browser.open_beside(&format!("http://{}/", closed.http[0]));
     browser.press("Log out");
     browser.wait_for("#login:not([hidden])", "Password or token");
+    browser.lead(&first);
+    browser.wait_for("#login:not([hidden])", "Password or token");
+}
+
+fn lasts_through_a_reload_and_is_hidden_from_other_ports(browser: &Browser, closed: &Closed) {
+    let stored = || browser.run("return document.cookie + Object.values(localStorage)", &[]);
+    assert!(stored().as_str().unwrap().starts_with("gtsw_"));
+    browser.open(&empty_site());
+    assert_eq!(stored(), "");
+    browser.open(&format!("http://{}/#/nodes", closed.http[0]));
+    browser.wait_for("#user", "ann");
+    browser.run("document.getElementById('user').replaceChildren(); location.reload()", &[]);
+    browser.wait_for("#user", "ann");
 }
 
 fn offers_a_reader_of_one_prefix_nothing_else(browser: &Browser) {
     assert!(!browser.text(".pages").contains("Faults"));
+    assert!(!browser.text("#tabs").contains("Access"));
     browser.run("location.hash = '#/faults'", &[]);
     browser.wait_for(".view", "It needs the role faults");
     browser.press("Data");

@@ -3,6 +3,7 @@
 //! Left out, and said so, where chromium and its driver are not installed. Pictures of every view are
 //! left in `target/tmp/page/`, to be looked at.
 
+mod access;
 mod cluster;
 mod console;
 mod driver;

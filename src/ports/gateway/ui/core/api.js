@@ -1,5 +1,7 @@
 // Requests to the server that the page came from, and to no other.
 
+import { announceLogout, forgetLogin, login, loginHeader } from "./login.js";
+
 /** @typedef {{body?: BodyInit, headers?: Record<string, string>, signal?: AbortSignal}} Options */
 
 const TIMEOUT_MS = 8000;
@@ -21,18 +23,8 @@ export function refusalOf(error) {
   throw error;
 }
 
-/** The header of the page's login.
- * @type {Record<string, string>} */
-let login = {};
 /** @type {(refusal: Refusal) => void} */
 let askForLogin = () => {};
-
-/** @param {string} authorization */
-export function setLogin(authorization) {
-  login = { Authorization: authorization };
-}
-
-export const hasLogin = () => "Authorization" in login;
 
 /** @param {typeof askForLogin} ask */
 export function onLoginNeeded(ask) {
@@ -41,10 +33,17 @@ export function onLoginNeeded(ask) {
 
 /** Begins a request.
  * @param {string} method @param {string} path @param {Options} options */
-export function send(method, path, { body, headers, signal }) {
-  // The server takes changes from a page only with this header, which no other site's page can send.
-  const marked = { ...login, ...headers, "X-GTStore-Page": "1" };
-  return fetch(path, { method, body, headers: marked, signal, cache: "no-store" });
+export async function send(method, path, { body, headers, signal }) {
+  function attempt() {
+    // The server takes changes from a page only with this header, which no other site's page can send.
+    const marked = { ...loginHeader(), ...headers, "X-GTStore-Page": "1" };
+    return fetch(path, { method, body, headers: marked, signal, cache: "no-store" });
+  }
+  const [sentWith, response] = [login, await attempt()];
+  if (response.headers.get("X-GTStore-Code") !== "login_needed" || sentWith !== login || !login.typed) return response;
+  // This process does not know the ticket, and has done nothing.
+  sentWith.usesTyped = true;
+  return attempt();
 }
 
 /** Any response, with its body.
@@ -83,9 +82,24 @@ export async function ask(method, path, options) {
 /** @param {Refusal} refusal */
 function endLogin(refusal) {
   // Each further poll with an expired password would cost the server a slow check.
-  if (hasLogin()) login = {};
+  if (login.ticket) forgetLogin();
   askForLogin(refusal);
 }
+
+/** Ends the ticket, in all tabs. The reload drops all that the user has seen. */
+export async function logOut() {
+  const { ticket } = login;
+  announceLogout();
+  forgetLogin();
+  askForLogin(new Refusal(401, "logging out", "logout"));
+  // If the server cannot be reached, the ticket is forgotten all the same, and expires there.
+  const headers = { Authorization: `Bearer ${ticket}` };
+  if (ticket) await exchange("DELETE", "/v1/session", { headers }).catch(refusalOf);
+  location.reload();
+}
+
+/** Shows the form in a cluster that does not ask for a login. */
+export const offerLogin = () => askForLogin(new Refusal(401, "not logged in", "login_needed"));
 
 /** @param {string} path @param {Options} [options] */
 export const get = (path, options) => ask("GET", path, options);

@@ -28,6 +28,11 @@ export const SUBJECTS = {
   upgrade: { path: "/v1/cluster/upgrade", everyMs: 10000 },
   links: { path: "/v1/cluster/links", everyMs: 5000 },
   hints: { path: "/v1/cluster/hints", everyMs: 3000 },
+  security: { path: "/v1/access/status", everyMs: 5000 },
+  users: { path: "/v1/access/users", everyMs: 15000 },
+  tokens: { path: "/v1/access/tokens", everyMs: 15000 },
+  certificates: { path: "/v1/access/certificates", everyMs: 15000 },
+  targets: { path: "/v1/cluster/targets", everyMs: 15000 },
   faults: { path: "/v1/cluster/faults", everyMs: 3000 },
   transactions: { path: "/v1/transactions", everyMs: 2000 },
 };

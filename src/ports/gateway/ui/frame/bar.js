@@ -1,7 +1,8 @@
 // What every view shows: the verdict in the bar, the title and the icon; the load; the server and the user.
 
-import { hasLogin } from "../core/api.js";
+import { logOut, offerLogin } from "../core/api.js";
 import { capital, rate } from "../core/format.js";
+import { login } from "../core/login.js";
 import { contact, follow, known } from "../core/poll.js";
 import { errors, latest, requests } from "../core/series.js";
 import { byId, el, update } from "../parts/dom.js";
@@ -55,11 +56,12 @@ function drawRates() {
 
 function drawServer() {
   if (!known.about) return;
-  const { cluster, node, version, user, exposed } = known.about;
+  const { cluster, node, version, user, mode, exposed } = known.about;
   update(byId("name"), "Cluster ", el("code", { title: cluster }, cluster.slice(0, 8)));
   update(byId("served"), `Served by ${node ? `node ${node}` : "the manager"}, version ${version}`);
   const name = user ? el("b", null, user) : el("span.anonymous", null, "anonymous");
-  update(byId("user"), name, hasLogin() && button("Log out", () => location.reload()));
+  const wayIn = mode !== "open" && button("Log in", offerLogin, ".main");
+  update(byId("user"), name, user ? login.ticket && button("Log out", logOut) : wayIn);
   const warning = [
     el("strong", null, "This cluster is open. "),
     "Anybody who reaches it can read and write all keys. See ",

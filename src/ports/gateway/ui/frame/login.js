@@ -1,9 +1,10 @@
-// The login of a secure cluster. The password or token is kept in this page's memory alone, so a reload asks again.
+// The form that trades a password or token for a ticket, which core/login.js keeps.
 
-import { get, onLoginNeeded, refusalOf, setLogin } from "../core/api.js";
-import { resume, suspend } from "../core/poll.js";
+import { ask, logOut, onLoginNeeded, refusalOf } from "../core/api.js";
+import { keepLogin, onLogout } from "../core/login.js";
+import { known, resume, suspend } from "../core/poll.js";
 import { byId, el, fill } from "../parts/dom.js";
-import { notice } from "../parts/widgets.js";
+import { link, note, notice } from "../parts/widgets.js";
 import { nameView } from "./bar.js";
 
 /** The value of `Authorization`. Without a user the secret is a token.
@@ -11,6 +12,14 @@ import { nameView } from "./bar.js";
 function authorization(user, secret) {
   if (!user) return `Bearer ${encodeURIComponent(secret.trim())}`;
   return `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${secret}`)))}`;
+}
+
+function otherWays() {
+  const secure = link(location.href.replace("http:", "https:"), "Use https");
+  return [
+    location.protocol === "http:" && note("This connection is not encrypted. ", secure),
+    known.about?.mode === "mixed" && note(link("/", "Go on without a login")),
+  ];
 }
 
 /** Shows the form in place of the views whenever the server asks for a login.
@@ -30,8 +39,7 @@ export function watchLogin(leaveView) {
     const headers = { Authorization: authorization(user.value.trim(), secret.value) };
     button.disabled = true;
     try {
-      await get("/v1/about", { headers });
-      setLogin(headers.Authorization);
+      keepLogin(await ask("POST", "/v1/session", { headers }), headers.Authorization);
       form.reset();
       [box.hidden, main.hidden] = [true, false];
       resume();
@@ -41,13 +49,16 @@ export function watchLogin(leaveView) {
     button.disabled = false;
   }
 
+  onLogout(logOut);
   onLoginNeeded(({ code, message }) => {
     if (!box.hidden) return;
     suspend();
     leaveView();
+    for (const dialog of document.querySelectorAll("dialog")) dialog.close();
     fill(told, code !== "login_needed" && notice("warn", `Not logged in: ${message}.`));
     // Without TLS the server would refuse the password, after it has crossed the network.
-    fill(box, el("h1", null, "Log in"), told, code !== "tls_needed" && form);
+    const parts = [el("h1", null, "Log in"), told, code !== "tls_needed" && form, ...otherWays()];
+    fill(box, code === "logout" ? note("Logging out…") : parts);
     [box.hidden, main.hidden] = [false, true];
     nameView("Log in");
     user.focus();

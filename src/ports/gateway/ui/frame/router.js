@@ -78,7 +78,7 @@ const tab = (path, isOpen, ...label) => el("a", { href: `#/${path}`, "aria-curre
 
 /** @param {Route} open */
 function viewTabs(open) {
-  const firsts = ROUTES.filter(({ view }, at) => ROUTES[at - 1]?.view !== view);
+  const firsts = ROUTES.filter(isAllowed).filter(({ view }, at, all) => all[at - 1]?.view !== view);
   return firsts.map(({ view, path }) => tab(path, view === open.view, icon(view.toLowerCase()), view));
 }
 

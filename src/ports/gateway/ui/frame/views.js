@@ -1,5 +1,6 @@
 // The views and their pages, by address.
 
+import { ACCESS } from "../access/access.js";
 import { events } from "../activity/events.js";
 import { transactions } from "../activity/transactions.js";
 import { faults } from "../cluster/faults.js";
@@ -30,6 +31,7 @@ export const ROUTES = [
   { view: "Metrics", title: "Metrics", path: "metrics", open: metrics },
   { view: "Activity", title: "Events", path: "activity/events", open: events },
   { view: "Activity", title: "Transactions", path: "activity/transactions", role: "transactions", open: transactions },
+  ...ACCESS,
 ];
 
 /** The page of a path, and the rest of the path. A page's or a view's name alone is enough, as in the bookmarks of

@@ -1,0 +1,76 @@
+// The Access view's pages, and what stands in their place on a node, or in a cluster without TLS.
+/// <reference path="types.d.ts" />
+
+import { nodes } from "../core/format.js";
+import { known } from "../core/poll.js";
+import { el, fill, update } from "../parts/dom.js";
+import { card, code, note, notice } from "../parts/widgets.js";
+import { outcome } from "./actions.js";
+import { audit } from "./audit.js";
+import { certificates } from "./certificates.js";
+import { security } from "./security.js";
+import { tokens } from "./tokens.js";
+import { users } from "./users.js";
+
+const PAGES = { Users: users, Tokens: tokens, Certificates: certificates, Audit: audit, Security: security };
+const STEPS = [
+  ["Make a CA, and restart the manager with it.", "gtstore certs init tls\ngtstore-manager --tls tls ..."],
+  [
+    "Restart one node after another with an invitation. In between, wait until the cluster is healthy.",
+    "export GTSTORE_INVITATION=$(gtstore --tls tls/admin certs invite node NAME)\ngtstore-storage --tls DIR ...",
+  ],
+  ["Give admin a password, and log in at the manager's web console over https.", "gtstore --tls tls/admin user passwd"],
+  ["Add users here, give each client its login and ca.pem, and close the cluster under Security."],
+];
+
+/** @type {import("../frame/views.js").Route[]} */
+export const ACCESS = Object.entries(PAGES).map(([title, open]) => ({
+  view: "Access",
+  title,
+  path: `access/${title.toLowerCase()}`,
+  // Without TLS nobody is an administrator, and everybody may read how to change that.
+  get role() {
+    return known.about?.mode === "open" ? undefined : "admin";
+  },
+  open: (page) => (known.about?.mode === "open" ? unsecured : known.about?.node ? elsewhere : framed)(page, open),
+}));
+
+/** @param {Page} page @param {(page: Page) => void} open */
+function framed(page, open) {
+  const [lag, root] = [el("div.stack"), el("div.stack.access")];
+  fill(page.root, lag, outcome, root);
+  fill(outcome);
+  // It may show a secret.
+  page.until(() => fill(outcome));
+  page.follow(["security"], ({ security }) => {
+    const late = security?.servers.flatMap(({ node, confirmed }) => (node && !confirmed ? [node] : [])) ?? [];
+    const words = `The latest rules are not confirmed by ${nodes(late)}. A removed user may still get in there.`;
+    update(lag, late.length > 0 && notice("warn", words));
+  });
+  open({ ...page, root });
+}
+
+/** @param {Page} page */
+function elsewhere({ root, follow }) {
+  follow(["targets"], ({ targets }) => {
+    const addrs = targets?.flatMap((it) => (it.labels.gtstore_node === "manager" ? it.targets : []));
+    const links = addrs?.map((addr) =>
+      el("a.button", { href: `${location.protocol}//${addr}/${location.hash}` }, `Open the manager at ${addr}`),
+    );
+    const why = "A node may not manage users or certificates, or read the audit, so a stolen node makes no admin.";
+    const none = notice("warn", "No manager with an HTTP port answers. See ", code("gtstore help user"), ".");
+    const body = [el("p", null, why, " You log in again there."), el("div.buttons", null, links)];
+    update(root, card("This is done at a manager", null, body, links?.length === 0 && none));
+  });
+}
+
+/** @param {Page} page */
+function unsecured({ root }) {
+  const steps = STEPS.map(([text, command]) => el("li", null, text, command && el("pre", null, command)));
+  const more = note("To try it first, run ", code("gtstore dev --secure"), ". See ", code("gtstore help certs"), ".");
+  fill(
+    root,
+    notice("warn", el("strong", null, "This server runs without TLS. "), "Anybody who reaches it may do everything."),
+    card("Secure the cluster while it serves", null, el("ol.securing", null, steps), more),
+  );
+}
