@@ -14,6 +14,21 @@ pub(crate) const HTTP_JSON_VALUES_MAX: usize = 16 * BATCH_OPERATIONS_MAX;
 /// Bytes of values read for one HTTP request at which its further reads are refused. The values are all in memory
 /// at once, and are encoded in one turn of the loop.
 pub(crate) const HTTP_VALUE_BYTES_MAX: usize = 8 << 20;
+/// Requests to `/v1/redis` in flight at a server. Each takes a session.
+pub(crate) const HTTP_REDIS_REQUESTS_MAX: usize = 256;
+/// Bytes of their bodies together, and likewise of their unfinished responses.
+pub(crate) const HTTP_REDIS_BYTES_MAX: usize = 32 << 20;
+/// How long one may take, which allows for a change of leader; and how long a listener lasts without a poll.
+pub(crate) const HTTP_REDIS_MS: u64 = 10_000;
+/// How often its conditions are checked while other clients change their keys. Each time takes three round trips.
+pub(crate) const HTTP_REDIS_ATTEMPTS_MAX: usize = 32;
+/// How long a manager waits for a node to accept its link, and for a response beyond [`HTTP_REDIS_MS`].
+pub(crate) const HTTP_RELAY_MS: u64 = 2000;
+/// Subscriptions that HTTP polls, at one node.
+pub(crate) const HTTP_LISTENERS_MAX: usize = 64;
+/// Messages that each keeps between two polls, and the bytes kept of one: more than a person reads.
+pub(crate) const HTTP_MESSAGES_MAX: usize = 100;
+pub(crate) const HTTP_MESSAGE_BYTES_MAX: usize = 4096;
 
 /// Most bytes of one Redis request, and of the commands of one MULTI. It is well above the largest value, so that one
 /// that is too large gets an error and keeps its connection.

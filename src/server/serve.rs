@@ -71,6 +71,10 @@ impl Server {
                 let (addr, heard) = self.ports.operator_conns.input(event)?;
                 self.call(|service, cx| service.operator_link(cx, addr, heard));
             }
+            _ if self.ports.relay_conn.has(&event) => {
+                let heard = self.ports.relay_conn.input(event)?;
+                self.call(|service, cx| service.relay_link(cx, heard));
+            }
             NetEvent::Welcomed { conn, welcome } => {
                 return Some(Event::Dialed(conn, Dialed::Welcomed(welcome)));
             }
@@ -177,6 +181,8 @@ impl Server {
                     }
                 }
                 Output::EndStream { conn, bytes } => net.end_stream(conn, &bytes),
+                Output::Relayed { conn, request, message } => drop(net.send(conn, request, &message)),
+                Output::Relay(link) => ports.relay_conn.carry_out(net, link),
                 Output::Watched { name: (conn, id), message } => drop(net.send(conn, id, &message)),
                 Output::Operator(addr, order) => ports.operator_conns.carry_out(net, addr, order),
                 Output::Link(link) => drop(ports.watch_conn.as_mut().map(|conn| conn.carry_out(net, link))),

@@ -19,6 +19,9 @@ use std::fmt::{self, Display};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+/// How the user of a request is proved that another server has passed on.
+const RELAYED: &str = "relay";
+
 /// Who is at the other end of a connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Principal {
@@ -139,6 +142,7 @@ impl Caller {
         match &self.principal {
             Principal::Stranger(_) => need == Need::Nothing,
             Principal::Anonymous | Principal::Member => need != Need::Role(Role::Admin),
+            Principal::User(_) if matches!(need, Need::Role(Role::Admin)) && self.is_relayed() => false,
             Principal::User(user) => user.rights.meet(need),
         }
     }
@@ -182,6 +186,44 @@ impl Caller {
         Self { has_used_keys: earlier.has_used_keys.load(Ordering::Relaxed).into(), ..self }
     }
 
+    /// The same caller, for work that has been counted against its limits already.
+    #[must_use]
+    pub fn unmetered(&self) -> Self {
+        Self {
+            principal: self.principal.clone(),
+            list: Arc::clone(&self.list),
+            meter: None,
+            reports: Arc::clone(&self.reports),
+            has_used_keys: false.into(),
+            ..*self
+        }
+    }
+
+    /// The caller for a request that a server passes on. The user's rights only narrow the server's, and the audit
+    /// names the server.
+    ///
+    /// # Errors
+    /// This caller has fewer rights than a server, or the user is not in its access list.
+    pub fn on_behalf_of(&self, user: Option<&str>) -> Result<Self, Refusal> {
+        match (&self.principal, user) {
+            (Principal::Member, Some(name)) => {
+                let principal = Principal::User(Arc::clone(self.list.user(name).ok_or(Refusal::NotReady)?));
+                Ok(Self { principal, proved_by: RELAYED, ..self.unmetered() })
+            }
+            (Principal::Member | Principal::Anonymous, None) => Ok(self.unmetered()),
+            (Principal::Stranger(_) | Principal::Anonymous | Principal::User(_), _) => {
+                self.audit(Entry::refused("relay", &Refusal::NO_MEMBER));
+                Err(Refusal::NO_MEMBER)
+            }
+        }
+    }
+
+    /// Whether a server acts for its user.
+    #[must_use]
+    pub fn is_relayed(&self) -> bool {
+        self.proved_by == RELAYED
+    }
+
     /// Audits a change of the cluster that it has asked for, and was allowed.
     pub fn changed_cluster(&self, action: &'static str, detail: impl Display) {
         self.audit(Entry::changed_cluster(action).detail(detail));
@@ -189,7 +231,8 @@ impl Caller {
 
     /// Audits an entry under its name and address.
     pub fn audit(&self, entry: Entry) {
-        (self.reports.audit)(self.principal.attribute(self.line, entry));
+        let principal = if self.is_relayed() { &Principal::Member } else { &self.principal };
+        (self.reports.audit)(principal.attribute(self.line, entry));
     }
 
     /// What the manager and the node need to know of it to answer a request about access.

@@ -17,6 +17,7 @@ use gtstore_protocol::wire::codec::DecodeError;
 use gtstore_protocol::wire::frame::Frame;
 use gtstore_protocol::wire::operator::OperatorRequest;
 use gtstore_protocol::wire::pack::PACK;
+use gtstore_protocol::wire::relay::RelayRequest;
 use gtstore_protocol::wire::watch::WatchRequest;
 
 impl Door {
@@ -39,8 +40,8 @@ impl Door {
                 return passed.push(NetEvent::Frame { conn, frame });
             }
             true => screen_data(cx, caller, (conn, frame), passed),
-            // The service checks each batch of a watch.
-            false if WatchRequest::rows_of(frame.kind) > 0 => {
+            // The service checks each batch of a watch, and who relays a request.
+            false if WatchRequest::rows_of(frame.kind) + RelayRequest::rows_of(frame.kind) > 0 => {
                 return passed.push(NetEvent::Frame { conn, frame });
             }
             false if BackupRequest::rows_of(frame.kind) > 0 => {

@@ -131,7 +131,7 @@ fn keys(item: &Item) -> Keys<'_> {
     Keys::One(&item.keyspace, &item.key)
 }
 
-fn refused(why: &Refusal) -> Response {
+pub(super) fn refused(why: &Refusal) -> Response {
     let (status, code, more) = match why {
         Refusal::NoLogin => (401, "login_needed", None),
         Refusal::WrongLogin | Refusal::Certificate(_) => (401, "wrong_login", None),

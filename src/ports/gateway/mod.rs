@@ -25,6 +25,7 @@
 //! | `tags`, `late` | entity tags and conditional reads; writes that must not replace newer ones |
 //! | `strong` | conditions and commands in strong keyspaces |
 //! | `transactions` | running, listing and deciding transactions |
+//! | [`redis`] | Redis commands |
 //! | `watch` | streams of changed keys |
 //! | `erasures` | erasures, which run apart from any request |
 //! | `compat` | the routes of two earlier systems |
@@ -61,6 +62,7 @@ pub mod operator;
 mod pace;
 mod params;
 mod problem;
+pub mod redis;
 mod repair;
 mod room;
 mod routes;
@@ -140,6 +142,7 @@ pub struct Gateway {
     date: (u64, String),
     events: Events,
     streams: watch::Streams,
+    relay: redis::Relay,
     erasures: erasures::Erasures,
     follower: Follower,
     operator: operator::Rounds,
@@ -233,6 +236,8 @@ enum Next {
     Listen(Response),
     /// Send this response, and then the events of this watch.
     Watch(Response, Box<(Subject, WatchFrom)>),
+    /// Have a node run Redis commands.
+    Redis(Box<redis::Errand>),
     /// Let the watches connect to these nodes.
     Located(Vec<String>),
     /// Send this text to all event subscribers.
@@ -293,6 +298,7 @@ impl Gateway {
             date: (u64::MAX, String::new()),
             events: Events::default(),
             streams: watch::Streams::new(),
+            relay: redis::Relay::default(),
             erasures: erasures::Erasures::default(),
             follower: Follower::default(),
             operator: operator::Rounds::default(),
@@ -402,6 +408,9 @@ impl Gateway {
                 let stream = (!asker.head_only).then_some(asker.conn);
                 self.respond(now, asker, response, out);
                 return stream.map_or((), |conn| self.begin_stream(now, conn, *watch, out));
+            }
+            Ok(Next::Redis(errand)) => {
+                return asker.map_or((), |asker| self.begin_redis(now, asker, *errand, out));
             }
             Ok(Next::Located(addrs)) => return self.tell_watcher(now, watcher::Input::Located(addrs), out),
             Ok(Next::Respond(response)) | Err(response) => response,
@@ -535,6 +544,7 @@ impl Machine for Gateway {
             }
             Input::Link(input) => self.tell_watcher(now, input, out),
             Input::Operator(addr, heard) => self.hear_server(now, &addr, heard, out),
+            Input::Redis(heard) => self.hear_redis(now, heard, out),
             Input::Drained { conn, at } => self.continue_stream(now, conn, at, out),
             Input::Forbidden { conn, why } => self.fail_stream(now, conn, ("right_missing", &why), out),
             Input::Hashed(hash) => self.hashed(now, hash, out),
@@ -552,6 +562,7 @@ impl Machine for Gateway {
                 }
                 self.continue_erasures(now, out);
                 self.tick_streams(now, out);
+                self.tick_redis(now, out);
             }
         }
     }
@@ -562,6 +573,7 @@ impl Machine for Gateway {
             .flatten()
             .chain(self.operator.deadline())
             .chain(self.errands.deadline())
+            .chain(self.relay.deadline())
             .min()
     }
 }

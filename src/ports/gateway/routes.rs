@@ -40,6 +40,13 @@ const ROUTES: &[Route] = &[
     route("/v1/watch", LOGIN, Plain(Read, |it| watch::watch(it.gateway, it.request, it.params))),
     route("/v1/batch", LOGIN, Plain(Post("a batch is posted"), |it| batch::batch(it.request, it.params))),
     route("/v1/txn", LOGIN, Plain(Post("this is a POST"), |it| transactions::run(it.request, it.params))),
+    route(
+        "/v1/redis",
+        LOGIN,
+        Plain(Post("commands are posted"), |it| {
+            super::redis::post(it.gateway, it.now, it.request, it.params)
+        }),
+    ),
     route("/v1/transactions", TRANSACTIONS, Plain(Read, |it| transactions::list(it.params))),
     route(
         "/v1/transactions/*",

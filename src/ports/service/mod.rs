@@ -13,9 +13,11 @@
 //! A node's native reads and writes do not pass through it: the door only looks at them.
 
 mod access;
+mod visiting;
 mod watching;
 
 use crate::door::{self, Checker, Door};
+use crate::gateway::redis::Visits;
 use crate::gateway::{self, Gateway};
 use crate::redis;
 use crate::redis::session::Wish;
@@ -43,6 +45,7 @@ use gtstore_protocol::wire::codec::{DecodeError, Writer};
 use gtstore_protocol::wire::frame::Frame;
 use gtstore_protocol::wire::hello::{Hello, Role};
 use gtstore_protocol::wire::local::{self, ChannelEvent, Flushed, KeyPage, LocalRequest};
+use gtstore_protocol::wire::relay::{RelayReply, RelayRequest};
 use gtstore_protocol::wire::watch::{WatchReply, WatchRequest};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -57,6 +60,7 @@ pub struct Service {
     /// Where HTTP listens.
     http: Option<SocketAddr>,
     redis: Option<redis::Port>,
+    visits: Visits,
     watches: Watches,
     /// Accepted native connections: what each has said of itself.
     accepted: AHashMap<ConnId, Hello>,
@@ -97,6 +101,10 @@ pub enum Output {
     EndStream { conn: ConnId, bytes: Bytes },
     /// Reply to a native client's watch.
     Watched { name: watch::Name, message: WatchReply },
+    /// Reply to the Redis commands that a manager has relayed.
+    Relayed { conn: ConnId, request: RequestId, message: RelayReply },
+    /// Use the connection by which a manager's gateway relays them.
+    Relay(gateway::redis::Link),
     /// Use the connection by which a manager's gateway watches.
     Link(watcher::Link),
     /// Use the gateway's connection for an operator's requests to this address.
@@ -135,6 +143,7 @@ impl Service {
             gateway,
             http,
             redis,
+            visits: Visits::default(),
             accepted: AHashMap::new(),
             wanted: Vec::new(),
             lag_us: 0,
@@ -167,7 +176,8 @@ impl Service {
             gateway.log_lines_dropped = log_lines_dropped;
             gateway.node_metrics = node.map(Node::metrics);
             gateway.watches = self.watches.count();
-            gateway.redis_metrics = self.redis.as_ref().map(|redis| redis.sessions.metrics());
+            let port = self.redis.as_ref().filter(|redis| redis.sessions.is_listening());
+            gateway.redis_metrics = port.map(|redis| redis.sessions.metrics());
         }
     }
 
@@ -216,6 +226,10 @@ impl Service {
         if BackupRequest::rows_of(frame.kind) > 0 {
             let message = BackupRequest::decode(frame.kind, frame.body)?;
             return Ok(Some(Question::Backup { conn, request: frame.request, message }));
+        }
+        if RelayRequest::rows_of(frame.kind) > 0 {
+            self.relay_requested((conn, frame.request), RelayRequest::decode(frame.kind, frame.body)?);
+            return Ok(None);
         }
         if WatchRequest::rows_of(frame.kind) > 0 {
             self.watch_requested(cx, (conn, frame.request), WatchRequest::decode(frame.kind, frame.body)?);
@@ -292,6 +306,9 @@ impl Service {
 
     /// Lets the Redis port and the watches go on until they have a request for the node, or nothing is left to do.
     pub fn advance(&mut self, now: Now, node: &Node) -> Option<LocalRequest> {
+        if let Some(redis) = self.redis.as_mut().filter(|_| !self.visits.is_idle()) {
+            self.visits.advance(now.mono, node.table().map(AsRef::as_ref), &mut redis.sessions);
+        }
         let of_redis = self.redis.as_mut().and_then(|redis| redis.advance(now, node));
         of_redis.or_else(|| self.watches.advance(now.mono, node))
     }
@@ -346,6 +363,7 @@ impl Service {
     /// Sends the watches' batches, and passes the logins of Redis sessions to the door. [`flush`](Self::flush) follows.
     pub fn end_turn(&mut self, cx: &mut Context<'_>) {
         self.reply_to_watches(cx);
+        self.reply_to_visits(cx);
         let logins: Vec<_> = self.redis.iter_mut().flat_map(|redis| redis.sessions.take_logins()).collect();
         self.at_door(cx, |door, cx| {
             logins.into_iter().for_each(|(conn, login)| door.log_in(cx, conn, login));
@@ -353,9 +371,15 @@ impl Service {
     }
 
     /// Gives out the turn's Redis replies in place, as [`Sessions::flush`](redis::session::Sessions::flush) does.
-    pub fn flush(&mut self, send: impl FnMut(ConnId, &mut Writer, Wish) -> Unsent) {
+    pub fn flush(&mut self, mut send: impl FnMut(ConnId, &mut Writer, Wish) -> Unsent) {
         if let Some(redis) = &mut self.redis {
-            redis.sessions.flush(send);
+            redis.sessions.flush(|conn, replies, wish| {
+                if !Visits::owns(conn) {
+                    return send(conn, replies, wish);
+                }
+                self.visits.hear(conn, replies, wish);
+                Unsent::default()
+            });
         }
     }
 
@@ -385,6 +409,7 @@ impl Service {
             gateway.and_then(Gateway::deadline),
             gateway.map(|_| self.look_at),
             redis,
+            self.visits.deadline(),
             self.watches.deadline(),
         ];
         deadlines.into_iter().flatten().chain(self.door.deadline()).min()
@@ -451,7 +476,7 @@ impl Service {
                 }
                 (door::Output::NewCallers, _) if self.door.options.planted.is(Mutant::KeepRedisCallers) => {}
                 (door::Output::NewCallers, Some(sessions)) => {
-                    sessions.renew_callers(|conn| self.door.caller(conn));
+                    sessions.renew_callers(|conn| self.door.caller(conn).filter(|_| !Visits::owns(conn)));
                 }
                 (door::Output::LoggedIn { .. } | door::Output::NewCallers, None) => {}
                 (output, _) => cx.out.push(Output::Door(output)),
@@ -478,6 +503,8 @@ impl Service {
                 }
                 gateway::Output::EndStream { conn, bytes } => cx.out.push(Output::EndStream { conn, bytes }),
                 gateway::Output::Operator(addr, order) => cx.out.push(Output::Operator(addr, order)),
+                gateway::Output::Redis { conn, id, posted } => self.visit(conn, id, posted),
+                gateway::Output::Relay(link) => cx.out.push(Output::Relay(link)),
                 gateway::Output::Link(link) => self.use_link(cx, link),
                 gateway::Output::Ask { request, message } => {
                     let question = self.sort(cx, gateway::OWN, request, message);

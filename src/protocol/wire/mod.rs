@@ -39,6 +39,8 @@ mod object;
 pub mod operator;
 #[allow(missing_docs)]
 pub mod peer;
+#[allow(missing_docs)]
+pub mod relay;
 mod resize;
 mod revisions;
 mod self_report;

@@ -3,10 +3,12 @@
 //! | file | owns |
 //! |---|---|
 //! | `web` | the settings and the listener of HTTP |
+//! | `relay_conn` | the connection by which a manager has a node run Redis commands |
 //! | `checkers` | the threads that check passwords |
 
 pub(crate) mod checkers;
 mod operator_conns;
+mod relay_conn;
 pub(crate) mod web;
 
 use crate::{audit, settings};
@@ -20,6 +22,7 @@ use gtstore_ports::service::{Output, Service};
 use gtstore_protocol::certificate::Fingerprint;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::wire::hello;
+use relay_conn::RelayConn;
 use std::path::Path;
 use web::Web;
 
@@ -32,6 +35,7 @@ pub(crate) struct Ports {
     /// The connection by which a manager's gateway watches.
     pub(crate) watch_conn: Option<WatchConn>,
     pub(crate) operator_conns: operator_conns::OperatorConns,
+    pub(crate) relay_conn: RelayConn,
     /// The server's certificate when those connections were last replaced.
     pub(crate) certificate: Option<Fingerprint>,
     /// Kept for its allocation.
@@ -68,6 +72,7 @@ impl Ports {
             conns,
             watch_conn,
             operator_conns: Default::default(),
+            relay_conn: RelayConn::default(),
             certificate: certificate_of(net),
             outputs: Vec::new(),
         };

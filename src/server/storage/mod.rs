@@ -100,7 +100,7 @@ fn run_once(
     let web = Web::start(&settings.http, &mut net, (shared::Server::Node, bound), seeds.clone(), hosts)?;
     let redis =
         Redis::start(&settings.redis, &mut net, bound.port(), &settings.advertised_to_clients(bound))?;
-    let (http, redis_bound) = (web.as_ref().map(|web| web.bound), redis.as_ref().map(|redis| redis.bound));
+    let (http, redis_bound) = (web.as_ref().map(|web| web.bound), redis.bound);
     settings.stay_at(bound, http, redis_bound);
     let mut files = if taken.is_some() { open_again(&dir)? } else { Files::open(&dir)? };
     let exposure = Exposure::new(settings.is_open_meant, [bound].into_iter().chain(http).chain(redis_bound));
@@ -113,14 +113,14 @@ fn run_once(
     if let Some(first) = first {
         put_by(&mut files, &first)?;
     }
-    let options = settings.node_options(bound, redis.as_ref().map(|redis| redis.addr.clone()), &files)?;
+    let options = settings.node_options(bound, redis.addr, &files)?;
     files.keep_reserve(settings.disk.quota_bytes, options.disk_reserve_bytes);
     // Strangers have the limits of a closed cluster from the start.
     net.set_closed(access.list().mode.is_closed());
     let (node, kept) = probes::answer_during(&mut net, || Node::open(&mut files, options))?;
     let readers = Readers::start(&files, &net.waker())
         .map_err(|error| format!("cannot start the threads that read: {error}"))?;
-    let (shared, ports) = (files.share(), (web, redis.map(|redis| redis.port)));
+    let (shared, ports) = (files.share(), (web, Some(redis.port)));
     let mut server = Server::start(net, (files, list_file), ports, seeds.clone(), reloads)?;
     // Scripts take the first line that ends in an address for the node's. Others wait for that line and then look
     // for the Redis port, so both go in one write.

@@ -67,12 +67,12 @@ impl Settings {
     }
 }
 
-/// A port that listens.
+/// The port. If it is off it has no addresses, and runs only the commands that come over HTTP.
 pub(super) struct Redis {
     pub(super) port: redis::Port,
-    pub(super) bound: SocketAddr,
+    pub(super) bound: Option<SocketAddr>,
     /// Where clients reach it.
-    pub(super) addr: String,
+    pub(super) addr: Option<String>,
 }
 
 impl Redis {
@@ -86,20 +86,25 @@ impl Redis {
         net: &mut Net,
         native: u16,
         outer: &str,
-    ) -> Result<Option<Self>, String> {
+    ) -> Result<Self, String> {
         let bound = settings.port.bind(usual_port(native), |addr| net.listen_redis(addr));
         let bound = bound
             .map_err(|error| format!("{CANNOT_LISTEN} for Redis clients: {error}; choose another --redis"))?;
-        let Some(bound) = bound else { return Ok(None) };
-        let addr = settings.advertised(bound, outer);
+        let addr = bound.map(|bound| settings.advertised(bound, outer));
         let chance = || random::id().map_err(|error| format!("no random numbers: {error}"));
         let (durability, order, pid) = (settings.durability, settings.order, std::process::id());
-        let options =
-            session::Options { bound, addr: addr.clone(), durability, order, pid, run_id: chance()? };
+        let options = session::Options {
+            bound: bound.unwrap_or(SocketAddr::from(([0; 4], 0))),
+            addr: addr.clone().unwrap_or_default(),
+            durability,
+            order,
+            pid,
+            run_id: chance()?,
+        };
         let runner = run::Runner::new(run::Options { id: ClientId(chance()?), durability });
         let usage = Usage { cpu_us: process::cpu_us, resident_bytes: process::resident_bytes };
         let port = redis::Port::new(Sessions::new(options, clock::mono()), runner, usage);
-        Ok(Some(Self { port, bound, addr }))
+        Ok(Self { port, bound, addr })
     }
 }
 

@@ -10,6 +10,7 @@ mod membership;
 mod monitoring;
 mod proxies;
 mod ready;
+mod redis;
 mod strong;
 mod transactions;
 mod two_phase;

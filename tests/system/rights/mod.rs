@@ -5,6 +5,7 @@ mod channels;
 mod console;
 mod logins;
 mod probes;
+mod redis_route;
 mod requests;
 mod scripts;
 mod table;

@@ -250,6 +250,7 @@ const ROUTES: &[(&str, &str, &str)] = &[
     ("GET", "/v1/trace/KEY?keyspace=KEYSPACE", ""),
     ("GET", "/v1/keys?keyspace=KEYSPACE&prefix=PREFIX", ""),
     ("POST", "/v1/batch?keyspace=KEYSPACE", BATCH),
+    ("POST", "/v1/redis?keyspace=KEYSPACE", r#"{"commands": [["TYPE", "KEY"]]}"#),
     ("POST", "/v1/txn?keyspace=KEYSPACE", TRANSACTION),
     ("POST", "/v1/txn?keyspace=KEYSPACE&prepare=true", TRANSACTION),
     ("GET", "/v1/transactions", ""),

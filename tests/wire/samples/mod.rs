@@ -10,6 +10,7 @@ mod group;
 mod manager;
 mod operator;
 mod peer;
+mod relay;
 mod steps;
 mod waiters;
 mod watch;
@@ -45,6 +46,7 @@ use gtstore_protocol::wire::peer::{
     Heartbeat, Introduction, Listed, PeerReply, PeerRequest, Place, Question, Questions, ReadReply,
     ReapCandidate, ReapReply, Records, Refusal, RoundId, Tenure, TimeLeft, TransferRole,
 };
+use gtstore_protocol::wire::relay::{RelayReply, RelayRequest};
 use gtstore_protocol::wire::watch::{WatchReply, WatchRequest};
 use gtstore_protocol::wire::{Message, Vitals};
 use std::collections::BTreeSet;
@@ -125,6 +127,8 @@ family!(BackupRequest { Greet, Hold, Mark, Check, Release, Read, End });
 family!(BackupReply { Time, Done, Unchanged, Page, Refused });
 family!(OperatorRequest { Release, RoundTrips, FinishUpgrade, Audit, Diagnostics });
 family!(OperatorReply { Release, RoundTrips, Audit, Diagnostics });
+family!(RelayRequest { Redis });
+family!(RelayReply { Redis });
 family!(WatchRequest { Next, End });
 family!(WatchReply { Batch, Unavailable, Refused });
 family!(ClientRequest {
@@ -260,6 +264,8 @@ pub fn all() -> Vec<Sample> {
     samples_of(backup::replies(), &mut out);
     samples_of(operator::requests(), &mut out);
     samples_of(operator::replies(), &mut out);
+    samples_of(relay::requests(), &mut out);
+    samples_of(relay::replies(), &mut out);
     samples_of(watch::requests(), &mut out);
     samples_of(watch::replies(), &mut out);
     out

@@ -332,6 +332,8 @@ impl Run {
                 | Output::Reply { .. }
                 | Output::Events { .. }
                 | Output::EndStream { .. }
+                | Output::Relay(_)
+                | Output::Relayed { .. }
                 | Output::Watched { .. }
                 | Output::Operator(..)
                 | Output::Link(_) => {

@@ -22,6 +22,7 @@ use gtstore_protocol::wire::client::{
     Provenance, Reason, Status, Version,
 };
 use gtstore_protocol::wire::hello::Server;
+use gtstore_protocol::wire::relay::Served;
 use gtstore_protocol::wire::{SelfReport, Vitals, encode_table};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -278,8 +279,20 @@ impl Bench {
                     Output::Stream { .. }
                     | Output::Chore(_)
                     | Output::Events { .. }
+                    | Output::Relay(_)
                     | Output::EndStream { .. }
                     | Output::Link(_) => {}
+                    Output::Redis { id, .. } => {
+                        let served = match self.node {
+                            UNMET => Served::problem(412, problem::UNMET, "no"),
+                            _ => Served::Json("{}".into()),
+                        };
+                        self.gateway.handle(
+                            self.now,
+                            Input::Redis(redis::Heard::Served(id, served)),
+                            &mut out,
+                        );
+                    }
                     Output::Ask { request, message } => {
                         let message = self.node.answer(&message);
                         self.gateway.handle(self.now, Input::Told { request, message }, &mut out);
@@ -411,6 +424,10 @@ const CASES: &[Case] = &[
     ),
     ("post", "/v1/batch", "/v1/batch", r#"{"operations":[{"op":"put","key":"k"}]}"#, ONE, 400),
     ("post", "/v1/batch", concat!("/v1/batch", " HTTP/1.1\r\nOrigin: null\r\nX-Rest:"), "{}", ONE, 403),
+    ("post", "/v1/redis", "/v1/redis", r#"{"commands":[["ping"]]}"#, ONE, 200),
+    ("post", "/v1/redis", "/v1/redis", r#"{"commands":[["multi"]]}"#, ONE, 400),
+    ("post", "/v1/redis", "/v1/redis HTTP/1.1\r\nOrigin: null\r\nX-Rest:", "{}", ONE, 403),
+    ("post", "/v1/redis", "/v1/redis", r#"{"commands":[["del","k"]]}"#, UNMET, 412),
     ("get", "/v1/about", "/v1/about", "", ONE, 200),
     ("get", "/v1/about", "/v1/about?x", "", ONE, 400),
     ("get", "/v1/watch", "/v1/watch?prefix=a&from=changes", "", ONE, 200),

@@ -7,9 +7,10 @@
 
 use super::state::{Attempt, Context, Session};
 use crate::redis::run::Database;
-use gtstore_cluster::access::{Caller, Refusal};
+use gtstore_cluster::access::{Caller, Keys, Need, Refusal, Role};
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::reply::{Fate, Reply};
+use gtstore_cluster::values::table::{Flags, Right};
 use gtstore_protocol::wire::hello::Login;
 
 /// Whether a command may run. It leaves no trace.
@@ -25,6 +26,21 @@ pub(super) fn refusal(session: &Session, database: &Database, call: &Call) -> Op
     call.with_needs(database.keyspace(), |needs| caller.require(call.spec.name, needs))
         .err()
         .map(|why| error(&why))
+}
+
+/// Audits the start of a command that may run.
+pub(crate) fn audit(caller: &Caller, keyspace: &str, call: &Call) {
+    call.with_needs(keyspace, |needs| caller.note(call.spec.name, needs));
+    if call.spec.right == Right::Role(Role::Cluster) && !call.spec.flags.has(Flags::OBSERVES) {
+        caller.changed_cluster("redis", call.spec.name.replace('|', " "));
+    }
+}
+
+/// Audits the run of a command's script. Nobody knows yet which keys it will use.
+pub(crate) fn audit_script(caller: &Caller, keyspace: &str, call: &Call) {
+    let keys = Keys::Prefix(keyspace, b"");
+    let need = if call.spec.flags.has(Flags::WRITE) { Need::Write(keys) } else { Need::Read(keys) };
+    caller.note(call.spec.name, &[need]);
 }
 
 /// Hands a login to the shell, or `None` to log out. Returns whether the answer has come.

@@ -8,7 +8,7 @@ use gtstore_protocol::types::{Key, KeyspaceId, NodeId, Shard};
 /// The sessions' configuration.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Where the port is bound.
+    /// Where the port is bound; at port 0 if it is off, and the sessions serve only HTTP.
     pub bound: SocketAddr,
     /// Where clients reach it, `HOST:PORT`.
     pub addr: String,

@@ -41,11 +41,12 @@ mod state;
 mod steps;
 mod trickle;
 
+pub(crate) use access::{audit, audit_script};
 pub use activity::Metrics;
 pub use host::{Host, Options, Order};
 
 use super::resp::{Fault, encode};
-use super::run::{Done, Job, Ticket};
+use super::run::{Database, Done, Job, Ticket};
 use crate::limits::REDIS_HELD_BYTES_MAX;
 use bytes::BytesMut;
 use core::net::SocketAddr;
@@ -118,6 +119,34 @@ impl Sessions {
         self.shared.activity.metrics.accepted += 1;
         let session = Session { caller, ..Session::new(now, (conn, self.shared.last_id), peer, local) };
         self.sessions.insert(conn, Box::new(session));
+    }
+
+    /// Opens a session without a socket, for an HTTP request.
+    pub(crate) fn open_visit(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        database: Database,
+        caller: Option<Arc<Caller>>,
+    ) {
+        let peer = caller.as_ref().map_or(SocketAddr::from(([0; 4], 0)), |caller| caller.line().peer);
+        self.open(now, conn, (peer, self.shared.options.bound), caller);
+        self.update(conn, |session| {
+            (session.choices.database, session.choices.name) = (database, "http".to_owned());
+        });
+    }
+
+    /// Ends such a session. What it has not started never runs.
+    pub(crate) fn end_visit(&mut self, conn: ConnId) {
+        self.update(conn, |session| {
+            session.drop_requests();
+            session.stage = Stage::Killed;
+        });
+    }
+
+    /// Whether Redis clients can connect.
+    pub(crate) fn is_listening(&self) -> bool {
+        self.shared.options.bound.port() != 0
     }
 
     /// The logins that sessions have asked for; `None` logs out. Each needs its [answer](Self::answer_login), unless

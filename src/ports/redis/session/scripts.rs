@@ -11,7 +11,7 @@ use super::state::{Context, Then};
 use super::steps::submit;
 use crate::redis::run::{Database, Job, ScriptJob};
 use bytes::Bytes;
-use gtstore_cluster::access::{Keys, Need, Role};
+use gtstore_cluster::access::{Need, Role};
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::reply::Reply;
 use gtstore_cluster::values::scripts::{self, Digest, Grants, Library, NO_SCRIPT, Script, is_lock_script};
@@ -46,10 +46,7 @@ pub(super) fn refusal(cx: &mut Context<'_>, call: &Call) -> Reply {
 pub(super) fn bind(cx: &Context<'_>, database: &Database, call: &mut Call, script: Option<Script>) {
     let Some(script) = script else { return };
     let (caller, keyspace) = (cx.session.caller.as_deref(), database.keyspace());
-    // Nobody knows yet which keys it will use.
-    let keys = Keys::Prefix(keyspace, b"");
-    let need = if call.spec.flags.has(Flags::WRITE) { Need::Write(keys) } else { Need::Read(keys) };
-    caller.into_iter().for_each(|caller| caller.note(call.spec.name, &[need]));
+    caller.into_iter().for_each(|caller| access::audit_script(caller, keyspace, call));
     let user = caller.and_then(|caller| caller.user()).filter(|user| !user.rights.has(Role::Admin));
     let grants = user.map(|user| Grants {
         user: user.name.clone(),

@@ -1,13 +1,12 @@
 //! The steps of starting a request that `serve` and `gather` share: decoding it, noting it, and submitting its job.
 
+use super::access;
 use super::pipeline::{Flight, Reach};
 use super::state::{Context, Request, Then};
 use crate::redis::resp::Fault;
 use crate::redis::run::{Database, Job, Ticket};
 use bytes::Bytes;
-use gtstore_cluster::access::Role;
 use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::table::{Flags, Right};
 use gtstore_protocol::limits::FRAME_TIMEOUT;
 
 /// A command's name and number of words, and its memory.
@@ -47,13 +46,8 @@ pub(super) fn begin(cx: &mut Context<'_>, call: &Call) {
     cx.session.latest = (call.spec.name, cx.now.mono);
     cx.shared.activity.begin(cx.now, (&cx.session.choices.database, cx.session.peer), call);
     if let Some(caller) = &cx.session.caller {
-        call.with_needs(cx.session.next_database().keyspace(), |needs| caller.note(call.spec.name, needs));
+        access::audit(caller, cx.session.next_database().keyspace(), call);
         caller.charge(cx.now.mono, call.keys().count().max(1), call.args.iter().map(Bytes::len).sum());
-        if let Right::Role(Role::Cluster) = call.spec.right
-            && !call.spec.flags.has(Flags::OBSERVES)
-        {
-            caller.changed_cluster("redis", call.spec.name.replace('|', " "));
-        }
     }
 }
 

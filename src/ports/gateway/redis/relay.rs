@@ -1,0 +1,195 @@
+//! The requests that await their responses, and the link by which a manager sends them to a node.
+//!
+//! ```text
+//! Down --a request--> Dialing --welcomed--> Up --closed, silent, or its node is down--> Down
+//!   ^--no node is left--'  '--failed: the next node
+//! ```
+//! A request is sent at most once. All go to one node while that works, so a listener finds its subscription again.
+
+use crate::gateway::problem::{no_room, problem, too_late};
+use crate::gateway::{Asker, Gateway, Output};
+use crate::limits::{HTTP_REDIS_BYTES_MAX, HTTP_REDIS_MS, HTTP_REDIS_REQUESTS_MAX, HTTP_RELAY_MS};
+use gtstore_protocol::http::Response;
+use gtstore_protocol::limits::HTTP_HEAD_BYTES_MAX;
+use gtstore_protocol::types::{ClientId, ClusterId, Instant, Now, RequestId};
+use gtstore_protocol::wire::client::ClusterStatus;
+use gtstore_protocol::wire::relay::{Posted, Served};
+use std::collections::BTreeMap;
+
+/// What a manager's gateway wants of its link.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Link {
+    Dial { addr: String, client: ClientId, cluster: ClusterId },
+    Send(RequestId, Posted),
+    Hangup,
+}
+
+/// What the gateway hears from its link, or from the local node.
+#[derive(Clone, Debug)]
+pub enum Heard {
+    Up,
+    /// The link has failed, for this reason.
+    Down(String),
+    Served(RequestId, Served),
+}
+
+/// A request that may run.
+pub(in crate::gateway) struct Errand {
+    pub(super) posted: Posted,
+    pub(super) only_reads: bool,
+    /// A manager's view of the nodes; `None` on a node.
+    pub(super) status: Option<ClusterStatus>,
+}
+
+#[derive(Debug, Default)]
+pub(in crate::gateway) struct Relay {
+    state: State,
+    waiting: BTreeMap<u64, Waiting>,
+    last_id: u64,
+    /// Each new link begins at another node.
+    links: usize,
+}
+
+#[derive(Debug, Default)]
+enum State {
+    #[default]
+    Down,
+    /// None of the waiting requests has been sent.
+    Dialing { addr: String, until: Instant, cluster: ClusterId, others: Vec<String> },
+    /// All have.
+    Up { addr: String },
+}
+
+#[derive(Debug)]
+struct Waiting {
+    asker: Asker,
+    posted: Posted,
+    until: Instant,
+}
+
+impl Relay {
+    pub(in crate::gateway) fn deadline(&self) -> Option<Instant> {
+        match self.state {
+            State::Down => None,
+            State::Dialing { until, .. } => Some(until),
+            State::Up { .. } => self.waiting.values().next().map(|oldest| oldest.until),
+        }
+    }
+}
+
+impl Gateway {
+    pub(in crate::gateway) fn begin_redis(
+        &mut self,
+        now: Now,
+        asker: Asker,
+        errand: Errand,
+        out: &mut Vec<Output>,
+    ) {
+        let Errand { posted, only_reads, status } = errand;
+        let (conn, asker) = (asker.conn, Asker { only_reads, ..asker });
+        let held: usize = self.relay.waiting.values().map(|waiting| waiting.posted.body.len()).sum();
+        if asker.is_late(0) {
+            return self.respond(now, asker, too_late(), out);
+        }
+        if self.relay.waiting.len() >= HTTP_REDIS_REQUESTS_MAX || held > HTTP_REDIS_BYTES_MAX {
+            return self.respond(now, asker, no_room(), out);
+        }
+        let up = status.iter().flat_map(|status| &status.nodes).filter(|node| node.health.is_up());
+        if matches!(&self.relay.state, State::Up { addr } if !up.clone().any(|node| node.addr == *addr)) {
+            self.hear_redis(now, Heard::Down("it is down".to_owned()), out);
+        }
+        self.relay.last_id += 1;
+        let (id, until) = (RequestId(self.relay.last_id), now.mono.after_ms(HTTP_REDIS_MS + HTTP_RELAY_MS));
+        self.relay.waiting.insert(id.0, Waiting { asker, posted: posted.clone(), until });
+        match (&status, &self.relay.state) {
+            (None, _) => out.push(Output::Redis { conn, id, posted }),
+            (Some(_), State::Up { .. }) => out.push(Output::Relay(Link::Send(id, posted))),
+            (Some(_), State::Dialing { .. }) => {}
+            (Some(status), State::Down) => {
+                let mut addrs: Vec<_> = up.map(|node| node.addr.clone()).collect();
+                let first = self.relay.links % addrs.len().max(1);
+                addrs.rotate_left(first);
+                self.relay.links += 1;
+                self.dial_relay(now, (status.cluster_id, addrs), "none is up", out);
+            }
+        }
+    }
+
+    pub(in crate::gateway) fn hear_redis(&mut self, now: Now, heard: Heard, out: &mut Vec<Output>) {
+        match heard {
+            Heard::Served(id, served) => {
+                let Some(Waiting { asker, .. }) = self.relay.waiting.remove(&id.0) else { return };
+                let response = match served {
+                    Served::Json(body)
+                        if !asker.only_reads && body.len() > self.free_bytes.max(HTTP_HEAD_BYTES_MAX) =>
+                    {
+                        problem(
+                            504,
+                            "unknown_outcome",
+                            "the commands have run, but the memory for replies is full",
+                        )
+                    }
+                    Served::Json(body) => Response::new(200, "application/json", body),
+                    Served::Problem { status, mut code, detail } => {
+                        // It goes into a header.
+                        code.retain(|letter| letter.is_ascii_graphic());
+                        problem(status.clamp(400, 599), &code, &detail)
+                    }
+                };
+                self.respond(now, asker, response, out);
+            }
+            Heard::Up => {
+                let State::Dialing { addr, .. } = &self.relay.state else { return };
+                self.relay.state = State::Up { addr: addr.clone() };
+                for (&id, waiting) in &self.relay.waiting {
+                    out.push(Output::Relay(Link::Send(RequestId(id), waiting.posted.clone())));
+                }
+            }
+            Heard::Down(why) => {
+                out.push(Output::Relay(Link::Hangup));
+                match std::mem::take(&mut self.relay.state) {
+                    State::Down => {}
+                    State::Dialing { cluster, others, .. } => {
+                        self.dial_relay(now, (cluster, others), &why, out);
+                    }
+                    State::Up { addr } => {
+                        self.fail_redis(now, true, &format!("the node at {addr} is lost: {why}"), out);
+                    }
+                }
+            }
+        }
+    }
+
+    pub(in crate::gateway) fn tick_redis(&mut self, now: Now, out: &mut Vec<Output>) {
+        if self.relay.deadline().is_some_and(|due| due <= now.mono) {
+            self.hear_redis(now, Heard::Down("no answer in time".to_owned()), out);
+        }
+    }
+
+    /// Dials the next node. `why` is the error if there is none.
+    fn dial_relay(
+        &mut self,
+        now: Now,
+        (cluster, mut others): (ClusterId, Vec<String>),
+        why: &str,
+        out: &mut Vec<Output>,
+    ) {
+        let until = now.mono.after_ms(HTTP_RELAY_MS);
+        let has_time = self.relay.waiting.values().all(|waiting| until < waiting.until);
+        let Some(addr) = others.pop().filter(|_| has_time) else {
+            return self.fail_redis(now, false, &format!("no node can run the commands: {why}"), out);
+        };
+        out.push(Output::Relay(Link::Dial { addr: addr.clone(), client: self.client_id(), cluster }));
+        self.relay.state = State::Dialing { addr, until, cluster, others };
+    }
+
+    fn fail_redis(&mut self, now: Now, are_sent: bool, why: &str, out: &mut Vec<Output>) {
+        for Waiting { asker, .. } in std::mem::take(&mut self.relay.waiting).into_values() {
+            let response = match are_sent && !asker.only_reads {
+                true => problem(504, "unknown_outcome", &format!("{why}; the commands may have run")),
+                false => problem(503, "unavailable", &format!("{why}; nothing was done")),
+            };
+            self.respond(now, asker, response, out);
+        }
+    }
+}

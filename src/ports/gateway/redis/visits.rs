@@ -1,0 +1,186 @@
+//! A *visit* is a session of a node's Redis port that has no socket, and serves an HTTP request.
+//!
+//! The service runs the visits, since a node without HTTP still serves a manager's. A visit keeps the caller that it
+//! began with. The gateway checks the rights of a listener's every poll.
+
+use super::dialogue::{Dialogue, Step, say};
+use super::json::Replies;
+use super::listener::Listener;
+use super::plan::Plan;
+use crate::limits::{HTTP_LISTENERS_MAX, HTTP_REDIS_BYTES_MAX, HTTP_REDIS_MS, HTTP_REDIS_REQUESTS_MAX};
+use crate::redis::run::Database;
+use crate::redis::session::{Sessions, Wish};
+use gtstore_cluster::access::{Caller, Role};
+use gtstore_cluster::values::table::Right;
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::{ConnId, Instant, RequestId};
+use gtstore_protocol::wire::codec::Writer;
+use gtstore_protocol::wire::relay::{Posted, Served};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The ids of visits begin here, far above those of sockets.
+const FIRST: u64 = 1 << 63;
+
+/// Who awaits a response: the gateway or a manager's connection, and its id for the request.
+pub(crate) type Name = (ConnId, RequestId);
+
+#[derive(Debug, Default)]
+pub(crate) struct Visits {
+    arrived: Vec<(Name, Option<Caller>, Posted)>,
+    visits: BTreeMap<ConnId, Visit>,
+    count: u64,
+    steps: Vec<(ConnId, Step)>,
+    /// Responses, for the service to take.
+    pub(crate) served: Vec<(Name, Served)>,
+}
+
+#[derive(Debug)]
+struct Visit {
+    /// `None` between a listener's polls.
+    name: Option<Name>,
+    ends_at: Instant,
+    purpose: Purpose,
+}
+
+#[derive(Debug)]
+enum Purpose {
+    Run(Dialogue),
+    Listen(Listener),
+}
+
+impl Visits {
+    #[inline]
+    pub(crate) fn owns(conn: ConnId) -> bool {
+        conn.0 >= FIRST
+    }
+
+    pub(crate) fn ask(&mut self, name: Name, caller: Option<Caller>, posted: Posted) {
+        self.arrived.push((name, caller, posted));
+    }
+
+    /// Opens, feeds and ends sessions.
+    pub(crate) fn advance(&mut self, now: Instant, table: Option<&Table>, sessions: &mut Sessions) {
+        for (name, caller, posted) in std::mem::take(&mut self.arrived) {
+            let served = self.begin(now, table, sessions, (name, caller, posted));
+            self.served.extend(served.map(|served| (name, served)));
+        }
+        let late = self.visits.iter().filter(|(_, visit)| visit.ends_at <= now);
+        self.steps.extend(late.map(|(&conn, _)| (conn, cut_short("the commands have taken too long"))));
+        for (conn, step) in self.steps.drain(..) {
+            let Some(visit) = self.visits.get_mut(&conn) else { continue };
+            match step {
+                Step::Say(bytes) => sessions.receive(conn, bytes.into()),
+                Step::Respond(served) => self.served.extend(visit.name.take().zip(Some(served))),
+                Step::End(served) => {
+                    self.served.extend(visit.name.zip(Some(served)));
+                    self.visits.remove(&conn);
+                    sessions.end_visit(conn);
+                }
+            }
+        }
+    }
+
+    /// Takes a session's replies of one turn.
+    pub(crate) fn hear(&mut self, conn: ConnId, replies: &mut Writer, wish: Wish) {
+        let bytes = std::mem::take(replies).into_bytes();
+        let held =
+            |visit: &Visit| if let Purpose::Run(dialogue) = &visit.purpose { dialogue.bytes() } else { 0 };
+        let room = HTTP_REDIS_BYTES_MAX.saturating_sub(self.visits.values().map(held).sum());
+        let step = match self.visits.get_mut(&conn).map(|visit| &mut visit.purpose) {
+            Some(Purpose::Run(dialogue)) => dialogue.hear(Replies(&bytes), room),
+            Some(Purpose::Listen(listener)) => listener.hear(Replies(&bytes)),
+            None => return,
+        };
+        let end = (!matches!(wish, Wish::Read | Wish::Wait)).then(|| cut_short("the session was closed"));
+        self.steps.extend(step.into_iter().chain(end).map(|step| (conn, step)));
+    }
+
+    #[inline]
+    pub(crate) fn is_idle(&self) -> bool {
+        self.visits.is_empty() && self.arrived.is_empty()
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        match self.steps.is_empty() && self.arrived.is_empty() {
+            true => self.visits.values().map(|visit| visit.ends_at).min(),
+            false => Some(Instant(0)),
+        }
+    }
+
+    /// Returns the response, unless it has opened a session.
+    fn begin(
+        &mut self,
+        now: Instant,
+        table: Option<&Table>,
+        sessions: &mut Sessions,
+        (name, caller, posted): (Name, Option<Caller>, Posted),
+    ) -> Option<Served> {
+        let (database, ends_at) = (Database::named(&posted.keyspace), now.after_ms(HTTP_REDIS_MS));
+        let (step, purpose) = match check(table, &database, caller.as_ref(), &posted.body) {
+            Err(problem) => return Some(problem),
+            Ok(Plan::Run(run)) => {
+                let mut dialogue = Dialogue::new(run);
+                (dialogue.begin(), Purpose::Run(dialogue))
+            }
+            Ok(Plan::Listen { id, call }) => {
+                let identity = (posted.user, id, call.args.clone());
+                for visit in self.visits.values_mut() {
+                    if let Purpose::Listen(listener) = &mut visit.purpose
+                        && listener.identity == identity
+                    {
+                        visit.ends_at = ends_at;
+                        return Some(listener.take(false));
+                    }
+                }
+                (say([call.args]), Purpose::Listen(Listener::new(identity)))
+            }
+        };
+        let listens = |purpose: &Purpose| matches!(purpose, Purpose::Listen(_));
+        let (most, what) = if listens(&purpose) {
+            (HTTP_LISTENERS_MAX, "listeners")
+        } else {
+            (HTTP_REDIS_REQUESTS_MAX, "requests")
+        };
+        if self.visits.values().filter(|visit| listens(&visit.purpose) == listens(&purpose)).count() >= most {
+            let detail = format!("the node has its limit of {most} Redis {what} over HTTP; nothing was done");
+            return Some(Served::problem(429, "overloaded", detail));
+        }
+        self.count += 1;
+        let conn = ConnId(FIRST + self.count);
+        sessions.open_visit(now, conn, database, caller.map(Arc::new));
+        self.visits.insert(conn, Visit { name: Some(name), ends_at, purpose });
+        self.steps.push((conn, step));
+        None
+    }
+}
+
+/// The plan of a request that this node can serve.
+fn check(
+    table: Option<&Table>,
+    database: &Database,
+    caller: Option<&Caller>,
+    body: &[u8],
+) -> Result<Plan, Served> {
+    let table = table
+        .ok_or_else(|| Served::problem(503, "not_serving", "the node has not joined its cluster yet"))?;
+    if matches!(database, Database::Named(name) if table.keyspace(name).is_none()) {
+        return Err(Served::problem(404, "unknown_keyspace", "there is no such keyspace"));
+    }
+    let plan = Plan::parse(body)
+        .map_err(|_| Served::problem(400, "bad_request", "the node cannot read the request"))?;
+    if caller.is_some_and(Caller::is_relayed)
+        && plan.calls().any(|call| call.spec.right == Right::Role(Role::Admin))
+    {
+        return Err(Served::problem(
+            409,
+            "refused",
+            "no server acts for an administrator: send this command to a node",
+        ));
+    }
+    Ok(plan)
+}
+
+fn cut_short(why: &str) -> Step {
+    Step::End(Served::problem(504, "unknown_outcome", format!("{why}; some may have run")))
+}

@@ -1,0 +1,40 @@
+//! Connects the Redis port's visits to those who ask for them: the gateway, and the gateways of managers.
+
+use super::{Context, Output, Service};
+use crate::gateway;
+use crate::gateway::redis::{Heard, Name};
+use gtstore_protocol::types::{ConnId, RequestId};
+use gtstore_protocol::wire::relay::{Posted, RelayReply, RelayRequest, Served};
+
+impl Service {
+    /// Something has happened on the connection by which a manager's gateway runs Redis commands.
+    pub fn relay_link(&mut self, cx: &mut Context<'_>, heard: Heard) {
+        self.at_gateway(cx, gateway::Input::Redis(heard));
+    }
+
+    /// The gateway has counted the request of this HTTP connection against its user's limits.
+    pub(super) fn visit(&mut self, conn: ConnId, id: RequestId, posted: Posted) {
+        self.visits.ask((gateway::OWN, id), self.door.caller(conn).map(|caller| caller.unmetered()), posted);
+    }
+
+    pub(super) fn relay_requested(&mut self, name: Name, RelayRequest::Redis(posted): RelayRequest) {
+        let caller = self.door.caller(name.0).map(|server| server.on_behalf_of(posted.user.as_deref()));
+        let problem = match caller.transpose() {
+            Ok(caller) if self.redis.is_some() => return self.visits.ask(name, caller, posted),
+            Ok(_) => Served::problem(503, "unavailable", "the manager has no keys"),
+            Err(why) if why.may_pass() => Served::problem(503, "not_serving", why.to_string()),
+            Err(why) => Served::problem(403, "refused", why.to_string()),
+        };
+        self.visits.served.push((name, problem));
+    }
+
+    /// Sends the turn's responses.
+    pub(super) fn reply_to_visits(&mut self, cx: &mut Context<'_>) {
+        while let Some(((conn, request), served)) = self.visits.served.pop() {
+            match conn {
+                gateway::OWN => self.relay_link(cx, Heard::Served(request, served)),
+                _ => cx.out.push(Output::Relayed { conn, request, message: RelayReply::Redis(served) }),
+            }
+        }
+    }
+}
