@@ -13,6 +13,7 @@ mod login;
 mod social;
 mod transactions;
 mod trouble;
+mod values;
 
 use crate::common::cluster::Cluster;
 use crate::common::process::{Port, Server};

@@ -67,7 +67,7 @@ export async function run(given, keyspace, session) {
   const line = given.replace(/^\s*(gtstore\s+)?/, "");
   const words = split(line, /^txn\s/.test(line));
   const found = COMMANDS.find(({ name }) => name.split(" ").every((part, at) => words[at]?.text === part));
-  if (!found) throw wrong("the web console has no such command; 'help' lists those that it has");
+  if (!found) throw wrong("no such command here; 'help' lists them, and Redis commands have their own tab");
   const { options, operands } = takeOptions(words.slice(found.name.split(" ").length), found.options);
   const names = found.usage.split(" ").filter(Boolean);
   const isTooMany = operands.length > names.length && !found.usage.includes("...");

@@ -6,10 +6,28 @@ import { el, fill, VERBATIM } from "../parts/dom.js";
 import { offered, run } from "./commands.js";
 import { transcript } from "./transcript.js";
 
-export function commandPrompt() {
-  const log = transcript("Type a gtstore command, or help. Tab completes, ↑ recalls, Esc closes.");
+/**
+ * @typedef {object} Language
+ * @property {string} name
+ * @property {string} keyspace The first one.
+ * @property {string} errorWord
+ * @property {(keyspace: string) => string} label
+ * @property {typeof run} run
+ * @property {(line: string) => string[]} completions
+ * @property {() => unknown} [prepare] Called when the prompt gets the focus.
+ * @property {() => boolean} [isBound] Whether the keyspace must stay, because commands are queued for it.
+ */
+
+/** @type {Language} */
+const GTSTORE = {
+  name: "gtstore", keyspace: "default", errorWord: "error:", label: (name) => `gtstore:${name}>`, run, completions,
+};
+
+export function commandPrompt(language = GTSTORE) {
+  const log = transcript(`Type a ${language.name} command, or help. Tab completes, ↑ recalls, Esc closes.`);
   const [label, hints] = [el("b.prompt"), el("p.note.hints", { role: "status" })];
-  const field = el("input", { ...VERBATIM, name: "command", "aria-label": "Command", keydown });
+  const focus = language.prepare;
+  const field = el("input", { ...VERBATIM, name: "command", "aria-label": "Command", keydown, focus });
   const history = lineHistory();
   let keyspace = "";
   /** Lines run in their order, so that `use` holds for those typed ahead. */
@@ -17,18 +35,19 @@ export function commandPrompt() {
 
   /** @param {string} name */
   function use(name) {
-    keyspace = name;
-    fill(label, `gtstore:${name}>`);
+    if (!language.isBound?.()) keyspace = name;
+    fill(label, language.label(keyspace));
   }
 
   /** @param {string} line */
   async function execute(line) {
     log.add("asked", `${label.textContent} ${line}`);
     try {
-      log.add("good", await run(line, keyspace, { use, clear: log.clear }));
+      log.add("good", await language.run(line, keyspace, { use, clear: log.clear }));
     } catch (error) {
-      log.add("bad", `error: ${refusalOf(error).message}`);
+      log.add("bad", `${language.errorWord} ${refusalOf(error).message}`);
     }
+    fill(label, language.label(keyspace));
   }
 
   /** @param {Event} event */
@@ -44,7 +63,7 @@ export function commandPrompt() {
   /** @param {KeyboardEvent} event */
   function keydown(event) {
     // Where there is nothing to complete, Tab moves the focus as usual.
-    const words = event.key === "Tab" && !event.shiftKey && field.value ? completions(field.value) : [];
+    const words = event.key === "Tab" && !event.shiftKey && field.value ? language.completions(field.value) : [];
     fill(hints, words.length > 1 && words.join("  "));
     if (words.length) field.value = field.value.replace(/\S*$/, "") + commonStart(words.map((word) => `${word} `));
     else if (event.key === "ArrowUp") field.value = history.step(-1, field.value);
@@ -53,7 +72,7 @@ export function commandPrompt() {
     event.preventDefault();
   }
 
-  use("default");
+  use(language.keyspace);
   return { node: el("div.pane", null, log.node, hints, el("form.line", { submit }, label, field)), field, use };
 }
 

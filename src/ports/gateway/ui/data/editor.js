@@ -8,15 +8,18 @@ import { may } from "../core/rights.js";
 import { confirmAction } from "../parts/confirm.js";
 import { el, fill, update } from "../parts/dom.js";
 import { badge, button, empty, notice } from "../parts/widgets.js";
+import { Collection, newCollection } from "./collection.js";
 import { copies } from "./copies.js";
 import { holdersIn } from "./holders.js";
-import { heldBy, summary, unreadable, valueBlock } from "./key-notes.js";
+import { heldBy, lockFacts, lockHolder, summary, valueBlock } from "./key-notes.js";
 import { drafts, valueForm } from "./value-form.js";
 import { identity, read, secondsLeft, writeIfUnchanged } from "./versions.js";
 import { watchKey } from "./watch.js";
 
 /** The least time between two reads of a key that keeps changing. */
 const LIVE_MS = 300;
+const COLLECTION_LIVE_MS = 1000;
+const NO_STRING = "What you have typed here cannot be saved: the key is now a collection.";
 const OVERTAKEN = "Nothing was done: this key has changed meanwhile. To replace what it has now, do it again.";
 
 /** Fills `box` with a key, and returns the function that closes it.
@@ -37,13 +40,11 @@ class Editor {
     this.place = place;
     this.name = keyAddress(place);
     this.written = written;
-    /** The last read, or why it failed.
+    /** The last read, or why it failed. A collection has neither.
      * @type {{found?: Found, refusal?: import("../core/api.js").Refusal}} */
     this.last = {};
     /** Reads run one after the other, so that an older one never wins. */
     this.reading = Promise.resolve();
-    /** The type of a Redis collection, which only the watch tells. */
-    this.type = "";
     this.isWriting = false;
     /** Whether the draft needs a word, because it was not typed just now. */
     this.isDraftOld = drafts.has(this.name);
@@ -54,9 +55,17 @@ class Editor {
     this.unsaved = el("div.stack");
     this.form = valueForm(place, this.write.bind(this), this.remove.bind(this));
     this.copies = copies(place);
+    const changed = () => {
+      fill(this.result);
+      written();
+      return this.read();
+    };
+    this.collection = new Collection(place, changed);
+    this.collection.allow(may("write", place));
+    this.types = newCollection(place, changed);
     const header = el("header", null, el("h2.key", null, keyText(place.path)), this.live);
     const answer = el("output", null, this.result, this.unsaved);
-    this.parts = [header, this.about, this.form.node, answer, this.copies.node];
+    this.parts = [header, this.about, this.collection.node, this.form.node, this.types, answer, this.copies.node];
   }
 
   follow() {
@@ -66,18 +75,19 @@ class Editor {
       timer = 0;
       this.read();
     };
-    const readSoon = () => (timer = timer || setTimeout(readNext, LIVE_MS));
+    const readSoon = () => (timer = timer || setTimeout(readNext, this.collection.type ? COLLECTION_LIVE_MS : LIVE_MS));
     const endWatch = watchKey(
       this.place,
-      ({ type }) => {
-        this.type = type ?? this.type;
+      ({ version }) => {
+        this.collection.version = version ?? this.collection.version;
         readSoon();
       },
       (isLive) => update(this.live, isLive ? badge("good", "live") : badge("info", "not live")),
     );
     const endHealth = follow("health", () => {
-      const { refusal } = this.last;
-      if (refusal && refusal.code !== "wrong_kind") readSoon();
+      const { found, refusal } = this.last;
+      // The renewal of a lease is no new version.
+      if (refusal || (found && lockHolder(found))) readSoon();
       this.draw();
     });
     this.read();
@@ -90,10 +100,19 @@ class Editor {
 
   read() {
     this.reading = this.reading.then(async () => {
-      this.last = await read(this.place).then((found) => ({ found }), (error) => ({ refusal: refusalOf(error) }));
+      this.last = await this.find().then((found) => ({ found }), (error) => ({ refusal: refusalOf(error) }));
       this.draw();
     });
     return this.reading;
+  }
+
+  /** Resolves to nothing if the key is a collection. */
+  async find() {
+    if (this.collection.type && (await this.collection.read())) return undefined;
+    return read(this.place).catch(async (error) => {
+      if (refusalOf(error).code === "wrong_kind" && (await this.collection.read())) return undefined;
+      throw error;
+    });
   }
 
   draw() {
@@ -102,17 +121,21 @@ class Editor {
     const holder = holdersIn(place.keyspace).get(keyBytes(place.path));
     const isWritable = may("write", place) && !holder;
     const state = found && summary(found, isWritable ? (dot) => this.resolve(dot) : null);
-    update(this.about, holder && heldBy(holder), refusal ? unreadable(place, refusal, this.type) : state);
+    const trouble = refusal && notice("bad", `It cannot be read: ${refusal.message}.`);
+    update(this.about, holder && heldBy(holder), trouble, state, found && lockFacts(found));
+    this.collection.allow(isWritable);
+    this.types.hidden = !(isWritable && found?.version && !found.versions.length);
     this.copies.node.hidden = !found;
+    const discard = el("div", null, button("Discard my text", () => this.discard()));
     if (!found) {
       this.form.node.hidden = this.form.node.hidden || !draft;
+      if (!refusal) update(this.unsaved, draft && this.collection.type && notice("warn", NO_STRING, discard));
       return;
     }
     this.form.show(found, isWritable);
     const isOvertaken = draft?.base !== identity(found);
     const words = ["What you have typed here is not saved. ", isOvertaken && "Since then the key has changed. "];
     const stored = found.versions.length === 1 && ["It has now:", valueBlock(found.versions[0])];
-    const discard = el("div", null, button("Discard my text", () => this.discard()));
     update(this.unsaved, draft && (isOvertaken || this.isDraftOld) && notice("warn", words, stored, discard));
   }
 

@@ -1,16 +1,12 @@
-// What the editor says about a key: its size and age, its siblings, its holder, and why it cannot be shown.
+// What the editor says about a key: its size and age, its siblings, and the transaction or lock that holds it.
 
-import { bytes, moment, quoted } from "../core/format.js";
-import { keyText, valueText } from "../core/keys.js";
+import { bytes, moment } from "../core/format.js";
+import { valueText } from "../core/keys.js";
 import { el } from "../parts/dom.js";
-import { code, link, note, notice } from "../parts/widgets.js";
+import { code, facts, link, note, notice } from "../parts/widgets.js";
 
-/** The Redis command that reads a collection, and what follows its key.
- * @type {Record<string, string[]>} */
-const READERS = {
-  hash: ["HSCAN", "0"], set: ["SSCAN", "0"], zset: ["ZSCAN", "0"], list: ["LRANGE", "0 99"],
-  stream: ["XRANGE", "- + COUNT 100"],
-};
+/** The value of a lock of `gtstore lock` or the library: its holder, and a random number. */
+const LOCK = /^(pid \d+ on .*), [0-9a-f]{32}$/;
 
 /** @param {Version} version */
 export const valueBlock = (version) => el("pre", { tabindex: 0 }, valueText(version));
@@ -37,10 +33,18 @@ export function heldBy(id) {
   return notice("warn", "Held by ", holder, ", a prepared transaction. Writes are refused until it is decided.");
 }
 
-/** @param {Place} place @param {import("../core/api.js").Refusal} refusal @param {string} type Of a collection. */
-export function unreadable({ path }, refusal, type) {
-  if (refusal.code !== "wrong_kind") return notice("bad", `It cannot be read: ${refusal.message}.`);
-  const [verb, rest] = READERS[type] ?? ["TYPE", ""];
-  const command = code(`${verb} ${quoted(keyText(path))} ${rest}`);
-  return notice("info", `This key holds a Redis ${type || "collection"}. Ask a Redis client: `, command);
+/** Who holds a key, if it is a lock.
+ * @param {Found} found */
+export const lockHolder = ({ versions: [only], version }) =>
+  version && only?.expires_ms ? only.value?.match(LOCK)?.[1] : undefined;
+
+/** @param {Found} found */
+export function lockFacts(found) {
+  const holder = lockHolder(found);
+  if (!holder) return null;
+  const lease = `until ${moment(found.versions[0].expires_ms ?? 0)}, unless it is renewed`;
+  return [
+    notice("info", "This key is a lock. Changing or deleting it takes the lock from its holder."),
+    facts({ Holder: holder, "Fencing number": found.version, Lease: lease }),
+  ];
 }

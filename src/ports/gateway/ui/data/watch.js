@@ -11,7 +11,7 @@ const WINDOW_ID = Math.random();
 
 /** Returns the function that ends the watch. Each connection begins with the key's present state.
  * @param {Place} place
- * @param {(event: {event: string, type?: string}) => void} changed
+ * @param {(event: {event: string, version?: string}) => void} changed
  * @param {(isLive: boolean) => void} setLive */
 export function watchKey(place, changed, setLive) {
   const [windows, later] = [new BroadcastChannel("watches"), new Set()];

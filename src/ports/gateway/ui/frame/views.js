@@ -9,6 +9,7 @@ import { node } from "../cluster/node.js";
 import { nodes } from "../cluster/nodes.js";
 import { ring } from "../cluster/ring.js";
 import { transfers } from "../cluster/transfers.js";
+import { channels } from "../data/channels.js";
 import { keys } from "../data/keys.js";
 import { keyspaces } from "../data/keyspaces.js";
 import { metrics } from "../metrics/metrics.js";
@@ -28,6 +29,7 @@ export const ROUTES = [
   { view: "Cluster", title: "Faults", path: "cluster/faults", role: "faults", open: faults },
   { view: "Data", title: "Keyspaces", path: "data/keyspaces", open: keyspaces },
   { view: "Data", title: "Keys", path: "data/keys", open: keys },
+  { view: "Data", title: "Channels", path: "data/channels", open: channels },
   { view: "Metrics", title: "Metrics", path: "metrics", open: metrics },
   { view: "Activity", title: "Events", path: "activity/events", open: events },
   { view: "Activity", title: "Transactions", path: "activity/transactions", role: "transactions", open: transactions },
