@@ -13,7 +13,7 @@ use bytes::Bytes;
 use gtstore_protocol::client::{Call, Entry, Error, Item, Outcome, Written};
 use gtstore_protocol::http::Request;
 use gtstore_protocol::text::{bytes_of_json, context_from_hex, json_bytes};
-use gtstore_protocol::types::Key;
+use gtstore_protocol::types::{Key, WallMs};
 use gtstore_protocol::wire::client::{Action, Command, Condition};
 use serde_json::{Map, Value};
 
@@ -73,7 +73,8 @@ fn read(operation: &Value, terms: &Terms) -> Result<(Kind, Key, Call), String> {
     let op = fields.get("op").and_then(Value::as_str).unwrap_or_default();
     let own: &[&str] = match op {
         "get" => &["value", "value_base64", "context", "ttl_ms"],
-        "put" | "delete" => &["value", "value_base64", "context", "ttl_ms", "if_version"],
+        "put" => &["value", "value_base64", "context", "ttl_ms", "expires_ms", "if_version"],
+        "delete" => &["value", "value_base64", "context", "ttl_ms", "if_version"],
         "incr" => &["by", "ttl_ms", "if_version"],
         "append" => &["value", "value_base64", "ttl_ms", "if_version"],
         "cas" => &["old", "old_base64", "value", "value_base64", "ttl_ms"],
@@ -90,7 +91,7 @@ fn read(operation: &Value, terms: &Terms) -> Result<(Kind, Key, Call), String> {
         None | Some(Value::Null) => None,
         Some(text) => Some(text.as_str().and_then(context_from_hex).ok_or("its context is malformed")?),
     };
-    let item = || ttl_ms(fields).map(|ttl_ms| Item { ttl_ms, ..terms.to_write(key.clone()) });
+    let item = || expiry(fields).map(|ttl_ms| Item { ttl_ms, ..terms.to_write(key.clone()) });
     let (kind, call) = match (command(op, fields)?, op) {
         (Some(_), _) if context.is_some() => return Err("it has both a context and if_version".to_owned()),
         (Some(command), _) => {
@@ -107,6 +108,17 @@ fn read(operation: &Value, terms: &Terms) -> Result<(Kind, Key, Call), String> {
         (None, _) => (Kind::DeleteUnseen, Call::Get { item: terms.to_read(key.clone()) }),
     };
     Ok((kind, key, call))
+}
+
+/// The `ttl_ms` of a write, which may stand for an exact time.
+fn expiry(fields: &Map<String, Value>) -> Result<Option<u64>, &'static str> {
+    match (fields.get("expires_ms"), ttl_ms(fields)?) {
+        (None, ttl_ms) => Ok(ttl_ms),
+        (Some(_), Some(_)) => Err("it has both ttl_ms and expires_ms"),
+        (Some(ms), None) => {
+            ms.as_u64().and_then(|ms| WallMs(ms).as_ttl()).map(Some).ok_or("its expires_ms is no time")
+        }
+    }
 }
 
 /// The command of an operation, if it needs a strong keyspace.

@@ -4,18 +4,21 @@
 
 use super::Answered;
 use super::ask::{ask_each, ask_status, ask_table};
+use super::key_details::{Row, describe, row_of};
 use super::keys::respond;
 use super::params::Params;
 use super::problem::{problem, wrong};
+use crate::limits::HTTP_VALUE_BYTES_MAX;
 use crate::report::json::object;
 use crate::report::survey::{self, Roster};
 use gtstore_protocol::client::listing::{Cursor, Merge};
 use gtstore_protocol::http::Response;
-use gtstore_protocol::text::{from_hex, hex, json_bytes};
-use gtstore_protocol::types::{Instant, Key, Now, SectorId};
-use gtstore_protocol::wire::client::DumpEntry;
+use gtstore_protocol::ring::{KeyspaceSettings, Table};
+use gtstore_protocol::text::{from_hex, hex};
+use gtstore_protocol::types::{Health, Instant, Key, KeyspaceId, Now, SectorId};
+use gtstore_protocol::wire::client::{DumpEntry, cursor};
 use gtstore_protocol::wire::peer::Envelope;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 const KEYS_DEFAULT: u32 = 100;
 const KEYS_MAX: u32 = 1000;
@@ -25,16 +28,27 @@ const ROUNDS_MAX: u16 = 20;
 /// `DUMP_LOOKED_MAX` keys per node.
 const ROUNDS_IN_VAIN_MAX: u16 = 1000;
 const IN_VAIN_MS: u64 = 2000;
+/// The counts in a strong key's stamp that leave no room for the byte of a collection's kind: no receipt, or one of
+/// the shortest.
+const COUNTS_OF_STRINGS: [u64; 2] = [0, 25];
 
 /// A listing in progress.
 struct Search {
     keyspace: String,
-    is_strong: bool,
+    id: KeyspaceId,
+    settings: KeyspaceSettings,
+    /// As it was before the first node was asked.
+    table: Table,
+    wants_details: bool,
     prefix: Vec<u8>,
     limit: usize,
     roster: Roster,
     merge: Merge,
-    found: Vec<Value>,
+    found: Vec<(Key, Row)>,
+    /// Of the values that the details of these keys would fetch.
+    value_bytes: usize,
+    /// Keys whose newest copy has no value, while another has one or is locked.
+    doubtful: Vec<Row>,
     /// The last key that was found.
     last: Cursor,
     rounds: u16,
@@ -42,24 +56,44 @@ struct Search {
     deadline: Instant,
 }
 
-/// `GET /v1/keys?prefix=P&limit=N&cursor=C&keyspace=K`.
+/// `GET /v1/keys?prefix=P&limit=N&cursor=C&keyspace=K&details=true`.
 pub(super) fn keys(now: Now, mut params: Params) -> Answered {
     let last = params.take("cursor").map(|text| read_cursor(&text)).transpose()?;
     let keyspace: String = params.parsed("keyspace")?.unwrap_or_default();
     let prefix = params.take("prefix").unwrap_or_default().to_vec();
     let limit = params.number("limit", 1, KEYS_MAX)?.unwrap_or(KEYS_DEFAULT) as usize;
+    let wants_details = params.parsed("details")?.unwrap_or(false);
     let deadline = now.mono.after_ms(IN_VAIN_MS);
     params.finish()?;
     ask_table(move |_, _, table| {
-        let Some((id, _)) = table.keyspace(&keyspace) else {
+        let Some((id, settings)) = table.keyspace(&keyspace).map(|(id, it)| (id, it.settings)) else {
             return Err(problem(404, "unknown_keyspace", "there is no such keyspace"));
         };
         ask_status(move |_, _, status| {
-            let is_strong = id.is_strong();
-            let merge = Merge::new(status.nodes.iter().map(|node| node.node), last.clone(), is_strong);
-            let (roster, found) = (Roster::presumed(&status), Vec::new());
-            Search { keyspace, is_strong, prefix, limit, roster, merge, found, last, rounds: 0, deadline }
-                .fetch()
+            let mut merge =
+                Merge::new(status.nodes.iter().map(|node| node.node), last.clone(), id.is_strong());
+            // Every page would wait for them.
+            for node in status.nodes.iter().filter(|node| node.health == Health::Down) {
+                merge.add(node.node, Err("it is down".to_owned()));
+            }
+            Search {
+                keyspace,
+                id,
+                settings,
+                table,
+                wants_details,
+                prefix,
+                limit,
+                roster: Roster::presumed(&status),
+                merge,
+                found: Vec::new(),
+                value_bytes: 0,
+                doubtful: Vec::new(),
+                last,
+                rounds: 0,
+                deadline,
+            }
+            .fetch()
         })
     })
 }
@@ -79,12 +113,24 @@ impl Search {
 
     fn collect(mut self, now: Now) -> Answered {
         while let Some(copies) = self.merge.pop() {
-            let Some(row) = row(&copies.newest, self.is_strong) else { continue };
-            if self.found.len() >= self.limit {
+            let row = row(&copies.newest, self.id.is_strong());
+            if row.is_none() && !copies.may_exist {
+                continue;
+            }
+            if (row.is_some() && self.found.len() >= self.limit)
+                || self.value_bytes > HTTP_VALUE_BYTES_MAX / 2
+                || self.doubtful.len() >= KEYS_MAX as usize
+            {
                 let next = self.last.take();
                 return self.tell(next);
             }
-            self.found.push(row);
+            match row {
+                Some(row) => self.found.push((copies.newest.key.clone(), row)),
+                None => self.doubtful.push(row_of(&copies.newest.key)),
+            }
+            if self.wants_details && !self.id.is_strong() {
+                self.value_bytes += total_bytes(&copies.newest);
+            }
             self.last = Some((copies.newest.sector, copies.newest.key));
         }
         self.rounds += 1;
@@ -96,30 +142,58 @@ impl Search {
         if is_over || rest.is_none() { self.tell(rest) } else { self.fetch() }
     }
 
-    fn tell(self, next: Cursor) -> Answered {
+    fn tell(mut self, next: Cursor) -> Answered {
+        let sectors = self.table.sectors.len().max(1) as f64;
+        let scanned = next.clone().map_or(1.0, |next| f64::from(cursor::position(next).0.0) / sectors);
         let next = next.map(|(sector, key)| hex(&[&sector.0.to_be_bytes()[..], &key[..]].concat()));
         // Keys that only these nodes hold are missing.
         let silent: Vec<Value> = self.merge.failures().map(|(node, _)| node.0.into()).collect();
-        let fields = object([("keys", self.found.into()), ("next", next.into()), ("silent", silent.into())]);
-        respond(fields)
+        // The other nodes have listed all that belongs on this page, so their lists end here.
+        for (node, _) in self.table.present().filter(|(node, _)| !silent.contains(&node.0.into())) {
+            self.merge.add(node, Ok((Vec::new(), None)));
+        }
+        ask_table(move |_, _, latest| {
+            let gap = match latest.keyspace(&self.keyspace).is_some_and(|(id, _)| id == self.id) {
+                true => self.merge.gap((&self.table, &latest), (self.id, self.settings)),
+                false => {
+                    Some("keys may be missing: the keyspace was deleted or renamed meanwhile".to_owned())
+                }
+            };
+            let mut page = object([
+                ("keys", Value::Null),
+                ("next", next.into()),
+                ("silent", silent.into()),
+                ("scanned", scanned.into()),
+                ("gap", gap.into()),
+                ("doubtful", self.doubtful.into()),
+            ]);
+            if self.wants_details {
+                return describe(&self.keyspace, self.id.is_strong(), self.found, page);
+            }
+            page.insert("keys".to_owned(), self.found.into_iter().map(|(_, row)| row).collect());
+            respond(page)
+        })
     }
 }
 
+fn total_bytes(entry: &DumpEntry) -> usize {
+    entry.siblings.iter().filter_map(|sibling| Some(sibling.2? as usize)).sum()
+}
+
 /// Describes a key; `None` if it has no value.
-fn row(entry: &DumpEntry, is_strong: bool) -> Option<Value> {
+fn row(entry: &DumpEntry, is_strong: bool) -> Option<Row> {
     let values = entry.siblings.iter().filter_map(|sibling| Some((sibling.1, sibling.2?)));
     let (versions, (stamp, bytes)) = (values.clone().count(), values.max()?);
-    // The two highest counts in a strong key's stamp mark a register that holds more than its value and receipts.
-    let is_exact = !is_strong || stamp.0 & Envelope::PINNED < Envelope::PINNED - 1;
-    let mut row = Map::new();
-    json_bytes(&mut row, "key", &entry.key);
+    let is_exact = !is_strong || COUNTS_OF_STRINGS.contains(&(stamp.0 & Envelope::PINNED));
+    let mut row = row_of(&entry.key);
     row.append(&mut object([
         ("sector", entry.sector.0.into()),
         ("versions", versions.into()),
         ("bytes", bytes.into()),
         ("bytes_exact", is_exact.into()),
+        ("total_bytes", is_exact.then(|| total_bytes(entry)).into()),
     ]));
-    Some(row.into())
+    Some(row)
 }
 
 /// Parses a cursor made by [`Search::tell`].

@@ -21,7 +21,7 @@
 //! | `problem` | error responses |
 //! | `upload`, `body` | checks on request bodies; JSON bodies |
 //! | `room` | the memory cap on responses |
-//! | `kv`, `keys`, `listing`, `batch` | reading and writing keys |
+//! | `kv`, `keys`, `listing`, `key_details`, `batch` | reading and writing keys |
 //! | `tags`, `late` | entity tags and conditional reads; writes that must not replace newer ones |
 //! | `strong` | conditions and commands in strong keyspaces |
 //! | `transactions` | running, listing and deciding transactions |
@@ -50,6 +50,7 @@ mod erasures;
 mod events;
 mod guard;
 mod io;
+mod key_details;
 mod keys;
 mod keyspaces;
 mod kv;

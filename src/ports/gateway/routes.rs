@@ -1,6 +1,7 @@
 //! The table of routes: path, methods, right and handler. A new route is a row here, and a path in `openapi.json`.
 
 use super::compat::{dynamo, two_phase, two_phase::follower};
+use super::key_details;
 use super::membership::{apply, cancel, plan};
 use super::params::Params;
 use super::problem::{no_route, other_method, wrong};
@@ -37,6 +38,11 @@ const ROUTES: &[Route] = &[
     route("/v1/owners/*", LOGIN, OfKey(Read, |it| keys::owners(it.rest, it.params))),
     route("/v1/trace/*", LOGIN, OfKey(Read, |it| keys::trace(it.now, it.rest, it.params))),
     route("/v1/keys", LOGIN, Plain(Read, |it| listing::keys(it.now, it.params))),
+    route(
+        "/v1/keys/details",
+        LOGIN,
+        Plain(Post("the keys are posted"), |it| key_details::named(it.request, it.params)),
+    ),
     route("/v1/watch", LOGIN, Plain(Read, |it| watch::watch(it.gateway, it.request, it.params))),
     route("/v1/batch", LOGIN, Plain(Post("a batch is posted"), |it| batch::batch(it.request, it.params))),
     route("/v1/txn", LOGIN, Plain(Post("this is a POST"), |it| transactions::run(it.request, it.params))),

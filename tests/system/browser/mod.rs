@@ -6,6 +6,7 @@
 mod access;
 mod cluster;
 mod console;
+mod data;
 mod driver;
 mod frame;
 mod keys;

@@ -11,18 +11,18 @@ use gtstore_protocol::ring::Durability;
 const KEYS: usize = 17;
 
 /// Runs `gtstore`. Returns its exit code, and all that it has printed.
-fn run(cluster: &Cluster, args: &[&str], input: &str) -> (i32, String) {
+pub fn run(cluster: &Cluster, args: &[&str], input: &str) -> (i32, String) {
     let output = gtstore(&[("GTSTORE_MANAGER", &cluster.nodes[0].addr())], args, input);
     (output.status.code().unwrap(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into())
 }
 
 #[track_caller]
-fn says((code, said): (i32, String), wanted: i32, words: &str) {
+pub fn says((code, said): (i32, String), wanted: i32, words: &str) {
     assert!(code == wanted && said.contains(words), "exit code {code}: {said}");
 }
 
 /// Writes two strings, and each kind of collection as a small one, a large one with a TTL, and one of numbers.
-fn fill(client: &mut Client) {
+pub fn fill(client: &mut Client) {
     let mut send = |words: Vec<Vec<u8>>| assert!(matches!(client.call(&words).unwrap(), Value::Integer(_)));
     let bytes = |text: &str| text.as_bytes().to_vec();
     let binary = |at: usize| [&b"\xff\0\"\n"[..at % 5], at.to_string().as_bytes()].concat();
@@ -98,7 +98,7 @@ fn stream_content(client: &mut Client, key: &str) -> Vec<String> {
 }
 
 /// Every key with its type, expiry and elements, in a form that does not depend on the server.
-fn content(client: &mut Client) -> Vec<String> {
+pub fn content(client: &mut Client) -> Vec<String> {
     let mut lines = Vec::new();
     for key in client.run("KEYS *").items() {
         let Value::Bulk(name) = key else { panic!("{key}") };

@@ -7,7 +7,7 @@ mod connections;
 mod differential;
 mod faults;
 mod fields;
-mod files;
+pub mod files;
 mod flush;
 mod large;
 mod notifications;

@@ -248,6 +248,7 @@ const ROUTES: &[(&str, &str, &str)] = &[
     ("GET", "/v1/siblings/KEY?keyspace=KEYSPACE", ""),
     ("GET", "/v1/owners/KEY", ""),
     ("GET", "/v1/trace/KEY?keyspace=KEYSPACE", ""),
+    ("POST", "/v1/keys/details?keyspace=KEYSPACE", r#"{"keys": [{"key": "KEY"}]}"#),
     ("GET", "/v1/keys?keyspace=KEYSPACE&prefix=PREFIX", ""),
     ("POST", "/v1/batch?keyspace=KEYSPACE", BATCH),
     ("POST", "/v1/redis?keyspace=KEYSPACE", r#"{"commands": [["TYPE", "KEY"]]}"#),

@@ -414,6 +414,9 @@ const CASES: &[Case] = &[
     ("get", "/v1/keys", "/v1/keys?prefix=a&limit=10", "", ONE, 200),
     ("get", "/v1/keys", "/v1/keys?limit=0", "", ONE, 400),
     ("get", "/v1/keys", "/v1/keys?keyspace=x", "", ONE, 404),
+    ("post", "/v1/keys/details", "/v1/keys/details", r#"{"keys":[{"key":"k"}]}"#, ONE, 200),
+    ("post", "/v1/keys/details", "/v1/keys/details", r#"{"keys":["k"]}"#, ONE, 400),
+    ("post", "/v1/keys/details", "/v1/keys/details?keyspace=x", r#"{"keys":[]}"#, ONE, 404),
     (
         "post",
         "/v1/batch",

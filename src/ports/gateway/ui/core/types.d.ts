@@ -69,7 +69,7 @@ interface NodeRow {
 interface Disk { id: number; log_bytes: number; disk_free_bytes: number | null; disk_size_bytes: number | null }
 interface Keyspace {
   name: string; n: number; r: number; w: number; next_n: number | null; strong: boolean; conflict: string;
-  durability: string; max_bytes: number | null;
+  durability: string; max_bytes: number | null; when_full: string; max_value_bytes: number | null;
 }
 interface Ring {
   n: number; owners: number[][]; heat: number[] | null; moves: { from: number; to: number; ranges: number[][] }[];

@@ -5,9 +5,13 @@ import { keyAddress, keyPath, keyText } from "../core/keys.js";
 import { known } from "../core/poll.js";
 import { mayList, patterns, readableKeyspaces } from "../core/rights.js";
 import { el, fill, update, VERBATIM } from "../parts/dom.js";
-import { code, empty, keyspaceOptions, link, note, notice } from "../parts/widgets.js";
+import { button, code, empty, keyspaceOptions, link, note, notice } from "../parts/widgets.js";
+import { deletePrefix } from "./delete-prefix.js";
 import { openKey } from "./editor.js";
-import { keyList } from "./key-list.js";
+import { exportPrefix } from "./export.js";
+import { importFile } from "./import.js";
+import { KeyList, listAddress } from "./key-list.js";
+import { fromField, fromText, pathOf, shown } from "./listing.js";
 import { drafts } from "./value-form.js";
 
 const TYPING_MS = 250;
@@ -15,43 +19,84 @@ const TYPING_MS = 250;
 /** @param {Page} page @returns {Navigate} */
 export function keys(page) {
   let place = { keyspace: "", path: "" };
-  /** @type {Keyed} */
-  let prefix = {};
+  let prefix = "";
   let closeKey = () => {};
   let typing = 0;
 
   const label = "Key or prefix";
-  const field = el("input", { ...VERBATIM, type: "search", placeholder: label, "aria-label": label, input });
+  const field = el("input", { ...VERBATIM, type: "search", placeholder: label, "aria-label": label, input, keydown });
   const change = () => (location.hash = keyAddress({ keyspace: keyspaces.value, path: "" }));
   /** @type {HTMLSelectElement} */
   const keyspaces = el("select", { "aria-label": "Keyspace", change });
-  const [list, scopes, editor] = [keyList(page), el("div.buttons.scopes"), el("section.card.editor")];
+  const [list, scopes, editor] = [new KeyList(page), el("div.buttons.scopes"), el("section.card.editor")];
   const form = el("form.inline", { submit }, field, el("button", null, "Open"));
-  page.root.append(el("div.browser", null, el("section.card", null, keyspaces, form, scopes, list.node), editor));
+  const [crumbs, actions] = [el("nav.buttons.crumbs", { "aria-label": "Prefix" }), el("div.buttons.prefix-actions")];
+  const left = el("section.card", null, keyspaces, form, scopes, crumbs, list.node, actions);
+  page.root.append(el("div.browser", null, left, editor));
+
+  function showList() {
+    clearTimeout(typing);
+    update(crumbs, crumbLinks(place, prefix));
+    list.show(place, prefix);
+    offerActions();
+  }
+
+  const openKeyspace = () => known.keyspaces?.find(({ name }) => name === place.keyspace);
+
+  /** @param {string} text @param {(keyspace: Keyspace) => Promise<boolean | void>} act @param {".danger"} [kind] */
+  function action(text, act, kind) {
+    async function click() {
+      const keyspace = openKeyspace();
+      if (keyspace && (await act(keyspace))) list.reload();
+    }
+    const node = button(text, click, kind);
+    // `update` keeps the listener of a button that differs only in its text.
+    node.value = text;
+    return node;
+  }
+
+  function offerActions() {
+    const [writable, which] = [patterns("write", place.keyspace), prefix ? "prefix" : "all"];
+    const mayDelete = list.isAllowed() && writable.some((it) => it.prefix && prefix.startsWith(fromField(it)));
+    const offers = [
+      writable.length > 0 && action("Import…", importFile),
+      list.isAllowed() && action(`Export ${which}…`, ({ name }) => exportPrefix({ keyspace: name, prefix })),
+      mayDelete &&
+        action(`Delete ${which}…`, (it) => deletePrefix({ keyspace: it.name, prefix }, it.strong), ".danger"),
+    ];
+    update(actions, openKeyspace() && offers);
+  }
+
+  /** @param {KeyboardEvent} event */
+  function keydown(event) {
+    if (event.key !== "ArrowDown") return;
+    event.preventDefault();
+    list.view.node.focus();
+  }
 
   function input() {
-    prefix = { key: field.value };
+    prefix = fromText(field.value);
     remember({ prefix: field.value, prefix_base64: null });
     clearTimeout(typing);
-    typing = setTimeout(() => list.show(place, prefix), TYPING_MS);
+    typing = setTimeout(showList, TYPING_MS);
   }
 
   /** @param {Event} event */
   function submit(event) {
     event.preventDefault();
-    location.hash = keyAddress({ ...place, path: keyPath(prefix) }, prefix);
+    location.hash = listAddress({ ...place, path: pathOf(prefix) }, prefix);
   }
 
   /** @type {Navigate} */
   function navigate(path, query) {
     place = { keyspace: query.get("keyspace") || (path ? "default" : firstKeyspace()), path };
     prefix = prefixOf(place.keyspace, query);
-    [keyspaces.value, field.value] = [place.keyspace, keyText(keyPath(prefix))];
+    [keyspaces.value, field.value] = [place.keyspace, shown(prefix)];
     update(scopes, scopeLinks(place.keyspace));
-    list.show(place, prefix);
+    showList();
     closeKey();
     if (!path) return fill(editor, noKey());
-    closeKey = openKey(editor, place, list.reload);
+    closeKey = openKey(editor, place, () => list.noteWrite());
     // On a narrow screen the editor opens above the list.
     if (editor.getBoundingClientRect().top < 0) scrollTo(0, 0);
   }
@@ -63,6 +108,7 @@ export function keys(page) {
   page.follow(["keyspaces"], () => {
     update(keyspaces, keyspaceOptions(readableKeyspaces()));
     keyspaces.value = place.keyspace;
+    offerActions();
   });
   navigate(page.path, page.query);
   return navigate;
@@ -75,12 +121,24 @@ function firstKeyspace() {
 }
 
 /** The URL's prefix, or else the first that the user may list.
- * @param {string} keyspace @param {URLSearchParams} query @returns {Keyed} */
+ * @param {string} keyspace @param {URLSearchParams} query */
 function prefixOf(keyspace, query) {
-  const [key, base64] = [query.get("prefix") ?? "", query.get("prefix_base64")];
-  if (key || mayList({ keyspace, path: "" })) return { key };
-  const own = patterns("read", keyspace).filter((pattern) => pattern.prefix);
-  return own.find((pattern) => pattern.key_base64 === base64) ?? own[0] ?? { key };
+  const base64 = /^([a-z\d+/]{4})*([a-z\d+/]{2}[a-z\d+/=]=)?$/i.exec(query.get("prefix_base64") ?? "")?.[0];
+  const given = fromField({ key: query.get("prefix") || undefined, key_base64: base64 });
+  if (given || mayList({ keyspace, path: "" })) return given;
+  return fromField(patterns("read", keyspace).find((pattern) => pattern.prefix) ?? {});
+}
+
+/** Links to the shorter prefixes that the user may list.
+ * @param {Place} place @param {string} prefix */
+function crumbLinks(place, prefix) {
+  const parts = ["", ...(prefix.match(/[^:/]*[:/]|[^:/]+/g) ?? [])];
+  const links = parts.slice(0, -1).flatMap((part, at) => {
+    const start = parts.slice(0, at + 1).join("");
+    if (!mayList({ ...place, path: pathOf(start) })) return [];
+    return [link(listAddress(place, start), shown(part) || "All keys"), "› "];
+  });
+  return links.length > 0 && [...links, shown(parts[parts.length - 1])];
 }
 
 /** Links to what the user may read, unless that is everything.

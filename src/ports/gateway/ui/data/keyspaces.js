@@ -1,31 +1,73 @@
 // Keyspaces: their kinds, quorums and sizes, the largest first, and whether they are served.
 
-import { bytes, count, sum } from "../core/format.js";
+import { bytes, count, percent, sum } from "../core/format.js";
 import { keyAddress } from "../core/keys.js";
-import { patterns } from "../core/rights.js";
+import { known } from "../core/poll.js";
+import { hasRole, patterns } from "../core/rights.js";
 import { el, update } from "../parts/dom.js";
 import { table } from "../parts/table.js";
-import { badge, card, link, meter, note } from "../parts/widgets.js";
+import { badge, button, card, link, meter, note } from "../parts/widgets.js";
+import { changeKeyspace, createKeyspace, deleteKeyspace, renameKeyspace } from "./keyspace-actions.js";
+
+/** @typedef {Keyspace & {bytes?: number | null}} Sized */
+
+const NEARLY_FULL = 0.9;
 
 /** @param {Page} page */
 export function keyspaces(page) {
   page.follow(["keyspaces", "usage", "health"], ({ keyspaces: all, usage, health }) => {
     if (!all) return;
     const rows = all.map((it) => ({ ...usage?.keyspaces.find(({ name }) => name === it.name), ...it }));
-    rows.sort((one, other) => (other.bytes ?? 0) - (one.bytes ?? 0));
-    const total = sum(rows, (it) => it.bytes);
+    rows.sort((one, other) => allCopies(other) - allCopies(one));
+    const [total, mayChange] = [sum(rows, allCopies), hasRole("keyspaces")];
     const shown = table("Keyspaces", rows, [
-      { head: "Keyspace", kind: "wide", cell: ({ name }) => el("span.named", null, nameOf(name)) },
-      { head: "State", kind: "wide", cell: ({ name }) => health && service(name, health) },
-      { head: "Kind", kind: "wide", cell: (it) => (it.strong ? "strong" : `eventual, ${it.conflict}`) },
-      { head: "N/R/W", hint: "Copies, read quorum and write quorum", cell: quorums },
-      { head: "Durability", cell: (it) => it.durability },
+      { head: "Keyspace", kind: "wide", cell: (it) => el("span.named", null, nameOf(it.name), kindOf(it)) },
+      { head: "All copies", kind: "wide", hint: "N times its size", cell: (it) => share(it, total) },
+      { head: "Size", kind: "number", hint: "Keys and values of one copy", cell: (it) => bytes(it.bytes) },
       { head: "Keys", kind: "number", cell: (it) => count(it.keys) },
-      { head: "Bound", kind: "number", cell: (it) => (it.max_bytes ? bytes(it.max_bytes) : "none") },
-      { head: "Size", kind: "wide", cell: (it) => meter(it.bytes ?? 0, total, bytes(it.bytes)) },
+      { head: "N/R/W", hint: "Copies, read quorum and write quorum", cell: quorums },
+      { head: "Bound", kind: "wide", cell: bound },
+      { head: "State", kind: "wide", cell: ({ name }) => health && service(name, health) },
+      mayChange && { head: "Actions", kind: "wide", cell: ({ name }) => actions(name) },
     ]);
-    update(page.root, card("Keyspaces", usage && note(`${bytes(total)} in one copy of each`), shown));
+    const largest = `holds the most: ${bytes(allCopies(rows[0]))} of ${bytes(total)}, with all copies.`;
+    const summary = el("p", null, total > 0 && [el("b", null, rows[0].name), ` ${largest}`]);
+    update(page.root, card("Keyspaces", mayChange && button("New keyspace", createKeyspace, ".main"), summary, shown));
   });
+}
+
+/** @param {Sized} [keyspace] */
+const allCopies = (keyspace) => (keyspace?.bytes ?? 0) * (keyspace?.n ?? 0);
+
+/** @param {Keyspace} it */
+const kindOf = (it) => el("small", null, `${it.strong ? "strong" : `eventual, ${it.conflict}`}, ${it.durability}`);
+
+/** @param {Sized} keyspace @param {number} total */
+function share(keyspace, total) {
+  const own = allCopies(keyspace);
+  if (typeof keyspace.bytes !== "number") return bytes(null);
+  return meter(own, total, `${bytes(own)}, ${percent((100 * own) / (total || 1))}`);
+}
+
+/** @param {Sized} keyspace */
+function bound({ bytes: size, max_bytes: most, when_full: whenFull }) {
+  if (!most) return note("none");
+  const isTight = whenFull === "refuse" && (size ?? 0) >= most * NEARLY_FULL;
+  return meter(size ?? 0, most, `${bytes(most)}, ${whenFull}s`, isTight ? "bad" : "info");
+}
+
+/** @param {string} name */
+function actions(name) {
+  /** A button outlives polls, so it looks its keyspace up when it is pressed.
+   * @param {string} text @param {(keyspace: Keyspace) => unknown} act */
+  function action(text, act, kind = "") {
+    const click = () => known.keyspaces?.filter((it) => it.name === name).forEach((it) => act(it));
+    return el(`button${kind}`, { type: "button", value: name, "aria-label": `${text} ${name}`, click }, text);
+  }
+  const rights = [known.about?.rights.read, known.about?.rights.write];
+  const hasAllKeys = rights.every((own) => own?.some((it) => !it.keyspace && it.prefix && it.key === ""));
+  const others = [hasAllKeys && action("Rename", renameKeyspace), action("Delete", deleteKeyspace, ".danger")];
+  return el("div.keyspace-actions", null, action("Change", changeKeyspace), name !== "default" && others);
 }
 
 /** @param {string} keyspace */
