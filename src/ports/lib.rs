@@ -5,6 +5,7 @@
 //! | [`service`] | all that stands between the sockets and the machine of a server: door, gateway and Redis port |
 //! | [`door`] | who is on each accepted connection: logins, sessions that end, and the rights of native clients |
 //! | [`gateway`] | the HTTP API, the metrics and the web console |
+//! | [`history`] | the series and events that servers keep for the web console |
 //! | [`redis`] | Redis sessions, and carrying their commands out on the cluster |
 //! | [`watch`] | the watches of a node's clients |
 //! | `local` | the client by which both ports ask the machine in their process: ids, stamps and repeats |
@@ -12,6 +13,7 @@
 
 pub mod door;
 pub mod gateway;
+pub mod history;
 pub mod limits;
 mod local;
 pub mod redis;

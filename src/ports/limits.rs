@@ -6,6 +6,10 @@ use gtstore_protocol::limits::LARGE_VALUE_BYTES_MAX;
 pub(crate) const HTTP_STREAMS_MAX: usize = 64;
 /// Most recent events kept for later subscribers.
 pub(crate) const EVENTS_MAX: usize = 200;
+/// The shortest and longest time for which pages share the answer to a poll, and what each node adds to the shortest.
+/// A larger cluster is asked less often; an event ends the sharing at once.
+pub(crate) const POLL_SHARED_MS: (u64, u64) = (1500, 15_000);
+pub(crate) const POLL_SHARED_MS_PER_NODE: u64 = 100;
 /// Most operations in a batch. They are all in flight at once.
 pub(crate) const BATCH_OPERATIONS_MAX: usize = 1000;
 /// Most JSON values in a request body: enough for a full batch with all fields, or a partition of all members. A

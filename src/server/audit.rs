@@ -68,6 +68,7 @@ pub(super) fn paths(folder: &Path, trail: Trail) -> (PathBuf, PathBuf) {
 
 /// Queues an entry. A refusal that repeats is only counted.
 pub(super) fn record(entry: Entry) {
+    crate::history::note(&entry);
     let Some(audit) = AUDIT.get() else { return };
     let mut state = audit.lock();
     let admitted = if entry.trail == Trail::Refusals { state.repeats.admit(entry) } else { Some(entry) };

@@ -14,6 +14,7 @@
 //! | `logging` | a server's log and status lines, written by threads of their own |
 //! | `ports`, `serve` | start and run the [service](gtstore_ports::service) of either server: door, HTTP and Redis |
 //! | `audit` | the audit trail's files, written by a thread of their own |
+//! | `history` | runs the recorder of series and events; their files |
 //! | `operator` | answers about this process: its release, diagnostics and audit |
 //! | [`config`] | the user's configuration file and environment |
 //! | [`console`] | messages on standard error, which never fail |
@@ -31,6 +32,7 @@ pub mod console;
 mod dialer;
 mod event;
 pub mod files;
+mod history;
 mod limits;
 mod log_thread;
 pub mod logging;

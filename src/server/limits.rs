@@ -110,3 +110,12 @@ pub(crate) const GUESSES_NICE: i32 = 10;
 /// How long a dial may take if there are other addresses to try, in milliseconds. A paused manager accepts connections.
 /// It covers the three round trips of TLS at the greatest distance, and doubles with each round of such dials.
 pub(crate) const DIAL_PATIENCE_MS: u64 = 1000;
+
+/// Bytes queued on a link from which the history waits, so that tables and heartbeats do not queue behind it.
+pub(crate) const HISTORY_QUEUED_BYTES_MAX: usize = 16 << 10;
+/// Most batches that wait for the history's files: 16 seconds' worth, or more.
+pub(crate) const HISTORY_BATCHES_MAX: usize = 64;
+/// Most bytes of a file of rows: a day of 100 nodes fits.
+pub(crate) const HISTORY_FILE_BYTES_MAX: u64 = 32 << 20;
+/// Most bytes of a file of events: about twice as many as are kept.
+pub(crate) const HISTORY_EVENT_FILE_BYTES_MAX: u64 = 1 << 20;

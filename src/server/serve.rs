@@ -221,7 +221,7 @@ impl Server {
 
     /// Replaces the client's connections after a renewal, while they carry no call. Other servers refuse requests on
     /// them once the old certificate has ended.
-    fn follow_certificate(&mut self) {
+    pub(crate) fn follow_certificate(&mut self) {
         if certificate_of(&self.net) != self.ports.certificate && self.service.is_http_idle() {
             self.ports.certificate = certificate_of(&self.net);
             for closed in

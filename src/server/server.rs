@@ -4,6 +4,7 @@ use super::audit;
 use super::certs::{self, Renewal};
 use super::event::Event;
 use super::files::{Files, ListFile};
+use super::history::History;
 use super::log_thread::LogThread;
 use super::logging;
 use super::operator::AuditReader;
@@ -47,6 +48,7 @@ pub(super) struct Server {
     pub(super) net: Net,
     pub(super) service: Service,
     pub(super) ports: Ports,
+    pub(super) history: History,
     /// When this turn began, or between turns when the last one ended.
     pub(super) now: Now,
     /// Events for the driver that do not come straight from a socket.
@@ -77,6 +79,7 @@ impl Server {
         reloads: &Reloads<S>,
     ) -> Result<Self, String> {
         let (ports, service) = Ports::start(&net, files.path(), S::SERVER, web, redis)?;
+        let history = History::new(files.path());
         let renewal = Renewal::start(&net, managers)?;
         let log = LogThread::start(files, net.waker())
             .map_err(|error| format!("cannot start the log thread: {error}"))?;
@@ -91,6 +94,7 @@ impl Server {
             net,
             service,
             ports,
+            history,
             list_file,
             now,
             events: VecDeque::new(),
@@ -197,13 +201,16 @@ impl Server {
     /// The process's metrics.
     pub(super) fn figures(&self) -> ProcessFigures {
         let (open_files, open_files_max) = process::open_files();
+        ProcessFigures { open_files, open_files_max, ..self.quick_figures() }
+    }
+
+    /// Those without the open files, which take a while to count.
+    pub(super) fn quick_figures(&self) -> ProcessFigures {
         let traffic = self.net.traffic();
         ProcessFigures {
             started: self.started,
             cpu_us: process::cpu_us(),
             resident_bytes: process::resident_bytes(),
-            open_files,
-            open_files_max,
             native_connections: traffic.native_connections as u64,
             http_connections: traffic.http_connections as u64,
             events: self.meter.events,

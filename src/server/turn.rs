@@ -16,9 +16,10 @@ use super::server::Server;
 use super::settings::{Configured, Reloads};
 use gtstore_cluster::node::Node;
 use gtstore_net::sockets::NetEvent;
+use gtstore_ports::history::Scene;
 use gtstore_ports::service::Service;
 use gtstore_protocol::ring::{Level, Table};
-use gtstore_protocol::types::Instant;
+use gtstore_protocol::types::{Instant, Now};
 use gtstore_protocol::wire::client::DATA_REQUEST;
 use gtstore_protocol::wire::hello::Role;
 use gtstore_protocol::wire::pack::PACK;
@@ -41,6 +42,9 @@ pub(super) trait Driver {
     /// The level of the machine's table.
     fn level(&self) -> Level;
 
+    /// What the history looks at, once there is a table.
+    fn scene(&self, now: Now) -> Option<Scene<'_>>;
+
     /// The node that serves reads and writes.
     fn node(&self) -> Option<&Node> {
         None
@@ -60,8 +64,14 @@ impl Server {
         reloads: &Reloads<D::Settings>,
         mut events: Vec<NetEvent>,
     ) -> Result<(), String> {
+        self.keep_history(driver);
         while !self.is_ended {
-            let deadline = driver.before_wait(self).into_iter().chain(self.service.deadline()).min();
+            let deadline = driver
+                .before_wait(self)
+                .into_iter()
+                .chain(self.service.deadline())
+                .chain(self.history.deadline())
+                .min();
             self.wait(deadline, &mut events)?;
             if let Some(fresh) = reloads.take() {
                 driver.reload(self, fresh);
@@ -69,6 +79,7 @@ impl Server {
             self.screen(driver.audited_table(), &mut events);
             self.hear(driver, events.drain(..))?;
             self.call(Service::tick);
+            self.keep_history(driver);
             self.settle(driver)?;
             self.net.raise_level(driver.level());
             self.queue_replies();
@@ -92,6 +103,7 @@ impl Server {
                         && matches!(self.service.role(conn), Some(Role::Client(_))) =>
                 {
                     requests.reserve(events.len() + 1);
+                    self.history.native_requests += frame.messages().len() as u64;
                     requests.push((conn, frame));
                 }
                 event => {

@@ -264,3 +264,23 @@ fn three_empty_managers_found_one_cluster_which_becomes_secure_one_restart_at_a_
     let its = group.cluster.tls(&format!("manager-{standby}"));
     assert!(complaint(group.run(standby, &["certs", "revoke", text(&its)])).contains("a manager uses"));
 }
+
+#[test]
+fn the_history_passes_to_the_manager_that_takes_over() {
+    let mut group = Group::of_three(Cluster::new(1, 1));
+    let wait_for = |server: &mut Server, text: &str| {
+        let mut http = crate::http::http(server);
+        wait_until(text, || http.get("/v1/history/events").text().contains(text).then_some(()));
+    };
+    group.insist(1, &["keyspace", "create", "carts"]);
+    wait_for(group.manager(2), "keyspace carts was created");
+    group.manager(0).kill();
+    group.insist(1, &["keyspace", "create", "orders"]);
+    let view: Value = serde_json::from_str(&group.insist(1, &["cluster", "managers", "-o", "json"])).unwrap();
+    let takeover = format!("{} has taken over", view["acting"].as_str().unwrap());
+    for server in group.others.iter_mut().chain(&mut group.cluster.nodes) {
+        for text in ["keyspace carts was created", &takeover, "keyspace orders was created"] {
+            wait_for(server, text);
+        }
+    }
+}

@@ -17,12 +17,12 @@ pub use gtstore_protocol::wire::operator::Trail;
 pub struct Entry {
     /// Where it is written.
     pub trail: Trail,
-    action: &'static str,
+    pub action: &'static str,
     /// Who asked, if that is known.
     pub user: Option<String>,
     pub from: Option<SocketAddr>,
     protocol: Option<&'static str>,
-    detail: String,
+    pub detail: String,
     /// The number of events that it stands for.
     count: u64,
 }

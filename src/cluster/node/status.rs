@@ -309,7 +309,7 @@ impl Node {
         }
     }
 
-    pub(super) fn cluster_status(&self) -> ClusterStatus {
+    pub fn cluster_status(&self) -> ClusterStatus {
         let Some(table) = self.table() else { return ClusterStatus::default() };
         let small = |count: usize| u16::try_from(count).unwrap_or(u16::MAX);
         let loads = table.loads();
@@ -340,7 +340,7 @@ impl Node {
         }
     }
 
-    pub(super) fn statistics(&self, since: WallMs) -> Figures {
+    pub fn statistics(&self, since: WallMs) -> Figures {
         let heard = |node| Some((node, self.env.peers.silent_ms(node, self.env.now())?));
         Figures {
             heard: self.env.peers.all().filter_map(heard).collect(),

@@ -9,14 +9,15 @@ use super::params::Params;
 use super::problem::problem;
 use super::troubles::Troubles;
 use super::{Answered, Next};
+use crate::history::changes::of_status;
+use crate::history::entry::Event;
 use crate::limits::{EVENTS_MAX, HTTP_STREAMS_MAX};
 use crate::report::json::object;
 use gtstore_protocol::http::{Header, Request, Response};
-use gtstore_protocol::ring::MemberState;
-use gtstore_protocol::types::{ConnId, Health, Instant, NodeId, Room, WallMs};
-use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
+use gtstore_protocol::types::{ConnId, Instant, WallMs};
+use gtstore_protocol::wire::client::ClusterStatus;
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 /// Interval between status polls, in milliseconds.
 pub(super) const LOOK_MS: u64 = 1000;
@@ -28,14 +29,6 @@ pub(super) const BEAT: &str = ": still here\n\n";
 /// What a listener over the cap is told.
 const TOO_MANY: &str = "too many clients listen; reconnect later, or poll /v1/events?since=0";
 const STREAM: &str = "text/event-stream";
-
-/// Whether it is good news.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Level {
-    Good,
-    Bad,
-    Info,
-}
 
 /// The recent events and their subscribers.
 #[derive(Debug, Default)]
@@ -136,103 +129,25 @@ fn line(number: u64, data: &Value) -> String {
 
 /// The events between two polls.
 fn changes(wall: WallMs, before: &ClusterStatus, now: &ClusterStatus) -> Vec<Value> {
-    let mut events = Vec::new();
-    let mut tell = |kind: &'static str, level, node: Option<NodeId>, text: String| {
-        let level = match level {
-            Level::Good => "good",
-            Level::Bad => "bad",
-            Level::Info => "info",
-        };
-        events.push(Value::from(object([
+    let json = |event: Event| {
+        Value::from(object([
             ("at_ms", wall.0.into()),
-            ("kind", kind.into()),
-            ("level", level.into()),
-            ("node", node.map(|node| node.0).into()),
-            ("text", text.into()),
-        ])));
+            ("kind", event.kind.into()),
+            ("level", event.tone.word().into()),
+            ("node", event.node.map(|node| node.0).into()),
+            ("text", event.text.into()),
+        ]))
     };
-    if before.epoch != now.epoch {
-        tell("epoch", Level::Info, None, format!("the table has epoch {}", now.epoch));
-    }
-    match (before.serving, now.serving) {
-        (false, true) => tell("serving", Level::Good, None, "the cluster serves".to_owned()),
-        (true, false) => tell("serving", Level::Bad, None, "the cluster does not serve".to_owned()),
-        (true, true) | (false, false) => {}
-    }
-    match (before.moving, now.moving) {
-        (0, 1..) => tell("moving", Level::Info, None, format!("{} sectors begin to move", now.moving)),
-        (1.., 0) => tell("moving", Level::Good, None, "all sectors are where they belong".to_owned()),
-        (_, _) => {}
-    }
-    let old: BTreeMap<NodeId, &NodeStatus> = before.nodes.iter().map(|node| (node.node, node)).collect();
-    for node in &now.nodes {
-        match old.get(&node.node) {
-            Some(old) => node_changes(old, node, &mut tell),
-            None => tell("node", Level::Good, Some(node.node), format!("node {} has joined", node.node)),
-        }
-    }
-    for id in old.keys().filter(|id| now.nodes.iter().all(|node| node.node != **id)) {
-        tell("node", Level::Info, Some(*id), format!("node {id} is no member any more"));
-    }
-    events
-}
-
-fn node_changes(
-    before: &NodeStatus,
-    now: &NodeStatus,
-    tell: &mut impl FnMut(&'static str, Level, Option<NodeId>, String),
-) {
-    let (id, node) = (now.node, Some(now.node));
-    if before.health != now.health {
-        let level = match now.health {
-            Health::Up => Level::Good,
-            Health::Suspected => Level::Info,
-            Health::CutOff | Health::Down => Level::Bad,
-        };
-        tell("node", level, node, format!("node {id} is {}", now.health));
-    }
-    if before.incarnation != now.incarnation && before.incarnation.0 != 0 {
-        tell("node", Level::Info, node, format!("node {id} has restarted, or has dropped sectors"));
-    }
-    if before.state != now.state {
-        let level = if now.state == MemberState::Lost { Level::Bad } else { Level::Info };
-        tell("node", level, node, format!("node {id} is {}", crate::report::standing::word(now.state)));
-    }
-    match (before.vitals.hint_bytes, now.vitals.hint_bytes) {
-        (0, 1..) => {
-            tell("hints", Level::Info, node, format!("node {id} holds hints for a node that is away"));
-        }
-        (1.., 0) => tell("hints", Level::Good, node, format!("node {id} has delivered its hints")),
-        (_, _) => {}
-    }
-    match (before.vitals.damaged, now.vitals.damaged) {
-        (0, 1..) => tell("repair", Level::Bad, node, format!("node {id} has found its log damaged")),
-        (1.., 0) => tell("repair", Level::Good, node, format!("node {id} has all its copies again")),
-        (_, _) => {}
-    }
-    match (before.vitals.room, now.vitals.room) {
-        (Room::Enough, Room::Low | Room::Full) => {
-            tell("disk", Level::Bad, node, format!("the disk of node {id} has no room for more values"));
-        }
-        (Room::Low | Room::Full, Room::Enough) => {
-            tell("disk", Level::Good, node, format!("the disk of node {id} has room again"));
-        }
-        (Room::Enough, Room::Enough) | (Room::Low | Room::Full, Room::Low | Room::Full) => {}
-    }
-    match (before.vitals.refused, now.vitals.refused) {
-        (0, 1..) => {
-            tell("load", Level::Bad, node, format!("node {id} cannot keep up, and refuses requests"));
-        }
-        (1.., 0) => tell("load", Level::Good, node, format!("node {id} keeps up again")),
-        (_, _) => {}
-    }
+    of_status(before, now).into_iter().map(json).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use gtstore_protocol::types::{Epoch, Incarnation};
+    use gtstore_protocol::ring::MemberState;
+    use gtstore_protocol::types::{Epoch, Health, Incarnation, NodeId, Room};
     use gtstore_protocol::wire::Vitals;
+    use gtstore_protocol::wire::client::NodeStatus;
 
     fn status(epoch: u64, nodes: &[(u32, Health)]) -> ClusterStatus {
         let node = |&(id, health): &(u32, Health)| NodeStatus {

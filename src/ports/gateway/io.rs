@@ -44,6 +44,8 @@ pub enum Input {
     Drained { conn: ConnId, at: Instant },
     /// A stream's caller may no longer read its keys, for this reason.
     Forbidden { conn: ConnId, why: String },
+    /// The history wants a verdict.
+    CheckHealth,
     /// The deadline has passed.
     Tick,
 }

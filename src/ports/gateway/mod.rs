@@ -34,6 +34,7 @@
 //! | `ask` | requests about the cluster |
 //! | `cluster`, `moves`, `pace`, `checkup` | reports about the cluster |
 //! | `events`, `troubles` | the event stream; counts of troubles that are over |
+//! | `history`, `polls` | stored series and events; answers that pages share |
 //! | `metrics`, `targets` | metrics for Prometheus, and the addresses that it scrapes |
 //! | `ui` | the page's files |
 
@@ -49,6 +50,7 @@ mod cors;
 mod erasures;
 mod events;
 mod guard;
+mod history;
 mod io;
 mod key_details;
 mod keys;
@@ -62,6 +64,7 @@ mod moves;
 pub mod operator;
 mod pace;
 mod params;
+mod polls;
 mod problem;
 pub mod redis;
 mod repair;
@@ -86,6 +89,7 @@ pub use cors::Origins;
 pub use guard::Hosts;
 pub use io::{Input, Output};
 
+use crate::history::{SharedStore, Verdict};
 use crate::local::{self, Sent};
 use crate::redis::session;
 use crate::report::readiness::Readiness;
@@ -142,6 +146,11 @@ pub struct Gateway {
     /// A Unix second and its cached `Date` header.
     date: (u64, String),
     events: Events,
+    polls: polls::Polls,
+    pub(crate) history: SharedStore,
+    /// For the history: the result of its health check, and the reads and writes of keys so far.
+    pub(crate) verdict: Option<Verdict>,
+    pub(crate) key_calls: u64,
     streams: watch::Streams,
     relay: redis::Relay,
     erasures: erasures::Erasures,
@@ -298,6 +307,10 @@ impl Gateway {
             last_call: 0,
             date: (u64::MAX, String::new()),
             events: Events::default(),
+            polls: polls::Polls::default(),
+            history: SharedStore::default(),
+            verdict: None,
+            key_calls: 0,
             streams: watch::Streams::new(),
             relay: redis::Relay::default(),
             erasures: erasures::Erasures::default(),
@@ -355,8 +368,9 @@ impl Gateway {
             }
             Err(fault) => (false, true, true, Err(problem::unreadable(fault))),
         };
-        let grant = request.ok().and_then(|request| self.options.origins.grant(&request));
+        let grant = request.as_ref().ok().and_then(|request| self.options.origins.grant(request));
         let asker = Asker { conn, caller, head_only, closes, grant, only_reads, waited_us, value_bytes: 0 };
+        let next = if let Ok(request) = &request { self.join_poll(now, &asker, request, next) } else { next };
         self.go_on(now, Some(asker), next, out);
     }
 
@@ -417,6 +431,7 @@ impl Gateway {
             Ok(Next::Respond(response)) | Err(response) => response,
         };
         if let Some(asker) = asker {
+            self.end_poll(now, asker.conn, &response, out);
             self.respond(now, asker, response, out);
         }
     }
@@ -440,6 +455,7 @@ impl Gateway {
     fn call(&mut self, now: Now, work: u64, place: usize, call: Call, ttl_ms: u32, out: &mut Vec<Output>) {
         self.last_call += 1;
         let name = self.last_call;
+        self.key_calls += u64::from(is_about_key(&call));
         let is_own = match &call {
             Call::Ask { to, .. } => *to == Target::Any,
             Call::Get { .. } | Call::Put { .. } | Call::Delete { .. } => self.options.holds_keys,
@@ -551,6 +567,7 @@ impl Machine for Gateway {
             Input::Hashed(hash) => self.hashed(now, hash, out),
             Input::Told { request, message } => self.told(now, request.0, message, out),
             Input::Client(input) => self.tell_client(now, input, out),
+            Input::CheckHealth => self.check_health(now, out),
             Input::Tick => {
                 self.readiness.start(now.mono);
                 self.expire_rounds(now, out);

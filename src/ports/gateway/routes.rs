@@ -1,6 +1,7 @@
 //! The table of routes: path, methods, right and handler. A new route is a row here, and a path in `openapi.json`.
 
 use super::compat::{dynamo, two_phase, two_phase::follower};
+use super::history;
 use super::key_details;
 use super::membership::{apply, cancel, plan};
 use super::params::Params;
@@ -92,6 +93,8 @@ const ROUTES: &[Route] = &[
     route("/v1/cluster/load", LOGIN, Plain(Read, |it| pace::load(it.params))),
     route("/v1/cluster/faults", FAULTS, Bare(Own, |it| cluster::faults(it.request))).read_with(LOGIN),
     route("/v1/events", LOGIN, Plain(Read, |it| it.gateway.events.answer(it.request, it.params))),
+    route("/v1/history/series", LOGIN, Plain(Read, |it| history::series(it.gateway, it.now, it.params))),
+    route("/v1/history/events", LOGIN, Plain(Read, |it| history::events(it.gateway, it.now, it.params))),
     route("/v1/openapi.json", LOGIN, Bare(Read, |_| openapi())),
     route("/metrics", LOGIN, Bare(Read, |_| metrics::metrics())),
     route("/", LOGIN, Raw(two_phase::root)),

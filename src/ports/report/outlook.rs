@@ -15,6 +15,14 @@ use gtstore_protocol::wire::group;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The result of a health check.
+#[derive(Debug)]
+pub struct Verdict {
+    pub(crate) state: State,
+    pub(crate) is_split: bool,
+    pub(crate) sentence: String,
+}
+
 /// The body of `/v1/cluster/health`.
 pub(crate) fn json_outlook(survey: &Survey) -> Map<String, Value> {
     let checkup = Checkup::of(survey);
@@ -33,6 +41,13 @@ pub(crate) fn json_outlook(survey: &Survey) -> Map<String, Value> {
         ("level_max", Level::NEWEST.0.into()),
     ]));
     json
+}
+
+/// The verdict, for the history.
+pub(crate) fn verdict_of(survey: &Survey) -> Verdict {
+    let checkup = Checkup::of(survey);
+    let sentence = verdict(survey, &checkup, &node_states(survey, &checkup.sides));
+    Verdict { state: checkup.state(), is_split: checkup.sides.len() > 1, sentence }
 }
 
 /// The main cause and its effect on clients.

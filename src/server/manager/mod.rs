@@ -21,12 +21,14 @@ use gtstore_cluster::manager::group::{self, Bootstrap, Seat, io as seat};
 use gtstore_cluster::manager::io::{Input, Output, UpgradeInput};
 use gtstore_net::{clock, random, tls};
 use gtstore_ports::gateway::{self, Hosts};
+use gtstore_ports::history::entry::HISTORY;
+use gtstore_ports::history::{Post, Scene};
 use gtstore_ports::service::Question;
 use gtstore_protocol::certificate::Certificate;
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{Level, Profile, Table};
-use gtstore_protocol::types::{ClusterId, ConnId, DiskUuid, Instant, RequestId};
+use gtstore_protocol::types::{ClusterId, ConnId, DiskUuid, Instant, Now, RequestId};
 use gtstore_protocol::version::new_cluster_id;
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::certs::Applying;
@@ -187,6 +189,7 @@ fn run(settings: &Settings, reloads: &Reloads<Settings>) -> Result<(), String> {
         fresh_id: DiskUuid(random_id()?),
         gateway: Some(gateway::OWN),
     };
+    let own_addr = options.addr.clone();
     let seat = Seat::open(
         clock::mono(),
         &mut files,
@@ -202,6 +205,7 @@ fn run(settings: &Settings, reloads: &Reloads<Settings>) -> Result<(), String> {
         ClusterId(0) => announce(&format_args!("{NAME}: candidate listening on {addr}")),
         cluster => announce(&format_args!("{NAME}: cluster {cluster} listening on {addr}")),
     }
+    server.history.addr = own_addr;
     notify::started();
     server.set_list(seat.access_list(), seat.is_exposed());
     server.run(&mut Process { seat, identity, peers: Peers::default() }, reloads, Vec::new())?;
@@ -267,6 +271,10 @@ impl Driver for Process {
                 }
                 opened(server, conn, hello.role)
             }
+            Event::Received { conn, role: Role::Member(_), frame } if frame.kind == HISTORY => {
+                server.hear_history(conn, frame);
+                None
+            }
             Event::Received { conn, role, frame } => received(server, conn, role, frame)
                 .inspect_err(|error| server.reject(conn, error))
                 .ok()
@@ -292,6 +300,12 @@ impl Driver for Process {
 
     fn level(&self) -> Level {
         self.seat.identity().level
+    }
+
+    fn scene(&self, now: Now) -> Option<Scene<'_>> {
+        let post = if self.seat.acts() { Post::Acting } else { Post::Standby };
+        let (table, status) = (self.seat.table()?, self.seat.status(now));
+        Some(Scene { post, table, status, managers: self.seat.member_links().collect() })
     }
 
     fn audited_table(&self) -> Option<&Table> {
@@ -364,6 +378,12 @@ impl Process {
 
     /// Takes a frame of another manager.
     fn heard(&mut self, server: &mut Server, conn: ConnId, frame: Frame) -> Result<(), String> {
+        if frame.kind == HISTORY {
+            if self.seat.member_links().any(|link| link == conn) {
+                server.hear_history(conn, frame);
+            }
+            return Ok(());
+        }
         let decoded = GroupMessage::decode(frame.kind, frame.body);
         let Ok(message) = decoded.inspect_err(|error| server.net.end(conn, error)) else { return Ok(()) };
         self.peers.came_up(conn);

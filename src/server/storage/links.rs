@@ -45,6 +45,11 @@ impl Links {
         dialer.map(|dialer| (dialer.addr().to_owned(), dialer.trouble().to_owned())).unwrap_or_default()
     }
 
+    /// The connection to the manager, while it is up.
+    pub(super) fn manager_conn(&self) -> Option<ConnId> {
+        self.lines.get(&Line::Manager)?.conn()
+    }
+
     /// When the next dial is due.
     pub(super) fn due(&self) -> Option<Instant> {
         self.lines.values().filter_map(Dialer::due).chain(self.manager_overdue_at()).min()

@@ -30,10 +30,12 @@ use gtstore_cluster::access::{self, Exposure, NodeInput};
 use gtstore_cluster::node::Node;
 use gtstore_cluster::node::io::{Answers, Input, Output};
 use gtstore_engine::DiskRequest;
+use gtstore_ports::history::entry::HISTORY;
+use gtstore_ports::history::{Post, Scene};
 use gtstore_ports::service::{Question, Service};
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::ring::Level;
-use gtstore_protocol::types::{ConnId, Instant, NodeId, RequestId};
+use gtstore_protocol::types::{ConnId, Instant, NodeId, Now, RequestId};
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::client::{ClientReply, DATA_REQUEST, ProcessFigures, Request};
 use gtstore_protocol::wire::codec::DecodeError;
@@ -245,6 +247,12 @@ impl Driver for Process<'_> {
         self.node.identity().level
     }
 
+    fn scene(&self, _: Now) -> Option<Scene<'_>> {
+        let (table, status) = (self.node.table()?, self.node.cluster_status());
+        let managers = self.links.manager_conn().into_iter().collect();
+        Some(Scene { post: Post::Node(status.observer), table, status: Some(status), managers })
+    }
+
     fn node(&self) -> Option<&Node> {
         Some(&self.node)
     }
@@ -333,6 +341,10 @@ impl Process<'_> {
                     self.handle(server, Input::Access(NodeInput::Linked { conn, cluster_id, proof }))?;
                 }
                 input
+            }
+            Dialed::Frame(frame) if frame.kind == HISTORY && line == Line::Manager => {
+                server.hear_history(conn, frame);
+                None
             }
             Dialed::Frame(frame) => self.decode(conn, line, frame).map(Some).unwrap_or_else(|error| {
                 net.reject(conn, &error);

@@ -1,6 +1,6 @@
 //! What surrounds the views: screens, addresses, the search, themes, and several windows.
 
-use super::{HURRY, SCREENS, browser, driver::Browser, open_cluster, photograph, transactions};
+use super::{SCREENS, browser, driver::Browser, open_cluster, photograph, transactions};
 use crate::common::cluster::Cluster;
 use crate::common::process::Port;
 use crate::http::addr_of;
@@ -18,7 +18,7 @@ const PAGES: [(&str, &str, &str, &str); 13] = [
     ("keyspaces", "data/keyspaces", "tbody", "accounts"),
     ("keys", "data/keys/greeting", ".editor", "written"),
     ("metrics", "metrics", ".u-legend", "Reads"),
-    ("events", "activity/events", ".log", "epoch"),
+    ("events", "activity/events", ".view", "accounts was created"),
     ("transactions", "activity/transactions", ".held", "in accounts"),
     ("console", "console", "#console:not([hidden])", "gtstore:default>"),
 ];
@@ -63,7 +63,6 @@ fn a_person_finds_the_way_also_in_a_browser_that_blocks_site_data() {
                   theme.dispatchEvent(new Event('change')); return getComputedStyle(document.body).colorScheme";
     assert_eq!(browser.run(script, &[]), "dark");
     serves_many_windows_that_watch_a_key(&browser, &page);
-    says_what_is_not_known_of_the_past(&browser, &page);
     asks_only_for_the_verdict_while_it_is_hidden(&browser, &page);
     assert_eq!(browser.errors(), [""; 0]);
 }
@@ -108,27 +107,6 @@ fn serves_many_windows_that_watch_a_key(browser: &Browser, page: &str) {
     for _ in 1..WINDOWS {
         browser.close_window();
     }
-}
-
-fn says_what_is_not_known_of_the_past(browser: &Browser, page: &str) {
-    // As if all nodes had been running for long, and then were started anew.
-    let started = "window.started = 0; const ask = window.fetch;\
-                 window.fetch = async (path, options) => {\
-                   const answer = await ask(path, options);\
-                   if (!path.startsWith('/v1/cluster/load')) return answer;\
-                   const load = await answer.json();\
-                   load.points = [];\
-                   load.started_ms = Object.fromEntries(load.nodes.map((id) => [id, window.started]));\
-                   return new Response(JSON.stringify(load));\
-                 }";
-    browser.run_first(started);
-    browser.run_first(HURRY);
-    browser.open("about:blank");
-    browser.open(&format!("{page}#/metrics"));
-    browser.wait_for(".coverage", "No request failed.");
-    browser.run("window.started = Date.now()", &[]);
-    browser.wait_for(".coverage", "No request that is known of failed.");
-    browser.wait_for(".coverage", "may be missing");
 }
 
 fn asks_only_for_the_verdict_while_it_is_hidden(browser: &Browser, page: &str) {

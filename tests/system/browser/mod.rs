@@ -9,6 +9,7 @@ mod console;
 mod data;
 mod driver;
 mod frame;
+mod history;
 mod keys;
 mod login;
 mod social;

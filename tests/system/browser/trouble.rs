@@ -54,6 +54,9 @@ fn shows_a_partition(browser: &Browser, page: &str) {
     browser.wait_for(".sides", "Nodes 3 and 4");
     let unheard = "return document.querySelectorAll('.matrix td.bad').length";
     wait_until("eight lost links", || (browser.run(unheard, &[]) == 8).then_some(()));
+    browser.open(&format!("{page}#/events?level=bad"));
+    browser.wait_for(".view", "The cluster is partitioned and unavailable");
+    browser.press("Cluster");
     browser.press("Faults");
     browser.press("Heal everything");
     browser.wait_for("#grade", "Healthy");

@@ -74,10 +74,11 @@ fn repeats_hide_no_key_a_wrong_method_is_no_change_and_a_database_that_appears_i
 
     let (manager, node) = (&closed.cluster.manager, &closed.cluster.nodes[0]);
     assert_eq!(manager.audited("cluster", "create redis-9")["user"], "(member)");
+    assert_eq!(node.audited("cluster", "create redis-9")["user"], "ann");
     node.audited("keys", "KEYSPACE/key254");
     assert_eq!(words(&node.audited("keys", "more keys")), "ann; redis; mget; and 45 more keys");
     let lines = |trail| {
         std::fs::read_to_string(node.dir.join(format!("audit/{trail}.jsonl"))).unwrap().lines().count()
     };
-    assert_eq!(["keys", "cluster", "changes"].map(lines), [257, 0, 0]);
+    assert_eq!(["keys", "cluster", "changes"].map(lines), [257, 1, 0]);
 }

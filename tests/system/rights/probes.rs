@@ -309,6 +309,8 @@ const ROUTES: &[(&str, &str, &str)] = &[
     ("GET", "/v1/cluster/faults", ""),
     ("PUT", "/v1/cluster/faults", r#"{"partition": []}"#),
     ("GET", "/v1/events", ""),
+    ("GET", "/v1/history/series", ""),
+    ("GET", "/v1/history/events", ""),
     ("GET", "/v1/openapi.json", ""),
     ("GET", "/metrics", ""),
     ("GET", "/healthz", ""),

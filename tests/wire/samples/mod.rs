@@ -7,6 +7,7 @@ mod backup;
 mod certs;
 mod channels;
 mod group;
+mod history;
 mod manager;
 mod operator;
 mod peer;
@@ -17,6 +18,7 @@ mod watch;
 
 use bytes::Bytes;
 use gtstore_cluster::manager::group::messages::GroupMessage;
+use gtstore_ports::history::entry::HistoryMessage;
 use gtstore_protocol::histogram::Histogram;
 use gtstore_protocol::ring::{
     Change, Changes, Conflict, Durability, Keyspace, KeyspaceSettings, Level, Member, MemberState, Profile,
@@ -123,6 +125,7 @@ macro_rules! family {
 family!(Opening { Hello, Login, Welcome, Refused });
 family!(Applying { Apply, Issued, Refused });
 family!(GroupMessage { Heartbeat, Decree, Vote, Relay, Reply });
+family!(HistoryMessage { Letter });
 family!(BackupRequest { Greet, Hold, Mark, Check, Release, Read, End });
 family!(BackupReply { Time, Done, Unchanged, Page, Refused });
 family!(OperatorRequest { Release, RoundTrips, FinishUpgrade, Audit, Diagnostics });
@@ -260,6 +263,7 @@ pub fn all() -> Vec<Sample> {
     samples_of(manager::from_manager(), &mut out);
     samples_of(certs::applying(), &mut out);
     samples_of(group::messages(), &mut out);
+    samples_of(history::messages(), &mut out);
     samples_of(backup::requests(), &mut out);
     samples_of(backup::replies(), &mut out);
     samples_of(operator::requests(), &mut out);

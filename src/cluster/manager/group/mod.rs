@@ -44,6 +44,7 @@ use gtstore_protocol::machine::Machine;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Level, Table};
 use gtstore_protocol::types::{ConnId, Incarnation, Instant, Now};
+use gtstore_protocol::wire::client::ClusterStatus;
 use gtstore_protocol::wire::client::{ClientReply, v1};
 use gtstore_protocol::wire::hello::{Identity, Server};
 use gtstore_protocol::wire::manager::NodeToManager;
@@ -131,6 +132,12 @@ impl Seat {
             .as_ref()
             .map(|acting| acting.manager.table())
             .or(self.decree().map(|decree| &*decree.table))
+    }
+
+    /// The nodes as this manager sees them, if it acts.
+    #[must_use]
+    pub fn status(&self, now: Now) -> Option<ClusterStatus> {
+        self.acting.as_ref().map(|acting| acting.manager.status(now))
     }
 
     /// The latest decree that this manager knows to be chosen.

@@ -128,3 +128,19 @@ fn a_listener_over_the_cap_is_told_to_come_back_and_then_gets_a_place() {
     bench.gateway.events.gone(ConnId(100));
     assert!(bench.ask("GET /v1/events HTTP/1.1", "").streams);
 }
+
+#[test]
+fn pages_share_a_poll_until_it_is_old_or_a_page_changes_something() {
+    let mut bench = Bench::new(ONE);
+    let asks_nodes = |bench: &mut Bench, header: &str| {
+        let before = bench.gateway.last_call;
+        assert_eq!(bench.ask(&format!("GET /v1/cluster/hints HTTP/1.1{header}"), "").status, 200);
+        bench.gateway.last_call > before
+    };
+    let page = "\r\nX-GTStore-Page: 1";
+    assert_eq!([page, page, ""].map(|header| asks_nodes(&mut bench, header)), [true, false, true]);
+    bench.ask(&format!("PUT /v1/kv/k HTTP/1.1{page}"), "v");
+    assert!(asks_nodes(&mut bench, page));
+    bench.now.mono = bench.now.mono.after_ms(2000);
+    assert!(asks_nodes(&mut bench, page));
+}

@@ -29,7 +29,7 @@ const TOOLS = [
 let introduced;
 /** The rights that the open view was drawn for, as JSON. */
 let drawnFor = "";
-/** The id of the last event.
+/** The revision of the last events.
  * @type {number | undefined} */
 let lastEvent;
 
@@ -55,7 +55,7 @@ function introduce(trouble) {
 /** Events cost the server least, so they are polled most often, and bring the costly polls forward. */
 function noteEvents() {
   const before = lastEvent;
-  lastEvent = known.events?.until_ms;
+  lastEvent = known.events?.revision;
   if (before === undefined || before === lastEvent) return;
   refresh("health");
   refresh("keyspaces");

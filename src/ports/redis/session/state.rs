@@ -110,6 +110,8 @@ pub(super) struct Session {
     pub(super) decoder: Decoder,
     /// Since when the rest of a request is awaited.
     pub(super) arriving_since: Option<Instant>,
+    /// The numbered database of its last job, if it has a caller.
+    pub(super) used_database: Option<u8>,
     /// A request that is decoded and has not started.
     pub(super) next: Option<Request>,
     /// A blocking command that has no reply yet. It comes before `next`.
@@ -290,6 +292,7 @@ impl Session {
             missing_script: None,
             decoder: Decoder::default(),
             arriving_since: None,
+            used_database: None,
             next: None,
             blocked: None,
             expects_wait: false,

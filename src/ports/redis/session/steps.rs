@@ -51,7 +51,19 @@ pub(super) fn begin(cx: &mut Context<'_>, call: &Call) {
     }
 }
 
+/// The first use of a numbered database creates its keyspace. Only this server knows the user.
+fn note_database(cx: &mut Context<'_>) {
+    if let (Some(caller), database @ &Database::Numbered(number)) =
+        (&cx.session.caller, &cx.session.choices.database)
+        && cx.session.used_database.replace(number) != Some(number)
+        && cx.host.table().is_some_and(|table| table.keyspace(database.keyspace()).is_none())
+    {
+        caller.changed_cluster("keyspace", format_args!("create {}, by using it", database.keyspace()));
+    }
+}
+
 pub(super) fn submit(cx: &mut Context<'_>, job: Job, (reach, (command, bytes)): (Reach, About), then: Then) {
+    note_database(cx);
     cx.shared.keys_in_flight += reach.keys();
     let number = cx.session.pipeline.push(Flight { reach, bytes, command, started: cx.now.mono, then });
     cx.shared.jobs.push((Ticket { conn: cx.session.conn, number }, job));

@@ -1,25 +1,59 @@
-// Events: what this server has seen happen in the cluster, newest first.
+// Events: what has happened in the cluster, by day and newest first.
 
 import { remember } from "../core/address.js";
-import { known } from "../core/poll.js";
-import { el, update } from "../parts/dom.js";
+import { clock } from "../core/format.js";
+import { followHistory } from "../core/series.js";
+import { el, update, VERBATIM } from "../parts/dom.js";
 import { eventLog } from "../parts/event-log.js";
-import { card, choice } from "../parts/widgets.js";
+import { filter } from "../parts/filter.js";
+import { timeRange } from "../parts/time-range.js";
+import { button, card, choice, empty, notice } from "../parts/widgets.js";
+
+/** Doubling it reaches the number that the servers keep. */
+const FIRST_SHOWN = 128;
 
 /** @param {Page} page */
 export function events(page) {
-  let level = page.query.get("level") === "bad" ? "bad" : "";
-  const [log, node] = [el("div"), Number(page.query.get("node"))];
-  const filter = choice("Show", { "": "All", bad: "Only trouble" }, level, (chosen) => {
+  let [level, limit] = [page.query.get("level") === "bad" ? "bad" : "", FIRST_SHOWN];
+  const [log, trouble] = [el("div.stack"), el("div.stack")];
+  const [range, node] = [timeRange(page, "all", changed), filter(page, "node", changed)];
+  const levels = choice("Show", { "": "Everything", bad: "Only trouble" }, level, (chosen) => {
     level = chosen;
-    remember({ level });
-    draw();
+    changed();
   });
-  page.root.append(card(node ? `Events of node ${node}` : "Events, as this server saw them", filter, log));
+  const props = { type: "search", name: "text", placeholder: "User, keyspace, word", "aria-label": "Filter by text" };
+  const text = el("input", { ...VERBATIM, ...props, value: page.query.get("text"), input: changed });
+  const older = button("Show older events", () => {
+    limit *= 2;
+    ask();
+  });
+  older.hidden = true;
+  page.root.append(el("div.filters", null, range.node, el("div.buttons", null, levels, node, text)));
+  page.root.append(trouble, log, older);
 
-  function draw() {
-    const chosen = known.events?.events.filter((it) => (!level || it.level === level) && (!node || it.node === node));
-    update(log, chosen && eventLog(chosen));
+  const ask = followHistory(
+    page,
+    "events",
+    () => ({ ...range.params(), node: node.value, trouble: level && "true", text: text.value, limit: `${limit}` }),
+    (found) => {
+      update(log, found.events.length ? byDay(found.events) : empty("No events.", "None fits this range and filter."));
+      older.hidden = !found.more;
+    },
+    (why) => update(trouble, why && notice("warn", `The events cannot be read: ${why}.`)),
+  );
+
+  function changed() {
+    remember({ level, text: text.value });
+    limit = FIRST_SHOWN;
+    ask();
   }
-  page.follow(["events"], draw);
+}
+
+/** @param {ClusterEvent[]} all */
+function byDay(all) {
+  const days = all.map(({ at_ms: at }) => new Date(at).toDateString());
+  return [...new Set(days)].map((day) => {
+    const title = new Date(day).toLocaleDateString("en-GB", { dateStyle: "full" });
+    return card(title, null, eventLog(all.filter((_, at) => days[at] === day), clock));
+  });
 }

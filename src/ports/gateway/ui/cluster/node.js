@@ -3,7 +3,7 @@
 import { remember } from "../core/address.js";
 import { bytes, count, latency, nodes, percent, rate, seconds, span } from "../core/format.js";
 import { hasRole } from "../core/rights.js";
-import { requestsAt } from "../core/series.js";
+import { followHistory } from "../core/series.js";
 import { chart } from "../parts/chart.js";
 import { el, update } from "../parts/dom.js";
 import { eventLog } from "../parts/event-log.js";
@@ -48,11 +48,12 @@ export function node(page) {
     );
     update(bottom, storageCard(machine), networkCard(machine, health));
   });
-  page.follow(["load", "events"], ({ load, events }) => {
-    const own = events?.events.filter((event) => event.node === id) ?? [];
-    update(log, eventLog(own.slice(0, EVENTS_SHOWN)));
-    if (!load) return;
-    lines.draw(load, [{ label: "Requests", colour: "accent", values: requestsAt(load, id), isFilled: true }], own);
+  followHistory(page, "events", () => ({ node: page.path }), ({ events }) => {
+    update(log, eventLog(events.slice(0, EVENTS_SHOWN)));
+    lines.mark(events);
+  });
+  followHistory(page, "series", () => ({ node: page.path, series: "requests" }), (steps) => {
+    lines.draw(steps, [{ label: "Requests", colour: "accent", values: steps.series.requests, isFilled: true }]);
   });
 }
 

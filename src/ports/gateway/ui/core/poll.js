@@ -53,10 +53,10 @@ function finish(name, poll, trouble) {
 /** Returns the error, or "".
  * @param {keyof Subjects} name */
 async function fetchSubject(name) {
-  const { path, isLog, merge } = SUBJECTS[name];
-  const [askedAt, before] = [Date.now(), /** @type {any} */ (known[name])];
+  const { path, merge } = SUBJECTS[name];
+  const askedAt = Date.now();
   try {
-    const news = await get(isLog ? `${path}?since=${before?.until_ms ?? 0}` : path);
+    const news = await get(path);
     Object.assign(known, { [name]: merge ? merge(news, known[name]) : news });
     heard();
     return "";

@@ -1,27 +1,54 @@
-// The cluster's load as series, with one value for each interval. A value is null where nothing is known.
+// The history that the servers keep: series with one value for each step, and events.
 
-/** @typedef {(number | null)[]} Series */
+import { get, refusalOf } from "./api.js";
+import { queryOf } from "./keys.js";
+import { known } from "./poll.js";
 
-/** @param {Load} load @param {(point: Point) => Maybe<number>} countOf @returns {Series} */
-export const perSecond = ({ points, step_ms: step }, countOf) =>
-  points.map(countOf).map((count) => (typeof count === "number" ? (count * 1000) / step : null));
+/** A value is null where nothing is known.
+ * @typedef {(number | null)[]} Series */
 
-/** @param {Load} load */
-export const requests = (load) =>
-  perSecond(load, ({ reads, writes = 0 }) => (reads === undefined ? null : reads + writes));
+export const HOUR_MS = 3600e3;
 
-/** @param {Load} load */
-export const errors = (load) => perSecond(load, ({ failed }) => failed);
-
-/** The requests that one node has coordinated.
- * @param {Load} load @param {number} id */
-export const requestsAt = (load, id) =>
-  perSecond(load, ({ nodes, at_ms: end }) => nodes[id] ?? (end > load.since[id] ? 0 : null));
+/** Keeps a query's answer up to date while a page is open. It is asked again only when the frame's small polls show a
+ * new step or event. Returns a function to call when the query has changed.
+ * @template {"series" | "events"} Route
+ * @param {Page} page @param {Route} route @param {() => Record<string, Maybe<string>>} params
+ * @param {(answer: Subjects[Route]) => void} draw @param {(trouble: string) => void} [report] Gets an error, or "". */
+export function followHistory(page, route, params, draw, report) {
+  let [asked, awaited, everyMs, turn] = ["", "", 1, 0];
+  const stateOf = (/** @type {string} */ path) => {
+    const step = Math.floor((known.series?.until_ms ?? 0) / everyMs);
+    return [path, step, known.events?.revision].join();
+  };
+  function ask() {
+    const path = `/v1/history/${route}?${queryOf(params())}`;
+    // On a slow line, each repeat would discard the answer before it.
+    if (document.hidden || awaited === path || asked === stateOf(path)) return;
+    [asked, awaited] = [stateOf(path), path];
+    const own = ++turn;
+    const show = (/** @type {any} */ answer) => {
+      if (own !== turn) return;
+      awaited = "";
+      // Several times in a long step, because rows arrive late after an outage, or when a node is first asked for.
+      everyMs = (answer.step_ms ?? 60e3) / 4;
+      report?.("");
+      draw(answer);
+    };
+    get(path).then(show, (error) => {
+      if (own !== turn) return;
+      asked = awaited = "";
+      report?.(refusalOf(error).message);
+    });
+  }
+  page.follow(["series", "events"], ask);
+  page.until(() => ++turn);
+  return ask;
+}
 
 /** The higher p99 of reads and writes, in microseconds.
- * @param {Load} load */
-export const p99 = ({ points }) =>
-  points.map((point) => Math.max(point.read_p99_us ?? 0, point.write_p99_us ?? 0) || null);
+ * @param {Steps} steps */
+export const p99 = ({ series }) =>
+  series.read_p99_us.map((read, at) => Math.max(read ?? 0, series.write_p99_us[at] ?? 0) || null);
 
 /** @param {Series} series */
 export const latest = (series) => series[series.length - 1];

@@ -1,15 +1,11 @@
 // What the page can know of the cluster: each subject's route, its interval, and how a poll adds to the last one.
 /// <reference path="types.d.ts" />
 
-const HISTORY_MS = 15 * 60 * 1000;
-const EVENTS_MAX = 1000;
-
 /**
  * @typedef {object} Subject
  * @property {string} path
  * @property {number} everyMs
  * @property {number} [hiddenMs] The interval while the tab is hidden. Without it, polling stops there.
- * @property {boolean} [isLog] Only what is new is fetched.
  * @property {(news: any, before: any) => any} [merge]
  */
 
@@ -21,8 +17,8 @@ export const SUBJECTS = {
   usage: { path: "/v1/cluster/usage", everyMs: 10000 },
   keyspaces: { path: "/v1/keyspaces", everyMs: 30000 },
   ring: { path: "/v1/cluster/ring", everyMs: 5000 },
-  load: { path: "/v1/cluster/load", everyMs: 5000, isLog: true, merge: everyStep },
-  events: { path: "/v1/events", everyMs: 2000, isLog: true, merge: newestFirst },
+  series: { path: "/v1/history/series?span=1&series=requests,failed", everyMs: 2500 },
+  events: { path: "/v1/history/events?limit=5", everyMs: 2000 },
   transfers: { path: "/v1/cluster/transfers", everyMs: 2000 },
   repair: { path: "/v1/cluster/repair", everyMs: 3000 },
   upgrade: { path: "/v1/cluster/upgrade", everyMs: 10000 },
@@ -50,25 +46,4 @@ function withCpu(news, before) {
     row.cpu_percent = spanMs < 1000 ? last.cpu_percent : (row.process.cpu_us - last.process.cpu_us) / spanMs / 10;
   }
   return news;
-}
-
-/** One point for each interval, since the server omits idle ones.
- * @param {Load} news @param {Load} [before] */
-function everyStep(news, before) {
-  const { until_ms: until, step_ms: step, started_ms: started } = news;
-  const since = { ...before?.since };
-  // A restart clears a node's metrics.
-  for (const id of news.nodes) since[id] = Math.max(started[id], since[id] ?? before?.until_ms ?? 0);
-  const start = Math.min(...Object.values(since));
-  const told = new Map((before?.points ?? []).concat(news.points).map((point) => [point.at_ms, point]));
-  const points = Array.from({ length: HISTORY_MS / step }, (_, at) => {
-    const end = until - HISTORY_MS + (at + 1) * step;
-    return told.get(end) ?? { ...(end > start ? { reads: 0, writes: 0, failed: 0 } : {}), nodes: {}, at_ms: end };
-  });
-  return { ...news, points, since };
-}
-
-/** @param {Subjects["events"]} news @param {Subjects["events"]} [before] */
-function newestFirst(news, before) {
-  return { ...news, events: news.events.reverse().concat(before?.events ?? []).slice(0, EVENTS_MAX) };
 }

@@ -75,18 +75,16 @@ interface Ring {
   n: number; owners: number[][]; heat: number[] | null; moves: { from: number; to: number; ranges: number[][] }[];
   nodes: { id: number; sectors: number; sectors_percent: number; keys: number | null }[];
 }
-/** One interval of load. A count is absent where nothing is known. */
-interface Point {
-  at_ms: number; nodes: Record<string, number>; reads?: number; writes?: number; failed?: number;
-  read_p50_us?: number; read_p99_us?: number; write_p50_us?: number; write_p99_us?: number;
+/** Series with one value for each step. The times are the ends of the first and the last step. */
+interface Steps {
+  step_ms: number; first_ms: number; until_ms: number; unsaved: string | null;
+  series: Record<string, (number | null)[]>; nodes: Record<string, (number | null)[]>;
+  keyspaces: Record<string, Record<"keys" | "bytes", (number | null)[]>>;
 }
-interface Load {
-  until_ms: number; step_ms: number; points: Point[]; nodes: number[]; silent: number[];
-  started_ms: Record<string, number>;
-  /** Added by subjects.js: where each node's data begins. */
-  since: Record<string, number>;
+interface ClusterEvent {
+  at_ms: number; kind: string; level: Level; node: number | null; text: string;
+  cause: string | null; user: string | null;
 }
-interface ClusterEvent { at_ms: number; kind: string; level: Level; node: number | null; text: string }
 interface Progress {
   keys: number; keys_total: number; copies: number; bytes: number;
   bytes_per_second: number | null; seconds_left: number | null;
@@ -103,8 +101,8 @@ interface Subjects {
   usage: { nodes: Disk[]; keyspaces: { name: string; keys: number | null; bytes: number | null }[] };
   keyspaces: Keyspace[];
   ring: Ring;
-  load: Load;
-  events: { until_ms: number; events: ClusterEvent[] };
+  series: Steps;
+  events: { revision: number; more: boolean; events: ClusterEvent[] };
   transfers: Progress & { pairs: Transfer[]; moves: number; moves_done: number };
   hints: { hints: Hint[]; silent: number[] };
   faults: { nodes: { id: number; drops: number[] }[] };

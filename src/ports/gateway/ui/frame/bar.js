@@ -1,10 +1,10 @@
 // What every view shows: the verdict in the bar, the title and the icon; the load; the server and the user.
 
 import { logOut, offerLogin } from "../core/api.js";
-import { capital, rate } from "../core/format.js";
+import { capital, rate, sum } from "../core/format.js";
 import { login } from "../core/login.js";
 import { contact, follow, known } from "../core/poll.js";
-import { errors, latest, requests } from "../core/series.js";
+import { latest } from "../core/series.js";
 import { byId, el, update } from "../parts/dom.js";
 import { levelOf } from "../parts/health.js";
 import { badge, button, code, link, notice } from "../parts/widgets.js";
@@ -15,6 +15,9 @@ const ICON_COLOURS = { good: "#12966f", warn: "#d98a00", bad: "#d92d20", info: "
 let viewName = "";
 /** Why the last health check failed, or "". */
 let checkTrouble = "";
+/** Ends the poll of the nodes, which stands in for the history while no manager adds that up.
+ * @type {(() => void) | null} */
+let endStandIn = null;
 
 /** @param {string} name */
 export function nameView(name) {
@@ -46,7 +49,10 @@ function iconOf(level) {
 }
 
 function drawRates() {
-  const [asked, failed] = [requests, errors].map((of) => known.load && latest(of(known.load)));
+  const [stored, failed] = ["requests", "failed"].map((name) => latest(known.series?.series[name] ?? []));
+  if (stored !== null) endStandIn?.();
+  endStandIn = stored === null ? (endStandIn ?? follow("nodes", drawRates)) : null;
+  const asked = stored ?? (known.nodes && sum(known.nodes.nodes, (row) => row.ops_per_second));
   update(
     byId("rates"),
     el("span", null, el("b", null, rate(asked)), " requests/s"),
@@ -77,6 +83,6 @@ export function watchBar() {
     checkTrouble = trouble;
     drawVerdict();
   });
-  follow("load", drawRates);
+  follow("series", drawRates);
   addEventListener("contact", drawVerdict);
 }

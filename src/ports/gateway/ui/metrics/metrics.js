@@ -1,100 +1,88 @@
-// Metrics: the load that the nodes remember, with one cursor over all charts and the nodes' events as marks.
+// Metrics: the history of the cluster, a node or a keyspace, with one cursor over all charts and events as marks.
 
-import { remember } from "../core/address.js";
-import { capital, clock, counted, latency, nodes, rate, sum } from "../core/format.js";
+import { counted, sum } from "../core/format.js";
+import { queryOf } from "../core/keys.js";
 import { known } from "../core/poll.js";
-import { errors, perSecond, requestsAt } from "../core/series.js";
+import { followHistory, latest } from "../core/series.js";
 import { chart } from "../parts/chart.js";
 import { el, update } from "../parts/dom.js";
-import { nodeColour } from "../parts/palette.js";
-import { card, choice, link, note } from "../parts/widgets.js";
+import { filter } from "../parts/filter.js";
+import { timeRange } from "../parts/time-range.js";
+import { card, link, note, notice } from "../parts/widgets.js";
+import { PANELS } from "./panels.js";
 
-/** @typedef {import("../parts/chart.js").Line} Line */
-
-const RANGES = { 2: "2 min", 5: "5 min", 15: "15 min" };
-/** More lines than this cannot be told apart. */
-const LINES_MAX = 9;
-/** More nodes than this are counted and not named. */
-const NAMES_MAX = 5;
-
-/** @type {{title: string, isLatency?: boolean, lines: (load: Load) => Line[]}[]} */
-const PANELS = [
-  {
-    title: "Requests a second",
-    lines: (load) => [
-      { label: "Reads", colour: "accent", values: perSecond(load, ({ reads }) => reads), isFilled: true },
-      { label: "Writes", colour: "writes", values: perSecond(load, ({ writes }) => writes), isDashed: true },
-    ],
-  },
-  {
-    title: "Errors a second",
-    lines: (load) => [{ label: "Errors", colour: "bad", values: errors(load), isFilled: true }],
-  },
-  { title: "Read latency", isLatency: true, lines: (load) => quantiles(load, "read", "accent") },
-  { title: "Write latency", isLatency: true, lines: (load) => quantiles(load, "write", "writes") },
-  { title: "Requests a second, by node", lines: byNode },
-];
+const MARKS_MAX = "500";
+/** The level from which servers exchange their history. */
+const LEVEL_MIN = 10;
 
 /** @param {Page} page */
 export function metrics(page) {
-  let minutes = Object.keys(RANGES).find((it) => it === page.query.get("minutes")) ?? "15";
-  const range = choice("Time range", RANGES, minutes, (chosen) => {
-    minutes = chosen;
-    remember({ minutes });
-    draw();
+  const range = timeRange(page, "15m", changed);
+  const [node, keyspace] = [filter(page, "node", changed), filter(page, "keyspace", changed)];
+  const [words, trouble, gaps] = [el("p.note.coverage"), el("div.stack"), el("div.stack")];
+  const panels = PANELS.map((panel) => {
+    const [plot, aside] = [chart(page, { ...panel.look, height: 160, zoom: range.zoom }), note(panel.all)];
+    return { ...panel, plot, aside, box: card(panel.title, aside, plot.node) };
   });
-  const words = el("p.note.coverage");
-  const charts = PANELS.map(({ isLatency }) => chart(page, { format: isLatency ? latency : rate, isLog: isLatency }));
-  page.root.append(
-    el("div.buttons", null, range, words),
-    el("div.columns", null, PANELS.map(({ title }, at) => card(title, null, charts[at].node))),
-    note("Flags mark ", link("#/activity/events", "events"), " of nodes. Prometheus finds more series at /metrics."),
+  page.root.append(el("div.filters", null, range.node, el("div.buttons", null, node, keyspace)), trouble, gaps, words);
+  page.root.append(el("div.columns", null, panels.map(({ box }) => box)));
+
+  const nodeChosen = () => (keyspace.value ? "" : node.value);
+  const askSeries = followHistory(
+    page,
+    "series",
+    () => ({ ...range.params(), node: nodeChosen(), keyspace: keyspace.value }),
+    draw,
+    (why) => update(trouble, why && notice("warn", `The charts are out of date: ${why}.`)),
+  );
+  const askEvents = followHistory(
+    page,
+    "events",
+    () => ({ ...range.params(), limit: MARKS_MAX }),
+    ({ events }) => panels.forEach(({ plot }) => plot.mark(events)),
   );
 
-  function draw() {
-    if (!known.load) return;
-    const load = { ...known.load, points: known.load.points.slice((-Number(minutes) * 60000) / known.load.step_ms) };
-    const events = known.events?.events.filter(({ kind, level }) => kind === "node" && level !== "info");
-    PANELS.forEach(({ lines }, at) => charts[at].draw(load, lines(load), events));
-    update(words, coverage(load));
+  function changed() {
+    askSeries();
+    askEvents();
   }
-  page.follow(["load"], draw);
+
+  /** @param {Steps} steps */
+  function draw(steps) {
+    node.disabled = !!keyspace.value;
+    for (const { only, lines, plot, aside, box } of panels) {
+      box.hidden = keyspace.value ? only !== "keyspace" : !!(node.value && only);
+      aside.hidden = !!nodeChosen();
+      if (!box.hidden) plot.draw(steps, lines(steps));
+    }
+    update(gaps, lacks(steps, !!nodeChosen()).map((text) => text && notice("warn", text)));
+    update(
+      words,
+      keyspace.value ? "Sizes are kept for the 32 largest keyspaces. Load is not kept by keyspace." : coverage(steps),
+      ` Steps of ${steps.step_ms / 1000} s. Drag over a chart to zoom. Flags mark `,
+      link(`#/activity/events?${queryOf(range.inUrl())}`, "the events of this range"),
+      ".",
+    );
+  }
 }
 
-/** @param {Load} load @param {"read" | "write"} kind @param {string} colour */
-const quantiles = ({ points }, kind, colour) => [
-  { label: "p99", colour, values: points.map((point) => point[`${kind}_p99_us`] || null) },
-  { label: "p50", colour, values: points.map((point) => point[`${kind}_p50_us`] || null), isDashed: true },
-];
-
-/** A line for each node; for many nodes only the busiest, the mean and the idlest.
- * @param {Load} load */
-function byNode(load) {
-  const ids = Object.keys(load.since).map(Number);
-  const each = ids.map((id) => ({ label: `Node ${id}`, colour: nodeColour(id), values: requestsAt(load, id) }));
-  if (each.length <= LINES_MAX) return each.map((line, at) => ({ ...line, isDashed: at % 2 === 1 }));
-  const steps = load.points.map((_, at) => each.flatMap(({ values }) => values[at] ?? []));
-  /** @param {(...rates: number[]) => number} of */
-  const over = (of) => steps.map((rates) => (rates.length ? of(...rates) : null));
-  return [
-    { label: "Busiest node", colour: "node-6", values: over(Math.max) },
-    { label: "Mean", colour: "accent", values: over((...rates) => sum(rates, Number) / rates.length) },
-    { label: "Idlest node", colour: "node-3", values: over(Math.min), isDashed: true },
-  ];
+/** @param {Steps} steps */
+function coverage({ series: { failed }, step_ms: step }) {
+  if (failed.every((value) => value === null)) return "Nothing was recorded in this range.";
+  const total = Math.round((sum(failed, Number) * step) / 1000);
+  return `${total ? `About ${counted(total, "request")}` : "No recorded request"} failed.`;
 }
 
-/** The errors, and what the charts lack: a node forgets its figures when it stops.
- * @param {Load} load */
-function coverage({ points, silent, since }) {
-  /** @param {(number | string)[]} ids */
-  const named = (ids) => (ids.length > NAMES_MAX ? counted(ids.length, "node") : nodes(ids));
-  const failed = sum(points, (point) => point.failed);
-  const young = Object.keys(since).filter((id) => since[id] > points[0].at_ms);
-  const none = young.length || silent.length ? "No request that is known of" : "No request";
-  const start = Math.max(...young.map((id) => since[id]));
+/** Why the history has less than it should.
+ * @param {Steps} steps @param {boolean} isOfNode */
+function lacks({ series, unsaved }, isOfNode) {
+  const isOld = (known.health?.level ?? LEVEL_MIN) < LEVEL_MIN;
+  const isAlone = known.health?.managers.every(({ state }) => state !== "acting");
+  const own = "Until then each node's page has that node's charts: choose it in the list of nodes.";
+  const isMissing = !isOfNode && latest(series.requests) === null;
   return [
-    `${failed ? counted(failed, "request") : none} failed.`,
-    young.length > 0 && ` Before ${clock(start)}, figures of ${named(young)} may be missing.`,
-    silent.length > 0 && ` ${capital(named(silent))} did not answer, so the sums may be too low.`,
+    isMissing && isOld && `The cluster's series begin when its upgrade is finished. ${own}`,
+    isMissing && isAlone && `The gap is filled when a manager is back. ${own}`,
+    unsaved && `This server keeps its history in memory only: ${unsaved}.`,
   ];
 }

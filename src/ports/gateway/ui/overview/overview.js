@@ -1,28 +1,23 @@
 // Overview: the verdict with its findings, the servers, the load, and the last events.
 
-import { bytes, capital, count, counted, latency, percent, rate, seconds, sum } from "../core/format.js";
-import { errors, latest, p99, peak, requests } from "../core/series.js";
-import { chart } from "../parts/chart.js";
+import { bytes, capital, count, counted, rate, seconds, sum } from "../core/format.js";
 import { el, update } from "../parts/dom.js";
 import { eventLog } from "../parts/event-log.js";
 import * as health from "../parts/health.js";
-import { badge, card, facts, figure, link, note, sign } from "../parts/widgets.js";
+import { badge, card, facts, link, note, sign } from "../parts/widgets.js";
 import { howToConnect } from "./connect.js";
+import { trends } from "./trends.js";
 
-const EVENTS_SHOWN = 5;
-const TRENDS = [
-  { label: "Requests a second", colour: "accent", of: requests, format: rate },
-  { label: "Errors a second", colour: "bad", of: errors, format: rate },
-  { label: "Latency, p99", colour: "writes", of: p99, format: latency },
-];
+/** With more nodes, each is a small cell, and only this many that are in trouble get a tile. */
+const TILES_MAX = 12;
 
 /** @param {Page} page */
 export function overview(page) {
   const [verdict, connect, servers] = [el("div.stack.first"), el("div.stack"), el("div.stack.first")];
-  const [events, about, disk] = [el("div"), el("div"), el("a.tile", { href: "#/cluster/nodes" })];
+  const [events, about] = [el("div"), el("div")];
   page.root.append(
     verdict,
-    el("div.tiles", null, TRENDS.map((it) => trend(page, it)), disk),
+    trends(page),
     servers,
     connect,
     el(
@@ -32,12 +27,11 @@ export function overview(page) {
       card("This cluster", link("#/data/keyspaces", "Keyspaces"), about),
     ),
   );
-  page.follow(["events"], (known) => update(events, eventLog(known.events?.events.slice(0, EVENTS_SHOWN) ?? [])));
+  page.follow(["events"], (known) => update(events, known.events && eventLog(known.events.events)));
   page.follow(["health", "nodes", "usage"], (known) => {
     if (!known.health) return;
     update(verdict, verdictCard(known.health));
     update(servers, serversCard(known));
-    update(disk, fullestDisk(known.usage?.nodes ?? []));
     update(about, clusterFacts(known));
     update(connect, howToConnect(known));
   });
@@ -51,40 +45,39 @@ function verdictCard({ state, verdict, findings }) {
   return el(`section.verdict.${level}`, null, el("header", { role: "status" }, sign(level), words), causes);
 }
 
-/** A figure over its last minutes.
- * @param {Page} page @param {typeof TRENDS[0]} trend */
-function trend(page, { label, colour, of, format }) {
-  const [now, spark] = [el("div"), chart(page, { format, height: 40, isBare: true })];
-  page.follow(["load"], ({ load }) => {
-    const values = load ? of(load) : [];
-    const most = peak(values) ? `peak ${format(peak(values))}` : "none";
-    update(now, figure(label, format(latest(values)), `${most} in 15 min`));
-    if (load) spark.draw(load, [{ label, colour, values, isFilled: true }]);
-  });
-  return el("a.tile", { href: "#/metrics" }, now, spark.node);
-}
-
-/** @param {Disk[]} disks */
-function fullestDisk(disks) {
-  const [disk] = disks.filter((it) => it.disk_size_bytes).sort((a, b) => health.diskShare(b) - health.diskShare(a));
-  const used = percent(disk && health.diskShare(disk) * 100);
-  return [figure("Fullest disk", used, disk && `used, on node ${disk.id}`), disk && health.diskMeter(disk)];
-}
-
 /** @param {Partial<Subjects>} known */
 function serversCard(known) {
   /** @param {string} href @param {string} state @param {string} name @param {Child} mark @param {string} words */
   const tile = (href, state, name, mark, words) =>
     el("li", null, el(`a.${health.levelOf(state)}`, { href }, el("b", null, name), mark, note(words)));
-  const nodes = health.machines(known).map(({ id, state, row }) => {
+  const machines = health.machines(known);
+  const isLarge = machines.length > TILES_MAX;
+  const named = machines.filter(({ state, membership }) => !isLarge || state !== "up" || membership !== "normal");
+  const nodes = named.slice(0, TILES_MAX).map(({ id, state, row }) => {
     const load = row?.process ? `${rate(row.ops_per_second)} requests/s · ${bytes(row.bytes)}` : row?.addr;
     return tile(`#/cluster/nodes/${id}`, state, health.nodeLabel(id), health.nodeState(id), load ?? "");
   });
   const managers = (known.health?.managers ?? []).map(({ addr, state }) =>
     tile("#/cluster/nodes", state, "Manager", badge(health.levelOf(state), state), addr ?? ""),
   );
-  const all = nodes.length ? [nodes, managers].map((tiles) => el("ul.nodes", null, tiles)) : health.noNodes();
-  return card("Servers", link("#/cluster/nodes", "Details"), all);
+  const lists = [nodes, managers].map((tiles) => tiles.length > 0 && el("ul.nodes", null, tiles));
+  const all = machines.length ? lists : health.noNodes();
+  return card("Servers", link("#/cluster/nodes", "Details"), isLarge && cells(machines), all);
+}
+
+/** The number of nodes in each state, and a cell for each node.
+ * @param {Member[]} members */
+function cells(members) {
+  const counts = [...new Set(members.map(({ state }) => state))].map((state) =>
+    badge(health.levelOf(state), `${members.filter((it) => it.state === state).length} ${state}`),
+  );
+  const each = members.map(({ id, state }) => {
+    const title = `${health.nodeLabel(id)}: ${state}`;
+    // The keyboard passes over them, and has the tiles and the table of nodes.
+    const props = { href: `#/cluster/nodes/${id}`, title, "aria-label": title, tabindex: -1 };
+    return el(`a.${health.levelOf(state)}`, props, `${id}`);
+  });
+  return [el("div.buttons", null, counts), el("div.node-cells", null, each)];
 }
 
 /** @param {Partial<Subjects>} known */

@@ -1,0 +1,185 @@
+//! Words for the differences between two statuses or two tables, and for users' requests that change neither.
+
+use super::entry::{Event, Intent, Tone};
+use crate::report::standing::word;
+use gtstore_protocol::ring::{MemberState, Table};
+use gtstore_protocol::types::{Health, KeyspaceId, NodeId, Room};
+use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
+use std::collections::BTreeMap;
+
+/// A change that a user may have asked for.
+pub(super) struct Deed {
+    pub(super) event: Event,
+    /// The first words of the audit's detail for such a request.
+    request: String,
+}
+
+impl Deed {
+    fn new(kind: &str, request: &str, (verb, object): (&str, &str), rest: &str) -> Self {
+        let event = Event::new(kind, Tone::Info, None, format!("{object} was {verb}{rest}"));
+        Self { event: Event { deed: format!("{verb} {object}{rest}"), ..event }, request: request.to_owned() }
+    }
+
+    fn because(mut self, cause: String) -> Self {
+        self.event.cause = cause;
+        self
+    }
+
+    pub(super) fn follows(&self, intent: &Intent) -> bool {
+        let rest = intent.detail.strip_prefix(&self.request);
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with([' ', ':', ',']))
+    }
+}
+
+pub(super) fn is_gone(state: MemberState) -> bool {
+    matches!(state, MemberState::Left | MemberState::Removed)
+}
+
+pub(super) fn of_table(before: &Table, now: &Table) -> Vec<Deed> {
+    let new = now.keyspaces.keys().filter(|id| !before.keyspaces.contains_key(id));
+    let mut deeds: Vec<_> =
+        before.keyspaces.keys().chain(new).filter_map(|&id| of_keyspace(before, now, id)).collect();
+    for (&id, member) in &now.members {
+        let Some(old) = before.members.get(&id) else { continue };
+        let (request, verb, rest) = match (old.state, member.state) {
+            (MemberState::Leaving, MemberState::Left) | (MemberState::Lost, MemberState::Removed) => continue,
+            _ if old.weight != member.weight => ("apply", "set", format!(" to weight {}", member.weight)),
+            (old, new) if old == new => continue,
+            (_, MemberState::Leaving | MemberState::Left) => ("apply", "told", " to leave".to_owned()),
+            (_, MemberState::Lost | MemberState::Removed) => ("apply", "evicted", String::new()),
+            (MemberState::Waiting, _) => ("apply", "admitted", String::new()),
+            (MemberState::Leaving, _) => ("cancel", "told", " to stay".to_owned()),
+            (_, MemberState::Joining | MemberState::Normal | MemberState::Waiting) => continue,
+        };
+        let mut deed = Deed::new("member", request, (verb, &format!("node {id}")), &rest);
+        deed.event.node = Some(id);
+        deeds.push(deed);
+    }
+    if before.level != now.level {
+        deeds.push(Deed::new(
+            "upgrade",
+            "finish",
+            ("upgraded", "the cluster"),
+            &format!(" to level {}", now.level),
+        ));
+    }
+    if before.managers.addrs != now.managers.addrs {
+        let deed = Deed::new("manager", "managers", ("changed", "the group of managers"), "");
+        deeds.push(deed.because(now.managers.addrs.join(", ")));
+    }
+    deeds
+}
+
+fn of_keyspace(before: &Table, now: &Table, id: KeyspaceId) -> Option<Deed> {
+    let [old, new] = [before, now].map(|table| {
+        let keyspace = table.keyspaces.get(&id).filter(|it| !it.is_draining())?;
+        let (set, n) = (&keyspace.settings, table.next_n(id).unwrap_or(keyspace.settings.n));
+        let kind = if id.is_strong() { "strong".to_owned() } else { format!("R {}, W {}", set.r, set.w) };
+        let limits = table.limits.get(&id).map(|limits| format!(", {limits}")).unwrap_or_default();
+        Some((keyspace.name.as_str(), format!("N {n}, {kind}, durability {}{limits}", set.durability)))
+    });
+    let deed = |command: &str, verb: &str, name: &str, rest: &str| {
+        Deed::new("keyspace", &format!("{command} {name}"), (verb, &format!("keyspace {name}")), rest)
+    };
+    Some(match (old, new) {
+        (None, Some((name, settings))) => deed("create", "created", name, "").because(settings),
+        (Some((name, _)), None) => deed("delete", "deleted", name, ""),
+        (Some(old), Some(new)) if old.0 != new.0 => {
+            deed("rename", "renamed", old.0, &format!(" to {}", new.0))
+        }
+        (Some(old), Some(new)) if old != new => deed("set", "changed", new.0, "").because(new.1),
+        (Some(_), Some(_)) | (None, None) => return None,
+    })
+}
+
+/// The event for a request that leaves no trace in the table.
+pub(super) fn of_intent(Intent { user, action, detail }: &Intent) -> Option<Event> {
+    let object = match action.as_str() {
+        "repair" => "a repair",
+        "erase" => "an erasure",
+        "backup" if detail.starts_with("cut") => "a backup",
+        "faults" => "a change of the injected faults",
+        _ => return None,
+    };
+    Some(Event { user: user.clone(), ..Deed::new("request", "", ("requested", object), "").event })
+}
+
+pub(crate) fn of_status(before: &ClusterStatus, now: &ClusterStatus) -> Vec<Event> {
+    let mut events = Vec::new();
+    let mut tell = |kind: &'static str, tone, node, text| events.push(Event::new(kind, tone, node, text));
+    if before.epoch != now.epoch {
+        tell("epoch", Tone::Info, None, format!("the table has epoch {}", now.epoch));
+    }
+    match (before.serving, now.serving) {
+        (false, true) => tell("serving", Tone::Good, None, "the cluster serves".to_owned()),
+        (true, false) => tell("serving", Tone::Bad, None, "the cluster does not serve".to_owned()),
+        (true, true) | (false, false) => {}
+    }
+    match (before.moving, now.moving) {
+        (0, 1..) => tell("moving", Tone::Info, None, format!("{} sectors begin to move", now.moving)),
+        (1.., 0) => tell("moving", Tone::Good, None, "all sectors are where they belong".to_owned()),
+        (_, _) => {}
+    }
+    let old: BTreeMap<NodeId, &NodeStatus> = before.nodes.iter().map(|node| (node.node, node)).collect();
+    for node in &now.nodes {
+        match old.get(&node.node) {
+            Some(old) => node_changes(old, node, &mut tell),
+            None => tell("node", Tone::Good, Some(node.node), format!("node {} has joined", node.node)),
+        }
+    }
+    for id in old.keys().filter(|id| now.nodes.iter().all(|node| node.node != **id)) {
+        tell("node", Tone::Info, Some(*id), format!("node {id} is no member any more"));
+    }
+    events
+}
+
+fn node_changes(
+    before: &NodeStatus,
+    now: &NodeStatus,
+    tell: &mut impl FnMut(&'static str, Tone, Option<NodeId>, String),
+) {
+    let (id, node) = (now.node, Some(now.node));
+    if before.health != now.health {
+        let tone = match now.health {
+            Health::Up => Tone::Good,
+            Health::Suspected => Tone::Info,
+            Health::CutOff | Health::Down => Tone::Bad,
+        };
+        tell("node", tone, node, format!("node {id} is {}", now.health));
+    }
+    if before.incarnation != now.incarnation && before.incarnation.0 != 0 {
+        tell("node", Tone::Info, node, format!("node {id} has restarted, or has dropped sectors"));
+    }
+    if before.state != now.state {
+        let tone = if now.state == MemberState::Lost { Tone::Bad } else { Tone::Info };
+        tell("node", tone, node, format!("node {id} is {}", word(now.state)));
+    }
+    match (before.vitals.hint_bytes, now.vitals.hint_bytes) {
+        (0, 1..) => {
+            tell("hints", Tone::Info, node, format!("node {id} holds hints for a node that is away"));
+        }
+        (1.., 0) => tell("hints", Tone::Good, node, format!("node {id} has delivered its hints")),
+        (_, _) => {}
+    }
+    match (before.vitals.damaged, now.vitals.damaged) {
+        (0, 1..) => tell("repair", Tone::Bad, node, format!("node {id} has found its log damaged")),
+        (1.., 0) => tell("repair", Tone::Good, node, format!("node {id} has all its copies again")),
+        (_, _) => {}
+    }
+    match (before.vitals.room, now.vitals.room) {
+        (Room::Enough, Room::Low | Room::Full) => {
+            tell("disk", Tone::Bad, node, format!("the disk of node {id} has no room for more values"));
+        }
+        (Room::Low | Room::Full, Room::Enough) => {
+            tell("disk", Tone::Good, node, format!("the disk of node {id} has room again"));
+        }
+        (Room::Enough, Room::Enough) | (Room::Low | Room::Full, Room::Low | Room::Full) => {}
+    }
+    match (before.vitals.refused, now.vitals.refused) {
+        (0, 1..) => {
+            tell("load", Tone::Bad, node, format!("node {id} cannot keep up, and refuses requests"));
+        }
+        (1.., 0) => tell("load", Tone::Good, node, format!("node {id} keeps up again")),
+        (_, _) => {}
+    }
+}

@@ -1,0 +1,299 @@
+//! The cluster's history: a day of series, and the last events. `docs/design/console/history.md` has the rules.
+//!
+//! ```text
+//! node --own rows, users' requests--> acting manager --sums, events--> every node and standby
+//! ```
+//! Every server has a [`Recorder`], which never affects what the server does. The gateway only reads its [`Store`].
+//!
+//! | file | owns |
+//! |---|---|
+//! | `entry` | rows and events, and their bytes in messages and files |
+//! | `store` | the entries in memory, their merge and their bounds |
+//! | `figures` | the columns of a row: measuring them, and adding them up |
+//! | `changes`, `witness` | the events between two statuses or tables; who records them, and with which user |
+//! | `link` | what one other server is still to be sent |
+
+pub(crate) mod changes;
+pub mod entry;
+pub(crate) mod figures;
+pub(crate) mod limits;
+mod link;
+mod store;
+#[cfg(test)]
+mod tests;
+mod witness;
+
+pub use crate::report::outlook::Verdict;
+pub use figures::{PortCounts, Reading};
+pub use store::{SharedStore, Store};
+pub use witness::Post;
+
+use crate::history::limits::{
+    INTENTS_MAX, KEYSPACES_KEPT, LINKS_MAX, LOOK_MS, SEND_MS, SUM_DELAY_MS, SUMS_PER_TICK, SWEEPS_PER_TICK,
+};
+use crate::report::survey::Replies;
+use crate::report::usage::size_of;
+use entry::{Entry, HistoryMessage, Intent, Letter, Row, Source, Step, Track};
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::{ClusterId, ConnId, Instant, NodeId, Now};
+use gtstore_protocol::wire::StorageUse;
+use gtstore_protocol::wire::client::ClusterStatus;
+use link::Link;
+use std::collections::{BTreeMap, BTreeSet};
+use witness::Witness;
+
+/// What a server knows at one moment.
+pub struct Scene<'a> {
+    pub post: Post,
+    pub table: &'a Table,
+    /// `None` at a standby.
+    pub status: Option<ClusterStatus>,
+    /// The connections to managers that can read a [`HistoryMessage`].
+    pub managers: Vec<ConnId>,
+}
+
+/// One server's part in the history of one cluster.
+pub struct Recorder {
+    cluster: ClusterId,
+    store: SharedStore,
+    witness: Witness,
+    post: Post,
+    links: BTreeMap<ConnId, Link>,
+    /// The last reading, and the end of its step.
+    reading: Option<(u64, Reading)>,
+    /// The members that this server does not hear.
+    unheard: u32,
+    /// Users' requests that the acting manager has not been sent.
+    intents: Vec<Intent>,
+    /// At the acting manager: the steps whose sum lacks a row, and what the nodes have lately said that they store.
+    unsummed: BTreeSet<(u64, Step)>,
+    usage: Replies<StorageUse>,
+    unsaved: Vec<Entry>,
+    look_at: Instant,
+    send_at: Instant,
+}
+
+impl Recorder {
+    /// Events name a manager by `addr`.
+    #[must_use]
+    pub fn new(cluster: ClusterId, store: SharedStore, addr: &str, now: Instant) -> Self {
+        Self {
+            cluster,
+            store,
+            witness: Witness::new(addr, now),
+            post: Post::Standby,
+            links: BTreeMap::new(),
+            reading: None,
+            unheard: 0,
+            intents: Vec::new(),
+            unsummed: BTreeSet::new(),
+            usage: Replies::new(),
+            unsaved: Vec::new(),
+            look_at: Instant(0),
+            send_at: Instant(0),
+        }
+    }
+
+    /// Finds the events since the last look, and brings the sums up to date.
+    pub fn look(&mut self, now: Now, scene: Scene<'_>) {
+        let shared = self.store.clone();
+        let store = &mut *shared.lock();
+        if std::mem::replace(&mut self.post, scene.post) != scene.post && scene.post == Post::Acting {
+            store.offset_ms = 0;
+            // The last manager may have passed on rows without their sum.
+            self.unsummed.extend(store.steps_without_sum());
+        }
+        let time = store.time(now);
+        // Looks fall on whole seconds, and so on the ends of steps.
+        self.look_at = now.mono.after_ms(LOOK_MS - time % LOOK_MS + 1);
+        store.follow(scene.table, time);
+        for &conn in &scene.managers {
+            self.links.entry(conn).or_default();
+        }
+        let unheard =
+            scene.status.iter().flat_map(|it| &it.nodes).filter(|it| !it.health.is_up()).count() as u32;
+        if std::mem::replace(&mut self.unheard, unheard) != unheard {
+            self.links.values_mut().for_each(Link::greet);
+        }
+        if scene.post == Post::Acting {
+            self.add_up(store, time, scene.table);
+        }
+        for entry in self.witness.look((now.mono, time), scene, store) {
+            self.keep(store, time, entry, None);
+        }
+    }
+
+    /// Makes a node's row if a step has ended. `read` is called only then.
+    pub fn measure(&mut self, now: Now, node: NodeId, read: impl FnOnce() -> Reading) {
+        let shared = self.store.clone();
+        let store = &mut *shared.lock();
+        let time = store.time(now);
+        let (end, source) = (Step::Fine.floor(time), Source::Node(node));
+        if self.reading.as_ref().is_some_and(|last| last.0 == end) {
+            return;
+        }
+        let reading = read();
+        if let Some((_, last)) = &self.reading {
+            let free = store.rows(Track::Series(Step::Coarse, source), 0..=end);
+            let row = figures::measure(last, &reading, figures::fill_rate(free));
+            self.keep_row(store, time, (source, end), row);
+        }
+        self.reading = Some((end, reading));
+        self.links.values_mut().for_each(Link::greet);
+    }
+
+    /// Notes a request that this server has allowed.
+    pub fn intend(&mut self, now: Instant, intent: Intent) {
+        if self.post == Post::Acting || self.links.is_empty() {
+            self.witness.intend(now, intent);
+        } else if self.intents.len() < INTENTS_MAX {
+            self.intents.push(intent);
+            self.links.values_mut().for_each(Link::greet);
+            self.send_at = now;
+        }
+    }
+
+    /// Whether a health check should begin now. [`judge`](Self::judge) takes its result.
+    pub fn wants_verdict(&mut self, now: Instant) -> bool {
+        self.post == Post::Acting && self.witness.wants_verdict(now)
+    }
+
+    pub fn judge(&mut self, verdict: Verdict) {
+        self.witness.verdict = Some(verdict);
+    }
+
+    /// Takes another server's message.
+    pub fn hear(&mut self, now: Now, conn: ConnId, HistoryMessage::Letter(letter): HistoryMessage) {
+        if letter.cluster != self.cluster
+            || (self.links.len() >= LINKS_MAX && !self.links.contains_key(&conn))
+        {
+            return;
+        }
+        let shared = self.store.clone();
+        let store = &mut *shared.lock();
+        let has_news = self.links.entry(conn).or_default().hear(&letter);
+        if self.post == Post::Acting {
+            if has_news {
+                self.witness.stir(now.mono);
+            }
+            if let Some(usage) = letter.usage.filter(|_| self.usage.len() < LINKS_MAX) {
+                self.usage.insert(letter.from, Ok(usage));
+            }
+            letter.intents.into_iter().for_each(|intent| self.witness.intend(now.mono, intent));
+        } else if let Some(time) = letter.time {
+            store.set_time(now, time);
+        }
+        let time = store.time(now);
+        for entry in letter.entries {
+            self.keep(store, time, entry, Some(conn));
+        }
+    }
+
+    /// The messages that are due. A connection without room keeps its backlog.
+    pub fn letters(&mut self, now: Now, has_room: impl Fn(ConnId) -> bool) -> Vec<(ConnId, HistoryMessage)> {
+        let store = self.store.lock();
+        let (intents, mut sweeps, mut letters) = (std::mem::take(&mut self.intents), 0, Vec::new());
+        self.send_at = now.mono.after_ms(SEND_MS);
+        for (&conn, link) in self.links.iter_mut().filter(|link| has_room(*link.0)) {
+            let may_sweep = sweeps < SWEEPS_PER_TICK;
+            sweeps += usize::from(link.is_sweeping());
+            let Some(entries) = link.next(now.mono, &store, may_sweep) else { continue };
+            let letter = Letter {
+                cluster: self.cluster,
+                from: if let Post::Node(node) = self.post { node } else { NodeId(0) },
+                time: (self.post == Post::Acting).then(|| store.time(now)),
+                unheard: self.unheard,
+                wanted: store.wanted.clone(),
+                usage: self.reading.as_ref().map(|(_, reading)| reading.usage()),
+                intents: intents.clone(),
+                entries,
+            };
+            letters.push((conn, HistoryMessage::Letter(letter)));
+        }
+        letters
+    }
+
+    /// A message could not be sent, because its connection has closed.
+    pub fn forget(&mut self, conn: ConnId) {
+        self.links.remove(&conn);
+    }
+
+    /// The entries that the files lack.
+    pub fn take_unsaved(&mut self) -> Vec<Entry> {
+        std::mem::take(&mut self.unsaved)
+    }
+
+    #[inline]
+    #[must_use]
+    pub fn cluster(&self) -> ClusterId {
+        self.cluster
+    }
+
+    #[must_use]
+    pub fn wants_look(&self, now: Instant) -> bool {
+        self.look_at <= now
+    }
+
+    /// When to look, or to ask for letters.
+    #[inline]
+    #[must_use]
+    pub fn deadline(&self) -> Instant {
+        self.look_at.min(self.send_at)
+    }
+
+    /// Makes the rows of the cluster, newest first, and those of the largest keyspaces.
+    fn add_up(&mut self, store: &mut Store, time: u64, table: &Table) {
+        let over = time.saturating_sub(SUM_DELAY_MS);
+        let due = self.unsummed.range(..=(over, Step::Coarse)).rev().take(SUMS_PER_TICK);
+        for (end, step) in due.copied().collect::<Vec<_>>() {
+            self.unsummed.remove(&(end, step));
+            let rows = store.of_nodes(step, end);
+            let weight = rows.iter().fold(0u32, |sum, row| sum.saturating_add(row.0));
+            let row = figures::over_nodes(&rows.iter().map(|row| row.1).collect::<Vec<_>>());
+            if weight > 0 {
+                self.keep(store, time, Entry::row((step, Source::Cluster), end, weight, row), None);
+            }
+        }
+        let end = Step::Fine.floor(over);
+        if over - end >= LOOK_MS {
+            return;
+        }
+        let usage = std::mem::take(&mut self.usage);
+        let mut sizes: Vec<_> =
+            table.keyspaces.keys().filter_map(|&id| Some((id, size_of(table, id, &usage)?))).collect();
+        sizes.sort_by_key(|(_, size)| std::cmp::Reverse(size.bytes));
+        for (id, size) in sizes.into_iter().take(KEYSPACES_KEPT) {
+            let row = Row::of([size.keys as f32, size.bytes as f32]);
+            self.keep_row(store, time, (Source::Keyspace(id), end), row);
+        }
+    }
+
+    /// Keeps a fine row, and the coarse row of the last minute that is over.
+    fn keep_row(&mut self, store: &mut Store, time: u64, (source, end): (Source, u64), row: Row) {
+        self.keep(store, time, Entry::row((Step::Fine, source), end, 1, row), None);
+        let minute = Step::Coarse.floor(end);
+        let span = minute.saturating_sub(Step::Coarse.ms() - 1)..=minute;
+        let rows: Vec<_> = store.rows(Track::Series(Step::Fine, source), span).map(|row| row.1).collect();
+        if let Some(&last) = rows.last() {
+            let row = if let Source::Node(_) = source { figures::over_time(&rows) } else { last.clone() };
+            let entry = Entry::row((Step::Coarse, source), minute, rows.len() as u32, row);
+            self.keep(store, time, entry, None);
+        }
+    }
+
+    /// Stores an entry if it is news. Only the acting manager passes on those of others.
+    fn keep(&mut self, store: &mut Store, time: u64, entry: Entry, from: Option<ConnId>) {
+        if !store.merge(time, &entry) {
+            return;
+        }
+        let acts = self.post == Post::Acting;
+        if let (true, Track::Series(step, Source::Node(_))) = (acts, entry.track()) {
+            self.unsummed.insert((entry.at_ms, step));
+        }
+        for (_, link) in self.links.iter_mut().filter(|link| from.is_none_or(|from| acts && from != *link.0))
+        {
+            link.offer(&entry);
+        }
+        self.unsaved.push(entry);
+    }
+}

@@ -1,0 +1,187 @@
+//! The history in memory. Entries merge in any order to the same result, and leave by age or by number.
+
+use super::entry::{Body, Entry, Event, Place, Row, Source, Step, Track};
+use crate::history::limits::{
+    CLOCK_SLACK_MS, ENTRIES_MAX, EVENTS_KEPT, NODES_KEPT, NODES_SHARED_MAX, NODES_WANTED_MAX, SAME_EVENT_MS,
+};
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::{Epoch, KeyspaceId, NodeId, Now};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// The store of a recorder, which the gateway reads, and which the files' thread fills at the start.
+#[derive(Clone, Debug, Default)]
+pub struct SharedStore(Arc<Mutex<Store>>);
+
+impl SharedStore {
+    pub fn lock(&self) -> MutexGuard<'_, Store> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Store {
+    pub(super) tracks: BTreeMap<Track, BTreeMap<Place, Entry>>,
+    entries: usize,
+    /// The files have been read.
+    pub is_loaded: bool,
+    /// Why the files cannot be written.
+    pub trouble: Option<String>,
+    /// Rises with each new event.
+    pub(crate) revision: u64,
+    /// The acting manager's clock minus this server's.
+    pub(super) offset_ms: i64,
+    /// The nodes that were last asked for, oldest first.
+    pub(super) wanted: Vec<NodeId>,
+    /// Of the table with this epoch.
+    pub(crate) keyspaces: Vec<(KeyspaceId, String)>,
+    pub(crate) members: u64,
+    epoch: Epoch,
+}
+
+impl Store {
+    /// Takes an entry, and returns whether it was news.
+    pub fn merge(&mut self, time: u64, entry: &Entry) -> bool {
+        let (track, place) = (entry.track(), entry.place());
+        if let Track::Series(step, _) = track
+            && (self.entries >= ENTRIES_MAX
+                || step.floor(entry.at_ms) != entry.at_ms
+                || !kept(track, self.members, time).contains(&entry.at_ms))
+        {
+            return false;
+        }
+        let entries = self.tracks.entry(track).or_default();
+        if entries.get(&place).is_some_and(|held| held.weight >= entry.weight) {
+            return false;
+        }
+        self.entries += usize::from(entries.insert(place, entry.clone()).is_none());
+        self.revision += u64::from(track == Track::Events);
+        let is_over = track == Track::Events && entries.len() > EVENTS_KEPT;
+        !is_over || entries.pop_first().is_some_and(|oldest| oldest.0 != place)
+    }
+
+    /// Takes the table's names, and drops the rows that are too old or far in the future.
+    pub(super) fn follow(&mut self, table: &Table, time: u64) {
+        if std::mem::replace(&mut self.epoch, table.epoch) != table.epoch {
+            let named = table.keyspaces.iter().filter(|it| !it.1.is_draining());
+            self.keyspaces = named.map(|(&id, it)| (id, it.name.clone())).collect();
+            self.members =
+                table.members.values().filter(|it| !super::changes::is_gone(it.state)).count() as u64;
+        }
+        self.tracks.retain(|&track, entries| {
+            let kept = kept(track, self.members, time);
+            while let Some(first) = entries.first_entry().filter(|it| !kept.contains(&it.key().0)) {
+                first.remove();
+            }
+            while let Some(last) = entries.last_entry().filter(|it| !kept.contains(&it.key().0)) {
+                last.remove();
+            }
+            !entries.is_empty()
+        });
+        self.entries = self.tracks.values().map(BTreeMap::len).sum();
+    }
+
+    /// Takes the acting manager's time. A small difference is the message's delay.
+    pub(super) fn set_time(&mut self, now: Now, time: u64) {
+        let is_off = time.abs_diff(now.wall.0) > CLOCK_SLACK_MS;
+        self.offset_ms = if is_off { time.wrapping_sub(now.wall.0).cast_signed() } else { 0 };
+    }
+
+    /// Has the manager send a node's rows from now on.
+    pub(crate) fn want(&mut self, node: NodeId) {
+        if !self.is_small() && !self.wanted.contains(&node) {
+            self.wanted.push(node);
+            self.wanted.drain(..self.wanted.len().saturating_sub(NODES_WANTED_MAX));
+        }
+    }
+
+    /// The history's time in milliseconds.
+    #[must_use]
+    pub fn time(&self, now: Now) -> u64 {
+        now.wall.0.saturating_add_signed(self.offset_ms)
+    }
+
+    /// Whether every server has the rows of every node.
+    pub(crate) fn is_small(&self) -> bool {
+        self.members <= NODES_SHARED_MAX
+    }
+
+    pub(crate) fn rows(
+        &self,
+        track: Track,
+        span: RangeInclusive<u64>,
+    ) -> impl DoubleEndedIterator<Item = (u64, &Row)> {
+        self.within(track, span).filter_map(|entry| match &entry.body {
+            Body::Row { row, .. } => Some((entry.at_ms, row)),
+            Body::Event(_) => None,
+        })
+    }
+
+    /// Events, newest first. One that only this server has is left out if all have its like.
+    pub(crate) fn events(&self, span: RangeInclusive<u64>) -> impl Iterator<Item = (u64, &Event)> {
+        self.within(Track::Events, span).rev().filter_map(|entry| {
+            let Body::Event(event) = &entry.body else { return None };
+            let near = entry.at_ms.saturating_sub(SAME_EVENT_MS)..=entry.at_ms.saturating_add(SAME_EVENT_MS);
+            let is_like =
+                |it: &Entry| it.weight > 0 && matches!(&it.body, Body::Event(it) if it.text == event.text);
+            (entry.weight > 0 || !self.within(Track::Events, near).any(is_like))
+                .then_some((entry.at_ms, &**event))
+        })
+    }
+
+    /// The nodes that have rows, former members included.
+    pub(crate) fn nodes(&self, step: Step) -> impl Iterator<Item = NodeId> {
+        self.tracks.keys().filter_map(move |track| match *track {
+            Track::Series(its, Source::Node(node)) if its == step => Some(node),
+            Track::Series(..) | Track::Events => None,
+        })
+    }
+
+    /// The weight and row of each node for one step.
+    pub(super) fn of_nodes(&self, step: Step, end: u64) -> Vec<(u32, &Row)> {
+        let row = |node| {
+            let entry = self.get(Track::Series(step, Source::Node(node)), (end, 0))?;
+            if let Body::Row { row, .. } = &entry.body { Some((entry.weight, row)) } else { None }
+        };
+        self.nodes(step).filter_map(row).collect()
+    }
+
+    /// The steps for which a node has a row, and the cluster has none. A few nodes stand for all.
+    pub(super) fn steps_without_sum(&self) -> BTreeSet<(u64, Step)> {
+        let mut steps = BTreeSet::new();
+        for step in [Step::Fine, Step::Coarse] {
+            for node in self.nodes(step).take(NODES_WANTED_MAX) {
+                let ends =
+                    self.rows(Track::Series(step, Source::Node(node)), 0..=u64::MAX).map(|row| (row.0, step));
+                steps.extend(
+                    ends.filter(|it| self.get(Track::Series(step, Source::Cluster), (it.0, 0)).is_none()),
+                );
+            }
+        }
+        steps
+    }
+
+    pub(super) fn get(&self, track: Track, place: Place) -> Option<&Entry> {
+        self.tracks.get(&track)?.get(&place)
+    }
+
+    fn within(&self, track: Track, span: RangeInclusive<u64>) -> impl DoubleEndedIterator<Item = &Entry> {
+        let entries = self.tracks.get(&track).filter(|_| !span.is_empty());
+        entries
+            .map(|it| it.range((*span.start(), 0)..=(*span.end(), u32::MAX)))
+            .into_iter()
+            .flatten()
+            .map(|it| it.1)
+    }
+}
+
+/// The times for which a track has entries.
+fn kept(track: Track, members: u64, time: u64) -> RangeInclusive<u64> {
+    let span_ms = match track {
+        Track::Events => return 0..=u64::MAX,
+        Track::Series(step, Source::Node(_)) => step.kept_ms() * NODES_KEPT / members.max(NODES_KEPT),
+        Track::Series(step, Source::Cluster | Source::Keyspace(_)) => step.kept_ms(),
+    };
+    time.saturating_sub(span_ms + Step::Coarse.ms())..=time.saturating_add(span_ms)
+}

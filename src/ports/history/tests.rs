@@ -1,0 +1,173 @@
+//! Recorders on a network of paper. Server 0 is the manager, and node N has connection N.
+
+use super::entry::{Body, Event, Tone};
+use super::figures::REQUESTS;
+use super::limits::EVENTS_KEPT;
+use super::*;
+use gtstore_protocol::ring::{Member, MemberState};
+use gtstore_protocol::types::{DiskUuid, WallMs};
+
+const CLUSTER: ClusterId = ClusterId(7);
+const START_MS: u64 = 1_800_000_000_000;
+
+struct World {
+    servers: Vec<Recorder>,
+    table: Table,
+    now: Now,
+    has_manager: bool,
+    /// Entries that node 1 was sent.
+    received: usize,
+}
+
+fn recorder() -> Recorder {
+    let store = SharedStore::default();
+    store.lock().is_loaded = true;
+    Recorder::new(CLUSTER, store, "m:1", Instant(0))
+}
+
+impl World {
+    fn new(nodes: u32) -> Self {
+        let (mut table, (addr, zone)) = (Table::new(CLUSTER, 1, 1), Default::default());
+        let member = Member { addr, zone, disk_uuid: DiskUuid(1), weight: 100, state: MemberState::Normal };
+        table.members = (1..=nodes).map(|id| (NodeId(id), member.clone())).collect();
+        let now = Now { mono: Instant(0), wall: WallMs(START_MS) };
+        Self {
+            servers: (0..=nodes).map(|_| recorder()).collect(),
+            table,
+            now,
+            has_manager: true,
+            received: 0,
+        }
+    }
+
+    /// Each node serves 30 requests a second. The clock of node 2 is a day ahead.
+    fn run(&mut self, seconds: u64) {
+        for at in (0..seconds).flat_map({
+            let count = self.servers.len();
+            move |_| 0..count
+        }) {
+            if at == 0 {
+                self.now = Now { mono: self.now.mono.after_ms(1000), wall: WallMs(self.now.wall.0 + 1000) };
+            }
+            let clock =
+                |at| Now { wall: WallMs(self.now.wall.0 + if at == 2 { 86_400_000 } else { 0 }), ..self.now };
+            let (server, node, conn) = (&mut self.servers[at], NodeId(at as u32), ConnId(at as u64));
+            let time = server.store.lock().time(clock(at));
+            if at > 0 && time % 5000 == 0 {
+                server.keep_row(
+                    &mut server.store.clone().lock(),
+                    time,
+                    (Source::Node(node), time),
+                    Row::of([30.0]),
+                );
+            }
+            let (post, managers) =
+                if at == 0 { (Post::Acting, vec![]) } else { (Post::Node(node), vec![conn]) };
+            server.look(clock(at), Scene { post, table: &self.table, status: None, managers });
+            for (conn, HistoryMessage::Letter(letter)) in server.letters(clock(at), |_| self.has_manager) {
+                let to = if at == 0 { conn.0 as usize } else { 0 };
+                self.received += if to == 1 { letter.entries.len() } else { 0 };
+                self.servers[to].hear(clock(to), conn, HistoryMessage::Letter(letter));
+            }
+        }
+    }
+
+    fn requests(&self, at: usize, step: Step, source: Source) -> Vec<f32> {
+        let store = self.servers[at].store.lock();
+        store.rows(Track::Series(step, source), 0..=u64::MAX).filter_map(|row| row.1.get(REQUESTS)).collect()
+    }
+
+    fn intend(&mut self, user: &str, detail: &str) {
+        let intent = Intent { user: user.into(), action: "keyspace".into(), detail: detail.into() };
+        self.servers[1].intend(self.now.mono, intent);
+    }
+}
+
+fn event(at_ms: u64) -> Entry {
+    Entry {
+        at_ms,
+        weight: 1,
+        body: Body::Event(Box::new(Event::new("node", Tone::Bad, None, "down".into()))),
+    }
+}
+
+#[test]
+fn a_manager_without_files_gets_the_past_from_the_nodes_and_fills_its_own_outage() {
+    let mut world = World::new(4);
+    world.run(70);
+    world.has_manager = false;
+    world.run(100);
+    (world.servers[0], world.has_manager) = (recorder(), true);
+    world.servers.iter_mut().for_each(|server| server.links.clear());
+    world.run(14);
+    for at in 0..=4 {
+        assert_eq!(world.requests(at, Step::Fine, Source::Cluster), [120.0; 36]);
+        assert_eq!(world.requests(at, Step::Coarse, Source::Cluster), [120.0; 3]);
+    }
+}
+
+#[test]
+fn one_of_a_hundred_nodes_gets_one_row_a_step_and_those_of_another_node_on_demand() {
+    let mut world = World::new(100);
+    world.run(33);
+    world.received = 0;
+    world.run(20);
+    assert_eq!((world.received, world.requests(1, Step::Fine, Source::Cluster)), (4, vec![3000.0; 10]));
+    assert!(world.requests(1, Step::Fine, Source::Node(NodeId(77))).is_empty());
+    world.servers[1].store.lock().want(NodeId(77));
+    world.run(2);
+    assert_eq!(world.requests(1, Step::Fine, Source::Node(NodeId(77))), [30.0; 10]);
+}
+
+#[test]
+fn a_change_names_its_user_only_if_no_other_has_asked_for_it() {
+    let mut world = World::new(1);
+    for (old, new, bobs, user) in
+        [("default", "a", "rename default2 to x", "ann"), ("a", "b", "rename a to b", "")]
+    {
+        world.run(3);
+        world.intend("ann", &format!("rename {old} to {new}"));
+        world.intend("bob", bobs);
+        world.table.keyspaces.values_mut().for_each(|keyspace| keyspace.name = new.to_owned());
+        world.table.epoch.0 += 1;
+        world.run(3);
+        let store = world.servers[1].store.lock();
+        let (_, last) = store.events(0..=u64::MAX).next().unwrap();
+        assert_eq!((&*last.user, &last.deed), (user, &format!("renamed keyspace {old} to {new}")));
+    }
+}
+
+#[test]
+fn rows_leave_by_age_and_events_by_number() {
+    let mut world = World::new(1);
+    world.run(4000);
+    assert!((720..=733).contains(&world.requests(1, Step::Fine, Source::Cluster).len()));
+    let mut store = Store::default();
+    assert!((1..5000).all(|at_ms| store.merge(0, &event(at_ms))));
+    assert!(!store.merge(0, &event(1)), "it would pass between the servers for ever");
+    assert_eq!(store.events(0..=u64::MAX).count(), EVENTS_KEPT);
+}
+
+#[test]
+fn a_damaged_byte_costs_one_record_and_another_cluster_reads_none() {
+    let mut file = Vec::new();
+    (0..3).for_each(|at_ms| event(at_ms).write_record(CLUSTER, &mut file));
+    assert_eq!(Entry::read_records(ClusterId(8), &file).count(), 0);
+    for at in 0..file.len() {
+        let mut damaged = file.clone();
+        damaged[at] ^= 0x81;
+        assert_eq!(Entry::read_records(CLUSTER, &damaged).count(), 2);
+        assert_eq!(Entry::read_records(CLUSTER, &file[..at]).count(), at * 3 / file.len());
+    }
+}
+
+#[test]
+fn the_forecast_sees_through_compactions() {
+    let rate = |minutes: u64, growth: u64| {
+        let rows: Vec<_> = (0..minutes)
+            .map(|at| Row::of([0.0, (9_000_000 - at * growth - at % 10 * 5000) as f32]))
+            .collect();
+        figures::fill_rate((0..).step_by(60_000).zip(&rows))
+    };
+    assert_eq!([rate(120, 600), rate(120, 0), rate(20, 600)], [Some(10.0), None, None]);
+}

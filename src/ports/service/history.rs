@@ -1,0 +1,35 @@
+//! What the history needs of the ports: their counts, a place for its store, and health checks.
+
+use super::{Context, Service};
+use crate::gateway;
+use crate::history::{PortCounts, SharedStore, Verdict};
+
+impl Service {
+    /// Gives HTTP the history to answer from.
+    pub fn set_history(&mut self, store: &SharedStore) {
+        self.gateway.iter_mut().for_each(|gateway| gateway.history = store.clone());
+    }
+
+    /// Begins a health check, unless HTTP is off.
+    pub fn check_health(&mut self, cx: &mut Context<'_>) {
+        self.at_gateway(cx, gateway::Input::CheckHealth);
+    }
+
+    /// The result of that check, once.
+    pub fn take_verdict(&mut self) -> Option<Verdict> {
+        self.gateway.as_mut()?.verdict.take()
+    }
+
+    /// `native` requests do not pass through the service, so the shell counts them.
+    #[must_use]
+    pub fn port_counts(&self, native: u64) -> PortCounts {
+        let redis = self.redis.as_ref().map(|redis| redis.sessions.metrics()).unwrap_or_default();
+        PortCounts {
+            native,
+            http: self.gateway.as_ref().map_or(0, |gateway| gateway.key_calls),
+            redis: redis.commands.values().map(|counts| counts.calls).sum(),
+            redis_errors: redis.errors,
+            redis_connections: redis.connections as u64,
+        }
+    }
+}
