@@ -59,3 +59,20 @@ fn a_node_setting_turns_them_on_and_all_ways_of_writing_cause_them() {
         assert_eq!(next(&mut subscriber), format!(r#"["message", "__keyspace@0__:k", "{event}"]"#));
     }
 }
+
+#[test]
+fn the_expiry_of_fields_has_its_event_wherever_it_stands_in_the_command() {
+    let mut cluster = Cluster::with_node_args(1, 1, &["--redis-notify", "Eh"]);
+    let [mut client, mut subscriber] = [(); 2].map(|()| Client::of(&mut cluster.nodes[0]));
+    subscriber.ask("PSUBSCRIBE __keyevent@0__:*");
+    for (command, events) in [
+        ("HSETEX h FIELDS 2 ex 0 b 1", &["hset h"][..]),
+        ("HSETEX h FIELDS 1 ex 0 EX 99", &["hset h", "hexpire h"]),
+        ("HGETEX h FIELDS 1 ex PERSIST", &["hpersist h"]),
+        ("HGETEX h EX 99 FIELDS 1 ex", &["hexpire h"]),
+        ("HGETEX h FIELDS 1 ex EXAT 1", &["hdel h"]),
+    ] {
+        client.ask(command);
+        events.iter().for_each(|&wanted| assert_eq!(event(&mut subscriber), wanted, "{command}"));
+    }
+}

@@ -122,8 +122,8 @@ impl After<'_, '_> {
             "pfmerge" => "pfadd",
             "hsetnx" | "hmset" => "hset",
             "hgetdel" => "hdel",
-            "hgetex" if self.is(2, "persist") => "hpersist",
-            "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" | "hgetex" => self.field_expiry(name, 2),
+            "hgetex" => self.find_unit(1).map_or("hpersist", |at| self.field_expiry(name, at)),
+            "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" => self.field_expiry(name, 2),
             "hsetex" => return self.note_hsetex(key),
             "lpushx" => "lpush",
             "rpushx" => "rpush",
@@ -169,18 +169,18 @@ impl After<'_, '_> {
     fn note_hsetex(&self, key: Key<'_>) {
         self.note_new(key);
         self.note(key, "hset");
-        let mut options = self
-            .args
-            .iter()
-            .enumerate()
-            .skip(2)
-            .take_while(|(_, word)| !word.eq_ignore_ascii_case(b"fields"));
-        if let Some((at, _)) =
-            options.find(|&(at, _)| ["ex", "px", "exat", "pxat"].iter().any(|unit| self.is(at, unit)))
-        {
+        if let Some(at) = self.find_unit(2) {
             self.note(key, self.field_expiry("hsetex", at));
         }
         self.note_end(Key { kind: Some(Kind::Hash), ..key });
+    }
+
+    /// The word that names the unit of an expiry. It may precede or follow the fields, which may look like one.
+    fn find_unit(&self, words_per_field: usize) -> Option<usize> {
+        let fields = (2..self.args.len()).find(|&at| self.is(at, "fields"))?;
+        let count = usize::try_from(integer(self.args.get(fields + 1)?).ok()?).ok()?;
+        let after = (fields + 2..self.args.len()).skip(count.saturating_mul(words_per_field));
+        (2..fields).chain(after).find(|&at| ["ex", "px", "exat", "pxat"].iter().any(|unit| self.is(at, unit)))
     }
 
     /// The event for fields whose expiry begins at a word: its time, or else its unit. One in the past deletes them.
