@@ -42,7 +42,7 @@ benchmarks=(
   "bench/security.sh --rounds 1 --seconds 0.3 --rate 200 --logins 5 --handshakes 20"
   "bench/upgrade.sh --old $bin --modes open --managers 1 --steps-back 0 --keys 10 --rate 20 --seconds 0"
   "bench/away-node.sh --seconds 1 --conns 1 --keys 500 --value-bytes 100"
-  "bench/open-page.sh --rounds 1 --seconds 1 --rate 50"
+  "bench/open-page.sh --pages 2 --nodes 3 --rounds 1 --seconds 1 --rate 50"
   "bench/stopped-node.sh --seconds 1 --percent 5 --keys 500"
   "bench/cluster.sh --rounds 1 --keys 1000 --ops 1000 --conns 7 --pipeline 4 --charts $dir"
   "bench/import-export.sh --records 1000 --nodes 1"
@@ -81,7 +81,7 @@ run() {
     bench/queues.sh | bench/scripts.sh) needs=(redis-server redis-benchmark sidekiq target/applications/bin/celery) ;;
     bench/watch.sh) needs=(etcd) ;;
     bench/instructions.sh) needs=(valgrind) ;;
-    bench/open-page.sh) needs=(chromium curl) ;;
+    bench/open-page.sh) needs=(chromium chromedriver) ;;
   esac
   for program in "${needs[@]}"; do
     command -v "$program" >/dev/null || { .ci/left-out "${words[0]}" "no $program is installed"; return; }
