@@ -6,11 +6,13 @@
 //! | [`door`] | who is on each accepted connection: logins, sessions that end, and the rights of native clients |
 //! | [`gateway`] | the HTTP API, the metrics and the web console |
 //! | [`history`] | the series and events that servers keep for the web console |
+//! | [`activity`] | a node's slow requests, its hottest and largest keys, and followers of its requests |
 //! | [`redis`] | Redis sessions, and carrying their commands out on the cluster |
 //! | [`watch`] | the watches of a node's clients |
 //! | `local` | the client by which both ports ask the machine in their process: ids, stamps and repeats |
 //! | [`report`] | health and status reports, which the command line prints too |
 
+pub mod activity;
 pub mod door;
 pub mod gateway;
 pub mod history;

@@ -4,6 +4,7 @@ use gtstore_engine::DiskEvent;
 use gtstore_ports::service::Question;
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ConnId, RequestId};
+use gtstore_protocol::wire::activity::Ask;
 use gtstore_protocol::wire::frame::Frame;
 use gtstore_protocol::wire::hello::{Hello, Role, Welcome};
 use gtstore_protocol::wire::local::LocalRequest;
@@ -16,6 +17,8 @@ pub(super) enum Event {
     Local(LocalRequest),
     /// Any other request of a client or of the gateway.
     Question(Question),
+    /// A question about this server's activity.
+    Activity((ConnId, RequestId), Box<Ask>),
     /// An operator asks for this level.
     FinishUpgrade { conn: ConnId, request: RequestId, level: Level },
     /// An operator asks for the round trips to the peers.

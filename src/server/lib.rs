@@ -16,6 +16,7 @@
 //! | `audit` | the audit trail's files, written by a thread of their own |
 //! | `history` | runs the recorder of series and events; their files |
 //! | `operator` | answers about this process: its release, diagnostics and audit |
+//! | `activity` | answers about its clients and their requests |
 //! | [`config`] | the user's configuration file and environment |
 //! | [`console`] | messages on standard error, which never fail |
 //! | [`process`] | process metrics and limits |
@@ -24,6 +25,7 @@
 //! | [`storage`], [`manager`] | the two processes: their start, and their machine's inputs and outputs |
 //! | [`args`] | command lines |
 
+mod activity;
 pub mod args;
 mod audit;
 pub mod certs;

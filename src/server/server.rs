@@ -1,5 +1,6 @@
 //! What both servers have around their machine: sockets, ports, disk, clock and signals. `turn` has their loop.
 
+use super::activity::Activity;
 use super::audit;
 use super::certs::{self, Renewal};
 use super::event::Event;
@@ -49,6 +50,7 @@ pub(super) struct Server {
     pub(super) service: Service,
     pub(super) ports: Ports,
     pub(super) history: History,
+    pub(super) activity: Activity,
     /// When this turn began, or between turns when the last one ended.
     pub(super) now: Now,
     /// Events for the driver that do not come straight from a socket.
@@ -95,6 +97,7 @@ impl Server {
             service,
             ports,
             history,
+            activity: Activity::default(),
             list_file,
             now,
             events: VecDeque::new(),

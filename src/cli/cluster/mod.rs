@@ -1,6 +1,7 @@
 //! Commands that inspect or change the cluster. Most files are named after their command;
 //! `membership` has `cluster join` and its relatives, `plan` prints their result, and `replace` guards evictions.
 
+pub(super) mod activity;
 pub(super) mod audit;
 pub(super) mod copies;
 pub(super) mod dump;

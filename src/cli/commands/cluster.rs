@@ -76,6 +76,9 @@ pub(super) const COMMANDS: &[Spec] = &[
         parse: dump,
         help: DUMP_HELP,
     },
+    super::activity::CLIENTS,
+    super::activity::DISCONNECT,
+    super::activity::FOLLOW,
     super::upkeep::REPORT,
 ];
 

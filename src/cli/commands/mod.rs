@@ -3,6 +3,7 @@
 //! A new command is a [`Spec`] in one of the sections. Its parser returns a [`Command`] that calls its handler.
 
 mod access;
+mod activity;
 mod backup;
 mod certs;
 mod changes;

@@ -9,10 +9,12 @@
 //! | `apply` | the writes at the target |
 //! | `record` | the position, which is stored at the target |
 //! | `metrics` | the lag and the counts |
+//! | `reports` | telling the source of them |
 
 mod apply;
 mod metrics;
 mod record;
+mod reports;
 
 use crate::ask::{fitted, keyspace_name};
 use crate::exit::{CommandResult, Exit, Failure, warn};
@@ -68,6 +70,7 @@ struct Run<'a> {
 pub(crate) fn mirror(source: &mut Store, asked: &Mirror) -> CommandResult {
     let metrics = Metrics::start(asked.metrics.as_deref())?;
     let mut run = Run::prepare(source, asked, &metrics.figures)?;
+    reports::start(run.ends.source, asked, &run.name, &metrics.figures)?;
     // So that the lock is released.
     interrupt::catch()?;
     interrupt::catch_also(SIGTERM)?;

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use gtstore_protocol::ring::{Edit, Table};
 use gtstore_protocol::types::Key;
 use gtstore_protocol::version::Context;
+use gtstore_protocol::wire::activity::{Ask, Protocol};
 use gtstore_protocol::wire::backup::BackupRequest;
 use gtstore_protocol::wire::client::{
     Action, ClusterCommand, Command, Condition, Payload, Request, RequestRef, Transaction, TransactionCall,
@@ -177,6 +178,31 @@ pub fn permit_backup(caller: &Caller, request: &BackupRequest) -> Result<(), Ref
     Ok(())
 }
 
+/// Decides on a question about activity, with the rights that SLOWLOG, MONITOR and CLIENT need. The audit gets each
+/// disconnection.
+fn permit_activity(caller: &Caller, ask: &Ask) -> Result<(), Refusal> {
+    let require = |need| caller.require("activity", &[need]);
+    match ask {
+        Ask::Slow { .. } | Ask::Keys | Ask::Follow { .. } => require(Need::Read(Keys::All)),
+        Ask::Clients => require(Need::Role(Role::Cluster)),
+        Ask::Backups => require(Need::Role(Role::Backup)),
+        Ask::Mirroring(mirror) => require(Need::Read(Keys::Prefix(&mirror.keyspace, b""))),
+        Ask::Writes { keys, .. } => {
+            require(Need::Role(Role::Transactions))?;
+            let reads: Vec<_> =
+                keys.iter().map(|name| Need::Read(Keys::One(&name.keyspace, &name.key))).collect();
+            caller.permit("activity", &reads)
+        }
+        Ask::Disconnect { host, protocol, user } => {
+            caller.permit("disconnect", &[Need::Role(Role::Cluster)])?;
+            let (protocol, user) =
+                (protocol.map_or("all", Protocol::name), user.as_deref().unwrap_or("any user"));
+            caller.changed_cluster("disconnect", format!("{protocol} connections of {user} from {host}"));
+            Ok(())
+        }
+    }
+}
+
 /// Decides on an operator's request. The audit gets the end of an upgrade, and each reading of its keys.
 pub fn permit_operator(caller: &Caller, request: &OperatorRequest) -> Result<(), Refusal> {
     match request {
@@ -192,6 +218,7 @@ pub fn permit_operator(caller: &Caller, request: &OperatorRequest) -> Result<(),
             }
             Ok(())
         }
+        OperatorRequest::Activity(ask) => permit_activity(caller, ask),
         OperatorRequest::Diagnostics => caller.permit("report", &[Need::Role(Role::Cluster)]),
     }
 }

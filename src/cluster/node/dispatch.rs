@@ -23,6 +23,7 @@ use gtstore_protocol::wire::peer::{
 
 impl Node {
     pub(super) fn dispatch(&mut self, input: Input) {
+        self.note_awaited(&input);
         if is_request_traffic(&input) {
             self.upkeep.backups.note_traffic();
         } else {

@@ -15,6 +15,7 @@
 //! what has happened in another.
 
 mod access;
+mod activity;
 mod base;
 mod channels;
 mod disk_wait;
@@ -54,6 +55,7 @@ pub use replica::{fence_fault, is_accounted_for};
 pub use status::{BoundMetrics, NodeMetrics};
 pub use traffic::StrongCounts;
 pub use traffic::is_late;
+pub use traffic::{Interest, Note, Pick, Sieve};
 
 use crate::access::AccessList;
 use crate::access::copy::NodeCopy;

@@ -33,7 +33,7 @@ pub struct Lock {
     /// When it was set. Each lock of a key has a higher stamp.
     pub stamp: Stamp,
     /// The writes of both branches.
-    pub(super) writes: Part,
+    pub(crate) writes: Part,
 }
 
 /// What a call has learned, since it arrived, from the record of the run that holds its key.
@@ -84,6 +84,12 @@ impl Register {
     #[must_use]
     pub fn lock(&self) -> Option<&Lock> {
         if let Some(Hold::Lock(lock)) = self.hold.as_deref() { Some(lock) } else { None }
+    }
+
+    /// If it is the record of a transaction that writes: whether its comparisons have held.
+    pub(crate) fn chosen_branch(&self) -> Option<bool> {
+        let Hold::Decided(verdict) = self.hold.as_deref()? else { return None };
+        verdict.commit.map(|commit| commit.succeeded)
     }
 
     /// Runs a step. Returns its reply and whether the register has changed, or nothing if it must wait for the lock.

@@ -47,6 +47,9 @@ const CHUNKS_PER_WRITE: usize = 64;
 pub(super) struct Conn {
     pub(super) stream: Stream,
     pub(super) peer: SocketAddr,
+    pub(super) opened: Instant,
+    pub(super) received_bytes: u64,
+    pub(super) sent_bytes: u64,
     /// The peer's verified certificate. Only servers read it.
     pub(super) certificate: Option<Arc<Certificate>>,
     /// The removals of authorities that the certificate was verified after: see [`Trust`](super::trust::Trust).
@@ -232,6 +235,9 @@ impl Conn {
         Self {
             stream,
             peer,
+            opened: Instant::now(),
+            received_bytes: 0,
+            sent_bytes: 0,
             certificate: None,
             removals: 0,
             stranger: None,
@@ -309,6 +315,7 @@ impl Conn {
         match self.stream.read(space) {
             Ok(Some(Reading { count, cost, has_more })) => {
                 budget.bytes = budget.bytes.saturating_sub(cost);
+                self.received_bytes += count as u64;
                 if let Some(stranger) = &mut self.stranger {
                     stranger.bytes = stranger.bytes.saturating_sub(count);
                 }

@@ -13,6 +13,7 @@
 //! measured. Between nodes they would delay work that is nearly done.
 
 mod address;
+mod census;
 mod conn;
 mod dialing;
 mod door;
@@ -349,7 +350,7 @@ impl Net {
     }
 
     /// The address of the other side, while the connection lives.
-    fn peer_addr(&self, conn: ConnId) -> Option<SocketAddr> {
+    pub fn peer_addr(&self, conn: ConnId) -> Option<SocketAddr> {
         self.find(conn).map(|found| found.peer)
     }
 

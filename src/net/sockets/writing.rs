@@ -81,6 +81,7 @@ impl Net {
         let mut outcome = found.write();
         let written = queued - found.queued();
         self.sent_bytes += written as u64;
+        found.sent_bytes += written as u64;
         // Ask the poll for writability just while something is left to write.
         if outcome.is_ok() && found.has_unsent() != found.awaits_writable {
             found.awaits_writable = found.has_unsent();

@@ -28,6 +28,7 @@
 //! | [`redis`] | Redis commands |
 //! | `watch` | streams of changed keys |
 //! | `erasures` | erasures, which run apart from any request |
+//! | `activity` | slow requests, hot keys, clients and backups, from all servers |
 //! | `compat` | the routes of two earlier systems |
 //! | `membership`, `repair`, `upgrade` | changes of the cluster |
 //! | `operator` | an operator's requests to other servers |
@@ -39,6 +40,7 @@
 //! | `ui` | the page's files |
 
 mod access;
+mod activity;
 mod admin;
 mod ask;
 mod batch;

@@ -6,10 +6,10 @@
 use super::problem::too_late;
 use super::{Answered, Asker, Gateway, Next, Output, access};
 use crate::report::servers::{Endpoint, NoReply, reply_in};
-use gtstore_protocol::types::{ClusterId, Incarnation, Instant, NodeId, Now, RequestId};
+use gtstore_protocol::types::{ClusterId, ConnId, Incarnation, Instant, NodeId, Now, RequestId};
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::frame::Frame;
-use gtstore_protocol::wire::hello::{Hello, LEVELS, Role, Server, Welcome};
+use gtstore_protocol::wire::hello::{Hello, INSIDE, LEVELS, Role, Server, Welcome};
 use gtstore_protocol::wire::operator::OperatorRequest;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -87,7 +87,8 @@ impl Gateway {
         if asker.as_ref().is_some_and(|asker| asker.is_late(round.timeout_ms)) {
             return self.go_on(now, asker, Err(too_late()), out);
         }
-        let hello = Hello::new(Role::Client(self.client_id()), round.cluster, Incarnation(0));
+        let mut hello = Hello::new(Role::Client(self.client_id()), round.cluster, Incarnation(0));
+        hello.capabilities |= INSIDE;
         self.operator.last_id += 1;
         let (id, due) = (RequestId(self.operator.last_id), now.mono.after_ms(round.timeout_ms.into()));
         for (at, reply) in &mut round.servers {
@@ -95,7 +96,7 @@ impl Gateway {
                 out.push(Output::Operator(at.addr.clone(), Order::Dial(hello)));
                 None
             });
-            *reply = conn.and_then(|welcome| send(at, &welcome, Order::Send(id, round.request), out));
+            *reply = conn.and_then(|welcome| send(at, &welcome, Order::Send(id, round.request.clone()), out));
         }
         self.operator.running.insert(id, Running { round, asker, due });
         self.finish_rounds(now, out);
@@ -107,7 +108,9 @@ impl Gateway {
                 round.servers.iter_mut().filter(|(at, reply)| reply.is_none() && at.addr == addr)
             {
                 *reply = match &heard {
-                    Heard::Welcomed(welcome) => send(at, welcome, Order::Send(id, round.request), out),
+                    Heard::Welcomed(welcome) => {
+                        send(at, welcome, Order::Send(id, round.request.clone()), out)
+                    }
                     Heard::Frame(frame) => (frame.request == id).then(|| Ok(frame.clone())),
                     Heard::Closed(why) => Some(Err(NoReply::Silent(why.clone()))),
                 };
@@ -132,6 +135,10 @@ impl Gateway {
             out.push(Output::Operator(addr.clone(), Order::Hangup));
             self.hear_server(now, &addr, Heard::Closed("it has not answered in time".to_owned()), out);
         }
+    }
+
+    pub(crate) fn awaits_servers(&self, conn: ConnId) -> bool {
+        self.operator.running.values().any(|it| it.asker.as_ref().is_some_and(|asker| asker.conn == conn))
     }
 
     fn finish_rounds(&mut self, now: Now, out: &mut Vec<Output>) {

@@ -9,8 +9,8 @@ use super::problem::{no_route, other_method, wrong};
 use super::repair::repair;
 use super::upgrade::upgrade;
 use super::{
-    Answered, Gateway, Next, access, admin, batch, checkup, cluster, erasures, guard, keys, keyspaces, kv,
-    late, listing, metrics, moves, pace, targets, transactions, ui, watch,
+    Answered, Gateway, Next, access, activity, admin, batch, checkup, cluster, erasures, guard, keys,
+    keyspaces, kv, late, listing, metrics, moves, pace, targets, transactions, ui, watch,
 };
 use Handler::{Bare, OfKey, Plain, Raw};
 use Methods::{Own, Post, Probe, Read};
@@ -95,6 +95,17 @@ const ROUTES: &[Route] = &[
     route("/v1/events", LOGIN, Plain(Read, |it| it.gateway.events.answer(it.request, it.params))),
     route("/v1/history/series", LOGIN, Plain(Read, |it| history::series(it.gateway, it.now, it.params))),
     route("/v1/history/events", LOGIN, Plain(Read, |it| history::events(it.gateway, it.now, it.params))),
+    route("/v1/activity/slow", LOGIN, Plain(Read, |it| activity::slow(it.params))),
+    route("/v1/activity/keys", LOGIN, Bare(Read, |_| activity::keys())),
+    route("/v1/activity/follow", LOGIN, Plain(Post("this is a POST"), |it| activity::follow(it.params))),
+    route("/v1/activity/clients", CLUSTER, Bare(Read, |_| activity::clients())),
+    route(
+        "/v1/activity/disconnect",
+        CLUSTER,
+        Plain(Post("this is a POST"), |it| activity::disconnect(it.params)),
+    ),
+    route("/v1/activity/prepared/*", TRANSACTIONS, Bare(Read, |it| activity::prepared(&it.rest))),
+    route("/v1/activity/backups", Need::Role(Role::Backup), Bare(Read, |_| activity::backups())),
     route("/v1/openapi.json", LOGIN, Bare(Read, |_| openapi())),
     route("/metrics", LOGIN, Bare(Read, |_| metrics::metrics())),
     route("/", LOGIN, Raw(two_phase::root)),

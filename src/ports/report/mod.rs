@@ -20,6 +20,7 @@
 //! | `json`, `transaction`, `rights` | the JSON forms |
 
 pub mod access;
+pub mod activity;
 mod certificates;
 pub mod checkup;
 pub mod diagnosis;

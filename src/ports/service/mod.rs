@@ -13,6 +13,7 @@
 //! A node's native reads and writes do not pass through it: the door only looks at them.
 
 mod access;
+mod activity;
 mod history;
 mod visiting;
 mod watching;

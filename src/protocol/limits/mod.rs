@@ -2,6 +2,7 @@
 //! the crate that uses them. A full resource refuses work rather than grow.
 
 pub mod access;
+pub mod activity;
 pub mod backup;
 pub mod certs;
 pub mod channels;

@@ -13,6 +13,8 @@
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
 #[allow(missing_docs)]
+pub mod activity;
+#[allow(missing_docs)]
 pub mod backup;
 #[allow(missing_docs)]
 pub mod certs;

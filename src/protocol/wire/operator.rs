@@ -3,6 +3,7 @@
 //!
 //! A refusal is a `ClientReply::Error`, as for other requests of clients.
 
+use super::activity::Ask;
 use super::field::{Clipped, List, Max};
 use super::layout::{enums, messages, structs};
 use crate::limits::{MEMBERS_MAX, TEXT_BYTES_MAX};
@@ -16,7 +17,7 @@ pub const AUDIT_PAGE_BYTES_MAX: usize = 64 << 10;
 pub const WARNINGS_MAX: usize = 512;
 const SETTINGS_BYTES_MAX: usize = 64 << 10;
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub enum OperatorRequest {
     Release,
     RoundTrips,
@@ -30,6 +31,8 @@ pub enum OperatorRequest {
         after: Option<AuditCursor>,
     },
     Diagnostics,
+    /// The reply is an [`ActivityReply`](super::activity::ActivityReply).
+    Activity(Box<Ask>),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -124,6 +127,7 @@ messages! {
         0xf1 => FinishUpgrade(level),
         0xf2 => Audit { trail, since, after },
         0xf3 => Diagnostics,
+        0xbc => Activity(ask),
         0xfd => RoundTrips,
     }
     OperatorReply {

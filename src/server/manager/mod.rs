@@ -258,6 +258,10 @@ impl Driver for Process {
                 server.tell_round_trips((conn, request), Vec::new());
                 None
             }
+            Event::Activity(asker, ask) => {
+                server.tell_activity(asker, *ask, None);
+                None
+            }
             Event::FinishUpgrade { conn, request, level } => {
                 Some(Input::Upgrade(UpgradeInput::Finish { conn, request, level }))
             }

@@ -29,6 +29,7 @@ impl Server {
                     return Some(Event::FinishUpgrade { conn, request, level });
                 }
                 OperatorRequest::RoundTrips => return Some(Event::RoundTrips { conn, request }),
+                OperatorRequest::Activity(ask) => return Some(Event::Activity((conn, request), ask)),
                 OperatorRequest::Release => Ok(OperatorReply::Release(Release {
                     version: env!("CARGO_PKG_VERSION").to_owned(),
                     level_max: Level::NEWEST,

@@ -4,7 +4,7 @@ use gtstore_net::sockets::{Net, NetEvent};
 use gtstore_ports::gateway::redis::{Heard, Link};
 use gtstore_protocol::types::{ConnId, Incarnation};
 use gtstore_protocol::wire::Message;
-use gtstore_protocol::wire::hello::{Hello, LEVELS, Role};
+use gtstore_protocol::wire::hello::{Hello, INSIDE, LEVELS, Role};
 use gtstore_protocol::wire::relay::{RelayReply, RelayRequest};
 
 /// A connection, if one is open.
@@ -38,7 +38,9 @@ impl RelayConn {
     pub(crate) fn carry_out(&mut self, net: &mut Net, link: Link) {
         match link {
             Link::Dial { addr, client, cluster } => {
-                self.0 = Some(net.dial(&addr, Hello::new(Role::Client(client), cluster, Incarnation(0))));
+                let mut hello = Hello::new(Role::Client(client), cluster, Incarnation(0));
+                hello.capabilities |= INSIDE;
+                self.0 = Some(net.dial(&addr, hello));
             }
             // The next poll reports a closed connection.
             Link::Send(id, posted) => {

@@ -37,7 +37,7 @@ use gtstore_protocol::machine::Machine;
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ConnId, Instant, NodeId, Now, RequestId};
 use gtstore_protocol::wire::Message;
-use gtstore_protocol::wire::client::{ClientReply, DATA_REQUEST, ProcessFigures, Request};
+use gtstore_protocol::wire::client::{ClientReply, DATA_REQUEST, ProcessFigures, Request, erasure};
 use gtstore_protocol::wire::codec::DecodeError;
 use gtstore_protocol::wire::frame::Frame;
 use gtstore_protocol::wire::hello::{Hello, Role};
@@ -178,6 +178,7 @@ impl Driver for Process<'_> {
             server.set_managers(&addrs);
             self.links.set_managers(addrs);
         }
+        server.tend_activity(&mut self.node);
         let (net, now) = (&mut server.net, server.now.mono);
         self.links.dial_due(net, now, self.node.identity());
         net.expect(self.node.requests_to_read());
@@ -200,6 +201,10 @@ impl Driver for Process<'_> {
             Event::Question(question) => self.question(server, question),
             Event::RoundTrips { conn, request } => {
                 server.tell_round_trips((conn, request), self.node.round_trips_us());
+                None
+            }
+            Event::Activity(asker, ask) => {
+                server.tell_activity(asker, *ask, Some(&mut self.node));
                 None
             }
             Event::FinishUpgrade { conn, request, .. } => {
@@ -298,7 +303,7 @@ impl Process<'_> {
     fn question(&mut self, server: &mut Server, question: Question) -> Option<Input> {
         match question {
             Question::Client { conn, request, message } => {
-                match self.prepare_erasure(&Request::at_node(&message)) {
+                match self.prepare_erasure(server, &Request::at_node(&message)) {
                     Ok(()) => return Some(Input::Client { conn, request, message }),
                     Err(error) => {
                         let text = format!("a node cannot list its data directory: {error}");
@@ -322,7 +327,11 @@ impl Process<'_> {
     }
 
     /// Before an erasure begins, tells the node of the copies that were set aside in its directory.
-    fn prepare_erasure(&mut self, request: &Request<'_>) -> std::io::Result<()> {
+    /// Once its keys are gone, the record of activity must not name them.
+    fn prepare_erasure(&mut self, server: &mut Server, request: &Request<'_>) -> std::io::Result<()> {
+        if let Request::Erasure(Ok(erasure::Request { ask: erasure::Ask::Rewrite { .. }, .. })) = request {
+            server.forget_keys();
+        }
         if matches!(request, Request::Erasure(Ok(request)) if request.first_part().is_some()) {
             self.node.set_foreign_directories(self.files.copies()?);
         }
@@ -377,6 +386,9 @@ impl Process<'_> {
     fn handle(&mut self, server: &mut Server, input: Input) -> Result<(), String> {
         let mut outputs = std::mem::take(&mut self.outputs);
         self.node.handle(server.now, input, &mut outputs);
+        if !self.node.sieve().notes.is_empty() {
+            server.record_notes(self.node.sieve());
+        }
         for output in &outputs {
             self.carry_out(server, output)?;
         }

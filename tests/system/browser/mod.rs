@@ -4,6 +4,7 @@
 //! left in `target/tmp/page/`, to be looked at.
 
 mod access;
+mod activity;
 mod cluster;
 mod console;
 mod data;

@@ -1,6 +1,7 @@
 //! HTTP over real processes: what `docs/http.md` shows with curl, every earlier system's route with its texts,
 //! failures of nodes, and clients that are slow or mean.
 
+mod activity;
 pub mod client;
 mod compat;
 mod dynamo;

@@ -1,5 +1,6 @@
 //! The guard of a closed cluster, at all three doors: rights, logins, limits and the audit.
 
+mod activity;
 mod audit;
 mod channels;
 mod console;

@@ -3,6 +3,7 @@
 //! Each family's `name` matches its enum without a catch-all: a new variant does not compile
 //! until it is named here, and [`all`] fails until it has a sample.
 
+mod activity;
 mod backup;
 mod certs;
 mod channels;
@@ -30,6 +31,7 @@ use gtstore_protocol::types::{
     OpId, RequestId, Room, SectorId, Stamp, WallMs,
 };
 use gtstore_protocol::version::{Content, Context, Object, Sibling, VersionVector};
+use gtstore_protocol::wire::activity::ActivityReply;
 use gtstore_protocol::wire::backup::{BackupReply, BackupRequest};
 use gtstore_protocol::wire::certs::Applying;
 use gtstore_protocol::wire::client::{
@@ -126,9 +128,10 @@ family!(Opening { Hello, Login, Welcome, Refused });
 family!(Applying { Apply, Issued, Refused });
 family!(GroupMessage { Heartbeat, Decree, Vote, Relay, Reply });
 family!(HistoryMessage { Letter });
+family!(ActivityReply { Told });
 family!(BackupRequest { Greet, Hold, Mark, Check, Release, Read, End });
 family!(BackupReply { Time, Done, Unchanged, Page, Refused });
-family!(OperatorRequest { Release, RoundTrips, FinishUpgrade, Audit, Diagnostics });
+family!(OperatorRequest { Release, RoundTrips, FinishUpgrade, Audit, Diagnostics, Activity });
 family!(OperatorReply { Release, RoundTrips, Audit, Diagnostics });
 family!(RelayRequest { Redis });
 family!(RelayReply { Redis });
@@ -264,9 +267,10 @@ pub fn all() -> Vec<Sample> {
     samples_of(certs::applying(), &mut out);
     samples_of(group::messages(), &mut out);
     samples_of(history::messages(), &mut out);
+    samples_of(activity::replies(), &mut out);
     samples_of(backup::requests(), &mut out);
     samples_of(backup::replies(), &mut out);
-    samples_of(operator::requests(), &mut out);
+    samples_of([operator::requests(), activity::requests()].concat(), &mut out);
     samples_of(operator::replies(), &mut out);
     samples_of(relay::requests(), &mut out);
     samples_of(relay::replies(), &mut out);

@@ -13,6 +13,7 @@
 //! get that leaves its batch goes to the leader.
 
 use super::check::Checked;
+use super::noting::About;
 use super::request::{ReplyTo, Request, Step, answer_all};
 use super::strong::{Strong, write_register};
 use super::trace::Trace;
@@ -347,10 +348,26 @@ impl Confirm {
             let answered = self.members.iter().filter(|member| member.to.is_some());
             answered.for_each(|member| env.traffic.heat.count(env.base.now.mono, member.sector));
         }
+        if env.traffic.sieve.may_pick(env.now().micros_since(self.started)) {
+            self.note(env);
+        }
         let by = Trace::new(env.me(), self.started, false).provenance(&self.tally);
         let askers = self.members.iter().filter_map(|member| Some((member.to?, member.result.clone())));
         answer_all((Served::Read, self.started), &by, std::mem::take(&mut self.results), askers, env);
         Step::Done
+    }
+
+    /// Offers the remaining members to the sieve.
+    #[cold]
+    fn note(&self, env: &mut Env) {
+        let mut questions = self.questions.iter().flatten().enumerate();
+        for (at, member) in self.members.iter().enumerate() {
+            let Some(to) = &member.to else { continue };
+            to.note(env, || {
+                let key = questions.find(|it| it.0 == at).map(|(_, it)| (it.place.keyspace, it.key));
+                About { command: "get", key, batch: self.waiting, ..About::default() }
+            });
+        }
     }
 
     fn hedge(&mut self, env: &mut Env) -> Step {

@@ -19,6 +19,7 @@ mod bounds;
 mod check;
 mod confirm;
 mod forward;
+mod noting;
 mod read;
 mod request;
 mod scan;
@@ -48,6 +49,7 @@ use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId, RequestI
 use gtstore_protocol::wire::client::{DataRequest, Rejection, RequestRef, WriteRef};
 use gtstore_protocol::wire::local;
 use gtstore_protocol::wire::peer::{Scan, StepId, StepReply, StepRequest};
+use noting::{About, command_of};
 use read::Read;
 use request::{NotBegun, Request, Step};
 use scan::{Gather, Lister};
@@ -319,7 +321,7 @@ impl Requests {
                 Some(request) => {
                     self.forward(call.to, &request.borrowed(), &call.checked, Some(Rejection::NoQuorum), env);
                 }
-                None => call.refuse(Rejection::UnknownKeyspace, env),
+                None => call.refuse(b"", Rejection::UnknownKeyspace, env),
             }
         }
     }
@@ -332,7 +334,14 @@ impl Requests {
             self.held_bytes -= request.payload_bytes();
             match loaded {
                 Ok(loaded) => self.check_and_begin(to, &request, Ok(deadline), loaded, env),
-                Err(reason) => to.refuse(*reason, env),
+                Err(reason) => {
+                    let request = request.borrowed();
+                    let keyspace = env.table().and_then(|table| table.keyspace(request.keyspace));
+                    let (command, key) =
+                        (command_of(request.payload()), keyspace.map(|(id, _)| (id, request.key)));
+                    to.note(env, || About { command, key, refusal: Some(*reason), ..About::default() });
+                    to.refuse(*reason, env);
+                }
             }
             return self.seal(env);
         }

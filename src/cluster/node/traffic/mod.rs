@@ -7,6 +7,7 @@
 //! | [`latencies`] | how long does work take just now, and so when has it failed? |
 //! | [`pace`] | how fast may sectors be streamed without slowing clients down? |
 //! | [`statistics`], [`heat`] | how many requests were served, how fast, and of which sectors? |
+//! | [`sieve`] | is this request slow, a sample, or followed? |
 //! | [`usage`] | how full is a keyspace with a bound? |
 //!
 //! None of them sends a message or knows of the rest of the node.
@@ -16,6 +17,7 @@ mod freshness;
 mod heat;
 mod latencies;
 mod pace;
+mod sieve;
 mod statistics;
 mod usage;
 
@@ -23,10 +25,12 @@ use super::options::Options;
 use admission::Admission;
 pub use admission::is_late;
 use freshness::Freshness;
-use gtstore_protocol::types::{Instant, KeyspaceId, Now};
+use gtstore_protocol::types::{Instant, KeyspaceId, Now, WallMs};
+use gtstore_protocol::wire::activity::Awaited;
 use heat::Heat;
 use latencies::Latencies;
 use pace::Pace;
+pub use sieve::{Interest, Note, Pick, Sieve};
 use statistics::Statistics;
 pub use statistics::{Served, StrongCounts};
 use std::collections::BTreeMap;
@@ -45,6 +49,11 @@ pub struct Traffic {
     /// Dead keys of the strong shards that this node leads, which were due and could not be removed.
     pub strong_backlog: u64,
     pub heat: Heat,
+    pub sieve: Sieve,
+    /// The input that is being handled.
+    pub awaited: Awaited,
+    /// The last millisecond with a notable answer to the Redis port, its longest wait in microseconds, and its cause.
+    pub local_wait: (WallMs, u64, Awaited),
     pub usage: Usage,
     pub pace: Pace,
     /// Sectors are being streamed from here. Only then does `pace` measure latencies.
@@ -62,6 +71,9 @@ impl Traffic {
             prepared: BTreeMap::new(),
             strong_backlog: 0,
             heat: Heat::default(),
+            sieve: Sieve::default(),
+            awaited: Awaited::Unknown,
+            local_wait: Default::default(),
             usage: Usage::default(),
             pace: Pace::new(options.transfer_bytes_per_second),
             is_streaming: false,

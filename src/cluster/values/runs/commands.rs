@@ -218,7 +218,16 @@ impl Commands {
     /// The first command; none if that is a MULTI or a waiter's pop.
     #[must_use]
     pub fn first_call(&self) -> Option<Call> {
-        let bytes = Bytes::copy_from_slice(&self.bytes[self.start().0..self.entries.get(self.first)?.end.0]);
+        self.call_at(0)
+    }
+
+    /// Likewise the command behind the first `count`.
+    #[must_use]
+    pub fn call_at(&self, count: usize) -> Option<Call> {
+        let at = self.first + count;
+        let (end, start) =
+            (self.entries.get(at)?.end.0, at.checked_sub(1).map_or(0, |last| self.entries[last].end.0));
+        let bytes = Bytes::copy_from_slice(&self.bytes[start..end]);
         let mut cursor = Cursor::over(&bytes);
         let (verb, count) = loop {
             match (Verb::of(cursor.u8().ok()?)?, cursor.u32().ok()?) {
@@ -233,7 +242,7 @@ impl Commands {
         };
         let words = (0..count).map(|_| Some(bytes.slice_ref(cursor.slice("word", usize::MAX).ok()?)));
         let mut args: Vec<Bytes> = name.into_iter().chain(words).collect::<Option<_>>()?;
-        if let Some((_, text)) = self.texts.iter().find(|it| it.0 == self.first) {
+        if let Some((_, text)) = self.texts.iter().find(|it| it.0 == at) {
             args.last_mut()?.clone_from(text);
         }
         Call::parse(args).ok()

@@ -1,5 +1,6 @@
 //! The gateway with a mock node and no sockets.
 
+mod activity;
 mod clients;
 mod erasures;
 mod keyspaces;
@@ -537,6 +538,7 @@ fn the_api_is_what_its_file_says() {
         .chain(keyspaces::CASES)
         .chain(membership::CASES)
         .chain(erasures::CASES)
+        .chain(activity::CASES)
     {
         let response = Bench::new(node).ask(&head(method, target), body);
         let text = String::from_utf8_lossy(&response.body);

@@ -140,7 +140,7 @@ pub enum Outcome {
 }
 
 /// The replies to consecutive commands, with their number.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Replies {
     /// As a leader has sent them.
     Encoded(usize, Bytes),

@@ -3,10 +3,12 @@
 use crate::redis::run::{DATABASES, Database};
 use bytes::Bytes;
 use core::net::SocketAddr;
+use gtstore_cluster::node::Sieve;
 use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::reply::Reply;
 use gtstore_cluster::values::table::Flags;
 use gtstore_protocol::histogram::Histogram;
+use gtstore_protocol::limits::activity::SLOW_US;
 use gtstore_protocol::types::{ConnId, Instant, Now, WallMs};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write as _;
@@ -62,6 +64,7 @@ pub struct Counts {
 pub(super) struct Activity {
     pub(super) metrics: Metrics,
     pub(super) slow: SlowLog,
+    pub(super) sieve: Sieve,
     /// The sessions in MONITOR, and this turn's lines for them.
     pub(super) monitors: BTreeSet<ConnId>,
     pub(super) lines: String,
@@ -83,7 +86,7 @@ pub(super) struct SlowLog {
 impl Default for SlowLog {
     /// Redis' defaults.
     fn default() -> Self {
-        Self { entries: VecDeque::new(), entries_max: 128, slower_than_us: 10_000, next_id: 0 }
+        Self { entries: VecDeque::new(), entries_max: 128, slower_than_us: SLOW_US.cast_signed(), next_id: 0 }
     }
 }
 

@@ -4,6 +4,7 @@ use super::access;
 use super::activity::Shown;
 use super::blocked;
 use super::commands;
+use super::noting;
 use super::pipeline::Flight;
 use super::pubsub;
 use super::scripts;
@@ -53,6 +54,9 @@ fn land(cx: &mut Context<'_>, flight: Flight<Then>, outcome: Outcome) {
     let (Flight { command, started, then, .. }, now) = (flight, cx.now.mono);
     let took_us = now.micros_since(started);
     time(cx, took_us, || (command, None));
+    if cx.shared.activity.sieve.may_pick(took_us) {
+        noting::offer_job(cx, took_us, command.0, &reply);
+    }
     cx.session.has_failed_watch |= matches!((&then, &reply), (Then::Watch, Reply::Error(_)));
     let reply = match (then, reply) {
         (Then::Exec(own), Reply::Array(replies)) => {
@@ -79,6 +83,9 @@ fn land_commands(cx: &mut Context<'_>, flight: Flight<Then>, mut commands: Box<C
         }
         None => (("pipeline", count + 1), None),
     });
+    if cx.shared.activity.sieve.may_pick(took_us) {
+        noting::offer_commands(cx, took_us, &commands, &replies);
+    }
     answer_all(cx, took_us, replies.map_while(|reply| Some((commands.pop()?, reply))));
     if commands.is_empty() {
         return cx.shared.recycle(commands);

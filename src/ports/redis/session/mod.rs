@@ -22,6 +22,7 @@
 //! | `commands` | the commands that need no cluster |
 //! | `pubsub` | subscriptions, and the messages for them |
 //! | `activity` | counters, the slow log, MONITOR's lines |
+//! | `noting` | the commands that the node's record of activity gets |
 //! | `host` | what sessions ask of their node |
 
 mod access;
@@ -32,6 +33,7 @@ mod commands;
 mod gather;
 mod host;
 mod multi;
+mod noting;
 mod pipeline;
 mod pubsub;
 mod redirect;

@@ -24,6 +24,7 @@
 //! never overwrites a write that came between.
 
 use super::check::Checked;
+use super::noting::{About, command_of};
 use super::request::{NotBegun, ReplyTo, Request, Step};
 use crate::limits::{FORWARD_GRACE_MS, FORWARD_HOP_MS, FORWARD_LOOK_MS};
 use crate::node::disk_wait::DiskWait;
@@ -442,6 +443,11 @@ impl Forward {
             let (node, role) = (env.me(), TraceRole::Forwarder);
             reply.by.trace.insert(0, TraceStep { node, role, asked_us: 0, answered_us, dots: Vec::new() });
         }
+        self.to.note(env, || {
+            let request = self.request.borrowed();
+            About::key(command_of(request.payload()), self.checked.place.keyspace, request.key)
+                .answered(&reply)
+        });
         self.to.send(reply, env);
         Step::Done
     }

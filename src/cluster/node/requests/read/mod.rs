@@ -17,6 +17,7 @@ mod fallbacks;
 mod own;
 
 use super::check::Checked;
+use super::noting::About;
 use super::request::{ReplyTo, Request, Step};
 use super::trace::Trace;
 use crate::limits::{HEDGE_DELAY_US, SETTLE_MS};
@@ -333,7 +334,9 @@ impl Read {
         // A refusal shows the count that fell short.
         let lacks_witnesses = matches!(result, DataResult::Refused(_)) && self.has_quorum();
         let by = self.trace.provenance(if lacks_witnesses { &self.witnesses } else { &self.replies });
-        to.send(DataReply { by, result }, env);
+        let reply = DataReply { by, result };
+        to.note(env, || About::key("get", self.checked.place.keyspace, &self.key).answered(&reply));
+        to.send(reply, env);
     }
 
     /// Sends the merged object to the owners that hold less. No acknowledgement is awaited: convergence rests on

@@ -3,6 +3,7 @@
 use crate::node::base::Asker;
 use crate::node::env::Env;
 use crate::node::requests::check::Checked;
+use crate::node::requests::noting::About;
 use crate::node::requests::request::{NotBegun, ReplyTo};
 use crate::quorum::{Quorum, select};
 use crate::register::{Holder, Operation, Ran, Register, Rules, is_reserved};
@@ -212,7 +213,7 @@ impl Call {
     }
 
     /// Its outcome as a reply. It counts as answered.
-    #[inline]
+    #[inline(always)]
     pub(super) fn reply(self, key: &[u8], by: &Provenance, env: &mut Env) -> Option<DataReply> {
         let (is_read, outcome) = (self.is_read(), self.outcome?);
         let key_mark = env.replica.key_marks(self.checked.place.keyspace).of(key);
@@ -249,9 +250,30 @@ impl Call {
     }
 
     /// Answers "not applied" for this reason, or "unknown" if it may have been.
-    pub(in crate::node::requests) fn refuse(&self, reason: Rejection, env: &mut Env) {
+    pub(in crate::node::requests) fn refuse(&self, key: &[u8], reason: Rejection, env: &mut Env) {
         let reason = if self.may_be_applied { Rejection::Unconfirmed } else { reason };
+        self.to.note(env, || About { refusal: Some(reason), ..self.about(key) });
         self.to.send(self.checked.refusal(reason, env), env);
+    }
+
+    /// Answers it, and offers it to the sieve.
+    #[cold]
+    pub(super) fn answer_noted(self, key: &[u8], by: &Provenance, env: &mut Env) {
+        let (to, about) = (self.to, self.about(key));
+        if let Some(reply) = self.reply(key, by, env) {
+            to.note(env, || about.answered(&reply));
+            to.send(reply, env);
+        }
+    }
+
+    fn about<'a>(&self, key: &'a [u8]) -> About<'a> {
+        let command = match &self.operation {
+            None => "get",
+            Some(_) if self.is_command => "command",
+            Some(operation) if operation.command.action == Action::Delete => "delete",
+            Some(_) => "put",
+        };
+        About::key(command, self.checked.place.keyspace, key)
     }
 
     /// When it is refused if it has not run. One that may have been applied needs its receipt.
@@ -265,14 +287,14 @@ impl Call {
     }
 
     /// Answers that its time is over. A forwarder must not take that for a reason to ask another owner.
-    pub(super) fn expire(&self, env: &mut Env) {
+    pub(super) fn expire(&self, key: &[u8], env: &mut Env) {
         let reason = match (self.behind, self.to) {
             (Behind::Lock, _) => Rejection::Contended,
             (Behind::Calls, _) => Rejection::Overloaded,
             (Behind::Votes, ReplyTo::Forwarder(_)) => Rejection::Expired,
             (Behind::Votes, ReplyTo::Client { .. }) => Rejection::NoQuorum,
         };
-        self.refuse(reason, env);
+        self.refuse(key, reason, env);
     }
 
     /// Leaves it to the forwarder to find another owner.
@@ -280,7 +302,7 @@ impl Call {
         if self.may_be_applied {
             env.base.reply(to, PeerReply::Returned);
         } else {
-            self.refuse(Rejection::NoQuorum, env);
+            self.to.send(self.checked.refusal(Rejection::NoQuorum, env), env);
         }
     }
 
@@ -332,6 +354,7 @@ pub(super) fn read_local(
         }
         Err(collection) => DataReply::wrong_kind(by, collection),
     };
+    to.note(env, || About::key("get", checked.place.keyspace, key).answered(&reply));
     to.send(reply, env);
     Ok(())
 }

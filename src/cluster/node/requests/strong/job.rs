@@ -367,6 +367,7 @@ impl Job {
     #[inline]
     pub(super) fn answer(self, decision: Option<&Decision>, env: &mut Env) -> Option<(StepAsker, StepReply)> {
         match self.work {
+            Work::Call(call) if call.to.is_notable(env) => call.answer_noted(&self.key, &decision?.by, env),
             Work::Call(call) => call.to.send(call.reply(&self.key, &decision?.by, env)?, env),
             Work::Step(step) => return Some((step.to, step.reply?)),
             Work::Reclaim(Removal::Victims { taken, .. }, _) if decision.is_some() => {
@@ -402,10 +403,10 @@ impl Job {
         let now = env.now();
         match &self.work {
             Work::Call(call) => match call.to {
-                _ if now >= call.expiry() => call.expire(env),
+                _ if now >= call.expiry() => call.expire(&self.key, env),
                 ReplyTo::Forwarder(to) if is_stranded => call.hand_back(to, env),
                 ReplyTo::Client { .. } if is_stranded && call.is_half_spent(now) => {
-                    call.refuse(Rejection::NoQuorum, env);
+                    call.refuse(&self.key, Rejection::NoQuorum, env);
                 }
                 ReplyTo::Forwarder(_) | ReplyTo::Client { .. } => return Some(call.expiry()),
             },

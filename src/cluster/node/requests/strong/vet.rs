@@ -114,7 +114,7 @@ impl Job {
 
     fn refuse(&self, reason: Rejection, stepped: &mut Vec<(StepAsker, StepReply)>, env: &mut Env) {
         match &self.work {
-            Work::Call(call) => call.refuse(reason, env),
+            Work::Call(call) => call.refuse(&self.key, reason, env),
             Work::Step(step) => stepped.push(step.refusal(reason)),
             Work::Rewrite(_) | Work::Reclaim(..) => {}
         }

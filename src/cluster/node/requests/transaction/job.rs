@@ -3,6 +3,7 @@
 
 use crate::limits::FINISH_MS;
 use crate::node::env::Env;
+use crate::node::requests::noting::About;
 use crate::node::requests::request::ReplyTo;
 use crate::node::requests::strong::Inquiry;
 use crate::register::Holder;
@@ -136,12 +137,14 @@ impl Client {
 
     /// Sends an encoded [`TransactionReply`].
     pub(super) fn answer(&self, reply: Bytes, env: &mut Env) {
+        self.to.note(env, || About::transaction(None));
         self.to.send(DataReply { by: by(env), result: TransactionReply::carrier(reply) }, env);
     }
 
     /// Answers "not applied" for this reason, or "unknown" if it may have been.
     pub(super) fn refuse(&self, reason: Rejection, env: &mut Env) {
         let reason = if self.may_be_applied { Rejection::Unconfirmed } else { reason };
+        self.to.note(env, || About::transaction(Some(reason)));
         self.to.send(DataReply { by: by(env), result: DataResult::Refused(reason.into()) }, env);
     }
 

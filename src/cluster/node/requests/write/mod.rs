@@ -18,6 +18,7 @@ mod version;
 pub(super) use draft::{Drafts, repeat};
 
 use super::check::Checked;
+use super::noting::About;
 use super::request::{ReplyTo, Request, Step, answer_all};
 use super::trace::Trace;
 use crate::limits::{ASKERS_MAX, SETTLE_MS};
@@ -286,8 +287,29 @@ impl Write {
         }
     }
 
+    /// Offers the members whose deadline is at or before `until` to the sieve.
+    #[inline]
+    fn note(&self, refusal: Option<Rejection>, until: Instant, env: &mut Env) {
+        // The first member is older than the batch if it has waited for the disk or for another owner.
+        let is_first_notable =
+            || self.members.first().and_then(|it| it.to.as_ref()).is_some_and(|to| to.is_notable(env));
+        if !env.traffic.sieve.may_pick(env.now().micros_since(self.started)) && !is_first_notable() {
+            return;
+        }
+        let (command, batch) = (if self.is_delete { "delete" } else { "put" }, self.members.len());
+        for member in self.members.iter().filter(|member| member.deadline <= until) {
+            let Some(to) = &member.to else { continue };
+            to.note(env, || {
+                let key =
+                    self.records.at(member.record.start).map(|record| (self.records.keyspace, record.key));
+                About { command, key, refusal, coordinator: None, batch }
+            });
+        }
+    }
+
     /// Answers all members that have no answer yet.
     fn answer_stored(&mut self, env: &mut Env) {
+        self.note(None, Instant(u64::MAX), env);
         let mut results = Writer::with_capacity(self.members.len() * RESULT_BYTES);
         let mut askers = Vec::with_capacity(self.members.len());
         for member in &mut self.members {
@@ -306,6 +328,7 @@ impl Write {
 
     /// Answers the members whose deadline is at or before `until`.
     fn answer_unknown(&mut self, until: Instant, env: &mut Env) {
+        self.note(Some(Rejection::Unconfirmed), until, env);
         let result = DataResult::Refused(Rejection::Unconfirmed.into());
         let reply = DataReply { by: self.trace.provenance(&self.tally), result };
         for member in self.members.iter_mut().filter(|member| member.deadline <= until) {

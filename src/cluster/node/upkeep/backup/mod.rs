@@ -17,7 +17,8 @@ use gtstore_protocol::limits::backup::{BACKUPS_MAX, CUT_KEPT_MS, HOLD_MS_MAX};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::text::human_span;
 use gtstore_protocol::types::{Instant, KeyspaceId, SectorId, Shard, WallMs};
-use gtstore_protocol::wire::backup::{BackupRefusal, BackupReply, BackupRequest, CutId, ShardCopy};
+use gtstore_protocol::wire::activity::RunningBackup;
+use gtstore_protocol::wire::backup::{BackupRefusal, BackupReply, BackupRequest, CutId, Keys, ShardCopy};
 use gtstore_protocol::wire::field::{decode, encode};
 use pages::{Pages, Read};
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,6 +39,9 @@ struct Cut {
     stage: Stage,
     held_until: Instant,
     asked_at: Instant,
+    began: Instant,
+    /// The furthest shard that it has walked.
+    reached: Shard,
 }
 
 #[derive(Debug)]
@@ -65,7 +69,8 @@ impl Backups {
             }
             BackupRequest::Hold { cut, ms } => {
                 let held_until = now.after_ms(ms.min(HOLD_MS_MAX).into());
-                self.cuts.entry(cut).or_insert(Cut { stage: Stage::Held, held_until, asked_at: now });
+                let (stage, reached) = (Stage::Held, Shard::default());
+                self.cuts.entry(cut).or_insert(Cut { stage, held_until, asked_at: now, began: now, reached });
                 self.holding.push(asker);
                 return self.follow_holds(env);
             }
@@ -77,7 +82,12 @@ impl Backups {
                 Ok(BackupReply::Done)
             }
             BackupRequest::Read { cut, place, keys } => {
-                self.cuts.entry(cut).and_modify(|cut| cut.asked_at = now);
+                if let Some(cut) = self.cuts.get_mut(&cut) {
+                    cut.asked_at = now;
+                    if matches!(keys, Keys::After(_)) {
+                        cut.reached = cut.reached.max(place.shard());
+                    }
+                }
                 return self.pages.add(Read { asker, cut, place, keys }, env);
             }
             BackupRequest::End { cut, taken } => {
@@ -132,6 +142,22 @@ impl Backups {
     /// The age of the last whole backup in milliseconds.
     pub fn age_ms(&self, env: &Env) -> Option<u64> {
         self.last.map(|last| time(env).0.saturating_sub(last.0))
+    }
+
+    /// The backups that have their cut.
+    pub fn running(&self, env: &Env) -> Vec<RunningBackup> {
+        let Some(table) = env.table() else { return Vec::new() };
+        let checked = self.cuts.iter().filter(|(_, cut)| matches!(cut.stage, Stage::Checked));
+        let running =
+            checked.map(|(&cut, &Cut { began, asked_at, reached: (keyspace, sector), .. })| RunningBackup {
+                cut,
+                age_ms: env.now().micros_since(began) / 1000,
+                idle_ms: env.now().micros_since(asked_at) / 1000,
+                shards_done: (table.keyspaces.range(..keyspace).count() * table.sectors.len()) as u32
+                    + u32::from(sector.0),
+                shards: (table.keyspaces.len() * table.sectors.len()) as u32,
+            });
+        running.collect()
     }
 
     /// For an erasure: says so if a backup pins the log and is not running.

@@ -9,6 +9,8 @@ import { confirmAction } from "../parts/confirm.js";
 import { el, fill, update } from "../parts/dom.js";
 import { table } from "../parts/table.js";
 import { badge, card, code, empty, link, note, notice } from "../parts/widgets.js";
+import { showDetails } from "./parts.js";
+import { writesOf } from "./writes.js";
 
 /** From this age on, `gtstore health` reports a transaction as a problem. */
 const OVERDUE_MS = 60000;
@@ -41,11 +43,15 @@ export function transactions(page) {
       { head: "Age", cell: ({ age_ms: age }) => badge(age > OVERDUE_MS ? "warn" : "info", span(age)) },
       { head: "By", cell: ({ node, voters }) => (voters.length ? `votes of ${nodes(voters)}` : nodes([node])) },
       { head: "Keys", kind: "wide", cell: heldKeys },
-      { head: "Decide", kind: "wide", cell: (it) => el("span.inline", null, buttons(it)) },
+      { head: "Decide", kind: "wide", cell: (it) => el("span.inline", null, writesButton(it), buttons(it)) },
     ]);
     update(rows, shown);
   });
 }
+
+/** @param {Prepared} prepared */
+const writesButton = ({ id }) =>
+  el("button", { value: id, click: () => showDetails(`Transaction ${id.slice(0, 8)}`, writesOf(id)) }, "Writes");
 
 /** @param {Prepared} prepared @param {string} verb @param {HTMLElement} answer */
 async function decide({ id, key_count: keys }, verb, answer) {
@@ -53,6 +59,7 @@ async function decide({ id, key_count: keys }, verb, answer) {
   const isAgreed = await confirmAction({
     title: `${capital(verb)} transaction ${id.slice(0, 8)}?`,
     effect: `Its writes ${writes}, and ${counted(keys, "key is", "keys are")} released. This cannot be undone.`,
+    details: writesOf(id),
     command: `gtstore tx ${verb} ${id}`,
     verb: `Yes, ${verb} it`,
   });

@@ -31,6 +31,11 @@ export const SUBJECTS = {
   targets: { path: "/v1/cluster/targets", everyMs: 15000 },
   faults: { path: "/v1/cluster/faults", everyMs: 3000 },
   transactions: { path: "/v1/transactions", everyMs: 2000 },
+  slow: { path: "/v1/activity/slow", everyMs: 4000 },
+  slowest: { path: "/v1/activity/slow?order=slowest", everyMs: 4000 },
+  topKeys: { path: "/v1/activity/keys", everyMs: 2000 },
+  connections: { path: "/v1/activity/clients", everyMs: 4000 },
+  backups: { path: "/v1/activity/backups", everyMs: 4000 },
 };
 
 /** Adds each node's uptime, and its share of a core since the last poll.

@@ -3,7 +3,7 @@
 import { openConsole } from "../console/drawer.js";
 import { address, remember } from "../core/address.js";
 import { follow, known } from "../core/poll.js";
-import { hasRole } from "../core/rights.js";
+import { hasRole, mayList } from "../core/rights.js";
 import { byId, el, fill, icon, update } from "../parts/dom.js";
 import { code, empty, notice } from "../parts/widgets.js";
 import { nameView } from "./bar.js";
@@ -19,7 +19,8 @@ const endings = [];
 let opened = null;
 
 /** @param {Route} route */
-const isAllowed = ({ role }) => !role || hasRole(role);
+const isAllowed = ({ role, readsAll }) =>
+  (!role || hasRole(role)) && (!readsAll || mayList({ keyspace: "*", path: "" }));
 
 export function closeView() {
   for (const end of endings.splice(0)) end();
@@ -41,7 +42,9 @@ export function openView() {
   fill(main, el("header", null, el("h1", null, route.view), pageTabs(route)), troubles, root);
   update(byId("tabs"), viewTabs(route));
   nameView(route.title);
-  const refuse = () => fill(root, empty("You may not use this.", "It needs the role ", code(route.role ?? ""), "."));
+  main.querySelector(".pages [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
+  const need = route.role ? ["the role ", code(route.role)] : "the right to read all keys";
+  const refuse = () => fill(root, empty("You may not use this.", "It needs ", need, "."));
   const page = { root, path: rest, query, ...ties(troubles) };
   opened = { route, navigate: isAllowed(route) ? route.open(page) : refuse() };
   if (wantsConsole) openConsole();

@@ -1,7 +1,12 @@
 // The views and their pages, by address.
 
 import { ACCESS } from "../access/access.js";
+import { backups } from "../activity/backups.js";
+import { clients } from "../activity/clients.js";
 import { events } from "../activity/events.js";
+import { follow } from "../activity/follow.js";
+import { slow } from "../activity/slow.js";
+import { topKeys } from "../activity/top-keys.js";
 import { transactions } from "../activity/transactions.js";
 import { faults } from "../cluster/faults.js";
 import { network } from "../cluster/network.js";
@@ -15,8 +20,10 @@ import { keyspaces } from "../data/keyspaces.js";
 import { metrics } from "../metrics/metrics.js";
 import { overview } from "../overview/overview.js";
 
-/** `path` follows `#/`. A page with a `role` is offered only to users who have it.
- * @typedef {{view: string, title: string, path: string, role?: string, open: (page: Page) => Navigate | void}} Route */
+/** `path` follows `#/`. A page with a `role` is offered only to users who have it, and one that `readsAll`
+ * to those who may read all keys.
+ * @typedef {{view: string, title: string, path: string, role?: string, readsAll?: boolean,
+ *   open: (page: Page) => Navigate | void}} Route */
 
 /** A view begins at its first page.
  * @type {Route[]} */
@@ -32,7 +39,12 @@ export const ROUTES = [
   { view: "Data", title: "Channels", path: "data/channels", open: channels },
   { view: "Metrics", title: "Metrics", path: "metrics", open: metrics },
   { view: "Activity", title: "Events", path: "activity/events", open: events },
+  { view: "Activity", title: "Slow requests", path: "activity/slow", readsAll: true, open: slow },
+  { view: "Activity", title: "Top keys", path: "activity/keys", readsAll: true, open: topKeys },
+  { view: "Activity", title: "Follow", path: "activity/follow", readsAll: true, open: follow },
+  { view: "Activity", title: "Clients", path: "activity/clients", role: "cluster", open: clients },
   { view: "Activity", title: "Transactions", path: "activity/transactions", role: "transactions", open: transactions },
+  { view: "Activity", title: "Backups", path: "activity/backups", role: "backup", open: backups },
   ...ACCESS,
 ];
 

@@ -1,0 +1,63 @@
+//! The latest samples of requests, and the hottest keys among them.
+
+use gtstore_protocol::limits::activity::{SAMPLES_KEPT_MS, SAMPLES_MAX, TOP_KEYS};
+use gtstore_protocol::types::Instant;
+use gtstore_protocol::wire::activity::{HotKey, KeyName};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, VecDeque};
+
+/// Fewer samples of a key say nothing of its rate, unless every request was counted.
+const SAMPLES_MIN: u64 = 3;
+/// How long a ranking is reused, so that its cost does not grow with the number of open pages.
+const RANKING_KEPT_MS: u64 = 1000;
+
+#[derive(Debug)]
+pub(super) struct Sample {
+    /// No sample after this has been dropped.
+    since: Instant,
+    /// Time, key, whether it was written, and weight.
+    requests: VecDeque<(Instant, KeyName, bool, u32)>,
+    ranking: (u64, Vec<HotKey>),
+    rank_at: Instant,
+}
+
+impl Sample {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { since: now, requests: VecDeque::new(), ranking: Default::default(), rank_at: now }
+    }
+
+    pub(super) fn add(&mut self, now: Instant, name: KeyName, writes: bool, weight: u32) {
+        if self.requests.len() >= SAMPLES_MAX {
+            self.since = self.requests.pop_front().map_or(now, |oldest| oldest.0);
+        }
+        self.requests.push_back((now, name, writes, weight));
+    }
+
+    /// A span in milliseconds, and the keys with the most requests in it.
+    pub(super) fn hottest(&mut self, now: Instant) -> (u64, Vec<HotKey>) {
+        if now >= self.rank_at {
+            self.since = self.since.max(Instant(now.0.saturating_sub(SAMPLES_KEPT_MS * 1000)));
+            self.requests.retain(|request| request.0 >= self.since);
+            self.ranking = (now.micros_since(self.since) / 1000, self.rank());
+            self.rank_at = now.after_ms(RANKING_KEPT_MS);
+        }
+        self.ranking.clone()
+    }
+
+    fn rank(&self) -> Vec<HotKey> {
+        let mut counts = BTreeMap::<&KeyName, [u64; 3]>::new();
+        for (_, name, is_write, weight) in &self.requests {
+            let [samples, reads, writes] = counts.entry(name).or_default();
+            *samples += 1;
+            *(if *is_write { writes } else { reads }) += u64::from(*weight);
+        }
+        let mut counts = Vec::from_iter(counts);
+        counts.retain(|&(_, [samples, reads, writes])| samples >= SAMPLES_MIN.min(reads + writes));
+        counts.sort_by_key(|&(_, [_, reads, writes])| Reverse(reads + writes));
+        counts.truncate(TOP_KEYS);
+        counts
+            .into_iter()
+            .map(|(name, [_, reads, writes])| HotKey { name: name.clone(), reads, writes })
+            .collect()
+    }
+}

@@ -1,0 +1,122 @@
+//! The search for the largest keys: a walk of the index in small steps. It reads no value.
+//!
+//! A node walks only the shards that it leads, so each key is measured once in the cluster.
+
+use gtstore_cluster::node::Node;
+use gtstore_cluster::register::is_reserved;
+use gtstore_cluster::values::pages::PageName;
+use gtstore_protocol::limits::activity::{MEASURED_PER_STEP, STEP_MS, TOP_KEYS};
+use gtstore_protocol::types::{Instant, Shard};
+use gtstore_protocol::wire::activity::KeyName;
+use gtstore_protocol::wire::hello::Server;
+use std::collections::BTreeMap;
+
+/// The pause after a pass, as a multiple of its duration.
+const REST: u64 = 5;
+/// Collections of one shard whose pages are added up.
+const COLLECTIONS_MAX: usize = 4096;
+
+#[derive(Debug, Default)]
+pub(super) struct Search {
+    step_at: Instant,
+    pass: Pass,
+    /// The result of the last whole pass.
+    finished: Option<Found>,
+}
+
+#[derive(Debug, Default)]
+struct Pass {
+    /// The shard and the tag at which it goes on.
+    next: (Shard, u32),
+    steps: u64,
+    found: Found,
+    /// Bytes of pages in the present shard, by collection.
+    pages: BTreeMap<KeyName, u64>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Found {
+    pub(super) measured: u64,
+    /// With their bytes, the largest first.
+    pub(super) largest: Vec<(KeyName, u64)>,
+}
+
+impl Search {
+    pub(super) fn step(&mut self, now: Instant, node: &Node) {
+        if now < self.step_at {
+            return;
+        }
+        self.step_at = now.after_ms(STEP_MS);
+        self.pass.steps += 1;
+        if self.pass.walk(node) {
+            self.step_at = now.after_ms(REST * STEP_MS * self.pass.steps);
+            self.finished = Some(std::mem::take(&mut self.pass).found);
+        }
+    }
+
+    /// What is known, and whether that is of a whole pass.
+    pub(super) fn found(&self) -> (&Found, bool) {
+        (self.finished.as_ref().unwrap_or(&self.pass.found), self.finished.is_some())
+    }
+}
+
+impl Pass {
+    /// Returns whether the pass is over.
+    fn walk(&mut self, node: &Node) -> bool {
+        let (Some(table), Server::Node(me)) = (node.table(), node.identity().server) else { return true };
+        let mut looked = 0;
+        for shard in node.engine().places(self.next.0) {
+            if shard != self.next.0 {
+                self.end_shard();
+                self.next = (shard, 0);
+            }
+            looked += 1;
+            if looked > MEASURED_PER_STEP {
+                return false;
+            }
+            let keyspace = table.keyspaces.get(&shard.0).filter(|it| !it.is_draining());
+            let Some(keyspace) = keyspace.filter(|_| node.leader_of(shard) == Some(me)) else { continue };
+            for (tag, key, bytes) in node.sizes_from(shard, self.next.1) {
+                looked += 1;
+                if looked > MEASURED_PER_STEP && tag > self.next.1 {
+                    self.next.1 = tag;
+                    return false;
+                }
+                if let Some(bytes) = bytes {
+                    self.measure(&keyspace.name, shard.0.is_strong(), key, bytes);
+                }
+            }
+        }
+        self.end_shard();
+        true
+    }
+
+    fn measure(&mut self, keyspace: &str, is_strong: bool, key: &[u8], bytes: u64) {
+        if !(is_strong && is_reserved(key)) {
+            self.found.measured += 1;
+            self.found.offer(bytes, || KeyName::new(keyspace, key));
+        } else if let Some(page) = PageName::of(key) {
+            let name = KeyName::new(keyspace, page.owner);
+            if self.pages.len() < COLLECTIONS_MAX || self.pages.contains_key(&name) {
+                *self.pages.entry(name).or_default() += bytes;
+            }
+        }
+    }
+
+    fn end_shard(&mut self) {
+        for (name, bytes) in std::mem::take(&mut self.pages) {
+            self.found.offer(bytes, || name);
+        }
+    }
+}
+
+impl Found {
+    fn offer(&mut self, bytes: u64, name: impl FnOnce() -> KeyName) {
+        if self.largest.get(TOP_KEYS - 1).is_none_or(|last| bytes > last.1) {
+            let name = name();
+            self.largest.retain(|it| it.0 != name);
+            self.largest.insert(self.largest.partition_point(|it| it.1 >= bytes), (name, bytes));
+            self.largest.truncate(TOP_KEYS);
+        }
+    }
+}

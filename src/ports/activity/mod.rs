@@ -1,0 +1,163 @@
+//! What a node remembers of its clients' activity, in memory and bounded (`docs/design/console/activity.md`).
+//!
+//! ```text
+//! sieves of the node and the Redis port --Note--> Recorder --Told--> any gateway, or the command line
+//!                                    <-Interest--
+//! ```
+//! | file | owns |
+//! |---|---|
+//! | here | the slow log, the followers, and the mirrors' reports |
+//! | `hot` | the sample of requests |
+//! | `large` | the search for the largest keys |
+
+mod hot;
+mod large;
+#[cfg(test)]
+mod tests;
+
+use gtstore_cluster::node::{Interest, Node, Note};
+use gtstore_protocol::limits::activity::{
+    FOLLOWER_KEPT_MS, FOLLOWERS_MAX, MIRROR_KEPT_MS, MIRRORS_MAX, ROWS_MAX, SAMPLING_MS, SLOW_KEPT_MAX,
+    SLOW_KEPT_MS,
+};
+use gtstore_protocol::types::{Instant, Key};
+use gtstore_protocol::wire::activity::{KeyName, Mirroring, Timed, Told};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+#[derive(Debug, Default)]
+pub struct Recorder {
+    /// The oldest first, as are the mirrors' reports.
+    slow: Vec<(Instant, Timed)>,
+    mirrors: Vec<(Instant, Mirroring)>,
+    followers: BTreeMap<u64, Follower>,
+    sampling: Option<Sampling>,
+}
+
+#[derive(Debug)]
+struct Follower {
+    prefix: KeyName,
+    until: Instant,
+    requests: Vec<Timed>,
+    is_partial: bool,
+}
+
+#[derive(Debug)]
+struct Sampling {
+    until: Instant,
+    hot: hot::Sample,
+    large: large::Search,
+}
+
+impl Recorder {
+    /// Takes a picked request. After one from a sieve that `is_saturated`, followers miss some.
+    pub fn record(&mut self, now: Instant, Note { pick, writes, timed, .. }: Note, is_saturated: bool) {
+        for follower in self.followers.values_mut().filter(|_| pick.is_followed) {
+            let is_full = follower.requests.len() >= ROWS_MAX;
+            follower.is_partial |= is_saturated || is_full;
+            if !is_full && follower.prefix.covers(&timed.name.keyspace, &timed.name.key) {
+                follower.requests.push(timed.clone());
+            }
+        }
+        if let Some(sampling) =
+            self.sampling.as_mut().filter(|_| pick.weight > 0 && !timed.name.key.is_empty())
+        {
+            sampling.hot.add(now, timed.name.clone(), writes, pick.weight);
+        }
+        if pick.is_slow {
+            if self.slow.len() >= SLOW_KEPT_MAX {
+                // The older half keeps the worst, which a stream of barely slow requests would push out.
+                let fastest = (0..=SLOW_KEPT_MAX / 2).min_by_key(|&at| self.slow[at].1.took_us);
+                self.slow.remove(fastest.unwrap_or(0));
+            }
+            self.slow.push((now, timed));
+        }
+    }
+
+    /// Drops what is too old, and what nobody asks for any more.
+    pub fn expire(&mut self, now: Instant) {
+        self.slow.retain(|(at, _)| now < at.after_ms(SLOW_KEPT_MS));
+        self.mirrors.retain(|(at, _)| now < at.after_ms(MIRROR_KEPT_MS));
+        self.followers.retain(|_, follower| now < follower.until);
+        self.sampling.take_if(|sampling| now >= sampling.until);
+    }
+
+    /// Takes a step of the search for large keys, if one is due.
+    pub fn measure(&mut self, now: Instant, node: &Node) {
+        self.sampling.iter_mut().for_each(|sampling| sampling.large.step(now, node));
+    }
+
+    /// Forgets the name of every key, for an erasure.
+    pub fn forget_keys(&mut self) {
+        let followed = self.followers.values_mut().flat_map(|follower| &mut follower.requests);
+        self.slow
+            .iter_mut()
+            .map(|(_, timed)| timed)
+            .chain(followed)
+            .for_each(|timed| timed.name.key = Key::new());
+        self.sampling = None;
+    }
+
+    /// The hottest and the largest keys so far. The first question begins the sampling.
+    pub fn keys(&mut self, now: Instant, node: &Node) -> Told {
+        let fresh = || Sampling { until: now, hot: hot::Sample::new(now), large: large::Search::default() };
+        let sampling = self.sampling.get_or_insert_with(fresh);
+        sampling.until = now.after_ms(SAMPLING_MS);
+        sampling.large.step(now, node);
+        let ((over_ms, hot), (found, is_complete)) = (sampling.hot.hottest(now), sampling.large.found());
+        Told::Keys { over_ms, hot, measured: found.measured, is_complete, large: found.largest.clone() }
+    }
+
+    /// The requests since this follower has last asked.
+    ///
+    /// # Errors
+    /// There are too many followers.
+    pub fn follow(&mut self, now: Instant, id: u64, prefix: &KeyName) -> Result<Told, String> {
+        let before = self.followers.remove(&id).filter(|follower| follower.prefix == *prefix);
+        if self.followers.len() >= FOLLOWERS_MAX {
+            return Err(format!("{FOLLOWERS_MAX} others follow its requests already"));
+        }
+        let (prefix, until) = (KeyName::new(&prefix.keyspace, &prefix.key), now.after_ms(FOLLOWER_KEPT_MS));
+        self.followers.insert(id, Follower { prefix, until, requests: Vec::new(), is_partial: false });
+        let (is_partial, requests) = before.map(|it| (it.is_partial, it.requests)).unwrap_or_default();
+        Ok(Told::Followed { is_partial, requests })
+    }
+
+    pub fn note_mirror(&mut self, now: Instant, report: Mirroring) {
+        self.mirrors.retain(|(_, it)| mirror_id(it) != mirror_id(&report));
+        if self.mirrors.len() >= MIRRORS_MAX {
+            self.mirrors.remove(0);
+        }
+        self.mirrors.push((now, report));
+    }
+
+    /// What the sieves are to pick.
+    #[must_use]
+    pub fn interest(&self, slow_us: Option<u64>) -> Interest {
+        let prefixes = self.followers.values().map(|follower| follower.prefix.clone()).collect();
+        Interest { slow_us, samples: self.sampling.is_some(), prefixes }
+    }
+
+    /// The newest slow requests, or the slowest.
+    #[must_use]
+    pub fn slow(&self, by_duration: bool, limit: u16) -> Vec<Timed> {
+        let mut requests: Vec<&Timed> = self.slow.iter().rev().map(|(_, timed)| timed).collect();
+        if by_duration {
+            requests.sort_by_key(|timed| Reverse(timed.took_us));
+        }
+        requests.into_iter().take(limit.into()).cloned().collect()
+    }
+
+    #[must_use]
+    pub fn backups(&self, now: Instant, node: &Node) -> Told {
+        let (last_age_ms, running) = node.backups();
+        let mirrors =
+            self.mirrors.iter().map(|(at, it)| (it.clone(), now.micros_since(*at) / 1000)).collect();
+        Told::Backups { last_age_ms, running, mirrors }
+    }
+}
+
+/// What tells mirrors apart. It has the user, so that none can report in the place of another.
+pub(crate) fn mirror_id(mirror: &Mirroring) -> [&str; 4] {
+    [&mirror.keyspace, &mirror.target, &mirror.copy, &mirror.origin.user]
+}

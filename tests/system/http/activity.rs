@@ -1,0 +1,50 @@
+//! `/v1/activity/`: what is known of slow requests, and what an erasure leaves of that.
+
+use super::client::Http;
+use super::http;
+use crate::common::cluster::Cluster;
+use crate::common::secure::{gtstore, printed};
+use crate::common::wait_until;
+use crate::redis::client::Client;
+use serde_json::Value;
+
+fn slow_request(web: &mut Http, key: &str) -> Option<Value> {
+    web.get("/v1/activity/slow").json()["requests"].as_array()?.iter().find(|it| it["key"] == key).cloned()
+}
+
+#[test]
+fn a_slow_request_names_the_node_that_it_has_waited_for() {
+    let mut cluster = Cluster::new(2, 2);
+    let (mut writer, mut web) = (http(&mut cluster.nodes[0]), http(&mut cluster.manager));
+    assert_eq!(writer.ask("PUT", "/v1/kv/late", "", b"v").status, 200);
+    cluster.nodes[1].process().signal("STOP");
+    writer.send(b"GET /v1/kv/late?r=2&quorum=strict&timeout_ms=9000 HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    let silent = web.get("/v1/activity/slow").json()["silent"][0]["node"].clone();
+    cluster.nodes[1].process().signal("CONT");
+    writer.answer("GET");
+    let slow = wait_until("the request", || slow_request(&mut web, "late"));
+    assert_eq!([&slow["command"], &slow["protocol"], &slow["keyspace"]], ["get", "http", "default"]);
+    assert!(slow["addr"].as_str().unwrap().starts_with("127.0.0.1:") && silent.is_u64());
+    assert!(slow["awaited_node"] == silent || slow["error"].is_string(), "{slow}");
+}
+
+#[test]
+fn an_erased_key_is_named_by_no_report() {
+    let mut cluster = Cluster::with_node_args(1, 1, &["--reap-after", "1"]);
+    let (mut redis, mut web) = (Client::of(&mut cluster.nodes[0]), http(&mut cluster.manager));
+    redis.ask("CONFIG SET slowlog-log-slower-than 0");
+    redis.ask("SELECT default");
+    let mut named = |redis: &mut Client| {
+        let reports = [
+            web.get("/v1/activity/slow").text(),
+            web.get("/v1/activity/keys").text(),
+            redis.ask("SLOWLOG GET"),
+        ];
+        reports.map(|text| text.contains("secret"))
+    };
+    wait_until("its name", || {
+        (redis.ask("SET secret 1") == "OK" && named(&mut redis) == [true; 3]).then_some(())
+    });
+    printed(gtstore(&[], &["-m", &cluster.manager.addr(), "erase", "secret"], ""));
+    assert_eq!(named(&mut redis), [false; 3]);
+}

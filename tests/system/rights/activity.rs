@@ -1,0 +1,39 @@
+//! Reports of activity name users, and show no more than the caller may read.
+
+use super::{Closed, bearer};
+use crate::common::secure::{complaint, gtstore, text};
+
+#[test]
+fn only_an_operator_disconnects_a_user_and_that_is_audited() {
+    let mut closed = Closed::new();
+    let (ann, olga) = (closed.user("ann", &["read KEYSPACE/a*"]), closed.user("olga", &["role cluster"]));
+    let (mut meant, mut other) = (closed.redis(&ann), closed.redis(&olga));
+    let (manager, tls) = (closed.cluster.manager.addr(), closed.cluster.admin());
+    for words in [&["clients"][..], &["disconnect", "127.0.0.1"], &["follow", "a"]] {
+        let args = [&["-m", &manager, "--tls", text(&tls)], words].concat();
+        assert!(complaint(gtstore(&[("GTSTORE_TOKEN", &ann)], &args, "")).contains("ann lacks a right"));
+    }
+    assert!(closed.cluster.ok(&["clients", "-o", "plain"]).contains("127.0.0.1\tann\tredis\t1\t"));
+    let answer =
+        closed.web().ask("POST", "/v1/activity/disconnect?addr=127.0.0.1&user=ann", &bearer(&olga), b"");
+    assert_eq!(answer.json()["closed"], 1);
+    assert!(meant.receive().is_err() && other.ask("PING") == "PONG");
+    let audit = || closed.cluster.ok(&["audit", "cluster", "--of", "olga"]);
+    crate::common::wait_until("the audit", || audit().contains("connections of ann").then_some(()));
+}
+
+#[test]
+fn the_writes_of_a_prepared_transaction_need_the_right_to_read_their_keys() {
+    let mut closed = Closed::new();
+    let ann = bearer(&closed.user("ann", &["read KEYSPACE/a*", "write *", "role transactions"]));
+    let body = br#"{"compare": [{"key": "a", "exists": true}], "then": [{"op": "delete", "key": "a"}],
+        "else": [{"op": "put", "key": "a", "value": "open"}, {"op": "put", "key": "b", "value": "secret"}]}"#;
+    let prepared = closed.web().ask("POST", "/v1/txn?keyspace=KEYSPACE&prepare=true", &ann, body).json();
+    let path = format!("/v1/activity/prepared/{}", prepared["id"].as_str().unwrap());
+    let told = closed.web().ask("GET", &path, &ann, b"").json();
+    let writes = serde_json::json!([{"op": "put", "value": "open", "bytes": 4, "ttl_ms": null}]);
+    assert_eq!(
+        told["keys"],
+        serde_json::json!([{"keyspace": "KEYSPACE", "key": "a", "current": null, "writes": writes}])
+    );
+}
