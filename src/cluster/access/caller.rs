@@ -92,6 +92,8 @@ pub struct Caller {
     pub(super) reports: Arc<Reports>,
     /// It has read or written keys without a login or without TLS.
     pub(super) has_used_keys: AtomicBool,
+    /// One of its polls for the names of keys has been noted.
+    pub(super) has_observed: AtomicBool,
 }
 
 /// Who has sent a request.
@@ -120,6 +122,17 @@ impl Caller {
     /// As [`check`](Self::check).
     pub fn require(&self, action: &'static str, needs: &[Need<'_>]) -> Result<(), Refusal> {
         self.check(needs).inspect_err(|refusal| self.audit(Entry::refused(action, refusal)))
+    }
+
+    /// Decides on a poll whose answer may name any key. Only the first is noted, as the start of a MONITOR is, or an
+    /// open page would push the other lines out of the audit.
+    pub(super) fn permit_observing(&self, action: &'static str) -> Result<(), Refusal> {
+        let needs = [Need::Read(Keys::All)];
+        self.require(action, &needs)?;
+        if !self.has_observed.swap(true, Ordering::Relaxed) {
+            self.note(action, &needs);
+        }
+        Ok(())
     }
 
     /// Decides on a request, and leaves no trace.
@@ -195,6 +208,7 @@ impl Caller {
             meter: None,
             reports: Arc::clone(&self.reports),
             has_used_keys: false.into(),
+            has_observed: false.into(),
             ..*self
         }
     }

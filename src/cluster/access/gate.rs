@@ -169,6 +169,7 @@ impl Gate {
             meter: None,
             reports,
             has_used_keys: false.into(),
+            has_observed: false.into(),
         }
     }
 

@@ -183,7 +183,7 @@ pub fn permit_backup(caller: &Caller, request: &BackupRequest) -> Result<(), Ref
 fn permit_activity(caller: &Caller, ask: &Ask) -> Result<(), Refusal> {
     let require = |need| caller.require("activity", &[need]);
     match ask {
-        Ask::Slow { .. } | Ask::Keys | Ask::Follow { .. } => require(Need::Read(Keys::All)),
+        Ask::Slow { .. } | Ask::Keys | Ask::Follow { .. } => caller.permit_observing("activity"),
         Ask::Clients => require(Need::Role(Role::Cluster)),
         Ask::Backups => require(Need::Role(Role::Backup)),
         Ask::Mirroring(mirror) => require(Need::Read(Keys::Prefix(&mirror.keyspace, b""))),

@@ -27,7 +27,7 @@ impl Gateway {
     pub(crate) fn check_health(&mut self, now: Now, out: &mut Vec<Output>) {
         let next = ask_survey(Listing::IfOverdue, |survey| {
             super::ask::ask_all(Vec::new(), 0, move |gateway, _, _| {
-                gateway.verdict = Some(verdict_of(&survey));
+                gateway.verdict = Some(verdict_of(survey));
                 Ok(Next::Nothing)
             })
         });

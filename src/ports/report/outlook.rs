@@ -43,10 +43,11 @@ pub(crate) fn json_outlook(survey: &Survey) -> Map<String, Value> {
     json
 }
 
-/// The verdict, for the history.
-pub(crate) fn verdict_of(survey: &Survey) -> Verdict {
-    let checkup = Checkup::of(survey);
-    let sentence = verdict(survey, &checkup, &node_states(survey, &checkup.sides));
+/// The verdict, for the history. It names no key: every login reads it, and no erasure reaches it.
+pub(crate) fn verdict_of(mut survey: Survey) -> Verdict {
+    survey.prepared.forget_keys();
+    let checkup = Checkup::of(&survey);
+    let sentence = verdict(&survey, &checkup, &node_states(&survey, &checkup.sides));
     Verdict { state: checkup.state(), is_split: checkup.sides.len() > 1, sentence }
 }
 

@@ -2,6 +2,7 @@
 
 use super::{Closed, bearer};
 use crate::common::secure::{complaint, gtstore, text};
+use gtstore_cluster::access::admin::Change;
 
 #[test]
 fn only_an_operator_disconnects_a_user_and_that_is_audited() {
@@ -36,4 +37,14 @@ fn the_writes_of_a_prepared_transaction_need_the_right_to_read_their_keys() {
         told["keys"],
         serde_json::json!([{"keyspace": "KEYSPACE", "key": "a", "current": null, "writes": writes}])
     );
+}
+
+#[test]
+fn looking_at_the_keys_of_requests_is_audited() {
+    let mut closed = Closed::new();
+    let ann = bearer(&closed.user("ann", &["read *"]));
+    closed.change(Change::Audit(vec!["KEYSPACE".to_owned()]));
+    closed.web().ask("GET", "/v1/activity/slow", &ann, b"");
+    let audit = || closed.cluster.ok(&["audit", "keys", "--of", "ann"]);
+    crate::common::wait_until("the audit", || audit().contains("activity").then_some(()));
 }

@@ -41,3 +41,14 @@ fn a_user_has_its_own_rights_and_name_at_the_node_and_at_the_manager() {
     }
     assert_eq!(closed.cluster.nodes[0].audited("keys", "ann:1")["user"], "(member)");
 }
+
+#[test]
+fn a_listener_does_not_keep_a_right_that_its_user_has_lost() {
+    let mut closed = Closed::new();
+    let ann = bearer(&closed.user("ann", &["read @channels/*", "read redis-0/*"]));
+    let (mut http, body) = (Http::to(&closed.http[0]), br#"{"listen": "__key*", "listener": "a"}"#);
+    let mut is_new = || http.ask("POST", "/v1/redis", &ann, body).json()["new"] == true;
+    assert_eq!([is_new(), is_new()], [true, false]);
+    closed.set_rights("ann", &["read @channels/*"]);
+    assert_eq!([is_new(), is_new()], [true, false]);
+}

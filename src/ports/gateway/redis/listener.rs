@@ -4,11 +4,13 @@ use super::dialogue::{Step, refusal};
 use super::json::{Replies, Token, bulk};
 use crate::limits::{HTTP_MESSAGE_BYTES_MAX, HTTP_MESSAGES_MAX};
 use bytes::Bytes;
+use gtstore_cluster::access::Principal;
 use gtstore_protocol::wire::relay::Served;
 use serde_json::{Value, json};
 
-/// The user, the id that it has chosen, and the words of the PSUBSCRIBE. A poll must have all three.
-pub(super) type Identity = (Option<String>, String, Vec<Bytes>);
+/// The user with its rights, the id that it has chosen, and the words of the PSUBSCRIBE. A poll must have all three.
+/// The rights decide which keys' events are kept, so a change of them begins a new listener.
+pub(super) type Identity = (Option<Principal>, String, Vec<Bytes>);
 
 #[derive(Debug)]
 pub(super) struct Listener {

@@ -1,7 +1,7 @@
 //! A *visit* is a session of a node's Redis port that has no socket, and serves an HTTP request.
 //!
 //! The service runs the visits, since a node without HTTP still serves a manager's. A visit keeps the caller that it
-//! began with. The gateway checks the rights of a listener's every poll.
+//! began with. A listener answers only polls with the same rights.
 
 use super::dialogue::{Dialogue, Step, say};
 use super::json::Replies;
@@ -124,7 +124,7 @@ impl Visits {
                 (dialogue.begin(), Purpose::Run(dialogue))
             }
             Ok(Plan::Listen { id, call }) => {
-                let identity = (posted.user, id, call.args.clone());
+                let identity = (caller.as_ref().map(|it| it.principal().clone()), id, call.args.clone());
                 for visit in self.visits.values_mut() {
                     if let Purpose::Listen(listener) = &mut visit.purpose
                         && listener.identity == identity
