@@ -65,12 +65,17 @@ impl Door {
             std::mem::replace(header, digest) == digest || self.options.planted.is(Mutant::KeepHttpLogin);
         let is_known = is_same && session.caller.refusal().is_none();
         *waiting = Some(asked);
+        if is_known {
+            if let Some(id) = session.ticket {
+                self.tickets.redeem(id, cx.now.mono);
+            }
+            return self.go_on(cx, conn, None);
+        }
         let login = text.as_ref().map(login_in_header);
         // After a logout, the browser loads the form over the same connections.
         session.is_ended &= is_same || session.ticket.is_none();
         session.ticket = login.as_ref().and_then(|login| TicketId::of(login.as_ref()?));
-        match (login, session.ticket.map(|id| self.tickets.redeem(id, cx.now.wall))) {
-            _ if is_known => self.go_on(cx, conn, None),
+        match (login, session.ticket.map(|id| self.tickets.redeem(id, cx.now.mono))) {
             (_, Some(shown)) => self.settle(cx, conn, shown, None),
             (Some(None), None) => self.settle(cx, conn, Shown::Refused(Refusal::WrongLogin), None),
             (login, None) => self.prove(cx, conn, login.flatten()),

@@ -222,6 +222,7 @@ impl Door {
             .map(|first| first.0)
             .into_iter()
             .chain(self.first_end.map(|_| self.look_at))
+            .chain(self.tickets.deadline())
             .min()
     }
 

@@ -225,6 +225,17 @@ fn an_unused_ticket_ends_and_so_does_its_connection() {
 }
 
 #[test]
+fn a_clock_that_is_set_back_does_not_prolong_a_ticket() {
+    let mut bench = Bench::new();
+    bench.pass(TICKET_LIFETIME_MS);
+    let ticket = bench.ticket_of_ann();
+    bench.now.wall = WallMs(0);
+    assert!(bench.takes(&ticket));
+    bench.pass(TICKET_IDLE_MS);
+    assert!(!bench.takes(&ticket));
+}
+
+#[test]
 fn a_ticket_in_use_lasts_its_lifetime_and_gets_no_other() {
     let mut bench = Bench::new();
     let ticket = bench.ticket_of_ann();

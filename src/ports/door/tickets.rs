@@ -10,7 +10,7 @@ use gtstore_cluster::access::{Refusal, Shown};
 use gtstore_protocol::certificate::Fingerprint;
 use gtstore_protocol::http::{Header, Request};
 use gtstore_protocol::secret::Secret;
-use gtstore_protocol::types::{ConnId, WallMs};
+use gtstore_protocol::types::{ConnId, Instant};
 use gtstore_protocol::wire::hello::Login;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -31,14 +31,14 @@ pub(super) struct Tickets {
     /// This process, once it has given one out.
     issuer: Option<u32>,
     /// None ends before this.
-    first_end: Option<WallMs>,
+    first_end: Option<Instant>,
 }
 
 struct Ticket {
     login: Shown,
     user: u128,
-    made: WallMs,
-    used: WallMs,
+    made: Instant,
+    used: Instant,
 }
 
 impl TicketId {
@@ -62,15 +62,15 @@ impl TicketId {
 }
 
 impl Ticket {
-    fn ends(&self) -> WallMs {
-        WallMs(self.made.0.saturating_add(TICKET_LIFETIME_MS).min(self.used.0.saturating_add(TICKET_IDLE_MS)))
+    fn ends(&self) -> Instant {
+        self.made.after_ms(TICKET_LIFETIME_MS).min(self.used.after_ms(TICKET_IDLE_MS))
     }
 }
 
 impl Tickets {
     /// The login that a ticket stands for. That of another process counts as no login rather than a wrong one, so
     /// that a page can tell a restart or a load balancer from the end of its login.
-    pub(super) fn redeem(&mut self, id: TicketId, now: WallMs) -> Shown {
+    pub(super) fn redeem(&mut self, id: TicketId, now: Instant) -> Shown {
         match self.open.get_mut(&id) {
             Some(ticket) => {
                 ticket.used = now;
@@ -79,6 +79,10 @@ impl Tickets {
             None if self.issuer == Some(id.issuer) => Shown::Refused(Refusal::WrongLogin),
             None => Shown::Refused(Refusal::NoLogin),
         }
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.first_end
     }
 
     /// The least recently used ticket of the user who has the most, so that no user can log the others out.
@@ -99,7 +103,7 @@ impl Door {
             return;
         };
         let ticket =
-            Ticket { login: evidence.login.clone(), user: user.id, made: cx.now.wall, used: cx.now.wall };
+            Ticket { login: evidence.login.clone(), user: user.id, made: cx.now.mono, used: cx.now.mono };
         if self.tickets.open.len() >= TICKETS_MAX
             && let Some(spare) = self.tickets.spare()
         {
@@ -117,8 +121,8 @@ impl Door {
 
     /// Called in each turn, before any ticket is redeemed.
     pub(super) fn expire_tickets(&mut self, cx: &mut Context<'_>) {
-        if self.tickets.first_end.is_some_and(|end| end <= cx.now.wall) {
-            self.tickets.open.retain(|_, ticket| cx.now.wall < ticket.ends());
+        if self.tickets.first_end.is_some_and(|end| end <= cx.now.mono) {
+            self.tickets.open.retain(|_, ticket| cx.now.mono < ticket.ends());
             self.tickets.first_end = self.tickets.open.values().map(Ticket::ends).min();
             self.end_ticketless(cx);
         }

@@ -18,6 +18,9 @@ pub(crate) const LINKS_MAX: usize = 2 * gtstore_protocol::limits::MEMBERS_MAX;
 /// A clock within this of the acting manager's counts as right.
 pub(crate) const CLOCK_SLACK_MS: u64 = 500;
 
+/// The most by which rows age in one look: enough to catch up after a pause.
+pub(crate) const AGING_MS_MAX: u64 = 2 * LOOK_MS;
+
 /// Most columns of a row, which leaves room for later releases.
 pub(crate) const COLUMNS_MAX: usize = 64;
 /// Most bytes of an entry in a file; more than an event with all its texts.

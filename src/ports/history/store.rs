@@ -2,7 +2,8 @@
 
 use super::entry::{Body, Entry, Event, Place, Row, Source, Step, Track};
 use crate::history::limits::{
-    CLOCK_SLACK_MS, ENTRIES_MAX, EVENTS_KEPT, NODES_KEPT, NODES_SHARED_MAX, NODES_WANTED_MAX, SAME_EVENT_MS,
+    AGING_MS_MAX, CLOCK_SLACK_MS, ENTRIES_MAX, EVENTS_KEPT, NODES_KEPT, NODES_SHARED_MAX, NODES_WANTED_MAX,
+    SAME_EVENT_MS,
 };
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{Epoch, KeyspaceId, NodeId, Now};
@@ -38,6 +39,8 @@ pub struct Store {
     pub(crate) keyspaces: Vec<(KeyspaceId, String)>,
     pub(crate) members: u64,
     epoch: Epoch,
+    /// Follows the time by at most [`AGING_MS_MAX`] a look, so that a clock that jumps and returns costs few rows.
+    steady_time: Option<u64>,
 }
 
 impl Store {
@@ -69,12 +72,16 @@ impl Store {
             self.members =
                 table.members.values().filter(|it| !super::changes::is_gone(it.state)).count() as u64;
         }
+        let last = self.steady_time.unwrap_or(time);
+        let steady = time.clamp(last.saturating_sub(AGING_MS_MAX), last.saturating_add(AGING_MS_MAX));
+        self.steady_time = Some(steady);
         self.tracks.retain(|&track, entries| {
-            let kept = kept(track, self.members, time);
-            while let Some(first) = entries.first_entry().filter(|it| !kept.contains(&it.key().0)) {
+            let spans = [time, steady].map(|time| kept(track, self.members, time));
+            let is_stale = |place: &Place| !spans.iter().any(|span| span.contains(&place.0));
+            while let Some(first) = entries.first_entry().filter(|it| is_stale(it.key())) {
                 first.remove();
             }
-            while let Some(last) = entries.last_entry().filter(|it| !kept.contains(&it.key().0)) {
+            while let Some(last) = entries.last_entry().filter(|it| is_stale(it.key())) {
                 last.remove();
             }
             !entries.is_empty()

@@ -149,6 +149,17 @@ fn rows_leave_by_age_and_events_by_number() {
 }
 
 #[test]
+fn a_clock_that_jumps_and_returns_costs_no_rows() {
+    let mut world = World::new(1);
+    world.run(64);
+    for wall_ms in [2 * START_MS, START_MS / 2, START_MS + 70_000] {
+        world.now.wall = WallMs(wall_ms);
+        world.run(3);
+    }
+    assert_eq!([0, 1].map(|at| world.requests(at, Step::Fine, Source::Cluster).len()), [12; 2]);
+}
+
+#[test]
 fn a_damaged_byte_costs_one_record_and_another_cluster_reads_none() {
     let mut file = Vec::new();
     (0..3).for_each(|at_ms| event(at_ms).write_record(CLUSTER, &mut file));

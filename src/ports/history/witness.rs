@@ -90,6 +90,8 @@ impl Witness {
         let mut entries: Vec<_> =
             self.start(scene.post, store).into_iter().map(|it| entry(time, 1, it)).collect();
         let weight = weight(&scene);
+        // A clock that was ahead has left events in the future, which say nothing of the present.
+        let until = time.saturating_add(SAME_EVENT_MS);
         let mut events = Vec::from_iter(self.of_managers(now, &scene));
         events.extend(self.of_status(now, scene.status.take()));
         if self.table.as_ref().is_none_or(|it| it.epoch != scene.table.epoch) {
@@ -97,11 +99,11 @@ impl Witness {
             let deeds = before.iter().flat_map(|before| changes::of_table(before, scene.table));
             self.deeds.extend(deeds.map(|deed| ((now, time), deed)));
         }
-        events.extend(self.verdict.take().and_then(|verdict| of_verdict(verdict, store)));
+        events.extend(self.verdict.take().and_then(|verdict| of_verdict(verdict, store, until)));
         self.intents.retain(|(at, intent)| {
             let Some(event) = changes::of_intent(intent) else { return now < at.after_ms(SAME_EVENT_MS) };
             // One command may ask every node.
-            let mut recent = store.events(time.saturating_sub(SAME_EVENT_MS)..=u64::MAX).map(|it| it.1);
+            let mut recent = store.events(time.saturating_sub(SAME_EVENT_MS)..=until).map(|it| it.1);
             if !events.contains(&event) && !recent.any(|it| *it == event) {
                 events.push(event);
             }
@@ -216,14 +218,14 @@ fn weight(scene: &Scene<'_>) -> Option<u32> {
     }
 }
 
-fn of_verdict(Verdict { state, is_split, sentence }: Verdict, store: &Store) -> Option<Event> {
+fn of_verdict(Verdict { state, is_split, sentence }: Verdict, store: &Store, until: u64) -> Option<Event> {
     let text = format!("the cluster is {}{}", if is_split { "partitioned and " } else { "" }, state.word());
     let tone = match state {
         State::Healthy => Tone::Good,
         State::Degraded => Tone::Warn,
         State::Unavailable => Tone::Bad,
     };
-    let last = store.events(0..=u64::MAX).find(|it| it.1.kind == "verdict");
+    let last = store.events(0..=until).find(|it| it.1.kind == "verdict");
     let is_news = last.is_none_or(|last| last.1.text != text);
     is_news.then(|| Event { cause: sentence, ..Event::new("verdict", tone, None, text) })
 }
