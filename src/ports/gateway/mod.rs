@@ -433,7 +433,6 @@ impl Gateway {
             Ok(Next::Respond(response)) | Err(response) => response,
         };
         if let Some(asker) = asker {
-            self.end_poll(now, asker.conn, &response, out);
             self.respond(now, asker, response, out);
         }
     }

@@ -7,7 +7,7 @@ use crate::limits::{POLL_SHARED_MS, POLL_SHARED_MS_PER_NODE};
 use gtstore_cluster::access::{Need, Role};
 use gtstore_protocol::http::{Header, Method, Request, Response};
 use gtstore_protocol::types::{ConnId, Instant, Now};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Their answers may depend on a caller's [`ROLES`], and on nothing else of it.
 const ROUTES: [&str; 6] = [
@@ -20,6 +20,9 @@ const ROUTES: [&str; 6] = [
 ];
 const ROLES: [Role; 3] = [Role::Transactions, Role::Cluster, Role::Admin];
 
+/// Pages post to these all the time, mostly to read. None of them changes the cluster without an event.
+const ROUTINE_POSTS: [&str; 3] = ["/v1/redis", "/v1/keys/details", "/v1/activity/follow"];
+
 type Subject = (&'static str, [bool; ROLES.len()]);
 
 #[derive(Debug, Default)]
@@ -28,6 +31,8 @@ pub(super) struct Polls {
     answers: BTreeMap<Subject, (Instant, Response)>,
     /// By the connection whose request is carried out.
     flights: BTreeMap<ConnId, Flight>,
+    /// The connections on which a page changes something. Only answers after its end are sure to show that.
+    changes: BTreeSet<ConnId>,
     /// The history's revision at the last poll.
     revision: u64,
 }
@@ -59,8 +64,13 @@ impl Gateway {
             return next;
         }
         let (revision, polls) = (self.history.lock().revision, &mut self.polls);
-        if std::mem::replace(&mut polls.revision, revision) != revision || !asker.only_reads {
+        if std::mem::replace(&mut polls.revision, revision) != revision {
             polls.outdate();
+        }
+        if !asker.only_reads
+            && !ROUTINE_POSTS.iter().any(|path| request.target().starts_with(path.as_bytes()))
+        {
+            polls.changes.insert(asker.conn);
         }
         let route = ROUTES.into_iter().find(|&route| request.target() == route);
         let is_plain = request.method == Method::Get
@@ -82,6 +92,9 @@ impl Gateway {
 
     /// Gives a response to the polls that wait for it. A connection has one request at a time.
     pub(super) fn end_poll(&mut self, now: Now, conn: ConnId, response: &Response, out: &mut Vec<Output>) {
+        if self.polls.changes.remove(&conn) {
+            self.polls.outdate();
+        }
         let Some(Flight { subject, waiting }) = self.polls.flights.remove(&conn) else { return };
         if let Some(subject) = subject.filter(|_| response.status == 200) {
             let shared_ms = POLL_SHARED_MS.0 + POLL_SHARED_MS_PER_NODE * self.history.lock().members;

@@ -23,6 +23,7 @@ impl Gateway {
     /// Sends a response. A read-only one that does not fit becomes 429. A write's result is always sent, since it
     /// is small apart from values that were already admitted.
     pub(super) fn respond(&mut self, now: Now, asker: Asker, response: Response, out: &mut Vec<Output>) {
+        self.end_poll(now, asker.conn, &response, out);
         self.value_bytes -= asker.value_bytes;
         let has_room = asker.head_only || self.has_room(0, response.body.len());
         let response = if asker.only_reads && !has_room { no_room() } else { response };

@@ -139,6 +139,8 @@ fn pages_share_a_poll_until_it_is_old_or_a_page_changes_something() {
     };
     let page = "\r\nX-GTStore-Page: 1";
     assert_eq!([page, page, ""].map(|header| asks_nodes(&mut bench, header)), [true, false, true]);
+    bench.ask(&format!("POST /v1/redis HTTP/1.1{page}"), r#"{"commands":[["ping"]]}"#);
+    assert!(!asks_nodes(&mut bench, page));
     bench.ask(&format!("PUT /v1/kv/k HTTP/1.1{page}"), "v");
     assert!(asks_nodes(&mut bench, page));
     bench.now.mono = bench.now.mono.after_ms(2000);
