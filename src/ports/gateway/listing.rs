@@ -72,8 +72,10 @@ pub(super) fn keys(now: Now, mut params: Params) -> Answered {
         ask_status(move |_, _, status| {
             let mut merge =
                 Merge::new(status.nodes.iter().map(|node| node.node), last.clone(), id.is_strong());
-            // Every page would wait for them.
-            for node in status.nodes.iter().filter(|node| node.health == Health::Down) {
+            // Every page would wait for them. If they could hold all copies of a key, they are asked even so.
+            let down = status.nodes.iter().filter(|node| node.health == Health::Down);
+            let can_spare = down.clone().count() < usize::from(settings.n).min(status.nodes.len());
+            for node in down.filter(|_| can_spare) {
                 merge.add(node.node, Err("it is down".to_owned()));
             }
             Search {
