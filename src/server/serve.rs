@@ -67,13 +67,9 @@ impl Server {
                 let input = conn.input(event)?;
                 self.call(|service, cx| service.watch_link(cx, input));
             }
-            _ if self.ports.operator_conns.has(&event) => {
-                let (addr, heard) = self.ports.operator_conns.input(event)?;
-                self.call(|service, cx| service.operator_link(cx, addr, heard));
-            }
-            _ if self.ports.relay_conn.has(&event) => {
-                let heard = self.ports.relay_conn.input(event)?;
-                self.call(|service, cx| service.relay_link(cx, heard));
+            _ if self.ports.direct_conns.has(&event) => {
+                let (line, heard) = self.ports.direct_conns.input(event)?;
+                self.call(|service, cx| service.direct(cx, line, heard));
             }
             NetEvent::Welcomed { conn, welcome } => {
                 return Some(Event::Dialed(conn, Dialed::Welcomed(welcome)));
@@ -182,9 +178,8 @@ impl Server {
                 }
                 Output::EndStream { conn, bytes } => net.end_stream(conn, &bytes),
                 Output::Relayed { conn, request, message } => drop(net.send(conn, request, &message)),
-                Output::Relay(link) => ports.relay_conn.carry_out(net, link),
                 Output::Watched { name: (conn, id), message } => drop(net.send(conn, id, &message)),
-                Output::Operator(addr, order) => ports.operator_conns.carry_out(net, addr, order),
+                Output::Direct(line, order) => ports.direct_conns.carry_out(net, line, order),
                 Output::Link(link) => drop(ports.watch_conn.as_mut().map(|conn| conn.carry_out(net, link))),
                 Output::Reply { conn, request, message } => self.reply(None, conn, request, &message),
                 Output::Ask(question) => {
@@ -219,7 +214,7 @@ impl Server {
         Some(Event::Question(question))
     }
 
-    /// Replaces the client's connections after a renewal, while they carry no call. Other servers refuse requests on
+    /// Replaces the gateway's connections after a renewal, while they carry no call. Other servers refuse requests on
     /// them once the old certificate has ended.
     pub(crate) fn follow_certificate(&mut self) {
         if certificate_of(&self.net) != self.ports.certificate && self.service.is_http_idle() {
@@ -228,6 +223,9 @@ impl Server {
                 self.ports.conns.as_mut().map(|conns| conns.close(&mut self.net)).unwrap_or_default()
             {
                 self.call(|service, cx| service.client(cx, closed));
+            }
+            for (line, closed) in self.ports.direct_conns.close(&mut self.net) {
+                self.call(|service, cx| service.direct(cx, line, closed));
             }
         }
     }

@@ -5,7 +5,7 @@ use super::keys::{entry, other_answer, respond};
 use super::operator::ask_servers;
 use super::params::Params;
 use super::problem::{failed, problem, wrong};
-use super::{Answered, Gateway, Next, transactions};
+use super::{Answered, Next, transactions};
 use crate::report::activity::{self as merge, Answers, json_name, with};
 use crate::report::json::object;
 use crate::report::servers::{Endpoint, NoReply};
@@ -17,7 +17,7 @@ use gtstore_protocol::limits::KEY_BYTES_MAX;
 use gtstore_protocol::limits::activity::{HELD_KEYS_MAX, PREVIEW_BYTES_MAX};
 use gtstore_protocol::ring::{Keyspace, MemberState};
 use gtstore_protocol::text::json_bytes;
-use gtstore_protocol::types::{ConnId, Health, NodeId, RequestId};
+use gtstore_protocol::types::{Health, NodeId};
 use gtstore_protocol::wire::activity::{ActivityReply, Ask, KeyName, Told};
 use gtstore_protocol::wire::client::{TransactionCall, TransactionId, TransactionReply};
 use gtstore_protocol::wire::hello::Server;
@@ -29,13 +29,6 @@ const SLOW_SHOWN: usize = 100;
 const SLOW_GATHERED: usize = 1000;
 
 type Json = Map<String, Value>;
-
-impl Gateway {
-    /// The connection for which the local machine has got a request.
-    pub(crate) fn conn_of(&self, request: RequestId) -> Option<ConnId> {
-        Some(self.works.get(&self.calls.get(&request.0)?.work)?.asker.as_ref()?.conn)
-    }
-}
 
 /// Asks all nodes, or `only` one, if the caller may. Questions about clients go to the managers too.
 fn canvass(

@@ -1,15 +1,14 @@
 //! The gateway's inputs and outputs.
 
 use super::Chore;
-use super::operator::{Heard, Order};
-use super::redis;
+use super::direct::{Heard, Line, Order};
 use bytes::Bytes;
 use gtstore_cluster::access::{Caller, PasswordHash};
 use gtstore_protocol::client::{self, watcher};
 use gtstore_protocol::http::{Fault, Request, Response};
 use gtstore_protocol::types::{ConnId, Instant, RequestId};
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
-use gtstore_protocol::wire::relay::Posted;
+use gtstore_protocol::wire::relay::{Posted, Served};
 use gtstore_protocol::wire::watch::Subject;
 use std::sync::Arc;
 
@@ -36,10 +35,10 @@ pub enum Input {
     Client(client::Input),
     /// An event on the link of the watches.
     Link(watcher::Input),
-    /// An event on the connection for an operator's requests to this address.
-    Operator(String, Heard),
-    /// News of Redis commands, from the local node or from a manager's link.
-    Redis(redis::Heard),
+    /// An event on one of its own connections.
+    Direct(Line, Heard),
+    /// The local node has answered an [`Output::Redis`].
+    Redis { id: RequestId, served: Served },
     /// A connection has taken its [`Output::Events`], and may get more from this time on.
     Drained { conn: ConnId, at: Instant },
     /// A stream's caller may no longer read its keys, for this reason.
@@ -65,12 +64,10 @@ pub enum Output {
     EndStream { conn: ConnId, bytes: Bytes },
     /// Use the link of the watches.
     Link(watcher::Link),
-    /// Use the connection for an operator's requests to this address.
-    Operator(String, Order),
+    /// Use one of its own connections.
+    Direct(Line, Order),
     /// Let the local node run the Redis commands of this connection.
     Redis { conn: ConnId, id: RequestId, posted: Posted },
-    /// Use the link by which a manager has a node run them.
-    Relay(redis::Link),
     /// Send a client request to the local node or manager, under the gateway's id for it.
     Ask { request: RequestId, message: ClientRequest },
     /// An effect of the embedded client; never [`client::Output::Done`].

@@ -25,13 +25,13 @@
 //! | `tags`, `late` | entity tags and conditional reads; writes that must not replace newer ones |
 //! | `strong` | conditions and commands in strong keyspaces |
 //! | `transactions` | running, listing and deciding transactions |
-//! | [`redis`] | Redis commands |
+//! | `redis` | Redis commands |
 //! | `watch` | streams of changed keys |
 //! | `erasures` | erasures, which run apart from any request |
 //! | `activity` | slow requests, hot keys, clients and backups, from all servers |
 //! | `compat` | the routes of two earlier systems |
 //! | `membership`, `repair`, `upgrade` | changes of the cluster |
-//! | `operator` | an operator's requests to other servers |
+//! | `operator`, [`direct`] | an operator's requests to other servers; the connections for them and for `redis` |
 //! | `ask` | requests about the cluster |
 //! | `cluster`, `moves`, `pace`, `checkup` | reports about the cluster |
 //! | `events`, `troubles` | the event stream; counts of troubles that are over |
@@ -49,6 +49,7 @@ mod checkup;
 mod cluster;
 mod compat;
 mod cors;
+pub mod direct;
 mod erasures;
 mod events;
 mod guard;
@@ -63,12 +64,12 @@ mod listing;
 mod membership;
 mod metrics;
 mod moves;
-pub mod operator;
+mod operator;
 mod pace;
 mod params;
 mod polls;
 mod problem;
-pub mod redis;
+pub(crate) mod redis;
 mod repair;
 mod room;
 mod routes;
@@ -338,7 +339,13 @@ impl Gateway {
     /// Whether no call is in flight.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.calls.is_empty()
+        self.calls.is_empty() && self.operator.is_idle() && self.relay.is_idle()
+    }
+
+    /// The connection and the caller for which the local machine has got a request.
+    pub(crate) fn asker_of(&self, request: RequestId) -> Option<(ConnId, Option<Arc<Caller>>)> {
+        let asker = self.works.get(&self.calls.get(&request.0)?.work)?.asker.as_ref()?;
+        Some((asker.conn, asker.caller.clone()))
     }
 
     /// The id of the embedded client.
@@ -561,8 +568,9 @@ impl Machine for Gateway {
                 self.end_stream(now, conn, out);
             }
             Input::Link(input) => self.tell_watcher(now, input, out),
-            Input::Operator(addr, heard) => self.hear_server(now, &addr, heard, out),
-            Input::Redis(heard) => self.hear_redis(now, heard, out),
+            Input::Direct(direct::Line::Operator(addr), heard) => self.hear_server(now, &addr, heard, out),
+            Input::Direct(direct::Line::Relay, heard) => self.hear_relay(now, heard, out),
+            Input::Redis { id, served } => self.end_redis(now, id, served, out),
             Input::Drained { conn, at } => self.continue_stream(now, conn, at, out),
             Input::Forbidden { conn, why } => self.fail_stream(now, conn, ("right_missing", &why), out),
             Input::Hashed(hash) => self.hashed(now, hash, out),

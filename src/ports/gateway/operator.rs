@@ -3,33 +3,17 @@
 //! There is one connection to each address, which is kept until it fails. A request waits for the Welcome, so a server
 //! of an older release never gets one that it cannot read. Nothing is sent twice.
 
+use super::direct::{Heard, Line, Order};
 use super::problem::too_late;
 use super::{Answered, Asker, Gateway, Next, Output, access};
 use crate::report::servers::{Endpoint, NoReply, reply_in};
-use gtstore_protocol::types::{ClusterId, ConnId, Incarnation, Instant, NodeId, Now, RequestId};
+use gtstore_protocol::types::{ClusterId, ConnId, Instant, NodeId, Now, RequestId};
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::frame::Frame;
-use gtstore_protocol::wire::hello::{Hello, INSIDE, LEVELS, Role, Server, Welcome};
+use gtstore_protocol::wire::hello::{LEVELS, Server, Welcome};
 use gtstore_protocol::wire::operator::OperatorRequest;
 use std::collections::BTreeMap;
 use std::fmt;
-
-/// What the shell is to do with a connection.
-#[derive(Clone, PartialEq, Debug)]
-pub enum Order {
-    Dial(Hello),
-    Send(RequestId, OperatorRequest),
-    /// No [`Heard::Closed`] follows.
-    Hangup,
-}
-
-/// An event of a connection.
-#[derive(Clone, Debug)]
-pub enum Heard {
-    Welcomed(Welcome),
-    Frame(Frame),
-    Closed(String),
-}
 
 type Reply = Result<Frame, NoReply>;
 
@@ -87,16 +71,14 @@ impl Gateway {
         if asker.as_ref().is_some_and(|asker| asker.is_late(round.timeout_ms)) {
             return self.go_on(now, asker, Err(too_late()), out);
         }
-        let mut hello = Hello::new(Role::Client(self.client_id()), round.cluster, Incarnation(0));
-        hello.capabilities |= INSIDE;
         self.operator.last_id += 1;
         let (id, due) = (RequestId(self.operator.last_id), now.mono.after_ms(round.timeout_ms.into()));
         for (at, reply) in &mut round.servers {
-            let conn = self.operator.conns.entry(at.addr.clone()).or_insert_with(|| {
-                out.push(Output::Operator(at.addr.clone(), Order::Dial(hello)));
-                None
-            });
-            *reply = conn.and_then(|welcome| send(at, &welcome, Order::Send(id, round.request.clone()), out));
+            if !self.operator.conns.contains_key(&at.addr) {
+                out.push(self.dial(Line::Operator(at.addr.clone()), &at.addr, round.cluster));
+            }
+            let conn = self.operator.conns.entry(at.addr.clone()).or_default();
+            *reply = conn.and_then(|welcome| send(at, &welcome, Order::Ask(id, round.request.clone()), out));
         }
         self.operator.running.insert(id, Running { round, asker, due });
         self.finish_rounds(now, out);
@@ -108,9 +90,7 @@ impl Gateway {
                 round.servers.iter_mut().filter(|(at, reply)| reply.is_none() && at.addr == addr)
             {
                 *reply = match &heard {
-                    Heard::Welcomed(welcome) => {
-                        send(at, welcome, Order::Send(id, round.request.clone()), out)
-                    }
+                    Heard::Welcomed(welcome) => send(at, welcome, Order::Ask(id, round.request.clone()), out),
                     Heard::Frame(frame) => (frame.request == id).then(|| Ok(frame.clone())),
                     Heard::Closed(why) => Some(Err(NoReply::Silent(why.clone()))),
                 };
@@ -119,7 +99,7 @@ impl Gateway {
         match heard {
             // A node that has not joined yet will have another id, which only a new Welcome tells.
             Heard::Welcomed(welcome) if welcome.server == Server::Node(NodeId(0)) => {
-                out.push(Output::Operator(addr.to_owned(), Order::Hangup));
+                out.push(Output::Direct(Line::Operator(addr.to_owned()), Order::Hangup));
                 self.operator.conns.remove(addr);
             }
             Heard::Welcomed(welcome) => drop(self.operator.conns.insert(addr.to_owned(), Some(welcome))),
@@ -132,7 +112,7 @@ impl Gateway {
     /// Hangs up on the servers that are late, so that nothing queues up for them.
     pub(super) fn expire_rounds(&mut self, now: Now, out: &mut Vec<Output>) {
         while let Some(addr) = self.operator.overdue(now.mono) {
-            out.push(Output::Operator(addr.clone(), Order::Hangup));
+            out.push(Output::Direct(Line::Operator(addr.clone()), Order::Hangup));
             self.hear_server(now, &addr, Heard::Closed("it has not answered in time".to_owned()), out);
         }
     }
@@ -151,13 +131,20 @@ impl Gateway {
 
 /// Sends a request, or returns why this server does not get it.
 fn send(at: &Endpoint, welcome: &Welcome, order: Order, out: &mut Vec<Output>) -> Option<Reply> {
-    at.check(welcome, LEVELS).map(|()| out.push(Output::Operator(at.addr.clone(), order))).err().map(Err)
+    at.check(welcome, LEVELS)
+        .map(|()| out.push(Output::Direct(Line::Operator(at.addr.clone()), order)))
+        .err()
+        .map(Err)
 }
 
 impl Rounds {
     fn take_finished(&mut self) -> Option<Running> {
         let (&id, _) = self.running.iter().find(|(_, it)| it.round.awaited().is_none())?;
         self.running.remove(&id)
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.running.is_empty()
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {

@@ -23,6 +23,6 @@ impl Service {
     /// Who has sent a request. The gateway asks in the name of its HTTP caller.
     pub(super) fn sender(&self, conn: ConnId, id: RequestId) -> Option<Arc<Caller>> {
         let gateway = self.gateway.as_ref().filter(|_| conn == gateway::OWN);
-        gateway.and_then(|gateway| gateway.caller_of(id)).or_else(|| self.door.caller(conn))
+        gateway.and_then(|gateway| gateway.asker_of(id)?.1).or_else(|| self.door.caller(conn))
     }
 }

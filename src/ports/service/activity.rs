@@ -24,7 +24,7 @@ impl Service {
     pub fn source_of(&self, (conn, request): (ConnId, RequestId)) -> (Option<ConnId>, Protocol) {
         match conn {
             gateway::OWN => {
-                (self.gateway.as_ref().and_then(|gateway| gateway.conn_of(request)), Protocol::Http)
+                (self.gateway.as_ref().and_then(|gateway| Some(gateway.asker_of(request)?.0)), Protocol::Http)
             }
             _ if self.is_of_gateway(conn) => (Some(conn), Protocol::Http),
             _ => (Some(conn), Protocol::Native),

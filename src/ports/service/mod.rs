@@ -20,7 +20,7 @@ mod watching;
 
 use crate::door::{self, Checker, Door};
 use crate::gateway::redis::Visits;
-use crate::gateway::{self, Gateway};
+use crate::gateway::{self, Gateway, direct};
 use crate::redis;
 use crate::redis::session::Wish;
 use crate::watch::{self, Watches};
@@ -105,12 +105,10 @@ pub enum Output {
     Watched { name: watch::Name, message: WatchReply },
     /// Reply to the Redis commands that a manager has relayed.
     Relayed { conn: ConnId, request: RequestId, message: RelayReply },
-    /// Use the connection by which a manager's gateway relays them.
-    Relay(gateway::redis::Link),
     /// Use the connection by which a manager's gateway watches.
     Link(watcher::Link),
-    /// Use the gateway's connection for an operator's requests to this address.
-    Operator(String, gateway::operator::Order),
+    /// Use one of the gateway's own connections.
+    Direct(direct::Line, direct::Order),
     /// An effect of the gateway's client, which talks to other servers.
     Client(client::Output),
     /// Pass a request of the gateway on to the machine. Its connection is [`gateway::OWN`].
@@ -294,9 +292,9 @@ impl Service {
         self.at_gateway(cx, gateway::Input::Client(input));
     }
 
-    /// Something has happened on the gateway's connection for an operator's requests to this address.
-    pub fn operator_link(&mut self, cx: &mut Context<'_>, addr: String, heard: gateway::operator::Heard) {
-        self.at_gateway(cx, gateway::Input::Operator(addr, heard));
+    /// Something has happened on one of the gateway's own connections.
+    pub fn direct(&mut self, cx: &mut Context<'_>, line: direct::Line, heard: direct::Heard) {
+        self.at_gateway(cx, gateway::Input::Direct(line, heard));
     }
 
     /// Ticks the gateway if its deadline has passed.
@@ -504,9 +502,8 @@ impl Service {
                     self.stream_events(cx, conn, &subject, bytes);
                 }
                 gateway::Output::EndStream { conn, bytes } => cx.out.push(Output::EndStream { conn, bytes }),
-                gateway::Output::Operator(addr, order) => cx.out.push(Output::Operator(addr, order)),
+                gateway::Output::Direct(line, order) => cx.out.push(Output::Direct(line, order)),
                 gateway::Output::Redis { conn, id, posted } => self.visit(conn, id, posted),
-                gateway::Output::Relay(link) => cx.out.push(Output::Relay(link)),
                 gateway::Output::Link(link) => self.use_link(cx, link),
                 gateway::Output::Ask { request, message } => {
                     let question = self.sort(cx, gateway::OWN, request, message);

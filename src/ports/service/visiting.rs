@@ -2,16 +2,11 @@
 
 use super::{Context, Output, Service};
 use crate::gateway;
-use crate::gateway::redis::{Heard, Name};
+use crate::gateway::redis::Name;
 use gtstore_protocol::types::{ConnId, RequestId};
 use gtstore_protocol::wire::relay::{Posted, RelayReply, RelayRequest, Served};
 
 impl Service {
-    /// Something has happened on the connection by which a manager's gateway runs Redis commands.
-    pub fn relay_link(&mut self, cx: &mut Context<'_>, heard: Heard) {
-        self.at_gateway(cx, gateway::Input::Redis(heard));
-    }
-
     /// The gateway has counted the request of this HTTP connection against its user's limits.
     pub(super) fn visit(&mut self, conn: ConnId, id: RequestId, posted: Posted) {
         self.visits.ask((gateway::OWN, id), self.door.caller(conn).map(|caller| caller.unmetered()), posted);
@@ -32,7 +27,7 @@ impl Service {
     pub(super) fn reply_to_visits(&mut self, cx: &mut Context<'_>) {
         while let Some(((conn, request), served)) = self.visits.served.pop() {
             match conn {
-                gateway::OWN => self.relay_link(cx, Heard::Served(request, served)),
+                gateway::OWN => self.at_gateway(cx, gateway::Input::Redis { id: request, served }),
                 _ => cx.out.push(Output::Relayed { conn, request, message: RelayReply::Redis(served) }),
             }
         }

@@ -3,16 +3,16 @@
 //! | file | owns |
 //! |---|---|
 //! | `web` | the settings and the listener of HTTP |
-//! | `relay_conn` | the connection by which a manager has a node run Redis commands |
+//! | `direct_conns` | the gateway's connections for an operator's requests and for Redis commands |
 //! | `checkers` | the threads that check passwords |
 
 pub(crate) mod checkers;
-mod operator_conns;
-mod relay_conn;
+mod direct_conns;
 pub(crate) mod web;
 
 use crate::{audit, settings};
 use checkers::Checkers;
+use direct_conns::DirectConns;
 use gtstore_net::client_conns::ClientConns;
 use gtstore_net::sockets::Net;
 use gtstore_net::watch_conn::WatchConn;
@@ -22,7 +22,6 @@ use gtstore_ports::service::{Output, Service};
 use gtstore_protocol::certificate::Fingerprint;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::wire::hello;
-use relay_conn::RelayConn;
 use std::path::Path;
 use web::Web;
 
@@ -34,8 +33,7 @@ pub(crate) struct Ports {
     pub(crate) conns: Option<ClientConns>,
     /// The connection by which a manager's gateway watches.
     pub(crate) watch_conn: Option<WatchConn>,
-    pub(crate) operator_conns: operator_conns::OperatorConns,
-    pub(crate) relay_conn: RelayConn,
+    pub(crate) direct_conns: DirectConns,
     /// The server's certificate when those connections were last replaced.
     pub(crate) certificate: Option<Fingerprint>,
     /// Kept for its allocation.
@@ -71,8 +69,7 @@ impl Ports {
             checkers,
             conns,
             watch_conn,
-            operator_conns: Default::default(),
-            relay_conn: RelayConn::default(),
+            direct_conns: DirectConns::default(),
             certificate: certificate_of(net),
             outputs: Vec::new(),
         };

@@ -332,10 +332,9 @@ impl Run {
                 | Output::Reply { .. }
                 | Output::Events { .. }
                 | Output::EndStream { .. }
-                | Output::Relay(_)
                 | Output::Relayed { .. }
                 | Output::Watched { .. }
-                | Output::Operator(..)
+                | Output::Direct(..)
                 | Output::Link(_) => {
                     self.broken.push(format!("nobody has asked for {output:?}"));
                 }

@@ -5,15 +5,14 @@ use crate::gateway::ask::ask_all;
 use crate::gateway::problem::problem;
 use crate::gateway::{Answered, Asker, Gateway, Next, Output};
 use crate::limits::{ACCESS_REPLY_MS, NEW_PASSWORDS_MAX};
-use gtstore_cluster::access::{Caller, PasswordHash};
+use gtstore_cluster::access::PasswordHash;
 use gtstore_protocol::client::{Error, ErrorKind};
 use gtstore_protocol::http::Response;
 use gtstore_protocol::secret::Secret;
-use gtstore_protocol::types::{ConnId, Instant, Now, RequestId};
+use gtstore_protocol::types::{ConnId, Instant, Now};
 use ring::hmac;
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::Arc;
 
 type WithHash = Box<dyn FnOnce(PasswordHash) -> Answered + Send>;
 
@@ -79,11 +78,6 @@ impl Gateway {
         let key = hmac::Key::new(hmac::HMAC_SHA256, seed.map(u128::to_le_bytes).as_flattened());
         self.errands.seed = Some((key, 0));
         self
-    }
-
-    /// The caller for whom a call to the local machine is made.
-    pub(crate) fn caller_of(&self, call: RequestId) -> Option<Arc<Caller>> {
-        self.works.get(&self.calls.get(&call.0)?.work)?.asker.as_ref()?.caller.clone()
     }
 
     pub(in crate::gateway) fn run_errand(

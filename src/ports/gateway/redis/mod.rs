@@ -21,7 +21,6 @@ mod relay;
 mod visits;
 
 pub(super) use relay::{Errand, Relay};
-pub use relay::{Heard, Link};
 pub(crate) use visits::{Name, Visits};
 
 use super::access::refused;

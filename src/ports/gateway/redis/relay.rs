@@ -6,32 +6,18 @@
 //! ```
 //! A request is sent at most once. All go to one node while that works, so a listener finds its subscription again.
 
+use crate::gateway::direct::{Heard, Line, Order};
 use crate::gateway::problem::{no_room, problem, too_late};
 use crate::gateway::{Asker, Gateway, Output};
 use crate::limits::{HTTP_REDIS_BYTES_MAX, HTTP_REDIS_MS, HTTP_REDIS_REQUESTS_MAX, HTTP_RELAY_MS};
 use gtstore_protocol::http::Response;
 use gtstore_protocol::limits::HTTP_HEAD_BYTES_MAX;
-use gtstore_protocol::types::{ClientId, ClusterId, Instant, Now, RequestId};
+use gtstore_protocol::types::{ClusterId, Instant, Now, RequestId};
+use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::client::ClusterStatus;
-use gtstore_protocol::wire::relay::{Posted, Served};
+use gtstore_protocol::wire::hello::LEVELS;
+use gtstore_protocol::wire::relay::{Posted, RelayReply, RelayRequest, Served};
 use std::collections::BTreeMap;
-
-/// What a manager's gateway wants of its link.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Link {
-    Dial { addr: String, client: ClientId, cluster: ClusterId },
-    Send(RequestId, Posted),
-    Hangup,
-}
-
-/// What the gateway hears from its link, or from the local node.
-#[derive(Clone, Debug)]
-pub enum Heard {
-    Up,
-    /// The link has failed, for this reason.
-    Down(String),
-    Served(RequestId, Served),
-}
 
 /// A request that may run.
 pub(in crate::gateway) struct Errand {
@@ -68,6 +54,10 @@ struct Waiting {
 }
 
 impl Relay {
+    pub(in crate::gateway) fn is_idle(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
     pub(in crate::gateway) fn deadline(&self) -> Option<Instant> {
         match self.state {
             State::Down => None,
@@ -96,14 +86,14 @@ impl Gateway {
         }
         let up = status.iter().flat_map(|status| &status.nodes).filter(|node| node.health.is_up());
         if matches!(&self.relay.state, State::Up { addr } if !up.clone().any(|node| node.addr == *addr)) {
-            self.hear_redis(now, Heard::Down("it is down".to_owned()), out);
+            self.lose_relay(now, "it is down", out);
         }
         self.relay.last_id += 1;
         let (id, until) = (RequestId(self.relay.last_id), now.mono.after_ms(HTTP_REDIS_MS + HTTP_RELAY_MS));
         self.relay.waiting.insert(id.0, Waiting { asker, posted: posted.clone(), until });
         match (&status, &self.relay.state) {
             (None, _) => out.push(Output::Redis { conn, id, posted }),
-            (Some(_), State::Up { .. }) => out.push(Output::Relay(Link::Send(id, posted))),
+            (Some(_), State::Up { .. }) => out.push(send(id, posted)),
             (Some(_), State::Dialing { .. }) => {}
             (Some(status), State::Down) => {
                 let mut addrs: Vec<_> = up.map(|node| node.addr.clone()).collect();
@@ -115,54 +105,62 @@ impl Gateway {
         }
     }
 
-    pub(in crate::gateway) fn hear_redis(&mut self, now: Now, heard: Heard, out: &mut Vec<Output>) {
-        match heard {
-            Heard::Served(id, served) => {
-                let Some(Waiting { asker, .. }) = self.relay.waiting.remove(&id.0) else { return };
-                let response = match served {
-                    Served::Json(body)
-                        if !asker.only_reads && body.len() > self.free_bytes.max(HTTP_HEAD_BYTES_MAX) =>
-                    {
-                        problem(
-                            504,
-                            "unknown_outcome",
-                            "the commands have run, but the memory for replies is full",
-                        )
-                    }
-                    Served::Json(body) => Response::new(200, "application/json", body),
-                    Served::Problem { status, mut code, detail } => {
-                        // It goes into a header.
-                        code.retain(|letter| letter.is_ascii_graphic());
-                        problem(status.clamp(400, 599), &code, &detail)
-                    }
-                };
-                self.respond(now, asker, response, out);
+    pub(in crate::gateway) fn end_redis(
+        &mut self,
+        now: Now,
+        id: RequestId,
+        served: Served,
+        out: &mut Vec<Output>,
+    ) {
+        let Some(Waiting { asker, .. }) = self.relay.waiting.remove(&id.0) else { return };
+        let response = match served {
+            Served::Json(body)
+                if !asker.only_reads && body.len() > self.free_bytes.max(HTTP_HEAD_BYTES_MAX) =>
+            {
+                problem(504, "unknown_outcome", "the commands have run, but the memory for replies is full")
             }
-            Heard::Up => {
+            Served::Json(body) => Response::new(200, "application/json", body),
+            Served::Problem { status, mut code, detail } => {
+                // It goes into a header.
+                code.retain(|letter| letter.is_ascii_graphic());
+                problem(status.clamp(400, 599), &code, &detail)
+            }
+        };
+        self.respond(now, asker, response, out);
+    }
+
+    pub(in crate::gateway) fn hear_relay(&mut self, now: Now, heard: Heard, out: &mut Vec<Output>) {
+        match heard {
+            Heard::Welcomed(welcome) if welcome.capabilities & LEVELS == 0 => {
+                self.lose_relay(now, "the node is of an older release", out);
+            }
+            Heard::Welcomed(_) => {
                 let State::Dialing { addr, .. } = &self.relay.state else { return };
                 self.relay.state = State::Up { addr: addr.clone() };
-                for (&id, waiting) in &self.relay.waiting {
-                    out.push(Output::Relay(Link::Send(RequestId(id), waiting.posted.clone())));
-                }
+                out.extend(self.relay.waiting.iter().map(|(&id, it)| send(RequestId(id), it.posted.clone())));
             }
-            Heard::Down(why) => {
-                out.push(Output::Relay(Link::Hangup));
-                match std::mem::take(&mut self.relay.state) {
-                    State::Down => {}
-                    State::Dialing { cluster, others, .. } => {
-                        self.dial_relay(now, (cluster, others), &why, out);
-                    }
-                    State::Up { addr } => {
-                        self.fail_redis(now, true, &format!("the node at {addr} is lost: {why}"), out);
-                    }
-                }
-            }
+            Heard::Frame(frame) => match RelayReply::decode(frame.kind, frame.body) {
+                Ok(RelayReply::Redis(served)) => self.end_redis(now, frame.request, served, out),
+                Err(error) => self.lose_relay(now, &error.to_string(), out),
+            },
+            Heard::Closed(why) => self.lose_relay(now, &why, out),
         }
     }
 
     pub(in crate::gateway) fn tick_redis(&mut self, now: Now, out: &mut Vec<Output>) {
         if self.relay.deadline().is_some_and(|due| due <= now.mono) {
-            self.hear_redis(now, Heard::Down("no answer in time".to_owned()), out);
+            self.lose_relay(now, "no answer in time", out);
+        }
+    }
+
+    fn lose_relay(&mut self, now: Now, why: &str, out: &mut Vec<Output>) {
+        out.push(Output::Direct(Line::Relay, Order::Hangup));
+        match std::mem::take(&mut self.relay.state) {
+            State::Down => {}
+            State::Dialing { cluster, others, .. } => self.dial_relay(now, (cluster, others), why, out),
+            State::Up { addr } => {
+                self.fail_redis(now, true, &format!("the node at {addr} is lost: {why}"), out);
+            }
         }
     }
 
@@ -179,7 +177,7 @@ impl Gateway {
         let Some(addr) = others.pop().filter(|_| has_time) else {
             return self.fail_redis(now, false, &format!("no node can run the commands: {why}"), out);
         };
-        out.push(Output::Relay(Link::Dial { addr: addr.clone(), client: self.client_id(), cluster }));
+        out.push(self.dial(Line::Relay, &addr, cluster));
         self.relay.state = State::Dialing { addr, until, cluster, others };
     }
 
@@ -192,4 +190,8 @@ impl Gateway {
             self.respond(now, asker, response, out);
         }
     }
+}
+
+fn send(id: RequestId, posted: Posted) -> Output {
+    Output::Direct(Line::Relay, Order::Relay(id, RelayRequest::Redis(posted)))
 }

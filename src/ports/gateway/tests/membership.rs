@@ -1,7 +1,7 @@
 //! The routes that change the cluster. `tests/system/http/membership.rs` has their safeguards.
 
 use super::*;
-use crate::gateway::operator::{Heard, Order};
+use crate::gateway::direct::{Heard, Order};
 use gtstore_protocol::wire::hello::{LIMITS, Welcome};
 
 const PLAN: &str = "/v1/cluster/plan";
@@ -45,8 +45,8 @@ pub(super) const CASES: &[Case] = &[
 ];
 
 /// A server of level 9.
-pub(super) fn old_server(addr: &str, order: &Order) -> Heard {
-    assert!(matches!(order, Order::Dial(_)), "an old server cannot read {order:?}");
+pub(super) fn old_server(order: &Order) -> Heard {
+    let Order::Dial(addr, _) = order else { panic!("an old server cannot read {order:?}") };
     let server = if addr == "m:1" { Server::Manager } else { Server::Node(NodeId(1)) };
     let (cluster_id, incarnation) = (ClusterId(7), Incarnation(1));
     Heard::Welcomed(Welcome { version: 1, cluster_id, server, incarnation, capabilities: LIMITS, nonce: 0 })

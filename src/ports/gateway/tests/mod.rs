@@ -280,7 +280,7 @@ impl Bench {
                     Output::Stream { .. }
                     | Output::Chore(_)
                     | Output::Events { .. }
-                    | Output::Relay(_)
+                    | Output::Direct(direct::Line::Relay, _)
                     | Output::EndStream { .. }
                     | Output::Link(_) => {}
                     Output::Redis { id, .. } => {
@@ -288,19 +288,15 @@ impl Bench {
                             UNMET => Served::problem(412, problem::UNMET, "no"),
                             _ => Served::Json("{}".into()),
                         };
-                        self.gateway.handle(
-                            self.now,
-                            Input::Redis(redis::Heard::Served(id, served)),
-                            &mut out,
-                        );
+                        self.gateway.handle(self.now, Input::Redis { id, served }, &mut out);
                     }
                     Output::Ask { request, message } => {
                         let message = self.node.answer(&message);
                         self.gateway.handle(self.now, Input::Told { request, message }, &mut out);
                     }
-                    Output::Operator(addr, order) => {
-                        let heard = membership::old_server(&addr, &order);
-                        self.gateway.handle(self.now, Input::Operator(addr, heard), &mut out);
+                    Output::Direct(line, order) => {
+                        let heard = membership::old_server(&order);
+                        self.gateway.handle(self.now, Input::Direct(line, heard), &mut out);
                     }
                     Output::Client(client::Output::Dial { server, addr, .. }) => {
                         if addr == SILENT {
