@@ -2,12 +2,12 @@
 
 use super::*;
 use crate::report::checkup::Checkup;
-use crate::report::outlook::json_outlook;
+use crate::report::outlook::{json_outlook, verdict_of};
 use crate::report::survey::Dial;
 use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Member, Sector, Slot, Table};
 use gtstore_protocol::types::{ClusterId, DiskUuid, Epoch, Health, Incarnation, KeyspaceId, SectorId};
-use gtstore_protocol::wire::client::HintStatus;
 use gtstore_protocol::wire::client::v1::denials;
+use gtstore_protocol::wire::client::{HintStatus, InDoubt, TransactionId};
 use gtstore_protocol::wire::{Backlog, Condition, SelfReport, Vitals};
 
 /// How the observer sees nodes 1, 2 and so on.
@@ -502,4 +502,15 @@ fn in_a_split_only_a_largest_side_that_serves_all_keys_is_up() {
     assert_eq!(states, ["partitioned"; 4].join(", "));
     assert_eq!(split([most, most, most, [DOWN, DOWN, DOWN, UP]])[1], "up, up, up, partitioned");
     assert_eq!(split([most, [UP; 4], [UP; 4], [UP; 4]])[1], "up, up, up, cut off");
+}
+
+#[test]
+fn the_verdict_for_the_history_names_no_key() {
+    let (mut survey, keys) =
+        (survey(&[(1, &[UP, UP]), (2, &[UP, UP])]), vec![("locks".to_owned(), "secret".into())]);
+    let overdue = InDoubt::new(TransactionId::from_bits(1), 86_400_000, NodeId(1), Vec::new(), 1, keys);
+    survey.prepared.0 = Some(vec![overdue]);
+    assert!(outlook(&survey)[0].contains("secret"));
+    let sentence = verdict_of(survey).sentence;
+    assert!(sentence.contains("in doubt") && !sentence.contains("secret"), "{sentence}");
 }
