@@ -1,6 +1,6 @@
 //! The latest samples of requests, and the hottest keys among them.
 
-use gtstore_protocol::limits::activity::{SAMPLES_KEPT_MS, SAMPLES_MAX, TOP_KEYS};
+use gtstore_protocol::limits::activity::{ROWS_MAX, SAMPLES_KEPT_MS, SAMPLES_MAX, TOP_KEYS};
 use gtstore_protocol::types::Instant;
 use gtstore_protocol::wire::activity::{HotKey, KeyName};
 use std::cmp::Reverse;
@@ -33,7 +33,7 @@ impl Sample {
         self.requests.push_back((now, name, writes, weight));
     }
 
-    /// A span in milliseconds, and the keys with the most requests in it.
+    /// A span in milliseconds, and the keys with the most requests in it. The keyspaces follow, with empty keys.
     pub(super) fn hottest(&mut self, now: Instant) -> (u64, Vec<HotKey>) {
         if now >= self.rank_at {
             self.since = self.since.max(Instant(now.0.saturating_sub(SAMPLES_KEPT_MS * 1000)));
@@ -58,6 +58,21 @@ impl Sample {
         counts
             .into_iter()
             .map(|(name, [_, reads, writes])| HotKey { name: name.clone(), reads, writes })
+            .chain(self.keyspaces())
+            .take(ROWS_MAX)
             .collect()
+    }
+
+    /// The requests of each keyspace, the busiest first.
+    fn keyspaces(&self) -> Vec<HotKey> {
+        let mut sums = BTreeMap::<&str, HotKey>::new();
+        for (_, name, is_write, weight) in &self.requests {
+            let fresh = || HotKey { name: KeyName::new(&name.keyspace, b""), reads: 0, writes: 0 };
+            let sum = sums.entry(&name.keyspace).or_insert_with(fresh);
+            *(if *is_write { &mut sum.writes } else { &mut sum.reads }) += u64::from(*weight);
+        }
+        let mut sums = Vec::from_iter(sums.into_values());
+        sums.sort_by_key(|sum| Reverse(sum.reads + sum.writes));
+        sums
     }
 }

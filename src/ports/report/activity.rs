@@ -120,6 +120,10 @@ pub(crate) fn keys(answers: &Answers) -> Json {
     let (mut rates, mut sizes) = (Vec::from_iter(rates), Vec::from_iter(sizes));
     rates.sort_by(|(_, a), (_, b)| (b.0 + b.1).total_cmp(&(a.0 + a.1)));
     sizes.sort_by_key(|it| Reverse(it.1));
+    let (keyspaces, rates): (Vec<_>, Vec<_>) = rates.into_iter().partition(|(name, _)| name.key.is_empty());
+    let keyspaces = keyspaces.into_iter().map(|(name, (reads, writes))| {
+        object([("name", name.keyspace.as_str().into()), ("requests_per_s", (reads + writes).into())])
+    });
     let hot = rates.into_iter().take(TOP_KEYS).map(|(name, (reads, writes))| {
         with(json_name(name), [("reads_per_s", reads.into()), ("writes_per_s", writes.into())])
     });
@@ -130,6 +134,7 @@ pub(crate) fn keys(answers: &Answers) -> Json {
     let fields = [
         ("over_ms", span_ms.into()),
         ("hot", hot.collect()),
+        ("keyspaces", keyspaces.collect()),
         ("measured", keys.into()),
         ("complete", are_all.into()),
         ("large", large.collect()),

@@ -141,7 +141,7 @@ pub enum Awaited {
     Timer,
 }
 
-/// A key with an estimate of its requests.
+/// A key with an estimate of its requests. An empty key stands for its whole keyspace.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct HotKey {
     pub name: KeyName,

@@ -26,6 +26,7 @@ interface Subjects {
   slowest: SlowRequests;
   topKeys: Canvassed & {
     over_ms: number; hot: (ActiveKey & { reads_per_s: number; writes_per_s: number })[];
+    keyspaces: { name: string; requests_per_s: number }[];
     measured: number; complete: boolean; large: (ActiveKey & { bytes: number })[];
   };
   connections: Canvassed & { connections: number; clients: ClientGroup[] };

@@ -1,9 +1,9 @@
 // Keyspaces: their kinds, quorums and sizes, the largest first, and whether they are served.
 
-import { bytes, count, percent, sum } from "../core/format.js";
+import { bytes, count, percent, rate, sum } from "../core/format.js";
 import { keyAddress } from "../core/keys.js";
 import { known } from "../core/poll.js";
-import { hasRole, patterns } from "../core/rights.js";
+import { hasRole, mayList, patterns } from "../core/rights.js";
 import { el, update } from "../parts/dom.js";
 import { table } from "../parts/table.js";
 import { badge, button, card, link, meter, note } from "../parts/widgets.js";
@@ -15,7 +15,10 @@ const NEARLY_FULL = 0.9;
 
 /** @param {Page} page */
 export function keyspaces(page) {
-  page.follow(["keyspaces", "usage", "health"], ({ keyspaces: all, usage, health }) => {
+  const seesLoad = mayList({ keyspace: "*", path: "" });
+  /** @type {(keyof Subjects)[]} */
+  const sampled = seesLoad ? ["topKeys"] : [];
+  page.follow(["keyspaces", "usage", "health", ...sampled], ({ keyspaces: all, usage, health }) => {
     if (!all) return;
     const rows = all.map((it) => ({ ...usage?.keyspaces.find(({ name }) => name === it.name), ...it }));
     rows.sort((one, other) => allCopies(other) - allCopies(one));
@@ -25,6 +28,7 @@ export function keyspaces(page) {
       { head: "All copies", kind: "wide", hint: "N times its size", cell: (it) => share(it, total) },
       { head: "Size", kind: "number", hint: "Keys and values of one copy", cell: (it) => bytes(it.bytes) },
       { head: "Keys", kind: "number", cell: (it) => count(it.keys) },
+      seesLoad && { head: "Load", kind: "number", hint: "Requests a second, from a sample", cell: load },
       { head: "N/R/W", hint: "Copies, read quorum and write quorum", cell: quorums },
       { head: "Bound", kind: "wide", cell: bound },
       { head: "State", kind: "wide", cell: ({ name }) => health && service(name, health) },
@@ -38,6 +42,12 @@ export function keyspaces(page) {
 
 /** @param {Sized} [keyspace] */
 const allCopies = (keyspace) => (keyspace?.bytes ?? 0) * (keyspace?.n ?? 0);
+
+/** @param {Keyspace} keyspace */
+function load({ name }) {
+  if (!known.topKeys?.over_ms) return rate(null);
+  return `${rate(known.topKeys.keyspaces.find((it) => it.name === name)?.requests_per_s ?? 0)}/s`;
+}
 
 /** @param {Keyspace} it */
 const kindOf = (it) => el("small", null, `${it.strong ? "strong" : `eventual, ${it.conflict}`}, ${it.durability}`);
