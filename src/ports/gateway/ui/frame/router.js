@@ -19,7 +19,7 @@ const endings = [];
 let opened = null;
 
 /** @param {Route} route */
-const isAllowed = ({ role, readsAll }) =>
+export const isAllowed = ({ role, readsAll }) =>
   (!role || hasRole(role)) && (!readsAll || mayList({ keyspace: "*", path: "" }));
 
 export function closeView() {

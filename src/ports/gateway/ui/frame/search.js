@@ -4,11 +4,12 @@ import { address } from "../core/address.js";
 import { refusalOf } from "../core/api.js";
 import { keyAddress } from "../core/keys.js";
 import { known } from "../core/poll.js";
-import { hasRole, may, mayList, readableKeyspaces } from "../core/rights.js";
+import { may, mayList, readableKeyspaces } from "../core/rights.js";
 import { fromText, listPage, pathOf, shown } from "../data/listing.js";
 import { el, fill, VERBATIM } from "../parts/dom.js";
 import { nodeLabel } from "../parts/health.js";
 import { note } from "../parts/widgets.js";
+import { isAllowed } from "./router.js";
 import { ROUTES } from "./views.js";
 
 const HITS_MAX = 30;
@@ -42,7 +43,7 @@ function search(text, found) {
   const keyspaces = keyspaceNames();
   const nodes = known.nodes?.nodes ?? [];
   const named = [
-    ...ROUTES.filter(({ role }) => !role || hasRole(role)).map(({ title, path }) => hit(title, "page", `#/${path}`)),
+    ...ROUTES.filter(isAllowed).map(({ title, path }) => hit(title, "page", `#/${path}`)),
     ...nodes.map(({ id, addr }) => hit(`${nodeLabel(id)}, ${addr}`, "node", `#/cluster/nodes/${id}`)),
     ...keyspaces.map((keyspace) => hit(keyspace, "keyspace", keyAddress({ keyspace, path: "" }))),
   ];
