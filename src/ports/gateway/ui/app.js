@@ -3,19 +3,21 @@
 //   core/     requests, polling, rights and formats; it makes no elements
 //   parts/    elements that several views use
 //   frame/    what surrounds every view: routes, the bar, search, login
-//   others    one directory for each view; frame/views.js lists their pages
+//   others    one directory for each view; frame/views.js lists their pages, which are loaded on demand
 //
 // Every file that is served is listed in ../ui.rs.
 
-import { resetConsole, toggleConsole } from "./console/drawer.js";
+import { drafts } from "./core/drafts.js";
 import { follow, known, refresh } from "./core/poll.js";
-import { drafts } from "./data/value-form.js";
 import { watchBar } from "./frame/bar.js";
 import { watchContact } from "./frame/contact.js";
+import { hideConsole, PANES, resetConsole, toggleConsole } from "./frame/drawer.js";
 import { watchLogin } from "./frame/login.js";
+import { loadWhenIdle } from "./frame/modules.js";
 import { closeView, openView, watchAddress } from "./frame/router.js";
 import { openSearch } from "./frame/search.js";
 import { watchTheme } from "./frame/theme.js";
+import { isAllowed, moduleOf, ROUTES } from "./frame/views.js";
 import { byId, el, fill, icon } from "./parts/dom.js";
 import { notice } from "./parts/widgets.js";
 
@@ -43,9 +45,10 @@ function introduce(trouble) {
   if (introduced && (introduced.cluster !== about.cluster || introduced.version !== about.version)) location.reload();
   if (introduced?.user !== about.user || introduced.role !== about.role) {
     drafts.clear();
-    resetConsole(about);
+    resetConsole();
   }
   introduced = about;
+  loadWhenIdle([PANES, ...ROUTES.filter(isAllowed).map(moduleOf)]);
   if (drawnFor === JSON.stringify(about.rights)) return;
   drawnFor = JSON.stringify(about.rights);
   closeView();
@@ -65,7 +68,7 @@ function noteEvents() {
 function useShortcut(event) {
   const isTyping = event.target instanceof Element && event.target.closest("input, textarea, select, dialog[open]");
   const tool = TOOLS.find(({ key }) => key === event.key);
-  if (!tool || isTyping || event.ctrlKey || event.metaKey || !drawnFor) return;
+  if (!tool || isTyping || event.defaultPrevented || event.ctrlKey || event.metaKey || !drawnFor) return;
   event.preventDefault();
   tool.use();
 }
@@ -79,6 +82,7 @@ watchTheme();
 watchAddress();
 watchLogin(() => {
   drawnFor = "";
+  hideConsole();
   closeView();
 });
 follow("about", introduce);

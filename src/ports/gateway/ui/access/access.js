@@ -1,6 +1,7 @@
 // The Access view's pages, and what stands in their place on a node, or in a cluster without TLS.
 /// <reference path="types.d.ts" />
 
+import { address } from "../core/address.js";
 import { nodes } from "../core/format.js";
 import { known } from "../core/poll.js";
 import { el, fill, update } from "../parts/dom.js";
@@ -12,7 +13,8 @@ import { security } from "./security.js";
 import { tokens } from "./tokens.js";
 import { users } from "./users.js";
 
-const PAGES = { Users: users, Tokens: tokens, Certificates: certificates, Audit: audit, Security: security };
+/** @type {Record<string, (page: Page) => void>} */
+const PAGES = { users, tokens, certificates, audit, security };
 const STEPS = [
   ["Make a CA, and restart the manager with it.", "gtstore certs init tls\ngtstore-manager --tls tls ..."],
   [
@@ -23,17 +25,12 @@ const STEPS = [
   ["Add users here, give each client its login and ca.pem, and close the cluster under Security."],
 ];
 
-/** @type {import("../frame/views.js").Route[]} */
-export const ACCESS = Object.entries(PAGES).map(([title, open]) => ({
-  view: "Access",
-  title,
-  path: `access/${title.toLowerCase()}`,
-  // Without TLS nobody is an administrator, and everybody may read how to change that.
-  get role() {
-    return known.about?.mode === "open" ? undefined : "admin";
-  },
-  open: (page) => (known.about?.mode === "open" ? unsecured : known.about?.node ? elsewhere : framed)(page, open),
-}));
+/** @param {Page} page */
+export function access(page) {
+  if (known.about?.mode === "open") unsecured(page);
+  else if (known.about?.node) elsewhere(page);
+  else framed(page, PAGES[address().path.split("/")[1]]);
+}
 
 /** @param {Page} page @param {(page: Page) => void} open */
 function framed(page, open) {

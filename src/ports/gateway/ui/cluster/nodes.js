@@ -10,6 +10,7 @@ import { table } from "../parts/table.js";
 import { button, card, empty, note, notice } from "../parts/widgets.js";
 import { balance, join, repair } from "./actions.js";
 import { add, waitingNodes } from "./add.js";
+import { node } from "./node.js";
 import { actionButton } from "./outcome.js";
 import { stagedNotice } from "./plan.js";
 import { managersCard, upgradeCard, versionOf } from "./upgrade.js";
@@ -34,6 +35,7 @@ const ORDERS = {
 
 /** @param {Page} page */
 export function nodes(page) {
+  if (page.path) return node(page);
   const [notices, tally, below, list] = [el("div.stack"), note(), el("div.columns"), nodeList(page.query)];
   const adding = actionButton("Add a node", add, ".main");
   const actions = [actionButton("Repair", repair), actionButton("Balance", balance), adding];

@@ -1,6 +1,7 @@
 // One open key. It follows the key's changes, and never lets them replace what the user has typed.
 
 import { refusalOf } from "../core/api.js";
+import { drafts } from "../core/drafts.js";
 import { capital, quoted } from "../core/format.js";
 import { keyAddress, keyBytes, keyText, valueBytes } from "../core/keys.js";
 import { follow, refresh } from "../core/poll.js";
@@ -12,7 +13,7 @@ import { Collection, newCollection } from "./collection.js";
 import { copies } from "./copies.js";
 import { holdersIn } from "./holders.js";
 import { heldBy, lockFacts, lockHolder, summary, valueBlock } from "./key-notes.js";
-import { drafts, valueForm } from "./value-form.js";
+import { valueForm } from "./value-form.js";
 import { identity, read, secondsLeft, writeIfUnchanged } from "./versions.js";
 import { watchKey } from "./watch.js";
 

@@ -1,6 +1,7 @@
 // Keys: the keyspace and prefix of the URL, their keys, and the key that is open.
 
 import { remember } from "../core/address.js";
+import { drafts } from "../core/drafts.js";
 import { keyAddress, keyPath, keyText } from "../core/keys.js";
 import { known } from "../core/poll.js";
 import { mayList, patterns, readableKeyspaces } from "../core/rights.js";
@@ -12,7 +13,6 @@ import { exportPrefix } from "./export.js";
 import { importFile } from "./import.js";
 import { KeyList, listAddress } from "./key-list.js";
 import { fromField, fromText, pathOf, shown } from "./listing.js";
-import { drafts } from "./value-form.js";
 
 const TYPING_MS = 250;
 

@@ -1,5 +1,6 @@
 // The fields for a key's value and TTL. They show what is stored until the user types, and from then on a draft.
 
+import { drafts } from "../core/drafts.js";
 import { keyAddress, valueBytes } from "../core/keys.js";
 import { el } from "../parts/dom.js";
 import { button } from "../parts/widgets.js";
@@ -8,10 +9,6 @@ import { identity, secondsLeft } from "./versions.js";
 
 /** `typed` and `ttl` are null where they are unchanged. `base` is the `identity` that the draft is to replace.
  * @typedef {{place: Place, base: string, typed: import("./value-field.js").Typed | null, ttl: string | null}} Draft */
-
-/** Unsaved drafts by their keys' addresses. They outlast the view.
- * @type {Map<string, Draft>} */
-export const drafts = new Map();
 
 /** @param {Place} place
  * @param {(change: import("./versions.js").Change, sent?: Draft) => void} save @param {() => void} remove */

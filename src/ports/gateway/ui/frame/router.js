@@ -1,13 +1,13 @@
 // Opens the page that the URL names, and draws the tabs.
 
-import { openConsole } from "../console/drawer.js";
 import { address, remember } from "../core/address.js";
 import { follow, known } from "../core/poll.js";
-import { hasRole, mayList } from "../core/rights.js";
 import { byId, el, fill, icon, update } from "../parts/dom.js";
-import { code, empty, notice } from "../parts/widgets.js";
+import { code, empty, note, notice } from "../parts/widgets.js";
 import { nameView } from "./bar.js";
-import { resolve, ROUTES } from "./views.js";
+import { openConsole } from "./drawer.js";
+import { load, loaded, notLoaded } from "./modules.js";
+import { exportOf, isAllowed, moduleOf, resolve, ROUTES } from "./views.js";
 
 /** @typedef {import("./views.js").Route} Route */
 
@@ -17,10 +17,6 @@ const main = byId("main");
 const endings = [];
 /** @type {{route: Route, navigate: Navigate | void} | null} */
 let opened = null;
-
-/** @param {Route} route */
-export const isAllowed = ({ role, readsAll }) =>
-  (!role || hasRole(role)) && (!readsAll || mayList({ keyspace: "*", path: "" }));
 
 export function closeView() {
   for (const end of endings.splice(0)) end();
@@ -44,10 +40,23 @@ export function openView() {
   nameView(route.title);
   main.querySelector(".pages [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
   const need = route.role ? ["the role ", code(route.role)] : "the right to read all keys";
-  const refuse = () => fill(root, empty("You may not use this.", "It needs ", need, "."));
-  const page = { root, path: rest, query, ...ties(troubles) };
-  opened = { route, navigate: isAllowed(route) ? route.open(page) : refuse() };
+  /** @type {((page: Page) => Navigate | void) | undefined} */
+  const open = loaded.get(moduleOf(route))?.[exportOf(route)];
+  opened = { route, navigate: undefined };
+  if (!isAllowed(route)) fill(root, empty("You may not use this.", "It needs ", need, "."));
+  else if (open) opened.navigate = open({ root, path: rest, query, ...ties(troubles) });
+  else openOnceLoaded(route, root);
   if (wantsConsole) openConsole();
+}
+
+/** @param {Route} route @param {HTMLElement} root */
+async function openOnceLoaded(route, root) {
+  fill(root, note("Loading…"));
+  await load(moduleOf(route));
+  if (!root.isConnected) return;
+  if (!loaded.get(moduleOf(route))?.[exportOf(route)]) return fill(root, notLoaded("This page"));
+  closeView();
+  openView();
 }
 
 /** A page's subscriptions. `box` shows why a subject is unavailable.
@@ -93,6 +102,8 @@ function pageTabs(open) {
 }
 
 export function watchAddress() {
+  // The first page loads while the server is asked for the user's rights.
+  load(moduleOf(resolve(address().path).route));
   addEventListener("hashchange", () => opened && openView());
   // The fragment selects the view, so following this link would open another one.
   byId("skip").addEventListener("click", (event) => {

@@ -9,8 +9,7 @@ import { fromText, listPage, pathOf, shown } from "../data/listing.js";
 import { el, fill, VERBATIM } from "../parts/dom.js";
 import { nodeLabel } from "../parts/health.js";
 import { note } from "../parts/widgets.js";
-import { isAllowed } from "./router.js";
-import { ROUTES } from "./views.js";
+import { isAllowed, ROUTES } from "./views.js";
 
 const HITS_MAX = 30;
 const KEYSPACES_SEARCHED_MAX = 8;
