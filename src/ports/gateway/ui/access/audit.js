@@ -1,14 +1,14 @@
 // The audit of all servers, newest first. A search reads their files, so it is made on request and never polled.
 
 import { remember } from "../core/address.js";
-import { get, refusalOf } from "../core/api.js";
-import { capital, count, moment, quoted, UNKNOWN } from "../core/format.js";
+import { get } from "../core/api.js";
+import { count, moment, quoted, UNKNOWN } from "../core/format.js";
 import { queryOf } from "../core/keys.js";
 import { known } from "../core/poll.js";
 import { el, fill, update } from "../parts/dom.js";
 import { field } from "../parts/form.js";
 import { table } from "../parts/table.js";
-import { badge, button, card, empty, note, notice } from "../parts/widgets.js";
+import { badge, button, card, empty, note, notice, refusalNotice } from "../parts/widgets.js";
 import { askChange, change, tell } from "./actions.js";
 import { checkbox, input, select, serverName } from "./controls.js";
 
@@ -83,7 +83,7 @@ export function audit({ root, query, follow }) {
       const older = page.next && button("Older", () => search([page.next, ...cursors]));
       if (own === searches) fill(result, lines(page), el("div.buttons", null, newer, older));
     } catch (error) {
-      if (own === searches) fill(result, notice("bad", `${capital(refusalOf(error).message)}.`));
+      if (own === searches) fill(result, refusalNotice(error));
     }
   }
 

@@ -1,13 +1,13 @@
 // The connections of all servers by address, user and protocol, and the button that closes them.
 
-import { ask, refusalOf } from "../core/api.js";
-import { bytes, capital, count, counted, quoted, span } from "../core/format.js";
+import { ask } from "../core/api.js";
+import { bytes, count, counted, quoted, span } from "../core/format.js";
 import { queryOf } from "../core/keys.js";
 import { known, refresh } from "../core/poll.js";
 import { confirmAction } from "../parts/confirm.js";
 import { el, fill, update } from "../parts/dom.js";
 import { table } from "../parts/table.js";
-import { badge, card, code, empty, note, notice } from "../parts/widgets.js";
+import { badge, card, code, empty, note, notice, refusalNotice } from "../parts/widgets.js";
 import { filterField, PROTOCOLS, servers, silence } from "./parts.js";
 
 /** From this many bytes of unread replies on, a client is marked. */
@@ -75,7 +75,7 @@ async function disconnect(drawn, answer) {
     const told = await ask("POST", `/v1/activity/disconnect?${selector(it)}`);
     fill(answer, notice("good", `Closed ${counted(told.closed, "connection")}.`), silence(told));
   } catch (error) {
-    fill(answer, notice("bad", `${capital(refusalOf(error).message)}.`));
+    fill(answer, refusalNotice(error));
   }
   refresh("connections");
 }

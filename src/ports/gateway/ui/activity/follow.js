@@ -1,11 +1,11 @@
 // Follows the requests for a prefix on all nodes, for a minute.
 
 import { remember } from "../core/address.js";
-import { ask, refusalOf } from "../core/api.js";
-import { capital, counted, quoted } from "../core/format.js";
+import { ask } from "../core/api.js";
+import { counted, quoted } from "../core/format.js";
 import { queryOf } from "../core/keys.js";
 import { el, fill, update, VERBATIM } from "../parts/dom.js";
-import { card, code, empty, keyspaceOptions, note, notice } from "../parts/widgets.js";
+import { card, code, empty, keyspaceOptions, note, notice, refusalNotice } from "../parts/widgets.js";
 import { silence } from "./parts.js";
 import { requestTable } from "./requests.js";
 
@@ -85,7 +85,7 @@ async function fetchMore(run) {
     Object.assign(run, { requests, total: run.total + told.requests.length, isPartial: run.isPartial || told.partial });
     return silence(told);
   } catch (error) {
-    return notice("bad", `${capital(refusalOf(error).message)}.`);
+    return refusalNotice(error);
   }
 }
 

@@ -4,8 +4,9 @@
 import { remember } from "../core/address.js";
 import { capital, counted, nodes } from "../core/format.js";
 import { keyAddress, keyPath, keyText } from "../core/keys.js";
+import { inform } from "../parts/dialog.js";
 import { el, VERBATIM } from "../parts/dom.js";
-import { button, code, link, notice } from "../parts/widgets.js";
+import { code, link, notice } from "../parts/widgets.js";
 
 export const PROTOCOLS = { native: "native", http: "HTTP", redis: "Redis" };
 const NODES_NAMED = 5;
@@ -53,13 +54,10 @@ export function filterField(page, label, draw) {
   return { field, passes };
 }
 
-/** A dialog without an action. A link in it closes it.
+/** A wide dialog without an action.
  * @param {string} title @param {Children[]} body */
 export function showDetails(title, ...body) {
-  const dialog = el("dialog.confirm.looking", { "aria-label": title }, el("h2", null, title), ...body);
-  dialog.append(el("div.buttons", null, button("Close", () => dialog.close())));
-  dialog.addEventListener("close", () => dialog.remove());
+  const dialog = inform(title, ...body);
+  dialog.classList.add("looking");
   addEventListener("hashchange", () => dialog.close(), { once: true });
-  document.body.append(dialog);
-  dialog.showModal();
 }

@@ -3,10 +3,10 @@
 import { ask } from "../core/api.js";
 import { nodes } from "../core/format.js";
 import { confirmAction } from "../parts/confirm.js";
+import { inform } from "../parts/dialog.js";
 import { el } from "../parts/dom.js";
 import { askForm, field } from "../parts/form.js";
 import { memberOf } from "../parts/health.js";
-import { tell } from "./outcome.js";
 import { changeMembers } from "./plan.js";
 
 /** @param {number[]} ids */
@@ -78,5 +78,5 @@ export async function cancelMoves() {
   if (!isAgreed) return;
   /** @type {{effects: string[]}} */
   const { effects } = await ask("POST", "/v1/cluster/cancel");
-  tell("Done", effects.map((text) => el("p", null, text)));
+  inform("Done", effects.map((text) => el("p", null, text)));
 }

@@ -1,13 +1,13 @@
 // Faults: partitions, for trying out what the cluster does then.
 
-import { ask, refusalOf } from "../core/api.js";
-import { capital, nodes, UNKNOWN } from "../core/format.js";
+import { ask } from "../core/api.js";
+import { nodes, UNKNOWN } from "../core/format.js";
 import { known, refresh } from "../core/poll.js";
 import { confirmAction } from "../parts/confirm.js";
 import { el, fill, update } from "../parts/dom.js";
 import { nodeLabel, nodeState } from "../parts/health.js";
 import { table } from "../parts/table.js";
-import { button, card, code, empty, facts, note, notice } from "../parts/widgets.js";
+import { button, card, code, empty, facts, note, notice, refusalNotice } from "../parts/widgets.js";
 
 /** @param {Page} page */
 export function faults(page) {
@@ -25,7 +25,7 @@ export function faults(page) {
       fill(answer, notice("good", done));
       refresh("faults");
     } catch (error) {
-      fill(answer, notice("bad", `${capital(refusalOf(error).message)}.`));
+      fill(answer, refusalNotice(error));
     }
   }
 

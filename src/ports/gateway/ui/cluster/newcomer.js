@@ -1,13 +1,13 @@
 // The command that starts a new node, with its invitation where the cluster has TLS.
 
-import { ask, get, refusalOf } from "../core/api.js";
-import { capital, quoted } from "../core/format.js";
+import { ask, get } from "../core/api.js";
+import { quoted } from "../core/format.js";
 import { known } from "../core/poll.js";
 import { hasRole } from "../core/rights.js";
 import { confirmAction } from "../parts/confirm.js";
 import { el, fill, update, VERBATIM } from "../parts/dom.js";
 import { field } from "../parts/form.js";
-import { button, code, link, note, notice } from "../parts/widgets.js";
+import { button, code, link, note, refusalNotice } from "../parts/widgets.js";
 
 const LOOPBACK = /^(127\.|localhost:|\[::1\])/;
 const INVITE = "gtstore certs invite nodes 1";
@@ -62,7 +62,7 @@ export function startCommand(firstZone) {
       fill(answer, note("The command now has the invitation. It is shown only this once."));
       draw();
     } catch (error) {
-      fill(answer, notice("bad", `${capital(refusalOf(error).message)}.`));
+      fill(answer, refusalNotice(error));
     }
   }
 

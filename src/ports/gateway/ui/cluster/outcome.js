@@ -4,24 +4,14 @@
 import { refusalOf } from "../core/api.js";
 import { capital } from "../core/format.js";
 import { refresh } from "../core/poll.js";
+import { inform } from "../parts/dialog.js";
 import { el } from "../parts/dom.js";
-import { button, notice } from "../parts/widgets.js";
+import { notice } from "../parts/widgets.js";
 
 /** @type {(keyof Subjects)[]} */
 const AFFECTED = ["health", "nodes", "transfers", "repair", "upgrade"];
 
 let isActing = false;
-
-/** A dialog that only informs.
- * @param {string} title @param {Children[]} body */
-export function tell(title, ...body) {
-  const buttons = el("div.buttons", null, button("Close", () => dialog.close(), ".main"));
-  /** @type {HTMLDialogElement} */
-  const dialog = el("dialog.confirm", { "aria-label": title }, el("h2", null, title), ...body, buttons);
-  dialog.addEventListener("close", () => dialog.remove());
-  document.body.append(dialog);
-  dialog.showModal();
-}
 
 /** @param {() => Promise<unknown>} action */
 export function attempt(action) {
@@ -37,8 +27,7 @@ export function attempt(action) {
 function tellFailure(error) {
   const { status, message } = refusalOf(error);
   const title = status === 0 || status === 504 ? "No answer" : "Not done";
-  // A dialog would cover the form of the login.
-  if (status !== 401) tell(title, notice("bad", `${capital(message)}.`));
+  inform(title, notice("bad", `${capital(message)}.`));
 }
 
 /** A redraw keeps the listener of a button that looks the same, so `value` tells apart those for different nodes.

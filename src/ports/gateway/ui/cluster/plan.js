@@ -4,11 +4,12 @@ import { ask, get, Refusal, refusalOf } from "../core/api.js";
 import { bytes, capital, count, counted, percent, sum } from "../core/format.js";
 import { hasRole } from "../core/rights.js";
 import { confirmAction } from "../parts/confirm.js";
+import { inform } from "../parts/dialog.js";
 import { el } from "../parts/dom.js";
 import { memberOf, nodeLabel } from "../parts/health.js";
 import { table } from "../parts/table.js";
 import { link, meter, note, notice } from "../parts/widgets.js";
-import { actionButton, tell } from "./outcome.js";
+import { actionButton } from "./outcome.js";
 
 /** @typedef {{title: string, effect: string, verb: string, command: (plan: Plan) => string}} Wording */
 
@@ -104,8 +105,7 @@ function announce({ moves, note: advice }) {
   location.hash = moves ? "#/cluster/transfers" : "#/cluster/nodes";
   if (!advice) return;
   const more = link("#/access/certificates", "Show the certificates");
-  more.addEventListener("click", () => more.closest("dialog")?.close());
-  tell("Revoke the certificate", notice("warn", advice), hasRole("admin") && more);
+  inform("Revoke the certificate", notice("warn", advice), hasRole("admin") && more);
 }
 
 /** @param {Plan} plan @param {Wording} wording @param {boolean} hasChanged */

@@ -1,6 +1,8 @@
 // The page's login: a ticket of its server, stored for this origin alone. A cookie would also go to the other ports of
 // the host. The password or token is never stored.
 
+import { withStorage } from "./storage.js";
+
 const STORED = "gtstore-ticket";
 
 /**
@@ -11,16 +13,6 @@ const STORED = "gtstore-ticket";
  * behind a load balancer.
  * @property {boolean} [usesTyped]
  */
-
-/** A browser may block site data. The login then lasts until a reload.
- * @template T @param {(storage: Storage) => T} use */
-function withStorage(use) {
-  try {
-    return use(localStorage);
-  } catch {
-    return null;
-  }
-}
 
 /** Each login is a new object.
  * @type {Login} */

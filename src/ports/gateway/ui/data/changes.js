@@ -3,9 +3,10 @@
 import { refusalOf } from "../core/api.js";
 import { cliCommand, redis, wordText } from "../core/redis.js";
 import { confirmAction } from "../parts/confirm.js";
+import { inform } from "../parts/dialog.js";
 import { el, fill } from "../parts/dom.js";
 import { askForm } from "../parts/form.js";
-import { button, note } from "../parts/widgets.js";
+import { note } from "../parts/widgets.js";
 
 /** @typedef {import("./element-forms.js").Change} Change @typedef {import("./element-forms.js").Form} Form */
 
@@ -63,11 +64,5 @@ export const confirmChange = (keyspace, words, { commands }) =>
 /** Shows a form's values, which cannot be changed.
  * @param {string} title @param {Form} form */
 export function showElement(title, { fields }) {
-  const buttons = el("div.buttons", null, button("Close", () => dialog.close()));
-  const props = { "aria-label": title, close: () => dialog.remove() };
-  /** @type {HTMLDialogElement} */
-  const dialog = el("dialog.confirm", props, el("h2", null, title), fields, buttons);
-  for (const control of dialog.querySelectorAll("input, textarea")) control.setAttribute("readonly", "");
-  document.body.append(dialog);
-  dialog.showModal();
+  for (const it of inform(title, fields).querySelectorAll("input, textarea")) it.setAttribute("readonly", "");
 }

@@ -1,12 +1,11 @@
 // An open key that holds a Redis collection: its size and TTL, its tables, and what can be done with them.
 
-import { refusalOf } from "../core/api.js";
 import { capital, counted, moment } from "../core/format.js";
 import { keyText } from "../core/keys.js";
 import { keyWord, redis, wordText } from "../core/redis.js";
 import { el, fill, update } from "../parts/dom.js";
 import { field } from "../parts/form.js";
-import { button, choice, note, notice } from "../parts/widgets.js";
+import { button, choice, note, notice, refusalNotice } from "../parts/widgets.js";
 import { apply, askChange, confirmChange, showElement } from "./changes.js";
 import * as forms from "./element-forms.js";
 import { elementTable } from "./element-table.js";
@@ -211,7 +210,7 @@ export class Collection {
       await this.written();
       for (const table of this.tables) table.read();
     } catch (error) {
-      fill(this.result, notice("bad", `${capital(refusalOf(error).message)}.`));
+      fill(this.result, refusalNotice(error));
     }
   }
 }

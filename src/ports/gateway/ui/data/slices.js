@@ -1,8 +1,7 @@
 // Reads and writes collections a slice at a time, with the Redis commands of src/cli/files/collection/.
 
-import { ask } from "../core/api.js";
 import { sum } from "../core/format.js";
-import { queryOf } from "../core/keys.js";
+import { repliesTo } from "../core/redis.js";
 import { fromText, insist } from "./listing.js";
 
 /** A command's strings are bytes, as in listing.js. A word of a reply has the same JSON as one in a file.
@@ -25,8 +24,7 @@ export const runnerOf = (keyspace, signal) => async (all, atomic = false) => {
   const commands = all.map((words) =>
     words.map((word) => (typeof word === "string" && /[^\w:.+(-]/.test(word) ? { base64: btoa(word) } : word)),
   );
-  const body = JSON.stringify({ commands, atomic });
-  return (await insist(() => ask("POST", `/v1/redis?${queryOf({ keyspace })}`, { body }), signal)).replies;
+  return insist(() => repliesTo(keyspace, commands, { atomic }), signal);
 };
 
 /** @param {any} reply */

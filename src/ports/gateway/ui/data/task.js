@@ -2,6 +2,7 @@
 
 import { Refusal } from "../core/api.js";
 import { capital, count } from "../core/format.js";
+import { openDialog } from "../parts/dialog.js";
 import { el, fill } from "../parts/dom.js";
 import { button, notice } from "../parts/widgets.js";
 
@@ -55,9 +56,7 @@ export async function runTask({ title, tally, unfinished, failures }, work) {
   }
   for (const name of ["cancel", "close"]) dialog.addEventListener(name, stop, { signal: ended.signal });
   addEventListener("beforeunload", (event) => event.preventDefault(), { signal: ended.signal });
-  dialog.addEventListener("close", () => dialog.remove());
-  document.body.append(dialog);
-  dialog.showModal();
+  openDialog(dialog);
   try {
     const result = await work({ signal, check, advance: (share) => (bar.value = share) });
     if (result) fill(outcome, result, failures?.block());

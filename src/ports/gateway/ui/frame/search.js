@@ -6,6 +6,7 @@ import { keyAddress } from "../core/keys.js";
 import { known } from "../core/poll.js";
 import { may, mayList, readableKeyspaces } from "../core/rights.js";
 import { fromText, listPage, pathOf, shown } from "../data/listing.js";
+import { openDialog } from "../parts/dialog.js";
 import { el, fill, VERBATIM } from "../parts/dom.js";
 import { nodeLabel } from "../parts/health.js";
 import { note } from "../parts/widgets.js";
@@ -127,8 +128,6 @@ export function openSearch() {
   }
 
   dialog.addEventListener("click", ({ target }) => target === field || dialog.close());
-  dialog.addEventListener("close", () => dialog.remove());
-  document.body.append(dialog);
-  dialog.showModal();
+  openDialog(dialog);
   list([]);
 }

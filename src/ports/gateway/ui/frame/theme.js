@@ -1,16 +1,7 @@
 // Light and dark. The window gets "theme" at each change, for what is drawn on canvases.
 
+import { withStorage } from "../core/storage.js";
 import { byId } from "../parts/dom.js";
-
-/** A browser that blocks site data throws at any use of `localStorage`. The theme is then not remembered.
- * @template T @param {(storage: Storage) => T} use */
-function withStorage(use) {
-  try {
-    return use(localStorage);
-  } catch {
-    return null;
-  }
-}
 
 export function watchTheme() {
   const theme = /** @type {HTMLSelectElement} */ (byId("theme"));

@@ -1,5 +1,6 @@
 // The question before an action: its effect, and the command that does the same.
 
+import { openDialog } from "./dialog.js";
 import { el, VERBATIM } from "./dom.js";
 import { button, code, note } from "./widgets.js";
 
@@ -32,13 +33,7 @@ export function confirmAction({ title, effect, command, verb, details, name = ""
     name && el("label.field", null, el("span", null, "Type ", code(name), " to go on"), typed),
     el("div.buttons", null, cancel, agree),
   );
-  document.body.append(dialog);
-  dialog.showModal();
+  const closed = openDialog(dialog);
   (name ? typed : cancel).focus();
-  return new Promise((resolve) => {
-    dialog.addEventListener("close", () => {
-      dialog.remove();
-      resolve(dialog.returnValue === "yes");
-    });
-  });
+  return closed.then((answer) => answer === "yes");
 }

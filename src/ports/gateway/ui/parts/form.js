@@ -1,5 +1,6 @@
 // A dialog with fields. It stays open until its action has worked, so that a refusal costs no typing.
 
+import { inform, openDialog } from "./dialog.js";
 import { el, fill } from "./dom.js";
 import { button, notice } from "./widgets.js";
 
@@ -22,7 +23,9 @@ export function askForm({ title, fields, verb, submit }) {
     try {
       if ((await submit()) !== false) dialog.close("done");
     } catch (error) {
-      fill(trouble, notice("bad", error instanceof Error ? error.message : String(error)));
+      const failure = notice("bad", error instanceof Error ? error.message : String(error));
+      if (dialog.open) fill(trouble, failure);
+      else inform(title, failure);
     }
     send.disabled = false;
     if (dialog.open && !dialog.contains(document.activeElement)) send.focus();
@@ -31,12 +34,5 @@ export function askForm({ title, fields, verb, submit }) {
   const form = el("form", { submit: attempt }, el("h2", null, title), fields, trouble, buttons);
   /** @type {HTMLDialogElement} */
   const dialog = el("dialog.ask", { "aria-label": title }, form);
-  document.body.append(dialog);
-  dialog.showModal();
-  return new Promise((resolve) => {
-    dialog.addEventListener("close", () => {
-      dialog.remove();
-      resolve(dialog.returnValue === "done");
-    });
-  });
+  return openDialog(dialog).then((answer) => answer === "done");
 }

@@ -1,5 +1,7 @@
 // The small parts that all views are made of.
 
+import { refusalOf } from "../core/api.js";
+import { capital } from "../core/format.js";
 import { el, icon } from "./dom.js";
 
 /** Each level has a shape of its own, beside its colour.
@@ -70,3 +72,7 @@ export function choice(label, options, first, choose) {
  * @param {Keyspace[]} keyspaces */
 export const keyspaceOptions = (keyspaces) =>
   keyspaces.map(({ name, strong }) => el("option", { value: name }, `${name} (${strong ? "strong" : "eventual"})`));
+
+/** Why a request has failed. Anything but a refusal is thrown on.
+ * @param {unknown} error */
+export const refusalNotice = (error) => notice("bad", `${capital(refusalOf(error).message)}.`);
