@@ -75,6 +75,7 @@ const FILES: &[(&str, &str, &[u8])] = &[
     ("console/words.js", SCRIPT, include_bytes!("ui/console/words.js")),
     ("core/address.js", SCRIPT, include_bytes!("ui/core/address.js")),
     ("core/api.js", SCRIPT, include_bytes!("ui/core/api.js")),
+    ("core/clock.js", SCRIPT, include_bytes!("ui/core/clock.js")),
     ("core/drafts.js", SCRIPT, include_bytes!("ui/core/drafts.js")),
     ("core/format.js", SCRIPT, include_bytes!("ui/core/format.js")),
     ("core/keys.js", SCRIPT, include_bytes!("ui/core/keys.js")),

@@ -78,6 +78,8 @@ for (const { name, key, use } of TOOLS) {
   byId("tools").append(el("button", props, icon(name.toLowerCase()), el("span", null, name), el("kbd", null, key)));
 }
 addEventListener("keydown", useShortcut);
+// Nothing may hold up a logout.
+addEventListener("beforeunload", (event) => drafts.size > 0 && drawnFor && event.preventDefault());
 watchTheme();
 watchAddress();
 watchLogin(() => {

@@ -1,6 +1,7 @@
 // The certificates and invitations by their end: inviting, renewing and revoking.
 
 import { quoted, UNKNOWN } from "../core/format.js";
+import { known } from "../core/poll.js";
 import { el, fill, update } from "../parts/dom.js";
 import { field } from "../parts/form.js";
 import { badge, button, code, link, note, notice } from "../parts/widgets.js";
@@ -23,8 +24,20 @@ const COLUMNS = [
       badge(LEVELS[state] ?? "info", `${state === "ended" ? "expired" : state}${left ? `, ${left} left` : ""}`),
   },
   { head: "Expires", cell: ({ ends, state }) => (ends ? expiry(ends, state in LEVELS) : UNKNOWN) },
-  { head: "Actions", cell: (row) => (row.state === "revoked" ? UNKNOWN : rowButton("Revoke", row, revoke, ".danger")) },
+  { head: "Actions", cell: action },
 ];
+
+/** @param {CertificateRow} row */
+const isManagers = ({ name, kind, node, state }) => name === "manager" && kind === "server" && !node && state in LEVELS;
+
+/** A certificate that a manager uses cannot be revoked. With more of them than managers, only the server knows which.
+ * @param {CertificateRow} row */
+function action(row) {
+  if (row.state === "revoked") return UNKNOWN;
+  const alike = isManagers(row) && known.certificates?.certificates.filter(isManagers);
+  if (alike && alike.length <= (known.health?.managers.length || 1)) return note("in use");
+  return rowButton("Revoke", row, revoke, ".danger");
+}
 
 function invite() {
   const [kind, hours] = [select("For", KINDS), select("To be used within", HOURS)];
@@ -85,7 +98,7 @@ export function certificates({ root, follow }) {
   const buttons = [button("Renew servers", renew), button("Invite", invite, ".main")];
   const [list, foot] = [listCard("Certificates", buttons, COLUMNS, "Those of another CA are not listed."), el("div")];
   fill(root, list.box, foot);
-  follow(["certificates", "users"], ({ certificates, users }) => {
+  follow(["certificates", "users", "health"], ({ certificates, users }) => {
     for (const it of buttons) it.hidden = !(certificates?.can_sign && users);
     list.show(certificates?.certificates);
     const usual = note("Servers renew by themselves. A user renews with ", code("gtstore certs renew DIR"), ".");

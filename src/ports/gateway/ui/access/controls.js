@@ -1,5 +1,6 @@
 // The controls and cells that the pages of the Access view share.
 
+import { clusterNow } from "../core/clock.js";
 import { count, moment, span } from "../core/format.js";
 import { el, update, VERBATIM } from "../parts/dom.js";
 import { nodeLabel } from "../parts/health.js";
@@ -36,7 +37,7 @@ export const serverName = ({ node, addr }) => (node ? nodeLabel(node) : `Manager
 
 /** @param {string} time */
 export function expiry(time, warns = true) {
-  const [title, leftMs] = [moment(Date.parse(time)), Date.parse(time) - Date.now()];
+  const [title, leftMs] = [moment(Date.parse(time)), Date.parse(time) - clusterNow()];
   const words = leftMs > 0 ? `in ${span(leftMs)}` : `${span(-leftMs)} ago`;
   return el("time", { title }, warns && leftMs < SOON_MS ? badge(leftMs > 0 ? "warn" : "bad", words) : words);
 }

@@ -67,7 +67,9 @@ async function disconnect(drawn, answer) {
     effect:
       `This closes ${counted(it.connections, `${PROTOCOLS[it.protocol]} connection`)} (${servers(it.nodes)}). ` +
       "Requests in flight get no reply, and may still be applied. Most clients connect again at once.",
-    command: `gtstore disconnect ${it.addr} --protocol ${it.protocol}${it.user ? ` --of ${quoted(it.user)}` : ""}`,
+    command:
+      `gtstore disconnect ${quoted(it.addr ?? "")} --protocol ${it.protocol}` +
+      (it.user ? ` --of ${quoted(it.user)}` : ""),
     verb: "Yes, disconnect",
   });
   if (!isAgreed) return;

@@ -14,7 +14,10 @@ export function faults(page) {
   const [rows, answer] = [el("div.scrolls"), el("output")];
   const heal = button("Heal everything", () => partition([], "All nodes hear each other again."));
   const buttons = el("div.buttons", { hidden: true }, button("Cut them off", cutOff, ".danger"), heal);
-  const words = note("The chosen nodes go on serving clients, but they and the others do not hear each other.");
+  const words = note(
+    "The chosen nodes go on serving clients, but they and the others do not hear each other. ",
+    ["Healing ends every partition at once, as ", code("heal"), " does at the prompt of ", code("gtstore dev"), "."],
+  );
   const more = processes();
   page.root.append(card("Inject a partition", null, words, rows, buttons, answer), more);
 

@@ -132,10 +132,10 @@ async function readMany(call) {
 
 /** @param {Call} call */
 async function listKeys({ keyspace, args: [prefix] }) {
-  /** @type {{keys: Keyed[], next: string | null}} */
-  const { keys, next } = await get(`/v1/keys?limit=${KEYS_SHOWN}&${queryOf({ keyspace, prefix })}`);
+  /** @type {{keys: Keyed[], next: string | null, gap: string | null}} */
+  const { keys, next, gap } = await get(`/v1/keys?limit=${KEYS_SHOWN}&${queryOf({ keyspace, prefix })}`);
   const total = `(${counted(keys.length, "key")}${next ? " so far; the Data view lists more" : ""})`;
-  return [...keys.map((key) => keyText(keyPath(key))).sort(), total].join("\n");
+  return [...keys.map((key) => keyText(keyPath(key))).sort(), total, ...(gap ? [`warning: ${gap}`] : [])].join("\n");
 }
 
 /** @param {Call} call */

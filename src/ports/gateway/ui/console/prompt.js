@@ -27,11 +27,13 @@ export function commandPrompt(language = GTSTORE) {
   const log = transcript(`Type a ${language.name} command, or help. Tab completes, ↑ recalls, Esc closes.`);
   const [label, hints] = [el("b.prompt"), el("p.note.hints", { role: "status" })];
   const focus = language.prepare;
-  const field = el("input", { ...VERBATIM, name: "command", "aria-label": "Command", keydown, focus });
+  const field = el("input", { ...VERBATIM, name: "command", "aria-label": "Command", keydown, paste, focus });
   const history = lineHistory();
   let keyspace = "";
   /** Lines run in their order, so that `use` holds for those typed ahead. */
   let running = Promise.resolve();
+  /** How often a change of the keyspace has failed. Lines typed ahead of that were meant for the other one. */
+  let failedUses = 0;
 
   /** @param {string} name */
   function use(name) {
@@ -39,12 +41,14 @@ export function commandPrompt(language = GTSTORE) {
     fill(label, language.label(keyspace));
   }
 
-  /** @param {string} line */
-  async function execute(line) {
+  /** @param {string} line @param {number} failedBefore */
+  async function execute(line, failedBefore) {
     log.add("asked", `${label.textContent} ${line}`);
+    if (failedBefore !== failedUses) return log.add("bad", "Not run, because the keyspace could not be changed.");
     try {
       log.add("good", await language.run(line, keyspace, { use, clear: log.clear }));
     } catch (error) {
+      if (/^\s*(gtstore\s+)?(use|select)\s/i.test(line)) failedUses++;
       log.add("bad", `${language.errorWord} ${refusalOf(error).message}`);
     }
     fill(label, language.label(keyspace));
@@ -57,7 +61,15 @@ export function commandPrompt(language = GTSTORE) {
     if (!line.trim()) return;
     history.add(line);
     field.value = "";
-    running = running.then(() => execute(line)).catch(reportError);
+    running = running.then(execute.bind(null, line, failedUses)).catch(reportError);
+  }
+
+  /** The field would join the lines, and `DEL a` with `GET b` would delete both.
+   * @param {ClipboardEvent} event */
+  function paste(event) {
+    if (!/[\r\n]/.test(event.clipboardData?.getData("text").trim() ?? "")) return;
+    event.preventDefault();
+    fill(hints, "Nothing was pasted: the prompt takes one line at a time.");
   }
 
   /** @param {KeyboardEvent} event */

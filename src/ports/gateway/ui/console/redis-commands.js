@@ -16,6 +16,8 @@ const HELP = "SELECT takes a number or a keyspace. MULTI queues commands here, a
 export function redisLanguage() {
   /** @type {Uint8Array[][] | null} */
   let queue = null;
+  /** Whether a line was refused since MULTI. */
+  let isSpoiled = false;
   /** The commands and subcommands that are offered.
    * @type {string[]} */
   let names = [];
@@ -53,13 +55,14 @@ export function redisLanguage() {
         session.use(await selected(words));
         return "OK";
       case "MULTI":
-        queue = [];
+        [queue, isSpoiled] = [[], false];
         return "OK";
       case "DISCARD":
         takeQueue(verb);
         return "OK";
       case "EXEC": {
         const commands = takeQueue(verb);
+        if (isSpoiled) throw wrong("EXECABORT Transaction discarded because of previous errors");
         return replyText(commands.length ? await repliesTo(keyspace, commands, { atomic: true }) : []);
       }
     }
@@ -84,7 +87,11 @@ export function redisLanguage() {
     label: (keyspace) => `${keyspace}${queue ? "(TX)" : ""}>`,
     isBound: () => queue !== null,
     prepare: () => names.length || learn().catch(refusalOf),
-    run,
+    run: (...line) =>
+      run(...line).catch((error) => {
+        isSpoiled = true;
+        throw error;
+      }),
     completions,
   };
 }

@@ -1,5 +1,7 @@
 // Keys and values, which are bytes, in URLs and as text. A key's "path" is its bytes, percent-encoded.
 
+import { quoted } from "./format.js";
+
 /** @param {string} text */
 const fromBase64 = (text) => Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
 
@@ -55,3 +57,12 @@ export const keyRoute = (route, { keyspace, path }, params) =>
  * @param {Place} place @param {Keyed} [prefix] */
 export const keyAddress = ({ keyspace, path }, prefix) =>
   `#/data/keys${path && `/${path}`}?${queryOf({ keyspace, prefix: prefix?.key, prefix_base64: prefix?.key_base64 })}`;
+
+/** A key as the last words of a `gtstore` command, or as the value of an `option`.
+ * @param {string} path */
+export function keyArgument(path, option = "") {
+  const [text, bytes] = [keyText(path), keyBytes(path)];
+  const isPlain = keyBytes(encodeURIComponent(text)) === bytes && !/\p{Cc}/u.test(text);
+  const word = isPlain ? text : bytes.replace(/[^ -~]|\\/g, (byte) => `\\x${pair(byte.charCodeAt(0))}`);
+  return [!isPlain && "--escaped", option || (word.startsWith("-") && "--"), quoted(word)].filter(Boolean).join(" ");
+}

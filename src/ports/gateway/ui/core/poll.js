@@ -1,6 +1,7 @@
 // Polls each subject while it has a follower, and notices when the server stops answering.
 
 import { get, refusalOf } from "./api.js";
+import { login } from "./login.js";
 import { SUBJECTS } from "./subjects.js";
 
 /** @typedef {(trouble: string) => void} Follower Gets the error of a failed poll, or "". */
@@ -54,10 +55,11 @@ function finish(name, poll, trouble) {
  * @param {keyof Subjects} name */
 async function fetchSubject(name) {
   const { path, merge } = SUBJECTS[name];
-  const askedAt = Date.now();
+  const [askedAt, askedBy] = [Date.now(), login];
   try {
     const news = await get(path);
-    Object.assign(known, { [name]: merge ? merge(news, known[name]) : news });
+    // Another user may have logged in meanwhile.
+    if (askedBy === login) Object.assign(known, { [name]: merge ? merge(news, known[name]) : news });
     heard();
     return "";
   } catch (error) {

@@ -3,6 +3,7 @@
 import { ask, Refusal } from "./api.js";
 import { quoted } from "./format.js";
 import { keyBytes, queryOf, valueBytes } from "./keys.js";
+import { known } from "./poll.js";
 
 /** @typedef {string | number | Uint8Array | {base64: string}} Word */
 /** The shape depends on the command; openapi.json describes it as RedisReply.
@@ -81,11 +82,17 @@ export function wordText(word, most = 300) {
   return text.length > most ? `${text.slice(0, most)}…` : text;
 }
 
+/** The start of a command for this user. The page does not know where the nodes' Redis ports are. */
+export function redisCli() {
+  const [program, user] = ["redis-cli -h HOST -p PORT", known.about?.user];
+  return user ? `REDISCLI_AUTH=PASSWORD ${program} --tls --cacert ca.pem --user ${quoted(user)}` : program;
+}
+
 /** The shell command that runs these commands atomically.
  * @param {string} keyspace @param {Word[][]} commands */
 export function cliCommand(keyspace, commands) {
   const number = keyspace.match(/^redis-(\d|1[0-5])$/)?.[1];
-  const program = `redis-cli -p 7379${Number(number) ? ` -n ${number}` : ""}`;
+  const program = `${redisCli()}${Number(number) ? ` -n ${number}` : ""}`;
   const texts = commands[0].map((word) => textOf(word) ?? "\0");
   if (number && commands.length === 1 && !/\p{Cc}/u.test(texts.join(""))) {
     return [program, ...texts.map(quoted)].join(" ");

@@ -1,6 +1,8 @@
 // What the page can know of the cluster: each subject's route, its interval, and how a poll adds to the last one.
 /// <reference path="types.d.ts" />
 
+import { setClock } from "./clock.js";
+
 /**
  * @typedef {object} Subject
  * @property {string} path
@@ -17,7 +19,7 @@ export const SUBJECTS = {
   usage: { path: "/v1/cluster/usage", everyMs: 10000 },
   keyspaces: { path: "/v1/keyspaces", everyMs: 30000 },
   ring: { path: "/v1/cluster/ring", everyMs: 5000 },
-  series: { path: "/v1/history/series?span=1&series=requests,failed", everyMs: 2500 },
+  series: { path: "/v1/history/series?span=1&series=requests,failed", everyMs: 2500, merge: setClock },
   events: { path: "/v1/history/events?limit=5", everyMs: 2000 },
   transfers: { path: "/v1/cluster/transfers", everyMs: 2000 },
   repair: { path: "/v1/cluster/repair", everyMs: 3000 },

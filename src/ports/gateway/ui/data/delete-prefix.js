@@ -1,9 +1,10 @@
 // Deletes the keys of a prefix, after it has counted them.
 
 import { count, counted, quoted } from "../core/format.js";
+import { keyArgument } from "../core/keys.js";
 import { confirmAction } from "../parts/confirm.js";
 import { notice } from "../parts/widgets.js";
-import { everyKey, pathOf, runBatch, shown, toField, toText } from "./listing.js";
+import { everyKey, pathOf, runBatch, shown, toField } from "./listing.js";
 import { runnerOf } from "./slices.js";
 import { runTask, Samples } from "./task.js";
 
@@ -25,7 +26,7 @@ export async function deletePrefix(scope, isStrong) {
     effect: `Every key ${prefix && `that begins with ${shown(prefix)} `}is deleted from keyspace ${keyspace}, ` +
       "also one that was written since the count. This cannot be undone.",
     details: found.block(),
-    command: `gtstore del -k ${quoted(keyspace)} ${optionsOf(prefix)}`,
+    command: `gtstore del -k ${quoted(keyspace)} ${prefix ? keyArgument(pathOf(prefix), "--prefix") : "--all"}`,
     verb: "Yes, delete them",
     name: prefix ? "" : keyspace,
   });
@@ -47,12 +48,4 @@ export async function deletePrefix(scope, isStrong) {
     return failures.count ? notice("bad", `${counted(failures.count, "key")} may be left:`) : notice("good", "Done.");
   });
   return true;
-}
-
-/** @param {string} prefix */
-function optionsOf(prefix) {
-  if (!prefix) return "--all";
-  const text = toText(prefix);
-  if (text && !/\p{Cc}/u.test(text)) return `--prefix ${quoted(text)}`;
-  return `--escaped --prefix ${quoted(pathOf(prefix).replace(/%/g, "\\x"))}`;
 }

@@ -1,5 +1,6 @@
 // Finds what an import would write, skip and refuse. It sends no request.
 
+import { clusterNow } from "../core/clock.js";
 import { counted } from "../core/format.js";
 import { may } from "../core/rights.js";
 import { pathOf, shown } from "./listing.js";
@@ -28,7 +29,7 @@ export class DryRun {
     /** The lines of the failures. That of a collection is its first. */
     this.refused = new Set();
     /** Both passes judge expiry by this time, so that they agree. */
-    this.now = Date.now();
+    this.now = clusterNow();
     /** The collection that awaits its next slice.
      * @type {{key: string, type: string, line: number, end: number} | undefined} */
     this.open = undefined;

@@ -3,7 +3,7 @@
 import { refusalOf } from "../core/api.js";
 import { drafts } from "../core/drafts.js";
 import { capital, quoted } from "../core/format.js";
-import { keyAddress, keyBytes, keyText, valueBytes } from "../core/keys.js";
+import { keyAddress, keyArgument, keyBytes, keyText, valueBytes } from "../core/keys.js";
 import { follow, refresh } from "../core/poll.js";
 import { may } from "../core/rights.js";
 import { confirmAction } from "../parts/confirm.js";
@@ -121,7 +121,7 @@ class Editor {
     const [{ place }, { found, refusal }, draft] = [this, this.last, drafts.get(this.name)];
     const holder = holdersIn(place.keyspace).get(keyBytes(place.path));
     const isWritable = may("write", place) && !holder;
-    const state = found && summary(found, isWritable ? (dot) => this.resolve(dot) : null);
+    const state = found && summary(place, found, isWritable ? (dot) => this.resolve(dot) : null);
     const trouble = refusal && notice("bad", `It cannot be read: ${refusal.message}.`);
     update(this.about, holder && heldBy(holder), trouble, state, found && lockFacts(found));
     this.collection.allow(isWritable);
@@ -183,11 +183,10 @@ class Editor {
     const [{ found }, { keyspace, path }] = [this.last, this.place];
     if (!found) return;
     const key = keyText(path);
-    const escaped = keyBytes(encodeURIComponent(key)) === keyBytes(path) ? "" : "--escaped ";
     const isAgreed = await confirmAction({
       title: `Delete ${key}?`,
       effect: `The key is deleted from keyspace ${keyspace}. This cannot be undone.`,
-      command: `gtstore del -k ${quoted(keyspace)} ${escaped}${key.startsWith("-") ? "-- " : ""}${quoted(key)}`,
+      command: `gtstore del -k ${quoted(keyspace)} ${keyArgument(path)}`,
       verb: "Yes, delete it",
     });
     if (isAgreed) await this.write({ base: identity(found) });

@@ -1,5 +1,6 @@
 // The fields that add or edit an element of each type, and the commands that they stand for.
 
+import { clusterNow } from "../core/clock.js";
 import { bytesOf, pairsOf } from "../core/redis.js";
 import { el, VERBATIM } from "../parts/dom.js";
 import { field } from "../parts/form.js";
@@ -25,7 +26,7 @@ export const plainly = (...command) => ({ commands: [command], conditions: [] })
 
 /** @param {number} expiresMs -1 without a TTL. */
 export function ttlInput(expiresMs) {
-  const value = expiresMs > 0 && Math.max(Math.ceil((expiresMs - Date.now()) / 1000), 1);
+  const value = expiresMs > 0 && Math.max(Math.ceil((expiresMs - clusterNow()) / 1000), 1);
   return el("input", { type: "number", name: "ttl", min: 1, max: 1e11, placeholder: "none", value });
 }
 

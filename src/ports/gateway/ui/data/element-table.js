@@ -124,11 +124,13 @@ export function elementTable(place, source, actions, adder) {
     else read();
   }
 
-  /** A button outlasts a redraw, so it finds its row by its place.
+  /** A button is kept only while its place has the same element, so the focus never passes to another one.
    * @param {Row} row */
   function buttons(row) {
-    const at = sheet.rows.indexOf(row);
-    const all = Object.entries(actions).map(([text, act]) => act && button(text, () => act(sheet.rows[at])));
+    const [at, value] = [sheet.rows.indexOf(row), wordText(row.words[0])];
+    const all = Object.entries(actions).map(
+      ([text, act]) => act && el("button", { type: "button", value, click: () => act(sheet.rows[at]) }, text),
+    );
     return el("span.row-actions", null, all);
   }
 

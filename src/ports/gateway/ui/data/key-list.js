@@ -2,6 +2,7 @@
 
 import { address, remember } from "../core/address.js";
 import { refusalOf } from "../core/api.js";
+import { clusterNow } from "../core/clock.js";
 import { bytes, capital, count, counted, moment, span, UNKNOWN } from "../core/format.js";
 import { keyAddress, keyBytes } from "../core/keys.js";
 import { mayList } from "../core/rights.js";
@@ -161,7 +162,7 @@ export class KeyList {
     const present = isHeld ? "held" : versions > 1 ? `${versions} siblings` : type ?? (detail && "unknown");
     const kind = type === "none" ? "gone" : present;
     const href = listAddress({ ...this.place, path: pathOf(name) }, this.scan.scope.prefix);
-    const ttl = expiry ? (expiry > Date.now() ? span(expiry - Date.now()) : "expired") : type && UNKNOWN;
+    const ttl = expiry ? (expiry > clusterNow() ? span(expiry - clusterNow()) : "expired") : type && UNKNOWN;
     const parent = from > 0 && el("i", null, shown(name.slice(0, from)));
     return el(
       "a.key-line",

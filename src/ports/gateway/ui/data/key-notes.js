@@ -1,7 +1,7 @@
 // What the editor says about a key: its size and age, its siblings, and the transaction or lock that holds it.
 
-import { bytes, moment } from "../core/format.js";
-import { valueText } from "../core/keys.js";
+import { bytes, moment, quoted } from "../core/format.js";
+import { keyArgument, valueText } from "../core/keys.js";
 import { el } from "../parts/dom.js";
 import { code, facts, link, note, notice } from "../parts/widgets.js";
 
@@ -15,8 +15,9 @@ export const valueBlock = (version) => el("pre", { tabindex: 0 }, valueText(vers
 const describe = ({ bytes: size, wall_ms: written, expires_ms: until }) =>
   `${bytes(size)}, written ${moment(written)}${until === null ? "" : `, expires ${moment(until)}`}`;
 
-/** @param {Found} found @param {((dot: string) => void) | null} keep Resolves siblings, if the user may write. */
-export function summary({ versions, version }, keep) {
+/** @param {Place} place @param {Found} found
+ * @param {((dot: string) => void) | null} keep Resolves siblings, if the user may write. */
+export function summary({ keyspace, path }, { versions, version }, keep) {
   if (!versions.length) return note("There is no such key", keep ? " yet. Saving a value makes it." : ".");
   if (versions.length === 1) return note(describe(versions[0]), version && `, version ${version}`);
   const items = versions.map((it) => {
@@ -24,7 +25,9 @@ export function summary({ versions, version }, keep) {
     return el("li", null, valueBlock(it), note(`${describe(it)}, dot ${it.dot}`), resolve);
   });
   const why = `This key has ${versions.length} siblings: each was written without knowledge of the others.`;
-  return [notice("warn", why), el("ul.siblings", null, items)];
+  const command = code(`gtstore resolve -k ${quoted(keyspace)} --keep DOT ${keyArgument(path)}`);
+  const effect = keep && note("Resolving keeps one, and deletes the others for good. The same: ", command);
+  return [notice("warn", why), effect, el("ul.siblings", null, items)];
 }
 
 /** @param {string} id */

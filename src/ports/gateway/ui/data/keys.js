@@ -49,10 +49,7 @@ export function keys(page) {
       const keyspace = openKeyspace();
       if (keyspace && (await act(keyspace))) list.reload();
     }
-    const node = button(text, click, kind);
-    // `update` keeps the listener of a button that differs only in its text.
-    node.value = text;
-    return node;
+    return button(text, click, kind);
   }
 
   function offerActions() {

@@ -1,5 +1,6 @@
 // Reads and writes collections a slice at a time, with the Redis commands of src/cli/files/collection/.
 
+import { clusterNow } from "../core/clock.js";
 import { sum } from "../core/format.js";
 import { repliesTo } from "../core/redis.js";
 import { fromText, insist } from "./listing.js";
@@ -109,7 +110,7 @@ async function* readStream(run, key) {
     const [consumers] = (await run([["XINFO", "CONSUMERS", key, group]])).map(checked);
     yield [["group", name, delivered, digitsOf(read)], ...consumers.map((it) => ["consumer", name, fieldsOf(it).name])];
     for await (const rows of readRange(run, last, (start, count) => ["XPENDING", key, group, start, last, count])) {
-      const now = Date.now();
+      const now = clusterNow();
       yield rows.map(([id, owner, idle, times]) => ["pending", name, owner, id, `${now - idle}`, digitsOf(times)]);
     }
   }

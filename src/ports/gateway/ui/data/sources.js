@@ -1,6 +1,7 @@
 // How each type of collection, and the groups of a stream, are read step by step and shown as rows.
 
 import { refusalOf } from "../core/api.js";
+import { clusterNow } from "../core/clock.js";
 import { count, moment, span } from "../core/format.js";
 import { keyWord, pairsOf, redis, wordText } from "../core/redis.js";
 import { el } from "../parts/dom.js";
@@ -68,7 +69,7 @@ const described = (names) => (/** @type {Reply[][]} */ maps) => ({
 });
 
 /** @param {Row} row */
-const timeLeft = ({ expiresMs = -1 }) => expiresMs > 0 && span(Math.max(expiresMs - Date.now(), 0));
+const timeLeft = ({ expiresMs = -1 }) => expiresMs > 0 && span(Math.max(expiresMs - clusterNow(), 0));
 
 /** @type {Source} */
 export const HASH = {

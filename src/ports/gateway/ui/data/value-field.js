@@ -49,7 +49,9 @@ export function valueField(label, rows, first = "") {
     // Text and JSON share their letters, so an unfinished text passes between them.
     const kept = draft && format !== "hex" && wanted !== "hex" ? draft.text : null;
     const text = draft && ((area.validity.valid ? render(bytes(), wanted) : null) ?? kept);
-    if (draft && text === null) {
+    // Text would give the bytes other line ends, and JSON other spaces.
+    const isAltered = format === "hex" && text !== null && `${parse(text, wanted, original)}` !== `${bytes()}`;
+    if (draft && (text === null || isAltered)) {
       show(original, draft);
       area.reportValidity();
       return;

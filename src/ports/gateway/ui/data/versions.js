@@ -1,6 +1,7 @@
 // Reads a key, and writes it without replacing a version that the user has not seen.
 
 import { ask, get, refusalOf } from "../core/api.js";
+import { clusterNow } from "../core/clock.js";
 import { keyRoute } from "../core/keys.js";
 
 /** A change of a key. `base` is the `identity` that the user has seen. Without a body it is a delete.
@@ -16,7 +17,7 @@ export const identity = ({ version, versions }) => version ?? versions.map(({ do
 /** Seconds until a value expires; "" if it never does.
  * @param {Version} version */
 export const secondsLeft = ({ expires_ms: until }) =>
-  until === null ? "" : `${Math.max(Math.ceil((until - Date.now()) / 1000), 1)}`;
+  until === null ? "" : `${Math.max(Math.ceil((until - clusterNow()) / 1000), 1)}`;
 
 /** Says what was done, or returns "" if the key has changed. A strong keyspace checks that atomically, by the context.
  * @param {Place} place @param {Change} change */

@@ -34,7 +34,7 @@ export function fill(node, ...children) {
 }
 
 /** Shows new children, but keeps the old nodes that look the same, so that focus and selection survive a poll. A node
- * that is kept has its old listeners.
+ * that is kept has its old listeners, so a button for a row needs a `value` that names the row.
  * @param {Element} node @param {Children[]} children */
 export function update(node, ...children) {
   const focused = document.activeElement;
@@ -57,6 +57,7 @@ function patch(shown, wanted) {
   fresh.forEach((child, at) => {
     if (!old[at]) shown.appendChild(child);
     else if (old[at].isEqualNode(child)) return;
+    else if (child.nodeName === "BUTTON") old[at].replaceWith(child);
     else if (old[at].cloneNode().isEqualNode(child.cloneNode())) patch(old[at], child);
     else old[at].replaceWith(child);
   });

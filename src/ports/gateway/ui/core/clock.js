@@ -1,0 +1,15 @@
+// The cluster's time. A TTL that is worked out by a wrong clock in the browser would end a key early.
+
+/** The history's newest step is some seconds old, so within this the browser's clock is the better one. */
+const TOLERANCE_MS = 20000;
+
+let offsetMs = 0;
+
+export const clusterNow = () => Date.now() + offsetMs;
+
+/** @param {Steps} newest */
+export function setClock(newest) {
+  const ms = newest.until_ms - Date.now();
+  offsetMs = Math.abs(ms) > TOLERANCE_MS ? ms : 0;
+  return newest;
+}
