@@ -54,7 +54,7 @@ while read -r directory; do
   together=()
   for file in "${typed_script[@]}"; do [ "$(program_of "$file")" != "$directory" ] || together+=("$file"); done
   lint ${#together[@]} tsc --allowJs --checkJs --noEmit --strict --target es2020 --lib es2020,dom,dom.iterable \
-    --moduleResolution node --skipLibCheck "${together[@]}"
+    --module es2020 --moduleResolution node --skipLibCheck "${together[@]}"
 done < <(for file in "${typed_script[@]}"; do program_of "$file"; done | sort -u)
 lint ${#manifests[@]} kubernetes-validate --strict --quiet "${manifests[@]}"
 [ ${#failed[@]} = 0 ] || { echo "failed: ${failed[*]}" >&2; exit 1; }

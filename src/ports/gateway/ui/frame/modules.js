@@ -16,7 +16,6 @@ export const loaded = new Map();
  * @param {string} name */
 export async function load(name) {
   try {
-    // @ts-ignore: tsc assumes the modules of ES2015, which lack import().
     loaded.set(name, await import(`../${name}.js`));
   } catch (error) {
     console.info(error);
