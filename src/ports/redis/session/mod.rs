@@ -135,6 +135,7 @@ impl Sessions {
         self.open(now, conn, (peer, self.shared.options.bound), caller);
         self.update(conn, |session| {
             (session.choices.database, session.choices.name) = (database, "http".to_owned());
+            session.is_visit = true;
         });
     }
 

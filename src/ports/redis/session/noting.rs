@@ -69,11 +69,13 @@ pub(super) fn offer_commands(cx: &mut Context<'_>, took_us: u64, commands: &Comm
 fn note(cx: &mut Context<'_>, pick: Pick, (command, key, writes): (&str, &[u8], bool), timed: Timed) {
     let session = &*cx.session;
     let user = session.caller.as_ref().map(|caller| caller.name().to_owned()).unwrap_or_default();
+    let addr = if session.peer.port() == 0 { String::new() } else { session.peer.to_string() };
+    let protocol = if session.is_visit { Protocol::Http } else { Protocol::Redis };
     let timed = Timed {
         at: cx.now.wall,
         command: command.replace('|', " ").to_uppercase(),
         name: KeyName::new(session.choices.database.keyspace(), key),
-        origin: Origin { user, addr: session.peer.to_string(), protocol: Protocol::Redis },
+        origin: Origin { user, addr, protocol },
         ..timed
     };
     cx.shared.activity.sieve.notes.push(Note { pick, asker: (session.conn, RequestId(0)), writes, timed });

@@ -85,6 +85,8 @@ pub(super) struct Session {
     /// Its CLIENT ID.
     pub(super) id: u64,
     pub(super) peer: SocketAddr,
+    /// Whether it runs the commands of an HTTP request. Without a login, its peer is then unknown.
+    pub(super) is_visit: bool,
     pub(super) local: SocketAddr,
     pub(super) opened: Instant,
     /// The name of its latest command, and when that started.
@@ -275,6 +277,7 @@ impl Session {
             conn,
             id,
             peer,
+            is_visit: false,
             local,
             opened: now,
             latest: ("NULL", now),

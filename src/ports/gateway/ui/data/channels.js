@@ -81,7 +81,8 @@ export function channels(page) {
       ]);
       const none = empty("No channel matches.", "A channel exists while a Redis client subscribes to it.");
       const cut = total > rows.length && `${count(rows.length)} of ${count(total)} channels; narrow the pattern. `;
-      update(list, total ? all : none, note(cut, `Clients subscribe to ${counted(patternCount, "pattern")} besides.`));
+      const patterns = patternCount > 0 && `Clients also subscribe to ${counted(patternCount, "pattern")}.`;
+      update(list, total ? all : none, note(cut, patterns));
     } catch (error) {
       update(list, notice("bad", `The channels cannot be listed: ${refusalOf(error).message}.`));
     }

@@ -1,9 +1,10 @@
 // The fields for a key's value and TTL. They show what is stored until the user types, and from then on a draft.
 
 import { drafts } from "../core/drafts.js";
-import { keyAddress, valueBytes } from "../core/keys.js";
-import { el } from "../parts/dom.js";
-import { button } from "../parts/widgets.js";
+import { quoted } from "../core/format.js";
+import { keyAddress, keyArgument, valueBytes } from "../core/keys.js";
+import { el, fill } from "../parts/dom.js";
+import { button, code, note } from "../parts/widgets.js";
 import { valueField } from "./value-field.js";
 import { identity, secondsLeft } from "./versions.js";
 
@@ -18,7 +19,8 @@ export function valueForm(place, save, remove) {
   const ttl = el("input", { type: "number", min: 1, step: 1, placeholder: "none", inputmode: "numeric" });
   const [saver, remover] = [el("button.main", null, "Save"), button("Delete", remove, ".danger")];
   const buttons = el("div.buttons", null, saver, remover, el("label", null, "TTL in seconds ", ttl));
-  const node = el("form.stack", { submit, input, hidden: true }, value.node, buttons);
+  const effect = note();
+  const node = el("form.stack", { submit, input, hidden: true }, value.node, buttons, effect);
   let stored = { base: "", ttl: "", count: 0 };
   /** The value to edit. There is none for a new key, or among siblings.
    * @type {Version | null} */
@@ -36,6 +38,10 @@ export function valueForm(place, save, remove) {
     const draft = drafts.get(name);
     // A new TTL alone must not replace siblings with an empty text.
     saver.disabled = stored.count > 0 && (!draft || (!only && !draft.typed));
+    effect.hidden = saver.disabled || buttons.hidden;
+    const options = `-k ${quoted(place.keyspace)}${ttl.value && ` --ttl ${ttl.value}s`} --file VALUE`;
+    const does = stored.count ? "replaces what is stored" : "creates the key";
+    fill(effect, `Save ${does}. On the command line: `, code(`gtstore put ${options} ${keyArgument(place.path)}`));
   }
 
   /** @param {Event} event */
