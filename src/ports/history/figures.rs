@@ -96,7 +96,7 @@ pub(crate) const REQUESTS: usize = 0;
 const DISK_FREE: usize = 1;
 
 fn requests(reading: &Reading) -> u64 {
-    reading.work.reads.count() + reading.work.writes.count()
+    reading.work.reads.count() + reading.work.writes.count() + reading.work.failed
 }
 
 impl Reading {

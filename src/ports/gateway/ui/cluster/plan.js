@@ -14,7 +14,9 @@ import { actionButton } from "./outcome.js";
 /** @typedef {{title: string, effect: string, verb: string, command: (plan: Plan) => string}} Wording */
 
 const PLAN = "/v1/cluster/plan";
-/** How often a request is repeated while the manager does not know yet whether a node is down, and the pause. */
+/** Refusals that pass: the manager does not know yet whether a node is down, or the last plan has stalled it. */
+const PASSING = ["not_yet", "stood_still"];
+/** How often a request is then repeated, and the pause. */
 const PATIENCE = { times: 12, pauseMs: 500 };
 const EVICTION = `An evicted node can never return. Make sure that it is dead, and not merely cut off: writes that only
   it holds are lost.`;
@@ -40,13 +42,13 @@ const hasOnly = ({ staged }, changes) =>
 const gist = ({ changes, obstacle, losses, nodes }) =>
   JSON.stringify([changes, obstacle, losses, nodes.map((row) => [row.id, row.state_after, row.sectors_after])]);
 
-/** @param {string} path @returns {Promise<Plan>} */
-async function post(path) {
+/** @param {string} method @param {string} path @returns {Promise<Plan>} */
+async function insist(method, path) {
   for (let left = PATIENCE.times; ; left -= 1) {
     try {
-      return await ask("POST", path);
+      return await ask(method, path);
     } catch (error) {
-      if (refusalOf(error).code !== "not_yet" || !left) throw error;
+      if (!PASSING.includes(refusalOf(error).code) || !left) throw error;
       await new Promise((resolve) => setTimeout(resolve, PATIENCE.pauseMs));
     }
   }
@@ -63,7 +65,7 @@ export async function changeMembers(changes, wording) {
   const isOwn = !plan.staged.length;
   let isApplied = false;
   try {
-    for (const change of changes) plan = await post(`${PLAN}?${paramsOf(change).join("&")}`);
+    for (const change of changes) plan = await insist("POST", `${PLAN}?${paramsOf(change).join("&")}`);
     isApplied = await review(plan, (shown) => (hasOnly(shown, changes) ? wording : STAGED));
     return isApplied;
   } finally {
@@ -76,7 +78,7 @@ export async function changeMembers(changes, wording) {
  * @param {MemberChange[]} changes */
 async function takeBack(changes) {
   const plan = await get(PLAN);
-  if (plan.staged.length && hasOnly(plan, changes)) await ask("DELETE", PLAN);
+  if (plan.staged.length && hasOnly(plan, changes)) await insist("DELETE", PLAN);
 }
 
 /** Asks again whenever the plan has become another one.
@@ -91,7 +93,7 @@ async function review(first, wordingOf) {
       continue;
     }
     try {
-      announce(await post(`/v1/cluster/apply?epoch=${plan.epoch}&lose=${plan.lose}`));
+      announce(await insist("POST", `/v1/cluster/apply?epoch=${plan.epoch}&lose=${plan.lose}`));
       return true;
     } catch (error) {
       left -= 1;
@@ -104,7 +106,7 @@ async function review(first, wordingOf) {
 function announce({ moves, note: advice }) {
   location.hash = moves ? "#/cluster/transfers" : "#/cluster/nodes";
   if (!advice) return;
-  const more = link("#/access/certificates", "Show the certificates");
+  const more = link("#/access/certificates", "Revoke it under Access");
   inform("Revoke the certificate", notice("warn", advice), hasRole("admin") && more);
 }
 

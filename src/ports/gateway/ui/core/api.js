@@ -95,6 +95,8 @@ export async function logOut() {
   // If the server cannot be reached, the ticket is forgotten all the same, and expires there.
   const headers = { Authorization: `Bearer ${ticket}` };
   if (ticket) await exchange("DELETE", "/v1/session", { headers }).catch(refusalOf);
+  // The address may name a key, or a view that the next user may not open.
+  history.replaceState(null, "", "#/");
   location.reload();
 }
 

@@ -50,7 +50,8 @@ function load({ name }) {
 }
 
 /** @param {Keyspace} it */
-const kindOf = (it) => el("small", null, `${it.strong ? "strong" : `eventual, ${it.conflict}`}, ${it.durability}`);
+const kindOf = (it) =>
+  el("small", null, `${it.strong ? "strong" : `eventual, ${it.conflict}`}, durability ${it.durability}`);
 
 /** @param {Sized} keyspace @param {number} total */
 function share(keyspace, total) {

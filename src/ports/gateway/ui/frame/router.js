@@ -38,7 +38,6 @@ export function openView() {
   fill(main, el("header", null, el("h1", null, route.view), pageTabs(route)), troubles, root);
   update(byId("tabs"), viewTabs(route));
   nameView(route.title);
-  main.querySelector(".pages [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
   const need = route.role ? ["the role ", code(route.role)] : "the right to read all keys";
   /** @type {((page: Page) => Navigate | void) | undefined} */
   const open = loaded.get(moduleOf(route))?.[exportOf(route)];
