@@ -85,7 +85,8 @@ impl Outlook {
         }
         if !self.losses.is_empty() {
             text += &format!(
-                "\nWARNING: these keys are lost for good, since all their copies are on nodes that are evicted:\n  {}\n",
+                "\nWARNING: these keys are lost for good, since all their copies are on nodes that are \
+                 evicted:\n  {}\n",
                 joined(&self.losses, "\n  ")
             );
         }
