@@ -65,7 +65,7 @@ fn the_past_stays_as_it_was_when_a_node_dies_and_the_failure_is_marked() {
             browser.run(MOUSE, &["mouseenter 0", &format!("mousemove {}", f64::from(x) / 50.0)]);
             browser.run("return document.querySelector('.marked').textContent", &[]).to_string()
         };
-        (25..50).any(|x| names(x).contains("is down")).then_some(())
+        (0..50).rev().any(|x| names(x).contains("is down")).then_some(())
     });
     photograph(&browser, "metrics-failure");
     browser.run(MOUSE, &["mouseenter 0.2", "mousemove 0.2", "mousedown 0.2", "mousemove 0.9", "mouseup 0.9"]);

@@ -173,6 +173,6 @@ function nameMarks(plot, events, box) {
   const near = events.filter((it) => left >= 0 && Math.abs(plot.valToPos(it.at_ms / 1000, "x") - left) <= NEAR_PX);
   const lines = near.reverse().slice(0, EVENTS_NAMED).map((it) => `${clock(it.at_ms)} ${eventText(it)}`);
   if (near.length > lines.length) lines.push(`and ${near.length - lines.length} more`);
-  box.classList.toggle("left", left > plot.over.clientWidth / 2);
+  box.classList.toggle("left", left > plot.bbox.width / devicePixelRatio / 2);
   update(box, lines.map((line) => el("p", null, line)));
 }
