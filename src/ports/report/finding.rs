@@ -67,11 +67,15 @@ pub(super) fn what_to_do(findings: &[Finding]) -> String {
     advice.fold("What to do:".to_owned(), |text, advice| text + "\n  " + advice)
 }
 
-/// `node 1`, or `nodes 1, 2`, or `nodes 1, 2 and the manager`.
+/// `node 1`, or `nodes 1, 2`, or `nodes 1, 2 and the manager`. Ten or more in a row are `nodes 1 to 10`.
 pub(super) fn names(observers: &BTreeSet<NodeId>) -> String {
-    let nodes: Vec<String> =
-        observers.iter().filter(|&&node| node != MANAGER).map(ToString::to_string).collect();
-    let plural = if nodes.len() == 1 { "" } else { "s" };
+    let ids: Vec<u32> = observers.iter().filter(|&&node| node != MANAGER).map(|node| node.0).collect();
+    let words = |row: &[u32]| match row {
+        [first, .., last] if row.len() >= 10 => vec![format!("{first} to {last}")],
+        _ => row.iter().map(ToString::to_string).collect(),
+    };
+    let nodes: Vec<String> = ids.chunk_by(|one, next| next - one == 1).flat_map(words).collect();
+    let plural = if ids.len() == 1 { "" } else { "s" };
     match (nodes.is_empty(), observers.contains(&MANAGER)) {
         (true, _) => "the manager".to_owned(),
         (false, true) => format!("node{plural} {} and the manager", nodes.join(", ")),
@@ -99,4 +103,15 @@ pub(super) fn describe(prepared: &InDoubt) -> String {
         keys.push(format!("{} in all", prepared.key_count));
     }
     format!("{}, prepared {} ago, keys: {}", prepared.id, human_span(prepared.age_ms / 1000), keys.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_row_of_nodes_is_named_by_its_ends() {
+        let all_but_one = (1..=100).filter(|&id| id != 3).map(NodeId).chain([MANAGER]).collect();
+        assert_eq!(names(&all_but_one), "nodes 1, 2, 4 to 100 and the manager");
+    }
 }
