@@ -34,7 +34,7 @@ pub(super) const DISCONNECT: Spec = Spec {
         };
         Ok(Command::change(move |store, out| disconnect(store, out, ask)))
     },
-    help: CLIENTS_HELP,
+    help: DISCONNECT_HELP,
 };
 
 pub(super) const FOLLOW: Spec = Spec {
@@ -52,10 +52,19 @@ pub(super) const FOLLOW: Spec = Spec {
 
 const CLIENTS_HELP: &str = "\
 gtstore clients
+
+Lists the connections of all servers by address, user and protocol. It needs the role 'cluster',
+and exits with 4 if a server does not answer.
+
+Example:
+  gtstore clients -o json
+";
+
+const DISCONNECT_HELP: &str = "\
 gtstore disconnect IP [--of USER] [--protocol NAME]
 
-Lists the clients of all servers, or closes their connections. A request in flight may still be
-applied, and most clients connect again. Both need the role 'cluster', and exit with 4 if a
+Closes the connections from an address, at all servers. A request in flight may still be
+applied, and most clients connect again. It needs the role 'cluster', and exits with 4 if a
 server does not answer.
 
 Options:

@@ -52,7 +52,8 @@ impl Sample {
             *(if *is_write { writes } else { reads }) += u64::from(*weight);
         }
         let mut counts = Vec::from_iter(counts);
-        counts.retain(|&(_, [samples, reads, writes])| samples >= SAMPLES_MIN.min(reads + writes));
+        let is_complete = self.requests.iter().all(|&(.., weight)| weight == 1);
+        counts.retain(|&(_, [samples, ..])| is_complete || samples >= SAMPLES_MIN);
         counts.sort_by_key(|&(_, [_, reads, writes])| Reverse(reads + writes));
         counts.truncate(TOP_KEYS);
         counts

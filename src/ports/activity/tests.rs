@@ -60,7 +60,7 @@ fn a_few_samples_give_the_rate_of_a_key_that_comes_in_step_with_them() {
     }
     let (over_ms, hot) = recorder.sampling.as_mut().unwrap().hot.hottest(Instant(20_500_000));
     assert!(
-        hot.len() < 4 && (20_000..30_000).contains(&(hot[0].reads * 1000 / over_ms)),
+        hot.len() == 2 && (20_000..30_000).contains(&(hot[0].reads * 1000 / over_ms)),
         "{hot:?} {over_ms}"
     );
     second(&mut sieve, &mut recorder, Instant(30_000_000), [].into_iter());
