@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Measures the web console in chromium: the time to its first view, its size, and the CPU time that open pages cost all
-# servers together. Rounds alternate between no page and all pages, under a steady load.
+# servers together. Rounds alternate between no page and all pages. The load is light, because the noise of a heavier
+# one is larger than the cost of the pages.
 #
-#   bench/open-page.sh [--pages 10] [--nodes 4] [--rate 120] [--rounds 3] [--seconds 20] [--tab ring]
+#   bench/open-page.sh [--pages 10] [--nodes 4] [--rate 1] [--rounds 3] [--seconds 20] [--tab ring]
 #
 # The pages are the manager's, and show different views. With --tab all show one: it is what follows the '#/' of the
 # page's address. Needs a release build, python3, chromium and chromedriver.
@@ -10,7 +11,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . bench/common.sh
 
-tabs=() pages=10 nodes=4 rate=120 rounds=3 seconds=20
+tabs=() pages=10 nodes=4 rate=1 rounds=3 seconds=20
 while [ $# -gt 0 ]; do
   case "$1" in
     --tab) tabs=(--tabs "${2?--tab takes a name}"); shift ;;
