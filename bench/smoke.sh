@@ -4,7 +4,7 @@
 #   bench/smoke.sh [WORD]      all of them, or those whose command has this word
 #
 # It uses the programs of `cargo test`, and builds the benches in that profile. Needs python3. What needs Redis, etcd,
-# memcached, chromium or valgrind is left out where that is not installed.
+# memcached, chromium, valgrind or Docker is left out where that is not installed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export GTSTORE_BIN=${CARGO_TARGET_DIR:-target}/debug GTSTORE_BENCH_SMOKE=1
@@ -35,6 +35,7 @@ benchmarks=(
   "bench/queues.sh --modes calm --jobs 16 --rounds 1 --libraries celery,rq,bullmq --sectors 64"
   "bench/queues.sh --modes faults --jobs 80 --libraries sidekiq --sectors 64"
   "bench/managers.sh --minutes 0.05 --every 3 --rate 20"
+  "bench/tenfold.sh --keys 500"
   "bench/instructions.sh --ops 100 --keys 100 --pipeline 1"
   "bench/grow-under-load.sh --keys 3000 --rate 100 --seconds 0.3 --throttle 1MiB --sectors 64"
   "bench/short-lived.sh --away --seconds 10 --rate 200 --every 5"
@@ -67,11 +68,13 @@ benchmarks=(
   "--bench http --inputs 2000"
   "--bench http --reads 200 $node"
   "$bin/gtstore-sim --scale 10"
+  # Last and alone: chromium fails its requests when a network interface appears.
+  "bench/soak.sh --minutes 0 --round 10 --seed 1"
 )
 
 # run COMMAND: prints one line, and the benchmark's output if it fails.
 run() {
-  local words needs=() program output=$dir/$BASHPID began=$SECONDS
+  local words needs=() program output=$dir/$BASHPID began=$SECONDS seconds_max=180
   read -ra words <<<"$1"
   case ${words[0]} in
     --bench) words=("$(sed -n "s|.*(\(.*/deps/${words[1]}-[0-9a-f]*\))\$|\1|p" <<<"$built")" "${words[@]:2}") ;;
@@ -82,11 +85,16 @@ run() {
     bench/watch.sh) needs=(etcd) ;;
     bench/instructions.sh) needs=(valgrind) ;;
     bench/open-page.sh) needs=(chromium chromedriver) ;;
+    bench/soak.sh)
+      docker info >/dev/null 2>&1 || { .ci/left-out "${words[0]}" "no Docker engine answers"; return; }
+      # It gives each step three minutes, and then says which one is stuck.
+      seconds_max=900
+      ;;
   esac
   for program in "${needs[@]}"; do
     command -v "$program" >/dev/null || { .ci/left-out "${words[0]}" "no $program is installed"; return; }
   done
-  if timeout 180 "${words[@]}" >"$output" 2>&1 </dev/null; then
+  if timeout $seconds_max "${words[@]}" >"$output" 2>&1 </dev/null; then
     printf 'ok     %3d s  %s\n' $((SECONDS - began)) "$1"
     sed -n 's/.* is left out: //p' "$output" | sort -u | while read -r why; do .ci/left-out "${1%% --[!b]*}" "$why"; done
   else
@@ -99,7 +107,8 @@ run() {
 running=()
 for benchmark in "${benchmarks[@]}"; do
   [[ $benchmark == *"${1-}"* ]] || continue
-  while [ ${#running[@]} -ge 3 ]; do
+  [[ $benchmark == bench/soak.sh* ]] && at_once=1 || at_once=3
+  while [ ${#running[@]} -ge "$at_once" ]; do
     sleep 0.1
     mapfile -t running < <(for pid in "${running[@]}"; do [ ! -d "/proc/$pid" ] || echo "$pid"; done)
   done

@@ -1,0 +1,102 @@
+"""A server in a container, and what can be done to it.
+
+Servers reach each other on one network, and HTTP and Redis clients reach them on another. So a node that is cut off
+from its peers is still asked, and could give stale answers.
+"""
+
+import ipaddress
+import os
+import subprocess
+import threading
+from pathlib import Path
+
+from .tasks import PATIENCE_SECONDS, Broken, spawn, wait_for
+
+
+def docker(line: str) -> str:
+    words = ["docker", *line.split()]
+    done = subprocess.run(words, input="", capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+    if done.returncode:
+        raise Broken(f"docker {line}: {done.stderr}")
+    return done.stdout.strip()
+
+
+class Network:
+    def __init__(self, label: str, purpose: str) -> None:
+        self.name = f"{label}-{purpose}"
+        # Docker finds a free subnet, but allows fixed addresses only in one that it was given.
+        create = f"network create --internal --label {label} {self.name}"
+        docker(create)
+        subnets = docker("network inspect -f {{range.IPAM.Config}}{{.Subnet}},{{end}} " + self.name)
+        self.subnet = ipaddress.ip_network(subnets.split(",")[0])
+        docker(f"network rm {self.name}")
+        docker(f"{create} --subnet {self.subnet}")
+
+    def host(self, number: int) -> str:
+        # The first address is this machine's.
+        return str(self.subnet[1 + number])
+
+
+class Server:
+    """Its files are NAME/data, NAME/tls and NAME.log in the current directory."""
+
+    def __init__(self, label: str, name: str, number: int, peers: Network, clients: Network) -> None:
+        self.label, self.name, self.container = label, name, f"{label}-{name}"
+        self.peers, self.peer_host = peers, peers.host(number)
+        self.clients, self.client_host = clients, clients.host(number)
+        self.directory, self.log = Path(name), Path(f"{name}.log")
+        self.should_run = False
+        self.has_ended = threading.Event()
+        self.pid = 0
+        self.directory.mkdir()
+        self.log.touch()
+
+    def create(self, command: str) -> None:
+        docker(
+            f"create --name {self.container} --label {self.label} --hostname {self.name} --no-healthcheck --read-only"
+            f" --network {self.clients.name} --ip {self.client_host} --user {os.getuid()}:{os.getgid()}"
+            f" --volume {self.directory.resolve()}:/data {self.label}"
+            f" {command} --host {self.peer_host} --data-dir data --tls tls"
+        )
+        self.reconnect()
+        self.start()
+
+    def start(self) -> None:
+        starts = self.logged("listening on")
+        self.should_run = True
+        self.has_ended.clear()
+        spawn(self.attend)
+        wait_for(f"{self.name} to listen", lambda: self.logged("listening on") > starts)
+        self.pid = int(docker("inspect -f {{.State.Pid}} " + self.container))
+
+    def attend(self) -> None:
+        with self.log.open("a") as log:
+            code = subprocess.call(["docker", "start", "--attach", self.container], stdout=log, stderr=log)
+        if self.should_run or self.logged("panicked"):
+            tail = "\n  ".join(self.log.read_text().splitlines()[-30:])
+            raise Broken(f"{self.name} has failed, with code {code}; the end of its log:\n  {tail}")
+        self.has_ended.set()
+
+    def kill(self) -> None:
+        self.should_run = False
+        docker(f"kill {self.container}")
+        wait_for(f"{self.name} to end", self.has_ended.is_set)
+
+    def pause(self) -> None:
+        docker(f"kill --signal STOP {self.container}")
+
+    def resume(self) -> None:
+        docker(f"kill --signal CONT {self.container}")
+
+    def cut_off(self) -> None:
+        docker(f"network disconnect {self.peers.name} {self.container}")
+
+    def reconnect(self) -> None:
+        docker(f"network connect --ip {self.peer_host} {self.peers.name} {self.container}")
+
+    def remove(self) -> None:
+        self.kill()
+        docker(f"rm {self.container}")
+
+    def logged(self, text: str) -> int:
+        return self.log.read_bytes().count(text.encode())

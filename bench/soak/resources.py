@@ -1,0 +1,76 @@
+"""Memory, disk and open files, sampled from outside the servers, and the rule by which they are flat."""
+
+import os
+import time
+from collections import defaultdict
+from contextlib import suppress
+from pathlib import Path
+from statistics import median
+
+from .cluster import Cluster
+from .containers import Server
+from .tasks import note
+
+SAMPLE_SECONDS = 5
+# Flat: the median of the last quarter is at most this much above that of the third. What grows steadily from nothing
+# gains 40 % there.
+GROWTH_MAX = 0.1
+# In a shorter run, buffers are still filling in the second half.
+JUDGED_MINUTES_MIN = 30
+# These files are rotated after up to a day, or at 8 MiB. They are shown, and not judged.
+ROTATED = "history and audit MiB"
+MIB = 1 << 20
+
+
+def measure(server: Server) -> dict[str, float]:
+    """Memory leaves out the pages of the program's file, which the kernel drops and loads at will."""
+    status = dict(line.split(":", 1) for line in Path(f"/proc/{server.pid}/status").read_text().splitlines())
+    sample = {
+        "memory MiB": sum(int(status[name].split()[0]) for name in ("RssAnon", "VmSwap")) / 1024,
+        "open files": len(os.listdir(f"/proc/{server.pid}/fd")),
+        "disk MiB": 0,
+        ROTATED: 0,
+    }
+    for path in server.directory.rglob("*"):
+        with suppress(FileNotFoundError):
+            sample[ROTATED if path.parent.name in ("history", "audit") else "disk MiB"] += path.stat().st_size / MIB
+    return sample
+
+
+class Resources:
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster, self.began = cluster, time.monotonic()
+        # Seconds and values, by resource and server.
+        self.series: defaultdict[tuple[str, str], list[tuple[float, float]]] = defaultdict(list)
+
+    def run(self) -> None:
+        while True:
+            for role, servers in ("managers", self.cluster.managers), ("nodes", self.cluster.nodes):
+                for server in servers:
+                    # It may just have been killed.
+                    with suppress(OSError, KeyError):
+                        self.add(server.name if server in self.cluster.lasting else f"other {role}", measure(server))
+            time.sleep(SAMPLE_SECONDS)
+
+    def add(self, who: str, sample: dict[str, float]) -> None:
+        note(f"{who} uses " + ", ".join(f"{name} {value:.2f}" for name, value in sample.items()))
+        for name, value in sample.items():
+            self.series[name, who].append((time.monotonic() - self.began, value))
+
+    def report(self) -> bool:
+        """Prints the medians, and returns whether all are flat that must be."""
+        seconds = time.monotonic() - self.began
+        is_judged, is_flat = seconds >= JUDGED_MINUTES_MIN * 60, bool(self.series)
+        print(f"\n{'median in quarter':40}" + "".join(f"{quarter:8}" for quarter in range(1, 5)))
+        for (name, who), samples in sorted(self.series.items()):
+            quarters = [[value for at, value in samples if int(4 * at / seconds) == part] for part in range(4)]
+            medians = [median(values or [float("nan")]) for values in quarters]
+            holds = medians[3] <= medians[2] * (1 + GROWTH_MAX)
+            verdict = "" if name == ROTATED or not is_judged else "  flat" if holds else "  GROWS"
+            is_flat &= holds or not verdict
+            print(f"{f'{name}, {who}':40}" + "".join(f"{value:8.2f}" for value in medians) + verdict)
+        if is_judged:
+            print(f"Flat means that quarter 4 is at most {GROWTH_MAX * 100:.0f} % above quarter 3.")
+        else:
+            print(f"Growth is judged only in a run of {JUDGED_MINUTES_MIN} minutes or more.")
+        return is_flat
