@@ -15,7 +15,7 @@ from .tally import Tally, Wrong
 from .tasks import note
 
 HTTP_PORT, REDIS_PORT = 8401, 7379
-# Above the four seconds in which a Redis command gives up by itself.
+# A call that takes longer is abandoned, and its outcome is unknown.
 TIMEOUT_SECONDS = 5
 CALLS_PER_CONNECTION = 100
 

@@ -23,8 +23,8 @@ OUTAGES = {
     "paused": (Server.pause, Server.resume),
     "cut off": (Server.cut_off, Server.reconnect),
 }
-# The exit code for an unknown keyspace.
-USAGE = 2
+# The exit codes for an unknown keyspace and an unknown certificate.
+USAGE, NOT_FOUND = 2, 3
 
 
 class Round:
@@ -41,6 +41,7 @@ class Round:
             thread.join()
         self.leaver.remove()
         shutil.rmtree(self.leaver.directory)
+        self.cluster.insist(f"certs revoke {self.leaver.peer_host}", NOT_FOUND)
         self.cluster.await_health()
         self.restore()
 
