@@ -22,14 +22,14 @@ mkdir -p "$out"
 
 # lay_out PREFIX UNITS ZSH: the files that both forms have. UNITS and ZSH differ between /usr and /usr/local.
 lay_out() {
-  local share=$1/share server part
+  local share=$1/share server page
   install_programs "$programs" "$1/bin" gtstore gtstore-load
   install -D -m 644 -t "$2" "$package"/systemd/*.{service,timer}
   install -D -m 644 "$package/systemd/sysusers.conf" "$1/lib/sysusers.d/gtstore.conf"
   install -D -m 644 "$package/systemd/tmpfiles.conf" "$1/lib/tmpfiles.d/gtstore.conf"
   install -D -m 644 -t "$share/doc/gtstore" "$project/README.md"
-  for part in docs docs/reference docs/design; do
-    install -D -m 644 -t "$share/doc/gtstore/$part" "$project/$part"/*.md
+  find "$project/docs" -name '*.md' -printf '%P\n' | while read -r page; do
+    install -D -m 644 "$project/docs/$page" "$share/doc/gtstore/docs/$page"
   done
 
   mkdir -p "$share"/{man/man1,bash-completion/completions,fish/vendor_completions.d} "$3"
@@ -57,7 +57,7 @@ make_archive() {
   name=gtstore-$version-linux-$(uname -m)
   top=$work/$name
   lay_out "$top" "$top/lib/systemd/system" "$top/share/zsh/site-functions"
-  install -m 644 -t "$top/share/doc/gtstore" "$project"/LICENSE-*
+  install -m 644 -t "$top/share/doc/gtstore" "$project"/LICENSE-* "$project/CHANGELOG.md"
   # An upgrade must not overwrite the settings, so systemd-tmpfiles copies them if there are none.
   install -D -m 644 -t "$top/share/gtstore" "$package"/etc/*.toml
   printf 'C /etc/gtstore/%s.toml - - - - /usr/local/share/gtstore/%s.toml\n' manager{,} storage{,} \
