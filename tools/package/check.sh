@@ -70,8 +70,9 @@ for host in db1 db2; do
 done
 docker cp --quiet "${archives[0]}" "$name-db3:/root/"
 on db3 "cd /root; $(sed -n 's/^\$ \(sudo tar .*\|sudo systemd-sysusers.*\)/\1/p' "$project/docs/deploy.md")"
+units=("$package"/systemd/*.{service,timer})
 for host in db1 db3; do
-  said=$(on $host 'systemd-analyze verify gtstore-{manager,storage,backup}.service gtstore-backup.timer 2>&1') || fail "$said"
+  said=$(on $host "systemd-analyze verify ${units[*]##*/} 2>&1") || fail "$said"
   [ -z "$said" ] || fail "$said"
   on $host 'man -w gtstore gtstore-put gtstore-manager gtstore-storage gtstore-load >/dev/null'
 done
