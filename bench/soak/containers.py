@@ -6,11 +6,12 @@ from its peers is still asked, and could give stale answers.
 
 import ipaddress
 import os
+import shutil
 import subprocess
 import threading
 from pathlib import Path
 
-from .tasks import PATIENCE_SECONDS, Broken, spawn, wait_for
+from .tasks import PATIENCE_SECONDS, Broken, eventually, spawn, wait_for
 
 
 def docker(line: str) -> str:
@@ -72,31 +73,42 @@ class Server:
     def attend(self) -> None:
         with self.log.open("a") as log:
             code = subprocess.call(["docker", "start", "--attach", self.container], stdout=log, stderr=log)
-        if self.should_run or self.logged("panicked"):
+        if (self.should_run and not self.has_left()) or self.logged("panicked"):
             tail = "\n  ".join(self.log.read_text().splitlines()[-30:])
             raise Broken(f"{self.name} has failed, with code {code}; the end of its log:\n  {tail}")
         self.has_ended.set()
 
+    def has_left(self) -> bool:
+        """From then on a node may end at any time: it exits when it next connects to a manager."""
+        return self.logged("has left the cluster: safe to stop") + self.logged("has left the cluster for good") > 0
+
+    def control(self, line: str) -> None:
+        try:
+            docker(line)
+        except Broken:
+            if not eventually(self.has_left):
+                raise
+
     def kill(self) -> None:
         self.should_run = False
-        docker(f"kill {self.container}")
+        self.control(f"kill {self.container}")
         wait_for(f"{self.name} to end", self.has_ended.is_set)
 
     def pause(self) -> None:
-        docker(f"kill --signal STOP {self.container}")
+        self.control(f"kill --signal STOP {self.container}")
 
     def resume(self) -> None:
-        docker(f"kill --signal CONT {self.container}")
+        self.control(f"kill --signal CONT {self.container}")
 
     def cut_off(self) -> None:
-        docker(f"network disconnect {self.peers.name} {self.container}")
+        self.control(f"network disconnect {self.peers.name} {self.container}")
 
     def reconnect(self) -> None:
-        docker(f"network connect --ip {self.peer_host} {self.peers.name} {self.container}")
+        self.control(f"network connect --ip {self.peer_host} {self.peers.name} {self.container}")
 
     def remove(self) -> None:
-        self.kill()
-        docker(f"rm {self.container}")
+        docker(f"rm --force {self.container}")
+        shutil.rmtree(self.directory)
 
     def logged(self, text: str) -> int:
         return self.log.read_bytes().count(text.encode())

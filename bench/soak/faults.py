@@ -5,7 +5,6 @@ At most one node and one manager are away at a time. The manual then allows no l
 
 import json
 import random
-import shutil
 import time
 from collections import Counter
 from functools import partial
@@ -40,8 +39,6 @@ class Round:
         for thread in threads:
             thread.join()
         self.leaver.remove()
-        shutil.rmtree(self.leaver.directory)
-        self.cluster.insist(f"certs revoke {self.leaver.peer_host}", NOT_FOUND)
         self.cluster.await_health()
         self.restore()
 
@@ -92,8 +89,10 @@ class Round:
         self.rest(dice, 0.2)
         line = f"cluster leave {leaver.peer_host}:7401 --apply"
         wait_for(line, lambda: cluster.run(line).returncode == 0 or cluster.state_of(leaver) != "normal")
-        wait_for(f"{leaver.name} to leave", lambda: leaver.logged("safe to stop"))
+        wait_for(f"{leaver.name} to leave", leaver.has_left)
         cluster.nodes = [node for node in cluster.nodes if node is not leaver]
+        leaver.kill()
+        cluster.insist(f"certs revoke {leaver.peer_host}", NOT_FOUND)
         self.count("node left", leaver.name)
 
     def renew(self, dice: random.Random) -> None:
