@@ -145,7 +145,6 @@ fn leftovers(storage: &mut impl Storage, found: &Recovered) -> io::Result<Vec<Fi
         | FileName::TableDraft
         | FileName::FenceDraft
         | FileName::LivesDraft
-        | FileName::LastBackup
         | FileName::DecreeDraft
         | FileName::LastBackupDraft => true,
         FileName::Decree
@@ -154,6 +153,7 @@ fn leftovers(storage: &mut impl Storage, found: &Recovered) -> io::Result<Vec<Fi
         | FileName::Table
         | FileName::Fence
         | FileName::Lives
+        | FileName::LastBackup
         | FileName::TableDamaged(_) => false,
     };
     Ok(storage.list()?.into_iter().filter(is_leftover).collect())
@@ -311,6 +311,7 @@ mod tests {
         let mut log = log();
         log.put(80);
         log.disk.append(FileName::ManifestDraft, b"x").unwrap();
+        log.disk.append(FileName::LastBackup, &[0; 8]).unwrap();
         let before = contents(&mut log.disk);
         let report = check(&mut log.disk).unwrap();
         assert_eq!(contents(&mut log.disk), before);
