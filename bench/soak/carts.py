@@ -5,6 +5,7 @@ A value is the number of its write, and the items that it stands for are kept he
 
 import threading
 import time
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -27,8 +28,9 @@ class Cart:
     acknowledged: int = 0
     # Acknowledged without a fallback, so that a read without one must see them.
     visible: int = 0
-    # What the visible writes have replaced.
-    replaced: int = 0
+    # The dots that visible writes have replaced, numbered in that order. A value may return under another dot,
+    # since a node that forwards a write may retry it.
+    replaced: dict[str, int] = field(default_factory=dict)
     # Ever returned by a read or a watch.
     seen: int = 0
 
@@ -46,7 +48,7 @@ class Carts(Watched):
     def steps(self) -> list[tuple[Step, float]]:
         return [(self.shop, 3)] * SHOPPERS
 
-    def merge(self, key: str, values: list[str]) -> int:
+    def merge(self, key: str, values: Iterable[str]) -> int:
         cart, items = self.carts[key], 0
         with self.lock:
             for value in values:
@@ -56,25 +58,25 @@ class Carts(Watched):
             cart.seen |= items
         return items
 
-    def read(self, key: str, client: Client) -> tuple[list[str], str]:
-        """The siblings and their context."""
+    def read(self, key: str, client: Client) -> tuple[dict[str, str], str]:
+        """The values by their dots, and their context."""
         cart = self.carts[key]
-        visible, replaced = cart.visible, cart.replaced
+        visible, replaced = cart.visible, len(cart.replaced)
         response = client.http("GET", f"siblings/{key}")
         answer = response.json()
-        values = sorted(version["value"] for version in answer.get("versions", []))
-        items = self.merge(key, values)
-        if not answer.get("fallbacks"):
+        siblings = {version["dot"]: version["value"] for version in answer["versions"]}
+        items = self.merge(key, siblings.values())
+        if not answer["fallbacks"]:
             if missing := visible & ~items:
                 raise Lost(f"{key} lacks the writes {members(missing)[-10:]}: {answer}")
-            if back := [value for value in values if replaced >> int(value) & 1]:
+            if back := [dot for dot in siblings if cart.replaced.get(dot, replaced) < replaced]:
                 raise Wrong(f"{key} has {back}, which were replaced: {answer}")
-        return values, answer.get("context", "")
+        return siblings, answer.get("context", "")
 
     def shop(self, client: Client) -> None:
         key = client.random.choice(list(self.carts))
-        values, context = self.read(key, client)
-        cart, items = self.carts[key], self.merge(key, values)
+        siblings, context = self.read(key, client)
+        cart, items = self.carts[key], self.merge(key, siblings.values())
         # Others write meanwhile, which makes siblings.
         time.sleep(client.random.uniform(0, 0.3))
         with self.lock:
@@ -93,7 +95,8 @@ class Carts(Watched):
             cart.acknowledged |= bit
             if not response.json()["fallbacks"]:
                 cart.visible |= bit
-                cart.replaced |= sum(1 << int(value) for value in set(values))
+                for dot in siblings:
+                    cart.replaced.setdefault(dot, len(cart.replaced))
         self.tally.count("progress")
 
     def check_event(self, key: str, values: list[str], version: int) -> None:
@@ -101,7 +104,7 @@ class Carts(Watched):
 
     def contents(self, client: Client) -> Contents:
         answers = {key: until_answered(client, partial(self.read, key, client))[0] for key in self.carts}
-        return {key: values for key, (values, _) in answers.items() if values}
+        return {key: sorted(siblings.values()) for key, (siblings, _) in answers.items() if siblings}
 
     def missing(self, client: Client) -> list[tuple[str, int]]:
         found = self.contents(client)

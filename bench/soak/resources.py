@@ -5,16 +5,17 @@ import time
 from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
-from statistics import median
 
 from .cluster import Cluster
 from .containers import Server
 from .tasks import note
 
 SAMPLE_SECONDS = 5
-# Flat: the median of the last quarter is at most this much above that of the third. What grows steadily from nothing
-# gains 40 % there.
+# Flat: the level of the last quarter is at most this much above that of the third. What grows steadily from nothing
+# gains over 40 % there.
 GROWTH_MAX = 0.1
+# Every server keeps an hour of the web console's rows in memory, so it grows by about this much until then.
+HISTORY_MIB_PER_HOUR = 4
 # In a shorter run, buffers are still filling in the second half.
 JUDGED_MINUTES_MIN = 30
 # These files are rotated after up to a day, or at 8 MiB. They are shown, and not judged.
@@ -35,6 +36,19 @@ def measure(server: Server) -> dict[str, float]:
         with suppress(FileNotFoundError):
             sample[ROTATED if path.parent.name in ("history", "audit") else "disk MiB"] += path.stat().st_size / MIB
     return sample
+
+
+def level(values: list[float]) -> float:
+    """The lower quartile. A leak raises it, but a move or a manager's turn at acting does not."""
+    return sorted(values)[len(values) // 4] if values else float("nan")
+
+
+def judge(name: str, third: float, fourth: float, hours: float) -> str:
+    excess = fourth - third * (1 + GROWTH_MAX)
+    if excess <= 0:
+        return "flat"
+    history = HISTORY_MIB_PER_HOUR * (min(1, hours * 3 / 4) - min(1, hours / 2))
+    return "flat but for the history" if name == "memory MiB" and excess <= history else "GROWS"
 
 
 class Resources:
@@ -58,19 +72,19 @@ class Resources:
             self.series[name, who].append((time.monotonic() - self.began, value))
 
     def report(self) -> bool:
-        """Prints the medians, and returns whether all are flat that must be."""
+        """Prints the levels, and returns whether all are flat that must be."""
         seconds = time.monotonic() - self.began
         is_judged, is_flat = seconds >= JUDGED_MINUTES_MIN * 60, bool(self.series)
-        print(f"\n{'median in quarter':40}" + "".join(f"{quarter:8}" for quarter in range(1, 5)))
+        print(f"\n{'lower quartile in quarter':40}" + "".join(f"{quarter:8}" for quarter in range(1, 5)))
         for (name, who), samples in sorted(self.series.items()):
             quarters = [[value for at, value in samples if int(4 * at / seconds) == part] for part in range(4)]
-            medians = [median(values or [float("nan")]) for values in quarters]
-            holds = medians[3] <= medians[2] * (1 + GROWTH_MAX)
-            verdict = "" if name == ROTATED or not is_judged else "  flat" if holds else "  GROWS"
-            is_flat &= holds or not verdict
-            print(f"{f'{name}, {who}':40}" + "".join(f"{value:8.2f}" for value in medians) + verdict)
+            levels = [level(values) for values in quarters]
+            verdict = judge(name, levels[2], levels[3], seconds / 3600) if is_judged and name != ROTATED else ""
+            is_flat &= verdict != "GROWS"
+            print(f"{f'{name}, {who}':40}" + "".join(f"{value:8.2f}" for value in levels), verdict)
         if is_judged:
             print(f"Flat means that quarter 4 is at most {GROWTH_MAX * 100:.0f} % above quarter 3.")
+            print(f"The history may add {HISTORY_MIB_PER_HOUR} MiB of memory over the first hour.")
         else:
             print(f"Growth is judged only in a run of {JUDGED_MINUTES_MIN} minutes or more.")
         return is_flat
