@@ -1,6 +1,7 @@
 //! One node among peers that are played by hand: interleavings too narrow to be met by chance.
 
 mod absence;
+mod backups;
 mod batches;
 mod contexts;
 mod doubts;

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::limits::{TRANSFER_RETRY_MS, TRANSFERS_TO_ONE};
+use gtstore_protocol::ring::Durability;
 use std::collections::BTreeSet;
 
 const SECTORS: u16 = 8;
@@ -101,6 +102,28 @@ fn what_is_on_its_way_is_not_fetched_by_comparing_copies() {
     let arriving = Slot::Moving { old: NodeId(2), new: NodeId(1), since: Epoch(2) };
     assert_eq!(compared_with(&mut Stage::with(&table(2, slots(arriving)))), BTreeSet::new());
     assert!(!compared_with(&mut Stage::with(&table(2, slots(Slot::Settled(NodeId(1)))))).is_empty());
+}
+
+#[test]
+fn a_turn_reads_the_values_of_one_large_chunk_however_many_receivers_wait() {
+    const KEYS: usize = 600;
+    let (table, object) = (sectors(1, &[3, 4], false), object_of(2, Stamp(1)));
+    let mut stage = Stage::with(&table);
+    for (sector, key) in (0..SECTORS).flat_map(|sector| (0..KEYS).map(move |key| (sector, key.to_string()))) {
+        let shard = (KeyspaceId(0), SectorId(sector));
+        stage.node.env.replica.engine.merge(shard, key.as_bytes(), &object, Durability::Sync);
+    }
+    stage.sync();
+    let mut stage = Stage::on(stage.disk, &table);
+    stage.adopt(&sectors(2, &[3, 4], true));
+    stage.sync();
+    let mut reads = Vec::new();
+    for _ in 0..TRANSFER_RETRY_MS {
+        reads.push(stage.wanted().iter().filter(|read| matches!(read, ReadRequest::Value(_))).count());
+        stage.later(1);
+    }
+    reads.retain(|&count| count > 0);
+    assert_eq!(reads, [KEYS; SECTORS as usize]);
 }
 
 #[test]

@@ -57,6 +57,11 @@ impl Batch {
         !self.on_disk.is_empty()
     }
 
+    /// The number of those values.
+    pub(super) fn reads(&self) -> usize {
+        self.on_disk.len()
+    }
+
     /// Waits for those values. The task gets them in an event for the returned row.
     pub(super) fn load(&self, task: Task, loaded: &Loaded, env: &mut Env) -> RowId {
         // No read is lost, and a slow disk that is asked again only gets slower.

@@ -23,6 +23,9 @@ pub(super) struct Pages {
     queue: VecDeque<Read>,
     /// The read that waits for the disk, with its row and the number of its waits. The others wait behind it.
     loading: Option<(RowId, Read, u8)>,
+    /// This turn has had its page. Values in the page cache arrive within the turn that asks for them, which would
+    /// otherwise go on through the whole queue.
+    has_loaded: bool,
     serve_at: Instant,
     /// Clients have been served since reads last were.
     pub(super) has_rivals: bool,
@@ -55,7 +58,7 @@ impl Pages {
     }
 
     pub(super) fn serve(&mut self, env: &mut Env) {
-        if self.wake().is_none_or(|at| env.now() < at) {
+        if std::mem::take(&mut self.has_loaded) || self.wake().is_none_or(|at| env.now() < at) {
             return;
         }
         if std::mem::take(&mut self.has_rivals) {
@@ -78,6 +81,7 @@ impl Pages {
 
     pub(super) fn on_loaded(&mut self, id: RowId, loaded: Option<Loaded>, env: &mut Env) {
         let Some((_, read, waits)) = self.loading.take_if(|loading| loading.0 == id) else { return };
+        self.has_loaded = true;
         match loaded {
             Some(loaded) => drop(self.answer(read, (&loaded, waits), env)),
             None => reply(read.asker, Err(BackupRefusal::Busy), env),

@@ -40,6 +40,10 @@ use gtstore_protocol::wire::manager::Arrived;
 use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, Place, Refusal, TransferRole};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Values asked of the disk in one turn, from which further chunks wait a millisecond. The loop itself reads those in
+/// the page cache, at several microseconds each.
+const READS_PER_TURN: usize = 500;
+
 /// All streams from this node.
 #[derive(Debug, Default)]
 pub struct Transfers {
@@ -49,6 +53,8 @@ pub struct Transfers {
     /// Messages that await their acknowledgement, and chunks that await the disk.
     chunks: BTreeMap<RowId, Chunk>,
     loads: BTreeMap<RowId, (Arrived, Cursor)>,
+    /// The time of the last turn that asked the disk for values, and their number.
+    reads: (Instant, usize),
     /// When the pace allows the next chunk.
     paced_until: Option<Instant>,
     /// When the first stuck stream is tried again.
@@ -210,7 +216,8 @@ impl Transfers {
         self.paced_until = None;
         self.retry_stuck(env.now());
         while !self.streams.is_empty() {
-            self.paced_until = env.traffic.pace.wait(env.base.now);
+            let next_turn = (self.reads_at(env.now()) >= READS_PER_TURN).then(|| env.now().after_ms(1));
+            self.paced_until = env.traffic.pace.wait(env.base.now).or(next_turn);
             if self.paced_until.is_some() {
                 return;
             }
@@ -327,6 +334,10 @@ impl Transfers {
         self.streams.iter().any(|(slot, stream)| (slot.sector, slot.to) == (sector, to) && stream.is_held_up)
     }
 
+    fn reads_at(&self, now: Instant) -> usize {
+        if self.reads.0 == now { self.reads.1 } else { 0 }
+    }
+
     /// The stream to serve next, among those whose receiver is up and can take more. A begun one precedes a new one.
     fn take_ready(&mut self, env: &Env) -> Option<Arrived> {
         let busy =
@@ -392,6 +403,7 @@ impl Transfers {
             }
             Next::Chunk(batch, _) if batch.needs_disk() => {
                 stream.phase = Phase::Reading;
+                self.reads = (env.now(), self.reads_at(env.now()) + batch.reads());
                 self.loads.insert(batch.load(Task::Transfer, loaded, env), (slot, from));
             }
             Next::Chunk(batch, next) => {
