@@ -31,8 +31,8 @@ pub(crate) const SCRUB_EVERY_MS: u64 = 86_400_000;
 /// Keys handled per turn when finding those in a damaged log range, or removing those of dropped sectors: a tenth
 /// of a millisecond.
 pub(crate) const SWEEP_KEYS_PER_TURN: usize = 500;
-/// Longest wait for the next turn while keys of dropped sectors remain, in milliseconds. No space is reclaimed
-/// until they are gone, and an idle node has few turns.
+/// Longest wait for the next turn while such keys remain, in milliseconds. No space is reclaimed until they are
+/// handled, and an idle node has few turns.
 pub(crate) const SWEEP_EVERY_MS: u64 = 1;
 
 /// Unwritten log bytes at which writes are refused: one second of a fast disk. Nothing else bounds writes from

@@ -1,7 +1,8 @@
 //! Operations on whole shards: listing their keys, reading their hash trees, dropping them.
 
-use super::index::outline::Outline;
+use super::index::outline::{Outline, records_of};
 use super::index::tree::LEAVES;
+use super::limits::SWEEP_KEYS_PER_TURN;
 use super::log::record::{Record, ShelfRecord, Votes};
 use super::{Engine, Ticket};
 use gtstore_protocol::ring::Durability;
@@ -74,7 +75,23 @@ impl Engine {
         self.write_shelf(record, true);
         self.lose_shard(shard, below, needs_rebuild);
         self.index.drop_shelf(shard);
-        self.forget_valueless_of_shard(shard);
+        self.valueless.drop_shard(shard);
+    }
+
+    /// Frees a slice of what dropped shards held, and counts its records as garbage.
+    pub(super) fn clear_dropped(&mut self) {
+        let Self { index, valueless, segments, .. } = self;
+        index.clear_dropped(SWEEP_KEYS_PER_TURN, |outline| {
+            records_of(outline).for_each(|(location, hour)| segments.drop_live(location, hour));
+        });
+        for location in std::iter::from_fn(|| valueless.pop_dropped()).take(SWEEP_KEYS_PER_TURN) {
+            segments.drop_live(location, None);
+        }
+    }
+
+    /// Whether records of dropped shards still count as live.
+    pub(super) fn is_dropping(&self) -> bool {
+        self.index.is_dropping() || self.valueless.is_dropping()
     }
 
     /// What this node has agreed to for a strong shard.

@@ -2,7 +2,6 @@
 //!
 //! This file only dispatches; nothing else in the engine calls it.
 
-use super::index::outline::records_of;
 use super::log::reads::Purpose;
 use super::log::record::value_of;
 use super::read::ValueName;
@@ -15,12 +14,7 @@ use gtstore_protocol::types::{Instant, Now};
 impl Engine {
     /// Does one slice of background work. Call once per turn.
     pub fn work(&mut self, now: Now) {
-        let segments = &mut self.segments;
-        self.index.clear_dropped(SWEEP_KEYS_PER_TURN, |outline| {
-            for (location, hour) in records_of(outline) {
-                segments.drop_live(location, hour);
-            }
-        });
+        self.clear_dropped();
         self.index.pins.free_ended(SWEEP_KEYS_PER_TURN);
         self.index.evict(self.log.written_position(), CACHE_CHUNKS_PER_TURN);
         self.index.follow_clock(now.wall);
@@ -38,10 +32,10 @@ impl Engine {
     /// When background work is next due if no event arrives first.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
-        let is_freeing = self.index.is_dropping() || self.index.pins.has_ended();
-        let clears = is_freeing.then(|| self.compaction.now().after_ms(SWEEP_EVERY_MS));
+        let is_sweeping = self.is_dropping() || self.index.pins.has_ended() || self.is_salvage_due();
+        let sweeps = is_sweeping.then(|| self.compaction.now().after_ms(SWEEP_EVERY_MS));
         let purges = self.compaction.next_look().filter(|_| self.is_purging());
-        [self.scrub.deadline(), self.compaction.deadline(), clears, purges].into_iter().flatten().min()
+        [self.scrub.deadline(), self.compaction.deadline(), sweeps, purges].into_iter().flatten().min()
     }
 
     /// Records the disk's progress.

@@ -24,6 +24,8 @@ pub(crate) struct ValuelessRecords {
     by_key: BTreeMap<Shard, BTreeMap<InlineKey, ValuelessRecord>>,
     /// The number of records that mark a key as forgotten.
     forgotten: usize,
+    /// Those of dropped shards, which count as live until they are freed, a few at a time.
+    dropped: Vec<BTreeMap<InlineKey, ValuelessRecord>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -69,6 +71,23 @@ impl ValuelessRecords {
         old.iter().filter_map(|key| self.remove(shard, key)).collect()
     }
 
+    /// Stops tracking a shard's keys at once. [`pop_dropped`](Self::pop_dropped) frees their records.
+    pub(crate) fn drop_shard(&mut self, shard: Shard) {
+        self.dropped.extend(self.by_key.remove(&shard));
+    }
+
+    /// Frees one record of a dropped shard, and returns its location.
+    pub(crate) fn pop_dropped(&mut self) -> Option<Location> {
+        let old = self.dropped.last_mut()?.pop_last();
+        self.dropped.pop_if(|records| records.is_empty());
+        self.uncount(old.map(|(_, record)| record))
+    }
+
+    /// Whether there are records of dropped shards.
+    pub(crate) fn is_dropping(&self) -> bool {
+        !self.dropped.is_empty()
+    }
+
     fn uncount(&mut self, old: Option<ValuelessRecord>) -> Option<Location> {
         let old = old?;
         self.forgotten -= usize::from(old.is_forgotten);
@@ -98,9 +117,19 @@ impl ValuelessRecords {
 
     /// All tracked keys with their record locations.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Shard, &[u8], Location)> {
-        self.by_key
-            .iter()
-            .flat_map(|(&shard, keys)| keys.iter().map(move |(key, said)| (shard, &key[..], said.location)))
+        self.iter_after(Shard::default(), None)
+    }
+
+    /// Those after a key of one shard, or from its first key on, and those of all later shards.
+    pub(crate) fn iter_after(
+        &self,
+        first: Shard,
+        after: Option<&[u8]>,
+    ) -> impl Iterator<Item = (Shard, &[u8], Location)> {
+        self.by_key.range(first..).flat_map(move |(&shard, _)| {
+            let keys = self.after(shard, after.filter(|_| shard == first));
+            keys.map(move |(key, location)| (shard, key, location))
+        })
     }
 
     /// Whether there are too many records of forgotten keys for a node that stores `keys` keys, with
@@ -122,13 +151,6 @@ impl Engine {
     /// Counts a key's valueless record, if any, as garbage.
     pub(crate) fn forget_valueless(&mut self, shard: Shard, key: &[u8]) {
         if let Some(old) = self.valueless.remove(shard, key) {
-            self.segments.drop_live(old, None);
-        }
-    }
-
-    /// Counts all valueless records of a dropped shard as garbage.
-    pub(crate) fn forget_valueless_of_shard(&mut self, shard: Shard) {
-        for old in self.valueless.remove_older(shard, u64::MAX) {
             self.segments.drop_live(old, None);
         }
     }

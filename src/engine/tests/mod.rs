@@ -1,6 +1,7 @@
 //! Tests of the engine on a simulated disk, with injected bit flips.
 
 mod purge;
+mod slices;
 
 use super::*;
 use crate::limits::{SCAN_BYTES, SPACE_PERCENT_MAX, STATEMENTS_MAX};

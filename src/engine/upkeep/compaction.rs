@@ -163,7 +163,7 @@ impl Engine {
             Phase::Scanned { segment, ticket } => {
                 let durable = self.is_durable(ticket, Durability::Sync);
                 // A dropped shard's records count as live until its entries are freed.
-                let is_settled = self.compaction.moves.is_empty() && !self.index.is_dropping();
+                let is_settled = self.compaction.moves.is_empty() && !self.is_dropping();
                 if durable && is_settled && !self.reads.touches(segment) {
                     self.compaction.phase = Phase::Idle;
                     self.remove_segments(segment);

@@ -88,7 +88,7 @@ impl Engine {
     /// Moves on when compaction has found no segment to work on.
     pub(super) fn reclaim_further(&mut self) {
         match self.reclaim.phase {
-            Phase::Freeing { garbage_bytes } if !self.index.is_dropping() => {
+            Phase::Freeing { garbage_bytes } if !self.is_dropping() => {
                 // Only sealed segments are compacted. One that is mostly live is not worth the copying.
                 let (live, bytes) = self.segments.of_open();
                 if live < bytes / 4 * 3 && bytes >= self.settings.segment_bytes / 1024 {

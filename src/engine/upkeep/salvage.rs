@@ -22,7 +22,7 @@ use crate::read::{Loaded, Source};
 use crate::shards::next_shard;
 use crate::{Engine, ReadFault, Stretch};
 use bytes::Bytes;
-use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard};
+use gtstore_protocol::types::{Key, Shard};
 use gtstore_protocol::version::{Content, VersionVector};
 
 /// Records read concurrently: well below the read queue's limit.
@@ -37,19 +37,21 @@ pub(crate) struct Salvage {
 }
 
 /// The progress of searching the index for one segment's records.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Sweep {
     start: u64,
     end: u64,
     /// The records that can be rebuilt from memory have been rewritten.
     is_restated: bool,
+    /// The last key whose valueless record was looked at.
+    restated: (Shard, Option<Key>),
     shard: Shard,
     after: Option<Key>,
 }
 
 impl Sweep {
     fn new((start, end): (u64, u64)) -> Self {
-        Self { start, end, is_restated: false, shard: (KeyspaceId(0), SectorId(0)), after: None }
+        Self { start, end, ..Self::default() }
     }
 
     fn covers(&self, location: Location) -> bool {
@@ -65,7 +67,7 @@ impl Sweep {
 impl Engine {
     /// Continues salvage, a few records at a time.
     pub(crate) fn salvage_on(&mut self) {
-        if self.salvage.reading > 0 || self.compaction.is_behind() || self.quarantine.is_unsettled() {
+        if self.salvage_waits() {
             return;
         }
         if self.salvage.sweep.is_none() {
@@ -73,7 +75,7 @@ impl Engine {
         }
         let Some(mut sweep) = self.salvage.sweep.take() else { return };
         if !sweep.is_restated {
-            sweep.is_restated = self.restate(&sweep);
+            sweep.is_restated = self.restate(&mut sweep);
             self.salvage.sweep = Some(sweep);
             return;
         }
@@ -90,21 +92,32 @@ impl Engine {
         }
     }
 
+    /// Whether a pass is under way that needs nothing but turns. An idle node has few of its own.
+    pub(crate) fn is_salvage_due(&self) -> bool {
+        self.salvage.sweep.is_some() && !self.salvage_waits()
+    }
+
+    fn salvage_waits(&self) -> bool {
+        self.salvage.reading > 0 || self.compaction.is_behind() || self.quarantine.is_unsettled()
+    }
+
     /// Rewrites a slice of the records that can be rebuilt from memory. Returns whether none are left.
-    fn restate(&mut self, sweep: &Sweep) -> bool {
-        let valueless = self.valueless.iter().filter(|(.., location)| sweep.covers(*location));
-        let valueless: Vec<(Shard, Key)> = valueless
-            .map(|(shard, key, _)| (shard, Key::copy_from_slice(key)))
-            .take(SWEEP_KEYS_PER_TURN)
-            .collect();
+    fn restate(&mut self, sweep: &mut Sweep) -> bool {
+        let (first, after) = &sweep.restated;
+        let valueless = self.valueless.iter_after(*first, after.as_deref()).take(SWEEP_KEYS_PER_TURN);
+        let valueless: Vec<(Shard, Key, Location)> =
+            valueless.map(|(shard, key, location)| (shard, Key::copy_from_slice(key), location)).collect();
         let shelves = self.shelf_records.values().filter(|(_, location)| sweep.covers(*location));
         let shelves: Vec<ShelfRecord> =
             shelves.map(|(record, _)| *record).take(SWEEP_KEYS_PER_TURN).collect();
         let settled = self.quarantine.settled_at(|location| sweep.covers(location));
         let settled: Vec<BadStretch> = settled.take(SWEEP_KEYS_PER_TURN).collect();
         let most = valueless.len().max(shelves.len()).max(settled.len());
-        for (shard, key) in valueless {
-            self.write_valueless(shard, &key);
+        for (shard, key, location) in valueless {
+            if sweep.covers(location) {
+                self.write_valueless(shard, &key);
+            }
+            sweep.restated = (shard, Some(key));
         }
         shelves.into_iter().for_each(|shelf| self.write_shelf(shelf, false));
         settled.into_iter().for_each(|stretch| self.write_settled(stretch));
