@@ -1,6 +1,6 @@
 //! The wire: frames, the opening Hello, and each kind of message as bytes.
 //!
-//! One binary protocol with three message families, each with its own enums: [`client`] (a client and a node or
+//! One binary protocol with three main message families, each with its own enums: [`client`] (a client and a node or
 //! the manager), [`peer`] (between nodes) and [`manager`] (a node and the manager). Integers are little-endian.
 //! Kind numbers and tags are never reused.
 //!

@@ -60,7 +60,7 @@ pub enum WatchEvent {
     Collection {
         /// The key.
         key: Key,
-        /// `hash`, `list`, `set`, `zset` or `stream`.
+        /// `hash`, `list`, `set`, `zset` or `stream`; `string` for one of over 1 MiB.
         kind: String,
         /// The key's version.
         version: u64,

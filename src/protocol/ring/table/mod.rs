@@ -185,7 +185,7 @@ pub struct Table {
     pub n: u8,
     /// Key and value limits.
     pub profile: Profile,
-    /// Members required before sectors are first placed; at least [`Table::n`].
+    /// Members required before sectors are first placed; at least the N of that time.
     pub members_min: u16,
     /// The next node id to give out.
     pub next_node: NodeId,
