@@ -27,6 +27,13 @@ impl WatchConn {
         self.conn.is_some() && event.conn() == self.conn
     }
 
+    /// The input that has the connection replaced, if one is open. A node would end its watches when the certificate
+    /// that it was made with ends.
+    #[must_use]
+    pub fn renewal(&self) -> Option<Input> {
+        self.conn.map(|_| Input::Down("reconnecting with a renewed certificate".to_owned()))
+    }
+
     /// Translates an event of this connection.
     pub fn input(&mut self, event: NetEvent) -> Option<Input> {
         Some(match event {

@@ -9,6 +9,7 @@ use gtstore_cluster::access::admin::AccessRequest;
 use gtstore_cluster::access::certs::{Concern, Expiry};
 use gtstore_cluster::node::Node;
 use gtstore_net::sockets::{Flow, Net, NetEvent};
+use gtstore_net::watch_conn::WatchConn;
 use gtstore_ports::door;
 use gtstore_ports::redis::session::Wish;
 use gtstore_ports::service::{Context, Output, Question, Service};
@@ -66,6 +67,7 @@ impl Server {
             _ if let Some(conn) = self.ports.watch_conn.as_mut().filter(|conn| conn.has(&event)) => {
                 let input = conn.input(event)?;
                 self.call(|service, cx| service.watch_link(cx, input));
+                self.follow_certificate();
             }
             _ if self.ports.direct_conns.has(&event) => {
                 let (line, heard) = self.ports.direct_conns.input(event)?;
@@ -223,6 +225,9 @@ impl Server {
                 self.ports.conns.as_mut().map(|conns| conns.close(&mut self.net)).unwrap_or_default()
             {
                 self.call(|service, cx| service.client(cx, closed));
+            }
+            if let Some(closed) = self.ports.watch_conn.as_ref().and_then(WatchConn::renewal) {
+                self.call(|service, cx| service.watch_link(cx, closed));
             }
             for (line, closed) in self.ports.direct_conns.close(&mut self.net) {
                 self.call(|service, cx| service.direct(cx, line, closed));

@@ -6,7 +6,8 @@ use gtstore_net::sockets::{Net, NetEvent};
 use gtstore_net::watch_conn::WatchConn;
 use gtstore_net::{clock, random};
 use gtstore_protocol::client::Intent;
-use gtstore_protocol::client::watcher::{Input, Output, WatchId, Watcher};
+use gtstore_protocol::client::watcher::{Input, Link, Output, WatchId, Watcher};
+use gtstore_protocol::limits::CLIENT_HOP_MS;
 use gtstore_protocol::limits::cli::INTERRUPT_POLL;
 use gtstore_protocol::limits::watch::WATCH_WAIT_MS;
 use gtstore_protocol::machine::Machine;
@@ -43,6 +44,9 @@ pub struct Watches {
     batches: VecDeque<(WatchId, Result<Batch, Error>)>,
     /// A node has refused the login.
     denial: Option<String>,
+    /// Until when a new connection's first batch is awaited, however short the caller's wait is. A handshake that
+    /// advanced by one step in each of some rare calls would time out again and again.
+    opening_until: Option<Instant>,
 }
 
 /// # Watching keys
@@ -90,12 +94,12 @@ impl Store {
             (Net::new().map_err(system)?, WatchConn::new(ClientId(random::id().map_err(system)?)));
         net.set_credentials(self.credentials.clone());
         let (watcher, batches) = (Watcher::new(wait_ms), VecDeque::new());
-        Ok(Watches { store, watcher, net, conn, last_id: 0, batches, denial: None })
+        Ok(Watches { store, watcher, net, conn, last_id: 0, batches, denial: None, opening_until: None })
     }
 }
 
 impl Watch {
-    /// The next event, or `None` if none has come within `wait`.
+    /// The next event, or `None` if none has come within `wait`. It may take longer while the watch connects.
     ///
     /// # Errors
     /// The keyspace is gone, the user may not read the keys, or the position is invalid. The watch has then ended.
@@ -161,8 +165,8 @@ impl Watches {
     #[doc(hidden)]
     pub fn next_batch(&mut self, until: Instant) -> Result<Option<(WatchId, Batch)>, Error> {
         while self.batches.is_empty() {
-            self.turn(until)?;
-            if self.batches.is_empty() && clock::mono() >= until {
+            self.turn(self.wait_end(until))?;
+            if self.batches.is_empty() && clock::mono() >= self.wait_end(until) {
                 return Ok(None);
             }
         }
@@ -179,6 +183,10 @@ impl Watches {
         self.watcher.trouble()
     }
 
+    fn wait_end(&self, until: Instant) -> Instant {
+        self.opening_until.map_or(until, |opening| opening.max(until))
+    }
+
     fn turn(&mut self, until: Instant) -> Result<(), Error> {
         if self.store.interrupt.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
             return Err(Error::new(ErrorKind::Unknown, "interrupted"));
@@ -189,6 +197,9 @@ impl Watches {
         let (wait, mut events) =
             (Duration::from_micros(due.micros_since(clock::mono())).min(longest), Vec::new());
         self.net.poll(Some(wait), &mut events).map_err(system)?;
+        if self.net.take_renewal() {
+            self.conn.renewal().into_iter().for_each(|closed| self.tell(closed));
+        }
         events.into_iter().for_each(|event| self.hear(event));
         // After a pause, deadlines have passed while replies wait in the socket.
         if !self.net.has_unread() {
@@ -211,6 +222,11 @@ impl Watches {
         let mut outputs = Vec::new();
         self.watcher.handle(Now { mono: clock::mono(), wall: clock::wall() }, input, &mut outputs);
         for output in outputs {
+            self.opening_until = match &output {
+                Output::Link(Link::Dial(_)) => Some(clock::mono().after_ms(CLIENT_HOP_MS)),
+                Output::Link(Link::Send(..)) | Output::Locate => self.opening_until,
+                Output::Link(Link::Hangup) | Output::Batch(..) => None,
+            };
             match output {
                 Output::Locate => {
                     let addrs = self.locate();

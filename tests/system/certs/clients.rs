@@ -10,7 +10,7 @@ use gtstore::client::{Credentials, Durability, Error, SharedStore, Store, StoreO
 use std::time::{Duration, Instant};
 
 #[test]
-fn stores_locks_and_loads_outlive_their_first_certificate_without_an_error() {
+fn stores_locks_watches_and_loads_outlive_their_first_certificate_without_an_error() {
     const VALID: Duration = Duration::from_secs(8);
     let cluster = Cluster::secure(1, 1);
     cluster.create_strong("locks", Durability::Os);
@@ -40,6 +40,7 @@ fn stores_locks_and_loads_outlive_their_first_certificate_without_an_error() {
         env!("CARGO_BIN_EXE_gtstore"),
         &["-k", "locks", "lock", "l", "--", "sh", "-c", script, text(&done)],
     );
+    let watch = start(env!("CARGO_BIN_EXE_gtstore"), &["watch", "--prefix", "1", "-o", "plain"]);
     lock.said.after("held");
 
     std::thread::scope(|scope| {
@@ -52,7 +53,8 @@ fn stores_locks_and_loads_outlive_their_first_certificate_without_an_error() {
             (Instant::now() > until).then_some(())
         });
     });
-    idle.put("idle", "2").unwrap();
+    idle.put("1st", "2").unwrap();
+    watch.said.after("put\t1st");
     std::fs::write(&done, "").unwrap();
     assert!(lock.wait().success());
     assert!(load.wait().success());
@@ -63,16 +65,20 @@ fn a_servers_own_http_gateway_outlives_its_first_certificate() {
     let mut cluster = Cluster::secure(1, 1);
     cluster.ok(&["security", "open", "--yes"]);
     let (dir, mut console) = (cluster.tls("manager"), http(&mut cluster.manager));
-    let mut put = || {
-        let answer = console.ask("PUT", "/v1/kv/k", "", b"v");
+    let mut stream = http(&mut cluster.manager);
+    assert_eq!(stream.get("/v1/watch?key=k").status, 200);
+    let mut put = |value: &str| {
+        let answer = console.ask("PUT", "/v1/kv/k", "", value.as_bytes());
         assert!(answer.status < 300, "{}", answer.text());
+        let mut lines = std::iter::repeat_with(|| stream.line()).take_while(|line| !line.is_empty());
+        assert!(lines.any(|line| line.contains(value)), "the watch has ended");
     };
-    put();
+    put("first value");
     let old = shown(&dir, "id");
     std::fs::remove_file(dir.join("cert.pem")).unwrap();
     printed(gtstore(&[], &["certs", "init", text(&dir)], ""));
     cluster.manager.process().logged.after("are in use");
-    put();
+    put("second value");
     cluster.ok(&["certs", "revoke", &old]);
-    put();
+    put("third value");
 }

@@ -66,6 +66,17 @@ fn watch_through_three_kills_and_a_join(mut cluster: Cluster) -> usize {
 }
 
 #[test]
+fn one_call_without_a_wait_is_enough_to_connect() {
+    let cluster = Cluster::new(1, 1);
+    let store = cluster.store();
+    // A busy machine may take too long for one try.
+    let first = wait_until("an event in a watch's first call", || {
+        store.watch(Watched::prefix(""), WatchFrom::Present).unwrap().next_within(Duration::ZERO).unwrap()
+    });
+    assert_eq!(first, WatchEvent::Reset);
+}
+
+#[test]
 fn a_watcher_of_strong_keys_ends_equal_to_the_store() {
     let cluster = Cluster::new(3, 3);
     cluster.create_strong("data", Durability::Os);
