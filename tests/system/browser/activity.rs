@@ -71,6 +71,7 @@ fn requests_keys_clients_writes_and_backups_are_shown_for_the_whole_cluster() {
     browser.wait_for("main .figure", "ago");
     browser.wait_for(".outgoing", "spare");
     browser.wait_for(".incoming", "spare");
+    browser.wait_for(".incoming", "up to date");
     photograph(&browser, "backups");
     assert_eq!(browser.errors(), [""; 0]);
 }

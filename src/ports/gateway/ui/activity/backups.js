@@ -88,7 +88,7 @@ async function mirrorsInto(now) {
     if (!names.length) return null;
     const body = JSON.stringify({ then: names.map((key) => ({ op: "get", key })) });
     const { results } = await ask("POST", `/v1/txn?keyspace=${RECORDS.keyspace}`, { body });
-    const rows = names.map((name, at) => ({ name, ...readRecord(results[at].value, now) }));
+    const rows = names.map((name, at) => ({ name, ...readRecord(results[at].values[0]?.value, now) }));
     return table("Mirrors into this cluster", rows, [
       { head: "Into here", cell: (it) => keyspaceLink(it.name) },
       { head: "From cluster", cell: (it) => code(it.source.slice(0, 8)) },
