@@ -5,7 +5,7 @@ import { count, moment, span } from "../core/format.js";
 import { el, update, VERBATIM } from "../parts/dom.js";
 import { nodeLabel } from "../parts/health.js";
 import { table } from "../parts/table.js";
-import { badge, card, empty, note } from "../parts/widgets.js";
+import { badge, card, empty, note, optionsOf } from "../parts/widgets.js";
 
 export const DAY_MS = 86400e3;
 const SOON_MS = 14 * DAY_MS;
@@ -14,12 +14,8 @@ const ROWS_MAX = 200;
 /** @param {string} name @param {Parameters<typeof el>[1]} [props] */
 export const input = (name, props) => el("input", { ...VERBATIM, name, ...props });
 
-/** @param {string} label @param {string[][]} options Each a value, and its text if that differs.
- * @param {Maybe<string>} [chosen] */
-export function select(label, options, chosen) {
-  const all = options.map(([value, text]) => el("option", { value, selected: value === chosen }, text ?? value));
-  return el("select", { "aria-label": label }, all);
-}
+/** @param {string} label @param {string[][]} options @param {Maybe<string>} [chosen] */
+export const select = (label, options, chosen) => el("select", { "aria-label": label }, optionsOf(options, chosen));
 
 /** @param {string} text @param {boolean} checked */
 export function checkbox(text, checked, hint = "") {

@@ -7,6 +7,7 @@ import { inform } from "../parts/dialog.js";
 import { el } from "../parts/dom.js";
 import { askForm, field } from "../parts/form.js";
 import { memberOf } from "../parts/health.js";
+import { optionsOf } from "../parts/widgets.js";
 import { changeMembers } from "./plan.js";
 
 /** @param {number[]} ids */
@@ -43,7 +44,7 @@ export function weigh(node) {
 
 export function balance() {
   const options = Object.entries({ count: "The number of sectors", load: "The requests of the last 30 seconds" });
-  const by = el("select", null, options.map(([value, text]) => el("option", { value }, text)));
+  const by = el("select", null, optionsOf(options));
   const submit = () =>
     changeMembers([{ change: `balance-${by.value}` }], {
       title: `Balance by ${by.value}?`,

@@ -5,7 +5,7 @@ import { follow, known } from "../core/poll.js";
 import { el, update } from "../parts/dom.js";
 import { askForm, field } from "../parts/form.js";
 import { nodeLabel } from "../parts/health.js";
-import { notice } from "../parts/widgets.js";
+import { notice, optionsOf } from "../parts/widgets.js";
 import { join } from "./actions.js";
 import { startCommand } from "./newcomer.js";
 import { changeMembers } from "./plan.js";
@@ -60,7 +60,7 @@ export function replace(node) {
     const [chosen, waiting] = [heir.value, waitingNodes()];
     const fresh = waiting.length ? waiting.map((id) => [`${id}`, nodeLabel(id)]) : [["new", "A new node"]];
     const options = canSpare(node) ? [...fresh, ["others", "The remaining nodes"]] : fresh;
-    update(heir, options.map(([value, text]) => el("option", { value }, text)));
+    update(heir, optionsOf(options));
     heir.value = options.some(([value]) => value === chosen) ? chosen : options[0][0];
     update(spare, canSpare(node) ? "The remaining nodes are enough, if they have room." : "Too few nodes remain.");
     start.node.hidden = heir.value !== "new";

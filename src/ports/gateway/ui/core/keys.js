@@ -2,11 +2,32 @@
 
 import { quoted } from "./format.js";
 
+const UTF8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/** @param {string} letters One character for each byte. Unlike arrays, such strings can be compared and sorted. */
+export const fromLetters = (letters) => Uint8Array.from(letters, (letter) => letter.charCodeAt(0));
+
+/** @param {Uint8Array} data */
+export const toLetters = (data) => Array.from(data, (byte) => String.fromCharCode(byte)).join("");
+
+/** Null unless the bytes are UTF-8.
+ * @param {Uint8Array} data */
+export function utf8Text(data) {
+  try {
+    return UTF8.decode(data);
+  } catch {
+    return null;
+  }
+}
+
 /** @param {string} text */
-const fromBase64 = (text) => Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
+const fromBase64 = (text) => fromLetters(atob(text));
 
 /** @param {number} byte */
 const pair = (byte) => byte.toString(16).padStart(2, "0");
+
+/** @param {string} letter */
+export const hexEscape = (letter) => `\\x${pair(letter.charCodeAt(0))}`;
 
 /** @param {Valued} valued */
 export const valueBytes = ({ value, value_base64: base64 = "" }) =>
@@ -36,7 +57,7 @@ export function keyText(path) {
   try {
     return decodeURIComponent(path);
   } catch {
-    return keyBytes(path).replace(/[^ -~]/g, (byte) => `\\x${pair(byte.charCodeAt(0))}`);
+    return keyBytes(path).replace(/[^ -~]/g, hexEscape);
   }
 }
 
@@ -63,6 +84,6 @@ export const keyAddress = ({ keyspace, path }, prefix) =>
 export function keyArgument(path, option = "") {
   const [text, bytes] = [keyText(path), keyBytes(path)];
   const isPlain = keyBytes(encodeURIComponent(text)) === bytes && !/\p{Cc}/u.test(text);
-  const word = isPlain ? text : bytes.replace(/[^ -~]|\\/g, (byte) => `\\x${pair(byte.charCodeAt(0))}`);
+  const word = isPlain ? text : bytes.replace(/[^ -~]|\\/g, hexEscape);
   return [!isPlain && "--escaped", option || (word.startsWith("-") && "--"), quoted(word)].filter(Boolean).join(" ");
 }

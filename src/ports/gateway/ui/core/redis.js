@@ -2,7 +2,7 @@
 
 import { ask, Refusal } from "./api.js";
 import { quoted } from "./format.js";
-import { keyBytes, queryOf, valueBytes } from "./keys.js";
+import { fromLetters, hexEscape, keyBytes, queryOf, toLetters, utf8Text, valueBytes } from "./keys.js";
 import { known } from "./poll.js";
 
 /** @typedef {string | number | Uint8Array | {base64: string}} Word */
@@ -23,26 +23,15 @@ export function bytesOf(word) {
 
 /** A word's text, or null if it is not UTF-8.
  * @param {Word} word */
-export function textOf(word) {
-  if (typeof word !== "object") return `${word}`;
-  try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytesOf(word));
-  } catch {
-    return null;
-  }
-}
-
-/** One character for each byte.
- * @param {Word} word */
-const lettersOf = (word) => Array.from(bytesOf(word), (byte) => String.fromCharCode(byte)).join("");
+export const textOf = (word) => (typeof word === "object" ? utf8Text(bytesOf(word)) : `${word}`);
 
 /** @param {Place} place */
-export const keyWord = ({ path }) => Uint8Array.from(keyBytes(path), (letter) => letter.charCodeAt(0));
+export const keyWord = ({ path }) => fromLetters(keyBytes(path));
 
 /** @param {string} keyspace @param {object} fields */
 export function postRedis(keyspace, fields) {
   const body = JSON.stringify(fields, (_, it) =>
-    it instanceof Uint8Array ? textOf(it) ?? { base64: btoa(lettersOf(it)) } : it,
+    it instanceof Uint8Array ? textOf(it) ?? { base64: btoa(toLetters(it)) } : it,
   );
   return ask("POST", `/v1/redis?${queryOf({ keyspace })}`, { body });
 }
@@ -68,9 +57,9 @@ export const pairsOf = (flat) => Array.from({ length: flat.length / 2 }, (_, at)
 /** In double quotes, as redis-cli prints and reads it.
  * @param {Word} word */
 export function inQuotes(word) {
-  const escaped = lettersOf(word).replace(/[^ -~]|["\\]/g, (letter) => {
+  const escaped = toLetters(bytesOf(word)).replace(/[^ -~]|["\\]/g, (letter) => {
     const name = Object.keys(ESCAPES).find((it) => ESCAPES[it] === letter);
-    return `\\${name ?? `x${letter.charCodeAt(0).toString(16).padStart(2, "0")}`}`;
+    return name ? `\\${name}` : hexEscape(letter);
   });
   return `"${escaped}"`;
 }

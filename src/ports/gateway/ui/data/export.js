@@ -21,7 +21,7 @@ export async function exportPrefix(scope) {
   const name = `${`${keyspace}-${prefix}`.replace(/\W+/g, "-").slice(0, 80).replace(/^-|-$/g, "")}.jsonl`;
   const which = prefix ? `key that begins with ${shown(prefix)}` : "key";
   const text = toText(prefix);
-  const only = text === undefined ? "  # all keys: --prefix takes only text" : ` --prefix ${quoted(text)}`;
+  const only = text === null ? "  # all keys: --prefix takes only text" : ` --prefix ${quoted(text)}`;
   const isAgreed = await confirmAction({
     title: `Export ${prefix ? `${shown(prefix)}*` : keyspace}?`,
     effect: `Every ${which} in keyspace ${keyspace} is read by quorum and saved as JSON Lines, with its TTL. ` +

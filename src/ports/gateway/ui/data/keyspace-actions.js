@@ -7,7 +7,7 @@ import { known, refresh } from "../core/poll.js";
 import { confirmAction } from "../parts/confirm.js";
 import { el, VERBATIM } from "../parts/dom.js";
 import { askForm, field } from "../parts/form.js";
-import { facts, notice } from "../parts/widgets.js";
+import { facts, notice, optionsOf } from "../parts/widgets.js";
 
 /** @typedef {Record<string, string>} Settings */
 
@@ -21,15 +21,12 @@ const DURABILITIES = {
   os: "os: may be lost in a power failure",
   memory: "memory: lost at a restart",
 };
+const WHEN_FULL = { refuse: "refuse writes", evict: "evict unused keys" };
 /** @type {Settings} */
 const LABELS = {
   n: "Copies (N)", r: "Read quorum (R)", w: "Write quorum (W)", durability: "Durability",
   max_bytes: "Bound", when_full: "When full", max_value_bytes: "Longest Redis value",
 };
-
-/** @param {string} name @param {Settings} options */
-const select = (name, options) =>
-  el("select", { name }, Object.entries(options).map(([value, text]) => el("option", { value }, text)));
 
 /** Browsers take `.` and `..` out of a path, so those names are left to the command line. */
 function nameField(value = "") {
@@ -50,10 +47,10 @@ function exactSize(size) {
 function settingsForm(old) {
   /** @param {string} name */
   const copies = (name) => el("input", { name, type: "number", min: 1, required: true });
-  const [kind, durability] = [select("kind", KINDS), select("durability", DURABILITIES)];
+  const [kind, durability, whenFull] = Object.entries({ kind: KINDS, durability: DURABILITIES, when_full: WHEN_FULL })
+    .map(([name, texts]) => el("select", { name }, optionsOf(Object.entries(texts))));
   const [n, r, w] = ["n", "r", "w"].map(copies);
   const bound = el("input", { ...VERBATIM, name: "max_bytes", placeholder: "none, or as 2GiB" });
-  const whenFull = select("when_full", { refuse: "refuse writes", evict: "evict unused keys" });
   const longest = el("input", { ...VERBATIM, name: "max_value_bytes", placeholder: "8MiB", required: Boolean(old) });
   const rows = [[n, r, w], [durability], [bound, whenFull], [longest]];
   const nodes = rows.map((row) => el("div.settings-row", null, row.map((it) => field(LABELS[it.name], it))));

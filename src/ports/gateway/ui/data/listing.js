@@ -1,7 +1,7 @@
 // Lists and describes keys. Here a key is a string with one character for each byte, as `keyBytes` makes it.
 
 import { ask, get, Refusal, refusalOf } from "../core/api.js";
-import { keyText, queryOf } from "../core/keys.js";
+import { fromLetters, keyText, queryOf, utf8Text } from "../core/keys.js";
 
 /** @typedef {{keyspace: string, prefix: string}} Scope */
 /** `bytes` is a guess unless it `isMeasured`.
@@ -15,21 +15,14 @@ const BATCH_BYTES = 256 << 10;
 const BATCH_KEYS = 250;
 const RETRY_MS = [250, 750, 2000, 3000, 4000];
 const PRINTABLE = /^[ -~]*$/;
-const UTF8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Throws for half a surrogate pair.
  * @param {string} text */
 export const fromText = (text) => (PRINTABLE.test(text) ? text : unescape(encodeURIComponent(text)));
 
-/** Undefined unless the bytes are UTF-8.
+/** Null unless the bytes are UTF-8.
  * @param {string} bytes */
-export function toText(bytes) {
-  try {
-    return PRINTABLE.test(bytes) ? bytes : UTF8.decode(Uint8Array.from(bytes, (byte) => byte.charCodeAt(0)));
-  } catch {
-    return undefined;
-  }
-}
+export const toText = (bytes) => (PRINTABLE.test(bytes) ? bytes : utf8Text(fromLetters(bytes)));
 
 /** The bytes in a field of the API, or in its twin for base64.
  * @param {any} object */
@@ -39,7 +32,7 @@ export const fromField = (object, name = "key") =>
 /** @param {string} bytes @returns {Record<string, string>} */
 export function toField(bytes, name = "key") {
   const text = toText(bytes);
-  return text === undefined ? { [`${name}_base64`]: btoa(bytes) } : { [name]: text };
+  return text === null ? { [`${name}_base64`]: btoa(bytes) } : { [name]: text };
 }
 
 /** @param {string} key */

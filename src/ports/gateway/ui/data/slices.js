@@ -29,7 +29,7 @@ export const runnerOf = (keyspace, signal) => async (all, atomic = false) => {
 };
 
 /** @param {any} reply */
-export function checked(reply) {
+function checked(reply) {
   if (reply?.error) throw new KeyFailure(reply.error);
   return reply;
 }
@@ -39,7 +39,7 @@ const rowsOf = (flat, width) =>
   Array.from({ length: flat.length / width }, (_, at) => flat.slice(at * width, (at + 1) * width));
 
 /** @param {any} reply @returns {string} */
-const bytesOf = (reply) => (typeof reply === "string" ? fromText(reply) : atob(reply.base64));
+const lettersOf = (reply) => (typeof reply === "string" ? fromText(reply) : atob(reply.base64));
 
 /** A count that is not known is -1.
  * @param {any} reply */
@@ -105,7 +105,7 @@ async function* readStream(run, key) {
   }
   yield [["ids", last, digitsOf(added), deleted]];
   for (const { name, "last-delivered-id": delivered, "entries-read": read } of groups.map(fieldsOf)) {
-    const group = bytesOf(name);
+    const group = lettersOf(name);
     /** @type {any[][]} */
     const [consumers] = (await run([["XINFO", "CONSUMERS", key, group]])).map(checked);
     yield [["group", name, delivered, digitsOf(read)], ...consumers.map((it) => ["consumer", name, fieldsOf(it).name])];
@@ -134,7 +134,7 @@ export async function readLongString(run, key) {
   for (let value = ""; ; ) {
     const [reply] = await run([["GETRANGE", key, value.length, value.length + RANGE_BYTES - 1]]);
     if (!checked(reply)) return value;
-    value += bytesOf(reply);
+    value += lettersOf(reply);
   }
 }
 

@@ -69,9 +69,13 @@ export function choice(label, options, first, choose) {
 }
 
 /** The options of a `select`.
- * @param {Keyspace[]} keyspaces */
+ * @param {string[][]} all Each a value, and its text if that differs. @param {Maybe<string>} [chosen] */
+export const optionsOf = (all, chosen) =>
+  all.map(([value, text]) => el("option", { value, selected: value === chosen }, text ?? value));
+
+/** @param {Keyspace[]} keyspaces */
 export const keyspaceOptions = (keyspaces) =>
-  keyspaces.map(({ name, strong }) => el("option", { value: name }, `${name} (${strong ? "strong" : "eventual"})`));
+  optionsOf(keyspaces.map(({ name, strong }) => [name, `${name} (${strong ? "strong" : "eventual"})`]));
 
 /** Why a request has failed. Anything but a refusal is thrown on.
  * @param {unknown} error */
