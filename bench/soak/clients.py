@@ -34,6 +34,10 @@ class Unknown(Unanswered):
     """The call may have been applied, or may be at any later time, but only once."""
 
 
+class Unexpected(Wrong):
+    """An error that no fault explains."""
+
+
 @dataclass
 class Response:
     status: int
@@ -99,7 +103,7 @@ class Client:
         if response.status in (200, 300) or (method, response.headers["X-GTStore-Code"]) == ("GET", "not_found"):
             return response
         kinds: dict[int, type[Exception]] = {429: Failed, 503: Failed, 504: Unknown}
-        raise kinds.get(response.status, Wrong)(response.read().decode())
+        raise kinds.get(response.status, Unexpected)(response.read().decode())
 
     def http(self, method: str, path: str, query: str = "", body: str = "", header: str = "") -> Response:
         def work() -> Response:
@@ -138,8 +142,8 @@ def read_reply(stream: io.BufferedIOBase) -> Any:
             return None if length == "-1" else read_line(stream)
         case "*", length:
             return [read_reply(stream) for _ in range(int(length))]
-        case "-", text if text.startswith(("TRYAGAIN", "CLUSTERDOWN", "OOM")):
+        case "-", text if text.startswith(("TRYAGAIN", "CLUSTERDOWN", "OOM", "NOSCRIPT")):
             raise Failed(text)
         case "-", text if text.startswith("ERR outcome unknown"):
             raise Unknown(text)
-    raise Wrong(line)
+    raise Unexpected(line)

@@ -9,6 +9,7 @@ from functools import partial
 from .clients import Client
 from .cluster import Cluster
 from .tally import Lost, Wrong
+from .tasks import eventually
 from .workload import Step, Workload, until_answered
 
 # Returns the client's previous turn, a job or 0, and the number of jobs taken.
@@ -75,6 +76,10 @@ class Jobs(Workload):
         return True
 
     def settle(self, client: Client) -> None:
+        # Under faults NOSCRIPT is only a failure: a node that is cut off cannot fetch the script.
+        exists = partial(client.redis, "SCRIPT", "EXISTS", self.digest)
+        if not eventually(lambda: until_answered(client, exists)[0] == [1]):
+            raise Lost("the script is not known")
         while self.take("worker1", client):
             pass
         if missing := [job for job in range(1, self.pushed + 1) if job not in self.takers]:

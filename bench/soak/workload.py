@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import TypeVar
 
-from .clients import Client, Failed, Unanswered, Unknown
+from .clients import Client, Failed, Unanswered, Unexpected, Unknown
 from .cluster import Cluster
 from .tally import Tally, Wrong
 from .tasks import wait_for
@@ -33,6 +33,10 @@ def until_answered(client: Client, call: Callable[[], T]) -> tuple[T, bool]:
         except Failed:
             pass
         except Unknown:
+            is_in_doubt = True
+        except Unexpected as verdict:
+            client.tally.record(verdict, client.node.name)
+            client.close()
             is_in_doubt = True
         return bool(answers)
 
