@@ -3,6 +3,8 @@
 //! Nothing here verifies a signature. Believe a [`Certificate`] only if a TLS handshake has proved it.
 
 #[cfg(feature = "programs")]
+mod der;
+#[cfg(feature = "programs")]
 mod reading;
 
 use crate::hex::hex;

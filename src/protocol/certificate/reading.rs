@@ -1,30 +1,31 @@
 //! Reads the few fields of a [`Certificate`] from DER (RFC 5280, section 4.1), and its ids from text.
+//!
+//! A manager reads a client's certificate before it is verified, so no input may cause a panic.
 
+#![warn(clippy::indexing_slicing)]
+
+use super::der::{BOOLEAN, OCTETS, OID, SEQUENCE, SET, Value};
 use super::{Certificate, Fingerprint, HOLDER_PREFIX, Holder, Signer};
 use crate::hex::from_hex;
-use crate::types::WallMs;
+use core::net::IpAddr;
 use std::str::FromStr;
-use yasna::models::{ObjectIdentifier, TaggedDerValue};
-use yasna::tags::TAG_UTCTIME;
-use yasna::{ASN1Result, BERReader, Tag};
 
-const COMMON_NAME: [u64; 4] = [2, 5, 4, 3];
-const ORGANIZATIONAL_UNIT: [u64; 4] = [2, 5, 4, 11];
-const SUBJECT_KEY_ID: [u64; 4] = [2, 5, 29, 14];
-const AUTHORITY_KEY_ID: [u64; 4] = [2, 5, 29, 35];
-const SUBJECT_ALT_NAME: [u64; 4] = [2, 5, 29, 17];
-/// The context tags of `dNSName` and `iPAddress` in a `GeneralName`.
-const DNS_NAME: u64 = 2;
-const IP_ADDRESS: u64 = 7;
+// Object identifiers, in which 0x55 stands for 2.5.
+const COMMON_NAME: &[u8] = &[0x55, 4, 3];
+const ORGANIZATIONAL_UNIT: &[u8] = &[0x55, 4, 11];
+const SUBJECT_KEY_ID: &[u8] = &[0x55, 29, 14];
+const AUTHORITY_KEY_ID: &[u8] = &[0x55, 29, 35];
+const SUBJECT_ALT_NAME: &[u8] = &[0x55, 29, 17];
 
-/// The parts of a `TBSCertificate` that are kept. Names and extensions are still in DER.
-struct Fields {
-    issuer: Vec<u8>,
-    validity: (WallMs, WallMs),
-    subject: Vec<u8>,
-    key: Fingerprint,
-    extensions: Vec<(ObjectIdentifier, Vec<u8>)>,
-}
+// The context tags of a `TBSCertificate`, an `AuthorityKeyIdentifier` and a `GeneralName`.
+const VERSION: u8 = 0xa0;
+const EXTENSIONS: u8 = 0xa3;
+const KEY_ID: u8 = 0x80;
+const DNS_NAME: u8 = 0x82;
+const IP_ADDRESS: u8 = 0x87;
+
+/// Object identifiers with their values: the attributes of a name, or extensions.
+type Pairs<'a> = Vec<(&'a [u8], &'a [u8])>;
 
 impl Certificate {
     /// Reads a certificate in DER. It is a member's if one of its DNS names is `member_name`; a wildcard is not.
@@ -32,57 +33,7 @@ impl Certificate {
     /// # Errors
     /// It is malformed.
     pub fn read(der: &[u8], member_name: &str) -> Result<Self, String> {
-        let read = yasna::parse_der(der, signed).and_then(|fields| fields.certificate(der, member_name));
-        read.map_err(|_| "it is not an X.509 certificate".to_owned())
-    }
-}
-
-impl Fields {
-    fn certificate(&self, der: &[u8], member_name: &str) -> ASN1Result<Certificate> {
-        let subject = yasna::parse_der(&self.subject, attributes)?;
-        let attributes = |kind: [u64; 4]| {
-            let found = subject.iter().filter(move |(oid, _)| *oid.components() == kind);
-            found.map(|(_, value)| str::from_utf8(value.value()).ok())
-        };
-        let name = match attributes(COMMON_NAME).collect::<Vec<_>>()[..] {
-            [Some(name)] if !name.contains(char::is_control) => name,
-            _ => "",
-        };
-        let holder =
-            attributes(ORGANIZATIONAL_UNIT).find_map(|unit| unit?.strip_prefix(HOLDER_PREFIX)?.parse().ok());
-        let names = self.extension(SUBJECT_ALT_NAME).map_or(Ok(Vec::new()), items)?;
-        let mut hosts: Vec<String> = names.iter().filter_map(host).collect();
-        let member_at = hosts.iter().position(|host| host.eq_ignore_ascii_case(member_name));
-        let own_hosts: Vec<String> = hosts.drain(..holder.and(member_at).unwrap_or(0)).collect();
-        hosts.retain(|host| !host.eq_ignore_ascii_case(member_name));
-        hosts.extend_from_slice(&own_hosts);
-        Ok(Certificate {
-            name: name.to_owned(),
-            holder,
-            is_member: member_at.is_some(),
-            hosts,
-            own_hosts,
-            begins: self.validity.0,
-            ends: self.validity.1,
-            fingerprint: Fingerprint::of(der),
-            key: self.key,
-            subject: Signer { name: Fingerprint::of(&self.subject), key_id: self.subject_key_id() },
-            issuer: Signer { name: Fingerprint::of(&self.issuer), key_id: self.authority_key_id() },
-        })
-    }
-
-    fn extension(&self, kind: [u64; 4]) -> Option<&[u8]> {
-        self.extensions.iter().find(|(oid, _)| *oid.components() == kind).map(|(_, der)| &der[..])
-    }
-
-    fn subject_key_id(&self) -> Option<Fingerprint> {
-        let id = yasna::parse_der(self.extension(SUBJECT_KEY_ID)?, |id| id.read_bytes());
-        Some(Fingerprint::of(&id.ok()?))
-    }
-
-    fn authority_key_id(&self) -> Option<Fingerprint> {
-        let parts = items(self.extension(AUTHORITY_KEY_ID)?).ok()?;
-        parts.iter().find(|part| part.tag() == Tag::context(0)).map(|id| Fingerprint::of(id.value()))
+        certificate(der, member_name).ok_or_else(|| "it is not an X.509 certificate".to_owned())
     }
 }
 
@@ -105,69 +56,77 @@ impl FromStr for Holder {
     }
 }
 
-fn signed(reader: BERReader<'_, '_>) -> ASN1Result<Fields> {
-    reader.read_sequence(|parts| {
-        let fields = fields(parts.next())?;
-        let (_algorithm, _signature) = (parts.next().read_der()?, parts.next().read_der()?);
-        Ok(fields)
-    })
-}
+fn certificate(der: &[u8], member_name: &str) -> Option<Certificate> {
+    let [signed, _algorithm, _signature] = sequence(der)?[..] else { return None };
+    let mut fields = signed.items(SEQUENCE)?;
+    let extensions = fields.pop_if(|last| last.tag == EXTENSIONS).map_or(Some(Vec::new()), extensions)?;
+    let ([Value { tag: VERSION, .. }, fields @ ..] | fields) = &fields[..];
+    let [_serial, _algorithm, issuer, validity, subject, key] = *fields else { return None };
+    let [begins, ends] = validity.items(SEQUENCE)?[..] else { return None };
 
-fn fields(reader: BERReader<'_, '_>) -> ASN1Result<Fields> {
-    reader.read_sequence(|parts| {
-        let _version =
-            parts.read_optional(|part| part.read_tagged(Tag::context(0), |part| part.read_u8()))?;
-        let (_serial, _algorithm) = (parts.next().read_der()?, parts.next().read_der()?);
-        let issuer = parts.next().read_der()?;
-        let validity = parts.next().read_sequence(|ends| Ok((time(ends.next())?, time(ends.next())?)))?;
-        let subject = parts.next().read_der()?;
-        let key = Fingerprint::of(&parts.next().read_der()?);
-        let extensions = parts.read_optional(|part| part.read_tagged(Tag::context(3), extensions))?;
-        Ok(Fields { issuer, validity, subject, key, extensions: extensions.unwrap_or_default() })
-    })
-}
-
-fn time(reader: BERReader<'_, '_>) -> ASN1Result<WallMs> {
-    let seconds = if reader.lookahead_tag()? == TAG_UTCTIME {
-        reader.read_utctime()?.datetime().unix_timestamp()
-    } else {
-        reader.read_generalized_time()?.datetime().unix_timestamp()
+    let attributes = attributes(subject)?;
+    let texts = |oid| attributes.iter().filter(move |it| it.0 == oid).map(|it| str::from_utf8(it.1).ok());
+    let name = match texts(COMMON_NAME).collect::<Vec<_>>()[..] {
+        [Some(name)] if !name.contains(char::is_control) => name,
+        _ => "",
     };
-    Ok(WallMs(u64::try_from(seconds).unwrap_or(0).saturating_mul(1000)))
-}
+    let holder = texts(ORGANIZATIONAL_UNIT).find_map(|unit| unit?.strip_prefix(HOLDER_PREFIX)?.parse().ok());
 
-fn attributes(name: BERReader<'_, '_>) -> ASN1Result<Vec<(ObjectIdentifier, TaggedDerValue)>> {
-    let sets = name.collect_sequence_of(|set| {
-        set.collect_set_of(|pair| {
-            pair.read_sequence(|pair| Ok((pair.next().read_oid()?, pair.next().read_tagged_der()?)))
-        })
-    })?;
-    Ok(sets.concat())
-}
+    let extension = |oid| extensions.iter().find(|it| it.0 == oid).map(|it| it.1);
+    let names = extension(SUBJECT_ALT_NAME).map_or(Some(Vec::new()), sequence)?;
+    let mut hosts: Vec<String> = names.iter().filter_map(host).collect();
+    let member_at = hosts.iter().position(|host| host.eq_ignore_ascii_case(member_name));
+    let own_hosts: Vec<String> = hosts.drain(..holder.and(member_at).unwrap_or(0)).collect();
+    hosts.retain(|host| !host.eq_ignore_ascii_case(member_name));
+    hosts.extend_from_slice(&own_hosts);
 
-fn extensions(all: BERReader<'_, '_>) -> ASN1Result<Vec<(ObjectIdentifier, Vec<u8>)>> {
-    all.collect_sequence_of(|extension| {
-        extension.read_sequence(|parts| {
-            let oid = parts.next().read_oid()?;
-            let _is_critical = parts.read_optional(|part| part.read_bool())?;
-            Ok((oid, parts.next().read_bytes()?))
-        })
+    let subject_id = extension(SUBJECT_KEY_ID).and_then(|der| Value::read(der)?.of(OCTETS));
+    let issuer_id =
+        extension(AUTHORITY_KEY_ID).and_then(|der| sequence(der)?.iter().find_map(|it| it.of(KEY_ID)));
+    Some(Certificate {
+        name: name.to_owned(),
+        holder,
+        is_member: member_at.is_some(),
+        hosts,
+        own_hosts,
+        begins: begins.time()?,
+        ends: ends.time()?,
+        fingerprint: Fingerprint::of(der),
+        key: Fingerprint::of(key.whole),
+        subject: Signer { name: Fingerprint::of(subject.whole), key_id: subject_id.map(Fingerprint::of) },
+        issuer: Signer { name: Fingerprint::of(issuer.whole), key_id: issuer_id.map(Fingerprint::of) },
     })
 }
 
-/// The items of a sequence.
-fn items(der: &[u8]) -> ASN1Result<Vec<TaggedDerValue>> {
-    yasna::parse_der(der, |all| all.collect_sequence_of(|item| item.read_tagged_der()))
+fn attributes(name: Value<'_>) -> Option<Pairs<'_>> {
+    let mut attributes = Vec::new();
+    for set in name.items(SEQUENCE)? {
+        for attribute in set.items(SET)? {
+            let [oid, value] = attribute.items(SEQUENCE)?[..] else { return None };
+            attributes.push((oid.of(OID)?, value.content));
+        }
+    }
+    Some(attributes)
+}
+
+fn extensions(all: Value<'_>) -> Option<Pairs<'_>> {
+    let pairs = sequence(all.content)?.into_iter().map(|extension| match extension.items(SEQUENCE)?[..] {
+        [oid, value] | [oid, Value { tag: BOOLEAN, .. }, value] => oid.of(OID).zip(value.of(OCTETS)),
+        _ => None,
+    });
+    pairs.collect()
+}
+
+fn sequence(der: &[u8]) -> Option<Vec<Value<'_>>> {
+    Value::read(der)?.items(SEQUENCE)
 }
 
 /// A DNS name or an IP address as text. Other kinds of name are skipped.
-fn host(name: &TaggedDerValue) -> Option<String> {
-    if name.tag() == Tag::context(DNS_NAME) {
-        str::from_utf8(name.value()).ok().map(str::to_owned)
-    } else if name.tag() == Tag::context(IP_ADDRESS) {
-        let v4 = <[u8; 4]>::try_from(name.value()).map(core::net::IpAddr::from);
-        v4.or_else(|_| <[u8; 16]>::try_from(name.value()).map(Into::into)).ok().map(|ip| ip.to_string())
-    } else {
-        None
+fn host(name: &Value<'_>) -> Option<String> {
+    if let Some(text) = name.of(DNS_NAME) {
+        return str::from_utf8(text).ok().map(str::to_owned);
     }
+    let bytes = name.of(IP_ADDRESS)?;
+    let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+    v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok().map(|ip| ip.to_string())
 }
