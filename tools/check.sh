@@ -30,8 +30,8 @@ step "lints"
 cargo clippy --locked --package gtstore -- -D warnings
 step "lints, of the client library alone"
 cargo clippy --locked --package gtstore --lib --no-default-features --features client -- -D warnings
-step "lints, with tests, benches and planted bugs"
-cargo clippy --all-targets --locked -- -D warnings
+step "lints, with tests, benches, planted bugs and the fuzzing harnesses"
+cargo clippy --workspace --all-targets --locked -- -D warnings
 step "documentation, of the client library"
 RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --locked --package gtstore --lib --no-default-features --features client
 step "documentation, of all crates"

@@ -60,6 +60,8 @@ mod terminal;
 mod transaction;
 mod words;
 
+pub use files::count_snapshot_records;
+
 use execute::{Command, Contact, Runs, execute};
 use exit::{CommandResult, Exit, Failure, exit_of, tell};
 use gtstore_client::{ErrorKind, Store};

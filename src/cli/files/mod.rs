@@ -23,5 +23,7 @@ mod repeats;
 pub(super) mod target;
 mod writer;
 
+pub use formats::rdb::count_snapshot_records;
+
 /// How many failures an import or export prints individually; the rest are only counted.
 const FAILURES_TOLD: u64 = 20;

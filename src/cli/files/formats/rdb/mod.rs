@@ -104,6 +104,21 @@ pub(super) fn read(server: Server, input: &mut Input, sink: &mut Sink<'_>) -> io
     }
 }
 
+/// Reads a snapshot that arrives in pieces, and counts its records. For `tools/fuzz`: an import needs threads.
+///
+/// # Errors
+/// The snapshot is refused.
+pub fn count_snapshot_records(pieces: Vec<Vec<u8>>) -> io::Result<u64> {
+    let (server, mut count) = (server_of(&pieces.concat()).ok_or_else(damaged)?, 0);
+    let mut take = |_, _| {
+        count += 1;
+        Ok(())
+    };
+    let mut sink = Sink::new(&mut take);
+    read(server, &mut Input::new(Box::new(pieces.into_iter().map(Ok)), b'\n'), &mut sink)?;
+    sink.end_collection().map(|()| count)
+}
+
 fn damaged() -> io::Error {
     refusal("the snapshot is damaged or cut short")
 }
