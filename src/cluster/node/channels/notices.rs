@@ -47,6 +47,8 @@ impl Channels {
         let classes = env.base.classes;
         for (keyspace, key, event) in std::mem::take(&mut env.base.events) {
             let keyspace = env.table().and_then(|table| table.keyspaces.get(&keyspace));
+            // A deleted keyspace has an empty name, which rights would take for `default`.
+            let keyspace = keyspace.filter(|it| !it.is_draining());
             let (Some(keyspace), Some(event)) = (keyspace.map(|it| &it.name), event.name()) else { continue };
             let Some(shown) = shown(&key) else { continue };
             let number =

@@ -17,7 +17,7 @@ use gtstore_protocol::types::{
 };
 use gtstore_protocol::wire::client::{ClientReply, DataResult, Reason, Rejection, erasure};
 use gtstore_protocol::wire::encode_table;
-use gtstore_protocol::wire::local::KeyPage;
+use gtstore_protocol::wire::local::{ChannelEvent, KeyPage};
 use gtstore_protocol::wire::manager::{ManagerToNode, NodeToManager};
 use gtstore_protocol::wire::peer::{Motion, PeerReply, PeerRequest, Step, StepReply, TransferRole};
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,6 +79,8 @@ pub(super) struct Cluster {
     pub(super) stepped: BTreeMap<RequestId, StepReply>,
     /// The reply to the last scan.
     pub(super) page: Option<Result<KeyPage, Rejection>>,
+    /// What the nodes have told their Redis ports about pub/sub.
+    pub(super) published: Vec<ChannelEvent>,
     /// The steps of transactions that get lost between nodes.
     pub(super) loses: fn(&Step) -> bool,
     /// The proposals that get lost on their way to a node.
@@ -148,6 +150,7 @@ impl Cluster {
             resized: BTreeMap::new(),
             stepped: BTreeMap::new(),
             page: None,
+            published: Vec::new(),
             loses: |_| false,
             strips: |_, _| false,
         };
@@ -397,6 +400,7 @@ impl Cluster {
                 self.send(own, Input::Read(ReadDone { id: stretch.id, result }));
             }
             Output::Page { page, .. } => self.page = Some(page),
+            Output::Channels(events) => self.published.extend(events),
             Output::Fatal(text) => panic!("node {id}: {text}"),
             _ => {}
         }

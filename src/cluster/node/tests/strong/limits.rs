@@ -2,12 +2,15 @@
 
 use super::cluster::{CALLER, Kind};
 use super::*;
+use crate::node::Bit;
 use crate::node::io::Input;
 use crate::node::tests::{get, put};
+use crate::values::events::Classes;
 use gtstore_protocol::ring::{Edit, KeyspaceLimits, WhenFull};
 use gtstore_protocol::types::{KeyspaceId, RequestId, Stamp};
 use gtstore_protocol::wire::client::{ClientRequest, DataRequest};
-use gtstore_protocol::wire::peer::TimeLeft;
+use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder, LocalRequest};
+use gtstore_protocol::wire::peer::{Item, TimeLeft, Topic};
 
 impl Cluster {
     fn ask_eventual(&mut self, at: u32, mut request: DataRequest) -> RequestId {
@@ -46,6 +49,25 @@ fn a_leader_that_has_missed_a_flush_serves_nobody() {
         let written = cluster.begin(1, &write);
         [cluster.answer(read), cluster.answer(written)]
     });
+}
+
+#[test]
+fn the_keys_of_a_flushed_keyspace_expire_without_notifications() {
+    let (mut cluster, mut filter) = (Cluster::of_three(Planted::NONE), Vec::new());
+    Bit::of(Topic::Pattern, b"*").put(&mut filter, true);
+    let orders = vec![
+        ChannelOrder::Listen { ticket: None, filter: filter.into() },
+        ChannelOrder::Configure { ticket: 1, classes: Classes::parse(b"E$x").unwrap().0 },
+    ];
+    cluster.tell(1, Input::Local(LocalRequest::Channels(orders)));
+    assert_eq!([cluster.put(1, "a"), cluster.act(1, Action::Expire(500))], ["applied"; 2]);
+    cluster.change_table(|table| assert!(table.replace_keyspace(KeyspaceId::FIRST_STRONG).is_some()));
+    cluster.pass(3000);
+    let channels = cluster.published.iter().filter_map(|event| match event {
+        ChannelEvent::Item { item: Item::Message(message), .. } => Some(message.channel.clone()),
+        _ => None,
+    });
+    assert_eq!(channels.collect::<Vec<_>>(), ["__keyevent@strong__:set"]);
 }
 
 #[test]
