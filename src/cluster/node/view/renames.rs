@@ -15,7 +15,7 @@ pub struct Renames(BTreeMap<KeyspaceId, Instant>);
 
 impl Renames {
     /// The node goes from one table to the next, or starts with a table whose age it does not know. A change of
-    /// durability counts too, because it can move a transaction's record.
+    /// durability counts too, because it can move a transaction's record. One of N does not.
     pub fn follow(&mut self, before: Option<&Table>, table: &Table, now: Instant) {
         // No client repeats a write for longer.
         self.0.retain(|_, seen| now < seen.after_ms(REQUEST_TTL_MS_MAX.into()));
@@ -24,7 +24,10 @@ impl Renames {
         for (&id, keyspace) in table.keyspaces.range(first..) {
             // A node that starts may have reported a deletion before, so it gives no new grace.
             let is_old = before.is_none() && keyspace.is_draining();
-            if before.and_then(|before| before.keyspaces.get(&id)) != Some(keyspace) && !is_old {
+            let is_same = before.and_then(|before| before.keyspaces.get(&id)).is_some_and(|was| {
+                was.name == keyspace.name && was.settings.durability == keyspace.settings.durability
+            });
+            if !is_same && !is_old {
                 self.0.insert(id, now);
             }
         }

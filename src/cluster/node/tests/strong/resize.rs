@@ -2,6 +2,7 @@
 
 use super::*;
 use gtstore_protocol::ring::{Edit, KeyspaceSettings, Table};
+use gtstore_protocol::types::Stamp;
 
 const ALL: [u32; 3] = [1, 2, 3];
 
@@ -70,4 +71,20 @@ fn the_last_owner_takes_its_report_back_when_it_may_have_lost_writes() {
     cluster.await_resize();
     cluster.change_table(Table::finish_resize);
     assert_eq!(cluster.get(1), "a");
+}
+
+#[test]
+fn retries_run_across_a_change_although_the_keyspace_has_been_revised_before() {
+    let (mut cluster, keyspace) = (Cluster::of_three(Planted::NONE), calls::SHARD.0);
+    cluster.change_table(|table| table.edit_keyspace(keyspace, &Edit::Rename("other".to_owned())).unwrap());
+    let before = Stamp::at(cluster.now().wall);
+    cluster.pass(3000);
+    let after = Stamp::at(cluster.now().wall);
+    cluster.begin_resize(1, &ALL);
+    cluster.await_resize();
+    cluster.change_table(Table::finish_resize);
+    assert_eq!(
+        [before, after].map(|stamp| cluster.node(1).env.is_renamed_since(keyspace, stamp)),
+        [true, false]
+    );
 }
