@@ -380,7 +380,7 @@ pub(crate) const INQUIRY_AGAIN_MS: u64 = 500;
 /// Bounds on the age of a lock at which a request that waits for it aborts its run, in milliseconds. Between them it is
 /// half the transaction's timeout, or four phases if that is more: runs that abort each other early never finish.
 pub(crate) const LOCK_BREAK_MS: (u32, u32) = (1000, 5000);
-/// Most of those that one walk through a shard takes up.
+/// Most stuck locks and records that one walk through a shard takes up.
 pub(crate) const STUCK_AT_ONCE: usize = 1024;
 /// How long a leader keeps a step of a transaction after its coordinator has last sent it, in milliseconds.
 pub(crate) const STEP_MS: u64 = 1000;
@@ -401,7 +401,8 @@ pub(crate) const ABORTED_RUNS_MAX: usize = 128;
 /// Bytes of new values after which the commands of one MULTI may write no more, unless one value may be longer. So much
 /// could not be committed, and each short COPY would take more memory.
 pub(crate) const REDIS_CHANGED_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
-/// Most work of one Redis command or MULTI, in those steps. Peers take a node for dead that is busy much longer.
+/// Most work of one Redis command or MULTI, in steps of about a nanosecond. Peers take a node for dead that is busy
+/// much longer.
 pub(crate) const REDIS_STEPS_MAX: usize = 250_000_000;
 /// The size of a collection's pages in bytes, and of the largest collection that stays in its key's value.
 pub const PAGE_BYTES: usize = 1024;
@@ -496,7 +497,7 @@ pub(crate) const ACCESS_RECOVERY_MS: u64 = 10 * 60 * 1000;
 pub(crate) const ACCESS_STORE_RETRY_MS: u64 = 1000;
 /// Pause before the manager tries again to store the names of nodes, so that a failing disk does not keep it busy.
 pub(crate) const NAME_AGAIN_MS: u64 = 5000;
-/// Most such clients that a server remembers and lists: more than anybody reads.
+/// Most clients without a login or without TLS that a server remembers and lists: more than anybody reads.
 pub(crate) const CLIENTS_LISTED_MAX: usize = 64;
 
 /// The highest cost that a stored hash may have, since every login pays it on a server.

@@ -261,12 +261,6 @@ impl Caller {
         self.meter()?.wait(now)
     }
 
-    /// Whether it has limits.
-    #[must_use]
-    pub fn has_limits(&self) -> bool {
-        self.meter.is_some()
-    }
-
     /// Counts requests and bytes against its limits.
     pub fn charge(&self, now: Instant, requests: usize, bytes: usize) {
         if let (Some(mut meter), Some(user)) = (self.meter(), self.user()) {

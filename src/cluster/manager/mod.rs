@@ -43,11 +43,8 @@ use gtstore_protocol::limits::{REQUEST_TTL_MS_MAX, SECTORS_DEFAULT};
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::{Ages, Fault, Level, Managers, MemberState, Profile, Table, validate};
-use gtstore_protocol::types::{
-    ClusterId, ConnId, Epoch, Incarnation, Instant, KeyspaceId, NodeId, Now, RequestId,
-};
+use gtstore_protocol::types::{ClusterId, ConnId, Epoch, Instant, KeyspaceId, NodeId, Now, RequestId};
 use gtstore_protocol::wire::client::{ClientReply, ClusterCommand};
-use gtstore_protocol::wire::hello::{Identity, Server};
 use gtstore_protocol::wire::manager::{Join, ManagerToNode};
 use gtstore_protocol::wire::{decode_table, encode_table, table_level, table_sum};
 use io::{Input, Output};
@@ -356,13 +353,6 @@ impl Manager {
             contacts: 0,
             stopping: false,
         }
-    }
-
-    /// Who the manager is, for Hello.
-    #[must_use]
-    pub fn identity(&self) -> Identity {
-        let Table { cluster_id, level, .. } = self.table;
-        Identity { cluster_id, server: Server::Manager, incarnation: Incarnation(0), level }
     }
 
     /// The latest table, durable or about to be.

@@ -15,7 +15,7 @@ use super::*;
 use crate::limits::{MEMBERS_AWAITED_MS, REPORT_STALE_MS};
 use gtstore_engine::testing::SimDisk;
 use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Member};
-use gtstore_protocol::types::{DiskUuid, WallMs};
+use gtstore_protocol::types::{DiskUuid, Incarnation, WallMs};
 use gtstore_protocol::wire::Vitals;
 use gtstore_protocol::wire::client::ClientRequest;
 use gtstore_protocol::wire::manager::NodeToManager;
