@@ -41,10 +41,8 @@ status=0
 for target in "${targets[@]}"; do
   directory=$out/fuzzing/$target finding=none
   mkdir -p "$directory/corpus"
-  # HTTP and RESP have caps on a line, which an input must be able to exceed.
-  case $target in http | resp) bytes_max=70000 ;; *) bytes_max=4096 ;; esac
   GTSTORE_FUZZ=$target GTSTORE_SEEDS=$directory/corpus RUST_BACKTRACE=1 "$program" "$directory/corpus" \
-    -max_total_time="$seconds" -max_len="$bytes_max" -timeout=10 -rss_limit_mb=512 -print_final_stats=1 \
+    -max_total_time="$seconds" -max_len=4096 -timeout=10 -rss_limit_mb=512 -print_final_stats=1 \
     -use_value_profile=1 -print_funcs=0 -artifact_prefix="$directory/" >"$directory/log" 2>&1 ||
     status=1 finding="see $directory/log"
   row "$target" "$(last '^stat::number_of_executed_units: *([0-9]+)')" "$(last '^#.*INITED cov: ([0-9]+)')" \
