@@ -56,8 +56,8 @@ struct Flight {
     owner: Owner,
     /// Its id while it is at the node: the number of that send, and its place here.
     id: Option<RequestId>,
-    /// Where it was last sent.
-    keyspace: Option<KeyspaceId>,
+    /// Where it was last sent, and the other keyspaces of its transaction then.
+    keyspaces: Option<(KeyspaceId, Vec<KeyspaceId>)>,
     attempts: Attempts,
 }
 
@@ -87,7 +87,7 @@ impl Flights {
             ask,
             owner,
             id: None,
-            keyspace: None,
+            keyspaces: None,
             attempts: Attempts::default(),
         });
         if is_large {
@@ -175,7 +175,8 @@ impl Flights {
     /// The keyspace of a flight, if all that it names exist. A numbered database that does not is asked for.
     fn find_keyspace(&mut self, at: usize, table: Option<&Table>) -> Result<KeyspaceId, Rejection> {
         let table = table.ok_or(Rejection::NotServing { members: 0, needed: 1 })?;
-        let Flight { ask: Ask { database, key, what }, keyspace: last, attempts, .. } = &self.flights[at];
+        let Flight { ask: Ask { database, key, what }, keyspaces: last, attempts, .. } =
+            &mut self.flights[at];
         let mut find = |database: &Database| {
             let found = table.keyspace(database.keyspace()).map(|(id, _)| id);
             if found.is_none() && matches!(database, Database::Numbered(_)) {
@@ -184,12 +185,11 @@ impl Flights {
             }
             found.ok_or(Rejection::UnknownKeyspace)
         };
-        if let What::Command { others, .. } = what {
-            others.iter().try_for_each(|other| find(other).map(drop))?;
-        }
+        let others = if let What::Command { others, .. } = what { &others[..] } else { &[] };
+        let others = others.iter().map(&mut find).collect::<Result<_, _>>()?;
         let keyspace = find(database)?;
-        // The receipt of a write that may have been applied has gone with its keyspace.
-        if *last != Some(keyspace) && attempts.may_be_applied {
+        // A write's receipt goes with its keyspace, and a transaction's record may be in any of its keyspaces.
+        if last.replace((keyspace, others)) != *last && attempts.may_be_applied {
             return Err(Rejection::Stopping);
         }
         // The node lets this port send to addresses, so it cannot tell a client's key from one.
@@ -206,8 +206,7 @@ impl Flights {
     ) -> Option<(RequestId, DataRequest)> {
         self.sends = self.sends.wrapping_add(1);
         let (flight, id) = (&mut self.flights[at], RequestId(u64::from(self.sends) << 32 | at as u64));
-        (flight.id, flight.keyspace, flight.attempts.is_strong) =
-            (Some(id), Some(keyspace), keyspace.is_strong());
+        (flight.id, flight.attempts.is_strong) = (Some(id), keyspace.is_strong());
         let Ask { database, key, what } = &flight.ask;
         let terms = |quorum| Terms {
             keyspace: database.keyspace().to_owned(),
@@ -251,6 +250,34 @@ impl Flights {
                 let owner = self.remove(at);
                 self.failed.push((owner, reason));
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use gtstore_protocol::ring::KeyspaceSettings;
+    use gtstore_protocol::types::{ClientId, ClusterId, Key};
+
+    #[test]
+    fn a_transaction_in_doubt_is_not_repeated_after_a_flush_of_any_of_its_databases() {
+        for (flushed, may_be_applied, is_repeated) in
+            [(0, true, false), (1, true, false), (2, true, true), (1, false, true)]
+        {
+            let (mut table, settings) =
+                (Table::new(ClusterId(1), 1, 1), KeyspaceSettings::strong(1, Durability::Os));
+            let ids =
+                ["redis-0", "redis-1", "redis-2"].map(|name| table.create_keyspace(name, settings).unwrap());
+            let mut flights = Flights::new(Options { id: ClientId(1), durability: Durability::Os });
+            let what =
+                What::Command { encoded: "".into(), writes: true, others: vec![Database::Numbered(1)] };
+            flights.start(Ask { database: Database::Numbered(0), key: Key::new(), what }, Owner::Task(0, 0));
+            assert_eq!(flights.find_keyspace(0, Some(&table)), Ok(ids[0]));
+
+            flights.flights[0].attempts.may_be_applied = may_be_applied;
+            table.replace_keyspace(ids[flushed]).unwrap();
+            assert_eq!(flights.find_keyspace(0, Some(&table)).is_ok(), is_repeated, "database {flushed}");
         }
     }
 }
