@@ -27,7 +27,8 @@ pub(super) const TOO_MANY_ROUNDS: Reply = Fate::Transient.fixed_error(
 );
 
 pub(super) const FLUSH_UNKNOWN: Reply = Fate::Unknown.fixed_error(
-    "ERR outcome unknown: the manager has not confirmed the flush, and may yet carry it out; see `gtstore health`",
+    "ERR outcome unknown: the manager has not confirmed the flush, and may yet carry it out, which would also \
+     delete the keys written until then; see `gtstore health`",
 );
 
 /// The reply for a refusal.
