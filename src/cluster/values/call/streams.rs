@@ -6,6 +6,9 @@ use crate::values::reply::Reply;
 use crate::values::table::Keys;
 use bytes::Bytes;
 
+/// Most memory of the words before the keys, which a read that is split repeats for each stream.
+const REPEATED_BYTES_MAX: usize = 1024;
+
 impl Call {
     /// For an XREAD with `$` or `+`, a read whose reply is for [`Call::anchored`]. A wait must begin with it, or each
     /// attempt would look behind the entries that it has waited for.
@@ -35,12 +38,17 @@ impl Call {
         self.as_xread(&request, [PROBE.into(), group.clone(), consumer.clone()])
     }
 
-    /// An XREAD or an XREADGROUP as one command for each stream that it names, with that key.
+    /// An XREAD or an XREADGROUP as one command for each stream that it names, with that key. None if its options are
+    /// too long to repeat.
     #[must_use]
     pub fn by_stream(&self) -> Option<Vec<(Bytes, Self)>> {
         let keys = self.stream_request()?.keys;
+        let options = &self.args[..keys.start];
+        if size_of_val(options) + options.iter().map(Bytes::len).sum::<usize>() > REPEATED_BYTES_MAX {
+            return None;
+        }
         let piece = |(key, id): (&Bytes, &Bytes)| {
-            let args = self.args[..keys.start].iter().chain([key, id]).cloned().collect();
+            let args = options.iter().chain([key, id]).cloned().collect();
             (key.clone(), Self { spec: self.spec, args })
         };
         Some(self.args[keys.clone()].iter().zip(&self.args[keys.end..]).map(piece).collect())

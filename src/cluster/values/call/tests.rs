@@ -312,3 +312,15 @@ fn the_manual_lists_every_command_on_data() {
         assert!(listed.contains(&spec.name.to_uppercase()[..]), "docs/redis.md lacks {}", spec.name);
     }
 }
+
+#[test]
+fn a_read_of_streams_is_split_only_if_its_options_are_short() {
+    let pieces = |options: &str| {
+        let line = format!("XREADGROUP GROUP g {options} STREAMS a b > >");
+        let call = Call::parse(line.split(' ').map(|word| word.to_owned().into()).collect()).unwrap();
+        call.by_stream().map(|pieces| pieces.len())
+    };
+    assert_eq!(pieces(&format!("{} COUNT 10 BLOCK 1000 NOACK", "c".repeat(500))), Some(2));
+    assert_eq!(pieces(&format!("c{}", " NOACK".repeat(100))), None);
+    assert_eq!(pieces(&"c".repeat(1000)), None);
+}

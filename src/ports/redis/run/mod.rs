@@ -12,7 +12,7 @@
 //! | `task`, `turns`, `random` | what the following have in common |
 //! | `work` | commands that must take effect together |
 //! | `direct` | a MULTI or one command as a run |
-//! | `general` | which of the next four tasks carries out commands that are in no run |
+//! | `general` | which task carries out commands that are in no run |
 //! | `plain` | GET and SET as a native get or put |
 //! | `multi` | MULTI, MSET and the like: a batch for each key, in one transaction |
 //! | `across` | scripts, and commands that combine keys: read, run here, and commit if nothing has changed |
@@ -20,6 +20,7 @@
 //! | `rerun` | such commands as a run again, if they are too large for that |
 //! | `scripts` | the stored texts of scripts |
 //! | `pop`, `look`, `shift` | an attempt at a blocking pop; whether one is worth it; LMOVE |
+//! | `streams` | XREADGROUP on streams of several groups |
 //! | `watch` | WATCH and WAIT |
 //! | `listing` | SCAN, KEYS, DBSIZE, RANDOMKEY and FLUSHDB |
 //! | `eventual` | commands in eventual keyspaces |

@@ -3,6 +3,7 @@
 //! Redis delivers nothing if one of the streams lacks the group, but each leader sees only its own. So this task first
 //! reads whether one would fail, and then leaves the command to [`Multi`].
 
+use super::across::Across;
 use super::ask::{Ask, Ran};
 use super::errors::{UNEXPECTED, needs_strong, refusal};
 use super::io::Database;
@@ -26,10 +27,14 @@ impl Task for GroupRead {
         if scene.local.is_eventual(&self.database) {
             return Err(needs_strong(self.call.spec.name));
         }
+        let work = || Work::of(self.database.clone(), self.call.clone());
         if answers.is_empty() {
-            let probes = self.call.probe().and_then(|probe| probe.by_stream()).ok_or(UNEXPECTED)?.into_iter();
-            let asks =
-                probes.map(|(key, it)| Ask::batch(&self.database, &key, Head::default().run_all(&[it], 1)));
+            let Some(probes) = self.call.probe().and_then(|probe| probe.by_stream()) else {
+                return Ok(Next::Become(Box::new(Across::new(work()))));
+            };
+            let asks = probes
+                .into_iter()
+                .map(|(key, it)| Ask::batch(&self.database, &key, Head::default().run_all(&[it], 1)));
             return Ok(Next::Fetch(asks.collect()));
         }
         for answer in answers {
@@ -38,7 +43,7 @@ impl Task for GroupRead {
                 return Ok(Next::Done(error));
             }
         }
-        Ok(Next::Become(Box::new(Multi::new(Work::of(self.database.clone(), self.call.clone())))))
+        Ok(Next::Become(Box::new(Multi::new(work()))))
     }
 }
 
