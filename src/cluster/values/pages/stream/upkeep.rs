@@ -16,15 +16,7 @@ impl Trees<'_> {
         if self.state.id.is_none() {
             self.reclaim(usize::MAX)?;
         } else if self.has_waste() && book.written_bytes() < PAGES_WRITTEN_BYTES_MAX / 4 {
-            let (mark, state) = (book.mark(), self.state.clone());
-            match self.shrink() {
-                // The command needs none of that, so it must not fail for it.
-                Err(Fault::ReadsTooMuch | Fault::WritesTooMuch) => {
-                    book.undo(mark);
-                    self.state = state;
-                }
-                shrunk => shrunk?,
-            }
+            self.shrink_within_limits()?;
         }
         if self.state.id.is_none() && self.head_bytes() > book.page_bytes() {
             let id = book.source.new_id();
@@ -39,6 +31,27 @@ impl Trees<'_> {
     /// As a flat value, unless that would have far more than `bytes_max`. Its pages stay.
     pub(in crate::values) fn into_flat(mut self, bytes_max: usize) -> Result<Option<Bytes>, Fault> {
         Ok(self.flatten(bytes_max)?.then(|| self.encode()))
+    }
+
+    /// Shrinks as far as the step has room. The command needs none of that, so it must not fail for it.
+    ///
+    /// Sizes are averages, so a part may have far more pages than expected. Each write would then fail at the same
+    /// part. The smallest one fits even if each item has a page to itself.
+    fn shrink_within_limits(&mut self) -> Result<(), Fault> {
+        let (book, state) = (self.sheaf.book, self.state.clone());
+        let mark = book.mark();
+        for divisor in [1, 8, 128] {
+            match if divisor == 1 { self.shrink() } else { self.reclaim(STREAM_RECLAIMED_BYTES / divisor) } {
+                // The command's own entry is yet to be written.
+                Ok(()) if book.written_bytes() <= PAGES_WRITTEN_BYTES_MAX / 4 * 3 => break,
+                Ok(()) | Err(Fault::ReadsTooMuch | Fault::WritesTooMuch) => {
+                    book.undo(mark);
+                    self.state = state.clone();
+                }
+                Err(fault) => return Err(fault),
+            }
+        }
+        Ok(())
     }
 
     /// Deletes a part of what is marked. If that is much and little stays, it leaves the old pages to the sweep.

@@ -97,6 +97,21 @@ fn a_backlog_is_read_in_parts_and_a_destroyed_group_leaves_nothing() {
 }
 
 #[test]
+fn waste_with_more_pages_than_one_step_can_delete_goes_in_parts() {
+    let mut shard = Shard::new(PAGE_BYTES);
+    add(&mut shard, 1..9001, 1);
+    let pages = shard.pages.len();
+    shard.run("XGROUP CREATE s g 0");
+    let read = format!("XREADGROUP GROUP g {} STREAMS s >", "c".repeat(1000));
+    while matches!(shard.run(&read), Reply::Keyed(_)) {}
+    assert!((shard.pages.len() - pages) * WRITTEN_BYTES_MIN > PAGES_WRITTEN_BYTES_MAX);
+    assert_eq!(shard.run("XGROUP DESTROY s g"), Reply::Integer(1));
+    add(&mut shard, 9001..9005, 1);
+    shard.sweep();
+    assert!(shard.pages.len() <= pages + 1, "{} pages", shard.pages.len());
+}
+
+#[test]
 fn a_wait_is_anchored_and_probed_without_a_write() {
     let parse =
         |line: &str| Call::parse(line.split(' ').map(|word| word.to_owned().into()).collect()).unwrap();
