@@ -30,6 +30,8 @@ struct After<'a, 'v> {
     args: &'a [Bytes],
     view: &'a View<'v>,
     journal: &'a Journal,
+    /// It is a SET or an MSETEX with KEEPTTL.
+    keeps_ttl: bool,
 }
 
 impl<'c> Before<'c> {
@@ -44,7 +46,14 @@ impl<'c> Before<'c> {
 
     /// Notes the events of the command, which has run.
     pub(in crate::values) fn note(self, reply: &Reply, view: &View<'_>, journal: &Journal) {
-        let (after, name) = (After { args: &self.call.args, view, journal }, self.call.spec.name);
+        let (args, name) = (&self.call.args, self.call.spec.name);
+        let first_option = match name {
+            "set" => 3,
+            "msetex" => 2 + 2 * self.keys.len(),
+            _ => args.len(),
+        };
+        let keeps_ttl = args.iter().skip(first_option).any(|word| word.eq_ignore_ascii_case(b"keepttl"));
+        let after = After { args, view, journal, keeps_ttl };
         match (name, &self.keys[..]) {
             _ if matches!(reply, Reply::Error(_)) => {}
             ("rename" | "renamenx", &[source, target])
@@ -99,11 +108,9 @@ impl After<'_, '_> {
     /// Notes what a command of this name has done to one key.
     fn note_write(&self, name: &str, key: Key<'_>) {
         let (exists, expires) = (self.view.kind_of(key.name).is_some(), self.view.expires(key.name));
-        let has =
-            |option: &str| self.args.iter().skip(3).any(|word| word.eq_ignore_ascii_case(option.as_bytes()));
         let event = match name {
-            "msetex" if expires && !has("keepttl") => return self.note_replacement(key, &["expire", "set"]),
-            "set" | "setex" | "psetex" if expires && !(name == "set" && has("keepttl")) => {
+            "msetex" if expires && !self.keeps_ttl => return self.note_replacement(key, &["expire", "set"]),
+            "set" | "setex" | "psetex" if expires && !self.keeps_ttl => {
                 return self.note_replacement(key, &["set", "expire"]);
             }
             "set" | "setex" | "psetex" | "setnx" | "getset" | "mset" | "msetnx" | "msetex" | "bitop" => {
@@ -256,4 +263,24 @@ impl After<'_, '_> {
 /// Whether a word of ZADD comes before its first score.
 fn is_option(word: &[u8]) -> bool {
     ["nx", "xx", "gt", "lt", "ch", "incr"].iter().any(|option| word.eq_ignore_ascii_case(option.as_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::values::pages::Book;
+
+    #[test]
+    fn only_the_options_of_msetex_say_whether_it_sets_an_expiry() {
+        let book = Book::blank().keeping_events(true);
+        let mut view = View::new(1, 0, 100).with_book(Some(&book));
+        for (line, expires) in [("MSETEX 1 k keepttl EX 9", true), ("MSETEX 1 k v KEEPTTL", false)] {
+            Call::parse(line.split(' ').map(Bytes::from).collect()).unwrap().run(&mut view);
+            assert_eq!(
+                book.journal().unwrap().take().contains(&("k".into(), Event::EXPIRE)),
+                expires,
+                "{line}"
+            );
+        }
+    }
 }
