@@ -120,6 +120,7 @@ enum Order {
     /// One command. It is refused if it fails, or if its reply is not this string.
     Insist(Option<Bytes>),
     Look,
+    /// Only earlier releases have sent one with a change, which a stored lock may still hold.
     Store(Change),
     Fetch {
         ticket: Ticket,
@@ -175,16 +176,10 @@ impl Head {
         Action::Redis { batch: self.begin(&Order::Look, 0).into_bytes(), writes: false, grows: false }
     }
 
-    /// Makes a change. Without one it only tests its guard.
+    /// Only tests its guard.
     #[must_use]
-    pub fn store(self, change: Change) -> Action {
-        let bytes = change.iter().flatten().map(|stored| stored.bytes.len()).next();
-        let (writes, grows) = (change.is_some(), bytes.is_some());
-        Action::Redis {
-            batch: self.begin(&Order::Store(change), bytes.unwrap_or(0)).into_bytes(),
-            writes,
-            grows,
-        }
+    pub fn check(self) -> Action {
+        Action::Redis { batch: self.begin(&Order::Store(None), 0).into_bytes(), writes: false, grows: false }
     }
 
     fn with_calls<'a>(self, order: &Order, calls: impl Iterator<Item = &'a Call> + Clone) -> Action {
@@ -363,8 +358,8 @@ fn run_calls(
             // The empty key is stored under another name, and so has no pages.
             view = view.with_book(paging.filter(|it| Some(it.key) == key.as_ref()).map(|it| it.book));
         }
-        // The pages of other keys are not the sender's to use.
-        if view.book().is_some() && call.keys().any(|named| Some(named) != key.as_ref()) {
+        // Other keys and their pages are not the sender's to use.
+        if call.keys().any(|named| Some(named) != key.as_ref()) {
             return Err(Status::Unmet);
         }
         let reply = call.run(&mut view);

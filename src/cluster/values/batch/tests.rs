@@ -69,6 +69,13 @@ fn a_value_within_the_error_of_the_clocks_lives_and_keeps_its_expiry() {
     assert_eq!(register.expiry, Some(WallMs(NOON + 2)));
 }
 
+#[test]
+fn a_batch_that_names_a_second_key_is_refused() {
+    let mut register = Register::default();
+    assert_eq!(run_as(1, &mut register, batch(&["MSET k 1 other 2"])), []);
+    assert_eq!(run_as(2, &mut register, batch(&["GET k"])), [Reply::Nil]);
+}
+
 proptest! {
     #[test]
     fn a_damaged_batch_causes_no_panic(damage in prop::collection::vec(any::<(usize, u8)>(), 1..4), writes: bool) {

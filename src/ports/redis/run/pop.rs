@@ -110,7 +110,7 @@ impl Pop {
                 batches.push((
                     &self.database,
                     key,
-                    Head { guard: Some(seen.mark), ..Head::default() }.store(None),
+                    Head { guard: Some(seen.mark), ..Head::default() }.check(),
                 ));
                 continue;
             }
