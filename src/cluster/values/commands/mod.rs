@@ -36,7 +36,7 @@ pub use awaited::count_awaited;
 pub(super) use numbers::add_integers;
 pub use numbers::integer;
 pub use reach::Surroundings;
-pub use view::{KEYSPACE_FULL, NOT_PORTABLE, Stored, View};
+pub use view::{KEYSPACE_FULL, Stored, View};
 pub use words::reply_too_large;
 pub(super) use words::timeout_ms;
 pub(super) use work::{ELEMENT_TOO_LARGE, TOO_MANY_PAGES, TOO_MUCH_WORK, Work, is_over_budget};

@@ -19,7 +19,7 @@ use twox_hash::XxHash3_64;
 pub(super) const DAMAGED: Reply = Reply::fixed_error("ERR the key's stored value is damaged; DEL removes it");
 
 /// The error for a command that would have to take a large collection to another key or node.
-pub const NOT_PORTABLE: Reply = Reply::fixed_error(
+pub(super) const NOT_PORTABLE: Reply = Reply::fixed_error(
     "ERR this command must copy a whole collection, which may then have at most 1 MiB; move its elements in parts",
 );
 

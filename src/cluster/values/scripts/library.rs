@@ -51,8 +51,8 @@ impl Library {
     }
 
     /// The number of its scripts.
-    #[must_use]
-    pub fn count(&self) -> usize {
+    #[cfg(test)]
+    pub(super) fn count(&self) -> usize {
         self.0.new.len() + self.0.old.len()
     }
 }

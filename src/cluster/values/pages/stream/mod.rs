@@ -83,7 +83,7 @@ impl Pages for NoPages {
 }
 
 impl Book<'_> {
-    /// For a stream that cannot have pages.
+    /// A book without pages, in which every collection stays flat.
     pub(in crate::values) fn blank() -> Self {
         Self::new(&NoPages)
     }
