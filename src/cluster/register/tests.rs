@@ -1,12 +1,15 @@
 //! What commands do to a register, and that none is applied twice.
 
 use super::*;
+use crate::values::batch::Head;
+use crate::values::call::Call;
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::ring::Slot;
 use gtstore_protocol::types::{Ballot, ClientId, Epoch, NodeId};
 use gtstore_protocol::version::{Content, Sibling};
 use gtstore_protocol::wire::client::{Action, Condition};
 use gtstore_protocol::wire::codec::Writer;
-use gtstore_protocol::wire::peer::Envelope;
+use gtstore_protocol::wire::peer::{Envelope, PartOp};
 use proptest::prelude::*;
 
 const NOON: u64 = 1_800_000_000_000;
@@ -269,4 +272,14 @@ proptest! {
         let expected = (!is_list && !is_held).then_some((version, &value[..]));
         prop_assert_eq!(plain_string(sibling.content.value().unwrap(), sibling.stamp), expected);
     }
+}
+
+#[test]
+fn a_trial_fails_at_a_limit_that_its_commit_would_not_have() {
+    let rules = Rules { value_bytes_max: VALUE_BYTES_MAX, redis_bytes_max: VALUE_BYTES_MAX, ..at(0) };
+    let call = Call::parse(["SETRANGE", "k", "2000000", "a"].map(Bytes::from).to_vec()).unwrap();
+    let action = Head { time: Some(WallMs(NOON)), ..Head::default() }.run_all(&[call], 1);
+    let ops = [PartOp { action: Some(action), ttl_ms: None }];
+    let failure = |rules| Register::default().run_ops(&ops, Stamp(1), &rules, None).failure;
+    assert_eq!([rules, rules.unlimited()].map(failure), [Some(Status::TooLarge), None]);
 }

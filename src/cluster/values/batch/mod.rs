@@ -348,7 +348,8 @@ fn run_calls(
     let reprieve = Reprieve::grant(&mut stored, now);
     let bytes_max = held_bytes + reader.left() + REDIS_TRIAL_BYTES_MAX / keys.max(1);
     view.work().share_among(keys);
-    let mut is_alone = keys == 1;
+    // A batch with a time is in a transaction. Its commit has no limits, and would do what its trial has refused.
+    let mut is_alone = keys == 1 && head.time.is_none();
     while reader.left() > 0 {
         let words = Field::<Words>::read(&mut reader, "words").map_err(|_| Status::Unmet)?;
         let call = Call::parse(words).map_err(|_| Status::Unmet)?;
