@@ -14,7 +14,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
     /// Replays a listed segment from its index file if that is valid, otherwise from the segment.
     pub(super) fn sealed(&mut self, segment: (u64, u64)) -> Result<(), RecoveryError> {
         let (start, end) = segment;
-        let last_byte = SEGMENT_HEADER_BYTES as u64 + (end - start) - 1;
+        let last_byte = (end - start - 1).saturating_add(SEGMENT_HEADER_BYTES as u64);
         let tail = read_what_is_left(self.storage, FileName::Segment(start), last_byte, 1)?;
         let index = index_file::read(self.storage, segment, self.mode.planted)?;
         if !self.mode.reads_all

@@ -481,3 +481,12 @@ fn a_damaged_byte_is_reported_and_nothing_that_was_never_written_is_told() {
         }
     }
 }
+
+#[test]
+fn a_segment_that_is_listed_as_longer_than_any_file_is_cut_short() {
+    let (mut disk, end) = (log(2).disk, u64::MAX - 1);
+    let manifest = Manifest { sealed: vec![(0, end)], high_water: end, ..Manifest::default() };
+    replace(&mut disk, FileName::Manifest, &manifest.encode()).unwrap();
+    let (found, seqs) = plain(&mut disk);
+    assert_eq!((places(&found), seqs), (vec![None], all(2)));
+}
