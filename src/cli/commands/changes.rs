@@ -103,6 +103,9 @@ write to the copy. Keys arrive one by one, so the copy may have a part of a tran
 Its position is kept in the other cluster's keyspace 'mirrors', so it goes on where it was, from
 any machine. A second mirror to the same keyspace waits, and takes over if the first one dies.
 
+If the source is made anew, as by a FLUSHDB of 10,000 keys or more, it keeps the copy and
+exits with 6. It then needs --replace.
+
 Options:
   --to HOST[:PORT]     the other cluster: its manager, and perhaps nodes, with commas
   -k NAME              the keyspace

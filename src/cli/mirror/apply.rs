@@ -1,7 +1,7 @@
 //! Makes keys at the target what the source's events say. Every step may be repeated.
 
 use crate::exit::warn;
-use crate::files::collection::copy::copy;
+use crate::files::collection::copy::{about, copy};
 use gtstore_client::store::{applied, entry, executed, written};
 use gtstore_client::{
     Action, Answer, Call, Command, Condition, Context, Entry, Error, ErrorKind, Item, Key, Lock, Reason,
@@ -117,11 +117,6 @@ impl Ends<'_> {
 /// Fails once the lock is lost.
 pub(super) fn check(lock: &Lock) -> Result<(), Error> {
     lock.is_held().then_some(()).ok_or_else(|| Error::new(ErrorKind::Failed, "the mirror's lock has run out"))
-}
-
-/// An error of the target. It has no reason, which would be explained by the source's keyspaces.
-fn about(key: &[u8], error: Error) -> Error {
-    Error::new(error.kind, format!("the key {} at the target: {}", quoted(key), error.text))
 }
 
 /// The item that writes a value with its expiry.

@@ -26,7 +26,8 @@ use gtstore_client::{
     Target, WatchEvent, WatchFrom, Watched,
 };
 use gtstore_net::{clock, random};
-use gtstore_protocol::ring::Table;
+use gtstore_protocol::client::keyspaces::KeyspaceCall;
+use gtstore_protocol::ring::{KeyspaceLimits, LimitsChoice, Table};
 use gtstore_protocol::text::counted;
 use gtstore_protocol::types::{Instant, KeyspaceId};
 use gtstore_server::console::say;
@@ -104,9 +105,10 @@ fn credentials(asked: &Mirror) -> Result<Credentials, Failure> {
 }
 
 /// Makes a keyspace of the target, and waits until its nodes know of it.
-fn create(store: &mut Store, settings: KeyspaceSettings) -> Result<(), Error> {
+fn create(store: &mut Store, settings: KeyspaceSettings, limits: LimitsChoice) -> Result<(), Error> {
     let name = keyspace_name(store.options()).to_owned();
-    store.create_keyspace(&name, settings)?;
+    let call = KeyspaceCall::create(store.table(Target::Manager)?, &name, settings)?;
+    store.keyspace_call(call.limited(limits)?)?;
     let until = clock::mono().after(MIRROR_LEASE);
     while store.get("?").is_err_and(|error| error.reason == Some(Reason::UnknownKeyspace))
         && clock::mono() < until
@@ -114,6 +116,13 @@ fn create(store: &mut Store, settings: KeyspaceSettings) -> Result<(), Error> {
         std::thread::sleep(MIRROR_PAUSE);
     }
     Ok(())
+}
+
+/// A copy gets the source's limit on values if that is raised. It gets no lower limit and no bound, with which
+/// it would refuse or evict keys that the source has.
+fn limits_of_copy(table: &Table, source: KeyspaceId) -> LimitsChoice {
+    let bytes_max = table.limits_of(source).value_bytes_max.max(KeyspaceLimits::DEFAULT.value_bytes_max);
+    LimitsChoice { value_bytes_max: Some(bytes_max), ..LimitsChoice::default() }
 }
 
 impl<'a> Run<'a> {
@@ -143,7 +152,8 @@ impl<'a> Run<'a> {
             ));
         }
         match there.keyspace(&name) {
-            None => create(&mut target, fitted(id, keyspace.settings, there.n)).map_err(at_target)?,
+            None => create(&mut target, fitted(id, keyspace.settings, there.n), limits_of_copy(&table, id))
+                .map_err(at_target)?,
             Some((copy, it))
                 if copy.is_strong() == id.is_strong()
                     && it.settings.conflict == keyspace.settings.conflict => {}
@@ -154,8 +164,12 @@ impl<'a> Run<'a> {
             }
         }
         if there.keyspace(record::KEYSPACE).is_none() {
-            create(&mut records, KeyspaceSettings::strong(there.usual_n(), Durability::Sync))
-                .map_err(at_target)?;
+            create(
+                &mut records,
+                KeyspaceSettings::strong(there.usual_n(), Durability::Sync),
+                LimitsChoice::default(),
+            )
+            .map_err(at_target)?;
         }
         Ok(Self {
             source: source_of(&table, id),
@@ -305,7 +319,8 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         let text = format!(
-            "{name:?} is another keyspace now. The copy is kept; run this once with --replace to drop it"
+            "{name:?} is another keyspace now: it was made anew, or emptied by a large FLUSHDB. The copy is kept; \
+             run this once with --replace to drop it"
         );
         Err(Failure::new(Exit::Conflict, text))
     }

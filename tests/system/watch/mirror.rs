@@ -5,7 +5,7 @@ use crate::common::cluster::Cluster;
 use crate::common::process::Process;
 use crate::common::{PATIENCE, wait_until};
 use crate::http::client::Http;
-use crate::redis::client::Client;
+use crate::redis::client::{Client, Value};
 use gtstore::client::{Conflict, Durability};
 use std::time::Duration;
 
@@ -63,6 +63,44 @@ fn strings_expiries_and_collections_arrive_and_a_restarted_mirror_goes_on() {
     for line in reads.into_iter().chain(["ZRANGE zset 0 -1 WITHSCORES"]) {
         assert_eq!(copy.ask(line), redis.ask(line), "{line}");
     }
+}
+
+#[test]
+fn a_string_over_the_usual_limit_arrives() {
+    let (mut source, mut target) = (Cluster::new(1, 1), Cluster::new(1, 1));
+    let create = ["keyspace", "create", "redis-0", "--strong", "--max-value-bytes", "16MiB"];
+    assert!(start(&source, &create).wait().success());
+    let mut redis = Client::of(&mut source.nodes[0]);
+    wait_until("the raised limit", || (redis.ask("SETRANGE long 8999999 x") == "9000000").then_some(()));
+    mirror(&source, &target, &["-k", "redis-0"]).logged.after("caught up");
+    assert_eq!(Client::of(&mut target.nodes[0]).ask("STRLEN long"), "9000000");
+}
+
+#[test]
+fn a_mirror_outlasts_streams_that_expire_or_are_made_anew_while_it_copies_them() {
+    let (mut source, mut target) = (Cluster::new(1, 1), Cluster::new(1, 1));
+    source.create_strong("redis-0", Durability::Os);
+    let running = mirror(&source, &target, &["-k", "redis-0"]);
+    running.logged.after("caught up");
+    let mut redis = Client::of(&mut source.nodes[0]);
+    let mut make = |key: &str, ids: [u32; 2], ttl_ms: u32| {
+        let script = format!(
+            "redis.call('DEL', KEYS[1]) for id = {}, {} do redis.call('XADD', KEYS[1], id, 'f', 'v') end \
+             return redis.call('PEXPIRE', KEYS[1], {ttl_ms})",
+            ids[0], ids[1]
+        );
+        assert_eq!(redis.call(&["EVAL", &script, "1", key]).unwrap(), Value::Integer(1));
+    };
+    for round in 1..=20 {
+        make(&format!("brief{round}"), [1, 300], 3 * round);
+        for _ in 0..10 {
+            make("remade", [99, 99], 900_000);
+            make("remade", [1, 2], 900_000);
+        }
+    }
+    make("remade", [1, 3], 900_000);
+    let mut copy = Client::of(&mut target.nodes[0]);
+    wait_until("the last stream", || (copy.ask("XLEN remade") == "3").then_some(()));
 }
 
 #[test]
