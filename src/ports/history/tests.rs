@@ -4,8 +4,10 @@ use super::entry::{Body, Event, Tone};
 use super::figures::REQUESTS;
 use super::limits::EVENTS_KEPT;
 use super::*;
+use gtstore_cluster::access::native;
 use gtstore_protocol::ring::{Member, MemberState};
 use gtstore_protocol::types::{DiskUuid, WallMs};
+use gtstore_protocol::wire::client::{ClientRequest, Request};
 
 const CLUSTER: ClusterId = ClusterId(7);
 const START_MS: u64 = 1_800_000_000_000;
@@ -135,6 +137,27 @@ fn a_change_names_its_user_only_if_no_other_has_asked_for_it() {
         let (_, last) = store.events(0..=u64::MAX).next().unwrap();
         assert_eq!((&*last.user, &last.deed), (user, &format!("renamed keyspace {old} to {new}")));
     }
+}
+
+#[test]
+fn each_partition_and_each_healing_is_one_event() {
+    let mut world = World::new(1);
+    world.run(3);
+    let (partition, healing) = ([Some(2), Some(1), None], [None; 3]);
+    for peers in [partition, partition, healing, partition] {
+        for peer in peers {
+            let request = ClientRequest::Faults { drop_from: Vec::from_iter(peer.map(NodeId)) };
+            let (action, detail) = native::change(&Request::at_manager(&request), None).unwrap();
+            let intent = Intent { user: "ann".into(), action: action.into(), detail };
+            world.servers[1].intend(world.now.mono, intent);
+        }
+        world.run(2);
+    }
+    let store = world.servers[0].store.lock();
+    let deeds: Vec<_> =
+        store.events(0..=u64::MAX).filter(|it| it.1.user == "ann").map(|it| &it.1.deed).collect();
+    let injection = "requested a fault injection";
+    assert_eq!(deeds, [injection, "requested the end of the injected faults", injection]);
 }
 
 #[test]

@@ -100,11 +100,16 @@ impl Witness {
             self.deeds.extend(deeds.map(|deed| ((now, time), deed)));
         }
         events.extend(self.verdict.take().and_then(|verdict| of_verdict(verdict, store, until)));
+        // A partition also heals the nodes that are on none of its sides.
+        if self.intents.iter().any(|it| changes::injects(&it.1)) {
+            self.intents.retain(|it| it.1.action != "faults" || changes::injects(&it.1));
+        }
         self.intents.retain(|(at, intent)| {
             let Some(event) = changes::of_intent(intent) else { return now < at.after_ms(SAME_EVENT_MS) };
             // One command may ask every node.
             let mut recent = store.events(time.saturating_sub(SAME_EVENT_MS)..=until).map(|it| it.1);
-            if !events.contains(&event) && !recent.any(|it| *it == event) {
+            let last = recent.find(|it| it.kind == event.kind && it.user == event.user);
+            if !events.contains(&event) && last != Some(&event) {
                 events.push(event);
             }
             false
