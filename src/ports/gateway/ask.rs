@@ -2,7 +2,7 @@
 //!
 //! This module only makes the calls. [`survey`] decides whom to ask and reads the replies.
 
-use super::problem::{failed, problem};
+use super::problem::{failed, mismatch, problem};
 use super::{Answered, Gateway, Next};
 use crate::report::json::json_status;
 use crate::report::names::Names;
@@ -29,11 +29,7 @@ pub(super) fn ask_status(
     let question = survey::status();
     Next::ask(question.call(Target::Any), 0, move |gateway, now, outcome| {
         let status = question.read(Ok(outcome.map_err(|error| failed(&error))?));
-        then(
-            gateway,
-            now,
-            status.map_err(|_| problem(500, "internal", "the reply does not match the request"))?,
-        )
+        then(gateway, now, status.map_err(|_| mismatch())?)
     })
 }
 

@@ -2,7 +2,7 @@
 
 use super::ask::ask_table;
 use super::params::{Params, Terms, Use};
-use super::problem::{failed, not_found, problem, wrong};
+use super::problem::{failed, no_keyspace, not_found, wrong};
 use super::tags::{self, Conditions};
 use super::{Answered, Next, access};
 use crate::report::json::{json_owners, json_provenance, json_siblings, json_steps, object};
@@ -170,7 +170,7 @@ pub(super) fn owners(key: Key, mut params: Params) -> Answered {
     params.finish()?;
     ask_table(move |_, _, table| {
         let Some((_, keyspace)) = table.keyspace(&name) else {
-            return Err(problem(404, "unknown_keyspace", "there is no such keyspace"));
+            return Err(no_keyspace());
         };
         respond(json_owners(&table, keyspace.settings.n, &key))
     })

@@ -7,7 +7,7 @@ use super::ask::{ask_each, ask_status, ask_table};
 use super::key_details::{Row, describe, row_of};
 use super::keys::respond;
 use super::params::Params;
-use super::problem::{problem, wrong};
+use super::problem::{no_keyspace, problem, wrong};
 use crate::limits::HTTP_VALUE_BYTES_MAX;
 use crate::report::json::object;
 use crate::report::survey::{self, Roster};
@@ -67,7 +67,7 @@ pub(super) fn keys(now: Now, mut params: Params) -> Answered {
     params.finish()?;
     ask_table(move |_, _, table| {
         let Some((id, settings)) = table.keyspace(&keyspace).map(|(id, it)| (id, it.settings)) else {
-            return Err(problem(404, "unknown_keyspace", "there is no such keyspace"));
+            return Err(no_keyspace());
         };
         ask_status(move |_, _, status| {
             let mut merge =

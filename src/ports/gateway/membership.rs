@@ -5,7 +5,7 @@
 use super::ask::{ask_each, ask_members, ask_status, ask_table_of};
 use super::keys::respond;
 use super::params::Params;
-use super::problem::{failed, json_problem, other_method, problem, wrong};
+use super::problem::{failed, json_problem, mismatch, other_method, problem, wrong};
 use super::{Answered, Next};
 use crate::report::eviction::{self, Loss, evicted_by};
 use crate::report::heat::Heat;
@@ -188,7 +188,7 @@ fn command(command: ClusterCommand, then: impl FnOnce(ClusterPlan) -> Answered +
     Next::ask(call, 0, move |_, _, outcome| {
         let answer = outcome.map_err(|error| if only_reads { failed(&error) } else { not_done(&error) })?;
         let Answer::Told(ClientReply::Plan(plan)) = answer else {
-            return Err(problem(500, "internal", "the reply does not match the request"));
+            return Err(mismatch());
         };
         then(plan)
     })

@@ -13,7 +13,7 @@
 //!
 //! | file | owns |
 //! |---|---|
-//! | `http` | requests and responses as bytes |
+//! | `io` | inputs and outputs |
 //! | `guard`, `cors` | host and cross-site checks; the origins that may ask |
 //! | `access` | the checks of a caller's rights |
 //! | `admin` | users, tokens, certificates, the mode and the audit; the web console's login |

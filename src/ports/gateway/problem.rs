@@ -48,6 +48,16 @@ pub(super) fn no_route() -> Response {
     problem(404, "no_route", "there is nothing at this path; see /v1/openapi.json")
 }
 
+/// 404: an unknown keyspace.
+pub(super) fn no_keyspace() -> Response {
+    problem(404, UNKNOWN_KEYSPACE, "there is no such keyspace")
+}
+
+/// 500: a server has answered with the reply to another kind of request.
+pub(super) fn mismatch() -> Response {
+    problem(500, "internal", "the reply does not match the request")
+}
+
 /// 405, with the methods that the route has.
 pub(super) fn other_method(detail: &str, allowed: &str) -> Response {
     problem(405, "method_not_allowed", detail).with("Allow", allowed)

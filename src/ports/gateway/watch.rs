@@ -6,7 +6,7 @@
 use super::ask::{ask_status, ask_table};
 use super::events::{BEAT, stream, turn_away};
 use super::params::Params;
-use super::problem::{problem, status_of, wrong};
+use super::problem::{no_keyspace, status_of, wrong};
 use super::{Answered, Gateway, Next, Output, access};
 use crate::limits::HTTP_WATCHES_MAX;
 use crate::report::json::{json_event, object};
@@ -68,7 +68,7 @@ pub(super) fn watch(gateway: &Gateway, request: &Request, mut params: Params) ->
         caller.map_or(Ok(()), |caller| access::permit_watch(caller, &subject))?;
         ask_table(move |_, _, table| match table.keyspace(&subject.keyspace) {
             Some(_) => Ok(Next::Watch(stream(""), Box::new((subject, from)))),
-            None => Err(problem(404, "unknown_keyspace", "there is no such keyspace")),
+            None => Err(no_keyspace()),
         })
     })
 }

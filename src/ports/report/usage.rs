@@ -1,7 +1,7 @@
 //! Adds up what the nodes store: the size of each keyspace, and each node's disk.
 
-use super::json::object;
-use super::survey::{Replies, Roster, answered, silent};
+use super::json::{json_silent, object};
+use super::survey::{Replies, Roster, answered};
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{Health, KeyspaceId};
 use gtstore_protocol::wire::StorageUse;
@@ -69,6 +69,6 @@ pub(crate) fn json_usage(table: &Table, replies: &Replies<StorageUse>) -> Map<St
     object([
         ("keyspaces", json_keyspaces(table, replies)),
         ("nodes", nodes.collect()),
-        ("silent", silent(replies).map(|node| node.0).collect()),
+        ("silent", json_silent(replies)),
     ])
 }

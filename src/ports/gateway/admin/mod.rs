@@ -26,7 +26,7 @@ pub(super) use session::session;
 
 use super::keys::respond;
 use super::params::Params;
-use super::problem::{failed, no_route, other_method, problem, wrong};
+use super::problem::{failed, mismatch, no_route, other_method, problem, wrong};
 use super::{Answered, Gateway, Next};
 use crate::report::survey;
 use bytes::Bytes;
@@ -113,10 +113,6 @@ fn refuse_other_origins(gateway: &Gateway, request: &Request) -> Result<(), Resp
 
 fn no_tls() -> Response {
     problem(409, "no_tls", "this server runs without --tls, so it has no users; see `gtstore help security`")
-}
-
-fn mismatch() -> Response {
-    problem(500, "internal", "the reply does not match the request")
 }
 
 /// Asks the local manager in the caller's name. A refusal becomes the response.

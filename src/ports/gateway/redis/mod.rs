@@ -26,7 +26,7 @@ pub(crate) use visits::{Name, Visits};
 use super::access::refused;
 use super::ask::ask_status;
 use super::params::Params;
-use super::problem::problem;
+use super::problem::no_keyspace;
 use super::{Answered, Gateway, Next, upload};
 use crate::redis::run::Database;
 use crate::redis::session;
@@ -46,7 +46,7 @@ pub(super) fn post(gateway: &Gateway, now: Now, request: &Request, mut params: P
     params.finish()?;
     let (plan, is_node) = (Plan::parse(&body)?, gateway.options.holds_keys);
     if keyspace.len() > KEYSPACE_NAME_BYTES_MAX {
-        return Err(problem(404, "unknown_keyspace", "there is no such keyspace"));
+        return Err(no_keyspace());
     }
     Next::with_caller(move |caller| {
         if let Some(caller) = caller {
