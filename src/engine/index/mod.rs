@@ -290,8 +290,8 @@ impl Index {
 
     /// The keys of a shard from a tag on, in shelf order.
     pub(super) fn walk_from(&self, shard: Shard, tag: u32) -> impl Iterator<Item = (u32, &[u8], Outline)> {
-        let handles =
-            self.shelf(shard).into_iter().flat_map(move |shelf| shelf.after(tag, |_| Ordering::Greater));
+        let handles = self.shelf(shard).map(|shelf| self.read_ahead(shelf.after(tag, |_| Ordering::Greater)));
+        let handles = handles.into_iter().flatten();
         handles.map(|(tag, handle)| {
             let entry = Entry::new(self.arena.get(handle));
             (tag, entry.key(), entry.outline(&self.actors))
@@ -333,7 +333,7 @@ impl Index {
     fn entries_after(&self, shard: Shard, (tag, key): (u32, &[u8])) -> impl Iterator<Item = Entry<'_>> {
         let arena = &self.arena;
         let handles = self.shelf(shard).into_iter().flat_map(move |shelf| {
-            shelf.after(tag, move |handle| Entry::new(arena.get(handle)).key().cmp(key))
+            self.read_ahead(shelf.after(tag, move |handle| Entry::new(arena.get(handle)).key().cmp(key)))
         });
         handles.map(|(_, handle)| Entry::new(arena.get(handle)))
     }

@@ -4,6 +4,7 @@
 //! miss in turn. Here each step is taken for all keys before the next step. These loads are independent, so the
 //! processor overlaps them. Prefetching changes no state and is optional.
 
+use super::arena::Handle;
 use super::entry::Entry;
 use super::{HashedKey, Index};
 use gtstore_protocol::limits::PREFETCHED_KEYS;
@@ -51,6 +52,24 @@ impl Index {
         }
         touch(values.iter().take(count));
         black_box(seen);
+    }
+
+    /// Passes on the slots of a walk, and prefetches their entries, which lie all over the arena. It begins with the
+    /// second, since many callers want only one.
+    pub(super) fn read_ahead(
+        &self,
+        mut slots: impl Iterator<Item = (u32, Handle)> + Clone,
+    ) -> impl Iterator<Item = (u32, Handle)> {
+        (0..).map_while(move |at: usize| {
+            if at % PREFETCHED_KEYS == 1 {
+                let mut entries: [&[u8]; PREFETCHED_KEYS] = Default::default();
+                for (entry, (_, handle)) in entries.iter_mut().zip(slots.clone()) {
+                    *entry = self.arena.get(handle);
+                }
+                touch(entries.iter());
+            }
+            slots.next()
+        })
     }
 }
 

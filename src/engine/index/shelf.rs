@@ -134,7 +134,7 @@ impl Shelf {
         &self,
         tag: u32,
         order: impl FnMut(Handle) -> Ordering,
-    ) -> impl Iterator<Item = (u32, Handle)> {
+    ) -> impl Iterator<Item = (u32, Handle)> + Clone {
         let from = self.seek(tag, order).map_or_else(|at| at, |at| at + 1);
         walk(self.slots.get(from..).unwrap_or_default())
     }
@@ -232,7 +232,7 @@ fn spare(homes: usize) -> usize {
     4 + homes / 64
 }
 
-fn walk(slots: &[u64]) -> impl Iterator<Item = (u32, Handle)> {
+fn walk(slots: &[u64]) -> impl Iterator<Item = (u32, Handle)> + Clone {
     let held = slots.iter().filter(|&&slot| slot != EMPTY);
     held.map(|&slot| (tag_in(slot), handle_of(slot)))
 }
