@@ -26,6 +26,8 @@ pub(crate) const SPACE_PERCENT_MAX: u64 = 170;
 pub(crate) const SCAN_BYTES: u32 = 128 << 10;
 /// Most cache chunks evicted per turn. This exceeds what one turn can read from sockets; a large value is one chunk.
 pub(crate) const CACHE_CHUNKS_PER_TURN: usize = 256;
+/// Chunks of small values that eviction may copy per turn to give them a second chance: up to ten milliseconds.
+pub(crate) const CACHE_COPIES_PER_TURN: usize = 4;
 /// Least time between two rounds of the scrub, in milliseconds: a day.
 pub(crate) const SCRUB_EVERY_MS: u64 = 86_400_000;
 /// Keys handled per turn when finding those in a damaged log range, or removing those of dropped sectors: a tenth

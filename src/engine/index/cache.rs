@@ -21,7 +21,7 @@
 
 use super::arena::{Arena, Handle};
 use crate::CacheSlot;
-use crate::limits::{PINNED_SMALL_BYTES_MAX, PINNED_SMALL_BYTES_OVER};
+use crate::limits::{CACHE_COPIES_PER_TURN, PINNED_SMALL_BYTES_MAX, PINNED_SMALL_BYTES_OVER};
 use bytes::Bytes;
 use gtstore_protocol::limits::PINNED_BYTES_OVER;
 use std::collections::BTreeMap;
@@ -322,6 +322,27 @@ impl Cache {
         }
         self.vacant.push(number as u32);
         self.bytes > self.bytes_max
+    }
+
+    /// Does one turn's share of [`evict`](Self::evict), at most `chunks` times. After a backup or a move every value
+    /// has been read, so the whole cache is copied before it shrinks. That is spread over many turns, while the cache
+    /// is less than a quarter over its capacity.
+    pub fn evict_slice(&mut self, written: u64, chunks: usize, owners: &mut impl Owners) {
+        let mut copied = 0;
+        for _ in 0..chunks {
+            let next = self.queue.values().next().and_then(|&number| self.chunks.get(number as usize));
+            let is_small = matches!(next, Some(Some(Chunk { held: Held::Small { .. }, .. })));
+            let before = self.bytes;
+            if !self.evict(written, owners) {
+                return;
+            }
+            copied += usize::from(is_small && self.bytes >= before);
+            if copied >= CACHE_COPIES_PER_TURN
+                && self.bytes.saturating_sub(self.bytes_max) < self.bytes_max / 4
+            {
+                return;
+            }
+        }
     }
 
     /// Bytes used by evictable values, including overhead.

@@ -4,6 +4,7 @@ use super::arena::{Arena, Handle};
 use super::cache::Cache;
 use super::entry::{Actors, Entry, encode, set_slot};
 use super::shelf::Shelf;
+use crate::limits::CACHE_CHUNKS_PER_TURN;
 use crate::{Kind, Location, Outline, Stored};
 use bytes::Bytes;
 use gtstore_protocol::ring::tag_of;
@@ -53,7 +54,7 @@ impl Packed {
         let order = |held: Handle| Entry::new(arena.get(held)).key().cmp(key);
         let shelf = &mut self.shelves[shelf_of(key)];
         shelf.insert_at(shelf.seek(tag, order).unwrap_err(), tag, handle);
-        while self.cache.evict(u64::MAX, &mut self.arena) {}
+        self.cache.evict_slice(u64::MAX, CACHE_CHUNKS_PER_TURN, &mut self.arena);
     }
 
     fn get(&mut self, key: &[u8]) -> Option<Bytes> {
@@ -96,6 +97,26 @@ fn a_million_keys_take_little_more_than_they_are() {
     let per_key = packed.bytes().map(|bytes| bytes as f64 / 1e6);
     println!("shelves, arena, cache: {per_key:.1?} bytes a key; at worst {worst} in all");
     assert!(worst <= 175, "{worst} bytes a key");
+}
+
+#[test]
+fn a_cache_whose_values_were_all_read_is_copied_over_several_turns() {
+    const CAPACITY: usize = 8 << 20;
+    let (mut packed, value) = (Packed::new(CAPACITY), Bytes::from(vec![7; 1000]));
+    let slot_of = |packed: &Packed, handle| Entry::new(packed.arena.get(handle)).slots().next().unwrap().1;
+    let (mut watched, mut moved) = (Vec::new(), Vec::new());
+    for number in 1..=10_000 {
+        packed.insert(&key_of(number), &value, number);
+        packed.get(&key_of(number));
+        if number == 7000 {
+            let handles = packed.shelves.iter().flat_map(Shelf::iter).step_by(70);
+            watched = handles.map(|(_, handle)| (handle, slot_of(&packed, handle))).collect();
+        }
+        moved.push(watched.extract_if(.., |&mut (handle, slot)| slot_of(&packed, handle) != slot).count());
+        assert!(packed.cache.bytes() < CAPACITY / 4 * 5);
+    }
+    moved.retain(|&count| count > 0);
+    assert!(watched.is_empty() && moved.len() >= 5, "{moved:?}");
 }
 
 #[test]

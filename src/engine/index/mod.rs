@@ -265,11 +265,7 @@ impl Index {
     /// Evicts at most `chunks` chunks while the cache is over capacity. Values beyond log position `written` stay,
     /// because they cannot be read from disk yet.
     pub(super) fn evict(&mut self, written: u64, chunks: usize) {
-        for _ in 0..chunks {
-            if !self.cache.evict(written, &mut self.arena) {
-                return;
-            }
-        }
+        self.cache.evict_slice(written, chunks, &mut self.arena);
     }
 
     /// The keys of a shard after `after`, with their outlines, in shelf order.
