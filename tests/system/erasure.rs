@@ -114,6 +114,17 @@ fn after_overwrites_hints_a_move_a_pop_and_a_transactions_read_no_file_has_key_o
 }
 
 #[test]
+fn it_reaches_a_deleted_keyspace_of_the_same_name() {
+    let cluster = Cluster::with_node_args(1, 1, NODE_ARGS);
+    cluster.create_strong("people", Durability::Sync);
+    cluster.store_in("people", 0).put(SECRET, SECRET).unwrap();
+    printed(run(&cluster, &["keyspace", "delete", "people", "--yes"]));
+    cluster.create_strong("people", Durability::Sync);
+    printed(run(&cluster, &["-k", "people", "erase", SECRET]));
+    assert_gone(&cluster);
+}
+
+#[test]
 fn with_a_node_away_it_names_the_node_and_fails_and_succeeds_once_that_is_back() {
     let mut cluster = Cluster::with_node_args(3, 3, NODE_ARGS);
     printed(run(&cluster, &["put", SECRET, SECRET, "-w", "3"]));

@@ -8,6 +8,7 @@ use crate::limits::{DELETED_LOOK_MS, DELETED_SHARDS_PER_TURN, HINTS_WALKED_PER_T
 use crate::node::env::Env;
 use crate::node::replica::kind_of;
 use gtstore_protocol::types::{Instant, KeyspaceId, SectorId};
+use std::collections::BTreeSet;
 
 #[derive(Debug, Default)]
 pub struct Deleted {
@@ -35,11 +36,22 @@ impl Deleted {
     }
 }
 
+/// The deleted keyspaces that still drain, or of which the engine has keys or hints.
+pub(super) fn undropped(env: &Env) -> BTreeSet<KeyspaceId> {
+    let Some(table) = env.table() else { return BTreeSet::new() };
+    let stored = env.replica.engine.keyspaces().map(keyspace_of).filter(|&id| table.is_deleted(id));
+    table.draining().map(|(id, _)| id).chain(stored).collect()
+}
+
+/// The keyspace whose keys or hints the engine has under this number.
+fn keyspace_of(stored: KeyspaceId) -> KeyspaceId {
+    kind_of((stored, SectorId(0))).map_or(stored, |(_, shard)| shard.0)
+}
+
 /// A number under which the engine has keys or hints of a deleted keyspace.
 fn next_deleted(env: &Env) -> Option<KeyspaceId> {
     let table =
         env.base.view.durable_table().filter(|table| !table.revisions.is_empty() && !env.base.is_stopping)?;
-    let keyspace_of = |stored| kind_of((stored, SectorId(0))).map_or(stored, |(_, shard)| shard.0);
     env.replica.engine.keyspaces().find(|&stored| table.is_deleted(keyspace_of(stored)))
 }
 

@@ -12,6 +12,7 @@
 mod search;
 mod selection;
 
+use super::deleted::undropped;
 use crate::limits::{ABANDONED_MS, ERASURES_MAX, LOOK_EVERY_MS};
 use crate::node::env::Env;
 use gtstore_engine::{PurgeObstacle, Tapped};
@@ -149,7 +150,7 @@ impl Erasures {
                 return (State::Busy, None);
             }
             self.marks += 1;
-            let (selection, search) = (Selection::new(part.keyspace_id), Search::default());
+            let (selection, search) = (Selection::new(part.keyspace_id, undropped(env)), Search::default());
             self.jobs.push_back(Job {
                 id,
                 selection,

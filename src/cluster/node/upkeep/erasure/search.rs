@@ -5,6 +5,7 @@ use super::selection::Selection;
 use crate::limits::{LOOKS_PER_TURN, REAP_LOOK_KEYS, REAP_LOOK_MS};
 use crate::node::env::Env;
 use crate::node::replica::{is_dead, kind_of};
+use crate::node::upkeep::deleted::undropped;
 use crate::register::{is_pinned, is_reserved, transaction_of};
 use crate::values::runs::is_address;
 use gtstore_engine::Outline;
@@ -67,6 +68,8 @@ impl Search {
         if !env.is_planted(Mutant::EraseWithoutFrames) {
             self.look_at_frames(selection, env);
         }
+        // A rewrite would copy what is left of them.
+        self.findings.records += undropped(env).intersection(&selection.deleted).count() as u64;
         self.findings.latest = self.findings.latest.max(env.cluster_now());
         self.findings.reap_ms = reap_ms(selection, env);
     }

@@ -12,6 +12,8 @@ use std::collections::BTreeSet;
 #[derive(Debug)]
 pub(super) struct Selection {
     pub(super) keyspace: KeyspaceId,
+    /// Those deleted before the erasure began. Any of them may have had its keyspace's name, and so its keys.
+    pub(super) deleted: BTreeSet<KeyspaceId>,
     parts: u16,
     keys: BTreeSet<Key>,
     /// The sectors of `keys`.
@@ -20,8 +22,15 @@ pub(super) struct Selection {
 }
 
 impl Selection {
-    pub(super) fn new(keyspace: KeyspaceId) -> Self {
-        Self { keyspace, parts: 0, keys: BTreeSet::new(), sectors: BTreeSet::new(), prefixes: Vec::new() }
+    pub(super) fn new(keyspace: KeyspaceId, deleted: BTreeSet<KeyspaceId>) -> Self {
+        Self {
+            keyspace,
+            deleted,
+            parts: 0,
+            keys: BTreeSet::new(),
+            sectors: BTreeSet::new(),
+            prefixes: Vec::new(),
+        }
     }
 
     /// Adds the next part.
