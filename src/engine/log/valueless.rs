@@ -9,7 +9,7 @@
 
 use crate::Engine;
 use crate::index::outline::{Location, Outline};
-use crate::limits::{KEYS_PER_STATEMENT, STATEMENTS_MAX};
+use crate::limits::{KEYS_PER_STATEMENT, STATEMENT_BYTES_MIN, STATEMENTS_MAX};
 use gtstore_protocol::types::Shard;
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
@@ -22,8 +22,9 @@ type InlineKey = SmallVec<[u8; 24]>;
 #[derive(Debug, Default)]
 pub(crate) struct ValuelessRecords {
     by_key: BTreeMap<Shard, BTreeMap<InlineKey, ValuelessRecord>>,
-    /// The number of records that mark a key as forgotten.
-    forgotten: usize,
+    /// The number of records that mark a key as forgotten, and their size.
+    forgotten: u64,
+    forgotten_bytes: u64,
     /// Those of dropped shards, which count as live until they are freed, a few at a time.
     dropped: Vec<BTreeMap<InlineKey, ValuelessRecord>>,
 }
@@ -49,7 +50,10 @@ impl ValuelessRecords {
             Some(known) => Some(std::mem::replace(known, statement)),
             None => of_shard.insert(InlineKey::from_slice(key), statement),
         };
-        self.forgotten += usize::from(is_forgotten);
+        if is_forgotten {
+            self.forgotten += 1;
+            self.forgotten_bytes += u64::from(location.bytes);
+        }
         self.uncount(old)
     }
 
@@ -90,7 +94,10 @@ impl ValuelessRecords {
 
     fn uncount(&mut self, old: Option<ValuelessRecord>) -> Option<Location> {
         let old = old?;
-        self.forgotten -= usize::from(old.is_forgotten);
+        if old.is_forgotten {
+            self.forgotten -= 1;
+            self.forgotten_bytes -= u64::from(old.location.bytes);
+        }
         Some(old.location)
     }
 
@@ -133,9 +140,11 @@ impl ValuelessRecords {
     }
 
     /// Whether there are too many records of forgotten keys for a node that stores `keys` keys, with
-    /// `times` as a factor on the share that each key allows.
-    pub(crate) fn are_too_many(&self, keys: u64, times: u64) -> bool {
-        self.forgotten as u64 > (keys * times / KEYS_PER_STATEMENT).max(STATEMENTS_MAX)
+    /// `times` as a factor on the share that each key allows. Few are too many if they take over `garbage_bytes`.
+    pub(crate) fn are_too_many(&self, keys: u64, times: u64, garbage_bytes: u64) -> bool {
+        self.forgotten > keys * times / KEYS_PER_STATEMENT
+            && (self.forgotten > STATEMENTS_MAX
+                || self.forgotten_bytes > garbage_bytes.max(STATEMENT_BYTES_MIN))
     }
 }
 
@@ -169,6 +178,18 @@ mod tests {
     const SHARD: Shard = (KeyspaceId(0), SectorId(0));
 
     #[test]
+    fn few_long_keys_are_too_many_once_they_pass_the_allowed_garbage() {
+        let mut valueless = ValuelessRecords::default();
+        for position in 0..=2048u64 {
+            valueless.insert(SHARD, &position.to_be_bytes(), Location { position, bytes: 1024 }, true);
+        }
+        assert!(valueless.are_too_many(0, 1, 2 << 20));
+        assert!(!valueless.are_too_many(KEYS_PER_STATEMENT * 2049, 1, 2 << 20));
+        valueless.remove_older(SHARD, 1);
+        assert!(!valueless.are_too_many(0, 1, 2 << 20));
+    }
+
+    #[test]
     fn words_on_forgotten_keys_count_and_more_of_them_may_be_in_a_larger_log() {
         let mut valueless = ValuelessRecords::default();
         let key = |at: u64| Key::from(at.to_string());
@@ -176,15 +197,15 @@ mod tests {
         for at in 0..=STATEMENTS_MAX {
             assert_eq!(valueless.insert(SHARD, &key(at), location(at), false), None);
         }
-        assert!(!valueless.are_too_many(0, 1), "those keys are held");
+        assert!(!valueless.are_too_many(0, 1, 0), "those keys are held");
         for at in 0..=STATEMENTS_MAX {
             assert_eq!(valueless.insert(SHARD, &key(at), location(at), true), Some(location(at)));
         }
-        assert!(valueless.are_too_many(0, 1));
-        assert!(!valueless.are_too_many(KEYS_PER_STATEMENT * (STATEMENTS_MAX + 1), 1));
-        assert!(!valueless.are_too_many(STATEMENTS_MAX + 1, KEYS_PER_STATEMENT));
+        assert!(valueless.are_too_many(0, 1, 0));
+        assert!(!valueless.are_too_many(KEYS_PER_STATEMENT * (STATEMENTS_MAX + 1), 1, 0));
+        assert!(!valueless.are_too_many(STATEMENTS_MAX + 1, KEYS_PER_STATEMENT, 0));
         assert_eq!(valueless.remove(SHARD, &key(7)), Some(location(7)));
-        assert!(!valueless.are_too_many(0, 1));
+        assert!(!valueless.are_too_many(0, 1, 0));
         assert_eq!(valueless.remove_older((KeyspaceId(0), SectorId(1)), u64::MAX), []);
         assert_eq!(valueless.remove_older(SHARD, 9).len(), 8);
         assert_eq!(valueless.remove_older(SHARD, u64::MAX).len() as u64, STATEMENTS_MAX - 8);

@@ -211,7 +211,7 @@ impl Engine {
     fn victim_for_forgotten(&self) -> Option<u64> {
         let (start, is_shrinking) = self.segments.oldest(self.log.watermark(), self.compaction.now)?;
         let times = if is_shrinking && !self.is_tight() { FORGOTTEN_TIMES_WHILE_SHRINKING } else { 1 };
-        self.valueless.are_too_many(self.index.size().0, times).then_some(start)
+        self.valueless.are_too_many(self.index.size().0, times, self.settings.garbage_bytes).then_some(start)
     }
 
     /// Seals the open segment if it is mostly garbage and the disk is nearly full. Only sealed segments can be
