@@ -102,12 +102,34 @@ fn main() -> ExitCode {
     }
 }
 
+/// The options that each choose another kind of run.
+const MODES: [&str; 15] = [
+    "crash",
+    "redis",
+    "troubles",
+    "erase",
+    "backups",
+    "watches",
+    "channels",
+    "large",
+    "waiters",
+    "managers",
+    "users",
+    "rights",
+    "staleness",
+    "scale",
+    "upgrades",
+];
+
 /// Runs the mode that is asked for, and returns whether it has passed. An error is one of usage.
 fn run(matches: &Matches) -> Result<bool, String> {
     let has = |flag| matches.opt_present(flag);
     if has("mutants") && !has("seeds") {
         Mutant::ALL.iter().for_each(|(name, _)| println!("{name}"));
         return Ok(true);
+    }
+    if let [one, other, ..] = MODES.into_iter().filter(|&mode| has(mode)).collect::<Vec<_>>()[..] {
+        return Err(format!("--{one} and --{other} do not go together; run one after the other"));
     }
     Ok(match asked(matches)? {
         asked if has("mutants") => mutants::hunt(asked)?,
