@@ -190,8 +190,9 @@ pub(super) fn unreaped(survey: &Survey, up: &BTreeSet<NodeId>) -> Option<Finding
     } else if survey.status.moving > 0 {
         finding("the sectors that are moving", FOR_MOVES)
     } else {
-        let advice = "Dead keys that are not reaped take memory. Look for a node that stalls or is overloaded, and \
-                      run 'gtstore repair'. If they keep growing, delete and expire fewer keys, or add nodes.";
+        let advice = "Dead keys that are not reaped take memory. After a node's restart, expired keys wait for \
+                      --reap-after. Otherwise look for a node that stalls or is overloaded, and run \
+                      'gtstore repair'. If they keep growing, delete and expire fewer keys, or add nodes.";
         finding("reaping, although all members are up and no sector moves", advice)
     })
 }
