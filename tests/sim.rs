@@ -448,8 +448,8 @@ fn bugs_in_backups_are_caught() {
         (Mutant::RemovePinned, 0, "without a restart"),
         (Mutant::PinForEver, 1, "nobody reads"),
         (Mutant::DropLocks, 6, "the bank's total is off"),
-        (Mutant::SkipPage, 0, "do not add up"),
-        (Mutant::BackupOneOwner, 0, "which was deleted"),
+        (Mutant::SkipPage, 3, "do not add up"),
+        (Mutant::BackupOneOwner, 7, "which was deleted"),
         (Mutant::BackupAcrossFence, 52, "which was deleted"),
         (Mutant::RestoreOldVersions, 0, "a version has gone back"),
     ];
