@@ -8,9 +8,8 @@ use crate::values::scripts::Interpreter;
 use bytes::Bytes;
 use gtstore_protocol::limits::REDIS_TRANSACTION_KEYS_MAX;
 
-/// Steps to fetch one key, and to move one other key of the view out of its way.
+/// Steps to fetch one key.
 const FETCH_STEPS: usize = 1500;
-const MOVED_KEY_STEPS: usize = 3;
 
 const NO_SURROUNDINGS: Reply = Reply::fixed_error("ERR this command needs a strong keyspace");
 /// No client sees it, since the commands run again elsewhere.
@@ -35,9 +34,11 @@ impl<'a> View<'a> {
     /// # Errors
     /// The command must end.
     pub fn reach(&mut self, key: &Bytes) -> Result<(), Reply> {
-        let Err(at) = self.place(key) else { return Ok(()) };
+        if self.place(key).is_some() {
+            return Ok(());
+        }
         let (surroundings, loaded) = (self.surroundings().ok_or(NO_SURROUNDINGS)?, self.key_count());
-        let reserved = self.work().reserve(FETCH_STEPS + (loaded - at) * MOVED_KEY_STEPS);
+        let reserved = self.work().reserve(FETCH_STEPS);
         if reserved.is_err() || loaded >= REDIS_TRANSACTION_KEYS_MAX {
             return Err(self.note_over_limit(TOO_MUCH_WORK));
         }

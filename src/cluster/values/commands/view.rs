@@ -14,7 +14,11 @@ use bytes::{Bytes, BytesMut};
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use smallvec::SmallVec;
 use std::cell::OnceCell;
+use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
+
+/// Keys that are searched one by one, which saves most commands the allocation of an index.
+const UNINDEXED_KEYS_MAX: usize = 16;
 
 pub(super) const DAMAGED: Reply = Reply::fixed_error("ERR the key's stored value is damaged; DEL removes it");
 
@@ -58,8 +62,9 @@ pub struct View<'a> {
     work: Work,
     /// The error of the first command that was refused although Redis would have run it.
     over_limit: OnceCell<Reply>,
-    /// Ordered by key.
     slots: SmallVec<[Slot; 1]>,
+    /// Each key's place among them. It is empty while there are few.
+    index: BTreeMap<Bytes, usize>,
 }
 
 #[derive(Debug)]
@@ -161,6 +166,7 @@ impl<'a> View<'a> {
             work: Work::default(),
             over_limit: OnceCell::new(),
             slots: SmallVec::new(),
+            index: BTreeMap::new(),
         }
     }
 
@@ -210,6 +216,10 @@ impl<'a> View<'a> {
 
     /// The keys that commands have written since the last call, in order, each with its value or none if deleted.
     pub fn take_changes(&mut self) -> impl Iterator<Item = (Bytes, Option<Stored>)> {
+        if self.slots.len() > 1 {
+            self.slots.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+            self.index.values_mut().enumerate().for_each(|(at, place)| *place = at);
+        }
         self.slots.iter_mut().filter_map(|slot| {
             self.changed_bytes -= slot.changed_bytes();
             let is_changed = std::mem::take(&mut slot.is_changed);
@@ -319,7 +329,7 @@ impl<'a> View<'a> {
 
     /// The entries of a flat collection; none if the key is missing.
     pub(super) fn entries(&mut self, key: &[u8], kind: Kind) -> Result<&Entries, Reply> {
-        let found = self.place(key).ok().and_then(|at| self.slots[at].item.as_mut());
+        let found = self.place(key).and_then(|at| self.slots[at].item.as_mut());
         let Some(item) = found else { return Ok(&entries::NONE) };
         if item.kind != kind {
             return Err(Reply::WRONG_TYPE);
@@ -335,7 +345,7 @@ impl<'a> View<'a> {
     pub(super) fn searched(&mut self, key: &[u8], kind: Kind, lookups: usize) -> Result<&Entries, Reply> {
         self.entries(key, kind)?;
         if kind == Kind::SortedSet
-            && let Ok(at) = self.place(key)
+            && let Some(at) = self.place(key)
             && let Some(Item { content: Content::Decoded(entries), .. }) = &mut self.slots[at].item
         {
             self.work.charge(entries.expect_lookups(lookups));
@@ -366,7 +376,7 @@ impl<'a> View<'a> {
 
     /// It copies a flat collection that has been decoded.
     pub(in crate::values) fn checkpoint(&self, key: &[u8]) -> Checkpoint {
-        let is_changed = self.place(key).is_ok_and(|at| self.slots[at].is_changed);
+        let is_changed = self.place(key).is_some_and(|at| self.slots[at].is_changed);
         Checkpoint { item: self.item(key).cloned(), is_changed, pages: self.book.map(Book::mark) }
     }
 
@@ -419,7 +429,7 @@ impl<'a> View<'a> {
     }
 
     pub(super) fn item(&self, key: &[u8]) -> Option<&Item> {
-        self.slots[self.place(key).ok()?].item.as_ref()
+        self.slots[self.place(key)?].item.as_ref()
     }
 
     pub(super) fn expiry_ms(&self, key: &[u8]) -> Option<u64> {
@@ -485,16 +495,26 @@ impl<'a> View<'a> {
         expiry_ms.is_some_and(|expiry_ms| expiry_ms <= self.now_ms)
     }
 
-    pub(super) fn place(&self, key: &[u8]) -> Result<usize, usize> {
-        self.slots.binary_search_by(|slot| slot.key[..].cmp(key))
+    pub(super) fn place(&self, key: &[u8]) -> Option<usize> {
+        match self.index.is_empty() {
+            true => self.slots.iter().position(|slot| slot.key == key),
+            false => self.index.get(key).copied(),
+        }
+    }
+
+    /// Returns its place.
+    fn add_slot(&mut self, key: &Bytes) -> usize {
+        self.slots.push(Slot { key: key.clone(), item: None, is_changed: false, writes: 0 });
+        if self.slots.len() > UNINDEXED_KEYS_MAX {
+            let unindexed = self.index.len()..self.slots.len();
+            self.index.extend(unindexed.map(|at| (self.slots[at].key.clone(), at)));
+        }
+        self.slots.len() - 1
     }
 
     /// The one place where a key gets another item. Returns the old one.
     fn swap(&mut self, key: &Bytes, item: Option<Item>, is_changed: bool) -> Option<Item> {
-        let at = self.place(key).unwrap_or_else(|at| {
-            self.slots.insert(at, Slot { key: key.clone(), item: None, is_changed: false, writes: 0 });
-            at
-        });
+        let at = self.place(key).unwrap_or_else(|| self.add_slot(key));
         let slot = &mut self.slots[at];
         self.changed_bytes -= slot.changed_bytes();
         let old = std::mem::replace(&mut slot.item, item);
@@ -502,5 +522,24 @@ impl<'a> View<'a> {
         slot.writes = slot.writes.wrapping_add(is_changed.into());
         self.changed_bytes += slot.changed_bytes();
         old
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// In a sorted list, the largest count would move a terabyte.
+    #[test]
+    fn keys_come_in_any_order_and_their_changes_in_order() {
+        for count in [2, UNINDEXED_KEYS_MAX, UNINDEXED_KEYS_MAX + 1, 150_000] {
+            let keys: Vec<Bytes> = (0..count).map(|at| format!("{at:06}").into()).collect();
+            let mut view = View::new(0, 0, VALUE_BYTES_MAX);
+            for key in keys.iter().rev() {
+                assert!(view.swap(key, Some(Item::string(key.clone(), None)), true).is_none());
+            }
+            assert!(view.take_changes().map(|(key, _)| key).eq(keys.iter().cloned()));
+            assert!(keys.iter().all(|key| view.item(key).unwrap().stored().bytes == key));
+        }
     }
 }

@@ -78,8 +78,6 @@ impl Eventual {
     fn run(&mut self, found: impl Iterator<Item = (Key, Answer)>, scene: &Scene<'_>) -> Next {
         let now = scene.local.now.wall;
         let (mut view, mut contexts) = (scene.view(now), BTreeMap::new());
-        // Keys that come out of order take a view quadratic time, and an MSET has read none of them.
-        BTreeSet::from_iter(self.call.keys()).into_iter().for_each(|key| view.load(key.clone(), None));
         for (key, answer) in found {
             let Answer::Data(DataResult::Found { values, context }) = answer else { continue };
             let latest = values.into_iter().max_by_key(|version| (version.stamp, version.dot));
