@@ -308,6 +308,8 @@ impl Eraser {
                 self.follow_table();
             }
         }
+        // Members that are out are asked nothing more in this round, so nothing would tell that one has died.
+        self.members.iter_mut().filter(|member| member.is_out).for_each(|member| member.epoch = Epoch(0));
         Ok(Step::Pause(POLL_MS.0))
     }
 
@@ -511,5 +513,39 @@ fn sum(all: Findings, one: Findings) -> Findings {
         open: all.open.or(one.open),
         latest: all.latest.max(one.latest),
         reap_ms: all.reap_ms.max(one.reap_ms),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ring::{self, MemberState, Slot};
+    use crate::types::{ClusterId, DiskUuid, Incarnation};
+    use crate::wire::client::erasure::Reply;
+
+    #[test]
+    fn an_erasure_fails_if_a_blocked_member_with_a_newer_table_dies() {
+        let (mut table, node) = (Table::new(ClusterId(1), 1, 1), NodeId(1));
+        let (addr, zone, state) = ("n1".to_owned(), String::new(), MemberState::Normal);
+        table.members.insert(node, ring::Member { addr, disk_uuid: DiskUuid(1), zone, weight: 100, state });
+        table.sectors[0].slots = vec![Slot::Settled(node)];
+        let (mut now, erasure) = (Instant(0), Erasure::prefix("a"));
+        let mut eraser = Eraser::new((table, "default"), erasure, [1, 2], now, Planted::NONE).unwrap();
+        eraser.step(now, Vec::new());
+
+        let (mark, obstacle) = ((Incarnation(1), 1), Some("full".to_owned()));
+        let blocked = Reply { node, epoch: Epoch(9), mark, obstacle, state: State::Selected(1) };
+        let mut outcomes = vec![Ok(Answer::Told(blocked.message()))];
+        let error = loop {
+            assert!(now < Instant(0).after_ms(2 * TROUBLE_MS), "it waits for ever");
+            match eraser.step(now, std::mem::take(&mut outcomes)) {
+                Step::Call(calls) => {
+                    outcomes.resize_with(calls.len(), || Err(Error::new(ErrorKind::Timeout, "dead")))
+                }
+                Step::Pause(ms) => now = now.after_ms(ms),
+                Step::Done(result) => break result.unwrap_err(),
+            }
+        };
+        assert!(error.text.contains("node 1 (n1) is away"), "{error}");
     }
 }

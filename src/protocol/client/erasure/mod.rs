@@ -143,7 +143,7 @@ impl fmt::Display for ErasureProgress {
                 write!(f, "waiting for tombstones and hints to go (about {seconds} s in all): {copies} left")
             }
             Doing::Records { records } => {
-                write!(f, "waiting for the records of transactions to go: {records} left")
+                write!(f, "waiting for deleted keyspaces and records of transactions to go: {records} left")
             }
             Doing::Rewriting { bytes } => {
                 write!(f, "rewriting the logs: {} MiB left", bytes.div_ceil(1 << 20))
