@@ -69,6 +69,16 @@ impl Node {
         }
     }
 
+    /// Ends the process. That is no error if it has left, and then met a restarted manager or a successor.
+    pub(super) fn on_rejected(&mut self, text: &str) {
+        match self.departure {
+            Departure::Over => self.env.base.is_stopping = true,
+            Departure::None | Departure::Wanted => {
+                self.fail(format!("the manager does not take this node: {text}"));
+            }
+        }
+    }
+
     /// Tells the manager that the node wants to leave, or that it has handed everything over.
     pub(super) fn report_departure(&mut self) {
         let is_leaving = self.env.base.view.is_leaving();

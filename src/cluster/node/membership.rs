@@ -50,9 +50,7 @@ impl Node {
                 self.flushes.in_doubt.clear();
                 self.on_joined(node, cluster_id);
             }
-            ManagerToNode::Rejected { text } => {
-                self.fail(format!("the manager does not take this node: {text}"));
-            }
+            ManagerToNode::Rejected { text } => self.on_rejected(&text),
             ManagerToNode::Contested { rival } => self.tell_manager(NodeToManager::Here { rival }),
             // Another process is this node. If it may be using this very directory, that must be left alone.
             ManagerToNode::Taken { first, life } if self.env.replica.identity.has_lived(life) => {

@@ -9,6 +9,7 @@ mod excluded;
 mod faults;
 mod hints;
 mod keyspaces;
+mod leaving;
 mod leftovers;
 mod lifetimes;
 mod lives;
@@ -744,16 +745,4 @@ fn what_a_put_holds_while_it_waits_for_the_disk_is_counted() {
         (stage.told(), stage.node.requests.held_bytes),
         (Some(DataResult::Refused(Reason::Expired)), 0)
     );
-}
-
-#[test]
-fn a_node_that_waits_to_join_leaves_before_it_stops_if_it_is_to() {
-    let mut table = table(1, settled(&[2, 3, 4]));
-    table.members.get_mut(&NodeId(1)).unwrap().state = MemberState::Waiting;
-    let options = Options { leave_on_stop: true, ..options("node1") };
-    let mut stage = Stage::opened(SimDisk::default(), &table, options);
-    stage.tell(Input::ManagerUp);
-    stage.tell(Input::Stop);
-    assert!(stage.out.contains(&Output::Manager(NodeToManager::Leave)), "{:?}", stage.out);
-    assert!(!stage.node.is_stopping());
 }
