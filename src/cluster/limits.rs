@@ -72,6 +72,8 @@ pub(crate) const READS_PER_HEDGE: u32 = 10;
 pub(crate) const HEDGES_KEPT_MAX: u32 = 100;
 /// Interval between steps of the scan for keys to reap while it finds few, in milliseconds.
 pub(crate) const REAP_LOOK_MS: u64 = 200;
+/// That interval while an erasure waits for the scan, in milliseconds.
+pub(crate) const REAP_ERASING_MS: u64 = 10;
 /// That interval while it finds many, and between the removals of two batches, in milliseconds.
 pub(crate) const REAP_BUSY_MS: u64 = 1;
 /// Keys examined in one step of that scan: a few times the writes of one turn, in under a millisecond.

@@ -391,7 +391,7 @@ impl Node {
         self.check_peers();
         self.channels.tick(&mut self.env);
         self.upkeep.anti_entropy.tick(&self.upkeep.transfers, &mut self.env);
-        self.upkeep.reaping.tick(&mut self.env);
+        self.upkeep.reaping.tick(self.upkeep.erasures.awaits_reaping(), &mut self.env);
         self.requests.strong.tick(&mut self.env);
     }
 

@@ -3,6 +3,7 @@
 use super::*;
 use gtstore_protocol::types::Room;
 use gtstore_protocol::wire::Vitals;
+use gtstore_protocol::wire::client::erasure;
 use gtstore_protocol::wire::peer::{
     FenceReply, FenceStep, FenceVerdict, FinishedRound, Heartbeat, ReapCandidate, RoundId, Tenure,
 };
@@ -434,4 +435,27 @@ pub(super) fn value_of_node(node: u32, expiry: Option<WallMs>) -> Object {
     let sibling = Sibling { dot, stamp: Stamp(u64::from(node)), expiry, content };
     object.put(Replaces::All, &VersionVector::default(), sibling);
     object
+}
+
+#[test]
+fn the_scan_hurries_past_live_keys_while_an_erasure_waits() {
+    for is_erasing in [false, true] {
+        let mut stage = stage();
+        let (time_left, live) = (TimeLeft { ttl_ms: 2000, sent_us: stage.now_us }, object_of(3, Stamp(1)));
+        for at in 0..3 * crate::limits::REAP_LOOK_KEYS {
+            let records = Records::one(place(), None, at.to_string().as_bytes(), &live);
+            request(&mut stage, PeerRequest::Store { time_left, fence: Fence(0), owed_to: None, records });
+        }
+        if is_erasing {
+            let (keyspace, keys) = ("default".to_owned(), vec![Key::from_static(b"a")]);
+            let ask = erasure::Ask::Select(erasure::Part { keyspace, keys, ..erasure::Part::default() });
+            stage.node.upkeep.erasures.answer(erasure::Request { id: 1, ask }, None, &mut stage.node.env);
+        }
+        (0..4).for_each(|_| tick(&mut stage));
+        let found = stage.asked(2).into_iter().flat_map(|(_, message)| match message {
+            PeerRequest::Agree(places) => keys_of(&places),
+            _ => Vec::new(),
+        });
+        assert_eq!(found.count() == KEYS.len(), is_erasing);
+    }
 }

@@ -133,6 +133,11 @@ impl Erasures {
         self.direct_engine(env);
     }
 
+    /// Whether one may be waiting for the tombstones of eventual keys to be reaped.
+    pub fn awaits_reaping(&self) -> bool {
+        self.jobs.iter().any(|job| !job.selection.keyspace.is_strong() && job.rewrite.is_none())
+    }
+
     /// When a search wants its next slice. Abandoned erasures need no timer, because the node ticks for each report.
     pub(super) fn wake(&self) -> Option<Instant> {
         self.jobs.iter().any(|job| job.search.can_go_on()).then_some(self.look_at)

@@ -2,7 +2,7 @@
 //! those that have a value, and counts the records of transactions. No messages here.
 
 use super::selection::Selection;
-use crate::limits::{LOOKS_PER_TURN, REAP_LOOK_KEYS, REAP_LOOK_MS};
+use crate::limits::{LOOKS_PER_TURN, REAP_ERASING_MS, REAP_LOOK_KEYS};
 use crate::node::env::Env;
 use crate::node::replica::{is_dead, kind_of};
 use crate::node::upkeep::deleted::undropped;
@@ -141,11 +141,11 @@ fn keeps_replies(key: &[u8]) -> bool {
     transaction_of(key).is_some() || is_address(key)
 }
 
-/// The least age of a key that is reaped, and in an eventual keyspace a slow pass of the scan that finds it.
+/// The least age of a key that is reaped, and in an eventual keyspace a pass of the scan that finds it.
 fn reap_ms(selection: &Selection, env: &Env) -> u64 {
     let (after_ms, (live, dead)) = (env.base.options.reap_after_ms, env.replica.engine.key_counts());
     match selection.keyspace.is_strong() {
         true => after_ms.min(RECEIPT_MS),
-        false => after_ms.saturating_add((live + dead) / REAP_LOOK_KEYS as u64 * REAP_LOOK_MS),
+        false => after_ms.saturating_add((live + dead) / REAP_LOOK_KEYS as u64 * REAP_ERASING_MS),
     }
 }

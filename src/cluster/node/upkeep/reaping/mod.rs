@@ -61,7 +61,7 @@ pub struct Reaping {
 impl Reaping {
     /// Reaps one batch, scans for another, and begins a round, as far as these are due. It does not yield to clients:
     /// the work is in proportion to their writes, and must keep pace with them.
-    pub fn tick(&mut self, env: &mut Env) {
+    pub fn tick(&mut self, is_erasing: bool, env: &mut Env) {
         let now = env.now();
         if now < self.look_at {
             return;
@@ -79,6 +79,7 @@ impl Reaping {
         });
         self.reap_next(env);
         if now >= self.scan_at && self.has_room() {
+            self.scan.is_erasing = is_erasing;
             self.scan_on(&attendance, env);
         }
         if self.round_due_at(env).is_some_and(|at| at <= now) {

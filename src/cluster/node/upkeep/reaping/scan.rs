@@ -5,8 +5,8 @@
 
 use super::attendance::Attendance;
 use crate::limits::{
-    CONTEXT_GROWN, HISTORY_ACTORS_MAX, REAP_BATCH_BYTES_MAX, REAP_BUSY_MS, REAP_LOOK_KEYS, REAP_LOOK_MS,
-    REAP_LOOKS_PER_FIND, REAP_LOOKS_SAVED_MAX, REAP_REST_MS,
+    CONTEXT_GROWN, HISTORY_ACTORS_MAX, REAP_BATCH_BYTES_MAX, REAP_BUSY_MS, REAP_ERASING_MS, REAP_LOOK_KEYS,
+    REAP_LOOK_MS, REAP_LOOKS_PER_FIND, REAP_LOOKS_SAVED_MAX, REAP_REST_MS,
 };
 use crate::node::env::Env;
 use crate::node::replica::is_dead;
@@ -25,6 +25,8 @@ pub(super) type Position = (u64, Shard);
 
 #[derive(Debug, Default)]
 pub(super) struct Scan {
+    /// An erasure waits for its few keys to be found.
+    pub(super) is_erasing: bool,
     pass: u64,
     cursor: (Shard, Option<Key>),
     /// Looks that may be taken at full speed.
@@ -67,7 +69,7 @@ impl Scan {
                 if laps || looked >= REAP_LOOK_KEYS || found.bytes >= REAP_BATCH_BYTES_MAX {
                     self.cursor = (shard, last);
                     self.credit = self.credit.saturating_sub(looked);
-                    return (found, if self.credit > 0 && !laps { REAP_BUSY_MS } else { REAP_LOOK_MS });
+                    return (found, if laps { REAP_LOOK_MS } else { self.pause_ms() });
                 }
                 looked += 1;
                 match fate(&outline, idle_until, env) {
@@ -85,6 +87,14 @@ impl Scan {
         (self.pass, self.staying) = (self.pass + 1, (0, self.staying.0));
         self.credit = self.credit.saturating_sub(looked);
         (found, if std::mem::take(&mut self.has_found) { REAP_LOOK_MS } else { REAP_REST_MS })
+    }
+
+    fn pause_ms(&self) -> u64 {
+        match self.credit {
+            0 if self.is_erasing => REAP_ERASING_MS,
+            0 => REAP_LOOK_MS,
+            _ => REAP_BUSY_MS,
+        }
     }
 
     /// Candidates have dropped out, and will be found again. They earn no speed.
