@@ -13,12 +13,12 @@ pub(crate) const PINNED_SMALL_BYTES_MAX: u64 = 30 << 30;
 pub(crate) const PINNED_SMALL_BYTES_OVER: u64 = 1 << 30;
 /// Records of removed keys in the log at which old segments are compacted to get rid of them. Such a record is
 /// needed only while the log may hold an older record of its key.
-pub(crate) const STATEMENTS_MAX: u64 = 1 << 16;
+pub(crate) const FORGOTTEN_MAX: u64 = 1 << 16;
 /// Bytes of such records that are never worth that compaction, however small the segments are.
-pub(crate) const STATEMENT_BYTES_MIN: u64 = 1 << 20;
+pub(crate) const FORGOTTEN_BYTES_MIN: u64 = 1 << 20;
 /// Stored keys that allow the log one more record of a removed key. Purging those records takes a pass over the
 /// whole log, which must not become more frequent as the log grows.
-pub(crate) const KEYS_PER_STATEMENT: u64 = 8;
+pub(crate) const KEYS_PER_FORGOTTEN: u64 = 8;
 
 /// Log size, in percent of live data, above which compaction runs. Including the segments being written and
 /// rewritten, the log then stays below twice the live data.

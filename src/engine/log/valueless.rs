@@ -9,7 +9,7 @@
 
 use crate::Engine;
 use crate::index::outline::{Location, Outline};
-use crate::limits::{KEYS_PER_STATEMENT, STATEMENT_BYTES_MIN, STATEMENTS_MAX};
+use crate::limits::{FORGOTTEN_BYTES_MIN, FORGOTTEN_MAX, KEYS_PER_FORGOTTEN};
 use gtstore_protocol::types::Shard;
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
@@ -44,11 +44,11 @@ impl ValuelessRecords {
         location: Location,
         is_forgotten: bool,
     ) -> Option<Location> {
-        let statement = ValuelessRecord { location, is_forgotten };
+        let record = ValuelessRecord { location, is_forgotten };
         let of_shard = self.by_key.entry(shard).or_default();
         let old = match of_shard.get_mut(key) {
-            Some(known) => Some(std::mem::replace(known, statement)),
-            None => of_shard.insert(InlineKey::from_slice(key), statement),
+            Some(known) => Some(std::mem::replace(known, record)),
+            None => of_shard.insert(InlineKey::from_slice(key), record),
         };
         if is_forgotten {
             self.forgotten += 1;
@@ -142,9 +142,9 @@ impl ValuelessRecords {
     /// Whether there are too many records of forgotten keys for a node that stores `keys` keys, with
     /// `times` as a factor on the share that each key allows. Few are too many if they take over `garbage_bytes`.
     pub(crate) fn are_too_many(&self, keys: u64, times: u64, garbage_bytes: u64) -> bool {
-        self.forgotten > keys * times / KEYS_PER_STATEMENT
-            && (self.forgotten > STATEMENTS_MAX
-                || self.forgotten_bytes > garbage_bytes.max(STATEMENT_BYTES_MIN))
+        self.forgotten > keys * times / KEYS_PER_FORGOTTEN
+            && (self.forgotten > FORGOTTEN_MAX
+                || self.forgotten_bytes > garbage_bytes.max(FORGOTTEN_BYTES_MIN))
     }
 }
 
@@ -184,7 +184,7 @@ mod tests {
             valueless.insert(SHARD, &position.to_be_bytes(), Location { position, bytes: 1024 }, true);
         }
         assert!(valueless.are_too_many(0, 1, 2 << 20));
-        assert!(!valueless.are_too_many(KEYS_PER_STATEMENT * 2049, 1, 2 << 20));
+        assert!(!valueless.are_too_many(KEYS_PER_FORGOTTEN * 2049, 1, 2 << 20));
         valueless.remove_older(SHARD, 1);
         assert!(!valueless.are_too_many(0, 1, 2 << 20));
     }
@@ -194,21 +194,21 @@ mod tests {
         let mut valueless = ValuelessRecords::default();
         let key = |at: u64| Key::from(at.to_string());
         let location = |position| Location { position, bytes: 1 };
-        for at in 0..=STATEMENTS_MAX {
+        for at in 0..=FORGOTTEN_MAX {
             assert_eq!(valueless.insert(SHARD, &key(at), location(at), false), None);
         }
         assert!(!valueless.are_too_many(0, 1, 0), "those keys are held");
-        for at in 0..=STATEMENTS_MAX {
+        for at in 0..=FORGOTTEN_MAX {
             assert_eq!(valueless.insert(SHARD, &key(at), location(at), true), Some(location(at)));
         }
         assert!(valueless.are_too_many(0, 1, 0));
-        assert!(!valueless.are_too_many(KEYS_PER_STATEMENT * (STATEMENTS_MAX + 1), 1, 0));
-        assert!(!valueless.are_too_many(STATEMENTS_MAX + 1, KEYS_PER_STATEMENT, 0));
+        assert!(!valueless.are_too_many(KEYS_PER_FORGOTTEN * (FORGOTTEN_MAX + 1), 1, 0));
+        assert!(!valueless.are_too_many(FORGOTTEN_MAX + 1, KEYS_PER_FORGOTTEN, 0));
         assert_eq!(valueless.remove(SHARD, &key(7)), Some(location(7)));
         assert!(!valueless.are_too_many(0, 1, 0));
         assert_eq!(valueless.remove_older((KeyspaceId(0), SectorId(1)), u64::MAX), []);
         assert_eq!(valueless.remove_older(SHARD, 9).len(), 8);
-        assert_eq!(valueless.remove_older(SHARD, u64::MAX).len() as u64, STATEMENTS_MAX - 8);
+        assert_eq!(valueless.remove_older(SHARD, u64::MAX).len() as u64, FORGOTTEN_MAX - 8);
         assert_eq!((valueless.iter().count(), valueless.forgotten), (0, 0));
     }
 }

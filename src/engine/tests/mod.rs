@@ -4,7 +4,7 @@ mod purge;
 mod slices;
 
 use super::*;
-use crate::limits::{SCAN_BYTES, SPACE_PERCENT_MAX, STATEMENTS_MAX};
+use crate::limits::{FORGOTTEN_MAX, SCAN_BYTES, SPACE_PERCENT_MAX};
 use crate::testing::SimDisk;
 use bytes::Bytes;
 use gtstore_protocol::mutant::Planted;
@@ -306,7 +306,7 @@ fn what_is_owed_since_a_place_was_given_up_is_known_after_its_header_was_written
 fn however_much_is_owed_to_a_node_that_is_away_is_written_once() {
     let settings = EngineSettings { segment_bytes: 1 << 18, ..settings() };
     let mut bench = Bench::open_with(SimDisk::default(), settings);
-    for seq in 1..STATEMENTS_MAX + 100 {
+    for seq in 1..FORGOTTEN_MAX + 100 {
         let actor = Actor { node: NodeId(1), incarnation: Incarnation(1) };
         let debt = Object::from_sorted(VersionVector::from_entries([(actor, seq)]), Few::default());
         bench.engine.merge(SHARD, &Key::from(format!("owed{seq}")), &debt, Durability::Os);

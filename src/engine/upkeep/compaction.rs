@@ -20,7 +20,7 @@
 //! [`quarantine`](crate::recovery::quarantine) are kept until it is lifted.
 
 use crate::index::outline::{Kind, Location, MS_PER_HOUR, Outline, Stored, find};
-use crate::limits::{KEYS_PER_STATEMENT, SCAN_BYTES, SPACE_PERCENT_MAX};
+use crate::limits::{KEYS_PER_FORGOTTEN, SCAN_BYTES, SPACE_PERCENT_MAX};
 use crate::log::reads::Purpose;
 use crate::log::record::{MergeRecord, Record};
 use crate::log::scan::records_in;
@@ -49,7 +49,7 @@ const MOVES_MAX: usize = 4096;
 const MOVES_PER_TURN: usize = 1000;
 /// The factor on the limit of forgotten keys' records while the oldest segment shrinks by itself. It allows three for
 /// each stored key; a steady stream of short-lived keys needs one or two.
-const FORGOTTEN_TIMES_WHILE_SHRINKING: u64 = 3 * KEYS_PER_STATEMENT;
+const FORGOTTEN_TIMES_WHILE_SHRINKING: u64 = 3 * KEYS_PER_FORGOTTEN;
 /// The most segments removed per manifest update, so that removal does not stall the log for long.
 const REMOVED_AT_ONCE: usize = 8;
 
