@@ -64,6 +64,8 @@ fn scripts_on_keys_of_different_owners_are_atomic_and_do_not_lose_to_a_busy_key(
     });
     let (taken, count) = (6 * ROUNDS, "return {redis.call('llen', 'queue'), #redis.call('keys', 'job*')}");
     assert_eq!(eval(&mut workers[0], count, &["0"]).to_string(), format!("[{}, {taken}]", JOBS - taken));
+    let malformed = "return redis.pcall('scan', 'x').err and 7";
+    assert_eq!(eval(&mut workers[0], malformed, &["0"]).to_string(), "7");
     assert_eq!(workers[0].ask("ZUNIONSTORE all 3 done0 done1 done2"), taken.to_string());
 }
 

@@ -3,6 +3,7 @@
 //! What a command asks for and is not here is noted, and taken for absent. Such a run does not count, and is repeated
 //! once that has been fetched. So it takes a round trip for each level of dependence, and not for each key.
 
+use super::listing::Listing;
 use bytes::Bytes;
 use gtstore_cluster::values::batch::{Change, FETCHED_PAGES_MAX, Fetched, Mark, PageCopy, Reprieve, Seen};
 use gtstore_cluster::values::call::Call;
@@ -146,7 +147,8 @@ impl Surroundings for Trial<'_> {
     }
 
     fn list(&self, call: &Call) -> Option<Reply> {
-        Some(self.copies.listings.get(&call.args).cloned().unwrap_or_else(|| {
+        let known = self.copies.listings.get(&call.args).cloned().or_else(|| Listing::syntax_error(call));
+        Some(known.unwrap_or_else(|| {
             self.notes.borrow_mut().wanted_listing.get_or_insert_with(|| call.clone());
             Reply::fixed_error("ERR the keys have not been listed yet")
         }))

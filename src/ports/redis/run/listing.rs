@@ -13,10 +13,11 @@ use super::task::{Answers, Next, Scene, Task};
 use crate::limits::SCAN_PAGES_MAX;
 use bytes::Bytes;
 use gtstore_cluster::values::batch::Head;
+use gtstore_cluster::values::call::Call;
 use gtstore_cluster::values::commands::scan::Scan;
 use gtstore_cluster::values::commands::{Kind, glob, reply_too_large};
 use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::table::Database as Whole;
+use gtstore_cluster::values::table::{Class, Database as Whole};
 use gtstore_protocol::limits::{REDIS_BATCH_STEPS, REDIS_REPLY_BYTES_MAX, SCAN_KEYS_MAX};
 use gtstore_protocol::types::{Key, SectorId};
 use gtstore_protocol::version::Content;
@@ -117,6 +118,12 @@ impl Listing {
         let (pages, listed, found, names, bytes) = Default::default();
         let (stage, next, listed_before) = (Stage::New, None, Some(0));
         Ok(Self { database, goal, stage, next, pages, listed, found, names, bytes, listed_before })
+    }
+
+    /// The reply to a malformed command, which is the same in any database.
+    pub(super) fn syntax_error(call: &Call) -> Option<Reply> {
+        let Class::Database(command) = call.spec.class else { return None };
+        Self::new(Database::Numbered(0), command, &call.args).err()
     }
 
     fn begin(&mut self, scene: &Scene<'_>) -> Result<Next, Reply> {
