@@ -9,9 +9,13 @@ import os
 import shutil
 import subprocess
 import threading
+import time
 from pathlib import Path
 
-from .tasks import PATIENCE_SECONDS, Broken, eventually, spawn, wait_for
+from .tasks import PATIENCE_SECONDS, Broken, eventually, note, spawn, wait_for
+
+# Docker now and then fails to start a container that was just killed.
+START_ATTEMPTS_MAX = 6
 
 
 def docker(line: str) -> str:
@@ -68,11 +72,27 @@ class Server:
         self.has_ended.clear()
         spawn(self.attend)
         wait_for(f"{self.name} to listen", lambda: self.logged("listening on") > starts)
-        self.pid = int(docker("inspect -f {{.State.Pid}} " + self.container))
+        self.pid = int(self.state("Pid"))
+
+    def state(self, field: str) -> str:
+        return docker("inspect -f {{.State." + field + "}} " + self.container)
+
+    def run(self) -> int:
+        """Returns the exit code. Tries again only if the server has not run, so that no crash is hidden."""
+        started_at = self.state("StartedAt")
+        for attempt in range(START_ATTEMPTS_MAX):
+            time.sleep(attempt)
+            with self.log.open("a") as log:
+                code = subprocess.call(["docker", "start", "--attach", self.container], stdout=log, stderr=log)
+            if self.state("StartedAt") != started_at:
+                break
+            line = f"Docker did not start {self.name}: {self.log.read_text().splitlines()[-2:]}"
+            note(line)
+            print(line)
+        return code
 
     def attend(self) -> None:
-        with self.log.open("a") as log:
-            code = subprocess.call(["docker", "start", "--attach", self.container], stdout=log, stderr=log)
+        code = self.run()
         if (self.should_run and not self.has_left()) or self.logged("panicked"):
             tail = "\n  ".join(self.log.read_text().splitlines()[-30:])
             raise Broken(f"{self.name} has failed, with code {code}; the end of its log:\n  {tail}")
@@ -92,7 +112,7 @@ class Server:
     def kill(self) -> None:
         self.should_run = False
         self.control(f"kill {self.container}")
-        wait_for(f"{self.name} to end", self.has_ended.is_set)
+        wait_for(f"{self.name} to end", lambda: self.has_ended.is_set() and self.state("Status") == "exited")
 
     def pause(self) -> None:
         self.control(f"kill --signal STOP {self.container}")

@@ -67,7 +67,7 @@ class Resources:
             time.sleep(SAMPLE_SECONDS)
 
     def add(self, who: str, sample: dict[str, float]) -> None:
-        note(f"{who} uses " + ", ".join(f"{name} {value:.2f}" for name, value in sample.items()))
+        note(f"{who} uses " + ", ".join(f"{name} {value:.3f}" for name, value in sample.items()))
         for name, value in sample.items():
             self.series[name, who].append((time.monotonic() - self.began, value))
 
@@ -75,13 +75,13 @@ class Resources:
         """Prints the levels, and returns whether all are flat that must be."""
         seconds = time.monotonic() - self.began
         is_judged, is_flat = seconds >= JUDGED_MINUTES_MIN * 60, bool(self.series)
-        print(f"\n{'lower quartile in quarter':40}" + "".join(f"{quarter:8}" for quarter in range(1, 5)))
+        print(f"\n{'lower quartile in quarter':40}" + "".join(f"{quarter:9}" for quarter in range(1, 5)))
         for (name, who), samples in sorted(self.series.items()):
             quarters = [[value for at, value in samples if int(4 * at / seconds) == part] for part in range(4)]
             levels = [level(values) for values in quarters]
             verdict = judge(name, levels[2], levels[3], seconds / 3600) if is_judged and name != ROTATED else ""
             is_flat &= verdict != "GROWS"
-            print(f"{f'{name}, {who}':40}" + "".join(f"{value:8.2f}" for value in levels), verdict)
+            print(f"{f'{name}, {who}':40}" + "".join(f"{value:9.3f}" for value in levels), verdict)
         if is_judged:
             print(f"Flat means that quarter 4 is at most {GROWTH_MAX * 100:.0f} % above quarter 3.")
             print(f"The history may add {HISTORY_MIB_PER_HOUR} MiB of memory over the first hour.")
