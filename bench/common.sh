@@ -193,7 +193,7 @@ has_members() { [ "$(members)" = "$1 0" ]; }
 # CPU time of processes so far, in microseconds.
 cpu_us() {
   for pid in "$@"; do cut -d' ' -f14,15 "/proc/$pid/stat"; done |
-    awk -v hertz="$(getconf CLK_TCK)" '{ sum += $1 + $2 } END { printf "%d", sum * 1e6 / hertz }'
+    awk -v hertz="$(getconf CLK_TCK)" '{ sum += $1 + $2 } END { printf "%.0f", sum * 1e6 / hertz }'
 }
 
 # CPU time of processes so far, in nanoseconds. The ticks of cpu_us are too coarse for short runs.

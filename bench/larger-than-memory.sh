@@ -23,7 +23,7 @@ node=${started[1]}
 
 figure() { "$bin/gtstore" status -o json | grep -o "\"$1\":[0-9]*" | tail -n 1 | sed 's/.*://'; }
 memory() { awk -v field="$1:" '$1 == field { print $2 * 1024 }' "/proc/$node/status"; }
-log_bytes() { find "$dir/node-1" -name 'log-*' -printf '%s\n' 2>/dev/null | awk '{ sum += $1 } END { printf "%d", sum }'; }
+log_bytes() { find "$dir/node-1" -name 'log-*' -printf '%s\n' 2>/dev/null | awk '{ sum += $1 } END { printf "%.0f", sum }'; }
 mib() { awk -v bytes="$1" 'BEGIN { printf "%.1f MiB", bytes / 1048576 }'; }
 tell() {
     sleep 1 # a node reports its keys every half second
