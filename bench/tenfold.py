@@ -53,6 +53,8 @@ def main() -> None:
                 missed.append(f"{name}: a turn took over {TURN_MS_MAX} ms")
         if after > before * RATIO_MAX > 0:
             missed.append(f"{name}: grew over {RATIO_MAX} times")
+    if not Phase(*larger["fill"]).turn_wall_ms:
+        missed.append("fill: no turn was timed, so turns.c does not see the node's loop")
     rows += memory
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     for row in [rows[0], ["-" * width for width in widths], *rows[1:]]:
