@@ -6,6 +6,7 @@ use crate::common::cluster::Cluster;
 use crate::common::secure::{gtstore, printed};
 use crate::common::wait_until;
 use crate::redis::client::Client;
+use gtstore_protocol::ring::Durability;
 use serde_json::Value;
 
 fn slow_request(web: &mut Http, key: &str) -> Option<Value> {
@@ -26,6 +27,21 @@ fn a_slow_request_names_the_node_that_it_has_waited_for() {
     assert_eq!([&slow["command"], &slow["protocol"], &slow["keyspace"]], ["get", "http", "default"]);
     assert!(slow["addr"].as_str().unwrap().starts_with("127.0.0.1:") && silent.is_u64());
     assert!(slow["awaited_node"] == silent || slow["error"].is_string(), "{slow}");
+}
+
+#[test]
+fn a_command_that_only_reads_is_no_write_of_a_hot_key() {
+    let mut cluster = Cluster::new(2, 2);
+    cluster.create_strong("accounts", Durability::Os);
+    let (mut web, body) = (http(&mut cluster.manager), br#"{"keys": [{"key": "viewed"}]}"#);
+    let hot = wait_until("a hot key", || {
+        // One node leads the key, and the other forwards.
+        for node in &mut cluster.nodes {
+            assert_eq!(http(node).ask("POST", "/v1/keys/details?keyspace=accounts", "", body).status, 200);
+        }
+        web.get("/v1/activity/keys").json()["hot"].get(0).cloned()
+    });
+    assert_eq!((hot["key"].as_str(), hot["writes_per_s"].as_f64()), (Some("viewed"), Some(0.0)));
 }
 
 #[test]

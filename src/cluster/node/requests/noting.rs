@@ -3,9 +3,10 @@
 use super::request::ReplyTo;
 use crate::node::env::Env;
 use crate::node::traffic::Note;
+use bytes::Bytes;
 use gtstore_protocol::types::{KeyspaceId, NodeId};
 use gtstore_protocol::wire::activity::{KeyName, Timed};
-use gtstore_protocol::wire::client::{DataReply, DataResult, Payload, Rejection};
+use gtstore_protocol::wire::client::{Command, DataReply, DataResult, Payload, Rejection};
 use gtstore_protocol::wire::local;
 
 /// What is known of a request when it is answered.
@@ -35,10 +36,13 @@ impl<'a> About<'a> {
 }
 
 pub(super) fn command_of(payload: Option<Payload<'_>>) -> &'static str {
+    let is_read =
+        |encoded: &[u8]| Command::decode(Bytes::copy_from_slice(encoded)).is_ok_and(|it| it.is_read());
     match payload {
         None => "get",
         Some(Payload::Value(_)) => "put",
         Some(Payload::Tombstone) => "delete",
+        Some(Payload::Command(encoded)) if is_read(encoded) => "read",
         Some(Payload::Command(_)) => "command",
         Some(Payload::Transaction(_)) => "transaction",
     }
@@ -92,7 +96,7 @@ impl ReplyTo {
             traffic.sieve.notes.push(Note {
                 pick,
                 asker: (asker.conn, asker.request),
-                writes: command != "get",
+                writes: !matches!(command, "get" | "read"),
                 timed,
             });
         }

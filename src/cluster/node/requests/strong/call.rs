@@ -269,6 +269,7 @@ impl Call {
     fn about<'a>(&self, key: &'a [u8]) -> About<'a> {
         let command = match &self.operation {
             None => "get",
+            Some(_) if self.is_read() => "read",
             Some(_) if self.is_command => "command",
             Some(operation) if operation.command.action == Action::Delete => "delete",
             Some(_) => "put",
