@@ -297,6 +297,7 @@ pub fn change(request: &Request<'_>, table: Option<&Table>) -> Option<(&'static 
             "repair",
             sector.map_or_else(|| "all sectors".to_owned(), |sector| format!("sector {}", sector.0)),
         ),
+        Request::Faults([]) => ("heal", "drop no messages".to_owned()),
         Request::Faults(drop_from) => {
             let nodes: Vec<u32> = drop_from.iter().map(|node| node.0).collect();
             ("faults", format!("drop the messages of nodes {nodes:?}"))

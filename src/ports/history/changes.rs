@@ -92,19 +92,14 @@ fn of_keyspace(before: &Table, now: &Table, id: KeyspaceId) -> Option<Deed> {
     })
 }
 
-/// Whether a request makes a node drop messages. One with an empty list of peers heals.
-pub(super) fn injects(intent: &Intent) -> bool {
-    intent.action == "faults" && !intent.detail.ends_with("[]")
-}
-
 /// The event for a request that leaves no trace in the table.
 pub(super) fn of_intent(intent @ Intent { user, action, detail }: &Intent) -> Option<Event> {
     let object = match action.as_str() {
         "repair" => "a repair",
         "erase" => "an erasure",
         "backup" if detail.starts_with("cut") => "a backup",
-        "faults" if injects(intent) => "a fault injection",
-        "faults" => "the end of the injected faults",
+        _ if intent.injects() => "a fault injection",
+        _ if intent.heals() => "the end of the injected faults",
         _ => return None,
     };
     Some(Event { user: user.clone(), ..Deed::new("request", "", ("requested", object), "").event })

@@ -113,6 +113,18 @@ pub struct Letter {
     pub entries: Vec<Entry>,
 }
 
+impl Intent {
+    /// Whether it makes a node drop messages.
+    pub(super) fn injects(&self) -> bool {
+        self.action == "faults"
+    }
+
+    /// Whether it ends a node's injected faults.
+    pub(super) fn heals(&self) -> bool {
+        self.action == "heal"
+    }
+}
+
 impl Step {
     #[must_use]
     pub const fn ms(self) -> u64 {

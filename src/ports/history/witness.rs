@@ -101,8 +101,8 @@ impl Witness {
         }
         events.extend(self.verdict.take().and_then(|verdict| of_verdict(verdict, store, until)));
         // A partition also heals the nodes that are on none of its sides.
-        if self.intents.iter().any(|it| changes::injects(&it.1)) {
-            self.intents.retain(|it| it.1.action != "faults" || changes::injects(&it.1));
+        if self.intents.iter().any(|it| it.1.injects()) {
+            self.intents.retain(|it| !it.1.heals());
         }
         self.intents.retain(|(at, intent)| {
             let Some(event) = changes::of_intent(intent) else { return now < at.after_ms(SAME_EVENT_MS) };
