@@ -27,6 +27,14 @@ pub(super) fn admit(
     right: Option<(&'static str, Need<'_>)>,
 ) -> Result<(), Response> {
     let (route, need) = right.unwrap_or(("unknown route", Need::Login));
+    // The web console learns here that it must show its form. Nobody has tried to log in, so nothing is audited.
+    if route == "/v1/about"
+        && request.header(Header::Page).is_some()
+        && request.header(Header::Authorization).is_none()
+        && caller.check(&[need]) == Err(Refusal::NoLogin)
+    {
+        return Err(challenge(refused(&Refusal::NoLogin), request));
+    }
     // As in the native protocol, a rename needs all keys too.
     let renames = need == Need::Role(Role::Keyspaces) && path.ends_with(b"/rename");
     let needs = [need, Need::Read(Keys::All), Need::Write(Keys::All)];

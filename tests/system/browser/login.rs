@@ -22,6 +22,12 @@ fn a_login_is_asked_for_decides_what_is_offered_and_is_asked_for_again_when_it_h
     let log_in = |user, secret| log_in(&browser, user, secret);
     log_in("ann", "wrong");
     browser.wait_for("#login", "is wrong");
+    let node = &closed.cluster.nodes[0];
+    node.audited("refusals", "is wrong");
+    let refusals = std::fs::read_to_string(node.dir.join("audit/refusals.jsonl")).unwrap();
+    for poll in ["/v1/about", "/v1/cluster", "/v1/history", "/v1/keyspaces"] {
+        assert!(!refusals.contains(poll), "opening the form is audited: {refusals}");
+    }
     photograph(&browser, "login");
     log_in("ann", "ann-secret");
     browser.wait_for("#user", "ann");

@@ -18,6 +18,8 @@ export const contact = { heardAt: 0, lostAt: 0 };
 /** @type {Map<keyof Subjects, Poll>} */
 const polls = new Map();
 let isSuspended = false;
+/** Whether the first poll of "about" has ended. The others wait for it: without a login, each is an audited refusal. */
+let hasStarted = false;
 
 /** Follows a subject until the returned function is called.
  * @param {keyof Subjects} name @param {Follower} follower */
@@ -34,6 +36,7 @@ export function follow(name, follower) {
 export function refresh(name) {
   const [poll, { hiddenMs }] = [polls.get(name), SUBJECTS[name]];
   if (!poll?.followers.size || isSuspended || (document.hidden && !hiddenMs)) return;
+  if (!hasStarted && name !== "about") return;
   // A response in flight may be from before the change.
   poll.isOutdated = poll.isAsking;
   if (poll.isAsking) return;
@@ -48,6 +51,10 @@ function finish(name, poll, trouble) {
   poll.isAsking = false;
   const waitMs = document.hidden ? hiddenMs : Math.min(everyMs, trouble ? RETRY_MS : Infinity);
   poll.timer = setTimeout(refresh, poll.isOutdated ? 0 : waitMs, name);
+  if (!hasStarted) {
+    hasStarted = true;
+    for (const other of polls.keys()) if (other !== name) refresh(other);
+  }
   for (const follower of poll.followers) follower(contact.lostAt ? "" : trouble);
 }
 
