@@ -53,9 +53,11 @@ pub(crate) fn verdict_of(mut survey: Survey) -> Verdict {
 
 /// The main cause and its effect on clients.
 fn verdict(survey: &Survey, checkup: &Checkup, states: &BTreeMap<NodeId, NodeState>) -> String {
-    let down: BTreeSet<NodeId> =
-        states.iter().filter(|entry| *entry.1 == NodeState::Down).map(|entry| *entry.0).collect();
-    let are_down = format!("{} {} down", names(&down), if down.len() == 1 { "is" } else { "are" });
+    let nodes_in = |state: NodeState| -> BTreeSet<NodeId> {
+        states.iter().filter(|entry| *entry.1 == state).map(|entry| *entry.0).collect()
+    };
+    let down = nodes_in(NodeState::Down);
+    let are_down = state_clause(&down, NodeState::Down);
     let is_outage = !down.is_empty() && checkup.sides.len() == 1;
     let is_served = checkup.state() != State::Unavailable;
     let mut text = match (checkup.findings.first(), is_served, is_outage) {
@@ -79,11 +81,25 @@ fn verdict(survey: &Survey, checkup: &Checkup, states: &BTreeMap<NodeId, NodeSta
             count_of(stood_in, "sector", "sectors")
         );
     }
+    // Without an outage the text quotes the first finding, which may tell of one of these nodes already.
+    let told = checkup.findings.first().filter(|it| !is_outage && it.kind == "node").and_then(|it| it.node);
+    for state in [NodeState::CutOff, NodeState::Suspected] {
+        let mut nodes = nodes_in(state);
+        nodes.retain(|&node| Some(node) != told);
+        if !nodes.is_empty() {
+            text += &format!("; {}", state_clause(&nodes, state));
+        }
+    }
     text = checkup.names.label_text(&text) + ".";
     if let Some(initial) = text.get_mut(..1) {
         initial.make_ascii_uppercase();
     }
     text
+}
+
+/// "nodes 1, 2 are down"
+fn state_clause(nodes: &BTreeSet<NodeId>, state: NodeState) -> String {
+    format!("{} {} {}", names(nodes), if nodes.len() == 1 { "is" } else { "are" }, state.word())
 }
 
 /// For each N that a keyspace has, the highest first, a clause on the sectors that lack copies.

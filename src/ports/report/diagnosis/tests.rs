@@ -490,6 +490,20 @@ fn the_verdict_on_a_dead_node_counts_the_copies_for_each_n() {
 }
 
 #[test]
+fn the_verdict_names_a_suspected_node_once_also_beside_a_dead_one() {
+    let (seen, doubting) = ([UP, UP, UP, DOWN], [UP, UP, Health::Suspected, DOWN]);
+    assert_eq!(
+        outlook(&survey(&[(1, &seen), (2, &doubting), (3, &seen)])),
+        [
+            "Node 4 (n4-1) is down: all keys are served; node 3 (n3-1) is suspected.",
+            "up, up, suspected, down"
+        ]
+    );
+    let [verdict, _] = outlook(&survey(&[(1, &seen[..3]), (2, &doubting[..3]), (3, &seen[..3])]));
+    assert_eq!(verdict.matches("suspected").count(), 1, "{verdict}");
+}
+
+#[test]
 fn in_a_split_only_a_largest_side_that_serves_all_keys_is_up() {
     let table = table(&[&[1, 2, 3], &[2, 3, 4], &[3, 4, 1], &[4, 1, 2]], 3);
     let split = |seen: [[Health; 4]; 4]| {
