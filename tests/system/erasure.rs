@@ -3,6 +3,7 @@
 use crate::common::cluster::Cluster;
 use crate::common::secure::{gtstore, printed};
 use crate::common::wait_until;
+use crate::http::addr_of;
 use crate::http::client::Http;
 use crate::redis::client::Client as Redis;
 use gtstore::client::{ErrorKind, Op, Transaction};
@@ -181,8 +182,7 @@ fn more_erasures_than_a_node_takes_at_once_wait_their_turn() {
 fn over_http_an_erasure_is_posted_and_then_polled_for_its_receipt() {
     let mut cluster = Cluster::with_node_args(1, 1, NODE_ARGS);
     let mut store = cluster.store();
-    let addrs = [&mut cluster.nodes[0], &mut cluster.manager]
-        .map(|server| server.process().said.after(": HTTP at ").split('/').nth(2).unwrap().to_owned());
+    let addrs = [&mut cluster.nodes[0], &mut cluster.manager].map(addr_of);
     for addr in addrs {
         // More keys than a node names in one reply.
         let pairs = (0..1200).map(|at| (format!("{SECRET}:{at}"), SECRET));

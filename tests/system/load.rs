@@ -251,8 +251,7 @@ fn a_wrong_command_line_exits_2_and_a_cluster_that_is_not_there_1() {
 
 #[test]
 fn a_cluster_that_is_closed_under_a_load_is_said_to_refuse_it() {
-    let cluster = Cluster::secure(1, 1);
-    cluster.ok(&["security", "open", "--yes"]);
+    let cluster = Cluster::mixed(1, 1);
     let manager = cluster.manager.addr();
     let mut load =
         Process::start(LOAD, &command(&manager, &["--tls", "off", "--duration", "600", "--rate", "200"]));

@@ -62,8 +62,7 @@ fn stores_locks_watches_and_loads_outlive_their_first_certificate_without_an_err
 
 #[test]
 fn a_servers_own_http_gateway_outlives_its_first_certificate() {
-    let mut cluster = Cluster::secure(1, 1);
-    cluster.ok(&["security", "open", "--yes"]);
+    let mut cluster = Cluster::mixed(1, 1);
     let (dir, mut console) = (cluster.tls("manager"), http(&mut cluster.manager));
     let mut stream = http(&mut cluster.manager);
     assert_eq!(stream.get("/v1/watch?key=k").status, 200);

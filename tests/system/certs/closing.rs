@@ -3,7 +3,6 @@
 use super::{give, shown};
 use crate::common::cluster::{Cluster, status_of};
 use crate::common::ledger::Ledger;
-use crate::common::process::Server;
 use crate::common::secure::{complaint, gtstore, printed, text};
 use crate::common::{Stop, wait_until};
 use gtstore::client::{Credentials, Store, StoreOptions};
@@ -72,12 +71,6 @@ impl Load {
     }
 }
 
-fn stop(server: &mut Server) {
-    server.process().signal("TERM");
-    assert!(server.process().wait().success());
-    server.kill();
-}
-
 #[test]
 fn five_nodes_under_load_are_closed_and_renew_their_certificates_without_losing_a_request() {
     let (mut cluster, load) = (Cluster::new(NODES, 3), Load::default());
@@ -101,7 +94,7 @@ fn five_nodes_under_load_are_closed_and_renew_their_certificates_without_losing_
 fn close(cluster: &mut Cluster, load: &Load) {
     let tls = cluster.tls("manager");
     printed(gtstore(&[], &["certs", "init", text(&tls)], ""));
-    stop(&mut cluster.manager);
+    cluster.manager.stop();
     cluster.manager.add_args(&["--tls", text(&tls)]);
     cluster.start_all();
     for at in 0..NODES {
@@ -115,7 +108,7 @@ fn close(cluster: &mut Cluster, load: &Load) {
         let name = format!("node-{at}");
         let (invitation, tls) = (cluster.ok(&["certs", "invite", "node", &name]), cluster.tls(&name));
         let node = &mut cluster.nodes[at];
-        stop(node);
+        node.stop();
         node.add_args(&["--tls", text(&tls)]);
         give(node, &invitation);
         cluster.start_node(at);
@@ -146,7 +139,7 @@ fn renew(cluster: &mut Cluster) {
         cluster.ok(&["certs", "renew", text(&dir)]);
     }
     // A restart makes new links, which use the new certificates.
-    stop(&mut cluster.nodes[0]);
+    cluster.nodes[0].stop();
     cluster.start_node(0);
     cluster.log_in();
     cluster.settle();

@@ -26,16 +26,9 @@ fn wait_found(cluster: &mut Cluster, words: &str) {
     });
 }
 
-/// A cluster whose HTTP needs no login.
-fn mixed(nodes: usize) -> Cluster {
-    let cluster = Cluster::secure(nodes, nodes);
-    cluster.ok(&["security", "open", "--yes"]);
-    cluster
-}
-
 #[test]
 fn a_node_whose_certificate_is_revoked_is_named_as_such() {
-    let mut cluster = mixed(3);
+    let mut cluster = Cluster::mixed(3, 3);
     cluster.ok(&["certs", "revoke", "node-2"]);
     wait_found(&mut cluster, "is shut out: its certificate is revoked");
 
@@ -50,7 +43,7 @@ fn a_node_whose_certificate_is_revoked_is_named_as_such() {
 
 #[test]
 fn a_node_whose_certificate_has_expired_is_named_as_such_and_returns_with_an_invitation() {
-    let mut cluster = mixed(3);
+    let mut cluster = Cluster::mixed(3, 3);
     let dir = cluster.tls("node-2");
     let join = |cluster: &Cluster, valid| {
         let invitation = cluster.ok(&["certs", "invite", "node", "again", "--valid", valid]);
@@ -67,7 +60,7 @@ fn a_node_whose_certificate_has_expired_is_named_as_such_and_returns_with_an_inv
 
 #[test]
 fn a_renewal_that_fails_shows_until_it_succeeds() {
-    let mut cluster = mixed(1);
+    let mut cluster = Cluster::mixed(1, 1);
     let obstacle = cluster.tls("node-0").join("key.pem.next.draft");
     fs::create_dir(&obstacle).unwrap();
     let is_failing = |cluster: &mut Cluster| {

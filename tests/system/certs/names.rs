@@ -5,6 +5,7 @@ use crate::common::cluster::Cluster;
 use crate::common::process::Server;
 use crate::common::secure::{gtstore, printed, text};
 use crate::common::{installed, wait_until};
+use crate::http::addr_of;
 use std::path::Path;
 use std::process::Command;
 
@@ -27,7 +28,7 @@ fn the_managers_console_opens_by_every_name_and_address_in_its_certificate() {
     cluster.manager.kill();
     cluster.manager.add_args(&["--http", "127.0.0.2:0", "--http-host", "console.example"]);
     cluster.start_all();
-    let addr = cluster.manager.process().said.after("HTTP at https://").replace('/', "");
+    let addr = addr_of(&mut cluster.manager);
     let dir = cluster.tls("manager");
     let status = |url: &str, more: &[&str]| {
         let mut command = Command::new(&curl);

@@ -66,6 +66,13 @@ impl Cluster {
         })
     }
 
+    /// One in the mixed mode: it has certificates, but clients need neither TLS nor a login.
+    pub fn mixed(nodes: usize, rep: usize) -> Self {
+        let cluster = Self::secure(nodes, rep);
+        cluster.ok(&["security", "open", "--yes"]);
+        cluster
+    }
+
     /// A closed one, for which `make` puts the folders of [`tls`](Self::tls) into a directory.
     pub fn with_certificates(nodes: usize, rep: usize, make: impl FnOnce(&Path)) -> Self {
         let mut cluster = Self::unstarted(rep, SECTORS, &[]);

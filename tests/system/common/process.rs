@@ -216,6 +216,14 @@ impl Server {
         self.process = None;
     }
 
+    /// Stops it with SIGTERM, and waits for the exit code 0.
+    #[track_caller]
+    pub fn stop(&mut self) {
+        self.process().signal("TERM");
+        assert_eq!(self.process().wait().code(), Some(0));
+        self.process = None;
+    }
+
     /// Gives it another port for its next start.
     pub fn move_away(&mut self) {
         assert!(self.process.is_none(), "it still listens");

@@ -1,6 +1,6 @@
 //! `health`, `status`, HTTP and the metrics of every process agree on the effect of a trouble, and name its cause.
 
-use super::{findings, gtstore, id_of, of_kind, text};
+use super::{findings, gtstore, id_of, of_kind, partition, text};
 use crate::common::cluster::Cluster;
 use crate::common::preload::Preload;
 use crate::common::process::{Port, Server};
@@ -44,13 +44,6 @@ fn all_say(cluster: &mut Cluster, headline: &str) {
 fn a_partition_is_the_first_line_with_its_sides_and_what_each_refuses() {
     let mut cluster = Cluster::with_node_args(4, 3, &["--allow-fault-injection"]);
     cluster.create_strong("accounts", Durability::Sync);
-    let partition = |cluster: &mut Cluster, groups: Value| {
-        let body = json!({ "partition": groups }).to_string();
-        assert_eq!(
-            http(&mut cluster.nodes[0]).ask("PUT", "/v1/cluster/faults", "", body.as_bytes()).status,
-            200
-        );
-    };
     partition(&mut cluster, json!([[1, 2], [3, 4]]));
     all_say(
         &mut cluster,

@@ -1,6 +1,6 @@
 //! Changes of the membership that would lose keys, or move more of them than they must.
 
-use super::{gtstore, id_of, text};
+use super::{gtstore, id_of, partition, text};
 use crate::common::cluster::Cluster;
 use crate::common::process::Port;
 use crate::common::secure::complaint;
@@ -110,13 +110,6 @@ fn try_a_move_on_the_minority_side() -> bool {
     let gives = |row: &&Value| row["sectors_after"].as_u64() < row["sectors"].as_u64();
     let old = plan["nodes"].as_array().unwrap().iter().find(gives).unwrap()["id"].as_u64().unwrap();
     let many: Vec<u64> = ids.iter().copied().filter(|&id| id != old && id != new).collect();
-    let partition = |cluster: &mut Cluster, groups: Value| {
-        let body = json!({ "partition": groups }).to_string();
-        assert_eq!(
-            http(&mut cluster.nodes[0]).ask("PUT", "/v1/cluster/faults", "", body.as_bytes()).status,
-            200
-        );
-    };
 
     // The move is applied before any node has noticed the partition. On a machine too slow for that, it is refused.
     partition(&mut cluster, json!([[old, new], many]));

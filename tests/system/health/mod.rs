@@ -9,9 +9,10 @@ use crate::common::client::Client;
 use crate::common::cluster::{Cluster, status_of};
 use crate::common::process::Server;
 use crate::common::wait_until;
+use crate::http::http;
 use gtstore::client::{Op, Transaction, TransactionCall};
 use gtstore_protocol::ring::{Conflict, Durability};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::process::{Command, Output};
 
 /// Runs `gtstore` against a cluster, by way of its manager.
@@ -31,6 +32,12 @@ fn text(bytes: &[u8]) -> String {
 /// The number of the node that listens where this one does.
 fn id_of(cluster: &Cluster, at: usize) -> u32 {
     status_of(&cluster.nodes[at].addr()).unwrap().observer.0
+}
+
+/// Splits the nodes into these groups of ids. No groups heal the partition.
+fn partition(cluster: &mut Cluster, groups: Value) {
+    let body = json!({ "partition": groups }).to_string();
+    assert_eq!(http(&mut cluster.nodes[0]).ask("PUT", "/v1/cluster/faults", "", body.as_bytes()).status, 200);
 }
 
 /// The findings of `health`, once there is one of each of these kinds.

@@ -19,12 +19,6 @@ impl Server {
     }
 }
 
-fn stop_in_order(server: &mut Server) {
-    server.process().signal("TERM");
-    assert!(server.process().wait().success());
-    server.kill();
-}
-
 /// Three nodes with one key in the strong `os` keyspace `quick`.
 fn quick_cluster() -> Cluster {
     let cluster = Cluster::new(3, 3);
@@ -38,7 +32,7 @@ fn a_node_votes_after_an_orderly_stop_and_a_reboot_but_not_after_the_power_cut_t
     let mut cluster = quick_cluster();
     cluster.create_keyspace("cache", Conflict::Lww, Durability::Memory);
     cluster.nodes[2].kill();
-    stop_in_order(&mut cluster.nodes[1]);
+    cluster.nodes[1].stop();
     cluster.nodes[1].reboot();
     cluster.start_node(1);
     wait_until("a majority", || cluster.store_in("quick", 0).put("key", "new").ok());
@@ -56,14 +50,14 @@ fn a_node_votes_after_an_orderly_stop_and_a_reboot_but_not_after_the_power_cut_t
 fn a_snapshot_of_a_node_that_had_stopped_in_order_is_known_as_restored() {
     let mut cluster = quick_cluster();
     let (dir, snapshot) = (cluster.nodes[1].dir.clone(), cluster.path("snapshot"));
-    stop_in_order(&mut cluster.nodes[1]);
+    cluster.nodes[1].stop();
     assert!(Command::new("cp").arg("-a").args([&dir, &snapshot]).status().unwrap().success());
     cluster.start_node(1);
     cluster.settle();
     cluster.nodes[2].kill();
     wait_until("a put", || cluster.store_in("quick", 0).put("key", "new").ok());
 
-    stop_in_order(&mut cluster.nodes[1]);
+    cluster.nodes[1].stop();
     std::fs::remove_dir_all(&dir).unwrap();
     std::fs::rename(&snapshot, &dir).unwrap();
     cluster.nodes[1].reboot();
@@ -81,7 +75,7 @@ fn a_node_remembers_the_manager_of_its_invitation() {
     node.under(&["env", &format!("GTSTORE_INVITATION={invitation}")]);
     node.start(None);
     node.process().said.after("ready on");
-    stop_in_order(&mut node);
+    node.stop();
     // Without the file it would dial the default address, which is not this test's.
     assert_eq!(std::fs::read_to_string(node.dir.join("managers")).unwrap().trim(), cluster.manager.addr());
 
@@ -97,12 +91,12 @@ fn a_named_manager_wins_over_the_remembered_one_and_takes_its_place() {
     cluster.manager.kill();
     cluster.manager.move_away();
     cluster.manager.start(None);
-    stop_in_order(&mut cluster.nodes[0]);
+    cluster.nodes[0].stop();
     cluster.start_node(0);
     wait_until("the manager to hear it", || {
         text(&gtstore(&cluster, &["health"]).stdout).starts_with("Healthy").then_some(())
     });
-    stop_in_order(&mut cluster.nodes[0]);
+    cluster.nodes[0].stop();
     let remembered = std::fs::read_to_string(cluster.nodes[0].dir.join("managers")).unwrap();
     assert_eq!(remembered.trim(), cluster.manager.addr());
 }

@@ -1,5 +1,7 @@
 //! The least of an HTTP client: what it sends is in the test, word for word.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
@@ -17,6 +19,11 @@ pub struct Answer {
     pub head: String,
     /// The body.
     pub body: Vec<u8>,
+}
+
+/// The header line of a login as `USER:PASSWORD`.
+pub fn basic(login: impl AsRef<[u8]>) -> String {
+    format!("Authorization: Basic {}\r\n", STANDARD.encode(login))
 }
 
 impl Answer {

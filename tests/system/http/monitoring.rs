@@ -36,8 +36,7 @@ fn check(args: &[&str], text: &str) {
 
 #[test]
 fn alerts_and_dashboard_speak_of_figures_that_there_are() {
-    let mut cluster = Cluster::secure(1, 1);
-    cluster.ok(&["security", "open", "--yes"]);
+    let mut cluster = Cluster::mixed(1, 1);
     cluster.ok(&["backup", "create", cluster.path("backups").to_str().unwrap()]);
     cluster.ok(&["keyspace", "create", "cache", "--strong", "--max-bytes", "1MiB"]);
     let Cluster { manager, nodes, .. } = &mut cluster;

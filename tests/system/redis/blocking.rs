@@ -1,6 +1,7 @@
 //! Blocked clients on several nodes. The simulator checks how soon they are woken, and what faults do to them.
 
 use super::client::{Client, Value};
+use super::pubsub::next;
 use crate::common::cluster::Cluster;
 use crate::common::wait_until;
 
@@ -11,10 +12,6 @@ fn block(cluster: &mut Cluster, node: usize, line: &str) -> (Client, String) {
     client.send(format!("{line}\n").as_bytes()).unwrap();
     wait_until(line, || beside.ask(&format!("CLIENT LIST ID {id}")).contains(" flags=b ").then_some(()));
     (client, id)
-}
-
-fn heard(client: &mut Client) -> String {
-    client.receive().unwrap().to_string()
 }
 
 #[test]
@@ -29,8 +26,8 @@ fn waiters_are_served_in_the_order_of_their_arrival_and_outlive_their_leader() {
     let mut waiters: Vec<_> = (0..4).map(|at| block(&mut cluster, at % 3, lines[at]).0).collect();
     let mut producer = Client::of(&mut cluster.nodes[1]);
     producer.send(b"RPUSH jobs a b c d\nBLPOP jobs 0.01\n").unwrap();
-    assert_eq!([(); 2].map(|()| heard(&mut producer)), ["4", "nil[]"]);
-    let replies: Vec<_> = waiters.iter_mut().map(heard).collect();
+    assert_eq!([(); 2].map(|()| next(&mut producer)), ["4", "nil[]"]);
+    let replies: Vec<_> = waiters.iter_mut().map(next).collect();
     assert_eq!(replies, [r#"["jobs", "a"]"#, r#"["jobs", "b"]"#, r#""c""#, r#"["jobs", ["d"]]"#]);
 
     let leader = cluster.store_in("redis-0", 0).get("jobs").unwrap().by.coordinator;
@@ -40,7 +37,7 @@ fn waiters_are_served_in_the_order_of_their_arrival_and_outlive_their_leader() {
     let (mut waiter, _) = block(&mut cluster, (at + 1) % 3, "BZPOPMAX scores 0");
     cluster.nodes[at].kill();
     assert_eq!(Client::of(&mut cluster.nodes[(at + 2) % 3]).ask("ZADD scores 1 a 2 b"), "2");
-    assert_eq!(heard(&mut waiter), r#"["scores", "b", "2"]"#);
+    assert_eq!(next(&mut waiter), r#"["scores", "b", "2"]"#);
 }
 
 #[test]
@@ -56,11 +53,11 @@ fn an_entry_wakes_all_readers_of_its_stream_and_goes_to_one_consumer_of_a_group(
     ];
     let mut readers: Vec<_> = (0..3).map(|at| block(&mut cluster, at, lines[at]).0).collect();
     producer.ask("XADD s 2-0 f v");
-    readers.iter_mut().for_each(|reader| assert_eq!(heard(reader), entry(2)));
+    readers.iter_mut().for_each(|reader| assert_eq!(next(reader), entry(2)));
     assert_eq!(producer.ask("XREADGROUP GROUP g b BLOCK 10 STREAMS s >"), "nil[]");
     let (mut consumer, _) = block(&mut cluster, 1, lines[2]);
     assert_eq!([producer.ask("XACK s g 2-0"), producer.ask("XGROUP DESTROY s g")], ["1", "1"]);
-    assert!(heard(&mut consumer).starts_with("-NOGROUP"));
+    assert!(next(&mut consumer).starts_with("-NOGROUP"));
 }
 
 #[test]
@@ -93,7 +90,7 @@ fn a_wait_ends_by_unblock_or_with_its_client_and_not_by_another_type() {
         let (mut client, id) = block(&mut cluster, 0, "BLPOP jobs 0\nPING");
         assert!(other.ask("INFO clients").contains("blocked_clients:1"));
         assert_eq!([(); 2].map(|()| other.ask(&format!("CLIENT UNBLOCK {id}{mode}"))), ["1", "0"]);
-        assert_eq!([(); 2].map(|()| heard(&mut client)), [reply, "PONG"]);
+        assert_eq!([(); 2].map(|()| next(&mut client)), [reply, "PONG"]);
     }
     let (gone, _) = block(&mut cluster, 0, "BLPOP jobs 0");
     let (mut client, _) = block(&mut cluster, 0, "BLPOP jobs 0");
@@ -102,5 +99,5 @@ fn a_wait_ends_by_unblock_or_with_its_client_and_not_by_another_type() {
     assert_eq!(other.ask("SET jobs text"), "OK");
     assert_eq!(brief.receive().unwrap(), Value::NilArray);
     assert_eq!([other.ask("DEL jobs"), other.ask("RPUSH jobs a")], ["1", "1"]);
-    assert_eq!(heard(&mut client), r#"["jobs", "a"]"#);
+    assert_eq!(next(&mut client), r#"["jobs", "a"]"#);
 }

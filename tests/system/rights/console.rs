@@ -4,18 +4,13 @@ use super::{Closed, bearer, hash};
 use crate::common::client::Client;
 use crate::common::secure::{gtstore, printed, text};
 use crate::common::wait_until;
-use crate::http::client::{Answer, Http};
+use crate::http::client::{Answer, Http, basic};
 use gtstore::client::Credentials;
 use gtstore_cluster::access::Digest;
 use gtstore_cluster::access::admin::{AccessRequest, Change, UserEdit};
 use gtstore_protocol::secret::Secret;
-use gtstore_protocol::text::base64;
 use gtstore_protocol::wire::client::ClientReply;
 use serde_json::{Value, json};
-
-fn basic(pair: &str) -> String {
-    format!("Authorization: Basic {}\r\n", base64(pair.as_bytes()))
-}
 
 /// `request` is a method, a target and perhaps a body.
 fn ask(addr: &str, login: &str, request: &str) -> Answer {

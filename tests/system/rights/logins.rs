@@ -4,19 +4,14 @@ use super::{Closed, bearer, hash};
 use crate::common::client::Client;
 use crate::common::installed;
 use crate::common::secure::{printed, text};
+use crate::http::client::basic;
 use crate::redis::client::{Client as Redis, encode};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use gtstore::client::Credentials;
 use gtstore_cluster::access::admin::{Change, UserEdit};
 use gtstore_net::limits::STRANGER_TIMEOUT;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
 use std::process::Command;
 use std::time::{Duration, Instant};
-
-fn basic(user: &str, password: &str) -> String {
-    format!("Authorization: Basic {}\r\n", STANDARD.encode(format!("{user}:{password}")))
-}
 
 fn with_password(closed: &Closed, user: &str, password: &str) -> Client {
     Client::with(
@@ -60,9 +55,9 @@ fn a_password_lets_in_at_every_door_until_it_is_changed_and_is_written_nowhere()
     let asked = http.get("/v1/about");
     assert!(asked.status == 401 && asked.head.contains("WWW-Authenticate: Basic"), "{asked:?}");
     // The first request may bring more than a stranger is allowed to send.
-    assert_eq!(closed.web().ask("PUT", "/v1/kv/k", &basic("ann", "ann-secret"), &[0; 200_000]).status, 200);
-    assert_eq!(closed.web().ask("PUT", "/v1/kv/k", &basic("ann", "wrong-secret"), &[0; 20_000]).status, 401);
-    assert_eq!(http.ask("GET", "/v1/about", &basic("ann", "ann-secret"), b"").json()["user"], "ann");
+    assert_eq!(closed.web().ask("PUT", "/v1/kv/k", &basic("ann:ann-secret"), &[0; 200_000]).status, 200);
+    assert_eq!(closed.web().ask("PUT", "/v1/kv/k", &basic("ann:wrong-secret"), &[0; 20_000]).status, 401);
+    assert_eq!(http.ask("GET", "/v1/about", &basic("ann:ann-secret"), b"").json()["user"], "ann");
 
     let edit = UserEdit { password: Some(hash("new-secret")), ..UserEdit::default() };
     closed.change(Change::SetUser { name: "ann".to_owned(), edit });
@@ -86,13 +81,13 @@ fn each_request_on_a_proxys_connection_has_only_its_own_login() {
     let (ann, bob) = (closed.user("ann", &["write *"]), closed.user("bob", &["read *"]));
     let mut http = closed.web();
     for (login, status) in [
-        (basic("ann", "ann-secret"), 200),
+        (basic("ann:ann-secret"), 200),
         (String::new(), 401),
         (bearer(&ann), 200),
         (bearer(&bob), 403),
-        (basic("anybody", &ann), 200),
-        (basic("ann", "bob-secret"), 401),
-        (basic("ann", "bob-secret"), 401),
+        (basic(format!("anybody:{ann}")), 200),
+        (basic("ann:bob-secret"), 401),
+        (basic("ann:bob-secret"), 401),
         (bearer(&ann), 200),
         ("Authorization: Digest x\r\n".to_owned(), 401),
     ] {

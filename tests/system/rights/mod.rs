@@ -14,6 +14,7 @@ mod table;
 use crate::common::client::Client;
 use crate::common::cluster::Cluster;
 use crate::common::wait_until;
+use crate::http::addr_of;
 use crate::http::client::Http;
 use crate::redis::client::{self as redis, Client as Redis};
 use gtstore::client::Credentials;
@@ -60,10 +61,7 @@ impl Closed {
     pub fn new() -> Self {
         let mut cluster = Cluster::secure(1, 1);
         cluster.create_strong("KEYSPACE", Durability::Os);
-        let http = [&mut cluster.nodes[0], &mut cluster.manager].map(|server| {
-            let url = server.process().said.after(": HTTP at ");
-            url.split('/').nth(2).unwrap().to_owned()
-        });
+        let http = [&mut cluster.nodes[0], &mut cluster.manager].map(addr_of);
         let redis = redis::addr_of(&mut cluster.nodes[0]);
         let admin = Client::with(&cluster.manager.addr(), cluster.credentials.clone());
         let mut closed = Self { cluster, admin, http, redis };

@@ -28,12 +28,6 @@ fn stored(node: &Server) -> [Level; 2] {
     [table_level(&read("table")), Manifest::decode(&read("manifest")).unwrap().level]
 }
 
-fn stop(node: &mut Server) {
-    node.process().signal("TERM");
-    assert!(node.process().wait().success());
-    node.kill();
-}
-
 #[test]
 fn an_upgrade_is_finished_only_with_every_node_and_then_shuts_old_programs_out() {
     let mut cluster = Cluster::at_old_level(3, 3);
@@ -41,7 +35,7 @@ fn an_upgrade_is_finished_only_with_every_node_and_then_shuts_old_programs_out()
     printed(run(&cluster, "-k bank put ann 30"));
     assert!(printed(run(&cluster, "status")).contains("level 9; an upgrade is unfinished"));
 
-    stop(&mut cluster.nodes[0]);
+    cluster.nodes[0].stop();
     cluster.settle();
     assert_eq!(run(&cluster, "cluster upgrade --wait 1ms").status.code(), Some(7));
     let refused = run(&cluster, "cluster upgrade --finish");
@@ -73,7 +67,7 @@ fn an_upgrade_is_finished_only_with_every_node_and_then_shuts_old_programs_out()
     wait_until("the stored level", || (stored(&cluster.nodes[0]) == [Level::TEN; 2]).then_some(()));
 
     // A stop and a recovery each write a manifest.
-    stop(&mut cluster.nodes[0]);
+    cluster.nodes[0].stop();
     assert_eq!(stored(&cluster.nodes[0]), [Level::TEN; 2]);
     cluster.kill_all();
     cluster.start_all();
@@ -123,7 +117,7 @@ fn the_load_generator_has_no_error_while_a_node_restarts() {
         load.logged.after("errors");
         load
     });
-    stop(&mut cluster.nodes[0]);
+    cluster.nodes[0].stop();
     cluster.start_all();
     cluster.settle();
     for load in &mut loads {

@@ -2,8 +2,8 @@
 
 use crate::common::cluster::Cluster;
 use crate::common::secure::printed;
+use crate::http::client::basic;
 use crate::http::http;
-use base64::Engine;
 
 /// A manager that takes logins without TLS, and has the user `ann`.
 fn with_ann(password: &str) -> Cluster {
@@ -13,16 +13,12 @@ fn with_ann(password: &str) -> Cluster {
     cluster
 }
 
-fn basic(login: &[u8]) -> String {
-    format!("Authorization: Basic {}\r\n", base64::engine::general_purpose::STANDARD.encode(login))
-}
-
 #[test]
 fn wrong_passwords_leave_no_more_memory_than_one_hash_for_each_thread() {
     let mut cluster = with_ann("first secret");
     let before = cluster.manager.process().resident_kib();
     for guess in 0..12 {
-        let login = basic(format!("ann:guess {guess}").as_bytes());
+        let login = basic(format!("ann:guess {guess}"));
         assert_eq!(http(&mut cluster.manager).ask("GET", "/v1/about", &login, b"").status, 401);
     }
     let grown = cluster.manager.process().resident_kib().saturating_sub(before);

@@ -5,7 +5,7 @@ use crate::common::cluster::Cluster;
 use crate::common::secure::{complaint, gtstore, printed};
 use crate::common::{Stop, wait_until};
 use crate::http::client::Http;
-use crate::http::http;
+use crate::http::{addr_of, http};
 use gtstore::client::Store;
 
 #[test]
@@ -43,16 +43,9 @@ fn a_closed_cluster_is_opened_and_closed_again_only_by_an_administrator() {
     assert_eq!(printed(gtstore(&plain, &["whoami", "-o", "plain"], "")), "ann\ttoken\tplain");
 }
 
-/// A cluster in the mixed mode.
-fn mixed() -> Cluster {
-    let cluster = Cluster::secure(1, 1);
-    cluster.ok(&["security", "open", "--yes"]);
-    cluster
-}
-
 #[test]
 fn close_lists_a_connected_anonymous_client_and_cuts_it_off_only_when_told_to() {
-    let cluster = mixed();
+    let cluster = Cluster::mixed(1, 1);
     let mut anonymous = Store::connect(&cluster.manager.addr()).unwrap();
     anonymous.put("k", "v").unwrap();
     cluster.ok(&["user", "add", "ann"]);
@@ -69,8 +62,8 @@ fn close_lists_a_connected_anonymous_client_and_cuts_it_off_only_when_told_to() 
 
 #[test]
 fn close_notices_a_client_that_connects_anew_for_each_request() {
-    let (mut cluster, stop) = (mixed(), Stop::default());
-    let addr = cluster.nodes[0].process().said.after("HTTP at https://").replace('/', "");
+    let (mut cluster, stop) = (Cluster::mixed(1, 1), Stop::default());
+    let addr = addr_of(&mut cluster.nodes[0]);
     let put = || assert!(Http::to(&addr).ask("PUT", "/v1/kv/k", "", b"v").status < 300);
     put();
     std::thread::scope(|scope| {
@@ -87,7 +80,7 @@ fn close_notices_a_client_that_connects_anew_for_each_request() {
 
 #[test]
 fn close_does_not_ask_about_clients_that_use_no_keys() {
-    let mut cluster = mixed();
+    let mut cluster = Cluster::mixed(1, 1);
     let _watcher = Store::connect(&cluster.manager.addr()).unwrap();
     let mut scraper = http(&mut cluster.nodes[0]);
     assert_eq!(scraper.get("/metrics").status, 200);

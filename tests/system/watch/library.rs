@@ -103,9 +103,7 @@ fn a_position_outlasts_a_restart_and_gives_only_what_has_changed() {
     drop(watch);
     fill(&mut store, 0..2, "new");
     store.delete("key:2").and(store.put("other", "new")).unwrap();
-    cluster.nodes[0].process().signal("TERM");
-    cluster.nodes[0].process().wait();
-    cluster.nodes[0].kill();
+    cluster.nodes[0].stop();
     cluster.start_node(0);
 
     let from = WatchFrom::Position(position.parse().unwrap());
