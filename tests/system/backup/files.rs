@@ -125,7 +125,8 @@ fn a_killed_backup_goes_on_with_its_cut_although_a_node_has_died() {
         let _ = fs::remove_dir_all(&directory);
         let mut backup = spawn(&cluster, &["backup", "create", text(&directory)]);
         while partial_bytes() < 600_000 && backup.try_wait().unwrap().is_none() {
-            std::thread::yield_now();
+            // The backup has the lowest priority, so spinning here would take its CPU time.
+            wait_out(Duration::from_millis(1));
         }
         let _ = backup.kill();
         backup.wait().unwrap();

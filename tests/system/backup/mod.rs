@@ -8,6 +8,7 @@ mod secure;
 use crate::common::cluster::Cluster;
 use crate::common::secure::{gtstore, printed};
 use gtstore::client::{Bytes, WallMs};
+use gtstore_engine::testing::Rng;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::process::{Child, Command, Output, Stdio};
@@ -46,8 +47,9 @@ fn refusal(output: Output, code: i32) -> String {
 /// Writes keys whose values hardly compress.
 fn fill(cluster: &Cluster, keyspace: &str, keys: std::ops::Range<u64>, value_bytes: usize) {
     let value = |key: u64| {
-        let word = |at: u64| twox_hash::XxHash3_64::oneshot_with_seed(key, &at.to_le_bytes()).to_le_bytes();
-        (0..).flat_map(word).take(value_bytes).collect::<Vec<u8>>()
+        let mut rng = Rng::new(key);
+        let words: Vec<[u8; 8]> = (0..value_bytes.div_ceil(8)).map(|_| rng.any().to_le_bytes()).collect();
+        words.as_flattened()[..value_bytes].to_vec()
     };
     let written = cluster
         .store_in(keyspace, 0)

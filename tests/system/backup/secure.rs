@@ -3,7 +3,9 @@
 use super::{contents, fill};
 use crate::common::cluster::Cluster;
 use crate::common::secure::{complaint, gtstore, printed, text};
-use gtstore::client::Durability;
+use crate::rights::hash;
+use gtstore::client::{Durability, Target};
+use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Change, UserEdit};
 
 #[test]
 fn a_secure_cluster_is_restored_with_its_users_only_on_request() {
@@ -12,11 +14,12 @@ fn a_secure_cluster_is_restored_with_its_users_only_on_request() {
     fill(&source, "bank", 0..100, 10);
     source.ok(&["user", "add", "nightly", "--role", "backup", "--no-password"]);
     source.ok(&["user", "add", "reader", "--read", "*", "--no-password"]);
-    printed(source.run_as(
-        &source.admin(),
-        &["user", "add", "ann", "--read", "bank/key:1*", "--password-stdin"],
-        "correct horse\n",
-    ));
+    source.ok(&["user", "add", "ann", "--read", "bank/key:1*", "--no-password"]);
+    // A cheap hash, because the manager and then a node check it within the timeout of one read.
+    let edit = UserEdit { password: Some(hash("correct horse")), ..UserEdit::default() };
+    let request = AccessRequest::Change(Change::SetUser { name: "ann".to_owned(), edit });
+    let reply = AccessReply::of(&source.store().ask(Target::Manager, request.message()).unwrap());
+    assert!(matches!(reply, Some(AccessReply::Changed(_))), "{reply:?}");
     let token = source.ok(&["token", "create", "ann", "-o", "plain"]);
     let token = token.split_whitespace().find(|word| word.starts_with("gts_")).unwrap();
     let (nightly, reader) = (source.certify("user", "nightly"), source.certify("user", "reader"));

@@ -49,7 +49,7 @@ fn rights(words: &[impl AsRef<str>]) -> Rights {
 }
 
 /// A cheap hash: tests are not optimised.
-fn hash(password: &str) -> Option<PasswordHash> {
+pub fn hash(password: &str) -> Option<PasswordHash> {
     PasswordHash::new(&Secret::new(password), 7, (8, 1))
 }
 
