@@ -108,7 +108,10 @@ fn grow_and_shrink(cluster: Cluster, make: [&str; 2], list: [&str; 2]) -> Group 
         printed(group.set(1, &[0, 1, 2, 3, 4]));
         assert_eq!(group.all_vote(0), 0);
         [0, 1].into_iter().for_each(|at| group.manager(at).kill());
-        group.insist(3, &[make[0], make[1], "of-five"]);
+        // An attempt that times out during the takeover may be applied, and then the next one is a conflict.
+        wait_until("a change after the takeover", || {
+            matches!(group.run(3, &[make[0], make[1], "of-five"]).status.code(), Some(0 | 6)).then_some(())
+        });
         assert!(printed(group.set(2, &[4])).contains("safe to stop"));
         [2, 3, 4].into_iter().for_each(|at| group.manager(at).kill());
         group.manager(4).start(None);

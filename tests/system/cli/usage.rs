@@ -25,7 +25,8 @@ fn a_keyspace_counts_each_key_once_also_while_an_owner_is_dead() {
 
     let mut http = Http::to(node["http"].as_str().unwrap());
     assert_eq!(http.get("/v1/cluster/usage").json()["keyspaces"], sizes);
-    assert!(http.get("/metrics").text().contains("gtstore_keyspace_stored_keys{keyspace=\"default\"} 2\n"));
+    let series = "gtstore_keyspace_stored_keys{keyspace=\"default\"} 2\n";
+    wait_until("this node's copies", || http.get("/metrics").text().find(series));
 
     kill("KILL", dev.nodes()[2]["pid"].as_u64().unwrap());
     let is_unknown = |node: &serde_json::Value| node["log_bytes"].is_null();

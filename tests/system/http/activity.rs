@@ -9,8 +9,10 @@ use crate::redis::client::Client;
 use gtstore_protocol::ring::Durability;
 use serde_json::Value;
 
-fn slow_request(web: &mut Http, key: &str) -> Option<Value> {
-    web.get("/v1/activity/slow").json()["requests"].as_array()?.iter().find(|it| it["key"] == key).cloned()
+/// On a busy machine the put of that key may be listed too.
+fn slow_get(web: &mut Http, key: &str) -> Option<Value> {
+    let report = web.get("/v1/activity/slow").json();
+    report["requests"].as_array()?.iter().find(|it| it["key"] == key && it["command"] == "get").cloned()
 }
 
 #[test]
@@ -23,8 +25,8 @@ fn a_slow_request_names_the_node_that_it_has_waited_for() {
     let silent = web.get("/v1/activity/slow").json()["silent"][0]["node"].clone();
     cluster.nodes[1].process().signal("CONT");
     writer.answer("GET");
-    let slow = wait_until("the request", || slow_request(&mut web, "late"));
-    assert_eq!([&slow["command"], &slow["protocol"], &slow["keyspace"]], ["get", "http", "default"]);
+    let slow = wait_until("the request", || slow_get(&mut web, "late"));
+    assert_eq!([&slow["protocol"], &slow["keyspace"]], ["http", "default"]);
     assert!(slow["addr"].as_str().unwrap().starts_with("127.0.0.1:") && silent.is_u64());
     assert!(slow["awaited_node"] == silent || slow["error"].is_string(), "{slow}");
 }

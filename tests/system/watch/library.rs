@@ -182,7 +182,8 @@ fn each_of_a_crowd_of_watchers_hears_of_its_own_key() {
     };
     hear_all(&|_, event| *event == WatchEvent::Synced);
     assert_eq!(metric(&mut cluster.nodes[0], "gtstore_watches"), count as f64);
-    let (kib, began) = (cluster.nodes[0].process().resident_kib() - before_kib, std::time::Instant::now());
+    let (kib, began) =
+        (cluster.nodes[0].process().resident_kib().saturating_sub(before_kib), std::time::Instant::now());
     fill(&mut store, 1..count + 1, "value");
     hear_all(&|id, event| matches!(event, WatchEvent::Put { key, .. } if *key == format!("key:{id}")));
     eprintln!("{count} watchers take {kib} KiB; all keys were written and reported in {:?}", began.elapsed());
