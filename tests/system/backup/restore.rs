@@ -57,12 +57,13 @@ fn fill_everything(cluster: &mut Cluster) {
     }
     let mut redis = redis(cluster, "bank");
     let many = |each: fn(usize) -> String| (0..ELEMENTS).map(each).collect::<String>();
-    redis.run(&format!("HSET redis:hash{}", many(|at| format!(" field{at} {at}"))));
-    redis.run(&format!("RPUSH redis:list{}", many(|at| format!(" job{at}"))));
-    redis.run(&format!("SADD redis:set{}", many(|at| format!(" member{at}"))));
-    redis.run(&format!("ZADD redis:scores{}", many(|at| format!(" {}.5 player{at}", at % 100))));
-    redis.run(&format!("RPUSH redis:deleted{}", many(|at| format!(" gone{at}"))));
-    redis.run(&format!("HSET redis:wide field {}", "w".repeat((1 << 20) - 100)));
+    let mut add = |line: &str| assert_eq!(redis.ask(line), ELEMENTS.to_string(), "{line:.20}");
+    add(&format!("HSET redis:hash{}", many(|at| format!(" field{at} {at}"))));
+    add(&format!("RPUSH redis:list{}", many(|at| format!(" job{at}"))));
+    add(&format!("SADD redis:set{}", many(|at| format!(" member{at}"))));
+    add(&format!("ZADD redis:scores{}", many(|at| format!(" {}.5 player{at}", at % 100))));
+    add(&format!("RPUSH redis:deleted{}", many(|at| format!(" gone{at}"))));
+    assert_eq!(redis.ask(&format!("HSET redis:wide field {}", "w".repeat((1 << 20) - 100))), "1");
     for command in
         ["HSET redis:small a 1", "EXPIRE redis:small 3600", "EXPIRE redis:list 7200", "DEL redis:deleted"]
     {
@@ -94,7 +95,7 @@ fn five_nodes_are_restored_into_three_and_into_one_with_collections_siblings_and
     fill_everything(&mut source);
     let directory = source.path("backups");
     json(&source, &["backup", "create", text(&directory)]);
-    redis(&mut source, "bank").run("LSET redis:list 1500 changed");
+    assert_eq!(redis(&mut source, "bank").ask("LSET redis:list 1500 changed"), "OK");
     source.store_in("bank", 0).delete("key:3").unwrap();
     source.store().put("key:4", "changed").unwrap();
     let version = source.store_in("bank", 0).put("fence", "x").unwrap().context.version().unwrap();

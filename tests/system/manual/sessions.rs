@@ -115,8 +115,9 @@ fn fits(shown: &str, output: &str) -> bool {
 }
 
 fn replay(path: &str) {
-    let (mut dev, mut count) = (Dev::start(), 0);
-    for example in Page::read(path).examples() {
+    let (mut dev, mut count, examples) = (Dev::start(), 0, Page::read(path).examples());
+    assert!(examples.iter().any(|example| !example.output.is_empty()), "{path} shows no session");
+    for example in examples {
         let Some(mut output) = dev.play(&example) else { continue };
         // A reader types slowly enough for the cluster to notice that a node has died or returned.
         if example.command == "health" || example.output.contains("failed:") {

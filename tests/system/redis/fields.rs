@@ -20,7 +20,7 @@ fn a_hash_that_nobody_touches_goes_with_its_last_field() {
     }
     client.ask("HSET stays lasting 1");
     client.ask(&format!("HPEXPIRE stays 50 FIELDS 300{}", list("")));
-    client.ask("HSETEX flat PX 50 FIELDS 1 a 1");
+    assert_eq!(client.ask("HSETEX flat PX 50 FIELDS 1 a 1"), "1");
     wait_until("the hashes are gone", || (client.ask("KEYS *") == "[\"stays\"]").then_some(()));
     assert_eq!(["HKEYS stays", "TTL stays"].map(|line| client.ask(line)), ["[\"lasting\"]", "-1"]);
 }

@@ -25,9 +25,9 @@ fn strings_expiries_and_collections_arrive_and_a_restarted_mirror_goes_on() {
     let members: String = (0..5000).map(|at| format!(" {at} member{at}")).collect();
     for line in ["SET soon v EX 1000", "HSET hash a 1", "EXPIRE hash 1000", "RPUSH list a b", "SET string v"]
     {
-        redis.ask(line);
+        assert!(!redis.ask(line).starts_with('-'), "{line}");
     }
-    redis.ask(&format!("ZADD zset{members}"));
+    assert_eq!(redis.ask(&format!("ZADD zset{members}")), "5000");
     let mut first = mirror(&source, &target, &["-k", "redis-0", "--metrics", "127.0.0.1:0"]);
     first.logged.after("caught up");
     let addr = first.logged.after("metrics at http://").replace("/metrics", "");
@@ -43,14 +43,14 @@ fn strings_expiries_and_collections_arrive_and_a_restarted_mirror_goes_on() {
         "DEL soon",
         "ZREM zset member7",
     ] {
-        redis.ask(line);
+        assert!(!redis.ask(line).starts_with('-'), "{line}");
     }
     let second = mirror(&source, &target, &["-k", "redis-0"]);
     second.logged.after("caught up");
     assert_eq!(second.logged.with("copying all keys"), [""; 0]);
-    redis.ask("SET late v PX 900000");
+    assert_eq!(redis.ask("SET late v PX 900000"), "OK");
     let mut copy = Client::of(&mut target.nodes[0]);
-    wait_until("the last key", || (copy.ask("EXISTS late") == redis.ask("EXISTS late")).then_some(()));
+    wait_until("the last key", || (copy.ask("EXISTS late") == "1").then_some(()));
     let reads = [
         "HGETALL hash",
         "PEXPIRETIME hash",
