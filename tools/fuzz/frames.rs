@@ -6,12 +6,14 @@ use gtstore_cluster::access::sync::{ToManager, ToNode};
 use gtstore_cluster::manager::group::messages::GroupMessage;
 use gtstore_ports::history::entry::HistoryMessage;
 use gtstore_protocol::limits::PEER_BODY_BYTES_MAX;
-use gtstore_protocol::ring::{Level, Table};
+use gtstore_protocol::ring::{KeyspaceLimits, Level, Revision, Table};
+use gtstore_protocol::types::{KeyspaceId, NodeId};
 use gtstore_protocol::wire::activity::ActivityReply;
 use gtstore_protocol::wire::backup::{BackupReply, BackupRequest};
 use gtstore_protocol::wire::certs::Applying;
 use gtstore_protocol::wire::client::{
-    ClientReply, ClientRequest, Command, DATA_REQUEST, Request, RequestRef, TransactionCall,
+    Action, ClientReply, ClientRequest, Command, Condition, DATA_REQUEST, Op, Request, RequestRef,
+    Transaction, TransactionCall,
 };
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::frame::{Decoder, Frame, HEADER_BYTES};
@@ -40,13 +42,37 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal digits");
         let bytes: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
         if name == "table" {
-            let table = decode_table(bytes.into()).expect("the golden table");
-            return part(TABLE, &encode_table(&Table { level: Level::TEN, ..table }));
+            return part(TABLE, &wrapped(decode_table(bytes.into()).expect("the golden table")));
         }
         assert!(![RAW, TABLE, PAYLOAD].contains(&bytes[4]), "{name} has a kind that this harness uses");
-        part(bytes[4], &bytes[HEADER_BYTES..])
+        let (kind, body) = (bytes[4], &bytes[HEADER_BYTES..]);
+        assert!(!decode(&[&framed(kind, body)]).0.is_empty(), "{name} does not pass the checksums");
+        part(kind, body)
     };
-    lines.map(seed).collect()
+    let transaction = Transaction::new().then(Op::put("a", "v")).then(Op::increment("b", 1));
+    let payloads = [
+        Command::new(Condition::Version(1), Action::Add(1)).encoded(),
+        TransactionCall::Run(transaction).encoded(),
+    ];
+    lines.map(seed).chain(payloads.map(|bytes| part(PAYLOAD, &bytes))).collect()
+}
+
+/// The table in all its wrappers. Mutations would hardly add one, since the lengths around it must fit.
+fn wrapped(mut table: Table) -> Vec<u8> {
+    let id = KeyspaceId(0);
+    table.level = Level::TEN;
+    table.client_addrs.insert(NodeId(1), "localhost:7401".to_owned());
+    table.limits.insert(id, KeyspaceLimits { bytes_max: 1 << 20, ..KeyspaceLimits::DEFAULT });
+    table.revisions.insert(id, Revision { origin: 0, epoch: table.epoch, was_unsynced: false });
+    let mut bytes = encode_table(&table).to_vec();
+    repair(&mut bytes);
+    decode_table(bytes.clone().into()).expect("a valid table");
+    bytes
+}
+
+fn framed(kind: u8, body: &[u8]) -> Vec<u8> {
+    let header = summed(&[&length(body), &[kind], &[0; 11]]);
+    [&header[..], &crc(body), body].concat()
 }
 
 pub(crate) fn check(input: &[u8]) {
@@ -56,10 +82,7 @@ pub(crate) fn check(input: &[u8]) {
             RAW => stream.extend(body),
             TABLE => table(body.to_vec()),
             PAYLOAD => payload(Bytes::copy_from_slice(body)),
-            _ => {
-                let header = summed(&[&length(body), &[kind], &[0; 11]]);
-                stream.extend([&header[..], &crc(body), body].concat());
-            }
+            _ => stream.extend(framed(kind, body)),
         }
     }
     let whole = decode(&[&stream]);
