@@ -68,7 +68,8 @@ pub(super) fn ttl_of_commit(stage: &mut Stage) -> Result<(), String> {
     let reply = stage.ask(0, transaction_call(prepare)).and_then(|answer| answer.transaction());
     let id = reply.and_then(|reply| reply.results()).map_err(|error| error.text)?.id;
     stage.pass(3000);
-    stage.ask(0, transaction_call(TransactionCall::Commit(id))).map_err(|error| error.text)?;
+    let outcome = stage.ask(0, transaction_call(TransactionCall::Commit(id)));
+    outcome.and_then(|answer| answer.transaction()?.confirms(true)).map_err(|error| error.text)?;
     // The unlocks are on their way, or in rounds that the stop of all nodes ends.
     for node in stage.nodes.clone() {
         stage.world.crash(node, false);

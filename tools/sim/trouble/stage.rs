@@ -11,7 +11,7 @@ use gtstore_protocol::client::{Call, CallId, ErrorKind, Item, Outcome, Target};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings};
 use gtstore_protocol::types::{KeyspaceId, Shard};
-use gtstore_protocol::wire::client::{Action, Command, Condition, Op, Transaction, TransactionCall};
+use gtstore_protocol::wire::client::{Action, Command, Condition, Op, Status, Transaction, TransactionCall};
 use std::ops::Range;
 
 pub(super) const KEYSPACE: &str = "strong";
@@ -188,11 +188,11 @@ impl Stage {
     /// Insists that all these calls succeed, each within `within_ms`.
     pub(super) fn all_succeed(&mut self, calls: Calls, within_ms: u64, when: &str) -> Result<(), String> {
         let count = calls.len();
-        let is_bad = |(took_ms, outcome): &(u64, &Outcome)| outcome.is_err() || *took_ms > within_ms;
+        let is_bad =
+            |(took_ms, outcome): &(u64, &Outcome)| failure(outcome).is_some() || *took_ms > within_ms;
         let bad: Vec<_> = self.ended(calls).filter(is_bad).collect();
         insist(bad.is_empty(), || {
-            let (took_ms, error) =
-                (bad[0].0, bad[0].1.as_ref().err().map_or("it succeeded", |error| &error.text));
+            let (took_ms, error) = (bad[0].0, failure(bad[0].1).unwrap_or_else(|| "it succeeded".to_owned()));
             format!(
                 "{when}, {} of {count} calls failed or were late; the first after {took_ms} ms: {error}",
                 bad.len()
@@ -203,7 +203,7 @@ impl Stage {
     /// How many of these calls have succeeded, and how many have an unknown outcome.
     pub(super) fn count(&mut self, calls: Calls) -> (usize, usize) {
         self.ended(calls).fold((0, 0), |(done, unknown), (_, outcome)| match outcome {
-            Ok(_) => (done + 1, unknown),
+            Ok(_) => (done + usize::from(failure(outcome).is_none()), unknown),
             Err(error) => (done, unknown + usize::from(error.kind == ErrorKind::Unknown)),
         })
     }
@@ -262,6 +262,18 @@ impl Stage {
     }
 }
 
+/// Why a call has not done its work. A command or transaction that was not applied also has an answer.
+fn failure(outcome: &Outcome) -> Option<String> {
+    let answer = match outcome {
+        Ok(answer) => answer,
+        Err(error) => return Some(error.text.clone()),
+    };
+    match answer.effect() {
+        Some(effect) => (effect.status != Status::Applied).then(|| effect.status.to_string()),
+        None => answer.transaction().ok()?.results().err().map(|error| error.text),
+    }
+}
+
 /// A command on a strong key.
 pub(super) fn command(key: &str, condition: Condition, action: Action) -> Call {
     Command::new(condition, action).call(Item::new(KEYSPACE, key.to_owned()))
@@ -288,4 +300,23 @@ pub(super) fn transaction_call(call: TransactionCall) -> Call {
 /// Adds a read of a key of its own in another keyspace, so that a transaction cannot run in one round.
 pub(super) fn with_locks(transaction: Transaction, number: usize) -> Transaction {
     transaction.then(Op::get(format!("far{number}")).in_keyspace(FAR))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_that_is_answered_but_not_applied_has_not_succeeded() {
+        let mut stage = Stage::new(1, 3, TUNING, Planted::NONE).unwrap();
+        stage.ask(0, put(Item::new(KEYSPACE, "text"), "v")).unwrap();
+        for (key, is_applied) in [("number", true), ("text", false)] {
+            let increment = transact(Transaction::new().then(Op::increment(key, 1)));
+            for request in [command(key, Condition::Always, Action::Add(1)), increment] {
+                let call = stage.call(0, request);
+                assert_eq!(stage.count(call..call + 1), (usize::from(is_applied), 0));
+                assert_eq!(stage.all_succeed(call..call + 1, u64::MAX, key).is_ok(), is_applied);
+            }
+        }
+    }
 }
