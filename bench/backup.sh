@@ -69,7 +69,8 @@ for _ in $(seq "$rounds"); do
   offer alone
   offer beside &
   loading=$!
-  while "$bin/gtstore" backup create "$top/beside" --quiet -o json >>"$top/held.json"; do
+  while true; do
+    "$bin/gtstore" backup create "$top/beside" --quiet -o json >>"$top/held.json"
     rm -r "$top/beside"
     [ -d "/proc/$loading" ] || break
   done

@@ -57,7 +57,7 @@ sample() {
 }
 has_caught_up() { awk -v lag="$(lag)" 'BEGIN { exit !(lag ~ /^[0-9]/ && lag < 1) }'; }
 digest() { "$bin/gtstore" -m "$1" -k data export - --format tsv --quiet | sort | cksum; }
-is_equal() { [ "$(digest "$far")" = "$(digest "$GTSTORE_MANAGER")" ]; }
+is_equal() { copy=$(digest "$far") && original=$(digest "$GTSTORE_MANAGER") && [ "$copy" = "$original" ]; }
 
 "$bin/gtstore-load" -k data --keys "$keys" --ratio 0 --rate "$rate" --duration 3600 >/dev/null 2>&1 &
 loading=$!
