@@ -97,7 +97,7 @@ replace_and_grow() {
   pause=0.5 await has_owners 4
 }
 
-# work_off STORE: one run. Sets `lost`, `doubled`, `left`, `rate` and `cpu_per_job`.
+# work_off STORE: one run. Sets `lost`, `doubled`, `rate`, and by the mode `left` or `cpu_per_job`.
 work_off() {
   local client=("$venv/bin/python" bench/queues.py "$library") servers cpu workers adding deadline below
   [ "$library" != sidekiq ] || client=(ruby bench/queues.rb)
@@ -125,16 +125,19 @@ work_off() {
     "${client[@]}" add $((jobs / 2)) "$jobs"
   fi
   await_runs "$jobs"
-  [ "$mode" != calm ] || cpu_per_job=$((($(cpu_ns "${servers[@]}") - cpu) / jobs / 1000))
-  # A job that the library still holds may run again.
-  deadline=$((SECONDS + patience))
-  while left=$("${client[@]}" left); [ "$left" != 0 ] && [ $SECONDS -lt $deadline ]; do sleep 1; done
+  if [ "$mode" = calm ]; then
+    cpu_per_job=$((($(cpu_ns "${servers[@]}") - cpu) / jobs / 1000))
+  else
+    # A job that the library still holds may run again.
+    deadline=$((SECONDS + patience))
+    while left=$("${client[@]}" left); [ "$left" != 0 ] && [ $SECONDS -lt $deadline ]; do sleep 1; done
+  fi
   mapfile -t below < <(descendants "$workers")
   stop KILL "$workers" "${below[@]}"
   grep -m5 -E 'Error|ERROR|error:' "$dir/workers.log" | cut -c-200 | sed "s/^/$library on $1: /" >&2 || true
 
   lost=$((jobs - $(distinct))) doubled=$(cut -d' ' -f1 "$RUNS" | sort | uniq -d | wc -l)
-  rate=$(awk 'NR == 1 { first = $2 } END { printf "%d", (NR > 1 ? (NR - 1) / ($2 - first) : 0) }' "$RUNS")
+  rate=$(awk 'NR == 1 { first = $2 } END { printf "%.2f", (NR > 1 ? (NR - 1) / ($2 - first) : 0) }' "$RUNS")
   stop_all
 }
 
