@@ -1,6 +1,6 @@
 //! The limits and intervals of the command line and of the files that it reads, each with its reason.
 
-use gtstore_protocol::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::limits::{KEY_BYTES_MAX, LARGE_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
 
 /// How long a command waits for all nodes to confirm a change before it names those that have not.
 pub(crate) const ACCESS_CONFIRM_MS: u64 = 2000;
@@ -30,9 +30,12 @@ pub(crate) const KEYS_SORTED_MAX: usize = 100_000;
 /// Timeout of a request that only improves a hint, such as the keyspaces for Tab, in milliseconds. The user waits.
 pub(crate) const HINT_TIMEOUT_MS: u32 = 500;
 /// Longest line of an imported file, in bytes: the largest key and value, with every byte escaped to six in JSON,
-/// and some slack. A longer line means the wrong kind of file, and may never end.
+/// and some slack. No more of a line is held in memory.
 pub(crate) const IMPORT_LINE_BYTES_MAX: usize = 8 << 20;
 const _: () = assert!(IMPORT_LINE_BYTES_MAX >= (KEY_BYTES_MAX + VALUE_BYTES_MAX) * 6 + 1024);
+/// Further bytes of a JSON record that an import skips to find the next one. An export has the longest string of a
+/// Redis client in one record, and its other keys must still be imported.
+pub(crate) const IMPORT_SKIPPED_BYTES_MAX: usize = 6 * LARGE_VALUE_BYTES_MAX;
 /// Bytes at the start of an imported file that decide its format.
 pub(crate) const IMPORT_HEAD_BYTES: usize = 1 << 20;
 /// How long an import waits for more of these bytes from a pipe, in milliseconds. A slow writer's first records are

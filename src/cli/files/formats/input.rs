@@ -87,13 +87,26 @@ impl Input {
 
     /// Reads a line, without its end, into `text`. Returns its number, or `None` at the end of the input.
     pub(super) fn read_line(&mut self, text: &mut Vec<u8>) -> io::Result<Option<u64>> {
+        self.read_line_skipping(text, 0)
+    }
+
+    /// Like [`read_line`](Self::read_line), but the line may be [cut](is_cut) by up to `skipped_max` bytes.
+    pub(super) fn read_line_skipping(
+        &mut self,
+        text: &mut Vec<u8>,
+        skipped_max: usize,
+    ) -> io::Result<Option<u64>> {
         let (line, line_end) = (self.line, self.line_end);
         if self.peek()?.is_empty() {
             return Ok(None);
         }
         text.clear();
-        let has_end = self.read_until(text, |bytes| bytes.iter().position(|&byte| byte == line_end))?;
+        let has_end =
+            self.read_until(text, skipped_max, |bytes| bytes.iter().position(|&byte| byte == line_end))?;
         self.advance(usize::from(has_end));
+        if is_cut(text) {
+            return Ok(Some(line));
+        }
         text.pop_if(|byte| *byte == b'\r');
         if text.starts_with(BYTE_ORDER_MARK) {
             text.drain(..BYTE_ORDER_MARK.len());
@@ -102,12 +115,14 @@ impl Input {
     }
 
     /// Appends to `text` until `end` finds an offset in the bytes that it is shown. False if the input ends first.
+    /// A text that is too long is [cut](is_cut), and refused if that is by more than `skipped_max` bytes.
     pub(super) fn read_until(
         &mut self,
         text: &mut Vec<u8>,
+        skipped_max: usize,
         mut end: impl FnMut(&[u8]) -> Option<usize>,
     ) -> io::Result<bool> {
-        let line = self.line;
+        let (line, mut total) = (self.line, text.len());
         loop {
             let bytes = self.peek()?;
             if bytes.is_empty() {
@@ -115,8 +130,13 @@ impl Input {
             }
             let found = end(bytes);
             let length = found.unwrap_or(bytes.len());
-            check_length(line, text.len() + length)?;
-            text.extend_from_slice(&bytes[..length]);
+            total += length;
+            check_length(line, total.saturating_sub(skipped_max))?;
+            if is_cut(text) {
+                self.end_gap();
+            } else {
+                text.extend_from_slice(&bytes[..length]);
+            }
             self.advance(length);
             if found.is_some() {
                 return Ok(true);
@@ -145,7 +165,12 @@ impl Input {
     }
 }
 
-/// Refuses a record that is too long. It is not skipped, for its end may never come.
+/// Whether a record was too long, so that this may be only its start.
+pub(super) fn is_cut(text: &[u8]) -> bool {
+    text.len() > IMPORT_LINE_BYTES_MAX
+}
+
+/// Refuses the file for a record that is too long, since its end may never come.
 pub(super) fn check_length(line: u64, bytes: usize) -> io::Result<()> {
     if bytes <= IMPORT_LINE_BYTES_MAX {
         return Ok(());

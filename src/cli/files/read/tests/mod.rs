@@ -276,6 +276,21 @@ fn compressed_files_are_read_to_their_last_member_and_checked() {
 }
 
 #[test]
+fn a_json_record_that_is_too_long_fails_alone() {
+    let long = format!(r#"{{"key":"long","value":"{}"}}"#, "x".repeat(9 << 20));
+    let (first, last) = (r#"{"key":"a","value":"1"}"#, r#"{"key":"b","value":"2"}"#);
+    for (text, place) in [
+        (format!("{first}\n{long}\n{last}\n"), "line 2"),
+        (format!("{long}\n{first}\n{last}\n"), "line 1"),
+        (format!("[\n{first},\n{long},\n{last}\n]\n"), "record 2"),
+    ] {
+        let told = piped(text);
+        assert_eq!((told.pairs().as_str(), &told.refusal), ("a=1|b=2", &None), "{place}");
+        assert_eq!(told.failures, [format!("{place}: the record of \"long\" is longer than 8388608 bytes")]);
+    }
+}
+
+#[test]
 fn what_never_ends_is_refused_before_it_fills_the_memory() {
     use std::io::Read;
     for (start, filler, cause) in [
