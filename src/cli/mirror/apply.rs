@@ -41,8 +41,8 @@ impl Ends<'_> {
         copy(self.source, &mut self.target, &collections, &|| check(lock)).map(|()| latest.len())
     }
 
-    /// Deletes those of these keys of the target that the source lacks. Returns their number.
-    pub(super) fn delete_strays(&mut self, keys: &[Key]) -> Result<usize, Error> {
+    /// Those of these keys that the source lacks, each without values.
+    pub(super) fn strays<'k>(&mut self, keys: &'k [Key]) -> Result<Vec<Wanted<'k>>, Error> {
         let mut strays = Vec::new();
         let get = |store: &Store, key| Call::Get { item: store.item(key, 0) };
         let found = self
@@ -55,10 +55,10 @@ impl Ends<'_> {
                 Ok(true) | Err(_) => {}
             }
         }
-        self.write(&strays).map(|()| strays.len())
+        Ok(strays)
     }
 
-    fn write(&mut self, wanted: &[Wanted<'_>]) -> Result<(), Error> {
+    pub(super) fn write(&mut self, wanted: &[Wanted<'_>]) -> Result<(), Error> {
         if !self.is_strong {
             return wanted.chunks(WRITES_AT_ONCE).try_for_each(|wanted| self.write_eventual(wanted));
         }

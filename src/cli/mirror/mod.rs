@@ -330,8 +330,11 @@ impl<'a> Run<'a> {
         let (mut listing, mut deleted) = (self.ends.target.listing("")?, 0);
         while let Some(page) = listing.next_page(&mut self.ends.target)? {
             let keys: Vec<Key> = page.into_iter().map(|listed| listed.key).collect();
+            let strays = self.insist(lock, |ends| ends.strays(&keys))?;
+            // After the reads, which go by name: a source that was made anew meanwhile lacks every key.
             self.check_source()?;
-            deleted += self.insist(lock, |ends| ends.delete_strays(&keys))? as u64;
+            self.insist(lock, |ends| ends.write(&strays))?;
+            deleted += strays.len() as u64;
         }
         self.figures.keys.fetch_add(deleted, Relaxed);
         if deleted > 0 {
