@@ -29,9 +29,10 @@ pub(crate) fn never_catch() {
     let _ = CAUGHT.set(false);
 }
 
-/// Treats another signal as Ctrl-C, unless it was inherited as ignored.
+/// Treats another signal as Ctrl-C, unless it was inherited as ignored. Where Ctrl-C ends the process,
+/// so does that signal.
 pub(crate) fn catch_also(signal: i32) -> CommandResult {
-    for signal in heeded(&[signal]) {
+    for signal in heeded(&[signal]).into_iter().filter(|_| is_caught()) {
         signal_hook::flag::register(signal, Arc::clone(&RAISED))?;
     }
     Ok(())
@@ -111,5 +112,20 @@ impl Write for Muted<'_> {
 
     fn flush(&mut self) -> io::Result<()> {
         self.0.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_of_a_script_catches_no_signal() {
+        // It stands in for SIGTERM, which would end the test.
+        let signal = signal_hook::consts::SIGURG;
+        never_catch();
+        catch().and_then(|()| catch_also(signal)).unwrap();
+        signal_hook::low_level::raise(signal).unwrap();
+        assert!(!clear());
     }
 }
