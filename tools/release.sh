@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the programs with profile-guided optimisation. They use about a tenth less CPU time per put than
-# those of `cargo build --release`. Takes about twelve minutes on two cores.
+# those of `cargo build --release`.
 #
 #   tools/release.sh [DIR]      installs them in DIR, by default target/optimized
 #
