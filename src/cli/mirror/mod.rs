@@ -231,8 +231,8 @@ impl<'a> Run<'a> {
         let (copy, mut is_empty) = (self.copy_id()?, false);
         if record.source != self.source || record.copy != copy {
             is_empty = self.ends.target.keys("")?.next().transpose()?.is_none();
-            // A copy that was made anew under this mirror has only its keys.
-            if !is_empty && !self.replaces && record.holder != self.holder {
+            // Also under a running mirror: another keyspace may have been renamed or restored to the copy's name.
+            if !is_empty && !self.replaces {
                 let text = format!(
                     "the target's keyspace {name:?} has keys that are not from this keyspace. To delete or overwrite \
                      them, run this once with --replace; to keep them, name another keyspace with --as"
@@ -283,7 +283,7 @@ impl<'a> Run<'a> {
             self.figures.keys.fetch_add(keys as u64, Relaxed);
             if batch.events.contains(&WatchEvent::Synced) {
                 if std::mem::take(&mut is_listing) && std::mem::replace(&mut may_have_strays, true) {
-                    self.delete_strays(lock)?;
+                    self.delete_strays(lock, record)?;
                 }
                 self.note(format_args!(
                     "caught up, after {}",
@@ -304,10 +304,15 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn save(&mut self, record: &mut Record) -> CommandResult {
-        if self.copy_id()? != record.copy {
-            return Err(Error::new(ErrorKind::Failed, "the copy has been made anew").into());
+    fn check_copy(&mut self, record: &Record) -> CommandResult {
+        match self.copy_id()? == record.copy {
+            true => Ok(()),
+            false => Err(Error::new(ErrorKind::Failed, "the copy has been made anew").into()),
         }
+    }
+
+    fn save(&mut self, record: &mut Record) -> CommandResult {
+        self.check_copy(record)?;
         let until_ms = self.figures.lag_us().map(|us| clock::wall().0.saturating_sub(us.div_ceil(1000)));
         Ok(record.save(&mut self.records, until_ms)?)
     }
@@ -326,13 +331,14 @@ impl<'a> Run<'a> {
     }
 
     /// After a reset, deletes the keys that the source has lost meanwhile. Asking it for each takes no memory.
-    fn delete_strays(&mut self, lock: &Lock) -> CommandResult {
+    fn delete_strays(&mut self, lock: &Lock, record: &Record) -> CommandResult {
         let (mut listing, mut deleted) = (self.ends.target.listing("")?, 0);
         while let Some(page) = listing.next_page(&mut self.ends.target)? {
             let keys: Vec<Key> = page.into_iter().map(|listed| listed.key).collect();
             let strays = self.insist(lock, |ends| ends.strays(&keys))?;
             // After the reads, which go by name: a source that was made anew meanwhile lacks every key.
             self.check_source()?;
+            self.check_copy(record)?;
             self.insist(lock, |ends| ends.write(&strays))?;
             deleted += strays.len() as u64;
         }

@@ -179,6 +179,21 @@ fn a_copy_that_is_made_anew_is_filled_again_and_a_source_that_is_does_not_empty_
 }
 
 #[test]
+fn a_keyspace_that_takes_the_name_of_the_copy_keeps_its_keys() {
+    let (source, target) = (Cluster::new(1, 1), Cluster::new(1, 1));
+    source.create_strong("data", Durability::Os);
+    let mut running = mirror(&source, &target, &["-k", "data"]);
+    running.logged.after("caught up");
+    running.signal("STOP");
+    target.store().delete_keyspace("data").unwrap();
+    target.create_strong("data", Durability::Os);
+    fill(&mut target.store_in("data", 0), 0..10, "restored");
+    running.signal("CONT");
+    assert_eq!(running.wait().code(), Some(6));
+    assert_eq!(contents(&mut target.store_in("data", 0)).len(), 10);
+}
+
+#[test]
 fn what_a_mirror_writes_after_its_lock_has_passed_on_is_undone() {
     let (source, target) = (Cluster::new(1, 1), Cluster::new(1, 1));
     fill(&mut source.store(), 0..10, "value");
