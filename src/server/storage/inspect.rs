@@ -221,6 +221,12 @@ fn print_values(mut files: Files, name: &str) -> Result<bool, String> {
     })
     .map_err(|error| error.to_string())?;
     finish(written.and_then(|()| out.flush()))?;
+    if id.is_strong() {
+        say(format_args!(
+            "{NAME}: note: one log cannot tell how writes of several keys ended that were under way at the stop; \
+             they may be missing in whole or in part"
+        ));
+    }
     if collections > 0 {
         say(format_args!(
             "{NAME}: left out {collections} Redis collections; only `gtstore export` reads those"
