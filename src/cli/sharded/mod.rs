@@ -44,7 +44,7 @@ pub(super) fn open(mut store: Store) -> Result<Store, Failure> {
         Some((id, _)) if id.is_strong() => None,
         Some(_) => Some("is eventual"),
         None if options.keyspace.is_empty() => {
-            let n = store.table(Target::Manager)?.n;
+            let n = store.table(Target::Manager)?.usual_n();
             let made = store.create_strong_keyspace(name, n, Durability::Sync);
             made.map_err(|error| Failure::of(&format!("keyspace create {name} --strong"), &error))?;
             None
