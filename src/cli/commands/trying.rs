@@ -196,8 +196,8 @@ A node that does not start, or whose directory is gone, is reported; the others 
 enough copies on them. 'restart node-N' tries again, by the directory's name. Nothing is started
 in the directories of nodes that have left or were evicted.
 
--o json prints one line when ready: manager, page, data_dir, nodes[id, addr, pid, http, redis],
-failed (directories whose node did not start), missing (members that are not here), former
+-o json prints one line when ready: manager, managers, page, data_dir, nodes[id, addr, pid, http,
+redis], failed (directories whose node did not start), missing (members that are not here), former
 (directories of nodes that have left or were evicted), tls (the directory of admin's certificate).
 ",
 );
