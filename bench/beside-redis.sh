@@ -15,8 +15,9 @@ redis_pid=''
 dev=''
 # `dev` stops its node and manager on SIGTERM.
 trap 'for pid in $redis_pid $dev; do kill "$pid" 2>/dev/null || true; done; wait; rm -rf "$dir"' EXIT
-cargo build --release --quiet --bins
 cargo bench --bench engine --no-run --quiet
+# That has left programs with planted bugs.
+cargo build --release --quiet --bins
 bench=$(ls -t target/release/deps/engine-* | grep -v '\.d$' | head -n 1)
 
 socket=$dir/redis.sock
