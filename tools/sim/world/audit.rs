@@ -56,7 +56,7 @@ impl World {
         let had_it: BTreeSet<ProcId> = self.seen.losers_since(*begun_us, durability, None);
         let has_all = |id| !had_it.contains(&id);
         let rest = needed.saturating_sub(had_it.len());
-        let copies = self.copies_of(dot, rest, has_all, |id| self.engine_after_loss(id, durability));
+        let copies = self.copies_of(dot, rest, has_all, durability);
         if let Some(copies) = copies.filter(|&copies| copies < rest).map(|copies| copies + had_it.len()) {
             self.seen.twice.push(format!(
                 "write {dot} was acknowledged at {} us, and {copies} of {needed} disks account for it",
@@ -66,7 +66,7 @@ impl World {
     }
 
     /// Reopens a node's engine after the worst fault that `durability` must survive: a power loss or a process crash.
-    /// Returns `None` for `memory`.
+    /// Returns `None` for `memory`, and if the log cannot be opened. A damaged log can.
     pub(super) fn engine_after_loss(&self, proc: ProcId, durability: Durability) -> Option<Engine> {
         let settings = EngineSettings {
             garbage_bytes: 0,
@@ -84,50 +84,86 @@ impl World {
             Durability::Os => disk.clone(),
             Durability::Memory => return None,
         };
+        // Faults that are meant for the running node must not strike this recovery.
         disk.set_capacity(None);
+        disk.fail_no_more();
         Engine::open(&mut disk, settings).ok().map(|opened| opened.0)
     }
 
     /// How many nodes account for a write just now.
     pub(crate) fn copies_held(&self, dot: Dot) -> Option<usize> {
-        self.copies_of(dot, usize::MAX, |_| true, |_| None)
+        self.copies_of(dot, usize::MAX, |_| true, Durability::Memory)
     }
 
     /// How many current owners account for a write. Copies elsewhere do not count, because they are never read.
     pub(crate) fn copies_of_owners(&self, dot: Dot, table: &Table) -> Option<usize> {
         let &(keyspace, sector, ..) =
             self.written.get(&dot).filter(|at| table.keyspaces.contains_key(&at.0))?;
-        self.copies_of(dot, usize::MAX, |proc| self.owns(proc, table, (keyspace, sector)), |_| None)
+        self.copies_of(dot, usize::MAX, |proc| self.owns(proc, table, (keyspace, sector)), Durability::Memory)
     }
 
-    /// Counts the selected nodes that account for a write, up to `enough`. If `engine` returns an engine for a node,
-    /// that must hold the write too. A node that is down is assumed to. Returns `None` for an unknown or reaped write.
+    /// Counts the selected nodes that account for a write, up to `enough`, and still would after the worst fault that
+    /// `durability` must survive. A node that is down is assumed to. Returns `None` for an unknown or reaped write.
     fn copies_of(
         &self,
         dot: Dot,
         enough: usize,
         counts_at_all: impl Fn(ProcId) -> bool,
-        engine: impl Fn(ProcId) -> Option<Engine>,
+        durability: Durability,
     ) -> Option<usize> {
         let (keyspace, sector, key, _) = self.written.get(&dot)?;
         if self.seen.is_reaped(*keyspace, key, dot, self.now_us) {
             return None;
         }
         let place = (*keyspace, *sector);
+        let has_it = |engine: &Engine| is_accounted_for(engine, place, key, dot);
+        let is_on_disk = |id: ProcId| self.engine_after_loss(id, durability).as_ref().is_some_and(has_it);
         let counts = |id: ProcId| match &self.procs[id.0].running {
             Running::Node(node) => {
                 // Check the live engine first: a write that it lacks is not on disk either.
-                is_accounted_for(node.engine(), place, key, dot)
-                    && engine(id).is_none_or(|engine| is_accounted_for(&engine, place, key, dot))
+                has_it(node.engine()) && (durability == Durability::Memory || is_on_disk(id))
             }
             Running::Down => {
                 let was_node = self.procs[id.0].is_node() && self.procs[id.0].life > 0;
                 // A dead node counts only if the write is on its disk.
-                let had_it = || engine(id).is_some_and(|engine| is_accounted_for(&engine, place, key, dot));
-                was_node && self.gone.get(&id).is_none_or(|gone| gone.is_dead && had_it())
+                was_node && self.gone.get(&id).is_none_or(|gone| gone.is_dead && is_on_disk(id))
             }
             Running::Manager(_) | Running::Client(_) => false,
         };
         Some(self.all().filter(|&id| counts_at_all(id) && counts(id)).take(enough).count())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::climate::Climate;
+    use crate::swarm::Setup;
+    use crate::workload::put;
+    use gtstore_engine::testing::{DiskCall, Rng};
+    use gtstore_engine::{FileName, replace};
+    use gtstore_protocol::client::{CallId, Item};
+
+    #[test]
+    fn a_disk_that_cannot_be_reopened_holds_no_write() {
+        let (mut world, mut rng) = (World::new(1, Climate::FAIR, Setup::default()), Rng::new(1));
+        world.form(3, &mut rng).unwrap();
+        let client = world.add_client("client", "node1", 0, &mut rng);
+        world.pass(3_000_000);
+        world.call(client, CallId(0), put(Item::new("", "key"), "value"));
+        world.pass(3_000_000);
+        let dot = *world.written.keys().next().unwrap();
+        let copies = |world: &World| {
+            [Durability::Memory, Durability::Os, Durability::Sync]
+                .map(|durability| world.copies_of(dot, usize::MAX, |_| true, durability).unwrap())
+        };
+
+        world.procs[1].disk.fail_next(DiskCall::SyncDirectory, std::io::ErrorKind::Other);
+        assert_eq!(copies(&world), [3, 3, 3], "a fault that is yet to come costs no copy");
+
+        // An empty manifest of version 255, with its checksum.
+        let manifest = [&b"GTSTMAN\0\xff"[..], &[0; 23], &0xd378_150c_u32.to_le_bytes()].concat();
+        replace(&mut world.procs[2].disk, FileName::Manifest, &manifest).unwrap();
+        assert_eq!(copies(&world), [3, 2, 2]);
     }
 }
