@@ -83,9 +83,10 @@ impl Stage {
         Ok(())
     }
 
-    /// Fails if a process has ended by itself.
+    /// Fails if a process has ended by itself, or the world has seen a violation, such as an early acknowledgement.
     pub(super) fn finish(&self) -> Result<(), String> {
-        insist(self.world.fatal.is_empty(), || self.world.fatal.join("; "))
+        let broken = [self.world.fatal.as_slice(), self.world.seen.twice.as_slice()].concat();
+        insist(broken.is_empty(), || broken.join("; "))
     }
 
     pub(super) fn now_ms(&self) -> u64 {
@@ -305,6 +306,14 @@ pub(super) fn with_locks(transaction: Transaction, number: usize) -> Transaction
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_finding_of_the_auditor_fails_the_trouble() {
+        let mut stage = Stage::new(1, 3, TUNING, Planted::NONE).unwrap();
+        assert_eq!(stage.finish(), Ok(()));
+        stage.world.seen.twice.push("too early".to_owned());
+        assert_eq!(stage.finish(), Err("too early".to_owned()));
+    }
 
     #[test]
     fn a_call_that_is_answered_but_not_applied_has_not_succeeded() {
