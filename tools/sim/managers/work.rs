@@ -3,14 +3,15 @@
 use super::{Run, SETTLE_MS, machines};
 use crate::insist;
 use crate::process::{ProcId, Running};
+use crate::workload::{create_keyspace, put};
 use crate::world::World;
 use gtstore_cluster::access::admin::{self, AccessReply, AccessRequest};
 use gtstore_cluster::access::{Rights, User};
 use gtstore_engine::testing::Rng;
-use gtstore_protocol::client::{self, Answer, Call, CallId, Client, Item, Routing, Target};
+use gtstore_protocol::client::{self, Answer, Call, CallId, Client, Item, Routing};
 use gtstore_protocol::ring::{Change, KeyspaceSettings};
 use gtstore_protocol::types::{ClientId, NodeId, RequestId};
-use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ClusterCommand};
+use gtstore_protocol::wire::client::{ClientReply, ClusterCommand};
 use std::collections::BTreeSet;
 
 /// The requests so far. Each has a number, which names the user, keyspace or key that it makes.
@@ -71,16 +72,10 @@ impl Run {
         let Work { client, last, .. } = self.work;
         match self.rng.below(24) {
             0 => {
-                let request = ClientRequest::CreateKeyspace {
-                    name: name(last),
-                    settings: KeyspaceSettings::majority(1),
-                };
-                self.world.call(client, CallId(last), Call::Ask { to: Target::Manager, request });
+                let create = create_keyspace(&name(last), KeyspaceSettings::majority(1));
+                self.world.call(client, CallId(last), create);
             }
-            1..=4 => {
-                let put = Call::Put { item: item(last), value: name(last).into(), context: None };
-                self.world.call(client, CallId(last), put);
-            }
+            1..=4 => self.world.call(client, CallId(last), put(item(last), name(last))),
             5..=10 if let Some(proc) = self.any_manager() => {
                 let change = admin::Change::AddUser(User::new(last.into(), &name(last), Rights::default()));
                 self.world.administer_at(proc, RequestId(last), AccessRequest::Change(change));
@@ -120,7 +115,9 @@ impl Run {
             match outcome {
                 Ok(Answer::Told(ClientReply::KeyspaceCreated(_))) => self.work.keyspaces.push(number),
                 Ok(Answer::Stored { .. }) => drop(self.work.keys.insert(number)),
-                Ok(Answer::Found { .. }) => drop(self.work.keys.remove(&number)),
+                Ok(Answer::Found { values, .. }) if values.iter().all(|it| it.value == name(number)) => {
+                    self.work.keys.remove(&number);
+                }
                 Ok(_) | Err(_) => {}
             }
         }
