@@ -28,7 +28,7 @@ for node in 1 2 3 4 5; do start_node "$node"; done
 await_nodes 5
 stopped=${started[5]}
 
-load() { "$bin/gtstore-load" --keys "$keys" --ratio 0.5 -o json "$@" 2>/dev/null || true; }
+load() { "$bin/gtstore-load" --keys "$keys" -o json "$@" 2>/dev/null || true; }
 load --ratio 0 --ops $((2 * keys)) >/dev/null
 load --conns 50 --pipeline 8 --duration $((seconds < 10 ? seconds : 10)) >"$dir/peak.json"
 rate=$(python3 -c "import json; print(round(json.load(open('$dir/peak.json'))['ops_per_second'] * $percent / 100))")
