@@ -44,15 +44,13 @@ benchmark() {
 }
 
 run_gtstore() {
-  if [ "$routing" = leader ]; then benchmark "$(leader_port)" "$conns" "$count"; return; fi
+  if [ "$routing" = leader ]; then benchmark "$(redis_leader "${ports[0]}" mylist)" "$conns" "$count"; return; fi
   local pids=()
   for port in "${ports[@]}"; do benchmark "$port" $((conns / 3)) $((count / 3)) & pids+=($!); done
   for pid in "${pids[@]}"; do wait "$pid"; done
 }
 
 run_redis() { benchmark "$primary" "$conns" "$count"; }
-
-leader_port() { redis-cli -p "${ports[0]}" cluster nodes | sed -n 's/.*:\([0-9]*\)@0 .* connected 0-.*/\1/p'; }
 
 # measure NAME PIDS: appends microseconds per command, and commands per second, to the file NAME.
 measure() {

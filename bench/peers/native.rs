@@ -1,8 +1,7 @@
 //! GTStore's client protocol 1, as cheaply as the other stores' protocols are spoken.
 //!
 //! It sends a Hello, then requests in packs, in the layouts of `gtstore_protocol::wire`. Unlike the client library it
-//! does not
-//! route, retry, or verify the checksums of replies.
+//! does not route, retry, or verify the checksums of replies.
 
 use super::driver::{Protocol, key, key_number};
 use bytes::{Buf, BufMut, Bytes};

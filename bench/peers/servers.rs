@@ -208,7 +208,7 @@ impl Servers {
     }
 
     /// Fails if a server has exited.
-    pub fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), String> {
         let exited = self.started.iter().find(|server| server.has_exited());
         exited.map_or(Ok(()), |server| Err(format!("{} has exited", server.name)))
     }
