@@ -31,7 +31,7 @@ pub(super) fn begin(world: &mut World, rng: &mut Rng, may_lose: bool) -> Option<
     let members: Vec<NodeId> = table.eligible().map(|(node, _)| node).collect();
     let &node = rng.pick(&members)?;
     // Dead and leaving members cannot take over sectors.
-    let dead = world.gone.values().filter(|gone| members.contains(&gone.node)).count();
+    let dead = world.gone.values().filter(|&node| members.contains(node)).count();
     let leaving = table.staged.iter().filter(|change| matches!(change, Change::Leave(_))).count();
     let spare = members.len().saturating_sub(dead + leaving + usize::from(table.n));
     let deed = match rng.below(8) {

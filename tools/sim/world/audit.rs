@@ -125,8 +125,7 @@ impl World {
             }
             Running::Down => {
                 let was_node = self.procs[id.0].is_node() && self.procs[id.0].life > 0;
-                // A dead node counts only if the write is on its disk.
-                was_node && self.gone.get(&id).is_none_or(|gone| gone.is_dead && is_on_disk(id))
+                was_node && !self.gone.contains_key(&id)
             }
             Running::Manager(_) | Running::Client(_) => false,
         };

@@ -119,14 +119,6 @@ pub(super) struct Snapshot {
     pub(super) was_running: bool,
 }
 
-/// A node that is never started again.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Gone {
-    pub(super) node: NodeId,
-    /// True if it died with its disk, false if it left.
-    pub(super) is_dead: bool,
-}
-
 /// The connection on which an operator speaks to the manager.
 const OPERATOR: ConnId = ConnId(u64::MAX);
 
@@ -182,7 +174,7 @@ pub(super) struct World {
     /// Processes that ended by themselves, and why.
     pub(super) fatal: Vec<String>,
     /// Nodes that are never started again: they have left, or are dead with their disks.
-    pub(super) gone: BTreeMap<ProcId, Gone>,
+    pub(super) gone: BTreeMap<ProcId, NodeId>,
     /// A snapshot of a directory, to be restored later.
     pub(super) snapshot: Option<Snapshot>,
     /// Maps each cloned process, and its original, to the original.
@@ -476,16 +468,16 @@ impl World {
 
     /// Permanently kills a node along with its disk.
     pub(super) fn lose_for_good(&mut self, proc: ProcId) {
-        self.end_for_good(proc, true);
+        self.end_for_good(proc);
         self.seen.harms.push((proc, Harm::Dead));
         self.seen.note_loss(u64::MAX, proc, Durability::Sync);
     }
 
     /// Kills a node that is dead or has left. It never comes back.
-    fn end_for_good(&mut self, proc: ProcId, is_dead: bool) {
+    fn end_for_good(&mut self, proc: ProcId) {
         let node = self.node_id(proc).unwrap_or_default();
         self.crash(proc, false);
-        self.gone.insert(proc, Gone { node, is_dead });
+        self.gone.insert(proc, node);
     }
 
     /// Whether the manager's table says that a node has left, or was evicted.

@@ -73,7 +73,7 @@ impl World {
             Output::Access(output) => self.carry_out_access(proc, output),
             Output::ManagerIsSilent => self.leave_manager(proc),
             Output::IdentityChanged => {}
-            Output::Left => self.end_for_good(proc, false),
+            Output::Left => self.end_for_good(proc),
             Output::Stopped => self.stopped_in_order(proc),
             Output::Taken(_) => self.turned_away(proc),
             // A clone of a running machine exits, and the operator gives it an empty directory. A process that its
@@ -86,7 +86,7 @@ impl World {
             }
             // The node has just learned that it left or was evicted while unreachable.
             Output::Fatal(_) if self.node_id(proc).is_some_and(|node| self.is_no_member(node)) => {
-                self.end_for_good(proc, false);
+                self.end_for_good(proc);
             }
             Output::Fatal(text) => {
                 self.fatal.push(format!("{}: {text}", self.procs[proc.0].name));
