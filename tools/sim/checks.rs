@@ -20,7 +20,7 @@ pub(super) fn check(
     off: Option<&Clocks>,
 ) -> Vec<String> {
     let (seen, skew_us) = (&world.seen, world.skew_ms_max * 1000);
-    let mut broken: Vec<String> = seen.twice.clone();
+    let mut broken: Vec<String> = Vec::new();
     let mut by_key: BTreeMap<(usize, usize), Vec<&Op>> = BTreeMap::new();
     for op in history {
         by_key.entry((op.space, op.key)).or_default().push(op);

@@ -165,7 +165,7 @@ impl Run {
             }
         }
         self.take_replies();
-        self.world.fatal.iter().chain(&self.world.seen.twice).next().cloned().map_or(Ok(()), Err)
+        self.world.fatal.first().cloned().map_or(Ok(()), Err)
     }
 
     /// Starts a server, unless it runs.

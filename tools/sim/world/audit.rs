@@ -58,7 +58,7 @@ impl World {
         let rest = needed.saturating_sub(had_it.len());
         let copies = self.copies_of(dot, rest, has_all, durability);
         if let Some(copies) = copies.filter(|&copies| copies < rest).map(|copies| copies + had_it.len()) {
-            self.seen.twice.push(format!(
+            self.fatal.push(format!(
                 "write {dot} was acknowledged at {} us, and {copies} of {needed} disks account for it",
                 self.now_us
             ));

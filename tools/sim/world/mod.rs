@@ -171,7 +171,7 @@ pub(super) struct World {
     pub(super) told_admin: Vec<(RequestId, AccessReply)>,
     /// The manager's audit trail.
     pub(super) audited: Vec<Entry>,
-    /// Processes that ended by themselves, and why.
+    /// What fails any run: a process that has ended by itself, or a violation such as a dot given to two writes.
     pub(super) fatal: Vec<String>,
     /// Nodes that are never started again: they have left, or are dead with their disks.
     pub(super) gone: BTreeMap<ProcId, NodeId>,

@@ -18,8 +18,6 @@ use twox_hash::XxHash3_64;
 pub(crate) struct Seen {
     /// A hash of each dot's content. A dot must never name two writes.
     pub(crate) dots: BTreeMap<(u16, Bytes, Dot), u64>,
-    /// Violations found during the run, such as a dot given to two writes.
-    pub(crate) twice: Vec<String>,
     /// Writes that were retried.
     pub(crate) retried: BTreeSet<OpId>,
     /// Writes that a process has forwarded. Storing one itself afterwards counts as a retry.
@@ -270,7 +268,7 @@ impl World {
         let hash = XxHash3_64::oneshot(bytes);
         let known = *self.seen.tables.entry(table.epoch.0).or_insert(hash);
         if known != hash {
-            self.seen.twice.push(format!("two tables of epoch {}", table.epoch));
+            self.fatal.push(format!("two tables of epoch {}", table.epoch));
         }
     }
 
@@ -284,7 +282,7 @@ impl World {
             let hash = XxHash3_64::oneshot(format!("{:?}", sibling.content).as_bytes());
             let known = *self.seen.dots.entry((keyspace, key.clone(), sibling.dot)).or_insert(hash);
             if known != hash {
-                self.seen.twice.push(format!("dot {} names two writes of {key:?}", sibling.dot));
+                self.fatal.push(format!("dot {} names two writes of {key:?}", sibling.dot));
             }
         }
     }
