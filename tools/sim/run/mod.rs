@@ -252,7 +252,8 @@ impl Run {
         self.broken.extend(self.strong.iter_mut().flat_map(Strong::judge));
         let lapse = self.strong.as_ref().and_then(|strong| strong.lapses.first_of_any_shard());
         self.broken.extend(self.transactions.iter_mut().flat_map(|transactions| transactions.judge(lapse)));
-        self.broken.append(&mut self.world.fatal);
+        // These cut the run short, so the other findings may only follow from them.
+        self.broken.splice(..0, self.world.fatal.drain(..));
         self.report(resized_in_storm)
     }
 
