@@ -90,6 +90,13 @@ impl Http {
         line
     }
 
+    /// Waits for the first answer of this connection, and leaves it unread. Returns whether its status is 200.
+    pub fn peek_ok(&self) -> bool {
+        let mut start = [0; 12];
+        let count = self.stream.get_ref().peek(&mut start).unwrap();
+        start[..count].ends_with(b" 200")
+    }
+
     /// The next answer, to a request of this method.
     pub fn answer(&mut self, method: &str) -> Answer {
         let first = self.line();

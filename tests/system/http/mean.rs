@@ -3,7 +3,7 @@
 use super::client::Http;
 use super::{addr_of, http};
 use crate::common::cluster::Cluster;
-use crate::common::wait_until;
+use crate::common::{wait_out, wait_until};
 use std::time::{Duration, Instant};
 
 #[test]
@@ -81,20 +81,39 @@ fn all_who_read_large_values_at_once_have_an_answer_and_hear_of_their_writes() {
     let mut cluster = Cluster::new(1, 1);
     let addr = addr_of(&mut cluster.nodes[0]);
     assert_eq!(http(&mut cluster.nodes[0]).ask("PUT", "/v1/kv/k", "", &vec![b'v'; 1 << 20]).status, 200);
-    let read = r#",{"op":"get","key":"k"}"#.repeat(9);
+    let get = || {
+        let mut http = Http::to(&addr);
+        http.send(b"GET /v1/kv/k HTTP/1.1\r\nHost: localhost\r\n\r\n");
+        http
+    };
+    // Plain reads fill the limit of 128 MiB. So much JSON would keep a busy node beyond the timeout of its writes.
+    let at_once: Vec<Http> = (0..150).map(|_| get()).collect();
+    let (mut unread, turned_away): (Vec<Http>, Vec<Http>) = at_once.into_iter().partition(Http::peek_ok);
+    // The kernel has taken a part of each answer, which makes room for more.
+    let mut last = get();
+    while last.peek_ok() {
+        unread.push(std::mem::replace(&mut last, get()));
+        assert!(unread.len() < 400, "they fit");
+    }
+    for mut http in turned_away.into_iter().chain([last]) {
+        assert_eq!(super::status(&http.answer("GET")), (429, "overloaded".to_owned()));
+    }
+    let read_whole = |mut http: Http| assert_eq!(http.answer("GET").body.len(), 1 << 20);
+
+    // This makes room for at most 6 MiB, and the batches ask for 12.
+    unread.drain(..6).for_each(read_whole);
+    let read = r#",{"op":"get","key":"k"}"#.repeat(4);
     let batch = |at: usize| {
         let body = format!(r#"{{"operations":[{{"op":"put","key":"own{at}","value":"v"}}{read}]}}"#);
         format!("POST /v1/batch HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{body}", body.len())
     };
-    // The limit for all is 128 MiB; these ask for 270.
-    let mut many: Vec<Http> = (0..110).map(|_| Http::to(&addr)).collect();
-    let (batches, reads) = many.split_at_mut(20);
-    reads.iter_mut().for_each(|http| http.send(b"GET /v1/kv/k HTTP/1.1\r\nHost: localhost\r\n\r\n"));
+    let mut batches: Vec<Http> = (0..3).map(|_| Http::to(&addr)).collect();
     batches.iter_mut().enumerate().for_each(|(at, http)| http.send(batch(at).as_bytes()));
-    let (mut refused, mut admitted, mut has_stalled) = (0, Vec::new(), false);
-    for http in batches {
+    // Reading one answer would make room for the next.
+    let admitted: Vec<bool> = batches.iter().map(Http::peek_ok).collect();
+    let (mut refused, mut has_stalled) = (0, false);
+    for http in &mut batches {
         let answer = http.answer("POST");
-        admitted.push(answer.status == 200);
         if answer.status != 200 {
             // It arrived after the others had filled the memory, or waited while their answers stalled a slow machine.
             let status = super::status(&answer);
@@ -111,14 +130,9 @@ fn all_who_read_large_values_at_once_have_an_answer_and_hear_of_their_writes() {
         assert!(rows[0] == 200 && rows[1..].iter().all(|status| [200, 429].contains(status)), "{rows:?}");
         refused += rows.iter().filter(|status| **status == 429).count();
     }
-    for http in reads {
-        let answer = http.answer("GET");
-        let is_whole = (answer.status, answer.body.len()) == (200, 1 << 20);
-        assert!(is_whole || super::status(&answer) == (429, "overloaded".to_owned()), "{}", answer.status);
-        refused += usize::from(!is_whole);
-    }
+    unread.into_iter().for_each(read_whole);
     assert!(refused > 0 || admitted.contains(&false), "they fit");
-    assert!(admitted.contains(&true) || has_stalled, "the reads alone leave room for a batch");
+    assert!(admitted.contains(&true) || has_stalled, "there was room for a batch");
     for (at, was_admitted) in admitted.into_iter().enumerate() {
         let status = Http::to(&addr).get(&format!("/v1/kv/own{at}")).status;
         assert_eq!(status, if was_admitted { 200 } else { 404 }, "the write of batch {at}");
@@ -133,8 +147,7 @@ fn who_reads_a_large_value_with_a_long_pause_has_all_of_it() {
     assert_eq!(http.ask("PUT", "/v1/kv/k", "", &value).status, 200);
     http.send(b"GET /v1/kv/k HTTP/1.1\r\nHost: localhost\r\n\r\n");
     // Longer than a link between nodes may leave bytes untaken.
-    let began = Instant::now();
-    wait_until("a long pause", || (began.elapsed() > Duration::from_secs(13)).then_some(()));
+    wait_out(Duration::from_secs(13));
     assert!(http.answer("GET").body == value);
 }
 
