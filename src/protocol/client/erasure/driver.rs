@@ -540,7 +540,7 @@ mod tests {
             assert!(now < Instant(0).after_ms(2 * TROUBLE_MS), "it waits for ever");
             match eraser.step(now, std::mem::take(&mut outcomes)) {
                 Step::Call(calls) => {
-                    outcomes.resize_with(calls.len(), || Err(Error::new(ErrorKind::Timeout, "dead")))
+                    outcomes.resize_with(calls.len(), || Err(Error::new(ErrorKind::Timeout, "dead")));
                 }
                 Step::Pause(ms) => now = now.after_ms(ms),
                 Step::Done(result) => break result.unwrap_err(),
