@@ -51,8 +51,12 @@ impl Gateway {
             let what = "the values before this one fill the answer: ask for it again, with fewer others";
             return Err(Error::new(ErrorKind::Failed, what));
         }
-        // A batch cannot be turned into 429 later by `respond`, so reserve the full JSON size now.
-        let size = |value: &Bytes| if asker.only_reads { value.len() } else { json_bytes_len_max(value) };
+        // A batch cannot be turned into 429 later by `respond`, so reserve the full JSON size now. That takes a scan,
+        // which a value that is too long as it is does not need.
+        let size = |value: &Bytes| match asker.only_reads || !self.has_room(asker.value_bytes, value.len()) {
+            true => value.len(),
+            false => json_bytes_len_max(value),
+        };
         let values: usize = values.iter().map(|version| size(&version.value)).sum();
         // Add the context in hex, which is negligible for up to 16 writers.
         let bytes = values + context.vector.entries().len().saturating_sub(16) * 32;
