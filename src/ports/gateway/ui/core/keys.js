@@ -1,4 +1,5 @@
 // Keys and values, which are bytes, in URLs and as text. A key's "path" is its bytes, percent-encoded.
+// "Bytes" are a Uint8Array. "Letters" are a string with one character for each byte, to compare and to look up.
 
 import { quoted } from "./format.js";
 
@@ -49,7 +50,8 @@ export function keyPath({ key, key_base64: base64 = "" }) {
 
 /** One character for each byte, for comparisons: a key has many paths.
  * @param {string} path */
-export const keyBytes = (path) => path.replace(/%([0-9a-f]{2})/gi, (_, two) => String.fromCharCode(parseInt(two, 16)));
+export const keyLetters = (path) =>
+  path.replace(/%([0-9a-f]{2})/gi, (_, two) => String.fromCharCode(parseInt(two, 16)));
 
 /** A key for display. Bytes that are not text appear as \xNN.
  * @param {string} path */
@@ -57,7 +59,7 @@ export function keyText(path) {
   try {
     return decodeURIComponent(path);
   } catch {
-    return keyBytes(path).replace(/[^ -~]/g, hexEscape);
+    return keyLetters(path).replace(/[^ -~]/g, hexEscape);
   }
 }
 
@@ -82,8 +84,8 @@ export const keyAddress = ({ keyspace, path }, prefix) =>
 /** A key as the last words of a `gtstore` command, or as the value of an `option`.
  * @param {string} path */
 export function keyArgument(path, option = "") {
-  const [text, bytes] = [keyText(path), keyBytes(path)];
-  const isPlain = keyBytes(encodeURIComponent(text)) === bytes && !/\p{Cc}/u.test(text);
-  const word = isPlain ? text : bytes.replace(/[^ -~]|\\/g, hexEscape);
+  const [text, letters] = [keyText(path), keyLetters(path)];
+  const isPlain = keyLetters(encodeURIComponent(text)) === letters && !/\p{Cc}/u.test(text);
+  const word = isPlain ? text : letters.replace(/[^ -~]|\\/g, hexEscape);
   return [!isPlain && "--escaped", option || (word.startsWith("-") && "--"), quoted(word)].filter(Boolean).join(" ");
 }

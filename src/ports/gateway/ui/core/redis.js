@@ -2,7 +2,7 @@
 
 import { ask, Refusal } from "./api.js";
 import { quoted } from "./format.js";
-import { fromLetters, hexEscape, keyBytes, queryOf, toLetters, utf8Text, valueBytes } from "./keys.js";
+import { fromLetters, hexEscape, keyLetters, queryOf, toLetters, utf8Text, valueBytes } from "./keys.js";
 import { known } from "./poll.js";
 
 /** @typedef {string | number | Uint8Array | {base64: string}} Word */
@@ -26,7 +26,7 @@ export function bytesOf(word) {
 export const textOf = (word) => (typeof word === "object" ? utf8Text(bytesOf(word)) : `${word}`);
 
 /** @param {Place} place */
-export const keyWord = ({ path }) => fromLetters(keyBytes(path));
+export const keyWord = ({ path }) => fromLetters(keyLetters(path));
 
 /** @param {string} keyspace @param {object} fields */
 export function postRedis(keyspace, fields) {

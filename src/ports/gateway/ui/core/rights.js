@@ -1,6 +1,6 @@
 // What the user may do, so that nothing else is offered. The server checks every request all the same.
 
-import { keyBytes, keyPath } from "./keys.js";
+import { keyLetters, keyPath } from "./keys.js";
 import { known } from "./poll.js";
 
 /** @param {string} role */
@@ -13,7 +13,7 @@ export const patterns = (right, keyspace) =>
 
 /** @param {Pattern} pattern @param {string} path */
 function covers(pattern, path) {
-  const [own, key] = [keyBytes(keyPath(pattern)), keyBytes(path)];
+  const [own, key] = [keyLetters(keyPath(pattern)), keyLetters(path)];
   return pattern.prefix ? key.startsWith(own) : key === own;
 }
 

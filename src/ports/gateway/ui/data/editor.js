@@ -3,7 +3,7 @@
 import { refusalOf } from "../core/api.js";
 import { drafts } from "../core/drafts.js";
 import { capital, quoted } from "../core/format.js";
-import { keyAddress, keyArgument, keyBytes, keyText, valueBytes } from "../core/keys.js";
+import { keyAddress, keyArgument, keyLetters, keyText, valueBytes } from "../core/keys.js";
 import { follow, refresh } from "../core/poll.js";
 import { may } from "../core/rights.js";
 import { confirmAction } from "../parts/confirm.js";
@@ -119,7 +119,7 @@ class Editor {
   draw() {
     if (this.isWriting) return;
     const [{ place }, { found, refusal }, draft] = [this, this.last, drafts.get(this.name)];
-    const holder = holdersIn(place.keyspace).get(keyBytes(place.path));
+    const holder = holdersIn(place.keyspace).get(keyLetters(place.path));
     const isWritable = may("write", place) && !holder;
     const state = found && summary(place, found, isWritable ? (dot) => this.resolve(dot) : null);
     const trouble = refusal && notice("bad", `It cannot be read: ${refusal.message}.`);

@@ -4,7 +4,7 @@ import { address, remember } from "../core/address.js";
 import { refusalOf } from "../core/api.js";
 import { clusterNow } from "../core/clock.js";
 import { bytes, capital, count, counted, moment, span, UNKNOWN } from "../core/format.js";
-import { keyAddress, keyBytes } from "../core/keys.js";
+import { keyAddress, keyLetters } from "../core/keys.js";
 import { mayList } from "../core/rights.js";
 import { el, icon, update } from "../parts/dom.js";
 import { button, choice, empty, notice } from "../parts/widgets.js";
@@ -90,7 +90,7 @@ export class KeyList {
       if (tree.root.unmeasured) this.reload();
     }
     // Opening another key must not close the way to this one.
-    const key = keyBytes(place.path);
+    const key = keyLetters(place.path);
     for (const { index = 0 } of key.matchAll(/[:/]/g)) this.opened.set(key.slice(0, index + 1), true);
     this.draw();
   }
@@ -166,7 +166,7 @@ export class KeyList {
     const parent = from > 0 && el("i", null, shown(name.slice(0, from)));
     return el(
       "a.key-line",
-      { href, tabindex: -1, "aria-current": name === keyBytes(this.place.path) && "true" },
+      { href, tabindex: -1, "aria-current": name === keyLetters(this.place.path) && "true" },
       el("span", { title: shown(name) }, parent, shown(name.slice(from))),
       el("small", { "data-type": kind, title: detail }, kind),
       this.sizeCell(entry, bytes(size ?? (entry.unmeasured ? null : entry.bytes))),

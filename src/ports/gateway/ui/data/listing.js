@@ -1,4 +1,4 @@
-// Lists and describes keys. Here a key is a string with one character for each byte, as `keyBytes` makes it.
+// Lists and describes keys. Here a key is a string with one character for each byte, as `keyLetters` makes it.
 
 import { ask, get, Refusal, refusalOf } from "../core/api.js";
 import { fromLetters, keyText, queryOf, utf8Text } from "../core/keys.js";
