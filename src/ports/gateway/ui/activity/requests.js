@@ -29,7 +29,8 @@ export const requestTable = (caption, requests) =>
   ]);
 
 /** @param {TimedRequest} it */
-const client = (it) => twoLines([it.user && `${it.user}, `, PROTOCOLS[it.protocol]], it.addr);
+const client = (it) =>
+  twoLines([it.user && `${it.user}, `, PROTOCOLS[it.protocol]], el("span.addr", null, it.addr));
 
 /** @param {TimedRequest} it */
 const command = (it) =>
