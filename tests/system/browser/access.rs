@@ -38,6 +38,18 @@ fn an_administrator_adds_a_reader_of_one_prefix_and_closes_the_cluster() {
     browser.wait_for("#login:not([hidden])", "Use https");
 }
 
+#[test]
+fn a_dead_node_is_not_said_to_lack_the_latest_rules() {
+    let Some(browser) = browser() else { return };
+    let mut closed = Closed::new();
+    let token = closed.user("root", &["role admin"]);
+    closed.cluster.nodes[0].kill();
+    browser.open(&format!("http://{}/#/access/security", closed.http[1]));
+    log_in(&browser, "", &token);
+    browser.wait_for(".view", "The manager has no contact with node 1.");
+    assert!(!browser.text(".view").contains("not confirmed"));
+}
+
 fn adds_a_reader(browser: &Browser, closed: &Closed) {
     browser.press("Add a user");
     browser.fill("//input[@name='name']", "ann");

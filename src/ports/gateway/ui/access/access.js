@@ -39,12 +39,20 @@ function framed(page, open) {
   fill(outcome);
   // It may show a secret.
   page.until(() => fill(outcome));
-  page.follow(["security"], ({ security }) => {
-    const late = security?.servers.flatMap(({ node, confirmed }) => (node && !confirmed ? [node] : [])) ?? [];
-    const words = `The latest rules are not confirmed by ${nodes(late)}. A removed user may still get in there.`;
-    update(lag, late.length > 0 && notice("warn", words));
-  });
+  page.follow(["security"], ({ security }) => update(lag, security && lagNotices(security.servers)));
   open({ ...page, root });
+}
+
+/** The manager does not know which rules a node has while that is away.
+ * @param {GuardedServer[]} servers */
+function lagNotices(servers) {
+  const away = servers.flatMap(({ node, certificate }) => (node && certificate === null ? [node] : []));
+  const late = servers.flatMap(({ node, confirmed }) => (node && !confirmed && !away.includes(node) ? [node] : []));
+  const delay = "Changes of access take effect there only once contact is back.";
+  return [
+    away.length > 0 && notice("info", `The manager has no contact with ${nodes(away)}. ${delay}`),
+    late.length > 0 && notice("warn", `The latest rules are not confirmed by ${nodes(late)}, and may not apply there.`),
+  ];
 }
 
 /** @param {Page} page */

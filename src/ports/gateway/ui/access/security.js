@@ -21,11 +21,14 @@ const CLIENTS = [
 /** @type {import("../parts/table.js").Column<GuardedServer>[]} */
 const SERVERS = [
   { head: "Server", cell: serverName },
-  { head: "Certificate", cell: (it) => (it.certificate === null ? badge("bad", "away") : yes(it.certificate)) },
-  { head: "Has the latest rules", cell: (it) => (it.confirmed === null ? UNKNOWN : yes(it.confirmed)) },
+  { head: "Certificate", cell: (it) => (isAway(it) ? badge("bad", "away") : yes(it.certificate)) },
+  { head: "Has the latest rules", cell: (it) => (it.confirmed === null || isAway(it) ? UNKNOWN : yes(it.confirmed)) },
 ];
 
-/** @param {boolean} isSo */
+/** @param {GuardedServer} server */
+const isAway = ({ certificate }) => certificate === null;
+
+/** @param {Maybe<boolean>} isSo */
 const yes = (isSo) => (isSo ? badge("good", "yes") : badge("warn", "no"));
 
 /** Each client once, whichever servers it uses, the latest first.
