@@ -159,7 +159,7 @@ fn node_changes(
         (0, 1..) => {
             tell("hints", Tone::Info, node, format!("node {id} holds hints for a node that is away"));
         }
-        (1.., 0) => tell("hints", Tone::Good, node, format!("node {id} has delivered its hints")),
+        (1.., 0) => tell("hints", Tone::Good, node, format!("node {id} no longer holds hints")),
         (_, _) => {}
     }
     match (before.vitals.damaged, now.vitals.damaged) {

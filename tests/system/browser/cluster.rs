@@ -21,6 +21,7 @@ fn a_newcomer_replaces_a_dead_node_from_its_finding() {
     browser.press("Show the plan");
     browser.wait_for(".confirm", &format!("gtstore cluster replace {dead} 4 --apply"));
     browser.wait_for(".plan", "64 copies of sectors move");
+    browser.wait_for(".plan", "more bytes may be sent than it held");
     assert_eq!(browser.run("return document.querySelector('.confirm .main').disabled", &[]), true);
     photograph(&browser, "replace");
     browser.type_keys(&format!("node {dead}\n"));

@@ -20,6 +20,7 @@ const PASSING = ["not_yet", "stood_still"];
 const PATIENCE = { times: 12, pauseMs: 500 };
 const EVICTION = `An evicted node can never return. Make sure that it is dead, and not merely cut off: writes that only
   it holds are lost.`;
+const REBUILD = "All other owners send their copy of an evicted node's sector, so more bytes may be sent than it held.";
 /** @type {Wording} */
 const STAGED = {
   title: "Apply the staged changes?",
@@ -115,7 +116,7 @@ function confirmPlan(plan, wording, hasChanged) {
   const evicted = plan.staged.flatMap(({ change, node }) => (change === "replace" && node ? [node] : []));
   const names = evicted.map((id) => memberOf(id)?.name ?? `node ${id}`).join(", ");
   const copies = counted(plan.moves, "copy of a sector moves", "copies of sectors move");
-  const moving = plan.moves ? `${copies}, ${bytes(plan.bytes)} in all.` : "Nothing moves.";
+  const moving = plan.moves ? `${copies}, with ${bytes(plan.bytes)} to send.` : "Nothing moves.";
   const loss = [el("strong", null, "Keys are lost for good. "), "No other node has a complete copy of "];
   const details = el(
     "div.stack.plan",
@@ -123,6 +124,7 @@ function confirmPlan(plan, wording, hasChanged) {
     hasChanged && notice("warn", "The plan has changed meanwhile, and nothing was applied. This is the new one."),
     plan.lose > 0 ? notice("bad", loss, `${plan.losses.join(", and ")}.`) : names && notice("warn", EVICTION),
     el("p", null, el("strong", null, `${capital(plan.changes.join("; "))}. `), moving),
+    plan.moves > 0 && plan.nodes.some((row) => row.state_after === "lost") && note(REBUILD),
     shares(plan),
   );
   const name = plan.lose ? `${names} and its keys` : names;

@@ -2,9 +2,10 @@
 
 import { remember } from "../core/address.js";
 import { bytes, count, counted, nodes, seconds, sum } from "../core/format.js";
+import { known } from "../core/poll.js";
 import { hasRole } from "../core/rights.js";
 import { el, update } from "../parts/dom.js";
-import { memberOf, nodeLink } from "../parts/health.js";
+import { memberOf, nodeLabel, nodeLink } from "../parts/health.js";
 import { table } from "../parts/table.js";
 import { card, empty, meter, note, notice } from "../parts/widgets.js";
 import { cancelMoves, repair } from "./actions.js";
@@ -15,7 +16,7 @@ export function transfers(page) {
   const mayAct = hasRole("cluster");
   if (mayAct && page.query.get("do") === "repair") attempt(repair);
   remember({ do: null });
-  page.follow(["transfers", "repair", "hints", "health"], (known) => {
+  page.follow(["transfers", "repair", "hints", "health"], () => {
     const silent = known.hints?.silent ?? [];
     const isStuck = known.health?.findings.some(({ kind }) => kind === "copies_stuck");
     const isMoving = isStuck || Boolean(known.transfers?.pairs.length);
@@ -68,13 +69,20 @@ function moves(all) {
 /** @param {number} done @param {number} total */
 const progress = (done, total) => meter(done, total, `${count(done)} of ${count(total)}`);
 
+/** Hints for a node that cannot return still count as delivered, though other nodes get them.
+ * @param {number} id */
+function hintTarget(id) {
+  const isGone = known.health && (memberOf(id)?.membership ?? "lost") === "lost";
+  return isGone ? [nodeLabel(id), note("gone: its hints go to the present owners")] : nodeLink(id);
+}
+
 /** @param {Subjects["hints"]} all */
 function hints(all) {
   if (!all.hints.length) return empty("No hints.", "Nodes hold the writes for one that is away, until it is back.");
   return table("Hints by holder", all.hints, [
-    { head: "Held by", cell: (it) => nodeLink(it.holder) },
-    { head: "Owed to", cell: (it) => nodeLink(it.owed_to) },
-    { head: "Delivered", kind: "wide", cell: (it) => progress(it.delivered, it.delivered + it.hints) },
+    { head: "Held by", kind: "wide", cell: (it) => nodeLink(it.holder) },
+    { head: "Owed to", kind: "wide", cell: (it) => hintTarget(it.owed_to) },
+    { head: "Handed off", kind: "wide", cell: (it) => progress(it.delivered, it.delivered + it.hints) },
     { head: "Waiting", kind: "number", cell: (it) => count(it.hints) },
     { head: "Size", kind: "number", cell: (it) => bytes(it.bytes) },
     { head: "Missed", kind: "number", hint: "Since the holder's restart", cell: (it) => count(it.missed) },
