@@ -7,6 +7,10 @@ use crate::common::wait_until;
 use crate::http::addr_of;
 use gtstore_protocol::ring::Durability;
 
+/// Whether a part of the selector's element is seen only by scrolling it.
+const CLIPPED: &str = "const it = document.querySelector(arguments[0]);\
+    return it.scrollWidth > it.clientWidth || it.scrollHeight > it.clientHeight";
+
 #[test]
 fn every_view_tells_of_a_partition_and_of_a_dead_node() {
     let Some(browser) = browser() else { return };
@@ -66,8 +70,15 @@ fn shows_a_dead_node(browser: &Browser, page: &str, node: u32) {
     let verdict = format!("Node {node} is down: all keys are served; 48 sectors have 2 of 3 copies.");
     browser.resize(SCREENS[2].1, SCREENS[2].2);
     shows_everywhere(browser, page, ("Degraded", &verdict), (node, "down"));
+    browser.open(&format!("{page}#/data/keyspaces"));
+    browser.wait_for(".view", &format!("estimates: no answer from node {node}."));
+    browser.wait_for("td[data-head='Keys']", "≈ 0");
     browser.open(&format!("{page}#/cluster/ring"));
     browser.wait_for(".copies", "48 sectors have 2 of 3 copies");
+    assert_eq!(browser.run(CLIPPED, &[".ring .table"]), false);
+    browser.open(&format!("{page}#/"));
+    browser.wait_for(".findings", "is down");
+    assert_eq!(browser.run(CLIPPED, &[".findings"]), false);
     let has_sign = "const shape = document.querySelector('#icon-warn path').getAttribute('d');\
                     return decodeURIComponent(document.getElementById('favicon').href).includes(shape)";
     wait_until("the warning as the icon", || (browser.run(has_sign, &[]) == true).then_some(()));

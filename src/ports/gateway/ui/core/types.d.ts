@@ -98,7 +98,7 @@ interface Subjects {
   about: About;
   health: Health;
   nodes: { nodes: NodeRow[]; at_ms: number };
-  usage: { nodes: Disk[]; keyspaces: { name: string; keys: number | null; bytes: number | null }[] };
+  usage: { nodes: Disk[]; silent: number[]; keyspaces: { name: string; keys: number | null; bytes: number | null }[] };
   keyspaces: Keyspace[];
   ring: Ring;
   series: Steps;

@@ -1,10 +1,11 @@
 // Keyspaces: their kinds, quorums and sizes, the largest first, and whether they are served.
 
-import { bytes, count, percent, rate, sum } from "../core/format.js";
+import { bytes, count, nodes, percent, rate, sum } from "../core/format.js";
 import { keyAddress } from "../core/keys.js";
 import { known } from "../core/poll.js";
 import { hasRole, mayList, patterns } from "../core/rights.js";
 import { el, update } from "../parts/dom.js";
+import { estimated, uncounted } from "../parts/health.js";
 import { table } from "../parts/table.js";
 import { badge, button, card, link, meter, note } from "../parts/widgets.js";
 import { changeKeyspace, createKeyspace, deleteKeyspace, renameKeyspace } from "./keyspace-actions.js";
@@ -26,8 +27,8 @@ export function keyspaces(page) {
     const shown = table("Keyspaces", rows, [
       { head: "Keyspace", kind: "wide", cell: (it) => el("span.named", null, nameOf(it.name), kindOf(it)) },
       { head: "All copies", kind: "wide", hint: "N times its size", cell: (it) => share(it, total) },
-      { head: "Size", kind: "number", hint: "Keys and values of one copy", cell: (it) => bytes(it.bytes) },
-      { head: "Keys", kind: "number", cell: (it) => count(it.keys) },
+      { head: "Size", kind: "number", hint: "Keys and values of one copy", cell: (it) => estimated(bytes(it.bytes)) },
+      { head: "Keys", kind: "number", cell: (it) => estimated(count(it.keys)) },
       seesLoad && { head: "Load", kind: "number", hint: "Requests a second, from a sample", cell: load },
       { head: "N/R/W", hint: "Copies, read quorum and write quorum", cell: quorums },
       { head: "Bound", kind: "wide", cell: bound },
@@ -36,7 +37,9 @@ export function keyspaces(page) {
     ]);
     const largest = `holds the most: ${bytes(allCopies(rows[0]))} of ${bytes(total)}, with all copies.`;
     const summary = el("p", null, total > 0 && [el("b", null, rows[0].name), ` ${largest}`]);
-    update(page.root, card("Keyspaces", mayChange && button("New keyspace", createKeyspace, ".main"), summary, shown));
+    const gap = uncounted().length > 0 && note(`Keys and sizes are estimates: no answer from ${nodes(uncounted())}.`);
+    const create = mayChange && button("New keyspace", createKeyspace, ".main");
+    update(page.root, card("Keyspaces", create, summary, gap, shown));
   });
 }
 

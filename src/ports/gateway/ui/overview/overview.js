@@ -87,8 +87,8 @@ function clusterFacts({ health: check, usage, nodes }) {
   const [keys, size] = [sum(usage.keyspaces, (it) => it.keys), sum(usage.keyspaces, (it) => it.bytes)];
   const hints = sum(nodes?.nodes ?? [], (row) => row.hint_bytes);
   return facts({
-    Keys: isCounted && `${count(keys)} in ${counted(usage.keyspaces.length, "keyspace")}`,
-    "Data, one copy": isCounted && bytes(size),
+    Keys: isCounted && `${health.estimated(count(keys))} in ${counted(usage.keyspaces.length, "keyspace")}`,
+    "Data, one copy": isCounted && health.estimated(bytes(size)),
     Hints: hints ? link("#/cluster/transfers", bytes(hints)) : "none",
     "Sectors moving": check.moving ? link("#/cluster/transfers", count(check.moving)) : "none",
     "Prepared transactions": !!check.prepared?.length && link("#/activity/transactions", count(check.prepared.length)),

@@ -63,6 +63,13 @@ export const machines = ({ health, nodes, usage }) =>
     disk: usage?.nodes.find(({ id }) => id === member.id),
   }));
 
+/** The nodes whose copies are not counted in the keyspaces' keys and sizes, which are then estimates. */
+export const uncounted = () => known.usage?.silent ?? [];
+
+/** Marks a keyspace's keys or size while that is an estimate.
+ * @param {string} figure */
+export const estimated = (figure) => (uncounted().length && figure !== UNKNOWN ? `≈\u00a0${figure}` : figure);
+
 /** The share of a disk that is used, by any program.
  * @param {Disk} disk */
 export const diskShare = ({ disk_free_bytes: free, disk_size_bytes: size }) => (size ? 1 - (free ?? 0) / size : 0);
