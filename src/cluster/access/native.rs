@@ -261,6 +261,9 @@ fn need_of(request: &AccessRequest) -> Need<'static> {
     }
 }
 
+/// The audit's detail for the end of a node's injected faults.
+pub const HEALING: &str = "drop the messages of nodes []";
+
 /// The audit's action and detail for a request that changes the cluster. `table` names the keyspaces.
 pub fn change(request: &Request<'_>, table: Option<&Table>) -> Option<(&'static str, String)> {
     Some(match request {
@@ -297,7 +300,7 @@ pub fn change(request: &Request<'_>, table: Option<&Table>) -> Option<(&'static 
             "repair",
             sector.map_or_else(|| "all sectors".to_owned(), |sector| format!("sector {}", sector.0)),
         ),
-        Request::Faults([]) => ("heal", "drop no messages".to_owned()),
+        Request::Faults([]) => ("faults", HEALING.to_owned()),
         Request::Faults(drop_from) => {
             let nodes: Vec<u32> = drop_from.iter().map(|node| node.0).collect();
             ("faults", format!("drop the messages of nodes {nodes:?}"))

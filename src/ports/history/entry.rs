@@ -4,6 +4,7 @@ use crate::history::limits::{
     COLUMNS_MAX, INTENTS_MAX, LETTER_ENTRIES_MAX, NODES_WANTED_MAX, RECORD_BYTES_MAX,
 };
 use bytes::Bytes;
+use gtstore_cluster::access::native::HEALING;
 use gtstore_protocol::limits::TEXT_BYTES_MAX;
 use gtstore_protocol::types::{ClusterId, KeyspaceId, NodeId};
 use gtstore_protocol::wire::StorageUse;
@@ -116,12 +117,12 @@ pub struct Letter {
 impl Intent {
     /// Whether it makes a node drop messages.
     pub(super) fn injects(&self) -> bool {
-        self.action == "faults"
+        self.action == "faults" && !self.heals()
     }
 
     /// Whether it ends a node's injected faults.
     pub(super) fn heals(&self) -> bool {
-        self.action == "heal"
+        self.action == "faults" && self.detail == HEALING
     }
 }
 
