@@ -108,6 +108,7 @@ function announce({ moves, note: advice }) {
   location.hash = moves ? "#/cluster/transfers" : "#/cluster/nodes";
   if (!advice) return;
   const more = link("#/access/certificates", "Revoke it under Access");
+  more.addEventListener("click", () => more.closest("dialog")?.close());
   inform("Revoke the certificate", notice("warn", advice), hasRole("admin") && more);
 }
 
