@@ -337,9 +337,9 @@ impl Requests {
                 Err(reason) => {
                     let request = request.borrowed();
                     let keyspace = env.table().and_then(|table| table.keyspace(request.keyspace));
-                    let (command, key) =
-                        (command_of(request.payload()), keyspace.map(|(id, _)| (id, request.key)));
-                    to.note(env, || About { command, key, refusal: Some(*reason), ..About::default() });
+                    let (key, refusal) = (keyspace.map(|(id, _)| (id, request.key)), Some(*reason));
+                    let command = || command_of(request.payload());
+                    to.note(env, || About { command: command(), key, refusal, ..About::default() });
                     to.refuse(*reason, env);
                 }
             }
