@@ -88,7 +88,8 @@ pub(crate) fn check(input: &[u8]) {
 
 fn replay(disk: &mut SimDisk) -> Option<Vec<RecordOutline>> {
     let mut records = Vec::new();
-    recover(disk, SETTINGS.segment_bytes, Planted::NONE, &mut |record| records.push(record.clone())).ok()?;
+    recover(disk, SETTINGS.segment_bytes, Planted::NONE, &mut |group| records.extend_from_slice(group))
+        .ok()?;
     Some(records)
 }
 

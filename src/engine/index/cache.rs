@@ -24,6 +24,7 @@ use crate::CacheSlot;
 use crate::limits::{CACHE_COPIES_PER_TURN, PINNED_SMALL_BYTES_MAX, PINNED_SMALL_BYTES_OVER};
 use bytes::Bytes;
 use gtstore_protocol::limits::PINNED_BYTES_OVER;
+use gtstore_protocol::limits::PREFETCHED_KEYS;
 use std::collections::BTreeMap;
 use std::mem;
 
@@ -47,6 +48,8 @@ const TOUCHED: u16 = 1 << 15;
 
 /// The holders of cache slots, identified by the handle passed to [`Cache::insert`].
 pub trait Owners {
+    /// The first [`PREFETCHED_KEYS`] of these are asked next.
+    fn prefetch(&self, _owners: impl Iterator<Item = Handle>) {}
     /// Whether `owner` still holds `slot`.
     fn hold(&self, owner: Handle, slot: CacheSlot) -> bool;
     /// Tells `owner` that its value moved to `new`, or was evicted if that is `None`.
@@ -420,8 +423,10 @@ impl Cache {
 
     /// Copies the surviving values of an evicted chunk to the current one.
     fn sift(&mut self, number: usize, bytes: &[u8], all: bool, owners: &mut impl Owners) {
-        let mut offset = 0;
-        while let Some(header) = Header::read(bytes, offset) {
+        for (at, (offset, header)) in headers(bytes, 0).enumerate() {
+            if at % PREFETCHED_KEYS == 0 {
+                owners.prefetch(headers(bytes, offset).map(|(_, header)| header.owner));
+            }
             let slot = slot_of(number as u32, offset);
             if owners.hold(header.owner, slot) {
                 self.live_bytes -= HEADER_BYTES + header.length();
@@ -431,7 +436,6 @@ impl Cache {
                     if keep { self.append(header.owner, header.value(bytes, offset), 0) } else { None };
                 owners.change(header.owner, slot, place);
             }
-            offset += HEADER_BYTES + header.length();
         }
     }
 
@@ -532,6 +536,12 @@ fn parts(slot: CacheSlot) -> (usize, usize) {
 
 fn pinned_handle(slot: CacheSlot) -> Option<Handle> {
     (slot.0 & IN_ARENA != 0).then_some(Handle(slot.0 as u32))
+}
+
+/// The offsets and headers of a chunk's values, from the one at `offset` on.
+fn headers(bytes: &[u8], offset: usize) -> impl Iterator<Item = (usize, Header)> {
+    let at = move |offset| Some((offset, Header::read(bytes, offset)?));
+    std::iter::successors(at(offset), move |(offset, header)| at(offset + HEADER_BYTES + header.length()))
 }
 
 #[cfg(test)]

@@ -374,7 +374,7 @@ impl Index {
     /// Visits every outline. For startup only: it takes time linear in the number of keys.
     pub(super) fn each(&self, mut show: impl FnMut(&Outline)) {
         for shelf in self.shelves.values().flatten() {
-            for (_, handle) in shelf.iter() {
+            for (_, handle) in self.read_ahead(shelf.iter()) {
                 show(&Entry::new(self.arena.get(handle)).outline(&self.actors));
             }
         }
@@ -498,6 +498,10 @@ impl Index {
 
 /// Entries own the cached values. The remains of a removed entry decode to no slot.
 impl Owners for Arena {
+    fn prefetch(&self, owners: impl Iterator<Item = Handle>) {
+        prefetch::entries(self, owners);
+    }
+
     fn hold(&self, owner: Handle, slot: CacheSlot) -> bool {
         Entry::new(self.present(owner)).slots().any(|(_, held)| held == Some(slot))
     }

@@ -4,7 +4,7 @@
 //! miss in turn. Here each step is taken for all keys before the next step. These loads are independent, so the
 //! processor overlaps them. Prefetching changes no state and is optional.
 
-use super::arena::Handle;
+use super::arena::{Arena, Handle};
 use super::entry::Entry;
 use super::{HashedKey, Index};
 use gtstore_protocol::limits::PREFETCHED_KEYS;
@@ -62,15 +62,20 @@ impl Index {
     ) -> impl Iterator<Item = (u32, Handle)> {
         (0..).map_while(move |at: usize| {
             if at % PREFETCHED_KEYS == 1 {
-                let mut entries: [&[u8]; PREFETCHED_KEYS] = Default::default();
-                for (entry, (_, handle)) in entries.iter_mut().zip(slots.clone()) {
-                    *entry = self.arena.get(handle);
-                }
-                touch(entries.iter());
+                entries(&self.arena, slots.clone().map(|(_, handle)| handle));
             }
             slots.next()
         })
     }
+}
+
+/// Prefetches the entries of the first [`PREFETCHED_KEYS`] handles, which may be stale.
+pub(super) fn entries(arena: &Arena, handles: impl Iterator<Item = Handle>) {
+    let mut entries: [&[u8]; PREFETCHED_KEYS] = Default::default();
+    for (entry, handle) in entries.iter_mut().zip(handles) {
+        *entry = arena.get(handle);
+    }
+    touch(entries.iter());
 }
 
 /// Loads the first, middle and last byte of each slice, which is all of one that has up to 128 bytes.

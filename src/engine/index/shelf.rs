@@ -125,7 +125,7 @@ impl Shelf {
     }
 
     /// Tags and handles of all keys, in order.
-    pub fn iter(&self) -> impl Iterator<Item = (u32, Handle)> {
+    pub fn iter(&self) -> impl Iterator<Item = (u32, Handle)> + Clone {
         walk(&self.slots)
     }
 

@@ -110,7 +110,7 @@ pub(crate) struct Outlines {
     bytes: Bytes,
     at: usize,
     position: u64,
-    spare: Lists,
+    spare: Vec<Lists>,
 }
 
 /// Empty buffers for decoding a merge outline.
@@ -124,7 +124,7 @@ struct Lists {
 impl Outlines {
     /// Reads `bytes`, whose first record is at a log position.
     pub(crate) fn new(bytes: Bytes, position: u64) -> Self {
-        Self { bytes, at: 0, position, spare: Lists::default() }
+        Self { bytes, at: 0, position, spare: Vec::new() }
     }
 
     /// Log position after the last record read.
@@ -142,7 +142,7 @@ impl Outlines {
         let mut fields = Fields { bytes: &self.bytes, at: self.at };
         let bytes = fields.small()?;
         let record = match fields.u8()? {
-            MERGE => merge(&self.bytes, &mut fields, std::mem::take(&mut self.spare))?,
+            MERGE => merge(&self.bytes, &mut fields, self.spare.pop().unwrap_or_default())?,
             BATCH => OutlineRecord::Batch { watermark: fields.varint()? },
             SHELF => {
                 let (keyspace, sector) = (KeyspaceId(fields.u16()?), SectorId(fields.u16()?));
@@ -178,14 +178,14 @@ impl Outlines {
         Some(RecordOutline { location, record })
     }
 
-    /// Takes an outline back, to use its allocations for the next one.
+    /// Takes an outline back, to use its allocations for a later one.
     pub(crate) fn recycle(&mut self, outline: RecordOutline) {
         match outline.record {
             OutlineRecord::Merge { mut context, mut kept, mut added, .. } => {
                 context.clear();
                 kept.clear();
                 added.clear();
-                self.spare = Lists { context, kept, added };
+                self.spare.push(Lists { context, kept, added });
             }
             OutlineRecord::Batch { .. } | OutlineRecord::Shelf(_) | OutlineRecord::Settled(_) => {}
         }

@@ -15,6 +15,7 @@ use super::scan::{Found, PIECE_BYTES, Scan};
 use crate::ReadFault;
 use crate::storage::{FileName, Storage, read_what_is_left};
 use bytes::{Buf, BufMut, Bytes};
+use gtstore_protocol::limits::PREFETCHED_KEYS;
 use gtstore_protocol::mutant::{Mutant, Planted};
 use std::io;
 
@@ -172,14 +173,18 @@ impl IndexFile {
         self.body == body && self.count == count
     }
 
-    /// Calls `each` for every record, in order. Returns false if the file does not describe the whole segment; the
-    /// records visited are then unreliable.
-    pub fn visit(&self, each: &mut impl FnMut(&RecordOutline)) -> bool {
+    /// Passes all records to `each` in order, as many at once as can be prefetched. Returns false if the file does not
+    /// describe the whole segment; the records visited are then unreliable.
+    pub fn visit(&self, each: &mut impl FnMut(&[RecordOutline])) -> bool {
         let mut outlines = Outlines::new(self.body.clone(), self.start);
-        for _ in 0..self.count {
+        let mut group = Vec::with_capacity(PREFETCHED_KEYS);
+        for left in (0..self.count).rev() {
             let Some(outline) = outlines.next() else { return false };
-            each(&outline);
-            outlines.recycle(outline);
+            group.push(outline);
+            if group.len() == PREFETCHED_KEYS || left == 0 {
+                each(&group);
+                group.drain(..).for_each(|outline| outlines.recycle(outline));
+            }
         }
         outlines.is_done() && outlines.position() == self.end
     }
@@ -202,7 +207,7 @@ mod tests {
     fn outlines(log: &mut Log, segment: (u64, u64)) -> Option<Vec<RecordOutline>> {
         let index = read(&mut log.disk, segment, Planted::NONE).unwrap()?;
         let mut all = Vec::new();
-        assert!(index.visit(&mut |outline| all.push(outline.clone())));
+        assert!(index.visit(&mut |group| all.extend_from_slice(group)));
         Some(all)
     }
 

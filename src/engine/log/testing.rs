@@ -31,7 +31,7 @@ pub(crate) type Outcome = Result<(Recovered, Vec<RecordOutline>), RecoveryError>
 /// Recovers a disk.
 pub(crate) fn recovered(disk: &mut SimDisk, segment_bytes: u64, planted: Planted) -> Outcome {
     let mut told = Vec::new();
-    let found = recover(disk, segment_bytes, planted, &mut |outline| told.push(outline.clone()))?;
+    let found = recover(disk, segment_bytes, planted, &mut |group| told.extend_from_slice(group))?;
     Ok((found, told))
 }
 

@@ -152,13 +152,13 @@ pub fn recover(
     storage: &mut impl Storage,
     segment_bytes: u64,
     planted: Planted,
-    each: &mut impl FnMut(&RecordOutline),
+    each: &mut impl FnMut(&[RecordOutline]),
 ) -> Result<Recovered, RecoveryError> {
     let mode = Mode { planted, copies: !planted.is(Mutant::KeepUnsyncedSegment), reads_all: false };
     run(storage, segment_bytes, mode, &mut |told: Replayed<'_>| match told {
-        Replayed::Outline(outline) => each(outline),
+        Replayed::Outlines(outlines) => each(outlines),
         Replayed::Whole(_, location, record) => {
-            each(&RecordOutline { location, record: record.into_outline() });
+            each(&[RecordOutline { location, record: record.into_outline() }]);
         }
     })
 }
@@ -175,7 +175,7 @@ pub(super) fn survey(
     let mode = Mode { planted: Planted::NONE, copies: false, reads_all: true };
     run(storage, u64::MAX, mode, &mut |told: Replayed<'_>| match told {
         Replayed::Whole(segment, location, record) => each(segment, location, record),
-        Replayed::Outline(_) => {}
+        Replayed::Outlines(_) => {}
     })
 }
 
@@ -183,8 +183,8 @@ pub(super) fn survey(
 enum Replayed<'a> {
     /// In its segment.
     Whole(u64, Location, Record),
-    /// In an index file.
-    Outline(&'a RecordOutline),
+    /// In an index file, with those after it.
+    Outlines(&'a [RecordOutline]),
 }
 
 /// How a log is recovered.

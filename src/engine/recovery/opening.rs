@@ -5,8 +5,9 @@
 use super::quarantine::Quarantine;
 use super::recover;
 use crate::changes::Changes;
-use crate::index::Index;
 use crate::index::outline::{Kind, Location, Outline, Stored, records_of};
+use crate::index::prefetch::Prefetch;
+use crate::index::{HashedKey, Index};
 use crate::log::appender::Appender;
 use crate::log::reads::Reads;
 use crate::log::record::{OutlineRecord, RecordOutline};
@@ -52,8 +53,11 @@ impl Engine {
             unreadable: 0,
         };
         let found =
-            recover(storage, settings.segment_bytes, settings.planted, &mut |record: &RecordOutline| {
-                engine.replay(record);
+            recover(storage, settings.segment_bytes, settings.planted, &mut |group: &[RecordOutline]| {
+                if group.len() > 1 {
+                    engine.index.prefetch(group.iter().filter_map(key_of).map(|key| (key, Prefetch::Leaf)));
+                }
+                group.iter().for_each(|record| engine.replay(record));
             })?;
         engine.log = Appender::new((found.next_position, found.segment), settings);
         engine.raise_level(found.level);
@@ -156,6 +160,11 @@ impl Engine {
             }
         });
     }
+}
+
+fn key_of(told: &RecordOutline) -> Option<HashedKey<'_>> {
+    let OutlineRecord::Merge { keyspace, sector, key, .. } = &told.record else { return None };
+    Some(HashedKey::new((*keyspace, *sector), key))
 }
 
 /// The index's form of a sibling whose content is in the record at `location`.

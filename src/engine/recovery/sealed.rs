@@ -23,9 +23,9 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         {
             let mut told = 0;
             let each = &mut *self.each;
-            let is_whole = index.visit(&mut |outline| {
-                told += 1;
-                each(Replayed::Outline(outline));
+            let is_whole = index.visit(&mut |outlines| {
+                told += outlines.len() as u64;
+                each(Replayed::Outlines(outlines));
             });
             if is_whole {
                 self.found.records += told;
@@ -85,12 +85,14 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         let mut lost = BTreeMap::new();
         let mut stretches = unknown.iter().peekable();
         let is_known = index_file::read(self.storage, segment, Planted::NONE)?.is_some_and(|index| {
-            index.visit(&mut |outline| {
-                let (at, end) = (outline.location.position, outline.location.end());
-                while stretches.next_if(|stretch| stretch.end <= at).is_some() {}
-                if let Some(stretch) = stretches.peek().filter(|stretch| stretch.position < end) {
-                    let extent = (at, stretch.end);
-                    lost.extend(place_of(&outline.record).map(|shard| (shard, (extent, stretch.what))));
+            index.visit(&mut |outlines| {
+                for outline in outlines {
+                    let (at, end) = (outline.location.position, outline.location.end());
+                    while stretches.next_if(|stretch| stretch.end <= at).is_some() {}
+                    if let Some(stretch) = stretches.peek().filter(|stretch| stretch.position < end) {
+                        let extent = (at, stretch.end);
+                        lost.extend(place_of(&outline.record).map(|shard| (shard, (extent, stretch.what))));
+                    }
                 }
             })
         });

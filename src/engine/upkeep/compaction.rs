@@ -19,7 +19,9 @@
 //! unhandled. Segments that may hold the last copy of a shard in
 //! [`quarantine`](crate::recovery::quarantine) are kept until it is lifted.
 
+use crate::index::HashedKey;
 use crate::index::outline::{Kind, Location, MS_PER_HOUR, Outline, Stored, find};
+use crate::index::prefetch::Prefetch;
 use crate::limits::{KEYS_PER_FORGOTTEN, SCAN_BYTES, SPACE_PERCENT_MAX};
 use crate::log::reads::Purpose;
 use crate::log::record::{MergeRecord, Record};
@@ -27,6 +29,7 @@ use crate::log::scan::records_in;
 use crate::log::segments::SizeLimit;
 use crate::{DiskEvent, Engine, FileName, Intent, ReadFault, Stretch, Ticket};
 use bytes::Bytes;
+use gtstore_protocol::limits::PREFETCHED_KEYS;
 use gtstore_protocol::limits::SPACE_PERCENT_TIGHT;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
@@ -274,6 +277,7 @@ impl Engine {
         }
         let (segment, end) =
             (stretch.segment, self.segments.get(stretch.segment).map_or(0, |found| found.end));
+        let mut group = Vec::with_capacity(PREFETCHED_KEYS);
         let outcome = result.and_then(|bytes| {
             records_in(stretch, end, &bytes, |position, record| {
                 // A lookup in the index costs several cache misses.
@@ -282,10 +286,14 @@ impl Engine {
                     .get(segment)
                     .is_some_and(|found| found.blocks.may_be_live(position - segment))
                 {
-                    self.rewrite_record(position, record);
+                    group.push((position, record));
+                }
+                if group.len() == PREFETCHED_KEYS {
+                    self.rewrite_group(&mut group);
                 }
             })
         });
+        self.rewrite_group(&mut group);
         match outcome.map(|next| self.segments.next_live(segment, next)) {
             Ok(None) => {
                 let ticket = self.log.last_record();
@@ -310,6 +318,15 @@ impl Engine {
                 self.compaction.phase = Phase::Idle;
             }
         }
+    }
+
+    /// Takes records with their positions. Their cache misses overlap.
+    fn rewrite_group(&mut self, group: &mut Vec<(u64, Record)>) {
+        self.index.prefetch(group.iter().filter_map(|(_, record)| {
+            let Record::Merge(merge) = record else { return None };
+            Some((HashedKey::new((merge.keyspace, merge.sector), &merge.key), Prefetch::Outline))
+        }));
+        group.drain(..).for_each(|(position, record)| self.rewrite_record(position, record));
     }
 
     fn rewrite_record(&mut self, position: u64, record: Record) {
