@@ -219,6 +219,8 @@ pub(crate) const DRAINED_KEYS_PER_TURN: usize = 2000;
 pub(crate) const DUMP_LOOKED_MAX: usize = 2000;
 /// Most bytes in one `dump` reply.
 pub(crate) const DUMP_BYTES_MAX: usize = 1 << 20;
+/// Bytes of one buffer for the keys of such a page.
+pub(crate) const DUMP_KEY_BUFFER_BYTES: usize = 16 << 10;
 
 /// Most commands and keyspace creations queued for the manager's next table. The queue is drained five times a
 /// second, so it only fills while the disk is full or hangs. Entries may be large.

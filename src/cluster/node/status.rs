@@ -6,8 +6,9 @@ use super::peers::RedisPort;
 use super::replica::{FIRST_SHELF, Owed};
 use super::view::Shared;
 use super::{DiskFigures, Node, StrongCounts};
-use crate::limits::{DUMP_BYTES_MAX, DUMP_LOOKED_MAX};
+use crate::limits::{DUMP_BYTES_MAX, DUMP_KEY_BUFFER_BYTES, DUMP_LOOKED_MAX};
 use crate::register;
+use bytes::BytesMut;
 use gtstore_engine::{FIRST_UNCOUNTED, Kind, Outline};
 use gtstore_protocol::limits::DUMP_ENTRIES_MAX;
 use gtstore_protocol::mutant::Mutant;
@@ -376,12 +377,15 @@ impl Node {
             false => self.env.base.now.wall,
         };
         let (mut looked, mut bytes, mut next) = (0, 0, None);
+        // The keys share buffers: in a large heap, many small allocations lie far apart and miss the cache.
+        let mut keys = BytesMut::with_capacity(DUMP_KEY_BUFFER_BYTES);
         'places: for place in places {
             let after = if place.1 == from { (from_tag, &from_key[..]) } else { (0, &[][..]) };
             for key in self.engine().names_after(place, after) {
                 let is_listed = key.starts_with(prefix) && !(id.is_strong() && register::is_reserved(key));
                 if let Some(outline) = is_listed.then(|| self.engine().outline(place, key)).flatten() {
-                    let entry = dump_entry(place, key, &outline, wall);
+                    keys.extend_from_slice(key);
+                    let entry = dump_entry(place, keys.split().freeze(), &outline, wall);
                     bytes += key.len() + entry.siblings.len() * 28;
                     entries.push(entry);
                 }
@@ -435,7 +439,7 @@ fn not_joined() -> ClientReply {
     ClientReply::Error("this node has not joined a cluster yet; try again".to_owned())
 }
 
-fn dump_entry((keyspace, sector): Shard, key: &[u8], outline: &Outline, wall: WallMs) -> DumpEntry {
+fn dump_entry((keyspace, sector): Shard, key: Key, outline: &Outline, wall: WallMs) -> DumpEntry {
     let siblings = outline.siblings().iter().map(|sibling| {
         let length = match sibling.content.kind {
             // An expired value is shown as deleted.
@@ -446,5 +450,5 @@ fn dump_entry((keyspace, sector): Shard, key: &[u8], outline: &Outline, wall: Wa
         };
         (sibling.dot, sibling.stamp, length)
     });
-    DumpEntry { sector, key: Key::copy_from_slice(key), siblings: siblings.collect() }
+    DumpEntry { sector, key, siblings: siblings.collect() }
 }
