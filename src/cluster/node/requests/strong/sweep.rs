@@ -29,6 +29,9 @@ pub(super) struct Sweep {
     pass_at: Instant,
     /// The shards whose walks are unfinished.
     walking: VecDeque<Shard>,
+    /// The first shard that has found no place there in this pass, and in the last one.
+    unplaced: Option<Shard>,
+    next_in_line: Option<Shard>,
     /// The dead keys that wait in the shards of this pass so far.
     backlog: u64,
     /// Keyspaces that are left out until then, unless this node votes in them.
@@ -102,7 +105,20 @@ impl Sweep {
             from = (keyspace, SectorId(sector + 1));
         }
         env.traffic.strong_backlog = std::mem::take(&mut self.backlog);
-        self.pass_at = env.now().after_ms(STRONG_SWEEP_MS.1);
+        self.end_pass(env.now());
+    }
+
+    fn end_pass(&mut self, now: Instant) {
+        (self.pass_at, self.next_in_line) = (now.after_ms(STRONG_SWEEP_MS.1), self.unplaced.take());
+    }
+
+    /// Shards take turns at the places for walks. Otherwise large ones that are always due would keep later ones out.
+    fn may_walk(&mut self, shard: Shard) -> bool {
+        if self.unplaced.is_some() || Some(shard) < self.next_in_line {
+            return false;
+        }
+        self.unplaced = (self.walking.len() >= STRONG_SWEEP_SHARDS).then_some(shard);
+        self.unplaced.is_none()
     }
 
     /// Visits all keyspaces again, because leaders may have changed.
@@ -160,7 +176,7 @@ impl Sweep {
             return !is_learner;
         }
         let lead = leads.of(shard, env);
-        let begins_walk = self.walking.len() < STRONG_SWEEP_SHARDS && lead.visit(env);
+        let begins_walk = self.may_walk(shard) && lead.visit(env);
         self.backlog += lead.dead.backlog();
         match begins_walk {
             true => self.walk_on(shard, budget, leads, rounds, env),
@@ -224,6 +240,21 @@ mod tests {
                 return now;
             }
         }
+    }
+
+    #[test]
+    fn shards_that_are_always_due_get_their_walks_in_turn() {
+        let (mut sweep, mut walks) = (Sweep::default(), [0; 1024]);
+        for _ in 0..100 {
+            for shard in (0..1024).map(|sector| (KeyspaceId::FIRST_STRONG, SectorId(sector))) {
+                if sweep.may_walk(shard) && !sweep.walking.contains(&shard) {
+                    sweep.walking.push_back(shard);
+                }
+            }
+            sweep.end_pass(Instant(0));
+            sweep.walking.drain(..25).for_each(|(_, sector)| walks[usize::from(sector.0)] += 1);
+        }
+        assert!(walks.iter().all(|count| (2..=3).contains(count)), "{walks:?}");
     }
 
     #[test]
