@@ -87,7 +87,7 @@ class Soak:
         print("\nfaults and operations")
         for kind, count in sorted(self.faults.items()):
             print(f"{kind:22}{count:10}")
-        return self.resources.report(self.faults["node left"]) and not self.total("wrong", "lost")
+        return self.resources.report() and not self.total("wrong", "lost")
 
 
 def main() -> bool:

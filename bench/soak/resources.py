@@ -16,9 +16,6 @@ SAMPLE_SECONDS = 5
 GROWTH_MAX = 0.1
 # Every server keeps an hour of the web console's rows in memory, so it grows by about this much until then.
 HISTORY_MIB_PER_HOUR = 4
-# The table and the access list must remember a node that has left, and its revoked certificate. A manager has both
-# twice, and little else.
-BYTES_PER_FORMER_NODE = 400
 # In a shorter run, buffers are still filling in the second half.
 JUDGED_MINUTES_MIN = 30
 # These files are rotated after up to a day, or at 8 MiB. They are shown, and not judged.
@@ -46,12 +43,10 @@ def level(values: list[float]) -> float:
     return sorted(values)[len(values) // 4] if values else float("nan")
 
 
-def judge(name: str, third: float, fourth: float, hours: float, former_nodes: int) -> str:
+def judge(name: str, third: float, fourth: float, hours: float) -> str:
     excess = fourth - third * (1 + GROWTH_MAX)
     if excess <= 0:
         return "flat"
-    if name == "disk MiB" and excess * MIB <= former_nodes / 4 * BYTES_PER_FORMER_NODE:
-        return "flat but for former nodes"
     history = HISTORY_MIB_PER_HOUR * (min(1, hours * 3 / 4) - min(1, hours / 2))
     return "flat but for the history" if name == "memory MiB" and excess <= history else "GROWS"
 
@@ -76,7 +71,7 @@ class Resources:
         for name, value in sample.items():
             self.series[name, who].append((time.monotonic() - self.began, value))
 
-    def report(self, former_nodes: int) -> bool:
+    def report(self) -> bool:
         """Prints the levels, and returns whether all are flat that must be."""
         seconds = time.monotonic() - self.began
         is_judged, is_flat = seconds >= JUDGED_MINUTES_MIN * 60, bool(self.series)
@@ -84,15 +79,12 @@ class Resources:
         for (name, who), samples in sorted(self.series.items()):
             quarters = [[value for at, value in samples if int(4 * at / seconds) == part] for part in range(4)]
             levels = [level(values) for values in quarters]
-            verdict = ""
-            if is_judged and name != ROTATED:
-                verdict = judge(name, levels[2], levels[3], seconds / 3600, former_nodes)
+            verdict = judge(name, levels[2], levels[3], seconds / 3600) if is_judged and name != ROTATED else ""
             is_flat &= verdict != "GROWS"
             print(f"{f'{name}, {who}':40}" + "".join(f"{value:9.3f}" for value in levels), verdict)
         if is_judged:
             print(f"Flat means that quarter 4 is at most {GROWTH_MAX * 100:.0f} % above quarter 3.")
             print(f"The history may add {HISTORY_MIB_PER_HOUR} MiB of memory over the first hour.")
-            print(f"Each node that has left may add {BYTES_PER_FORMER_NODE} bytes of disk.")
         else:
             print(f"Growth is judged only in a run of {JUDGED_MINUTES_MIN} minutes or more.")
         return is_flat
