@@ -1,23 +1,22 @@
 #!/usr/bin/env bash
-# Counts the instructions that the nodes run for a put and for a get, outside the kernel. Unlike CPU time, the count
+# Counts the instructions that three nodes run for a put and for a get, outside the kernel. Unlike CPU time, the count
 # hardly depends on other work on the machine. Needs valgrind and python3.
 #
-#   bench/instructions.sh [--ops 60000] [--keys 3000] [--pipeline 16] [--nodes 3] [--strong] [--profiles DIR]
+#   bench/instructions.sh [--ops 60000] [--keys 3000] [--pipeline 16] [--strong] [--profiles DIR]
 #
-# The keyspace has a copy on each node, `os` durability and values of 100 bytes. --profiles keeps the files for
-# callgrind_annotate, which wants the programs of `cargo build --profile profiling` in GTSTORE_BIN.
+# The keyspace has `os` durability and values of 100 bytes. --profiles keeps the files for callgrind_annotate, which
+# wants the programs of `cargo build --profile profiling` in GTSTORE_BIN.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
 
-ops=60000 keys=3000 pipeline=16 copies=3 kind=() profiles=$dir
+ops=60000 keys=3000 pipeline=16 kind=() profiles=$dir
 while [ $# -gt 0 ]; do
   case $1 in
     --ops) ops=$(number "$1" "${2-}"); shift ;;
     --keys) keys=$(number "$1" "${2-}"); shift ;;
     --pipeline) pipeline=$(number "$1" "${2-}"); shift ;;
-    --nodes) copies=$(number "$1" "${2-}"); shift ;;
     --strong) kind=(--strong) ;;
     --profiles) [ -d "${2-}" ] || usage; profiles=$2; shift ;;
     *) usage ;;
@@ -25,10 +24,10 @@ while [ $# -gt 0 ]; do
   shift
 done
 
-start_manager manager --http off --sectors 64 --rep "$copies"
+start_manager manager --http off --sectors 64
 servers_with=(valgrind -q --tool=callgrind "--callgrind-out-file=$dir/counts-%p")
-for node in $(seq "$copies"); do start_node "node-$node" --http off; done
-await_nodes "$copies"
+for node in node-{1,2,3}; do start_node "$node" --http off; done
+await_nodes 3
 nodes=("${started[@]:1}")
 "$bin/gtstore" keyspace create bench --durability os "${kind[@]}" >/dev/null
 
