@@ -1,11 +1,12 @@
 //! Makes keys at the target what the source's events say. Every step may be repeated.
 
+use crate::ask::keyspace_name;
 use crate::exit::warn;
 use crate::files::collection::copy::{about, copy};
 use gtstore_client::store::{applied, entry, executed, written};
 use gtstore_client::{
     Action, Answer, Call, Command, Condition, Context, Entry, Error, ErrorKind, Item, Key, Lock, Reason,
-    Store, Version, WallMs, WatchEvent,
+    Store, Target, Version, WallMs, WatchEvent,
 };
 use gtstore_protocol::text::quoted;
 use std::collections::BTreeMap;
@@ -26,6 +27,12 @@ pub(super) struct Ends<'a> {
 type Wanted<'a> = (&'a Key, &'a [Version]);
 
 impl Ends<'_> {
+    /// The id of the keyspace that has the copy's name now.
+    pub(super) fn copy_id(&mut self) -> Result<Option<u64>, Error> {
+        let table = self.target.table(Target::Any)?;
+        Ok(table.keyspace(keyspace_name(self.target.options())).map(|(id, _)| id.0.into()))
+    }
+
     /// Applies the last event of each key. Returns the number of keys.
     pub(super) fn apply(&mut self, events: &[WatchEvent], lock: &Lock) -> Result<usize, Error> {
         let latest: BTreeMap<_, _> = events.iter().filter_map(|event| Some((event.key()?, event))).collect();

@@ -93,6 +93,11 @@ fn may_pass(error: &Error) -> bool {
     matches!(error.kind, ErrorKind::Failed | ErrorKind::Unknown | ErrorKind::Timeout)
 }
 
+/// It ends the turn. The next one fills an empty keyspace, and refuses any other.
+fn copy_is_replaced() -> Failure {
+    Error::new(ErrorKind::Failed, "the copy has been deleted, renamed or made anew").into()
+}
+
 fn credentials(asked: &Mirror) -> Result<Credentials, Failure> {
     let variable = |name| std::env::var(name).ok().filter(|value: &String| !value.is_empty());
     let credentials = asked.tls.as_ref().map(Credentials::from_dir).transpose()?.unwrap_or_default();
@@ -228,7 +233,8 @@ impl<'a> Run<'a> {
             );
             return Err(Failure::new(Exit::Conflict, text));
         }
-        let (copy, mut is_empty) = (self.copy_id()?, false);
+        let is_gone = || Failure::new(Exit::Conflict, format!("the target's keyspace {name:?} is gone"));
+        let (copy, mut is_empty) = (self.ends.copy_id()?.ok_or_else(is_gone)?, false);
         if record.source != self.source || record.copy != copy {
             is_empty = self.ends.target.keys("")?.next().transpose()?.is_none();
             // Also under a running mirror: another keyspace may have been renamed or restored to the copy's name.
@@ -248,14 +254,6 @@ impl<'a> Run<'a> {
         record.save(&mut self.records, None)?;
         self.replaces = false;
         Ok((record, is_empty))
-    }
-
-    /// The id of the keyspace that has the copy's name now.
-    fn copy_id(&mut self) -> Result<u64, Failure> {
-        let id = self.ends.target.table(Target::Any)?.keyspace(&self.name).map(|(id, _)| id.0.into());
-        id.ok_or_else(|| {
-            Failure::new(Exit::Conflict, format!("the target's keyspace {:?} is gone", self.name))
-        })
     }
 
     fn follow(&mut self, lock: &Lock, record: &mut Record, is_empty: bool) -> CommandResult {
@@ -279,8 +277,12 @@ impl<'a> Run<'a> {
                 self.figures.resets.fetch_add(1, Relaxed);
                 self.note("copying all keys");
             }
-            let keys = self.insist(lock, |ends| ends.apply(&batch.events, lock))?;
-            self.figures.keys.fetch_add(keys as u64, Relaxed);
+            apply::check(lock)?;
+            if batch.events.iter().any(|event| event.key().is_some()) {
+                let keys = self.write_to_copy(lock, record, |ends| ends.apply(&batch.events, lock))?;
+                self.figures.keys.fetch_add(keys as u64, Relaxed);
+            }
+            self.end_warning();
             if batch.events.contains(&WatchEvent::Synced) {
                 if std::mem::take(&mut is_listing) && std::mem::replace(&mut may_have_strays, true) {
                     self.delete_strays(lock, record)?;
@@ -304,15 +306,21 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn check_copy(&mut self, record: &Record) -> CommandResult {
-        match self.copy_id()? == record.copy {
-            true => Ok(()),
-            false => Err(Error::new(ErrorKind::Failed, "the copy has been made anew").into()),
-        }
+    /// Writes go by name, so each attempt first checks that no other keyspace has taken that of the copy.
+    fn write_to_copy<T>(
+        &mut self,
+        lock: &Lock,
+        record: &Record,
+        write: impl Fn(&mut Ends<'_>) -> Result<T, Error>,
+    ) -> Result<T, Failure> {
+        self.insist(lock, |ends| (ends.copy_id()? == Some(record.copy)).then(|| write(ends)).transpose())?
+            .ok_or_else(copy_is_replaced)
     }
 
     fn save(&mut self, record: &mut Record) -> CommandResult {
-        self.check_copy(record)?;
+        if self.ends.copy_id()? != Some(record.copy) {
+            return Err(copy_is_replaced());
+        }
         let until_ms = self.figures.lag_us().map(|us| clock::wall().0.saturating_sub(us.div_ceil(1000)));
         Ok(record.save(&mut self.records, until_ms)?)
     }
@@ -338,8 +346,7 @@ impl<'a> Run<'a> {
             let strays = self.insist(lock, |ends| ends.strays(&keys))?;
             // After the reads, which go by name: a source that was made anew meanwhile lacks every key.
             self.check_source()?;
-            self.check_copy(record)?;
-            self.insist(lock, |ends| ends.write(&strays))?;
+            self.write_to_copy(lock, record, |ends| ends.write(&strays))?;
             deleted += strays.len() as u64;
         }
         self.figures.keys.fetch_add(deleted, Relaxed);
@@ -358,12 +365,7 @@ impl<'a> Run<'a> {
         loop {
             apply::check(lock)?;
             match step(&mut self.ends) {
-                Ok(done) => {
-                    if self.warned_at.take().is_some() {
-                        say("note: the mirror goes on");
-                    }
-                    return Ok(done);
-                }
+                Ok(done) => return Ok(done),
                 // A collection that is replaced while it is copied gives a conflict.
                 Err(error) if may_pass(&error) || error.kind == ErrorKind::Conflict => self.rest(&error)?,
                 Err(error) => return Err(error.into()),
@@ -383,6 +385,12 @@ impl<'a> Run<'a> {
         if self.warned_at.as_ref().is_none_or(|(at, last)| last != why && now >= at.after(MIRROR_LEASE)) {
             self.warned_at = Some((now, why.to_owned()));
             warn(format_args!("the mirror waits: {why}"));
+        }
+    }
+
+    fn end_warning(&mut self) {
+        if self.warned_at.take().is_some() {
+            say("note: the mirror goes on");
         }
     }
 

@@ -185,12 +185,15 @@ fn a_keyspace_that_takes_the_name_of_the_copy_keeps_its_keys() {
     let mut running = mirror(&source, &target, &["-k", "data"]);
     running.logged.after("caught up");
     running.signal("STOP");
+    // These changes wait for the mirror.
+    fill(&mut source.store_in("data", 0), 0..5, "changed");
     target.store().delete_keyspace("data").unwrap();
     target.create_strong("data", Durability::Os);
     fill(&mut target.store_in("data", 0), 0..10, "restored");
+    let restored = contents(&mut target.store_in("data", 0));
     running.signal("CONT");
     assert_eq!(running.wait().code(), Some(6));
-    assert_eq!(contents(&mut target.store_in("data", 0)).len(), 10);
+    assert_eq!(contents(&mut target.store_in("data", 0)), restored);
 }
 
 #[test]
