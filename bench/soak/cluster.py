@@ -14,6 +14,8 @@ MANAGERS, NODES = 3, 5
 CA_FILE = "manager1/tls/ca.pem"
 # So small that the cache, compaction and reaping reach their steady state within minutes.
 NODE_SETTINGS = "--cache-bytes 1MiB --segment-bytes 256KiB --reap-after 60"
+# Likewise: the managers keep a used invitation until it expires, which takes an hour by default.
+INVITATION_SPAN = "5m"
 
 
 class Cluster:
@@ -47,7 +49,7 @@ class Cluster:
     def start_node(self, node: Server) -> None:
         invitation = node.directory / "invitation"
         invitation.touch(0o600)
-        invitation.write_text(self.insist("certs invite nodes 1"))
+        invitation.write_text(self.insist(f"certs invite nodes 1 --expires {INVITATION_SPAN}"))
         node.create(f"gtstore-storage --manager {self.group} --invitation-file invitation {NODE_SETTINGS}")
 
     def run(self, line: str) -> subprocess.CompletedProcess[str]:
