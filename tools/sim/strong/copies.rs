@@ -3,9 +3,10 @@
 use super::workload::{KEYSPACE, key_bytes};
 use crate::world::World;
 use gtstore_cluster::node::Node;
-use gtstore_engine::{Kind, Outline};
+use gtstore_engine::{Kind, Outline, Stored};
 use gtstore_protocol::ring::{Durability, Slot, Table};
 use gtstore_protocol::types::{Key, NodeId, Shard};
+use gtstore_protocol::version::Sibling;
 use std::collections::BTreeSet;
 
 pub(super) struct Copies<'a> {
@@ -58,17 +59,26 @@ impl<'a> Copies<'a> {
 
     /// Whether all owners vote, and hold the same.
     pub(super) fn are_equal(&self) -> bool {
-        self.owners().all(|node| self.is_lost(node, true) == Some(false))
-            && self.ballots().windows(2).all(|pair| pair[0].1 == pair[1].1)
+        self.owners().all(|node| self.is_lost(node, true) == Some(false)) && self.have_one_ballot()
     }
 
-    /// Whether the key has one owner, which votes, and has dropped the value under a wrong clock. No peer can heal
-    /// that. The next write does.
-    pub(super) fn is_only_copy_emptied(&self) -> bool {
-        let &[Slot::Settled(node)] = self.slots else { return false };
-        let is_emptied = |held: Outline| held.siblings().iter().all(|it| it.content.kind == Kind::Emptied);
-        self.running(node).is_some_and(|running| !running.is_learner(self.shard))
-            && self.held_by(node).is_some_and(is_emptied)
+    /// Whether all owners vote, have dropped the same value, and have marked it as damaged under a wrong clock. No peer
+    /// can heal that. The next write does. Only a sole owner is excused for a value that has not expired.
+    pub(super) fn are_all_emptied(&self) -> bool {
+        let is_sole = matches!(self.slots, [Slot::Settled(_)]);
+        let has_emptied = |node| {
+            let Some((running, held)) = self.running(node).zip(self.held_by(node)) else { return false };
+            let past = running.engine().long_past();
+            let is_emptied = |it: &Sibling<Stored>| {
+                it.content.kind == Kind::Emptied && it.content.damaged && (is_sole || it.has_expired(past))
+            };
+            !running.is_learner(self.shard) && held.siblings().iter().all(is_emptied)
+        };
+        self.owners().all(has_emptied) && self.have_one_ballot()
+    }
+
+    fn have_one_ballot(&self) -> bool {
+        self.ballots().windows(2).all(|pair| pair[0].1 == pair[1].1)
     }
 
     /// The ballot of each owner's register, if it has one.

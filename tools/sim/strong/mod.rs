@@ -221,7 +221,7 @@ impl Strong {
         for key in 0..self.report.keys {
             let copies = Copies::of(key, table, world);
             let ballots = copies.ballots();
-            if !copies.are_equal() && !copies.is_only_copy_emptied() {
+            if !copies.are_equal() && !copies.are_all_emptied() {
                 flaws.push(format!("reg{key}: the copies differ after healing: {ballots:?}"));
             } else if must_reap && last_action(key).is_some() && ballots.iter().any(|held| held.1.is_some()) {
                 flaws.push(format!("reg{key} is dead, and was not reaped: {ballots:?}"));
