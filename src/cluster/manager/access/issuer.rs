@@ -143,7 +143,8 @@ impl Access {
         }
         if matches!(request, CertsRequest::Revoke(id) if *id != own.id() && group.iter().any(|it| it.id() == *id))
         {
-            let text = "a manager uses that certificate. Take it out first, with 'gtstore cluster managers'";
+            let text = "a manager uses that certificate. Restart it with a new one, or take it out with \
+                        'gtstore cluster managers'";
             return Err(Refusal::Conflict(text.to_owned()));
         }
         let to = ReplyTo { conn: asked.conn, request: asked.id };
