@@ -3,7 +3,8 @@
 //! Compaction empties a value that expired before the [reaping horizon](super::past): dot, stamp and expiry stay,
 //! and the bytes are dropped. If this node's clock was ahead, other owners still serve the value. An emptied value
 //! therefore counts as expired only while this node's clock agrees. Otherwise it counts as damaged: it is not
-//! served, hashes differently, and is repaired from the other owners.
+//! served, hashes differently, and is repaired from the other owners. If all of them mark it, no repair starts, and the
+//! mark can outlive the expiry. From then on it changes only the hash.
 //!
 //! ```text
 //! startup or a backward clock step, and an emptied value may not have expired

@@ -62,8 +62,8 @@ impl<'a> Copies<'a> {
         self.owners().all(|node| self.is_lost(node, true) == Some(false)) && self.have_one_ballot()
     }
 
-    /// Whether all owners vote, have dropped the same value, and have marked it as damaged under a wrong clock. No peer
-    /// can heal that. The next write does. Only a sole owner is excused for a value that has not expired.
+    /// Whether all owners vote, have dropped the same value, and have marked it as damaged under a wrong clock. Their
+    /// hashes are equal, so no repair starts. Only a sole owner is excused for a value that has not expired.
     pub(super) fn are_all_emptied(&self) -> bool {
         let is_sole = matches!(self.slots, [Slot::Settled(_)]);
         let has_emptied = |node| {
