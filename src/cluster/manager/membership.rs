@@ -238,7 +238,7 @@ impl Manager {
                     left_out.retain(|node| enacted.members.get(node).is_some_and(|member| !member.may_own()));
                 }
                 self.left_out = left_out;
-                if next.is_moving() || !next.is_serving() {
+                if next.is_moving() || !next.is_serving() || holds_up_handover(&next.staged, &enacted) {
                     // Part of the change could not be planned yet.
                     self.plan_soon(now.mono);
                 }
@@ -404,6 +404,15 @@ fn heat_of(loads: &[SectorLoad], sectors: usize) -> Vec<u64> {
 
 pub(super) fn small(count: usize) -> u16 {
     u16::try_from(count).unwrap_or(u16::MAX)
+}
+
+/// Whether explicit moves have left a copy with a member that must give it up. The planner passes over moving sectors.
+fn holds_up_handover(staged: &[Change], enacted: &Table) -> bool {
+    let must_go = |node| enacted.members.get(&node).is_some_and(|member| !member.may_own());
+    let is_left_behind = |slot: &Slot| matches!(*slot, Slot::Settled(node) if must_go(node));
+    let moving = enacted.sectors.iter().filter(|sector| sector.is_moving());
+    staged.iter().any(|change| matches!(change, Change::Move { .. }))
+        && moving.flat_map(|sector| &sector.slots).any(is_left_behind)
 }
 
 /// The slot that waits for this arrival.
