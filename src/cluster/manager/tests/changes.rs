@@ -362,3 +362,25 @@ fn members_that_have_left_make_room_for_new_ones_once_the_upgrade_is_finished() 
     assert_eq!(check_descent(&before, after), Ok(()));
     assert!(check_descent(after, &before).is_err(), "an old copy would give the last id out again");
 }
+
+#[test]
+fn a_member_gives_up_every_copy_although_a_move_is_applied_with_its_change() {
+    let node = NodeId(5);
+    let replace = Change::Replace { dead: node, by: None };
+    for change in [replace, Change::Leave(node), Change::Weight { node, weight: 0 }] {
+        for to in (1..5).map(NodeId) {
+            let mut bench = Bench::new(5);
+            if change == replace {
+                bench.die(5);
+            }
+            bench.pass(10_000);
+            let (first, last) = (SectorId(0), SectorId(SECTORS - 1));
+            bench.command(ClusterCommand::Stage(change));
+            bench.command(ClusterCommand::Stage(Change::Move { to, first, last }));
+            bench.apply();
+            bench.deliver();
+            bench.pass(10_000);
+            assert_eq!(bench.copies(5), 0, "{change:?} with a move to {to}");
+        }
+    }
+}
