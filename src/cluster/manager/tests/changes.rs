@@ -369,7 +369,7 @@ fn a_member_gives_up_every_copy_although_a_move_is_applied_with_its_change() {
     let replace = Change::Replace { dead: node, by: None };
     for change in [replace, Change::Leave(node), Change::Weight { node, weight: 0 }] {
         for to in (1..5).map(NodeId) {
-            let mut bench = Bench::new(5);
+            let mut bench = Bench::of(Options { n: Some(5), ..Bench::options() }, 6, |_| "");
             if change == replace {
                 bench.die(5);
             }
