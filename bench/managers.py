@@ -136,14 +136,17 @@ def change_nodes(cluster: Cluster) -> str:
 def change_users(cluster: Cluster) -> str:
     """Adds users, and drops most. In the end the list must be what the commands' exit codes have said."""
     exists: dict[str, bool | None] = {}
+    last: dict[str, subprocess.CompletedProcess[str]] = {}
     while not cluster.is_over.wait(0.5):
         name = f"user{len(exists)}"
-        exists[name] = {0: True, UNKNOWN: None}.get(cluster.change(f"user add {name} --no-password").returncode, False)
+        last[name] = cluster.change(f"user add {name} --no-password")
+        exists[name] = {0: True, UNKNOWN: None}.get(last[name].returncode, False)
         if exists[name] and len(exists) % 4:
-            exists[name] = {0: False, UNKNOWN: None}.get(cluster.change(f"user drop {name}").returncode, True)
+            last[name] = cluster.change(f"user drop {name}")
+            exists[name] = {0: False, UNKNOWN: None}.get(last[name].returncode, True)
     listed = {user["user"] for user in cluster.ask("user list")}
-    if wrong := [name for name, told in exists.items() if told not in (None, name in listed)]:
-        raise SystemExit(f"the list of users contradicts what commands said of {wrong}")
+    if wrong := [last[name] for name, told in exists.items() if told not in (None, name in listed)]:
+        raise SystemExit(f"the list of users contradicts these commands: {wrong}")
     return f"users added or refused: {len(exists)}, all as their commands said"
 
 

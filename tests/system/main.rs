@@ -27,6 +27,7 @@ mod http;
 mod inspect;
 mod load;
 mod loopback;
+mod lost_replies;
 mod managers;
 mod manual;
 mod network;

@@ -19,6 +19,7 @@ use gtstore_net::random;
 use gtstore_ports::redis::run::Database;
 use gtstore_protocol::limits::access::ACCESS_ROLL_CALL_MS;
 use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::certs::CertsRequest;
 use gtstore_server::console::say;
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
@@ -50,8 +51,28 @@ fn note_missing_keyspaces(store: &mut Store, mut names: BTreeSet<&str>) {
     }
 }
 
-/// Sends a request, and repeats it while a manager that was just started waits for its nodes.
+/// Sends a request. A change that fails has an unknown outcome if one of its attempts has had no reply.
 pub(super) fn ask(store: &mut Store, to: &Target, request: &AccessRequest) -> Result<AccessReply, Failure> {
+    let (reply, is_in_doubt) = store.tracking(|store| ask_until_ready(store, to, request));
+    reply.map_err(|failure| {
+        if !(is_in_doubt && is_change(request)) {
+            return failure;
+        }
+        let failure = failure.followed_by("An attempt has had no reply, and may have made the change.");
+        Failure { exit: Exit::Unknown, ..failure }
+    })
+}
+
+/// Whether a request changes the access list.
+fn is_change(request: &AccessRequest) -> bool {
+    match request {
+        AccessRequest::Certs(request) => !matches!(request, CertsRequest::List | CertsRequest::Reach),
+        request => matches!(request, AccessRequest::Change(_) | AccessRequest::OwnPassword(_)),
+    }
+}
+
+/// Repeats a request while a manager that was just started waits for its nodes.
+fn ask_until_ready(store: &mut Store, to: &Target, request: &AccessRequest) -> Result<AccessReply, Failure> {
     let until = Instant::now() + Duration::from_millis(2 * ACCESS_ROLL_CALL_MS);
     loop {
         let reply = AccessReply::of(&store.ask(to.clone(), request.message())?).ok_or_else(unexpected)?;

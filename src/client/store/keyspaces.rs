@@ -1,13 +1,13 @@
 //! The methods of [`Store`] that list, create, change and delete keyspaces.
 
 use super::Store;
-use crate::{Error, KeyspaceInfo, KeyspaceSettings, Target};
+use crate::{Error, ErrorKind, KeyspaceInfo, KeyspaceSettings, Target};
 use gtstore_protocol::client::keyspaces::KeyspaceCall;
 use gtstore_protocol::ring::{Edit, SettingsChoice};
 
 /// # Keyspaces
 /// Changes need the manager among the store's addresses. They return once the nodes that are up know of them. After
-/// [`ErrorKind::Unknown`](crate::ErrorKind::Unknown), [`keyspaces`](Self::keyspaces) shows what happened.
+/// [`ErrorKind::Unknown`], [`keyspaces`](Self::keyspaces) shows what happened.
 impl Store {
     /// All keyspaces.
     ///
@@ -66,8 +66,15 @@ impl Store {
 
     #[doc(hidden)]
     pub fn keyspace_call(&mut self, call: KeyspaceCall) -> Result<KeyspaceInfo, Error> {
-        let outcome = self.call(call.call());
-        let done = call.clone().finish(outcome)?;
+        let (outcome, is_in_doubt) = self.tracking(|store| store.call(call.call()));
+        let done = call.clone().finish(outcome).map_err(|error| {
+            if !is_in_doubt || error.kind == ErrorKind::Unknown {
+                return error;
+            }
+            let text =
+                format!("{error}; an attempt without a reply may have done it: see `gtstore keyspace list`");
+            Error::new(ErrorKind::Unknown, text)
+        })?;
         call.sequel(&done).map_or(Ok(done), |sequel| self.keyspace_call(sequel))
     }
 

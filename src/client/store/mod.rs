@@ -12,6 +12,7 @@ mod owners;
 mod shared;
 mod strong;
 mod transaction;
+mod unanswered;
 mod watch;
 
 pub use keys::{Keys, Listing};
@@ -45,6 +46,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use unanswered::Unanswered;
 
 /// How many calls [`Store::get_many`] and [`Store::put_many`] keep in flight: enough to fill one turn of a
 /// node's event loop, few enough to be fair to other clients.
@@ -104,6 +106,8 @@ pub struct Store {
     interrupt: Option<Arc<AtomicBool>>,
     /// The certificate has been renewed, and the connections still have the old one.
     is_renewed: bool,
+    /// Set during `tracking`.
+    unanswered: Option<Unanswered>,
 }
 
 impl StoreOptions {
@@ -191,6 +195,7 @@ impl Store {
             outputs: Vec::new(),
             interrupt: None,
             is_renewed: false,
+            unanswered: None,
         })
     }
 
@@ -574,7 +579,9 @@ impl Store {
 
     fn tell(&mut self, input: Input) {
         let mut outputs = std::mem::take(&mut self.outputs);
+        self.unanswered.iter_mut().for_each(|unanswered| unanswered.note_input(&input));
         self.client.handle(self.clock.now(), input, &mut outputs);
+        self.unanswered.iter_mut().for_each(|unanswered| unanswered.note_outputs(&outputs));
         for output in outputs.drain(..) {
             if let Some(done) = self.conns.carry_out(&mut self.net, output) {
                 self.in_flight -= 1;
