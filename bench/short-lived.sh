@@ -65,7 +65,8 @@ def sample(node):
     for file in os.scandir(f"{dir}/{node}"):
         with contextlib.suppress(FileNotFoundError):
             disk += file.stat().st_blocks * 512 * file.name.startswith(("log-", "index-"))
-    return (int(metrics["process_resident_memory_bytes"]) / 2**20, int(metrics["gtstore_keys"]), disk / 2**20,
+    indexed = int(metrics["gtstore_keys"]) + int(metrics["gtstore_dead_keys"])
+    return (int(metrics["process_resident_memory_bytes"]) / 2**20, indexed, disk / 2**20,
             sum(int(value) for name, value in metrics.items() if re.fullmatch("gtstore.*_reaped_total", name)))
 
 def row(label, samples):
