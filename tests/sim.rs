@@ -122,6 +122,7 @@ const TRANSACTION_REGRESSIONS: &[(u64, &str)] = &[
     (617, "the simulator killed the node with the last sound copy of a value that had rotted unnoticed"),
     (34690, "the check called copies unequal that had all been emptied before their clocks stepped back"),
     (51537, "a move was applied together with an eviction, and its sector kept the evicted owner for good"),
+    (53289, "the simulator damaged two members: a node's clone, and the node under a new identity"),
 ];
 
 /// Whether runs have a strong keyspace, and whether they have transactions. `None` leaves it to their seeds.

@@ -59,6 +59,7 @@ impl World {
         }
         self.stopped(proc);
         self.procs[proc.0].empty_disk();
+        self.displaced.insert(proc);
         // A snapshot of the old directory does not apply to the new node.
         self.snapshot.take_if(|snapshot| snapshot.of == proc);
     }

@@ -105,6 +105,7 @@ pub(super) struct Weather {
     rng: Rng,
     left_out: LeftOut,
     /// The one node whose disk may be corrupted or die. Losing one copy is tolerated, losing two is not.
+    /// `MANAGER` stands for no node at all, and `None` for any.
     pub(super) rotten: Option<ProcId>,
     /// Nodes that have not been started yet.
     pub(super) spares: Vec<ProcId>,
@@ -169,6 +170,10 @@ impl Weather {
 
     /// Injects one fault and schedules the next.
     pub(super) fn strike(&mut self, world: &mut World) {
+        // Its clone goes on with its identity and its losses, so harm to it would now hit a second member.
+        if self.rotten.is_some_and(|node| world.displaced.contains(&node)) {
+            self.rotten = Some(MANAGER);
+        }
         let place = self.drawn;
         self.drawn += 1;
         // Each fault has its own random stream, so skipping one does not change the others.

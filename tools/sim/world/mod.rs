@@ -179,6 +179,8 @@ pub(super) struct World {
     pub(super) snapshot: Option<Snapshot>,
     /// Maps each cloned process, and its original, to the original.
     pub(super) images: BTreeMap<ProcId, ProcId>,
+    /// Processes that were turned away as duplicates, and began again as new members.
+    pub(super) displaced: BTreeSet<ProcId>,
     pub(super) events: u64,
     /// `None` if the cluster began with the newest release.
     upgrade: Option<upgrade::Upgrade>,
