@@ -95,6 +95,7 @@ const REGRESSIONS: &[(u64, &str)] = &[
         7035,
         "an empty shard came back to a former learner, whose admission waited for an owner that waited for it",
     ),
+    (53289, "the simulator damaged two members: a node's clone, and the node under a new identity"),
 ];
 
 /// The same for runs with a strong keyspace.
@@ -122,7 +123,7 @@ const TRANSACTION_REGRESSIONS: &[(u64, &str)] = &[
     (617, "the simulator killed the node with the last sound copy of a value that had rotted unnoticed"),
     (34690, "the check called copies unequal that had all been emptied before their clocks stepped back"),
     (51537, "a move was applied together with an eviction, and its sector kept the evicted owner for good"),
-    (53289, "the simulator damaged two members: a node's clone, and the node under a new identity"),
+    (55284, "the check ended a lapse while a node and its clone ran on the two sides of a partition"),
 ];
 
 /// Whether runs have a strong keyspace, and whether they have transactions. `None` leaves it to their seeds.

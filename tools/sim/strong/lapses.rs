@@ -3,7 +3,7 @@
 //! A lapse begins when a majority of the key's copies is lost at once, or when a restored owner is accepted by a peer
 //! that cannot know better. A key's only owner has no such peer, so a process that runs although its clone has taken
 //! over counts, too, and so does a former or a coming only owner that was restored. The lapse ends when all owners
-//! vote and hold the same.
+//! vote and hold the same, and none runs twice: across a partition, each of its processes can complete a majority.
 //!
 //! The records of transactions live in any shard, so for them it finds the first lapse of any key of any shard.
 
@@ -115,7 +115,9 @@ impl Lapses {
                 (None, Some(why)) => {
                     losses.lapses.push(Lapse { from_us: world.now_us, until_us: u64::MAX, why });
                 }
-                (Some(open), None) if copies.are_equal() => open.until_us = world.now_us,
+                (Some(open), None) if copies.are_equal() && copies.slots_of(&news.doubled) == 0 => {
+                    open.until_us = world.now_us;
+                }
                 (Some(_), _) | (None, None) => {}
             }
         }
