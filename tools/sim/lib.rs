@@ -63,7 +63,7 @@ mod world;
 pub use channels::run_channels;
 pub use crash::{CrashReport, CrashSettings, FlipReport, crash_sweep, flip_sweep};
 pub use managers::{managers_journal, run_managers};
-pub use redis::{RedisReport, run_redis};
+pub use redis::{RedisReport, redis_journal, run_redis};
 pub use resize::RESIZING_SEEDS;
 pub use rights::run_rights;
 pub use run::{Report, Settings, Shape, run};

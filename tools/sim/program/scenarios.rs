@@ -5,7 +5,8 @@ use super::sweep::over_seeds;
 use super::{Asked, journal};
 use gtstore_protocol::mutant::Planted;
 use gtstore_sim::{
-    CrashSettings, crash_sweep, managers_journal, run_managers, run_redis, run_trouble, trouble_journal,
+    CrashSettings, crash_sweep, managers_journal, redis_journal, run_managers, run_redis, run_trouble,
+    trouble_journal,
 };
 
 /// Turns of each seed's workload under `--crash`: some 1,500 operations of the disk.
@@ -39,6 +40,9 @@ pub(crate) fn managers(asked: &Asked) -> bool {
 }
 
 pub(crate) fn redis(asked: &Asked) -> bool {
+    if asked.wants_journal() {
+        journal::tell(asked, asked.seeds.start, &redis_journal(asked.seeds.start, asked.ops, asked.planted));
+    }
     let swept = over_seeds(
         asked,
         |seed| run_redis(seed, asked.ops, asked.planted),

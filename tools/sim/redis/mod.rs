@@ -83,6 +83,16 @@ struct Client {
 /// Runs one seed, with about `ops` commands.
 #[must_use]
 pub fn run_redis(seed: u64, ops: usize, planted: Planted) -> RedisReport {
+    play(seed, ops, planted, false).0
+}
+
+/// The events of that run, for `--log`.
+#[must_use]
+pub fn redis_journal(seed: u64, ops: usize, planted: Planted) -> Vec<String> {
+    play(seed, ops, planted, true).1
+}
+
+fn play(seed: u64, ops: usize, planted: Planted, keeps_journal: bool) -> (RedisReport, Vec<String>) {
     let mut rng = Rng::new(seed);
     let storm = Climate::draw(&mut rng);
     let (world_seed, fair) = (rng.any(), Climate { clock_skew_ms: storm.clock_skew_ms, ..Climate::FAIR });
@@ -101,6 +111,7 @@ pub fn run_redis(seed: u64, ops: usize, planted: Planted) -> RedisReport {
         replaces,
         rng,
     };
+    run.world.journal = keeps_journal.then(Vec::new);
     let nodes = run.form();
     run.demand(0, Op::Deal);
     (0..STREAMS).for_each(|stream| run.demand(0, Op::Stream(StreamOp::Create(stream))));
@@ -120,7 +131,7 @@ pub fn run_redis(seed: u64, ops: usize, planted: Planted) -> RedisReport {
     run.await_pages();
     let mut report = run.checks.finish();
     report.broken.append(&mut run.world.fatal);
-    report
+    (report, run.world.journal.unwrap_or_default())
 }
 
 impl Run {
@@ -253,6 +264,7 @@ impl Run {
         let choice = self.rng.index(self.ports.len());
         let Some((&proc, port)) = self.ports.iter_mut().nth(choice) else { return };
         let Some(ops) = client.planned.pop_front() else { return };
+        self.world.note(|| format!("client {at} asks node{}: {ops:?}", proc.0));
         let job = Op::job_of(&ops, (self.rng.once_in(3), self.rng.once_in(3)), at, &mut client.watched);
         if let Job::Commands(database, _) = &job {
             client.database = database.clone();
@@ -316,6 +328,7 @@ impl Run {
             }
         };
         for (reply, op) in replies.into_iter().zip(std::iter::from_fn(|| ops.pop_front())) {
+            self.world.note(|| format!("client {at} is told of {op:?}: {reply:?}"));
             self.checks.note(at, op, (*sent_us, now_us), Told::of(reply));
         }
         if client.sent.take_if(|sent| sent.2.is_empty()).is_some() && client.planned.is_empty() {
