@@ -196,7 +196,7 @@ fn page() -> CopyPage {
         keys,
         next: Some(scan().from),
         doubted: vec![SectorId(99)],
-        abridged: vec![(SectorId(100), 101)],
+        digests: vec![(SectorId(100), 101)],
     }
 }
 

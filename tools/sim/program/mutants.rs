@@ -137,6 +137,8 @@ impl Hunt {
             | Mutant::DropUndrained
             | Mutant::TrustStoredNames
             | Mutant::TrustTombstones
+            | Mutant::ListAcrossTerms
+            | Mutant::ListBeforeDurable
             | Mutant::CoverRefusal
             | Mutant::RetryAcrossRename
             | Mutant::CatchUpUnderOldTable

@@ -34,8 +34,9 @@ pub struct CopyPage {
     pub next: Option<Position>,
     /// The sectors in which it may lack keys, ascending.
     pub doubted: Vec<SectorId>,
-    /// The sectors in which it has left out dead keys, ascending, each with the root of its hash tree.
-    pub abridged: Vec<(SectorId, u64)>,
+    /// By ascending sector, a digest of what the keys do not show: the dead keys that it has left out, and the term in
+    /// which it has accepted the copy. A sector with neither has none.
+    pub digests: Vec<(SectorId, u64)>,
 }
 
 /// One node's copy of a key.
@@ -51,7 +52,7 @@ pub struct KeyCopy {
 structs! {
     Position { sector, tag }
     Scan { keyspace, from, count, with_expired }
-    CopyPage { keys: List<SCAN_LOOKED_MAX>, next, doubted: List<SECTORS_MAX>, abridged: List<SECTORS_MAX> }
+    CopyPage { keys: List<SCAN_LOOKED_MAX>, next, doubted: List<SECTORS_MAX>, digests: List<SECTORS_MAX> }
     KeyCopy { key: Max<KEY_BYTES_MAX>, dot, is_live }
 }
 

@@ -7,7 +7,7 @@ use gtstore_engine::shard_map::ShardMap;
 use gtstore_engine::{Kind, Outline};
 use gtstore_protocol::limits::{SCAN_KEYS_MAX, SCAN_LOOKED_MAX};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::{Table, hash_slot, sector_of_slot, tag_of};
+use gtstore_protocol::ring::{Durability, Table, hash_slot, sector_of_slot, tag_of};
 use gtstore_protocol::types::{Epoch, Key, KeyspaceId, SectorId, Shard, WallMs};
 use gtstore_protocol::wire::peer::{CopyPage, KeyCopy, Position, Refusal, Scan};
 
@@ -64,7 +64,7 @@ impl Lister {
             if env.replica.withholds(shard) || engine.votes(shard).is_learner {
                 filling.page.doubted.push(shard.1);
             } else if !with_dead && self.emptied.get(&shard) == Some(&root) {
-                filling.page.abridged.push((shard.1, root));
+                filling.push_digest(shard, root, env);
             } else if filling.add(shard, root, env) {
                 *self.emptied.slot(shard) = Some(root);
             }
@@ -90,13 +90,19 @@ impl Filling {
         let first = if shard.1 == self.scan.from.sector { self.scan.from.tag } else { 0 };
         let (count, now) = (usize::from(self.scan.count.clamp(1, SCAN_KEYS_MAX)), time_of(shard.0, env));
         let (mut last, mut is_empty, mut is_abridged) = (None, first == 0, false);
+        let durable_end = durable_end(shard.0, env);
         for (tag, key, outline) in env.replica.engine.walk_from(shard, first) {
             // A position cannot part keys with the same tag, so the page keeps room for some.
             if (self.found >= count || self.looked >= SCAN_LOOKED_MAX - SAME_TAG_KEYS) && last != Some(tag) {
                 (self.page.next, is_empty) = (Some(Position { sector: shard.1, tag }), false);
                 break;
             }
-            let state = state_of(shard.0, key, &outline, now, env);
+            let location = outline.winner().and_then(|sibling| sibling.content.location);
+            let state = match state_of(shard.0, key, &outline, now, env) {
+                State::Reserved => State::Reserved,
+                _ if location.is_some_and(|location| location.end() > durable_end) => State::Unsure,
+                state => state,
+            };
             (last, self.looked) = (Some(tag), self.looked + 1);
             is_empty &= matches!(state, State::Reserved | State::Deleted);
             let dot = outline.winner().map(|sibling| sibling.dot);
@@ -114,8 +120,21 @@ impl Filling {
                 is_abridged = true;
             }
         }
-        self.page.abridged.extend(is_abridged.then_some((shard.1, root)));
+        self.push_digest(shard, if is_abridged { root } else { 0 }, env);
         is_empty && is_abridged
+    }
+
+    /// Adds a shard's digest. `left_out` is its root if dead keys were left out, and otherwise 0.
+    fn push_digest(&mut self, shard: Shard, left_out: u64, env: &Env) {
+        let votes = env.replica.engine.votes(shard);
+        let term = match votes.floor.term() {
+            _ if env.is_planted(Mutant::ListAcrossTerms) => 0,
+            term if term >= votes.promised => term.0,
+            // Without a checkpoint in the promised term, it agrees with no other owner.
+            _ => !u64::from(env.me().0),
+        };
+        let digest = left_out ^ term;
+        self.page.digests.extend((digest != 0).then_some((shard.1, digest)));
     }
 
     /// Adds the keys that held frames change. Those may be chosen, so only a read can tell.
@@ -182,6 +201,15 @@ fn owned(from: Shard, env: &Env) -> impl Iterator<Item = Shard> {
     view.shards(from)
         .take_while(move |shard| shard.0 == from.0)
         .filter(|&shard| view.route_of(shard).is_owner)
+}
+
+/// The log position behind which a crash may take back what a strong keyspace has stored.
+fn durable_end(keyspace: KeyspaceId, env: &Env) -> u64 {
+    match env.base.view.durability(keyspace) {
+        _ if !keyspace.is_strong() || env.is_planted(Mutant::ListBeforeDurable) => u64::MAX,
+        Durability::Sync => env.replica.engine.durable_position(),
+        _ => env.replica.engine.written_position(),
+    }
 }
 
 /// The time by which the keyspace's values expire, if it is known.

@@ -2,10 +2,11 @@
 //!
 //! ```text
 //! a Scan to each node --the replies cover a majority of each sector's owners--> merged page
-//!     ^-- once more, with dead keys <--their tombstones may differ--'
+//!     ^-- once more, with dead keys <--their tombstones or terms differ--'
 //! ```
-//! An acknowledged write is on a majority, so one of these owners has it or a later one. What they all hold is final,
-//! and any other key is marked, for the caller to read. No leader is needed, and nothing is written.
+//! An acknowledged write is on a majority, so one of these owners has it or a later one. What they all hold is final if
+//! a majority has accepted it in one term. Any other key is marked, for the caller to read. No leader is needed, and
+//! nothing is written.
 
 mod lister;
 
@@ -43,6 +44,7 @@ pub(super) struct Gather {
 /// Why pages cannot be merged.
 #[derive(Clone, Copy, Debug)]
 enum Lack {
+    /// Too few owners have answered, or too few that agree in their term.
     Majority,
     /// A tombstone on a minority may hide an acknowledged value.
     DeadKeys,
@@ -69,7 +71,11 @@ impl Request for Gather {
         match event {
             Event::Reply(node, PeerReply::Scanned(page)) => self.take(node, Some(page), env),
             Event::Reply(node, _) | Event::Lost(node, Lane::Foreground) => self.take(node, None, env),
-            Event::Due | Event::TableChanged => self.answer(Err(Rejection::NoQuorum), env),
+            Event::Due => {
+                self.awaited.clear();
+                self.decide(env)
+            }
+            Event::TableChanged => self.answer(Err(Rejection::NoQuorum), env),
             Event::Lost(..) | Event::Loaded(_) | Event::Durable => Step::Wait,
         }
     }
@@ -102,6 +108,11 @@ impl Gather {
         let Some(at) = self.awaited.iter().position(|&other| other == node) else { return Step::Wait };
         self.pages.extend(page.map(|page| (node, page)));
         self.awaited.swap_remove(at);
+        self.decide(env)
+    }
+
+    /// Answers if the pages are enough, or if no more will come.
+    fn decide(&mut self, env: &mut Env) -> Step {
         let table = env.table().filter(|table| table.epoch == self.epoch);
         match table.map_or(Err(Lack::Majority), |table| self.merge(table, env)) {
             Ok(page) => self.answer(Ok(page), env),
@@ -127,7 +138,7 @@ impl Gather {
         let sectors = (self.scan.from.sector.0..=u16::MAX).map(SectorId).take_while(|&sector| {
             usize::from(sector.0) < table.sectors.len() && is_before_next(Position { sector, tag: 0 })
         });
-        let witnesses: Vec<usize> =
+        let witnesses: Vec<Option<usize>> =
             sectors.map(|sector| self.witnesses(sector, env)).collect::<Result<_, _>>()?;
         let placed = |copy: &KeyCopy| Position { sector: table.sector_of(&copy.key), tag: tag_of(&copy.key) };
         let copies = self.pages.iter().flat_map(|(_, page)| &page.keys).map(|copy| (placed(copy), copy));
@@ -139,14 +150,15 @@ impl Gather {
                 witnesses.get(usize::from(position.sector.0.checked_sub(self.scan.from.sector.0)?));
             let are_equal = first.dot.is_some() && of_key.iter().all(|&(_, copy)| copy == first);
             let is_sure =
-                (are_equal && expected == Some(&of_key.len())) || env.is_planted(Mutant::TrustListing);
+                (are_equal && expected == Some(&Some(of_key.len()))) || env.is_planted(Mutant::TrustListing);
             (first.is_live || !is_sure).then(|| ListedKey { key: first.key.clone(), is_sure })
         });
         Ok(KeyPage { keys: keys.collect(), next })
     }
 
-    /// The number of a sector's owners that have listed it, if their pages are enough.
-    fn witnesses(&self, sector: SectorId, env: &Env) -> Result<usize, Lack> {
+    /// The number of a sector's owners that have listed it, if their pages are enough. None if equal copies prove
+    /// nothing, so that every key must be read.
+    fn witnesses(&self, sector: SectorId, env: &Env) -> Result<Option<usize>, Lack> {
         let majority = env.base.view.majority((self.scan.keyspace, sector));
         let page_of = |node| {
             let (_, page) = self.pages.iter().find(|(from, _)| *from == node)?;
@@ -156,14 +168,24 @@ impl Gather {
         if !(majority.decides(listed, 0) || (listed != 0 && env.is_planted(Mutant::ListOneCopy))) {
             return Err(Lack::Majority);
         }
-        let mut roots = majority.nodes(listed).filter_map(page_of).map(|page| {
-            page.abridged.binary_search_by_key(&sector, |entry| entry.0).ok().map(|at| page.abridged[at].1)
-        });
-        let first = roots.next();
-        let are_final = self.with_dead
-            || roots.all(|root| Some(root) == first)
-            || env.is_planted(Mutant::TrustTombstones);
-        if are_final { Ok(listed.count_ones() as usize) } else { Err(Lack::DeadKeys) }
+        let digest_of = |node| {
+            let digests = &page_of(node)?.digests;
+            Some(digests.binary_search_by_key(&sector, |entry| entry.0).map_or(0, |at| digests[at].1))
+        };
+        let agreeing = |first| majority.select(|node| digest_of(node) == digest_of(first));
+        let is_final = majority
+            .nodes(listed)
+            .map(agreeing)
+            .any(|owners| owners == listed || majority.decides(owners, 0));
+        if is_final || env.is_planted(Mutant::TrustTombstones) {
+            Ok(Some(listed.count_ones() as usize))
+        } else if !self.with_dead {
+            Err(Lack::DeadKeys)
+        } else if self.awaited.is_empty() {
+            Ok(None)
+        } else {
+            Err(Lack::Majority)
+        }
     }
 }
 
