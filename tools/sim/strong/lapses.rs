@@ -3,7 +3,7 @@
 //! A lapse begins when a majority of the key's copies is lost at once, or when a restored owner is accepted by a peer
 //! that cannot know better. A key's only owner has no such peer, so a process that runs although its clone has taken
 //! over counts, too, and so does a former or a coming only owner that was restored. The lapse ends when all owners
-//! vote and hold the same, and none runs twice: across a partition, each of its processes can complete a majority.
+//! vote and hold the same, and none runs twice during a partition, where each process can complete a majority.
 //!
 //! The records of transactions live in any shard, so for them it finds the first lapse of any key of any shard.
 
@@ -111,13 +111,12 @@ impl Lapses {
         for (key, losses) in keys.iter_mut().enumerate() {
             let copies = Copies::of(key, table, world);
             let why = self.excuse(&copies, &news, &mut losses.lost);
+            let is_split = !world.blocked.is_empty() && copies.slots_of(&news.doubled) > 0;
             match (losses.lapses.last_mut().filter(|last| last.until_us == u64::MAX), why) {
                 (None, Some(why)) => {
                     losses.lapses.push(Lapse { from_us: world.now_us, until_us: u64::MAX, why });
                 }
-                (Some(open), None) if copies.are_equal() && copies.slots_of(&news.doubled) == 0 => {
-                    open.until_us = world.now_us;
-                }
+                (Some(open), None) if !is_split && copies.are_equal() => open.until_us = world.now_us,
                 (Some(_), _) | (None, None) => {}
             }
         }
