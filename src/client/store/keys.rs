@@ -124,7 +124,7 @@ impl Listing {
                 page => merge.add(node, page.map_err(|error| error.text)),
             }
         }
-        let keys = existing(&mut merge, store);
+        let keys = existing(&mut merge, self.keyspace.0.is_strong(), store);
         self.merge = Some(merge);
         Ok(Some(keys))
     }
@@ -165,13 +165,15 @@ fn page(reply: ClientReply) -> Result<Page, Error> {
 }
 
 /// The merged keys that have a value. Where the copies leave that open, a read by quorum decides.
-fn existing(merge: &mut Merge, store: &mut Store) -> Vec<ListedKey> {
+fn existing(merge: &mut Merge, is_strong: bool, store: &mut Store) -> Vec<ListedKey> {
     let (mut keys, mut doubtful) = (Vec::new(), Vec::new());
+    // A silent owner may hold the value under a later ballot than the others' tombstone.
+    let doubts_tombstones = is_strong && merge.failures().next().is_some();
     while let Some(copies) = merge.pop() {
         let lengths = copies.newest.siblings.iter().filter_map(|sibling| Some(sibling.2? as usize));
         match ListedKey::new(&copies.newest.key, lengths) {
             Some(listed) => keys.push(listed),
-            None => doubtful.extend(copies.may_exist.then_some(copies.newest.key)),
+            None => doubtful.extend((copies.may_exist || doubts_tombstones).then_some(copies.newest.key)),
         }
     }
     for (key, read) in doubtful.iter().zip(store.get_many(&doubtful)) {

@@ -28,6 +28,8 @@ pub struct Voter {
     /// The disk requests that carry the latest records of strong shards: the synced ones, and all.
     synced: Ticket,
     written: Ticket,
+    /// The disk request with the last checkpoint that was its shard's first in a term.
+    pub first_checkpoint: Ticket,
     /// For shards that move here or change their N: the configuration under which a checkpoint was last accepted.
     arrived: BTreeMap<Shard, Epoch>,
     /// Shards that a move or a repair has changed since this node last had them compared.
@@ -382,6 +384,7 @@ impl Replica {
         base: &Base,
     ) {
         let (shard, durability) = (place.shard(), base.view.durability(place.keyspace));
+        let is_first = self.engine.votes(shard).floor.term() < votes.floor.term();
         // The floor is logged first: without it, a removed key would look as if it had never been written.
         let is_awaited = base.view.is_resizing(shard.0) || base.view.is_arriving(shard, base.view.me());
         if ends_move && is_awaited && !votes.is_learner {
@@ -390,6 +393,9 @@ impl Replica {
             self.voter.arrived.insert(shard, place.conf_epoch);
         } else {
             self.store_votes(shard, votes, durability);
+        }
+        if is_first {
+            self.voter.first_checkpoint = self.voter.ticket(durability);
         }
         self.remove(shard, dead, votes.floor, base);
     }

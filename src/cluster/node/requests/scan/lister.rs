@@ -126,12 +126,16 @@ impl Filling {
 
     /// Adds a shard's digest. `left_out` is its root if dead keys were left out, and otherwise 0.
     fn push_digest(&mut self, shard: Shard, left_out: u64, env: &Env) {
-        let votes = env.replica.engine.votes(shard);
-        let term = match votes.floor.term() {
+        let (engine, durability) = (&env.replica.engine, env.base.view.durability(shard.0));
+        let votes = engine.votes(shard);
+        let is_durable = engine.is_durable(env.replica.voter.first_checkpoint, durability)
+            || env.is_planted(Mutant::ListBeforeDurable);
+        let term = match votes.promised.0 {
             _ if env.is_planted(Mutant::ListAcrossTerms) => 0,
-            term if term >= votes.promised => term.0,
-            // Without a checkpoint in the promised term, it agrees with no other owner.
-            _ => !u64::from(env.me().0),
+            0 => 0,
+            // Without a durable checkpoint of that term, it agrees with no other owner.
+            _ if votes.floor.term() < votes.promised || !is_durable => !u64::from(env.me().0),
+            term => term,
         };
         let digest = left_out ^ term;
         self.page.digests.extend((digest != 0).then_some((shard.1, digest)));
@@ -203,7 +207,7 @@ fn owned(from: Shard, env: &Env) -> impl Iterator<Item = Shard> {
         .filter(|&shard| view.route_of(shard).is_owner)
 }
 
-/// The log position behind which a crash may take back what a strong keyspace has stored.
+/// The log position beyond which a crash may take back what a strong keyspace has stored.
 fn durable_end(keyspace: KeyspaceId, env: &Env) -> u64 {
     match env.base.view.durability(keyspace) {
         _ if !keyspace.is_strong() || env.is_planted(Mutant::ListBeforeDurable) => u64::MAX,

@@ -115,7 +115,12 @@ impl Gather {
     fn decide(&mut self, env: &mut Env) -> Step {
         let table = env.table().filter(|table| table.epoch == self.epoch);
         match table.map_or(Err(Lack::Majority), |table| self.merge(table, env)) {
-            Ok(page) => self.answer(Ok(page), env),
+            Ok(page) => {
+                if self.with_dead {
+                    self.ask_for_checkpoints(env);
+                }
+                self.answer(Ok(page), env)
+            }
             Err(Lack::Majority) if self.awaited.is_empty() => self.answer(Err(Rejection::NoQuorum), env),
             Err(Lack::Majority) => Step::Wait,
             Err(Lack::DeadKeys) => {
@@ -124,6 +129,28 @@ impl Gather {
                 self.start(env)
             }
         }
+    }
+
+    /// Asks for a checkpoint where the owners' terms differ. The leader of an idle shard proposes none by itself, so
+    /// its listings would stay slow.
+    fn ask_for_checkpoints(&self, env: &mut Env) {
+        let end = self.pages.iter().filter_map(|(_, page)| page.next).min();
+        let digests = self.pages.iter().flat_map(|(_, page)| &page.digests);
+        for &(sector, digest) in digests.filter(|entry| end.is_none_or(|end| entry.0 <= end.sector)) {
+            let shard = (self.scan.keyspace, sector);
+            let majority = env.base.view.majority(shard);
+            let differs = |node| self.digest_of(node, sector).is_some_and(|other| other != digest);
+            if majority.select(differs) != 0 {
+                env.replica.voter.untended.entry(shard).or_default();
+            }
+        }
+    }
+
+    /// A node's digest of a sector, if it has listed that.
+    fn digest_of(&self, node: NodeId, sector: SectorId) -> Option<u64> {
+        let (_, CopyPage { doubted, digests, .. }) = self.pages.iter().find(|(from, _)| *from == node)?;
+        let digest = digests.binary_search_by_key(&sector, |entry| entry.0).map_or(0, |at| digests[at].1);
+        doubted.binary_search(&sector).is_err().then_some(digest)
     }
 
     fn answer(&self, page: Result<KeyPage, Rejection>, env: &mut Env) -> Step {
@@ -160,18 +187,11 @@ impl Gather {
     /// nothing, so that every key must be read.
     fn witnesses(&self, sector: SectorId, env: &Env) -> Result<Option<usize>, Lack> {
         let majority = env.base.view.majority((self.scan.keyspace, sector));
-        let page_of = |node| {
-            let (_, page) = self.pages.iter().find(|(from, _)| *from == node)?;
-            page.doubted.binary_search(&sector).is_err().then_some(page)
-        };
-        let listed = majority.select(|node| page_of(node).is_some());
+        let digest_of = |node| self.digest_of(node, sector);
+        let listed = majority.select(|node| digest_of(node).is_some());
         if !(majority.decides(listed, 0) || (listed != 0 && env.is_planted(Mutant::ListOneCopy))) {
             return Err(Lack::Majority);
         }
-        let digest_of = |node| {
-            let digests = &page_of(node)?.digests;
-            Some(digests.binary_search_by_key(&sector, |entry| entry.0).map_or(0, |at| digests[at].1))
-        };
         let agreeing = |first| majority.select(|node| digest_of(node) == digest_of(first));
         let is_final = majority
             .nodes(listed)

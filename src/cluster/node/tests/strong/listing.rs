@@ -32,27 +32,53 @@ fn a_tombstone_on_a_minority_does_not_hide_its_key_from_a_flush() {
     });
 }
 
+/// Nodes 1 and 3 are connected and have the same tombstone. Node 2 has the value, under a later ballot.
+fn with_unchosen_tombstone(planted: Planted) -> Cluster {
+    let mut cluster = Cluster::of_three(planted);
+    cluster.put(1, "a");
+    cluster.strips = |_, _| true;
+    assert_eq!(cluster.act(1, Action::Delete), "unknown");
+    cluster.strips = |motion, _| !matches!(motion, Motion::Elect(_));
+    cluster.connect(&[2, 3]);
+    assert_eq!(cluster.get(2), "failed");
+    cluster.strips = |_, _| true;
+    cluster.repairs = true;
+    cluster.connect(&[1, 3]);
+    let root = |cluster: &Cluster, id| cluster.node(id).engine().tree_root(SHARD);
+    cluster.until(|cluster| root(cluster, 1) == root(cluster, 3));
+    cluster.repairs = false;
+    cluster
+}
+
 #[test]
 fn a_tombstone_that_a_repair_has_spread_under_a_later_term_does_not_hide_its_key() {
     shows(Mutant::ListAcrossTerms, ["1 listed", "a"], ["0 listed", "a"], |planted| {
-        let mut cluster = Cluster::of_three(planted);
-        cluster.put(1, "a");
-        cluster.strips = |_, _| true;
-        assert_eq!(cluster.act(1, Action::Delete), "unknown");
-        // Node 2 wins a term, and is alone in accepting the old value in it.
-        cluster.strips = |motion, _| !matches!(motion, Motion::Elect(_));
-        cluster.connect(&[2, 3]);
-        assert_eq!(cluster.get(2), "failed");
-        cluster.strips = |_, _| true;
-        cluster.repairs = true;
-        cluster.connect(&[1, 3]);
-        let root = |cluster: &Cluster, id| cluster.node(id).engine().tree_root(SHARD);
-        cluster.until(|cluster| root(cluster, 1) == root(cluster, 3));
+        let mut cluster = with_unchosen_tombstone(planted);
         let listed = format!("{} listed", list(&mut cluster, 3).keys.len());
-        cluster.strips = |_, _| false;
-        cluster.repairs = false;
         cluster.connect(&[2, 3]);
+        cluster.strips = |_, _| false;
         [listed, cluster.get(2)]
+    });
+}
+
+#[test]
+fn a_checkpoint_that_is_not_synced_does_not_vouch_for_a_tombstone() {
+    shows(Mutant::ListBeforeDurable, ["1 listed"], ["0 listed"], |planted| {
+        let mut cluster = with_unchosen_tombstone(planted);
+        let votes = |cluster: &Cluster| cluster.node(3).engine().votes(SHARD);
+        let before = votes(&cluster);
+        cluster.strips = |_, _| false;
+        cluster.hold(|message| matches!(message, (Proposal, ..)));
+        for _ in 0..1000 {
+            if votes(&cluster).floor > before.floor {
+                break;
+            }
+            cluster.ask_for_checkpoint(1);
+            cluster.pass(10);
+            cluster.deliver_held_once();
+            cluster.host(3).is_stalled = votes(&cluster).promised > before.promised;
+        }
+        [format!("{} listed", list(&mut cluster, 1).keys.len())]
     });
 }
 
@@ -78,10 +104,25 @@ fn an_owner_that_has_missed_an_election_lists_by_the_others() {
     cluster.put(1, "a");
     cluster.connect(&[2, 3]);
     assert_eq!(cluster.get(2), "a");
-    let mut is_sure = |reached: &[u32]| {
-        cluster.connect(reached);
-        list(&mut cluster, 1).keys[0].is_sure
-    };
-    assert!(!is_sure(&[1, 3]));
-    assert!(is_sure(&[1, 2, 3]));
+    cluster.strips = |_, _| true;
+    cluster.connect(&[1, 3]);
+    assert!(!list(&mut cluster, 1).keys[0].is_sure);
+    cluster.connect(&[1, 2, 3]);
+    assert!(list(&mut cluster, 1).keys[0].is_sure);
+}
+
+#[test]
+fn a_listing_gets_an_owner_the_checkpoint_that_it_has_missed() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    cluster.put(1, "a");
+    cluster.connect(&[1, 2]);
+    cluster.cut_power(1);
+    assert_eq!(cluster.get(1), "a");
+    cluster.connect(&[1, 2, 3]);
+    cluster.pass(1000);
+    cluster.connect(&[1, 3]);
+    assert_eq!(cluster.get(1), "a");
+    assert!(!list(&mut cluster, 1).keys[0].is_sure);
+    cluster.pass(1000);
+    assert!(list(&mut cluster, 1).keys[0].is_sure);
 }
