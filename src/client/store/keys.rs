@@ -40,7 +40,8 @@ impl Store {
     /// The keys of this store's keyspace that begin with `prefix`, each once, in bounded memory.
     ///
     /// A key that exists during the whole listing is among them; one that is written or deleted meanwhile may be. If
-    /// too few owners could be asked to be sure of that, the last item is an error.
+    /// too few owners could be asked to be sure of that, the last item is an error. A key whose copies leave open
+    /// whether it exists is read, and is listed with 0 bytes if that read fails.
     ///
     /// ```no_run
     /// # fn main() -> Result<(), gtstore::client::Error> {
@@ -69,8 +70,12 @@ impl Store {
         let table = self.table(Target::Any)?;
         let KeyspaceInfo { id, settings, .. } = KeyspaceInfo::named(&table, &self.options.keyspace)?;
         let (keyspace, addrs) = ((id, settings), self.nodes_present(id, table.epoch)?);
-        let merge = Some(Merge::new(addrs.keys().copied(), None, id.is_strong()));
-        Ok(Listing { keyspace, prefix: Key::copy_from_slice(prefix.as_ref()), table, addrs, merge })
+        let mut merge = Merge::new(addrs.keys().copied(), None, id.is_strong());
+        if table.present().any(|(node, _)| !addrs.contains_key(&node)) {
+            merge.note_silent_node();
+        }
+        let prefix = Key::copy_from_slice(prefix.as_ref());
+        Ok(Listing { keyspace, prefix, table, addrs, merge: Some(merge) })
     }
 
     /// The members that reply at their addresses. Another node at a member's address does not count for it, nor does
@@ -124,7 +129,7 @@ impl Listing {
                 page => merge.add(node, page.map_err(|error| error.text)),
             }
         }
-        let keys = existing(&mut merge, self.keyspace.0.is_strong(), store);
+        let keys = existing(&mut merge, store);
         self.merge = Some(merge);
         Ok(Some(keys))
     }
@@ -165,15 +170,13 @@ fn page(reply: ClientReply) -> Result<Page, Error> {
 }
 
 /// The merged keys that have a value. Where the copies leave that open, a read by quorum decides.
-fn existing(merge: &mut Merge, is_strong: bool, store: &mut Store) -> Vec<ListedKey> {
+fn existing(merge: &mut Merge, store: &mut Store) -> Vec<ListedKey> {
     let (mut keys, mut doubtful) = (Vec::new(), Vec::new());
-    // A silent owner may hold the value under a later ballot than the others' tombstone.
-    let doubts_tombstones = is_strong && merge.failures().next().is_some();
     while let Some(copies) = merge.pop() {
         let lengths = copies.newest.siblings.iter().filter_map(|sibling| Some(sibling.2? as usize));
         match ListedKey::new(&copies.newest.key, lengths) {
             Some(listed) => keys.push(listed),
-            None => doubtful.extend((copies.may_exist || doubts_tombstones).then_some(copies.newest.key)),
+            None => doubtful.extend(copies.may_exist.then_some(copies.newest.key)),
         }
     }
     for (key, read) in doubtful.iter().zip(store.get_many(&doubtful)) {

@@ -47,7 +47,7 @@ struct Search {
     found: Vec<(Key, Row)>,
     /// Of the values that the details of these keys would fetch.
     value_bytes: usize,
-    /// Keys whose newest copy has no value, while another has one or is locked.
+    /// Keys whose newest copy has no value, but which may exist.
     doubtful: Vec<Row>,
     /// The last key that was found.
     last: Cursor,

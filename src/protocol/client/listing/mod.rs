@@ -39,6 +39,8 @@ pub struct ListedKey {
 #[derive(Debug)]
 pub struct Merge {
     is_strong: bool,
+    /// A node has failed, or is not asked at all.
+    has_silent_node: bool,
     sources: BTreeMap<NodeId, Source>,
 }
 
@@ -63,7 +65,8 @@ enum Progress {
 pub struct Copies {
     /// The copy with the latest write.
     pub newest: DumpEntry,
-    /// Some copy has a value, or a transaction's lock, which may contain a committed one.
+    /// Some copy has a value, or a transaction's lock, which may contain a committed one. Or the key is strong and a
+    /// node is silent, which may hold a value under a later ballot than the others' tombstone.
     pub may_exist: bool,
 }
 
@@ -73,7 +76,12 @@ impl Merge {
         let start = after.map(position);
         let source =
             |node| (node, Source { keys: VecDeque::new(), progress: Progress::After(start.clone()) });
-        Self { is_strong, sources: nodes.into_iter().map(source).collect() }
+        Self { is_strong, has_silent_node: false, sources: nodes.into_iter().map(source).collect() }
+    }
+
+    /// Notes that a member is not among the nodes.
+    pub fn note_silent_node(&mut self) {
+        self.has_silent_node = true;
     }
 
     /// The pages to fetch next. Once [`pop`](Self::pop) has nothing, there are none only at the end of the listing.
@@ -86,6 +94,7 @@ impl Merge {
     pub fn add(&mut self, node: NodeId, page: Result<Page, String>) {
         if let Some(source) = self.sources.get_mut(&node) {
             source.progress = page.and_then(|page| source.append(page)).unwrap_or_else(Progress::Failed);
+            self.has_silent_node |= matches!(source.progress, Progress::Failed(_));
         }
     }
 
@@ -96,7 +105,8 @@ impl Merge {
         if self.scanned().is_some_and(|scanned| scanned.as_ref() < Some(&least)) {
             return None;
         }
-        let (is_strong, mut may_exist) = (self.is_strong, false);
+        let is_strong = self.is_strong;
+        let mut may_exist = is_strong && self.has_silent_node;
         let fronts =
             self.sources.values_mut().filter_map(|source| source.keys.pop_front_if(|it| it.0 == least));
         let copies = fronts.map(|front| front.1).inspect(|copy| may_exist |= may_have_value(copy));

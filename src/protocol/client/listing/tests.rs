@@ -50,6 +50,20 @@ fn each_key_comes_once_however_copies_differ_and_wherever_the_listing_is_resumed
 }
 
 #[test]
+fn a_deleted_strong_key_may_exist_while_a_node_is_silent() {
+    let deleted = BTreeMap::from([(position((SectorId(0), "k".into())), false)]);
+    let may_exist = |is_strong, is_silent| {
+        let mut merge = Merge::new([1, 2, 3].map(NodeId), None, is_strong);
+        merge.add(NodeId(1), Ok(page(&deleted, None)));
+        merge.add(NodeId(2), Ok(page(&deleted, None)));
+        merge.add(NodeId(3), if is_silent { Err("it is down".to_owned()) } else { Ok(page(&deleted, None)) });
+        merge.pop().unwrap().may_exist
+    };
+    assert!(may_exist(true, true));
+    assert!(!may_exist(true, false) && !may_exist(false, true));
+}
+
+#[test]
 fn a_locked_strong_key_may_exist_although_it_is_listed_without_a_value() {
     let pinned = (0..).map(Stamp).find(|&stamp| is_pinned(stamp)).unwrap();
     let may_exist = |node, stamp| {

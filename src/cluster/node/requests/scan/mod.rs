@@ -5,8 +5,8 @@
 //!     ^-- once more, with dead keys <--their tombstones or terms differ--'
 //! ```
 //! An acknowledged write is on a majority, so one of these owners has it or a later one. What they all hold is final if
-//! a majority has accepted it in one term. Any other key is marked, for the caller to read. No leader is needed, and
-//! nothing is written.
+//! a majority has accepted it in one term. Any other key is marked, for the caller to read. No leader is needed.
+//! Where the owners' terms differ, the shard's leader is asked for a checkpoint, so that later listings read less.
 
 mod lister;
 
