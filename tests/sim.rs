@@ -96,6 +96,7 @@ const REGRESSIONS: &[(u64, &str)] = &[
         "an empty shard came back to a former learner, whose admission waited for an owner that waited for it",
     ),
     (53289, "the simulator damaged two members: a node's clone, and the node under a new identity"),
+    (76413, "a restored node kept deleted keys, because its peer had inherited a doubt about other shards"),
 ];
 
 /// The same for runs with a strong keyspace.
@@ -108,6 +109,7 @@ const STRONG_REGRESSIONS: &[(u64, &str)] = &[
         1419,
         "a leader whose clock had just jumped took a stamp that was 12 hours ahead, so a key was not reaped",
     ),
+    (72456, "a key's only owner was restored during a move, and it and the new owner waited for each other"),
 ];
 
 /// The same for runs with transactions.

@@ -86,7 +86,7 @@ impl Node {
             let missed = peers.find_missed(peer, named, base.options.planted);
             let common = peers.incarnations.latest_common(peer, named);
             let (reaped, epoch) = (replica.reaped_stamp(), base.view.epoch());
-            let (lives, is_sound) = (replica.incarnations_for(peer), replica.is_sound());
+            let (lives, is_sound) = (replica.incarnations_for(peer), replica.is_sound_for(peer, &base.view));
             let notify = self.channels.notify();
             base.reply(
                 asker,

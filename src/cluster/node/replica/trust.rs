@@ -60,7 +60,7 @@ pub struct Trust {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Missed {
     lived: Lived,
-    /// The peer lacks nothing itself, so its copies replace ours.
+    /// The peer lacks nothing of the shared shards, so its complete copies replace ours.
     is_ahead: bool,
 }
 
@@ -95,6 +95,11 @@ impl Trust {
     /// A peer that knows a later state of this directory has the table of this epoch.
     pub fn await_table(&mut self, epoch: Epoch) {
         self.awaited_epoch = self.awaited_epoch.max(epoch);
+    }
+
+    /// Whether this node's table is older than that of a peer that knows a later state of this directory.
+    pub fn awaits_table(&self, view: &View) -> bool {
+        view.epoch() < self.awaited_epoch
     }
 
     /// An outdated shard was compared with an owner that is ahead, or has no such owner any more. It is now in doubt.
@@ -136,9 +141,20 @@ impl Trust {
         self.outdated.contains(&shard)
     }
 
-    /// Whether a peer's copies replace this node's outdated ones.
+    /// Whether a peer knows a later state of this directory, and is sound itself.
     pub fn is_ahead(&self, peer: NodeId) -> bool {
         self.missed.get(&peer).is_some_and(|missed| missed.is_ahead)
+    }
+
+    /// Whether a peer has said that it knows a later state of this directory.
+    pub fn is_known_by(&self, peer: NodeId) -> bool {
+        self.missed.contains_key(&peer)
+    }
+
+    /// Whether a peer's copy of a shard replaces this node's outdated one. An eventual copy that is still arriving does
+    /// not, because the keys that have not been streamed yet would be dropped here.
+    pub fn yields_to(&self, peer: NodeId, shard: Shard, view: &View) -> bool {
+        self.is_ahead(peer) && (shard.0.is_strong() || !view.is_arriving(shard, peer))
     }
 
     /// Whether an earlier incarnation may have lost data of this durability.
@@ -256,7 +272,7 @@ impl Replica {
         if trust.missed.is_empty() || self.next_identity.is_some() {
             return Vec::new();
         }
-        let is_current = trust.outdated.is_empty() && base.view.epoch() >= trust.awaited_epoch;
+        let is_current = trust.outdated.is_empty() && !trust.awaits_table(&base.view);
         let begins_sync = is_current && !std::mem::replace(&mut trust.is_syncing, true);
         // The next start must doubt synced data, too, whichever peers it meets.
         if !std::mem::replace(&mut self.identity.lacks_synced, true) || begins_sync {
@@ -307,9 +323,14 @@ impl Replica {
         self.engine.rebuilding().chain(doubted.iter().flatten().chain(outdated).chain(unreaped).copied())
     }
 
-    /// Whether no synced write is missing here, as far as is known.
-    pub fn is_sound(&self) -> bool {
-        !self.identity.lacks_synced && self.trust.missed.is_empty()
+    /// Whether the shards that are shared with a peer lack no synced write, as far as is known. An inherited doubt
+    /// about another shard does not count, or a restored peer would keep its deleted keys. A restored node's table may
+    /// be too old to tell which shards are shared.
+    pub fn is_sound_for(&self, peer: NodeId, view: &View) -> bool {
+        let trust = &self.trust;
+        let spares_peer = |doubted: &BTreeSet<Shard>| !doubted.iter().any(|&shard| view.shares(shard, peer));
+        let is_unaffected = || !trust.is_restored() && trust.doubted.as_ref().is_some_and(spares_peer);
+        trust.missed.is_empty() && (!self.identity.lacks_synced || is_unaffected())
     }
 
     /// This directory's incarnations as they are named to a peer, the present one first.

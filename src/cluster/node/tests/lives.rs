@@ -177,6 +177,61 @@ fn catch_up_without_the_key(stage: &mut Stage) {
 }
 
 #[test]
+fn a_copy_that_is_still_arriving_replaces_no_restored_one() {
+    // Node 2 is ahead, and is being sent the shard. The other holder knows of no restore.
+    for holders in [&[][..], &[3]] {
+        let moving = Slot::Moving { old: NodeId(1), new: NodeId(2), since: Epoch(1) };
+        let mut stage = Stage::with(&table(1, [vec![moving], settled(holders)].concat()));
+        tell_of_restore(&mut stage, None);
+        stage.now_us += 1_000_000;
+        stage.tell(Input::Tick);
+        let (trust, shard) = (&stage.node.env.replica.trust, place().shard());
+        assert!(trust.is_in_doubt(shard) && !trust.is_outdated(shard), "{holders:?}");
+    }
+}
+
+#[test]
+fn a_restored_copy_that_only_a_new_owner_is_ahead_of_waits_for_the_other_holder() {
+    let moving = Slot::Moving { old: NodeId(1), new: NodeId(2), since: Epoch(1) };
+    let mut stage = Stage::with(&table(1, [vec![moving], settled(&[3])].concat()));
+    stage.sync();
+    stage.node = Node::open(&mut stage.disk, options("node1")).unwrap();
+    stage.out.clear();
+    for lane in [Lane::Foreground, Lane::Bulk] {
+        stage.tell(Input::LinkUp { peer: NodeId(2), lane });
+    }
+    tell_of_restore(&mut stage, None);
+    let is_outdated = |stage: &mut Stage| {
+        stage.now_us += 1_000_000;
+        stage.tell(Input::Tick);
+        stage.node.env.replica.trust.is_outdated(place().shard())
+    };
+    assert!(is_outdated(&mut stage));
+    let is_comparison =
+        |output: &Output| matches!(output, Output::Peer { message: PeerRequest::Compare { .. }, .. });
+    assert!(!stage.out.iter().any(is_comparison));
+    stage.link(3);
+    assert!(!is_outdated(&mut stage));
+}
+
+#[test]
+fn an_inherited_doubt_counts_only_towards_the_owners_of_its_shard() {
+    let is_sound_for_node_2 = |doubted_with: u32| {
+        let mut table = table(1, settled(&[1, 2, 3]));
+        table.sectors[usize::from(place().sector.0)].slots = settled(&[1, 3, doubted_with]);
+        let mut stage = Stage::with(&table);
+        assert_eq!(stage.asked_by_peer(PeerRequest::Doubt { place: place() }), PeerReply::STORED);
+        let lives = vec![Lived { life: Incarnation(1), until: u64::MAX }];
+        match stage.asked_by_peer(PeerRequest::Introduce { lives }) {
+            PeerReply::Cluster(ClusterReply::Introduced(introduction)) => introduction.is_sound,
+            other => panic!("{other:?}"),
+        }
+    };
+    assert!(is_sound_for_node_2(4));
+    assert!(!is_sound_for_node_2(2));
+}
+
+#[test]
 fn a_retry_is_not_confirmed_by_a_node_that_has_dropped_the_write() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     stage.ask(put(5, None, "dropped"));

@@ -74,7 +74,7 @@ impl Upkeep {
         }
     }
 
-    /// A peer knows a later state of this node's directory: see [`restored`]. `is_ahead`: it lacks nothing itself.
+    /// A peer knows a later state of this node's directory: see [`restored`]. `is_ahead`: its copies are sound.
     pub fn fall_behind(&mut self, peer: NodeId, missed: Lived, is_ahead: bool, env: &mut Env) {
         if env.is_planted(Mutant::GoOnWhenPutBack) {
             return;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! a peer knows a later state of this directory --> all shards shared with it are outdated
-//!   compared with that peer: stale keys that it lacks are dropped, stale keys that differ are replaced
+//!   compared with its complete copy: stale keys that it lacks are dropped, stale keys that differ are replaced
 //! --> in doubt, as after a loss: merged with every other owner's copy --> healed
 //! ```
 //! Merging the restored copy would bring back keys that were deleted and reaped since. So it counts as lost, like a
@@ -22,8 +22,9 @@ use gtstore_protocol::types::{Actor, Key, NodeId, Shard};
 
 /// Drops a stale key, if its shard is outdated and is being compared with a peer that is ahead.
 pub(super) fn drop_stale(shard: Shard, key: &Key, peer: NodeId, env: &mut Env) {
+    let trust = &env.replica.trust;
     // A stale register is harmless: it is below the floor of the other owners.
-    if shard.0.is_strong() || !env.replica.trust.is_put_back(shard) || !env.replica.trust.is_ahead(peer) {
+    if shard.0.is_strong() || !trust.is_put_back(shard) || !trust.yields_to(peer, shard, &env.base.view) {
         return;
     }
     if let Some(held) = env.replica.engine.outline(shard, key).filter(|held| is_stale(held, peer, env)) {

@@ -501,7 +501,7 @@ pub struct Introduction {
     /// The latest incarnation named by the dialer that the listener knows. A restored dialer keeps the writes that
     /// it coordinated in later ones.
     pub common: Option<Incarnation>,
-    /// The listener lacks no synced write, as far as it knows.
+    /// The listener lacks no synced write of the shards that it shares with the dialer, as far as it knows.
     pub is_sound: bool,
     /// No tombstone with a higher stamp has been reaped in the cluster.
     pub reaped: Stamp,

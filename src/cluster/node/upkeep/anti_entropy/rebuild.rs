@@ -47,17 +47,16 @@ impl Rebuild {
             if env.replica.trust.unreaped.contains(&shard) && is_latest_copy(shard, env) {
                 env.replica.trust.unreaped.remove(&shard);
             }
-            let trust = &mut env.replica.trust;
             if shared.others.is_empty() {
                 // Nobody is left to ask. A quarantine stays, for the operator to decide.
-                trust.end_doubt(shard);
+                env.replica.trust.end_doubt(shard);
             }
-            if !shared.others.iter().any(|&owner| trust.is_ahead(owner)) {
-                trust.catch_up(shard);
+            if !may_be_corrected(&shared, env) {
+                env.replica.trust.catch_up(shard);
             }
             let trust = &env.replica.trust;
             let can_correct = |&peer: &NodeId| {
-                (!trust.is_put_back(shard) || trust.is_ahead(peer))
+                (!trust.is_put_back(shard) || trust.yields_to(peer, shard, &env.base.view))
                     && !(trust.unreaped.contains(&shard) && env.base.view.is_arriving(shard, peer))
             };
             for peer in self.uncompared(&shared, env).filter(|_| is_unhealed(shard, env)).filter(can_correct)
@@ -149,6 +148,22 @@ impl Rebuild {
 
 fn is_unhealed(shard: Shard, env: &Env) -> bool {
     env.replica.is_incomplete(shard) || env.replica.trust.is_in_doubt(shard)
+}
+
+/// Whether an owner may yet replace a restored copy. If only a new owner is ahead, the shard waits for its table, and
+/// for the holders that have not been met. Merged with the new owner's copy, it would spread deleted keys.
+fn may_be_corrected(shared: &Shared, env: &Env) -> bool {
+    let (shard, trust, view) = (shared.place.shard(), &env.replica.trust, &env.base.view);
+    let is_met = |owner| {
+        trust.is_known_by(owner)
+            || env.peers.incarnations.met_by(owner) == Some(env.replica.identity.incarnation)
+    };
+    let others = || shared.others.iter().copied();
+    let lacks_holder = || {
+        trust.awaits_table(view) || others().any(|owner| !view.is_arriving(shard, owner) && !is_met(owner))
+    };
+    others().any(|owner| trust.yields_to(owner, shard, view))
+        || (others().any(|owner| trust.is_ahead(owner)) && lacks_holder())
 }
 
 /// Whether nothing of a shard can have been reaped in the rounds that this node has missed. That takes most of its
