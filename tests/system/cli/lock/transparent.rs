@@ -23,7 +23,10 @@ struct Job {
 
 impl Job {
     fn start(dev: &Dev, words: &[&str]) -> Self {
-        let mut child = locked(dev).args(words).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        // The tests may run under nohup, and a shell cannot trap a signal that it inherits as ignored.
+        let mut env = Command::new("env");
+        env.process_group(0).args(["--default-signal=HUP", GTSTORE]).args(locked(dev).get_args());
+        let mut child = env.args(words).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
         let command = lines.next().unwrap().unwrap().parse().unwrap();
         Self { child, lines, command }
