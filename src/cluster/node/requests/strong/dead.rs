@@ -162,6 +162,10 @@ impl DeadKeys {
         !self.batch.0.is_empty()
     }
 
+    pub(super) fn batch_len(&self) -> usize {
+        self.batch.0.len()
+    }
+
     /// Whether it has found as many keys as one checkpoint removes.
     pub(super) fn has_full_batch(&self) -> bool {
         self.batch.0.len() >= REAPED_AT_ONCE || self.batch.1 >= CHECKPOINT_KEY_BYTES_MAX

@@ -119,7 +119,7 @@ impl Cluster {
         Self::with(4, 3, Durability::Sync, Options { planted, reap_after_ms: 0, ..options("") })
     }
 
-    fn with(nodes: u32, n: u8, durability: Durability, options: Options) -> Self {
+    pub(super) fn with(nodes: u32, n: u8, durability: Durability, options: Options) -> Self {
         let ids: Vec<u32> = (1..=nodes).collect();
         let hosts: BTreeMap<u32, Host> =
             ids.iter().map(|&id| (id, Host::boot(id, SimDisk::default(), 1, &options))).collect();
@@ -254,15 +254,18 @@ impl Cluster {
     }
 
     pub(super) fn pass(&mut self, ms: u64) {
-        for _ in 0..ms / STEP_MS {
-            self.now_ms += STEP_MS;
-            for id in 1..=self.hosts.len() as u32 {
-                if self.hosts[&id].node.deadline().is_some_and(|at| at <= self.now().mono) {
-                    self.tell(id, Input::Tick);
-                }
+        (0..ms / STEP_MS).for_each(|_| self.jump(STEP_MS));
+    }
+
+    /// Lets that time pass, with one tick at its end.
+    pub(super) fn jump(&mut self, ms: u64) {
+        self.now_ms += ms;
+        for id in 1..=self.hosts.len() as u32 {
+            if self.hosts[&id].node.deadline().is_some_and(|at| at <= self.now().mono) {
+                self.tell(id, Input::Tick);
             }
-            self.settle();
         }
+        self.settle();
     }
 
     #[track_caller]

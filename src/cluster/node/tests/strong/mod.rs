@@ -16,6 +16,7 @@ mod prepared;
 mod resize;
 mod retries;
 mod steps;
+mod sweep;
 mod terms;
 mod transactions;
 

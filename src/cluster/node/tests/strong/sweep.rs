@@ -1,0 +1,47 @@
+//! How much the sweep over strong shards does in one step.
+
+use super::*;
+use crate::limits::{STRONG_SWEEP_KEYS, STRONG_SWEEP_MS};
+use crate::node::Options;
+use crate::node::tests::{forward, options, terms};
+use gtstore_protocol::ring::Keyspace;
+use gtstore_protocol::types::{KeyspaceId, SectorId};
+use gtstore_protocol::wire::client::{DataRequest, Terms, Write};
+use gtstore_protocol::wire::peer::TimeLeft;
+
+/// Adds a strong keyspace, and so a shard, whose keys expire at once.
+fn add_expiring_shard(cluster: &mut Cluster, id: KeyspaceId, keys: usize) {
+    let name = format!("brief{}", id.0);
+    cluster.change_table(|table| {
+        let settings = table.keyspaces[&KeyspaceId::FIRST_STRONG].settings;
+        table.keyspaces.insert(id, Keyspace { name: name.clone(), settings });
+    });
+    for number in 0..keys {
+        let terms = Terms { keyspace: name.clone(), key: number.to_string().into(), ..terms() }.for_command();
+        let write = Write { ttl_ms: Some(1), ..cluster.command(Condition::Always, Action::Put("a".into())) };
+        let time_left = TimeLeft { ttl_ms: 2000, sent_us: cluster.now().mono.0 };
+        let call = cluster.request(1, forward(time_left, id, DataRequest::Put { terms, write }));
+        assert_eq!(cluster.answer(call), "applied");
+    }
+}
+
+#[test]
+fn a_pass_does_not_remove_the_batches_of_all_unfinished_walks_at_once() {
+    const SHARD_KEYS: usize = STRONG_SWEEP_KEYS * 3 / 2;
+    let mut cluster = Cluster::with(3, 1, Durability::Os, Options { reap_after_ms: 0, ..options("") });
+    let ids = (1..=10).map(|number| KeyspaceId(KeyspaceId::FIRST_STRONG.0 + number));
+    ids.clone().for_each(|id| add_expiring_shard(&mut cluster, id, SHARD_KEYS));
+    let stored = |cluster: &Cluster| -> usize {
+        ids.clone().map(|id| cluster.node(1).engine().count((id, SectorId(0))) as usize).sum()
+    };
+    assert_eq!(stored(&cluster), 10 * SHARD_KEYS);
+
+    // With steps this far apart, a pass begins while the last one's walks go on, as it does among millions of keys.
+    for _ in 0..100 {
+        let before = stored(&cluster);
+        cluster.jump(STRONG_SWEEP_MS.1);
+        let removed = before - stored(&cluster);
+        assert!(removed <= STRONG_SWEEP_KEYS + 2 * SHARD_KEYS, "{removed} keys in one step");
+    }
+    assert_eq!(stored(&cluster), 0);
+}
