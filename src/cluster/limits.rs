@@ -347,7 +347,7 @@ pub(crate) const STRONG_SWEEP_MS: (u64, u64) = (5, 1000);
 pub(crate) const STRONG_SWEEP_YIELD_MS: u64 = 250;
 /// Shards that one step of that sweep tends. One that needs nothing counts as a key.
 pub(crate) const STRONG_SWEEP_SHARDS: usize = 128;
-/// Keys that one step of that sweep walks or hands to checkpoints. Walking them takes about a quarter of a millisecond.
+/// Keys walked in one step of that sweep: about a quarter of a millisecond.
 pub(crate) const STRONG_SWEEP_KEYS: usize = 2000;
 /// Most bytes of keys that one checkpoint removes. Requests for its shard wait meanwhile.
 pub(crate) const CHECKPOINT_KEY_BYTES_MAX: usize = 512 << 10;

@@ -2,7 +2,7 @@
 //! keys at a time. No messages here.
 
 use super::orphans::{Orphans, Suspects};
-use crate::limits::{CHECKPOINT_KEY_BYTES_MAX, STRONG_STAMP_AHEAD_MS, STUCK_AT_ONCE};
+use crate::limits::{CHECKPOINT_KEY_BYTES_MAX, STRONG_STAMP_AHEAD_MS, STRONG_SWEEP_MS, STUCK_AT_ONCE};
 use crate::node::env::Env;
 use crate::node::replica::ballot_of;
 use crate::register::is_pinned;
@@ -32,6 +32,15 @@ pub(super) struct DeadKeys {
     /// The next such ballot, and when it was the latest.
     aging: (Ballot, Instant),
     pub(super) orphans: Orphans,
+}
+
+/// Spreads the removals of all shards over the loop's turns. Many comparisons can end in one turn: after a pass of the
+/// sweep, when a learner asks for checkpoints, or when a slow owner answers.
+#[derive(Debug, Default)]
+pub(super) struct RemovalPace {
+    /// The keys that checkpoints have taken in the period that ends at `until`.
+    taken: usize,
+    until: Instant,
 }
 
 /// A walk through the shard's keys.
@@ -139,8 +148,16 @@ impl DeadKeys {
         true
     }
 
-    /// The keys for a checkpoint. Some may have been written since.
-    pub(super) fn take_batch(&mut self) -> Vec<Key> {
+    /// The keys for a checkpoint. Some may have been written since. None are taken if other shards have just removed a
+    /// full batch; a later checkpoint or walk then has them.
+    pub(super) fn take_batch(&mut self, pace: &mut RemovalPace, now: Instant) -> Vec<Key> {
+        if now >= pace.until {
+            *pace = RemovalPace { taken: 0, until: now.after_ms(STRONG_SWEEP_MS.0) };
+        }
+        if pace.taken >= REAPED_AT_ONCE {
+            return Vec::new();
+        }
+        pace.taken += self.batch.0.len();
         std::mem::take(&mut self.batch).0
     }
 
@@ -160,10 +177,6 @@ impl DeadKeys {
 
     pub(super) fn has_batch(&self) -> bool {
         !self.batch.0.is_empty()
-    }
-
-    pub(super) fn batch_len(&self) -> usize {
-        self.batch.0.len()
     }
 
     /// Whether it has found as many keys as one checkpoint removes.

@@ -434,7 +434,7 @@ impl Lead {
         let is_streamed = |node: NodeId| askers.contains(&node) || !env.base.view.is_arriving(shard, node);
         let differing = decision.differing.iter().filter(|&&node| is_streamed(node));
         env.replica.ledger.unhinted.extend(differing.map(|&node| (node, shard)));
-        let dead = self.dead.take_batch();
+        let dead = self.dead.take_batch(&mut rounds.removals, env.now());
         let is_needed = !self.has_checkpoint(env) || !askers.is_empty() || !dead.is_empty();
         // A register that anti-entropy has brought meanwhile may be below the majority's floor.
         let is_unchanged =

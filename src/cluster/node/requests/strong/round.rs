@@ -10,6 +10,7 @@
 //! term. Both waits follow the latest rounds.
 
 use super::count::{Count, Decision, Proposer, Turnout};
+use super::dead::RemovalPace;
 use super::own_frames::OwnFrames;
 use super::prompt::PromptOwners;
 use crate::limits::{BATCH_BYTES_MAX, FORWARD_LOOK_MS, FRAME_NEWS_MS, FRAME_OVERDUE_MS, PROPOSE_AGAIN_MS};
@@ -39,6 +40,7 @@ pub(super) struct Rounds {
     pub(super) is_stranded: bool,
     /// The frames that are between the proposals to hold and to release them.
     pub(super) frames: OwnFrames,
+    pub(super) removals: RemovalPace,
 }
 
 #[derive(Debug)]

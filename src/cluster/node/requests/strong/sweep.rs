@@ -5,9 +5,6 @@
 //! other, so a shard with many dead keys gets as many checkpoints as it needs. A shard in which this node is a learner
 //! asks its leader for a checkpoint.
 //!
-//! A step has a budget of keys. It pays for those that it walks, and for dead ones from earlier steps that it hands to
-//! a checkpoint. Otherwise one turn could remove the batches of all unfinished walks.
-//!
 //! Old locks and records, and each directory of prepared transactions, are handed to `transaction`. A keyspace in
 //! which nothing happens and nothing is due is left out.
 
@@ -183,10 +180,7 @@ impl Sweep {
         self.backlog += lead.dead.backlog();
         match begins_walk {
             true => self.walk_on(shard, budget, leads, rounds, env),
-            false => {
-                *budget = budget.saturating_sub(lead.dead.batch_len());
-                lead.tend(None, rounds, env);
-            }
+            false => lead.tend(None, rounds, env),
         }
         !is_learner && leads.of(shard, env).is_at_rest(env)
     }
@@ -207,14 +201,13 @@ impl Sweep {
         if lead.is_tending() {
             return self.walking.push_back(shard);
         }
-        let (mut found, found_earlier) = (Findings::default(), lead.dead.batch_len());
+        let mut found = Findings::default();
         let is_over = lead.dead.walk_on(shard, budget, &mut found, env);
         self.suspects.extend(found.suspects.into_iter().filter(|_| should_lead));
         self.expired.extend(found.expired.into_iter().filter(|_| should_lead).map(|key| (shard, key)));
         let stuck = found.stuck.into_iter().map(|key| Address { keyspace: shard.0, key });
         self.stuck.extend(stuck.filter(|_| should_lead && !env.base.pending.is_crowded()));
         if should_lead && (is_over || lead.dead.has_full_batch()) {
-            *budget = budget.saturating_sub(found_earlier);
             lead.tend(None, rounds, env);
         }
         if !is_over {

@@ -4,6 +4,7 @@ use super::*;
 use crate::limits::{STRONG_SWEEP_KEYS, STRONG_SWEEP_MS};
 use crate::node::Options;
 use crate::node::tests::{forward, options, terms};
+use gtstore_protocol::limits::REAPED_AT_ONCE;
 use gtstore_protocol::ring::Keyspace;
 use gtstore_protocol::types::{KeyspaceId, SectorId};
 use gtstore_protocol::wire::client::{DataRequest, Terms, Write};
@@ -41,7 +42,7 @@ fn a_pass_does_not_remove_the_batches_of_all_unfinished_walks_at_once() {
         let before = stored(&cluster);
         cluster.jump(STRONG_SWEEP_MS.1);
         let removed = before - stored(&cluster);
-        assert!(removed <= STRONG_SWEEP_KEYS + 2 * SHARD_KEYS, "{removed} keys in one step");
+        assert!(removed < REAPED_AT_ONCE + SHARD_KEYS, "{removed} keys in one step");
     }
     assert_eq!(stored(&cluster), 0);
 }
