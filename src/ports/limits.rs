@@ -174,8 +174,11 @@ pub(crate) const PASSWORD_CHECKS_MAX: usize = 64;
 /// Most of them from one host, so that a host which guesses leaves room for the others.
 pub(crate) const PASSWORD_CHECKS_PER_HOST_MAX: usize = 8;
 /// Most hosts that are remembered for a wrong password. Each login searches them. A forgotten one is checked at the
-/// usual priority once more.
-pub(crate) const GUESSERS_MAX: usize = 256;
+/// usual priority again.
+pub(crate) const MISTAKEN_HOSTS_MAX: usize = 256;
+/// After this many wrong passwords in a row, a host's checks get a low priority. On a busy machine they then take
+/// seconds, which one typing mistake should not cause.
+pub(crate) const GUESSER_MISTAKES: u8 = 3;
 
 /// Most watches at one node, on one connection, and over HTTP, where each takes a connection.
 pub(crate) const WATCHES_MAX: usize = 65_536;

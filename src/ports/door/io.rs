@@ -59,7 +59,7 @@ pub enum Output {
 pub enum Checker {
     /// Runs at the usual priority.
     Usual,
-    /// Runs at a low priority, for hosts whose last password was wrong.
+    /// Runs at a low priority, for hosts whose last few passwords were wrong.
     Guesses,
 }
 

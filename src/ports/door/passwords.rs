@@ -1,15 +1,17 @@
 //! The queue of passwords that wait for their slow hash. The shell computes it, on one thread for each
 //! [`Checker`].
 //!
-//! A host whose last password was wrong is a *guesser*. Guessers share a thread of low priority, so that they slow
-//! neither the loop nor the logins of other hosts. The other thread has the usual priority, so that an honest login
-//! does not starve on a busy machine.
+//! A host whose last few passwords were wrong is a *guesser*. Guessers share a thread of low priority, so that they
+//! slow neither the loop nor the logins of other hosts. The other thread has the usual priority, so that an honest
+//! login does not starve on a busy machine, even after a typing mistake.
 //!
 //! Hosts take turns. Equal logins from one host, as from a pool that connects, share a check. An unknown user takes as
 //! long as a known one.
 
 use super::{Checker, Context, Output};
-use crate::limits::{GUESSERS_MAX, PASSWORD_CHECKS_MAX, PASSWORD_CHECKS_PER_HOST_MAX};
+use crate::limits::{
+    GUESSER_MISTAKES, MISTAKEN_HOSTS_MAX, PASSWORD_CHECKS_MAX, PASSWORD_CHECKS_PER_HOST_MAX,
+};
 use gtstore_cluster::access::{PasswordHash, User};
 use gtstore_protocol::secret::Secret;
 use gtstore_protocol::types::ConnId;
@@ -24,8 +26,8 @@ pub(super) struct Passwords {
     queue: Vec<Check>,
     /// What each [`Checker`] is working on.
     running: [Option<Check>; Checker::ALL.len()],
-    /// The latest last.
-    guessers: VecDeque<IpAddr>,
+    /// Hosts and their wrong passwords in a row, up to [`GUESSER_MISTAKES`]. The latest last.
+    mistaken: VecDeque<(IpAddr, u8)>,
 }
 
 /// A password to check.
@@ -45,14 +47,14 @@ impl Passwords {
     pub(super) fn submit(&mut self, cx: &mut Context<'_>, check: Check) -> Vec<ConnId> {
         self.drop_unwanted(cx);
         // Room is tested first. Otherwise a full queue would tell at once whether a guess equals a waiting password.
-        let (is_guesser, own) = self.rank(check.host);
+        let (mistakes, own) = self.rank(check.host);
         if own >= PASSWORD_CHECKS_PER_HOST_MAX {
             return check.conns;
         }
         let mut displaced = Vec::new();
         if self.queue.len() >= PASSWORD_CHECKS_MAX {
             let last = self.queue.iter().enumerate().map(|(at, other)| (self.rank(other.host), at)).max();
-            match last.filter(|&(rank, _)| rank > (is_guesser, own + 1)) {
+            match last.filter(|&(rank, _)| rank > (mistakes, own + 1)) {
                 Some((_, at)) => displaced = self.queue.remove(at).conns,
                 None => return check.conns,
             }
@@ -69,10 +71,11 @@ impl Passwords {
     /// Takes the check that a checker has finished, and begins the next.
     pub(super) fn finish(&mut self, cx: &mut Context<'_>, by: Checker, is_right: bool) -> Option<Check> {
         let check = self.running[by as usize].take()?;
-        self.guessers.retain(|&host| host != check.host);
-        self.guessers.extend((!is_right).then_some(check.host));
-        if self.guessers.len() > GUESSERS_MAX {
-            self.guessers.pop_front();
+        let mistakes = GUESSER_MISTAKES.min(self.mistakes(check.host) + 1);
+        self.mistaken.retain(|&(host, _)| host != check.host);
+        self.mistaken.extend((!is_right).then_some((check.host, mistakes)));
+        if self.mistaken.len() > MISTAKEN_HOSTS_MAX {
+            self.mistaken.pop_front();
         }
         // The sort is stable: the host that was served goes to the end.
         self.queue.sort_by_key(|other| other.host == check.host);
@@ -81,9 +84,13 @@ impl Passwords {
         Some(check)
     }
 
-    /// Whether a host is a guesser, and how many of its checks wait. The highest gives way first.
-    fn rank(&self, host: IpAddr) -> (bool, usize) {
-        (self.guessers.contains(&host), self.queue.iter().filter(|check| check.host == host).count())
+    fn mistakes(&self, host: IpAddr) -> u8 {
+        self.mistaken.iter().find(|entry| entry.0 == host).map_or(0, |entry| entry.1)
+    }
+
+    /// A host's mistakes, and how many of its checks wait. The highest gives way first.
+    fn rank(&self, host: IpAddr) -> (u8, usize) {
+        (self.mistakes(host), self.queue.iter().filter(|check| check.host == host).count())
     }
 
     fn drop_unwanted(&mut self, cx: &Context<'_>) {
@@ -92,12 +99,13 @@ impl Passwords {
 
     /// Gives each idle checker the first check of its kind.
     fn begin(&mut self, cx: &mut Context<'_>) {
-        for (running, by) in self.running.iter_mut().zip(Checker::ALL) {
-            let is_its = |check: &Check| self.guessers.contains(&check.host) == (by == Checker::Guesses);
-            if running.is_none()
+        for by in Checker::ALL {
+            let is_its =
+                |check: &Check| (self.mistakes(check.host) == GUESSER_MISTAKES) == (by == Checker::Guesses);
+            if self.running[by as usize].is_none()
                 && let Some(at) = self.queue.iter().position(is_its)
             {
-                let Check { user, password, .. } = running.insert(self.queue.remove(at));
+                let Check { user, password, .. } = self.running[by as usize].insert(self.queue.remove(at));
                 let hash = user.as_ref().and_then(|user| user.password).unwrap_or(PasswordHash::NOBODY);
                 cx.out.push(Output::Check { by, hash, password: password.clone() });
             }
@@ -161,10 +169,27 @@ mod tests {
         assert_eq!(taken, 1 + PASSWORD_CHECKS_PER_HOST_MAX);
         assert!((100..600).all(|conn| bench.submit(conn, 2, "pool").is_empty()));
         assert_eq!(bench.finish(Usual, false), ("guess 0".to_owned(), 1));
-        assert_eq!(bench.finish(Usual, true), ("pool".to_owned(), 500), "while the guesses stand still");
+        assert_eq!(bench.finish(Usual, true), ("pool".to_owned(), 500));
+        assert_eq!([bench.finish(Usual, false).0, bench.finish(Usual, false).0], ["guess 1", "guess 2"]);
         assert!(bench.passwords.running[0].is_none());
-        assert_eq!(bench.finish(Guesses, true).0, "guess 1");
-        assert_eq!(bench.finish(Usual, true).0, "guess 2", "a right password ends it");
+        bench.submit(600, 3, "honest");
+        assert_eq!(bench.finish(Usual, true).0, "honest", "while the guesses stand still");
+        assert_eq!(bench.finish(Guesses, false).0, "guess 3");
+        assert_eq!(bench.finish(Guesses, true).0, "guess 4");
+        assert_eq!(bench.finish(Usual, true).0, "guess 5", "a right password ends it");
+    }
+
+    #[test]
+    fn a_login_after_typing_mistakes_keeps_the_usual_priority_and_its_turn() {
+        let mut bench = Bench::default();
+        for (conn, password) in (0..).zip(["secrte", "Secret", "secret"]) {
+            bench.submit(conn, 1, password);
+        }
+        assert_eq!(bench.finish(Usual, false).0, "secrte");
+        bench.submit(3, 2, "one");
+        bench.submit(4, 2, "other");
+        assert_eq!(bench.finish(Usual, false).0, "Secret");
+        assert_eq!([(); 3].map(|()| bench.finish(Usual, true).0), ["one", "secret", "other"]);
     }
 
     #[test]
