@@ -112,7 +112,8 @@ for benchmark in "${benchmarks[@]}"; do
   [[ $benchmark == bench/soak.sh* ]] && at_once=1 || at_once=3
   while [ ${#running[@]} -ge "$at_once" ]; do
     sleep 0.1
-    mapfile -t running < <(for pid in "${running[@]}"; do [ ! -d "/proc/$pid" ] || echo "$pid"; done)
+    # No process substitution here: bash can wait for ever for a command that gets the pid of an earlier one.
+    for at in "${!running[@]}"; do [ -d "/proc/${running[at]}" ] || unset 'running[at]'; done
   done
   run "$benchmark" &
   running+=($!)
