@@ -117,7 +117,8 @@ for application in "${applications[@]}"; do
   [[ ${#wanted[@]} = 0 || " ${wanted[*]} " == *" ${words[0]} "* ]] || continue
   while [ ${#running[@]} -ge $at_once ]; do
     sleep 0.1
-    mapfile -t running < <(for pid in "${running[@]}"; do [ ! -d "/proc/$pid" ] || echo "$pid"; done)
+    # No process substitution here: bash can wait for ever for a command that gets the pid of an earlier one.
+    for at in "${!running[@]}"; do [ -d "/proc/${running[at]}" ] || unset 'running[at]'; done
   done
   run "${words[@]}" &
   running+=($!) expected=$((expected + 1))
