@@ -14,9 +14,6 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 P99_MS_MAX = 300
-# Then latency is not judged, so a command that a stalled node has let time out is sent again.
-IS_SMOKE = bool(os.environ.get("GTSTORE_BENCH_SMOKE"))
-TIMED_OUT = ("-CLUSTERDOWN", "-ERR outcome unknown")
 # The bystander's pause between two commands, in seconds.
 GAP = 0.002
 # A server that keeps more than this for one subscriber has no limit.
@@ -98,10 +95,7 @@ def measure(name: str, abuse: Callable[[int], str], port: int, seconds: float) -
         while not times_ms or not abusing.done():
             for command in ("SET", "bystander", "value"), ("GET", "bystander"):
                 began = time.monotonic()
-                reply = bystander.ask(*command)
-                while IS_SMOKE and reply.startswith(TIMED_OUT):
-                    reply = bystander.ask(*command)
-                if reply.startswith("-"):
+                if (reply := bystander.ask(*command)).startswith("-"):
                     sys.exit(f"{name}: the other client's {command[0]} got {reply}")
                 times_ms.append((time.monotonic() - began) * 1000)
                 time.sleep(GAP)
@@ -120,7 +114,7 @@ def main() -> None:
     abuses["silent subscriber"] = never_read
     print(f"{'abuse':17} times commands  p50 ms  p99 ms  max ms  last error")
     worst = max(measure(name, abuse, int(sys.argv[1]), float(sys.argv[2])) for name, abuse in abuses.items())
-    if worst >= P99_MS_MAX and not IS_SMOKE:
+    if worst >= P99_MS_MAX and not os.environ.get("GTSTORE_BENCH_SMOKE"):
         sys.exit(f"a p99 has reached {P99_MS_MAX} ms")
 
 

@@ -54,15 +54,12 @@ impl Person<'_> {
     /// Sends a request to either copy until it is decided. One response in ten is taken to be lost.
     fn send(&mut self, path: &str, body: &Value) -> (u16, Value) {
         loop {
-            // All people sign up at once, and are served one at a time. The timeout restarts while others finish.
-            let signed_up = self.counts.signed_up.load(Relaxed);
             let response = wait_until(path, || {
                 let response = self.copies[self.below(2) as usize].send(path, body);
                 self.counts.repeated.fetch_add(u64::from(response.0 == 503), Relaxed);
-                let has_advanced = path == "/addUser" && self.counts.signed_up.load(Relaxed) > signed_up;
-                (response.0 != 503 || has_advanced).then_some(response)
+                (response.0 != 503).then_some(response)
             });
-            if response.0 != 503 && self.below(10) > 0 {
+            if self.below(10) > 0 {
                 return response;
             }
         }
