@@ -4,7 +4,8 @@
 //!
 //! | file | owns |
 //! |---|---|
-//! | `network.rs` | the keys, and every change as a transaction |
+//! | `network.rs` | the keys, and changes of them as transactions |
+//! | `sign_ups.rs` | unique names, with one transaction for several sign-ups |
 //! | `web.rs` | the routes, and who may call them |
 //! | `changes.rs` | the watch that keeps open pages up to date |
 //! | `erasure.rs` | "erase me", which outlives a crash |
@@ -19,6 +20,7 @@ mod changes;
 mod erasure;
 mod network;
 mod samples;
+mod sign_ups;
 mod web;
 
 use gtstore::client::{Credentials, Durability, Error, ErrorKind, Reason, SharedStore, Store, StoreOptions};
@@ -105,8 +107,9 @@ fn run(args: &getopts::Matches) -> Result<(), Box<dyn std::error::Error>> {
     };
 
     let server = web::serve(addr, args.opt_strs("http-host"), network.clone()).map_err(cannot_listen)?;
-    let watching = network.clone();
+    let (watching, signing_up) = (network.clone(), network.clone());
     std::thread::spawn(move || watching.changes.follow(&watching.store));
+    std::thread::spawn(move || sign_ups::work(&signing_up));
     std::thread::spawn(move || erasure::work(&network));
     println!("listening on http://{addr}");
     Ok(server.join()?)

@@ -14,20 +14,19 @@
 //! and a change that finds its work done succeeds: after any failure, the same call can be made again.
 
 use crate::changes::Changes;
+use crate::sign_ups::SignUps;
 use gtstore::client::{
     Bytes, ClientReply, ClientRequest, ClusterStatus, Draft, Error, ErrorKind, SharedStore, Store, Target,
 };
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
 
 pub const ALL_USERS: &str = "all_users";
 pub const ERASURES: &str = "erasures";
-const NAME_CHARS_MAX: usize = 40;
 const POST_CHARS_MAX: usize = 500;
 /// Entries of a list, which is one value and is read whole.
-const LIST_MAX: usize = 5000;
+pub const LIST_MAX: usize = 5000;
 /// A timeline reads [`TIMELINE_POSTS`] posts of each followed user.
 const FOLLOWS_MAX: usize = 200;
 const TIMELINE_POSTS: usize = 30;
@@ -64,69 +63,43 @@ pub struct Record {
     pub written_ms: Option<u64>,
 }
 
+/// The ids that unfinished erasures name.
+pub struct ErasedIds(BTreeSet<String>);
+
+impl ErasedIds {
+    /// Fails for one of these ids: its erasure would delete whatever is stored there meanwhile.
+    pub fn refuse(&self, id: &str) -> Result<(), Problem> {
+        if self.0.contains(id) {
+            return Err(Problem::Clash(format!("The id {id} is being erased.")));
+        }
+        Ok(())
+    }
+}
+
 pub struct Network {
     pub store: SharedStore,
     pub changes: Changes,
+    pub sign_ups: SignUps,
     /// Held by every change of `all_users`. Without turns, a deletion would lose to each of a stream of sign-ups, which
     /// have less to read. Only the transaction makes names unique: another copy of the program has its own turns.
-    all_users_turn: Mutex<Names>,
-}
-
-/// Users' names in lower case, by id. Sign-ups that wait for their turn together share these reads.
-#[derive(Default)]
-struct Names {
-    read_since: Option<Instant>,
-    by_user: BTreeMap<String, String>,
+    all_users_turn: Mutex<()>,
 }
 
 impl Network {
     pub fn new(store: SharedStore) -> Self {
-        Self { store, changes: Changes::default(), all_users_turn: Mutex::default() }
-    }
-
-    /// Adds a user, unless another has that name in any mix of capitals.
-    pub fn sign_up(&self, user: &str, name: &str) -> Result<(), Problem> {
-        let name = name.split_whitespace().collect::<Vec<_>>().join(" ");
-        check_text("A name", &name, NAME_CHARS_MAX)?;
-        // A repeat need not wait for a turn. And without a cluster, all fail here at once, not one after the other.
-        if self.store.get(user)?.value().is_some_and(|stored| *stored == name) {
-            return Ok(());
+        Self {
+            store,
+            changes: Changes::default(),
+            sign_ups: SignUps::default(),
+            all_users_turn: Mutex::default(),
         }
-        let asked = Some(Instant::now());
-        let mut names = self.take_turn();
-        if names.read_since < asked {
-            *names = Names { read_since: Some(Instant::now()), by_user: BTreeMap::new() };
-        }
-        names.by_user.remove(user);
-        self.change(|keys| {
-            self.refuse_erased(keys, user)?;
-            match keys.get(user)? {
-                Some(stored) if stored == name => return Ok(()),
-                Some(_) => return Err(Problem::Clash(format!("The id {user} is taken."))),
-                None => {}
-            }
-            // The prompt keeps no index of names, so all are read. If somebody signs up meanwhile, `all_users`
-            // changes, and this closure runs again for the newcomers.
-            let others = entries(keys.get(ALL_USERS)?);
-            let unread: Vec<_> =
-                others.iter().filter(|&id| !names.by_user.contains_key(id)).cloned().collect();
-            names
-                .by_user
-                .extend(self.read(&unread)?.into_iter().map(|other| (other.id, other.text.to_lowercase())));
-            let lower = name.to_lowercase();
-            if others.iter().any(|other| names.by_user.get(other) == Some(&lower)) {
-                return Err(Problem::Clash(format!("The name {name} is taken.")));
-            }
-            keys.put(user, name.as_str());
-            enlist(keys, ALL_USERS, user, LIST_MAX)
-        })
     }
 
     pub fn post(&self, user: &str, post: &str, text: &str) -> Result<(), Problem> {
         check_text("A post", text, POST_CHARS_MAX)?;
         self.change(|keys| {
             require(keys, user)?;
-            self.refuse_erased(keys, post)?;
+            self.erased_ids(keys)?.refuse(post)?;
             if let Some(stored) = keys.get(post)? {
                 let is_repeat = stored == text && keys.get(author_of(post))?.is_some_and(|by| by == user);
                 return if is_repeat {
@@ -229,13 +202,12 @@ impl Network {
         Ok(records)
     }
 
-    /// Fails if an unfinished erasure names this id: it would delete whatever is stored there meanwhile.
-    fn refuse_erased(&self, keys: &mut Draft<'_>, id: &str) -> Result<(), Problem> {
+    /// The transaction runs again if an erasure begins before its commit.
+    pub fn erased_ids(&self, keys: &mut Draft<'_>) -> Result<ErasedIds, Error> {
         let lists: Vec<_> = entries(keys.get(ERASURES)?).iter().map(|erasure| ids_of(erasure)).collect();
-        if self.read(&lists)?.iter().any(|list| list.text.split(',').any(|other| other == id)) {
-            return Err(Problem::Clash(format!("The id {id} is being erased.")));
-        }
-        Ok(())
+        Ok(ErasedIds(
+            self.read(&lists)?.into_iter().flat_map(|list| entries(Some(list.text.into()))).collect(),
+        ))
     }
 
     /// Fails unless the cluster serves the keyspace.
@@ -258,12 +230,8 @@ impl Network {
     ) -> Result<T, E> {
         // Without a cluster, all fail here at once, not one after the other.
         self.check()?;
-        let _turn = self.take_turn();
+        let _turn = self.all_users_turn.lock().unwrap_or_else(PoisonError::into_inner);
         self.change(work)
-    }
-
-    fn take_turn(&self) -> MutexGuard<'_, Names> {
-        self.all_users_turn.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -301,7 +269,7 @@ pub fn is_id(id: &str, kind: &str) -> bool {
     (1..=40).contains(&number.len()) && number.bytes().all(|digit| digit.is_ascii_digit())
 }
 
-fn check_text(what: &str, text: &str, chars_max: usize) -> Result<(), Problem> {
+pub fn check_text(what: &str, text: &str, chars_max: usize) -> Result<(), Problem> {
     let has_control = text.chars().any(|letter| letter.is_control() && !matches!(letter, '\n' | '\t'));
     if text.trim().is_empty() || text.chars().count() > chars_max || has_control {
         return Err(Problem::Invalid(format!(

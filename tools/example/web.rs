@@ -2,6 +2,7 @@
 
 use crate::erasure::{self, State};
 use crate::network::{self, ALL_USERS, Network, Problem, Record, followers_of, follows_of, is_id, posts_of};
+use crate::sign_ups;
 use gtstore::client::{Error, ErrorKind, Health};
 use oxhttp::model::{Body, HeaderValue, Request, Response, StatusCode, Version};
 use oxhttp::{ListeningServer, Server};
@@ -62,7 +63,7 @@ fn route(network: &Network, request: &mut Request<Body>) -> Result<Response<Body
             reply = profile(network, user()?)?;
             reply["posts"] = posts_by(network, user()?)?.into();
         }
-        ("POST", "/addUser") => network.sign_up(user()?, input.text("userName")?)?,
+        ("POST", "/addUser") => sign_ups::sign_up(network, user()?, input.text("userName")?)?,
         ("POST", "/addPost") => {
             network.post(user()?, input.id("postId", "post")?, input.text("postContent")?)?;
         }

@@ -6,11 +6,12 @@ use crate::common::cluster::Cluster;
 use crate::common::process::{Port, Process};
 use crate::common::secure::{gtstore, printed, text};
 use crate::common::wait_until;
-use gtstore::client::Store;
+use gtstore::client::{Op, Store, Transaction};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
+use std::sync::Barrier;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_gtstore-social");
 
@@ -250,6 +251,39 @@ fn a_repeated_request_changes_nothing_and_a_wrong_one_is_refused() {
         |user| social.until_decided("/eraseUser", &json!({ "userId": user, "erasureId": "erasure_1" })).0;
     assert_eq!(["user_1", "user_1", "user_2"].map(erase), [200, 200, 409]);
     assert_eq!(social.column("/getAllUsers", "userName"), ["Bob"]);
+}
+
+#[test]
+fn sign_ups_that_arrive_together_share_a_transaction_but_no_name_or_id() {
+    let cluster = Cluster::new(1, 1);
+    let social = &Social::start(&cluster, &[]);
+    // Of each four, two want one name and two want one id.
+    let wishes = (0..100).map(|number| match number % 4 {
+        0 => (format!("user_{number}"), format!("Twin {number}")),
+        1 => (format!("user_{number}"), format!("TWIN {}", number - 1)),
+        _ => (format!("user_{}", number / 2 * 2), format!("Single {number}")),
+    });
+    let (wishes, start): (Vec<_>, _) = (wishes.collect(), &Barrier::new(100));
+    let statuses: Vec<_> = std::thread::scope(|scope| {
+        let threads = wishes.iter().map(|(user, name)| {
+            scope.spawn(move || {
+                start.wait();
+                social.sign_up(user, name)
+            })
+        });
+        threads.collect::<Vec<_>>().into_iter().map(|thread| thread.join().unwrap()).collect()
+    });
+    assert!(statuses.chunks(2).all(|pair| matches!(pair, [200, 409] | [409, 200])), "{statuses:?}");
+
+    let granted = wishes.into_iter().zip(statuses).filter(|&(_, status)| status == 200);
+    let granted: BTreeMap<_, _> = granted.map(|(wish, _)| wish).collect();
+    let mut store = cluster.store_in("sharded", 0);
+    let mut stored = contents(&mut store);
+    assert_eq!(stored.remove("all_users").unwrap().split_terminator(',').count(), 50);
+    assert_eq!(stored, granted);
+    let reads = granted.keys().map(Op::get).fold(Transaction::new(), Transaction::then);
+    let versions: BTreeSet<_> = store.commit(reads).unwrap().ops.iter().map(|read| read.version).collect();
+    assert!(versions.len() < granted.len(), "each sign-up had a transaction of its own");
 }
 
 #[test]
