@@ -67,6 +67,17 @@ await() {
   done
 }
 
+# await_place MAX: waits until fewer than MAX of the background jobs in `running` are left.
+running=()
+await_place() {
+  local at
+  while [ ${#running[@]} -ge "$1" ]; do
+    sleep 0.1
+    # No process substitution here: bash can wait for ever for a command that gets the pid of an earlier one.
+    for at in "${!running[@]}"; do [ -d "/proc/${running[at]}" ] || unset 'running[at]'; done
+  done
+}
+
 # descendants PID: the processes below one.
 descendants() {
   local child children=()

@@ -104,15 +104,10 @@ run() {
 }
 
 # Three at a time, since they mostly wait for servers.
-running=()
 for benchmark in "${benchmarks[@]}"; do
   [[ $benchmark == *"${1-}"* ]] || continue
   [[ $benchmark == bench/soak.sh* ]] && at_once=1 || at_once=3
-  while [ ${#running[@]} -ge "$at_once" ]; do
-    sleep 0.1
-    # No process substitution here: bash can wait for ever for a command that gets the pid of an earlier one.
-    for at in "${!running[@]}"; do [ -d "/proc/${running[at]}" ] || unset 'running[at]'; done
-  done
+  await_place "$at_once"
   run "$benchmark" &
   running+=($!)
 done

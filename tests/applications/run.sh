@@ -110,16 +110,12 @@ run() {
     "$([ $result = ok ] || { echo && tail -n 40 "$dir/$1.txt" | cut -c-300 | sed 's/^/    /'; })"
 }
 
-running=() turn=0 expected=0
+turn=0 expected=0
 for application in "${applications[@]}"; do
   read -ra words <<<"$application"
   turn=$((turn + 1))
   [[ ${#wanted[@]} = 0 || " ${wanted[*]} " == *" ${words[0]} "* ]] || continue
-  while [ ${#running[@]} -ge $at_once ]; do
-    sleep 0.1
-    # No process substitution here: bash can wait for ever for a command that gets the pid of an earlier one.
-    for at in "${!running[@]}"; do [ -d "/proc/${running[at]}" ] || unset 'running[at]'; done
-  done
+  await_place "$at_once"
   run "${words[@]}" &
   running+=($!) expected=$((expected + 1))
 done
