@@ -204,6 +204,16 @@ mod tests {
     }
 
     #[test]
+    fn a_guesser_gives_way_before_a_host_with_more_waiting_checks() {
+        let mut bench = Bench::default();
+        (0..5).for_each(|conn| drop(bench.submit(conn, 99, &format!("guess {conn}"))));
+        (0..GUESSER_MISTAKES).for_each(|_| drop(bench.finish(Usual, false)));
+        // Guess 3 is being checked, and guess 4 waits.
+        let mut submit = |conn| bench.submit(conn, (conn % 20) as u8, &format!("honest {conn}"));
+        assert_eq!((5..200).map(&mut submit).find(|displaced| !displaced.is_empty()), Some(vec![ConnId(4)]));
+    }
+
+    #[test]
     fn the_passwords_of_closed_connections_are_not_checked() {
         let mut bench = Bench::default();
         (0..5).for_each(|conn| drop(bench.submit(conn, 1, &format!("password {conn}"))));
