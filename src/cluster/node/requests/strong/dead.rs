@@ -148,8 +148,8 @@ impl DeadKeys {
         true
     }
 
-    /// The keys for a checkpoint. Some may have been written since. None are taken if other shards have just removed a
-    /// full batch; a later checkpoint or walk then has them.
+    /// The keys for a checkpoint. Some may have been written since. None are taken if other shards have just taken
+    /// [`REAPED_AT_ONCE`]; a later checkpoint or walk then has them.
     pub(super) fn take_batch(&mut self, pace: &mut RemovalPace, now: Instant) -> Vec<Key> {
         if now >= pace.until {
             *pace = RemovalPace { taken: 0, until: now.after_ms(STRONG_SWEEP_MS.0) };
