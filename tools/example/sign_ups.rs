@@ -2,7 +2,7 @@
 //! transaction.
 
 use crate::network::{ALL_USERS, LIST_MAX, Network, Problem, check_text, enlist, entries};
-use gtstore::client::{Draft, Error, ErrorKind};
+use gtstore::client::{Bytes, Draft, Error, ErrorKind};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::mpsc::{self, Sender};
 use std::sync::{Condvar, Mutex, PoisonError};
@@ -85,8 +85,13 @@ fn decide(
         listed.iter().filter_map(|user| names.get(user)).map(|name| name.to_lowercase()).collect();
     let add = |SignUp { user, name, .. }: &SignUp| {
         erased.refuse(user)?;
-        match names.get(user) {
-            Some(stored) if stored == name => return Ok(()),
+        // An id that is listed without a name would leave the list as it is, so the transaction must read its key.
+        let stored = match names.get(user) {
+            None if listed.contains(user) => keys.get(user)?,
+            known => known.cloned().map(Bytes::from),
+        };
+        match stored {
+            Some(stored) if stored == *name => return Ok(()),
             Some(_) => return Err(Problem::Clash(format!("The id {user} is taken."))),
             None => {}
         }
