@@ -10,6 +10,8 @@ bin=${GTSTORE_BIN:-target/release}
 for program in gtstore gtstore-manager gtstore-storage gtstore-load; do
   [ -x "$bin/$program" ] || { echo "$bin/$program is not there: cargo build --release" >&2; exit 1; }
 done
+# A version manager's `python3` is a script that starts dozens of processes, and `await` may call it often.
+if python=$(python3 -c 'import sys; print(sys.executable)' 2>/dev/null); then hash -p "$python" python3; fi
 top=$(mktemp -d)
 # The user's own login is for another cluster.
 export GTSTORE_CONFIG=$top/config
