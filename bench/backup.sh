@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures a backup and a restore of three nodes, and what clients feel of the backup.
 #
-#   bench/backup.sh [--keys 1000000] [--eventual] [--rate 5000] [--rounds 3] [--seconds 3]
+#   bench/backup.sh [--keys 1000000] [--eventual] [--rate 5000] [--rounds 3] [--seconds 3] [--sectors 1024]
 #
 # Fills a strong keyspace, or an eventual one, with random values of 100 bytes. Prints the time, CPU time and peak
 # memory of a backup, and of its restore into a new cluster; the size of the next run after 1 % of the keys have
@@ -12,7 +12,7 @@ cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
 
-keys=1000000 kind=(--strong) rate=5000 rounds=3 seconds=3
+keys=1000000 kind=(--strong) rate=5000 rounds=3 seconds=3 sectors=1024
 while [ $# -gt 0 ]; do
   case "$1" in
     --eventual) kind=() && shift && continue ;;
@@ -20,13 +20,14 @@ while [ $# -gt 0 ]; do
     --rate) rate=$(number --rate "${2-}") ;;
     --rounds) rounds=$(number --rounds "${2-}") ;;
     --seconds) seconds=$(number --seconds "${2-}") ;;
+    --sectors) sectors=$(number --sectors "${2-}") ;;
     *) usage ;;
   esac
   shift 2
 done
 
 start_cluster() {
-  start_manager manager --rep 3
+  start_manager manager --rep 3 --sectors "$sectors"
   for node in 1 2 3; do start_node "$node"; done
   await_nodes 3
 }

@@ -1,22 +1,23 @@
 #!/usr/bin/env bash
-# Counts the instructions that three nodes run for a put and for a get, outside the kernel. Unlike CPU time, the count
+# Counts the instructions that all nodes run for a put and for a get, outside the kernel. Unlike CPU time, the count
 # hardly depends on other work on the machine. Needs valgrind and python3.
 #
-#   bench/instructions.sh [--ops 60000] [--keys 3000] [--pipeline 16] [--strong] [--profiles DIR]
+#   bench/instructions.sh [--ops 60000] [--keys 3000] [--pipeline 16] [--nodes 3] [--strong] [--profiles DIR]
 #
-# The keyspace has `os` durability and values of 100 bytes. --profiles keeps the files for callgrind_annotate, which
-# wants the programs of `cargo build --profile profiling` in GTSTORE_BIN.
+# The keyspace has `os` durability, a copy on each node, and values of 100 bytes. --profiles keeps the files for
+# callgrind_annotate, which wants the programs of `cargo build --profile profiling` in GTSTORE_BIN.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
 
-ops=60000 keys=3000 pipeline=16 kind=() profiles=$dir
+ops=60000 keys=3000 pipeline=16 copies=3 kind=() profiles=$dir
 while [ $# -gt 0 ]; do
   case $1 in
     --ops) ops=$(number "$1" "${2-}"); shift ;;
     --keys) keys=$(number "$1" "${2-}"); shift ;;
     --pipeline) pipeline=$(number "$1" "${2-}"); shift ;;
+    --nodes) copies=$(number "$1" "${2-}"); shift ;;
     --strong) kind=(--strong) ;;
     --profiles) [ -d "${2-}" ] || usage; profiles=$2; shift ;;
     *) usage ;;
@@ -24,10 +25,10 @@ while [ $# -gt 0 ]; do
   shift
 done
 
-start_manager manager --http off --sectors 64
+start_manager manager --http off --sectors 64 --rep "$copies"
 servers_with=(valgrind -q --tool=callgrind "--callgrind-out-file=$dir/counts-%p")
-for node in node-{1,2,3}; do start_node "$node" --http off; done
-await_nodes 3
+for node in $(seq "$copies"); do start_node "node-$node" --http off; done
+await_nodes "$copies"
 nodes=("${started[@]:1}")
 "$bin/gtstore" keyspace create bench --durability os "${kind[@]}" >/dev/null
 
@@ -49,8 +50,8 @@ count() {
 }
 
 # Valgrind translates code when it first runs, and a node that stalls for that refuses requests. So the first fill only
-# warms up.
-load --fill --ratio 1 --ops "$keys" 2>/dev/null || true
+# warms up, with both kinds of request.
+load --fill --ratio 0.5 --ops "$keys" 2>/dev/null || true
 load --fill --ratio 1 --ops "$keys"
 count put 0
 count get 1
