@@ -97,6 +97,7 @@ const REGRESSIONS: &[(u64, &str)] = &[
     ),
     (53289, "the simulator damaged two members: a node's clone, and the node under a new identity"),
     (76413, "a restored node kept deleted keys, because its peer had inherited a doubt about other shards"),
+    (97257, "as 76413, by a doubt that the peer had inherited from that node, after both had restarted"),
 ];
 
 /// The same for runs with a strong keyspace.

@@ -235,7 +235,7 @@ impl Node {
                 base.reply(asker, ClusterReply::Time { asked, wall: base.now.wall });
             }
             PeerRequest::AskClusterTime(asked) => self.relay_time(asker, asked),
-            PeerRequest::Doubt { place } => replica.inherit_doubt(asker, place, base)?,
+            PeerRequest::Doubt { place } => replica.inherit_doubt(asker, from, place, base)?,
             PeerRequest::Agree(places) => {
                 let reply = replica.confirm_candidates(from, &places, base);
                 base.reply(asker, reply);

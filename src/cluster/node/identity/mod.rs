@@ -11,7 +11,7 @@
 //! file    | block | the same block again |
 //! block   | slot | past | stop | zeros |
 //! slot    | magic u64 | cluster u128 | node u32 | disk u128 | incarnation u32 | boot u64 | starts u32
-//!         | lacks synced writes u32 (0, 1) | crc32c u32 |
+//!         | lacks synced writes u32 (0 none, 1 any, 1 + N those that node N lacked) | crc32c u32 |
 //! past    | count u32 | former incarnations, the latest first: incarnation u32, log position u64 | crc32c u32 |
 //! stop    | after an orderly stop: log position u64 | low half of the XXH3-64 of the block so far u32 |
 //! ```
@@ -64,13 +64,37 @@ pub struct Identity {
     pub starts: u32,
     /// The machine's last boot in which no shard was in doubt. Until a reboot, even unsynced writes are intact.
     pub boot_id: u64,
-    /// Even synced writes may be missing, until the shards have been compared with all other owners. The directory was
-    /// restored from a snapshot, or was sent a `sync` shard that is in doubt.
-    pub lacks_synced: bool,
+    /// Even synced writes may be missing, until the shards have been compared with all other owners.
+    pub lacks_synced: Option<Lack>,
     /// Former incarnations, the latest first.
     pub former: Vec<Lived>,
     /// The node has stopped in order, with no shard in doubt, and its log synced at least up to this position.
     pub stopped_at: Option<u64>,
+}
+
+/// Which synced writes a directory may lack.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Lack {
+    /// Those that this node lacked when it sent `sync` shards that were in doubt.
+    InheritedFrom(NodeId),
+    /// Any: the directory was restored from a snapshot, or several nodes have sent it such shards.
+    Any,
+}
+
+impl Lack {
+    /// Earlier releases read every number but 0 as `Any`.
+    fn encode(lack: Option<Self>) -> u32 {
+        lack.map_or(0, |lack| match lack {
+            Self::InheritedFrom(node) => node.0.checked_add(1).unwrap_or(1),
+            Self::Any => 1,
+        })
+    }
+
+    fn decode(number: u32) -> Option<Self> {
+        number
+            .checked_sub(1)
+            .map(|node| if node == 0 { Self::Any } else { Self::InheritedFrom(NodeId(node)) })
+    }
 }
 
 /// An identity with a new incarnation, and the data that earlier incarnations may have lost.
@@ -217,7 +241,7 @@ impl Identity {
         out.u32(self.incarnation.0);
         out.u64(self.boot_id);
         out.u32(self.starts);
-        out.u32(self.lacks_synced.into());
+        out.u32(Lack::encode(self.lacks_synced));
         sealed(out)
     }
 
@@ -255,8 +279,8 @@ impl Identity {
         let boot_id = reader.u64()?;
         let (starts, lacks_synced) = match (reader.u32()?, reader.u32()?) {
             // In format 1 these bytes are the second half of the boot id.
-            _ if magic == MAGIC_1 => (incarnation.0, false),
-            (starts, flag) => (starts, flag != 0),
+            _ if magic == MAGIC_1 => (incarnation.0, None),
+            (starts, lack) => (starts, Lack::decode(lack)),
         };
         let checked = bytes.len().saturating_sub(4);
         if reader.u32()? != crc32c::crc32c(bytes.get(..checked).unwrap_or_default()) {

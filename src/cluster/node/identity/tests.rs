@@ -27,6 +27,16 @@ fn a_damaged_identity_is_never_taken_for_another() {
     }
 }
 
+#[test]
+fn the_identity_keeps_which_synced_writes_it_may_lack() {
+    let from = |node| Some(Lack::InheritedFrom(NodeId(node)));
+    for (lacks_synced, number) in [(None, 0), (Some(Lack::Any), 1), (from(1), 2), (from(700), 701)] {
+        let identity = Identity { lacks_synced, ..Identity::default() };
+        assert_eq!(identity.encode()[SLOT_BYTES - 8..][..4], u32::to_le_bytes(number));
+        assert_eq!(Identity::decode(&identity.encode()), Ok(identity));
+    }
+}
+
 /// Starts with the random seed `chance`, and returns the new identity.
 fn raise_with(disk: &mut SimDisk, chance: u128) -> Result<Identity, String> {
     Identity::raise(disk, chance, 1, Planted::NONE).map(|raised| raised.identity)

@@ -16,7 +16,7 @@
 use super::hints::kind_of;
 use super::{FRAME_SHELF, Replica};
 use crate::node::base::{Asker, Base};
-use crate::node::identity::Raised;
+use crate::node::identity::{Lack, Raised};
 use crate::node::view::View;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
@@ -67,7 +67,12 @@ struct Missed {
 impl Trust {
     pub(super) fn new(raised: &Raised) -> Self {
         let &Raised { lost_memory, lost_unsynced, .. } = raised;
-        Self { lost_memory, lost_unsynced, lost_synced: raised.identity.lacks_synced, ..Self::default() }
+        Self {
+            lost_memory,
+            lost_unsynced,
+            lost_synced: raised.identity.lacks_synced.is_some(),
+            ..Self::default()
+        }
     }
 
     /// A peer knows a later state of this directory. All shards are in doubt, and if the peer is ahead those shared
@@ -242,14 +247,25 @@ impl Replica {
     }
 
     /// A shard that is being streamed here is in doubt at its source, and so is here.
-    pub fn inherit_doubt(&mut self, to: Asker, place: Place, base: &mut Base) -> Result<(), Refusal> {
+    pub fn inherit_doubt(
+        &mut self,
+        to: Asker,
+        source: NodeId,
+        place: Place,
+        base: &mut Base,
+    ) -> Result<(), Refusal> {
         let durability = base.view.check_owner(place, None)?;
         if self.next_identity.is_some() {
             return Err(Refusal::Overloaded);
         }
         self.trust.doubt(place.shard());
         // The doubt must survive a restart, so the identity has to name another boot.
-        let lacks_synced = self.identity.lacks_synced || durability == Durability::Sync;
+        let inherited = Lack::InheritedFrom(source);
+        let lacks_synced = match self.identity.lacks_synced {
+            before if durability != Durability::Sync => before,
+            Some(before) if before != inherited => Some(Lack::Any),
+            Some(_) | None => Some(inherited),
+        };
         if self.identity.boot_id == base.options.boot_id || lacks_synced != self.identity.lacks_synced {
             (self.identity.boot_id, self.identity.lacks_synced) = (!base.options.boot_id, lacks_synced);
             self.store_identity(base);
@@ -275,7 +291,7 @@ impl Replica {
         let is_current = trust.outdated.is_empty() && !trust.awaits_table(&base.view);
         let begins_sync = is_current && !std::mem::replace(&mut trust.is_syncing, true);
         // The next start must doubt synced data, too, whichever peers it meets.
-        if !std::mem::replace(&mut self.identity.lacks_synced, true) || begins_sync {
+        if self.identity.lacks_synced.replace(Lack::Any) != Some(Lack::Any) || begins_sync {
             self.store_identity(base);
         } else if trust.is_syncing && self.engine.is_durable(self.identity_ticket, Durability::Sync) {
             trust.caught_up.extend(trust.missed.iter().map(|(&peer, missed)| (peer, missed.lived)));
@@ -289,11 +305,12 @@ impl Replica {
     pub fn record_end_of_doubts(&mut self, base: &mut Base) {
         let is_over =
             self.trust.doubted.as_ref().is_some_and(BTreeSet::is_empty) && self.trust.missed.is_empty();
-        let is_recorded = self.identity.boot_id == base.options.boot_id && !self.identity.lacks_synced;
+        let is_recorded =
+            self.identity.boot_id == base.options.boot_id && self.identity.lacks_synced.is_none();
         if is_over && !is_recorded && self.next_identity.is_none() {
             self.trust.owned = None;
             self.trust.caught_up.values().for_each(|&lived| self.identity.learn(lived));
-            (self.identity.boot_id, self.identity.lacks_synced) = (base.options.boot_id, false);
+            (self.identity.boot_id, self.identity.lacks_synced) = (base.options.boot_id, None);
             self.store_identity(base);
         }
     }
@@ -323,14 +340,15 @@ impl Replica {
         self.engine.rebuilding().chain(doubted.iter().flatten().chain(outdated).chain(unreaped).copied())
     }
 
-    /// Whether the shards that are shared with a peer lack no synced write, as far as is known. An inherited doubt
-    /// about another shard does not count, or a restored peer would keep its deleted keys. A restored node's table may
-    /// be too old to tell which shards are shared.
+    /// Whether the shards that are shared with a peer lack no synced write, as far as is known. A doubt that was
+    /// inherited from that peer, or about another shard, does not count: a restored peer would keep its deleted keys.
+    /// A restored node's table may be too old to tell which shards are shared.
     pub fn is_sound_for(&self, peer: NodeId, view: &View) -> bool {
         let trust = &self.trust;
         let spares_peer = |doubted: &BTreeSet<Shard>| !doubted.iter().any(|&shard| view.shares(shard, peer));
         let is_unaffected = || !trust.is_restored() && trust.doubted.as_ref().is_some_and(spares_peer);
-        trust.missed.is_empty() && (!self.identity.lacks_synced || is_unaffected())
+        let is_harmless = |lack| lack == Lack::InheritedFrom(peer) || is_unaffected();
+        trust.missed.is_empty() && self.identity.lacks_synced.is_none_or(is_harmless)
     }
 
     /// This directory's incarnations as they are named to a peer, the present one first.

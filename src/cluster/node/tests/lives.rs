@@ -214,21 +214,52 @@ fn a_restored_copy_that_only_a_new_owner_is_ahead_of_waits_for_the_other_holder(
     assert!(!is_outdated(&mut stage));
 }
 
+/// Node 1 is sent a shard in doubt by each of `sources`. Its other owners are node 3 and `owner`.
+fn inheriting(sources: &[u32], owner: u32) -> Stage {
+    let mut table = table(1, settled(&[1, 2, 3]));
+    table.sectors[usize::from(place().sector.0)].slots = settled(&[1, 3, owner]);
+    let mut stage = Stage::with(&table);
+    for &source in sources {
+        let message = PeerRequest::Doubt { place: place() };
+        stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(source), request: RequestId(3), message });
+        stage.sync();
+    }
+    stage.out.clear();
+    stage
+}
+
+fn is_sound_for_node_2(stage: &mut Stage) -> bool {
+    let lives = vec![Lived { life: Incarnation(1), until: u64::MAX }];
+    match stage.asked_by_peer(PeerRequest::Introduce { lives }) {
+        PeerReply::Cluster(ClusterReply::Introduced(introduction)) => introduction.is_sound,
+        other => panic!("{other:?}"),
+    }
+}
+
 #[test]
 fn an_inherited_doubt_counts_only_towards_the_owners_of_its_shard() {
-    let is_sound_for_node_2 = |doubted_with: u32| {
-        let mut table = table(1, settled(&[1, 2, 3]));
-        table.sectors[usize::from(place().sector.0)].slots = settled(&[1, 3, doubted_with]);
-        let mut stage = Stage::with(&table);
-        assert_eq!(stage.asked_by_peer(PeerRequest::Doubt { place: place() }), PeerReply::STORED);
-        let lives = vec![Lived { life: Incarnation(1), until: u64::MAX }];
-        match stage.asked_by_peer(PeerRequest::Introduce { lives }) {
-            PeerReply::Cluster(ClusterReply::Introduced(introduction)) => introduction.is_sound,
-            other => panic!("{other:?}"),
-        }
-    };
-    assert!(is_sound_for_node_2(4));
-    assert!(!is_sound_for_node_2(2));
+    assert!(is_sound_for_node_2(&mut inheriting(&[3], 4)));
+    assert!(!is_sound_for_node_2(&mut inheriting(&[3], 2)));
+}
+
+#[test]
+fn an_inherited_doubt_does_not_count_towards_its_only_source_even_after_a_restart() {
+    for (sources, is_sound) in [(&[2, 2][..], true), (&[3], false), (&[2, 3], false), (&[3, 2], false)] {
+        let mut stage = inheriting(sources, 2);
+        assert_eq!(is_sound_for_node_2(&mut stage), is_sound, "{sources:?}");
+        stage.node = Node::open(&mut stage.disk, options("node1")).unwrap();
+        assert_eq!(is_sound_for_node_2(&mut stage), is_sound, "{sources:?}, restarted");
+    }
+}
+
+#[test]
+fn a_node_that_was_restored_itself_is_not_sound_for_the_source_of_an_inherited_doubt() {
+    let mut stage = inheriting(&[2], 2);
+    tell_of_restore(&mut stage, None);
+    stage.sync();
+    stage.node = Node::open(&mut stage.disk, options("node1")).unwrap();
+    stage.out.clear();
+    assert!(!is_sound_for_node_2(&mut stage));
 }
 
 #[test]
