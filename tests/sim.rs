@@ -98,6 +98,10 @@ const REGRESSIONS: &[(u64, &str)] = &[
     (53289, "the simulator damaged two members: a node's clone, and the node under a new identity"),
     (76413, "a restored node kept deleted keys, because its peer had inherited a doubt about other shards"),
     (97257, "as 76413, by a doubt that the peer had inherited from that node, after both had restarted"),
+    (
+        98290,
+        "a returning node's new fence was durable before the removal of its hints, which it then delivered",
+    ),
 ];
 
 /// The same for runs with a strong keyspace.

@@ -32,8 +32,8 @@ pub enum DiskRequest {
         /// Whether a write is waiting for this batch to be synced.
         sync: bool,
     },
-    /// Replace a small file atomically: write a draft, sync it, rename it, sync the directory. The manifest and the
-    /// identity describe the log, so all earlier writes are synced before either is replaced.
+    /// Replace a small file atomically: write a draft, sync it, rename it, sync the directory. The manifest, the
+    /// identity and the fences describe the log, so all earlier writes are synced before one of them is replaced.
     Replace {
         /// The request's number.
         ticket: Ticket,

@@ -209,6 +209,8 @@ pub enum Mutant {
     KeepLeftovers,
     /// A manifest is written before the data that it refers to is durable.
     ManifestBeforeSync,
+    /// A fence is stored before the removals that it vouches for are durable.
+    FenceBeforeSync,
     /// A segment is begun, and written to, before a manifest names it.
     UnnamedSegment,
     /// Compaction points the index at records that are not written yet.

@@ -74,6 +74,7 @@ impl Mutant {
         ("keep-unsynced-segment", Mutant::KeepUnsyncedSegment),
         ("keep-leftovers", Mutant::KeepLeftovers),
         ("manifest-before-sync", Mutant::ManifestBeforeSync),
+        ("fence-before-sync", Mutant::FenceBeforeSync),
         ("unnamed-segment", Mutant::UnnamedSegment),
         ("move-before-written", Mutant::MoveBeforeWritten),
         ("drop-statements", Mutant::DropStatements),

@@ -146,6 +146,7 @@ impl Hunt {
             | Mutant::EvictBlindly
             | Mutant::KeepQuorumOverResize
             | Mutant::NewQuorumAlone
+            | Mutant::FenceBeforeSync
             | Mutant::YieldAnyLock => Hunt::SCENARIO,
             Mutant::IgnoreGuard
             | Mutant::WatchOnlyValues

@@ -82,9 +82,11 @@ impl LogWriter {
             }
             DiskRequest::Replace { ticket, file, bytes } => {
                 // The manifest lists complete segments and omits obsolete ones; the identity lists the incarnations
-                // this directory has caught up with. Both require all earlier writes to be durable.
+                // this directory has caught up with; a fence says that older hints and values are gone. Each requires
+                // all earlier writes to be durable.
                 let tells_of_log = match file {
                     FileName::Manifest => !self.planted.is(Mutant::ManifestBeforeSync),
+                    FileName::Fence => !self.planted.is(Mutant::FenceBeforeSync),
                     file => *file == FileName::Identity,
                 };
                 if tells_of_log {

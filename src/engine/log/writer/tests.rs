@@ -178,3 +178,20 @@ fn a_manifest_never_lists_a_segment_that_is_not_durable() {
         assert_eq!(lose_power(&log, seed).first(), Some(&1));
     }
 }
+
+#[test]
+fn no_fence_or_identity_is_durable_before_the_records_that_it_vouches_for() {
+    let loses_a_record = |file, planted| {
+        let mut log = Log::new(1 << 20);
+        log.writer = LogWriter::new(planted);
+        log.fill(1, 80);
+        log.put(80);
+        let bytes = bytes::Bytes::from_static(b"later");
+        let request = DiskRequest::Replace { ticket: log.ticket(), file, bytes };
+        log.writer.write(&mut log.disk, &request).unwrap();
+        (0..40).any(|seed| lose_power(&log, seed) != [1, 2])
+    };
+    assert!(!loses_a_record(FileName::Identity, Planted::NONE));
+    assert!(!loses_a_record(FileName::Fence, Planted::NONE));
+    assert!(loses_a_record(FileName::Fence, Planted::one(Mutant::FenceBeforeSync)));
+}
