@@ -183,8 +183,11 @@ impl Supervisor {
             return Vec::new();
         }
         // The next one starts first, so that no signal is missed.
-        let old = std::mem::replace(&mut self.witness, Witness::start(&self.words, is_apart));
-        old.filter(|old| old.is_apart == is_apart).and_then(|mut old| old.signals()).unwrap_or_default()
+        let old = std::mem::replace(&mut self.witness, Witness::start_clean(&self.words, is_apart));
+        let Some(mut old) = old else { return Vec::new() };
+        // The command may have left the group since `is_apart` was read, and before these were sent.
+        let signals = old.signals();
+        signals.filter(|_| old.is_apart == self.is_command_apart()).unwrap_or_default()
     }
 
     /// Stops this process by the signal that has stopped the command, so that the caller's job control sees it.

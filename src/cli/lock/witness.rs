@@ -10,6 +10,9 @@ use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 
+/// Starts of a witness before one is taken although it has signals. They may come without a pause.
+const STARTS_MAX: usize = 4;
+
 /// A running witness. It also ends when the supervisor dies, which closes its standard input.
 pub(super) struct Witness {
     child: Child,
@@ -31,6 +34,18 @@ impl Witness {
             shell
         });
         Some(Self { child: child.ok()?, is_apart })
+    }
+
+    /// Starts one that has got no signal while starting. Its predecessor reports such a signal, unless that was for the
+    /// supervisor's group, in which each witness begins: then a command that is apart has not got it.
+    pub(super) fn start_clean(words: &[OsString], is_apart: bool) -> Option<Self> {
+        for _ in 1..STARTS_MAX {
+            let mut witness = Self::start(words, is_apart)?;
+            if witness.signals().is_some_and(|signals| signals.is_empty()) {
+                return Some(witness);
+            }
+        }
+        Self::start(words, is_apart)
     }
 
     /// The signals that it has got; `None` if it has been killed.

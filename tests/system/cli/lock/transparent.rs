@@ -1,13 +1,14 @@
 //! A command under `gtstore lock`, and its caller, fare as they do without the lock.
 
 use super::super::{Dev, GTSTORE, code, is_running, job, text};
-use crate::common::{tell_left_out, wait_out, wait_until};
+use crate::common::{PATIENCE, tell_left_out, wait_out, wait_until};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::ffi::OsStr;
-use std::io::{BufRead, BufReader, Lines, Read};
+use std::io::{BufRead, BufReader, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
 /// Prints the name of each signal that it gets.
@@ -17,7 +18,7 @@ const LISTENER: &str = "for name in TERM HUP ALRM 40 USR2; do trap \"echo $name\
 /// A job that runs under the lock, and has printed its id.
 struct Job {
     child: Child,
-    lines: Lines<BufReader<ChildStdout>>,
+    lines: Receiver<String>,
     command: u64,
 }
 
@@ -27,8 +28,11 @@ impl Job {
         let mut env = Command::new("env");
         env.process_group(0).args(["--default-signal=HUP", GTSTORE]).args(locked(dev).get_args());
         let mut child = env.args(words).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let command = lines.next().unwrap().unwrap().parse().unwrap();
+        let (output, (printed, lines)) = (BufReader::new(child.stdout.take().unwrap()), mpsc::channel());
+        std::thread::spawn(move || {
+            output.lines().map_while(Result::ok).try_for_each(|line| printed.send(line))
+        });
+        let command = lines.recv_timeout(PATIENCE).unwrap().parse().unwrap();
         Self { child, lines, command }
     }
 
@@ -41,7 +45,7 @@ impl Job {
     fn gets_once(&mut self, signal: &str, targets: &str) {
         for (signal, targets) in [(signal, targets), ("USR2", &self.id().to_string())] {
             send(signal, targets);
-            assert_eq!(self.lines.next().unwrap().unwrap(), signal, "sent to {targets}");
+            assert_eq!(self.lines.recv_timeout(PATIENCE).as_deref(), Ok(signal), "sent to {targets}");
         }
     }
 }
