@@ -99,8 +99,9 @@ impl Network {
         check_text("A post", text, POST_CHARS_MAX)?;
         self.change(|keys| {
             require(keys, user)?;
-            self.erased_ids(keys)?.refuse(post)?;
-            if let Some(stored) = keys.get(post)? {
+            let stored = keys.get(post)?;
+            self.erased_ids()?.refuse(post)?;
+            if let Some(stored) = stored {
                 let is_repeat = stored == text && keys.get(author_of(post))?.is_some_and(|by| by == user);
                 return if is_repeat {
                     Ok(())
@@ -202,9 +203,10 @@ impl Network {
         Ok(records)
     }
 
-    /// The transaction runs again if an erasure begins before its commit.
-    pub fn erased_ids(&self, keys: &mut Draft<'_>) -> Result<ErasedIds, Error> {
-        let lists: Vec<_> = entries(keys.get(ERASURES)?).iter().map(|erasure| ids_of(erasure)).collect();
+    /// Call it after reading an id's key: an erasure names an id before it deletes that. It reads outside the caller's
+    /// transaction, because a commit locks all keys that were read, and all posts would wait for `erasures` in turn.
+    pub fn erased_ids(&self) -> Result<ErasedIds, Error> {
+        let lists: Vec<_> = self.list(ERASURES)?.iter().map(|erasure| ids_of(erasure)).collect();
         Ok(ErasedIds(
             self.read(&lists)?.into_iter().flat_map(|list| entries(Some(list.text.into()))).collect(),
         ))

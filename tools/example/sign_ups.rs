@@ -77,10 +77,10 @@ fn decide(
     // `all_users` has been read inside it: whoever adds or deletes a user meanwhile changes that list, and this runs
     // again.
     let listed: BTreeSet<_> = entries(keys.get(ALL_USERS)?).into_iter().collect();
-    let erased = network.erased_ids(keys)?;
     let ids: Vec<_> = listed.iter().chain(batch.iter().map(|sign_up| &sign_up.user)).cloned().collect();
     let mut names: BTreeMap<_, _> =
         network.read(&ids)?.into_iter().map(|user| (user.id, user.text)).collect();
+    let erased = network.erased_ids()?;
     let mut taken: BTreeSet<_> =
         listed.iter().filter_map(|user| names.get(user)).map(|name| name.to_lowercase()).collect();
     let add = |SignUp { user, name, .. }: &SignUp| {
