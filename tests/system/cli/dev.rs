@@ -2,7 +2,8 @@
 //! is started the next time.
 
 use super::{Dev, GTSTORE, code, dev_script, run, text};
-use crate::common::{tell_left_out, wait_until};
+use crate::common::process::Process;
+use crate::common::{MANAGER, tell_left_out, wait_until};
 use std::io::{BufRead, BufReader, Lines, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
@@ -17,7 +18,12 @@ struct Shell {
 }
 
 impl Shell {
+    /// Its cluster is made beforehand, with few sectors: each change of members plans and moves them all.
     fn start(dir: &Path, nodes: &str) -> Self {
+        let place = ["--listen", "127.0.0.1:0", "--http", "off", "--data-dir"];
+        let manager_dir = dir.join("manager");
+        let args = [&place[..], &[manager_dir.to_str().unwrap(), "--sectors", "64"]].concat();
+        Process::start(MANAGER, &args).said.after("listening on ");
         let mut child = Command::new(GTSTORE)
             .args(["dev", "--any-ports", "--nodes", nodes, "--data-dir"])
             .arg(dir)
