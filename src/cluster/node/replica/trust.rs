@@ -340,8 +340,8 @@ impl Replica {
         self.engine.rebuilding().chain(doubted.iter().flatten().chain(outdated).chain(unreaped).copied())
     }
 
-    /// Whether the shards that are shared with a peer lack no synced write, as far as is known. A doubt that was
-    /// inherited from that peer, or about another shard, does not count: a restored peer would keep its deleted keys.
+    /// Whether the shards that are shared with a peer lack no synced write, as far as is known. Inherited doubts do
+    /// not count if all came from that peer, or all are about other shards: a restored peer would keep deleted keys.
     /// A restored node's table may be too old to tell which shards are shared.
     pub fn is_sound_for(&self, peer: NodeId, view: &View) -> bool {
         let trust = &self.trust;

@@ -224,6 +224,7 @@ fn inheriting(sources: &[u32], owner: u32) -> Stage {
         stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(source), request: RequestId(3), message });
         stage.sync();
     }
+    assert!(stage.node.env.replica.trust.is_in_doubt(place().shard()));
     stage.out.clear();
     stage
 }
