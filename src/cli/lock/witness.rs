@@ -36,8 +36,9 @@ impl Witness {
         Some(Self { child: child.ok()?, is_apart })
     }
 
-    /// Starts one that has got no signal while starting. Its predecessor reports such a signal, unless that was for the
-    /// supervisor's group, in which each witness begins: then a command that is apart has not got it.
+    /// Starts one that has got no signal while starting. Each witness begins in the supervisor's group, whose signals a
+    /// command that is apart does not get. Others are in the predecessor too, unless the command has just left the
+    /// group: then one for all processes may arrive twice.
     pub(super) fn start_clean(words: &[OsString], is_apart: bool) -> Option<Self> {
         for _ in 1..STARTS_MAX {
             let mut witness = Self::start(words, is_apart)?;
