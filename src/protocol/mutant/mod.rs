@@ -285,6 +285,8 @@ pub enum Mutant {
     FrameWithoutReads,
     /// A leader proposes a checkpoint while a frame of the shard is not chosen yet.
     CheckpointOverFrame,
+    /// The sweep forgets the dead and expiring keys of a frame that is held while it walks their shard.
+    WalkPastFrame,
     /// A move ends with a checkpoint although none of its term is known to be chosen.
     ArriveByFirstCheckpoint,
     /// A replica goes on voting after damage to its held frames.

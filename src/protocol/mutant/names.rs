@@ -112,6 +112,7 @@ impl Mutant {
         ("adopt-chosen", Mutant::AdoptChosen),
         ("frame-without-reads", Mutant::FrameWithoutReads),
         ("checkpoint-over-frame", Mutant::CheckpointOverFrame),
+        ("walk-past-frame", Mutant::WalkPastFrame),
         ("arrive-by-first-checkpoint", Mutant::ArriveByFirstCheckpoint),
         ("vote-without-frames", Mutant::VoteWithoutFrames),
         ("list-without-frames", Mutant::ListWithoutFrames),

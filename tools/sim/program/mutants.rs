@@ -147,6 +147,7 @@ impl Hunt {
             | Mutant::KeepQuorumOverResize
             | Mutant::NewQuorumAlone
             | Mutant::FenceBeforeSync
+            | Mutant::WalkPastFrame
             | Mutant::YieldAnyLock => Hunt::SCENARIO,
             Mutant::IgnoreGuard
             | Mutant::WatchOnlyValues

@@ -13,7 +13,7 @@ use super::job::{Job, Work};
 use crate::limits::{BATCH_BYTES_MAX, FRAME_BYTES_FULL};
 use crate::node::env::Env;
 use crate::values::events::Event;
-use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard};
+use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard, WallMs};
 use gtstore_protocol::wire::peer::FrameId;
 use slab::Slab;
 use std::ops::{Index, IndexMut};
@@ -35,6 +35,8 @@ pub(super) struct Flight {
     pub(super) jobs: Vec<JobId>,
     /// For keyspace notifications, once it is carried.
     pub(super) events: Vec<(Key, Event)>,
+    /// When the registers of a held frame need a walk of their shard.
+    pub(super) dues: Vec<(SectorId, WallMs)>,
     pub(super) bytes: usize,
     pub(super) is_traced: bool,
     pub(super) frame: FrameId,
@@ -72,6 +74,7 @@ impl Flights {
                 cells,
                 jobs,
                 events: Vec::new(),
+                dues: Vec::new(),
                 bytes,
                 is_traced,
                 frame,

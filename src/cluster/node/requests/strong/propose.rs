@@ -9,6 +9,7 @@ use super::leader::Leader;
 use crate::node::env::Env;
 use crate::register::Rules;
 use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::WallMs;
 use gtstore_protocol::wire::peer::{Entry, Frame, FrameWriter, Motion, Proposal};
 use std::sync::Arc;
 
@@ -72,7 +73,12 @@ impl Leader {
         if matches!(kind, Kind::Hold | Kind::Merge) {
             self.rounds.frames.end(keyspace, frame);
         }
-        self.flights.all.remove(id);
+        // A walk that began while the frame was held has not seen its registers, and has forgotten when they are due.
+        let dues = self.flights.all.remove(id).dues;
+        for (sector, due) in dues.into_iter().filter(|_| !env.is_planted(Mutant::WalkPastFrame)) {
+            let dead = &mut self.leads.of((keyspace, sector), env).dead;
+            dead.due = dead.due.min(due);
+        }
         jobs
     }
 
@@ -93,7 +99,7 @@ impl Leader {
 
     /// Encodes the registers of a draft, under the latest ballots of their shards.
     fn encode(&mut self, id: FlightId, rules: &Rules, env: &Env) -> Frame {
-        let flight = &self.flights[id];
+        let flight = &mut self.flights[id];
         let mut frame = FrameWriter::new(flight.keyspace, env.base.view.epoch(), flight.bytes);
         for &id in &flight.cells {
             let cell = &mut self.cells[id];
@@ -104,7 +110,11 @@ impl Leader {
             if open.is_changed {
                 open.register.drop_receipts(rules.time);
                 let (stamp, expiry) = frame.add_with((sector, ballot, key), |out| open.register.seal(out));
-                lead.dead.due = lead.dead.due.min(first_due(stamp, expiry, env));
+                let due = first_due(stamp, expiry, env);
+                lead.dead.due = lead.dead.due.min(due);
+                if flight.kind == Kind::Hold && due < WallMs(u64::MAX) {
+                    flight.dues.push((sector, due));
+                }
                 lead.dead.orphans.written = ballot;
             } else {
                 frame.add(Entry { sector, ballot, key, envelope: None });

@@ -3,11 +3,11 @@
 use super::cluster::KEYSPACE;
 use super::steps::{key, of};
 use super::*;
-use crate::limits::{FRAME_OVERDUE_MS, SETTLED_AT_ONCE};
+use crate::limits::{FRAME_OVERDUE_MS, SETTLED_AT_ONCE, STRONG_SWEEP_MS};
 use crate::node::io::Input;
 use crate::node::replica::FRAME_SHELF;
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
-use gtstore_protocol::types::{KeyspaceId, RequestId};
+use gtstore_protocol::types::{KeyspaceId, RequestId, SectorId};
 use gtstore_protocol::wire::client::erasure::{Ask, Part, State};
 use gtstore_protocol::wire::client::{ClientReply, Comparison, Op, TransactionCall};
 use gtstore_protocol::wire::local::LocalRequest;
@@ -79,6 +79,24 @@ fn a_transaction_is_answered_after_one_round_and_its_frame_goes_soon() {
     assert_eq!([1, 2, 3].map(|at| cluster.holds_frames(at)), [false; 3]);
     cluster.connect(&[2, 3]);
     assert_eq!(cluster.get_pair(2), ["a", "a"]);
+}
+
+#[test]
+fn a_key_is_reaped_although_its_shard_was_walked_while_its_frame_was_held() {
+    shows(Mutant::WalkPastFrame, ["reaped"], ["kept"], |planted| {
+        let mut cluster = Cluster::reaping_at_once(planted);
+        cluster.ask(1, &TransactionCall::Run(of([Op::put(key(), "a"), Op::put("other", "a")])));
+        cluster.pass(GIVEN_UP_MS);
+        cluster.hold(|message| matches!(message, (Vote, ..)));
+        let delete = cluster.call(&TransactionCall::Run(of([Op::put(key(), "b"), Op::delete("other")])));
+        cluster.submit(1, &delete);
+        cluster.pass(STRONG_SWEEP_MS.1 + 10);
+        cluster.hold(|_| false);
+        cluster.pass(GIVEN_UP_MS);
+        assert_eq!(cluster.get_pair(1), ["b", "missing"]);
+        let left = cluster.node(1).engine().outline((KeyspaceId::FIRST_STRONG, SectorId(0)), b"other");
+        [if left.is_some() { "kept" } else { "reaped" }.to_owned()]
+    });
 }
 
 #[test]
