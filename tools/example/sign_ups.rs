@@ -73,9 +73,8 @@ fn decide(
     keys: &mut Draft<'_>,
     batch: &[SignUp],
 ) -> Result<Vec<Result<(), Problem>>, Error> {
-    // The prompt keeps no index of names, so all are read, pipelined and outside the transaction. That is safe after
-    // `all_users` has been read inside it: whoever adds or deletes a user meanwhile changes that list, and this runs
-    // again.
+    // The prompt keeps no index of names, so all are read, pipelined and outside the transaction. The transaction
+    // reads `all_users` first. Adding or deleting a user changes that key, so the commit then fails and is retried.
     let listed: BTreeSet<_> = entries(keys.get(ALL_USERS)?).into_iter().collect();
     let ids: Vec<_> = listed.iter().chain(batch.iter().map(|sign_up| &sign_up.user)).cloned().collect();
     let mut names: BTreeMap<_, _> =

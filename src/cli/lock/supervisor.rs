@@ -185,7 +185,7 @@ impl Supervisor {
         // The next one starts first, so that no signal is missed.
         let old = std::mem::replace(&mut self.witness, Witness::start_clean(&self.words, is_apart));
         let Some(mut old) = old else { return Vec::new() };
-        // The command may have left the group since `is_apart` was read, and before these were sent.
+        // The command may have left the group since `is_apart` was read, and before the signals were sent.
         let signals = old.signals();
         signals.filter(|_| old.is_apart == self.is_command_apart()).unwrap_or_default()
     }

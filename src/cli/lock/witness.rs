@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 
-/// Starts of a witness before one is taken although it has signals. They may come without a pause.
+/// Most attempts to start a witness without pending signals. A steady stream of signals would spoil every attempt.
 const STARTS_MAX: usize = 4;
 
 /// A running witness. It also ends when the supervisor dies, which closes its standard input.
@@ -36,9 +36,9 @@ impl Witness {
         Some(Self { child: child.ok()?, is_apart })
     }
 
-    /// Starts one that has got no signal while starting. Each witness begins in the supervisor's group, whose signals a
-    /// command that is apart does not get. Others are in the predecessor too, unless the command has just left the
-    /// group: then one for all processes may arrive twice.
+    /// Starts a witness without pending signals. A new process begins in the supervisor's group, so it may get a signal
+    /// that a command outside that group does not. The previous witness reports signals for all processes, unless the
+    /// command has just left the group: such a signal may then arrive twice.
     pub(super) fn start_clean(words: &[OsString], is_apart: bool) -> Option<Self> {
         for _ in 1..STARTS_MAX {
             let mut witness = Self::start(words, is_apart)?;

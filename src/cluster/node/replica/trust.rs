@@ -259,13 +259,13 @@ impl Replica {
             return Err(Refusal::Overloaded);
         }
         self.trust.doubt(place.shard());
-        // The doubt must survive a restart, so the identity has to name another boot.
         let inherited = Lack::InheritedFrom(source);
         let lacks_synced = match self.identity.lacks_synced {
             before if durability != Durability::Sync => before,
             Some(before) if before != inherited => Some(Lack::Any),
             Some(_) | None => Some(inherited),
         };
+        // The doubt must survive a restart, so the identity has to name another boot.
         if self.identity.boot_id == base.options.boot_id || lacks_synced != self.identity.lacks_synced {
             (self.identity.boot_id, self.identity.lacks_synced) = (!base.options.boot_id, lacks_synced);
             self.store_identity(base);
