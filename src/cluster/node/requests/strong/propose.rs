@@ -9,7 +9,7 @@ use super::leader::Leader;
 use crate::node::env::Env;
 use crate::register::Rules;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::types::WallMs;
+use gtstore_protocol::types::{KeyspaceId, SectorId, WallMs};
 use gtstore_protocol::wire::peer::{Entry, Frame, FrameWriter, Motion, Proposal};
 use std::sync::Arc;
 
@@ -73,13 +73,22 @@ impl Leader {
         if matches!(kind, Kind::Hold | Kind::Merge) {
             self.rounds.frames.end(keyspace, frame);
         }
-        // A walk that began while the frame was held has not seen its registers, and has forgotten when they are due.
         let dues = self.flights.all.remove(id).dues;
-        for (sector, due) in dues.into_iter().filter(|_| !env.is_planted(Mutant::WalkPastFrame)) {
+        self.remind_sweep(keyspace, &dues, env);
+        jobs
+    }
+
+    /// A walk that began while a frame was held has not seen its registers, and has forgotten when they are due. The
+    /// sweep may even have put the keyspace to rest since.
+    fn remind_sweep(&mut self, keyspace: KeyspaceId, dues: &[(SectorId, WallMs)], env: &mut Env) {
+        if dues.is_empty() || env.base.view.is_deleted(keyspace) || env.is_planted(Mutant::WalkPastFrame) {
+            return;
+        }
+        for &(sector, due) in dues {
             let dead = &mut self.leads.of((keyspace, sector), env).dead;
             dead.due = dead.due.min(due);
         }
-        jobs
+        env.replica.voter.stirred.insert(keyspace);
     }
 
     /// Passes on the events of the changes that are now committed. Any other may still be chosen, but nobody will know

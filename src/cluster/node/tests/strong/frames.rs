@@ -83,20 +83,25 @@ fn a_transaction_is_answered_after_one_round_and_its_frame_goes_soon() {
 
 #[test]
 fn a_key_is_reaped_although_its_shard_was_walked_while_its_frame_was_held() {
-    shows(Mutant::WalkPastFrame, ["reaped"], ["kept"], |planted| {
-        let mut cluster = Cluster::reaping_at_once(planted);
-        cluster.ask(1, &TransactionCall::Run(of([Op::put(key(), "a"), Op::put("other", "a")])));
-        cluster.pass(GIVEN_UP_MS);
-        cluster.hold(|message| matches!(message, (Vote, ..)));
-        let delete = cluster.call(&TransactionCall::Run(of([Op::put(key(), "b"), Op::delete("other")])));
-        cluster.submit(1, &delete);
-        cluster.pass(STRONG_SWEEP_MS.1 + 10);
-        cluster.hold(|_| false);
-        cluster.pass(GIVEN_UP_MS);
-        assert_eq!(cluster.get_pair(1), ["b", "missing"]);
-        let left = cluster.node(1).engine().outline((KeyspaceId::FIRST_STRONG, SectorId(0)), b"other");
-        [if left.is_some() { "kept" } else { "reaped" }.to_owned()]
-    });
+    // During a slow merge, a further pass of the sweep puts the keyspace to rest.
+    for merge_ms in [0, STRONG_SWEEP_MS.1 + 10] {
+        shows(Mutant::WalkPastFrame, ["reaped"], ["kept"], |planted| {
+            let mut cluster = Cluster::reaping_at_once(planted);
+            cluster.ask(1, &TransactionCall::Run(of([Op::put(key(), "a"), Op::put("other", "a")])));
+            cluster.pass(GIVEN_UP_MS);
+            cluster.hold(|message| matches!(message, (Vote, ..)));
+            let delete = cluster.call(&TransactionCall::Run(of([Op::put(key(), "b"), Op::delete("other")])));
+            cluster.submit(1, &delete);
+            cluster.pass(STRONG_SWEEP_MS.1 + 10);
+            cluster.deliver_held_once();
+            cluster.pass(merge_ms);
+            cluster.hold(|_| false);
+            cluster.pass(GIVEN_UP_MS);
+            assert_eq!(cluster.get_pair(1), ["b", "missing"]);
+            let left = cluster.node(1).engine().outline((KeyspaceId::FIRST_STRONG, SectorId(0)), b"other");
+            [if left.is_some() { "kept" } else { "reaped" }.to_owned()]
+        });
+    }
 }
 
 #[test]
