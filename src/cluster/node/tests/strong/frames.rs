@@ -83,12 +83,12 @@ fn a_transaction_is_answered_after_one_round_and_its_frame_goes_soon() {
 
 #[test]
 fn a_key_is_reaped_although_its_shard_was_walked_while_its_frame_was_held() {
-    // During a slow merge, a further pass of the sweep puts the keyspace to rest.
-    for merge_ms in [0, STRONG_SWEEP_MS.1 + 10] {
+    // In the second case, a further pass of the sweep falls into the merge and puts the keyspace to rest.
+    for (delay_ms, merge_ms) in [(0, 0), (500, 700)] {
         shows(Mutant::WalkPastFrame, ["reaped"], ["kept"], |planted| {
             let mut cluster = Cluster::reaping_at_once(planted);
             cluster.ask(1, &TransactionCall::Run(of([Op::put(key(), "a"), Op::put("other", "a")])));
-            cluster.pass(GIVEN_UP_MS);
+            cluster.pass(GIVEN_UP_MS + delay_ms);
             cluster.hold(|message| matches!(message, (Vote, ..)));
             let delete = cluster.call(&TransactionCall::Run(of([Op::put(key(), "b"), Op::delete("other")])));
             cluster.submit(1, &delete);
