@@ -6,7 +6,7 @@ use crate::common::wait_until;
 use crate::http::addr_of;
 use crate::http::client::Http;
 use crate::redis::client::Client as Redis;
-use gtstore::client::{ErrorKind, Op, Transaction};
+use gtstore::client::{ErrorKind, Op, Store, StoreOptions, Transaction};
 use gtstore_cluster::limits::ERASURES_MAX;
 use gtstore_protocol::ring::Durability;
 use serde_json::Value;
@@ -62,9 +62,10 @@ fn after_overwrites_hints_a_move_a_pop_and_a_transactions_read_no_file_has_key_o
     overwrite(1);
     cluster.nodes[3].kill();
     overwrite(2);
-    wait_until("hints", || {
-        cluster.settle().nodes.iter().any(|node| node.vitals.hint_bytes > 0).then_some(())
-    });
+    // After a second the node is excluded, and only a write whose quorum needs a hint leaves one.
+    let mut all_three = Store::open(StoreOptions { w: 3, ..cluster.store().options().clone() }).unwrap();
+    let written = keys.iter().map(|key| wait_until("a write", || all_three.put(key, SECRET).ok()));
+    assert_ne!(written.filter(|written| written.by.fallbacks > 0).count(), 0, "no hint was stored");
     cluster.start_node(3);
     cluster.add_node(NODE_ARGS);
     cluster.settle();
