@@ -131,6 +131,7 @@ const TRANSACTION_REGRESSIONS: &[(u64, &str)] = &[
     (34690, "the check called copies unequal that had all been emptied before their clocks stepped back"),
     (51537, "a move was applied together with an eviction, and its sector kept the evicted owner for good"),
     (55284, "the check ended a lapse while a node and its clone ran on the two sides of a partition"),
+    (112_305, "the simulator expected reaping in a sector that its operator had begun to move"),
 ];
 
 /// Whether runs have a strong keyspace, and whether they have transactions. `None` leaves it to their seeds.

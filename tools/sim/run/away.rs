@@ -64,7 +64,7 @@ impl Run {
         }
         self.await_held(back_us, "keys or hints pile up while a member is away", |run| {
             let others = || run.world.nodes().filter(|&(proc, _)| proc != away);
-            others().all(|(proc, node)| node.hints_kept() == 0 && run.held_at(proc, "brief").is_empty())
+            others().all(|(proc, node)| node.hints_kept() == 0 && run.has_reaped(proc, "brief"))
         });
 
         self.pass(back_us.saturating_sub(self.world.now_us));
@@ -101,6 +101,15 @@ impl Run {
         let left = self
             .await_mended(until_us, 500_000, |run| Vec::from_iter((!holds(run)).then(|| what.to_owned())));
         self.broken.extend(left);
+    }
+
+    /// Whether a node has no key with this prefix, except in moving sectors, which are not reaped. The operator may
+    /// still begin a move that it planned during the faults.
+    fn has_reaped(&self, proc: ProcId, prefix: &str) -> bool {
+        let is_moving = |key: &Key| {
+            self.world.table().is_some_and(|table| table.sector(table.sector_of(key)).is_moving())
+        };
+        self.held_at(proc, prefix).iter().all(|(key, _)| is_moving(key))
     }
 
     /// The keys with this prefix that a node stores, hints included.
