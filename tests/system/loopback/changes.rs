@@ -7,10 +7,10 @@
 
 use super::away::hints;
 use super::membership::{change, command, id_of, table, wait_rest, wait_state};
-use super::repair::gtstore;
 use crate::common::cluster::Cluster;
 use crate::common::ledger::Ledger;
 use crate::common::process::Server;
+use crate::common::secure::gtstore;
 use crate::common::{Stop, from_env, wait_until};
 use gtstore::client::{Store, StoreOptions};
 use gtstore_engine::testing::Rng;
@@ -236,6 +236,16 @@ fn write(ledger: &mut Ledger, is_strict: bool, stop: &Stop, acknowledged: &Atomi
     }
 }
 
+/// Repairs all copies. The manager may still begin a move by itself, and a repair misses sectors that move meanwhile.
+fn repair(cluster: &Cluster) {
+    wait_until("a repair under one table", || {
+        let epoch = cluster.settle().epoch;
+        let output = gtstore(&[], &["-m", &cluster.manager.addr(), "repair"], "");
+        assert!(output.status.success() || table(&cluster.manager).epoch > epoch, "{output:?}");
+        output.status.success().then_some(())
+    });
+}
+
 /// Everything that was acknowledged is there, and nothing else.
 fn check(cluster: &Cluster, ledgers: &mut [Ledger; 4]) -> u64 {
     let (strict, sloppy) = ledgers.split_at_mut(2);
@@ -244,7 +254,7 @@ fn check(cluster: &Cluster, ledgers: &mut [Ledger; 4]) -> u64 {
     wait_until("hints to be handed over", || {
         cluster.nodes.iter().flat_map(hints).all(|kept| kept.bytes == 0).then_some(())
     });
-    gtstore(cluster, &["repair"]);
+    repair(cluster);
     checked + strict.iter_mut().chain(sloppy).map(Ledger::check).sum::<u64>()
 }
 
