@@ -1,6 +1,5 @@
 //! The least of an HTTP client: what it sends is in the test, word for word.
 
-use crate::common::wait_until;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -64,16 +63,11 @@ impl Http {
     }
 
     /// One request and its answer. `lines` are further headers, each with its end.
-    ///
-    /// A busy machine can stall a server at any time. It then refuses a write unapplied, and is asked again.
     pub fn ask(&mut self, method: &str, target: &str, lines: &str, body: &[u8]) -> Answer {
-        wait_until("a server that was not stalled", || {
-            let answer = self.try_ask(method, target, lines, body).unwrap();
-            (answer.status != 503 || !answer.text().contains("\"stood_still\"")).then_some(answer)
-        })
+        self.try_ask(method, target, lines, body).unwrap()
     }
 
-    /// Asks once. There is no answer if the other side closes the connection.
+    /// The same, unless the other side closes the connection.
     pub fn try_ask(&mut self, method: &str, target: &str, lines: &str, body: &[u8]) -> Option<Answer> {
         let length = body.len();
         let head = format!(

@@ -5,7 +5,6 @@ use super::client::{Client, Value};
 use super::store::{clients, exec};
 use crate::common::cluster::Cluster;
 use crate::common::secure::{gtstore, printed};
-use crate::common::wait_until;
 use gtstore::client::{Reason, WatchEvent, WatchFrom, Watched};
 
 #[test]
@@ -39,11 +38,6 @@ fn a_long_string_is_served_and_other_protocols_refuse_it_or_carry_it_whole() {
     assert!(matches!(clients[1].run("TTL page"), Value::Integer(1..=1000)));
 }
 
-/// A MULTI across groups holds its keys beyond its reply, until their owners have stored the values.
-fn once_keys_are_free(mut ask: impl FnMut() -> String) -> String {
-    wait_until("free keys", || Some(ask()).filter(|reply| !reply.starts_with("-TRYAGAIN")))
-}
-
 /// Django's `set_many` is a MULTI of one MSET, and an EXPIRE for each key. A debug build gets fewer keys.
 #[test]
 fn a_multi_of_several_mib_is_one_step_in_one_group_and_across_groups() {
@@ -57,11 +51,10 @@ fn a_multi_of_several_mib_is_one_step_in_one_group_and_across_groups() {
         lines.extend((0..30).map(|at| format!("EXPIRE {tag}{at} 1000")));
         let replies = exec(&mut client, &lines.iter().map(String::as_str).collect::<Vec<_>>());
         assert!(replies == format!("[OK, OK{}]", ", 1".repeat(30)), "{replies:.200}");
-        assert_eq!(once_keys_are_free(|| client.ask(&format!("STRLEN {tag}page"))), "1500000");
+        assert_eq!(client.ask(&format!("STRLEN {tag}page")), "1500000");
 
         let sets: Vec<String> = (0..6).map(|at| format!("SET {tag}{at} {page}")).collect();
-        let sets: Vec<&str> = sets.iter().map(String::as_str).collect();
-        let refusal = once_keys_are_free(|| exec(&mut client, &sets));
+        let refusal = exec(&mut client, &sets.iter().map(String::as_str).collect::<Vec<_>>());
         assert!(refusal.starts_with("-ERR too large"), "{refusal:.200}");
         assert_eq!(client.run(&format!("GET {tag}0")).text(), value);
     }

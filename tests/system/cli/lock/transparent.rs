@@ -14,8 +14,6 @@ use std::time::Duration;
 /// Prints the name of each signal that it gets.
 const LISTENER: &str = "for name in TERM HUP ALRM 40 USR2; do trap \"echo $name\" $name; done
                         echo $$; while :; do sleep 0.02; done";
-/// The time within which signals to several processes count as one.
-const SENDING_MAX: Duration = Duration::from_millis(100);
 
 /// A job that runs under the lock, and has printed its id.
 struct Job {
@@ -45,16 +43,10 @@ impl Job {
     /// Signals are passed on in their order, so a repeat of the first would come before the second.
     #[track_caller]
     fn gets_once(&mut self, signal: &str, targets: &str) {
-        let next = || self.lines.recv_timeout(PATIENCE);
-        let took = send(signal, targets);
-        assert_eq!(next().as_deref(), Ok(signal), "sent to {targets}");
-        send("USR2", &self.id().to_string());
-        let mut second = next();
-        // A sender that was preempted between two processes has sent two signals, as far as anybody can tell.
-        if took >= SENDING_MAX && targets.contains(' ') && second.as_deref() == Ok(signal) {
-            second = next();
+        for (signal, targets) in [(signal, targets), ("USR2", &self.id().to_string())] {
+            send(signal, targets);
+            assert_eq!(self.lines.recv_timeout(PATIENCE).as_deref(), Ok(signal), "sent to {targets}");
         }
-        assert_eq!(second.as_deref(), Ok("USR2"), "{signal} was sent to {targets} in {took:?}");
     }
 }
 
@@ -80,12 +72,12 @@ fn with_and_without(dev: &Dev, script: &str) -> [String; 2] {
     })
 }
 
-/// Returns the time from before the first target's signal until after the last one's.
-fn send(signal: &str, targets: &str) -> Duration {
-    let now_us = "${EPOCHREALTIME/[.,]}";
-    let script = format!("began={now_us}; kill -{signal} -- {targets}; echo $(({now_us} - began))");
-    let output = Command::new("bash").args(["-c", &script]).output().unwrap();
-    Duration::from_micros(text(&output.stdout).trim().parse().unwrap())
+fn send(signal: &str, targets: &str) {
+    Command::new("bash")
+        .args(["-c", &format!("kill -{signal} -- {targets}")])
+        .stderr(Stdio::null())
+        .status()
+        .unwrap();
 }
 
 /// The fields of a process's `stat` from its state on.
