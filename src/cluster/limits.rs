@@ -131,7 +131,7 @@ pub(crate) const WATCH_MS: u64 = 100;
 /// a probe's round trip.
 pub(crate) const PEER_SILENT_MS: u64 = 1000;
 /// Timeout for asking other peers about a silent one, in milliseconds. They are asked twice, so a peer that stops
-/// answering is marked down after at most `PEER_SILENT_MS + 2 * PEER_ASK_MS + WATCH_MS`.
+/// answering is marked down or cut off after at most `PEER_SILENT_MS + 2 * PEER_ASK_MS + WATCH_MS`.
 pub(crate) const PEER_ASK_MS: u64 = 500;
 /// How often other peers are asked again about one that stays silent, in milliseconds.
 pub(crate) const PEER_ASK_AGAIN_MS: u64 = 2000;

@@ -9,7 +9,7 @@
 //! ```
 //! Only *replies* count, because incoming requests say nothing about the other direction. In the first round of
 //! indirect probes, other nodes may report a reply from just before the failure. In the second, half a second later,
-//! only a node that still hears the peer can. The verdict is local and steers only routing and hints. It is never
+//! such a reply is usually too old to count. The verdict is local and steers only routing and hints. It is never
 //! final: rounds continue while the silence lasts, and one reply ends it.
 //!
 //! Requests that wait for a peer cannot wait for that verdict. They have it probed, and leave it once it is
