@@ -78,6 +78,17 @@ fn a_write_from_before_a_sector_went_away_is_not_covered_by_one_from_after_it_ca
 }
 
 #[test]
+fn a_backup_does_not_keep_an_eventual_shard_that_has_moved_away() {
+    let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
+    stage.write(5, "value");
+    stage.node.env.replica.engine.pin(1);
+    stage.all_adopt(&table(2, settled(&[2, 3, 4])));
+    stage.look_for_leftovers();
+    assert!(stage.node.engine().is_pinned());
+    assert_eq!(stage.node.heartbeat().vitals.keys, 0, "no node could reap in this shard");
+}
+
+#[test]
 fn a_table_made_from_an_old_copy_is_refused_and_takes_nothing_away() {
     let ours = table(2, settled(&[1, 2, 3]));
     let mut stage = Stage::with(&ours);

@@ -38,8 +38,7 @@ impl Leftovers {
         // A node on its way out leaves everything as it is.
         let is_steady = view.durable_table().is_some() && view.is_staying() && !env.base.is_stopping;
         let is_due = self.dropped_at.is_none_or(|at| at.after_ms(env.base.options.drop_every_ms) <= now);
-        // A backup may still read a shard that has moved away.
-        if !is_steady || !is_due || env.replica.engine.is_pinned() || self.none_in == Some(view.epoch()) {
+        if !is_steady || !is_due || self.none_in == Some(view.epoch()) {
             return;
         }
         self.none_in = leftovers(env).next().is_none().then_some(view.epoch());
@@ -97,9 +96,12 @@ fn is_droppable(shard: Shard, env: &Env) -> bool {
     let knows = |node| {
         env.peers.health(node) == Health::Down || env.peers.heartbeat(node).vitals.epoch >= sector.conf_epoch
     };
+    // A backup may still read a strong shard that has moved away. It reads eventual ones from their owners.
+    let is_pinned = shard.0.is_strong() && env.replica.engine.is_pinned();
     // A sector without slots has not been given its first owners yet.
     !sector.slots.is_empty()
         && !sector.is_moving()
+        && !is_pinned
         && !env.replica.has_debts_of(shard)
         && env.base.view.other_members().all(knows)
 }
