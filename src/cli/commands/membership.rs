@@ -381,7 +381,7 @@ Calls off the moves that are under way: what has not arrived stays where it is. 
 leaving stay members; nodes that were joining and own nothing yet wait for 'cluster join'; nodes
 that were weighed anew weigh what they did (unless the manager has restarted since: its plan
 shows what they weigh). What has arrived is not moved back, and what is rebuilt for nodes that
-are evicted goes on.
+are evicted goes on, with the joining nodes that it may need.
 ";
 
 const TRANSFERS_HELP: &str = "\

@@ -422,16 +422,19 @@ fn slot_of<'a>(table: &'a Table, copy: &Arrived) -> Option<&'a Slot> {
 }
 
 /// Cancels changes of N, and all moves except those from evicted nodes. Leaving members stay. Joining members that own
-/// nothing become waiting; otherwise they would be planned for again at once.
+/// nothing become waiting; otherwise they would be planned for again at once. They stay while a rebuild has yet to
+/// be planned, because the eviction has counted on them.
 fn cancel(next: &mut Table) {
     let lost: BTreeSet<NodeId> = next.members.keys().copied().filter(|&node| next.is_lost(node)).collect();
     next.call_off(|old, _| !lost.contains(&old));
     next.cancel_resize(|_, _| true);
+    let mut slots = next.sectors.iter().flat_map(|sector| &sector.slots);
+    let awaits_rebuild = slots.any(|slot| matches!(slot, Slot::Settled(node) if lost.contains(node)));
     let owners = next.owners();
     for (node, member) in &mut next.members {
         member.state = match member.state {
             MemberState::Leaving => MemberState::Normal,
-            MemberState::Joining if !owners.contains(node) => MemberState::Waiting,
+            MemberState::Joining if !owners.contains(node) && !awaits_rebuild => MemberState::Waiting,
             MemberState::Joining => MemberState::Normal,
             state @ (MemberState::Waiting
             | MemberState::Normal

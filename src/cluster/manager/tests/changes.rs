@@ -218,6 +218,20 @@ fn a_weight_that_is_called_off_is_not_carried_out_by_the_next_change() {
 }
 
 #[test]
+fn a_cancel_keeps_a_joining_node_for_a_rebuild_that_is_not_planned_yet() {
+    for (dead, copies) in [(MemberState::Lost, usize::from(SECTORS)), (MemberState::Normal, 0)] {
+        let mut bench = Bench::new(2);
+        bench.die(1);
+        bench.join(3);
+        bench.manager.table.members.get_mut(&NodeId(1)).unwrap().state = dead;
+        bench.command(ClusterCommand::Cancel);
+        bench.pass(5_000);
+        assert_eq!(bench.copies(3), copies);
+        assert_eq!(bench.state(3) == MemberState::Waiting, copies == 0);
+    }
+}
+
+#[test]
 fn what_arrives_meanwhile_is_settled_together_and_the_last_at_once() {
     let mut bench = Bench::new(4);
     bench.command(ClusterCommand::Stage(Change::Leave(NodeId(1))));
