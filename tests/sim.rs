@@ -115,6 +115,7 @@ const STRONG_REGRESSIONS: &[(u64, &str)] = &[
         "a leader whose clock had just jumped took a stamp that was 12 hours ahead, so a key was not reaped",
     ),
     (72456, "a key's only owner was restored during a move, and it and the new owner waited for each other"),
+    (125_136, "a peer voted for a replaced process on its old link, although it had met the clone"),
 ];
 
 /// The same for runs with transactions.
@@ -131,6 +132,7 @@ const TRANSACTION_REGRESSIONS: &[(u64, &str)] = &[
     (34690, "the check called copies unequal that had all been emptied before their clocks stepped back"),
     (51537, "a move was applied together with an eviction, and its sector kept the evicted owner for good"),
     (55284, "the check ended a lapse while a node and its clone ran on the two sides of a partition"),
+    (90399, "a cancel called off the only join by which an evicted node could be rebuilt"),
     (112_305, "the simulator expected reaping in a sector that its operator had begun to move"),
 ];
 
@@ -704,9 +706,9 @@ planted! {
     forget_tombstones_is_caught: ForgetTombstones, 1;
     skip_anti_entropy_is_caught: SkipAntiEntropy, 0;
     reap_without_fence_is_caught: ReapWithoutFence, 145;
-    reap_with_hints_is_caught: ReapWithHints, 1571;
+    reap_with_hints_is_caught: ReapWithHints, 1821;
     reap_unequal_is_caught: ReapUnequal, 632;
-    reap_writes_of_excluded_is_caught: ReapWritesOfExcluded, 65;
+    reap_writes_of_excluded_is_caught: ReapWritesOfExcluded, 73;
     return_uncompared_is_caught: ReturnUncompared, 0;
     hint_excluded_is_caught: HintExcluded, 0;
     trust_own_clock_is_caught: TrustOwnClock, 7;
@@ -750,7 +752,7 @@ planted! {
     commit_over_abort_is_caught: CommitOverAbort, 71;
     decide_twice_is_caught: DecideTwice, 163;
     late_commit_is_caught: LateCommit, 2;
-    lock_again_is_caught: LockAgain, 148;
+    lock_again_is_caught: LockAgain, 202;
     close_too_early_is_caught: CloseTooEarly, 110;
     reject_without_verdict_is_caught: RejectWithoutVerdict, 1216;
     reap_pinned_is_caught: ReapPinned, 1;

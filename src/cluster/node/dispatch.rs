@@ -311,6 +311,7 @@ impl Node {
         match reply {
             ClusterReply::Introduced(introduction) => self.on_introduced(from, &introduction),
             ClusterReply::Alive(heartbeat) => {
+                self.env.peers.callers.hear(from, heartbeat.lived.life);
                 self.env.peers.note_heartbeat(from, heartbeat);
                 self.learn_fence(&heartbeat);
                 self.env.peers.compare_epoch(from, heartbeat.vitals.epoch, &mut self.env.base);

@@ -82,6 +82,7 @@ impl Faults {
             | Output::Names { .. }
             | Output::Flushed { .. }
             | Output::Reject { .. }
+            | Output::Close(_)
             | Output::Woken(_)
             | Output::Connect { .. }
             | Output::Disconnect { .. }

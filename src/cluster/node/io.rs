@@ -79,6 +79,8 @@ pub enum Output {
     Woken(Vec<u64>),
     /// Close the connection of a client whose request is malformed.
     Reject { conn: ConnId, error: DecodeError },
+    /// Close a link that a peer has dialed, if it is still open.
+    Close(ConnId),
     /// Reply to a peer on the link that it dialed.
     PeerReply { conn: ConnId, request: RequestId, message: PeerReply },
     /// Send a request to a peer, on an open link that this node dialed. One that `may_wait` can stay there for a few

@@ -79,10 +79,17 @@ impl Node {
     }
 
     /// A peer names its incarnations on a link that it dialed. A second process with its id gets no reply while the
-    /// first one replies, and so cannot use the link.
+    /// first one replies, and so cannot use the link. Neither does a process that has been replaced.
     pub(super) fn on_introduce(&mut self, asker: Asker, peer: NodeId, named: &[Lived]) {
         let Env { base, replica, peers, .. } = &mut self.env;
-        if !peers.is_rival(peer, named) {
+        let life = named.first().map(|present| present.life).unwrap_or_default();
+        if peers.callers.is_replaced(peer, life) {
+            // It may have its place back. A probe tells, and is answered even if the peer refuses this node too.
+            if peers.is_unmet(peer) || peers.has_link(peer, Lane::Foreground) {
+                base.notify(peer, Lane::Foreground, PeerRequest::Probe { epoch: base.view.epoch() });
+            }
+        } else if !peers.is_rival(peer, named) {
+            peers.callers.note(peer, asker.conn, life, &mut base.out);
             let missed = peers.find_missed(peer, named, base.options.planted);
             let common = peers.incarnations.latest_common(peer, named);
             let (reaped, epoch) = (replica.reaped_stamp(), base.view.epoch());
@@ -124,6 +131,9 @@ impl Node {
             introduction;
         self.notice_restart(peer, named);
         let env = &mut self.env;
+        if let Some(present) = named.first().filter(|_| env.peers.is_unmet(peer)) {
+            env.peers.callers.meet(peer, present.life, &mut env.base.out);
+        }
         self.channels.adopt(notify, env);
         env.replica.learn_reaped(reaped, &mut env.base);
         let is_current = env.peers.find_missed(peer, named, env.base.options.planted).is_none();

@@ -407,6 +407,7 @@ impl Process<'_> {
             Output::Backup { conn, request, message } => drop(net.send(*conn, *request, message)),
             Output::Answers(answers) => self.answer(server, answers)?,
             Output::Reject { conn, error } => server.reject(*conn, error),
+            Output::Close(conn) => server.close(*conn),
             Output::PeerReply { conn, request, message } => self.relays.send(net, *conn, *request, message),
             Output::Peer { to, lane, request, message, may_wait } => {
                 self.inputs.extend(links.send(

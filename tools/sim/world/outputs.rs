@@ -50,6 +50,10 @@ impl World {
                 answers.to.iter().for_each(|answer| self.carry_out_node(proc, answers.decoded(answer)));
             }
             Output::Reject { error, .. } => self.fatal.push(format!("a request was not understood: {error}")),
+            Output::Close(conn) if self.conns.get(&conn.0).is_some_and(|conn| conn.open) => {
+                self.break_conn(conn.0, 0);
+            }
+            Output::Close(_) => {}
             Output::Connect { peer, lane, addr, .. } => {
                 self.want_link(proc, LinkKey::Peer(peer, lane), &addr);
             }

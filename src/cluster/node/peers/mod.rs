@@ -11,6 +11,7 @@
 //! | [`gossip`] | heartbeats, indirect probes, spreading tables |
 //! | [`schedule`] | when peers are next checked |
 //! | [`incarnations`] | each peer's last known incarnation, by which a restored directory is noticed |
+//! | [`callers`] | the links that peers have dialed, which a replaced process loses |
 //! | [`hedges`] | peers' latencies, and when a read asks one owner more |
 //! | [`clocks`] | the cluster's time |
 //! | [`panel`] | whose clocks give it in a large cluster |
@@ -18,6 +19,7 @@
 //! | [`waiting`] | whether a request goes on waiting for a peer, and how one that is cut off is reached |
 //! | [`full_fallbacks`] | peers without room for hints |
 
+mod callers;
 mod clocks;
 mod distance;
 mod distant;
@@ -36,6 +38,7 @@ use super::base::Base;
 use super::identity::goes_on;
 use super::io::{Lane, Output};
 use crate::limits::{CLOCK_WATCH_MS, LINK_IDLE_MS, PROBE_MS};
+use callers::Callers;
 use clocks::Clocks;
 use distance::Distance;
 use distant::Line;
@@ -71,6 +74,7 @@ pub struct Peers {
     survey_at: Instant,
     tiers: Tiers,
     pub incarnations: Incarnations,
+    pub callers: Callers,
     pub hedges: Hedges,
     pub clocks: Clocks,
     pub schedule: Schedule,
@@ -211,6 +215,7 @@ impl Peers {
             survey_at,
             tiers,
             incarnations,
+            callers: Callers::default(),
             hedges: Hedges::new(),
             clocks,
             schedule,
@@ -253,6 +258,7 @@ impl Peers {
             }
         }
         self.hedges.follow(|node| self.peers.contains_key(&node));
+        self.callers.follow(|node| self.peers.contains_key(&node) || node >= table.next_node);
     }
 
     /// Records that a link opened or closed. Returns whether the link is wanted.

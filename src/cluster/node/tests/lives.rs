@@ -430,6 +430,45 @@ fn a_node_that_gets_its_place_back_from_a_clone_introduces_itself_again() {
 }
 
 #[test]
+fn a_replaced_process_loses_its_link_and_gets_none_until_it_answers_at_the_address() {
+    let (peer, lane) = (NodeId(2), Lane::Foreground);
+    let [original, clone] = [1, 7].map(|life| Lived { life: Incarnation(life), until: u64::MAX });
+    let is_admitted = |stage: &mut Stage, conn, lives| {
+        let message = PeerRequest::Introduce { lives };
+        stage.out.clear();
+        stage.tell(Input::Peer { conn: ConnId(conn), from: peer, request: NO_ROW, message });
+        stage.out.iter().any(|output| matches!(output, Output::PeerReply { .. }))
+    };
+    let redial = |stage: &mut Stage| {
+        stage.tell(Input::LinkDown { peer, lane });
+        stage.tell(Input::LinkUp { peer, lane });
+    };
+    let closed_after_meeting = |stage: &mut Stage, lives| {
+        redial(stage);
+        let introduction = Introduction { lives, is_sound: true, ..Introduction::default() };
+        stage.answer(2, NO_ROW, ClusterReply::Introduced(introduction).into());
+        Vec::from_iter(stage.out.drain(..).filter(|output| matches!(output, Output::Close(_))))
+    };
+    // The second clone lacks the original's last writes.
+    for until in [700, 699] {
+        let stage = &mut Stage::with(&table(1, settled(&[1, 2, 3])));
+        let cloned = vec![clone, Lived { until, ..original }];
+        log_of(stage, 2, 1, 700);
+        assert!(is_admitted(stage, 50, vec![original]));
+        assert_eq!(closed_after_meeting(stage, vec![original]), []);
+        assert!(is_admitted(stage, 51, cloned.clone()));
+        assert_eq!(closed_after_meeting(stage, cloned), [Output::Close(ConnId(50))]);
+        redial(stage);
+        assert!(!is_admitted(stage, 52, vec![original]), "not even while the clone is silent");
+        assert!(
+            stage.out.iter().any(|it| matches!(it, Output::Peer { message: PeerRequest::Probe { .. }, .. }))
+        );
+        log_of(stage, 2, 2, 700);
+        assert!(is_admitted(stage, 52, vec![original]));
+    }
+}
+
+#[test]
 fn managers_that_have_been_replaced_are_not_followed_and_are_shown_the_table() {
     let named = |epoch, since| {
         let managers = Managers { since, addrs: vec!["m:1".to_owned()] };

@@ -1,0 +1,63 @@
+//! The links that peers have dialed, and the processes that may no longer use one.
+//!
+//! A clone takes a node's place if the manager cannot reach the original. The original may go on running, with links
+//! from before. Its proposals would count on them, and both processes could complete a majority. So the process that
+//! answers at the table's address decides: other incarnations lose their links, and get no new one until they answer
+//! there. Nothing of this is stored.
+
+use crate::node::io::Output;
+use gtstore_protocol::types::{ConnId, Incarnation, NodeId};
+use std::collections::BTreeMap;
+
+/// The links, and the replaced incarnations, that are kept of one peer. All but the latest have usually ended.
+const KEPT_MAX: usize = 8;
+
+/// A peer may dial before this node's table has it, so these are kept apart from the other state of peers.
+#[derive(Debug, Default)]
+pub struct Callers(BTreeMap<NodeId, Caller>);
+
+/// Both lists have the oldest first.
+#[derive(Debug, Default)]
+struct Caller {
+    /// Its foreground links, with the incarnations that it has named on them.
+    links: Vec<(ConnId, Incarnation)>,
+    replaced: Vec<Incarnation>,
+}
+
+impl Callers {
+    /// Records an introduction on a link that the peer has dialed. If there are too many links, it closes the oldest.
+    pub fn note(&mut self, peer: NodeId, conn: ConnId, life: Incarnation, out: &mut Vec<Output>) {
+        let links = &mut self.0.entry(peer).or_default().links;
+        links.retain(|&(known, _)| known != conn);
+        links.push((conn, life));
+        if links.len() > KEPT_MAX {
+            out.push(Output::Close(links.remove(0).0));
+        }
+    }
+
+    /// A new link to the peer's address has reached this incarnation. It replaces the others.
+    pub fn meet(&mut self, peer: NodeId, life: Incarnation, out: &mut Vec<Output>) {
+        self.hear(peer, life);
+        let Some(Caller { links, replaced }) = self.0.get_mut(&peer) else { return };
+        for (conn, other) in links.extract_if(.., |(_, named)| *named != life) {
+            out.push(Output::Close(conn));
+            replaced.push(other);
+        }
+        replaced.dedup();
+        replaced.drain(..replaced.len().saturating_sub(KEPT_MAX));
+    }
+
+    /// This incarnation has answered at the peer's address.
+    pub fn hear(&mut self, peer: NodeId, life: Incarnation) {
+        self.0.entry(peer).and_modify(|caller| caller.replaced.retain(|&other| other != life));
+    }
+
+    pub fn is_replaced(&self, peer: NodeId, life: Incarnation) -> bool {
+        self.0.get(&peer).is_some_and(|caller| caller.replaced.contains(&life))
+    }
+
+    /// Forgets the peers that are gone.
+    pub(super) fn follow(&mut self, stays: impl Fn(NodeId) -> bool) {
+        self.0.retain(|&peer, _| stays(peer));
+    }
+}
