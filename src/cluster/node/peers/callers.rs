@@ -6,6 +6,7 @@
 //! there. Nothing of this is stored.
 
 use crate::node::io::Output;
+use gtstore_protocol::limits::MEMBERS_MAX;
 use gtstore_protocol::types::{ConnId, Incarnation, NodeId};
 use std::collections::BTreeMap;
 
@@ -27,6 +28,10 @@ struct Caller {
 impl Callers {
     /// Records an introduction on a link that the peer has dialed. If there are too many links, it closes the oldest.
     pub fn note(&mut self, peer: NodeId, conn: ConnId, life: Incarnation, out: &mut Vec<Output>) {
+        if self.0.len() >= MEMBERS_MAX && !self.0.contains_key(&peer) {
+            // A dialer can claim any id. Members have the lowest, since ids are given out in order.
+            self.0.pop_last();
+        }
         let links = &mut self.0.entry(peer).or_default().links;
         links.retain(|&(known, _)| known != conn);
         links.push((conn, life));
@@ -59,5 +64,21 @@ impl Callers {
     /// Forgets the peers that are gone.
     pub(super) fn follow(&mut self, stays: impl Fn(NodeId) -> bool) {
         self.0.retain(|&peer, _| stays(peer));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_ids_are_capped_and_do_not_push_out_a_member() {
+        let (mut callers, mut out) = (Callers::default(), Vec::new());
+        for id in (1..).take(2 * MEMBERS_MAX) {
+            callers.note(NodeId(id), ConnId(id.into()), Incarnation(1), &mut out);
+        }
+        assert_eq!(callers.0.len(), MEMBERS_MAX);
+        callers.meet(NodeId(1), Incarnation(2), &mut out);
+        assert_eq!(out, [Output::Close(ConnId(1))]);
     }
 }
