@@ -19,6 +19,8 @@ LABEL org.opencontainers.image.title="GTStore" \
       org.opencontainers.image.description="A distributed, replicated key-value store in the Dynamo family" \
       org.opencontainers.image.licenses="MIT OR Apache-2.0"
 ENV GTSTORE_MANAGER_DATA_DIR=/data/manager GTSTORE_NODE_DATA_DIR=/data/node
+# The volume is the only place that can be written, also for the copy of a backup that is piped in.
+ENV TMPDIR=/data
 USER 65532:65532
 WORKDIR /data
 VOLUME /data

@@ -15,18 +15,8 @@ cd "$(dirname "$0")/.."
 releases=("$bin" "$1")
 shift
 rounds=5 keys=400000 rate=30000 seconds=4 durability=os kind=()
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --rounds) rounds=$(number --rounds "${2-}") ;;
-    --keys) keys=$(number --keys "${2-}") ;;
-    --rate) rate=$(number --rate "${2-}") ;;
-    --seconds) seconds=$(number --seconds "${2-}") ;;
-    --durability) [[ ${2-} =~ ^(os|sync)$ ]] || usage; durability=$2 ;;
-    --strong) kind=(--strong); shift; continue ;;
-    *) usage ;;
-  esac
-  shift 2
-done
+parse_options --rounds --keys --rate --seconds --durability='os or sync' --strong:'kind=(--strong)' -- "$@"
+[[ $durability =~ ^(os|sync)$ ]] || usage
 
 # puts ARGS: both releases get the same load from the same generator.
 puts() {

@@ -12,15 +12,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 rounds=5 seconds=10 keys=100000
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --rounds) rounds=$(number --rounds "${2-}"); shift ;;
-    --seconds) seconds=$(number --seconds "${2-}"); shift ;;
-    --keys) keys=$(number --keys "${2-}"); shift ;;
-    *) usage ;;
-  esac
-  shift
-done
+parse_options --rounds --seconds --keys -- "$@"
 
 # cluster NAME SECONDS: starts a cluster with this anti-entropy interval.
 cluster() {

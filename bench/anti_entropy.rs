@@ -14,10 +14,10 @@
 )]
 
 use bytes::Bytes;
-use gtstore_cluster::node::io::{Input, Output};
-use gtstore_cluster::node::{Node, Options};
 use gtstore_engine::testing::SimDisk;
 use gtstore_engine::{DiskEvent, LogWriter};
+use gtstore_node::io::{Input, Output};
+use gtstore_node::{Node, Options};
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{Durability, KeyspaceSettings, Member, MemberState, Slot, Table, sector_of};
@@ -128,8 +128,8 @@ fn open(id: usize) -> (Node, (SimDisk, LogWriter)) {
         cache_bytes: 1 << 30,
         segment_bytes: 64 << 20,
         scrub_bytes_per_second: 0,
-        classes: gtstore_cluster::values::events::Classes::default(),
-        page_bytes: gtstore_cluster::limits::PAGE_BYTES,
+        classes: gtstore_values::events::Classes::default(),
+        page_bytes: gtstore_values::limits::PAGE_BYTES,
         runs_scripts: true,
         script_clock: None,
         hint_bytes_max: 1 << 20,
@@ -164,7 +164,7 @@ impl Pair {
             pair.tell(at, Input::Manager(joined));
             let bytes = encode_table(&pair.table);
             pair.tell(at, Input::Manager(ManagerToNode::Table(bytes)));
-            for lane in [gtstore_cluster::node::io::Lane::Foreground, gtstore_cluster::node::io::Lane::Bulk] {
+            for lane in [gtstore_node::io::Lane::Foreground, gtstore_node::io::Lane::Bulk] {
                 pair.tell(at, Input::LinkUp { peer: NodeId(2 - at as u32), lane });
             }
         }

@@ -15,17 +15,8 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 seconds=600 conns=50 hint_bytes=64MiB keys=400000 value_bytes=1000
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --seconds) seconds=$(number --seconds "${2-}"); shift ;;
-    --conns) conns=$(number --conns "${2-}"); shift ;;
-    --hint-bytes) hint_bytes="${2:?--hint-bytes takes a size}"; shift ;;
-    --keys) keys=$(number --keys "${2-}"); shift ;;
-    --value-bytes) value_bytes=$(number --value-bytes "${2-}"); shift ;;
-    *) usage ;;
-  esac
-  shift
-done
+parse_options --seconds --conns --hint-bytes='a size' --keys --value-bytes -- "$@"
+: "${hint_bytes:?--hint-bytes takes a size}"
 
 start_manager manager --rep 3
 for node in 1 2 3 4 5; do start_node "$node" --hint-bytes "$hint_bytes"; done

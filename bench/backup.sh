@@ -13,18 +13,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 keys=1000000 kind=(--strong) rate=5000 rounds=3 seconds=3 sectors=1024
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --eventual) kind=() && shift && continue ;;
-    --keys) keys=$(number --keys "${2-}") ;;
-    --rate) rate=$(number --rate "${2-}") ;;
-    --rounds) rounds=$(number --rounds "${2-}") ;;
-    --seconds) seconds=$(number --seconds "${2-}") ;;
-    --sectors) sectors=$(number --sectors "${2-}") ;;
-    *) usage ;;
-  esac
-  shift 2
-done
+parse_options --eventual:'kind=()' --keys --rate --rounds --seconds --sectors -- "$@"
 
 start_cluster() {
   start_manager manager --rep 3 --sectors "$sectors"

@@ -13,16 +13,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 elements=1000000 changes=2000 rounds=5 seconds=300
-while [ $# -gt 0 ]; do
-  case $1 in
-    --elements) elements=$(number "$1" "${2-}") ;;
-    --changes) changes=$(number "$1" "${2-}") ;;
-    --rounds) rounds=$(number "$1" "${2-}") ;;
-    --seconds) seconds=$(number "$1" "${2-}") ;;
-    *) usage ;;
-  esac
-  shift 2
-done
+parse_options --elements --changes --rounds --seconds -- "$@"
 
 start_manager manager --http off
 for node in node-{1,2,3}; do start_node "$node"; done

@@ -12,6 +12,8 @@ for program in gtstore gtstore-manager gtstore-storage gtstore-load; do
 done
 # A version manager's `python3` is a script that starts dozens of processes, and `await` may call it often.
 if python=$(python3 -c 'import sys; print(sys.executable)' 2>/dev/null); then hash -p "$python" python3; fi
+# Importing resp.py must leave no files in the source tree.
+export PYTHONDONTWRITEBYTECODE=1
 top=$(mktemp -d)
 # The user's own login is for another cluster.
 export GTSTORE_CONFIG=$top/config
@@ -146,6 +148,31 @@ usage() {
 number() {
   [[ $2 =~ ^[0-9]+([.][0-9]+)?$ ]] || { echo "$1 takes a number" >&2; return 2; }
   echo "$2"
+}
+
+# parse_options RULE... -- ARGUMENT...: reads a script's arguments. One that no rule names prints the help. The rules:
+#   --value-bytes          takes a number, and sets `value_bytes` to it
+#   --throttle='a size'    takes any text, which the script checks; the words are for the error if it is missing
+#   --leader:routing=one   takes no value, and runs the assignment
+#   ...                    allows `--`, and puts the arguments after it into the array `rest`
+rest=()
+parse_options() {
+  local rules=() rule name
+  while [ "$1" != -- ]; do rules+=("$1") && shift; done
+  shift
+  while [ $# -gt 0 ]; do
+    if [[ $1 == -- && ${rules[*]} == *...* ]]; then rest=("${@:2}") && return; fi
+    for rule in "${rules[@]}" ''; do [ "${rule%%[:=]*}" != "$1" ] || break; done
+    case $rule in
+      '' | ...) usage ;;
+      "$1":*) eval "${rule#*:}"; shift; continue ;;
+      "$1"=*) [ $# -gt 1 ] || { echo "$1 takes ${rule#*=}" >&2; exit 2; } ;;
+      *) number "$1" "${2-}" >/dev/null || exit ;;
+    esac
+    name=${1#--}
+    printf -v "${name//-/_}" %s "$2"
+    shift 2
+  done
 }
 
 # address FILE: the listening address in a server's output, once it is printed.

@@ -13,16 +13,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 seconds=10 connects=1000 readers=300 nodes=3
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --seconds) seconds=$(number --seconds "${2-}"); shift ;;
-    --connects) connects=$(number --connects "${2-}"); shift ;;
-    --readers) readers=$(number --readers "${2-}"); shift ;;
-    --nodes) nodes=$(number --nodes "${2-}"); shift ;;
-    *) usage ;;
-  esac
-  shift
-done
+parse_options --seconds --connects --readers --nodes -- "$@"
 
 # The first node logs into a pipe that stays open, and is never read.
 mkfifo "$dir/1.log"

@@ -12,16 +12,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 seconds=20 rate=5000 keys=300000 value_bytes=1000
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --seconds) seconds=$(number --seconds "${2-}") ;;
-    --rate) rate=$(number --rate "${2-}") ;;
-    --keys) keys=$(number --keys "${2-}") ;;
-    --value-bytes) value_bytes=$(number --value-bytes "${2-}") ;;
-    *) usage ;;
-  esac
-  shift 2
-done
+parse_options --seconds --rate --keys --value-bytes -- "$@"
 
 start_manager manager --rep 3
 for node in 1 2 3; do start_node "$node"; done

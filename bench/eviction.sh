@@ -12,14 +12,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 keys=20000 value_bytes=500
-while [ $# -gt 0 ]; do
-  case $1 in
-    --keys) keys=$(number "$1" "${2-}") ;;
-    --value-bytes) value_bytes=$(number "$1" "${2-}") ;;
-    *) usage ;;
-  esac
-  shift 2
-done
+parse_options --keys --value-bytes -- "$@"
 
 start_manager manager --http off
 for node in node-{1,2,3}; do start_node "$node"; done

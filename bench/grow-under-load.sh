@@ -17,18 +17,8 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 keys=430000 value_bytes=1000 rate=1000 seconds=20 throttle=6MiB sectors=1024
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --keys) keys=$(number --keys "${2-}"); shift ;;
-    --value-bytes) value_bytes=$(number --value-bytes "${2-}"); shift ;;
-    --sectors) sectors=$(number --sectors "${2-}"); shift ;;
-    --rate) rate=$(number --rate "${2-}"); shift ;;
-    --seconds) seconds=$(number --seconds "${2-}"); shift ;;
-    --throttle) throttle="${2:?--throttle takes a size}"; shift ;;
-    *) usage ;;
-  esac
-  shift
-done
+parse_options --keys --value-bytes --sectors --rate --seconds --throttle='a size' -- "$@"
+: "${throttle:?--throttle takes a size}"
 
 load=("$bin/gtstore-load" --keys "$keys" --value-bytes "$value_bytes" --conns 20 --pipeline 4 -o json)
 

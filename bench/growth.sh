@@ -14,16 +14,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 keys=1000,1000000,10000000 nodes=3,5,7,9 rounds=5 seconds=5
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --keys) keys="${2?--keys takes numbers}"; shift ;;
-    --nodes) nodes="${2?--nodes takes numbers}"; shift ;;
-    --rounds) rounds=$(number --rounds "${2-}"); shift ;;
-    --seconds) seconds=$(number --seconds "${2-}"); shift ;;
-    *) usage ;;
-  esac
-  shift
-done
+parse_options --keys=numbers --nodes=numbers --rounds --seconds -- "$@"
 
 # cluster NAME NODES KEYS: starts a cluster and writes every key. Its manager and process ids are in NAME.manager
 # and NAME.pids.

@@ -12,14 +12,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 records=1000000 nodes=3
-while [ $# -gt 0 ]; do
-  case $1 in
-    --records) records=$(number "$1" "${2-}") ;;
-    --nodes) nodes=$(number "$1" "${2-}") ;;
-    *) usage ;;
-  esac
-  shift 2
-done
+parse_options --records --nodes -- "$@"
 
 # records_as FORMAT: all records, each printed from its key and value.
 records_as() {

@@ -11,25 +11,15 @@ cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
 
-ops=60000 keys=3000 pipeline=16 copies=3 kind=() profiles=$dir
-while [ $# -gt 0 ]; do
-  case $1 in
-    --ops) ops=$(number "$1" "${2-}"); shift ;;
-    --keys) keys=$(number "$1" "${2-}"); shift ;;
-    --pipeline) pipeline=$(number "$1" "${2-}"); shift ;;
-    --nodes) copies=$(number "$1" "${2-}"); shift ;;
-    --strong) kind=(--strong) ;;
-    --profiles) [ -d "${2-}" ] || usage; profiles=$2; shift ;;
-    *) usage ;;
-  esac
-  shift
-done
+ops=60000 keys=3000 pipeline=16 nodes=3 kind=() profiles=$dir
+parse_options --ops --keys --pipeline --nodes --strong:'kind=(--strong)' --profiles='a directory' -- "$@"
+[ -d "$profiles" ] || usage
 
-start_manager manager --http off --sectors 64 --rep "$copies"
+start_manager manager --http off --sectors 64 --rep "$nodes"
 servers_with=(valgrind -q --tool=callgrind "--callgrind-out-file=$dir/counts-%p")
-for node in $(seq "$copies"); do start_node "node-$node" --http off; done
-await_nodes "$copies"
-nodes=("${started[@]:1}")
+for node in $(seq "$nodes"); do start_node "node-$node" --http off; done
+await_nodes "$nodes"
+pids=("${started[@]:1}")
 "$bin/gtstore" keyspace create bench --durability os "${kind[@]}" >/dev/null
 
 load() {
@@ -39,13 +29,13 @@ load() {
 
 # count NAME SHARE_OF_GETS
 count() {
-  for pid in "${nodes[@]}"; do vgdb --pid="$pid" zero >/dev/null 2>&1; done
+  for pid in "${pids[@]}"; do vgdb --pid="$pid" zero >/dev/null 2>&1; done
   load --ratio "$2" --ops "$ops"
-  for pid in "${nodes[@]}"; do
+  for pid in "${pids[@]}"; do
     vgdb --pid="$pid" dump >/dev/null 2>&1
     mv "$dir/counts-$pid".* "$profiles/$1-$pid"
   done
-  for pid in "${nodes[@]}"; do sed -n 's/^totals: //p' "$profiles/$1-$pid"; done |
+  for pid in "${pids[@]}"; do sed -n 's/^totals: //p' "$profiles/$1-$pid"; done |
     awk -v name="$1" -v ops="$ops" '{ sum += $1 } END { printf "%s: %.0f instructions\n", name, sum / ops }'
 }
 

@@ -9,13 +9,14 @@ import contextlib
 import http.client
 import random
 import re
-import socket
 import statistics
 import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from pathlib import Path
+
+from resp import Redis
 
 JOB = "j" * 200
 FILLED_AT_ONCE = 100
@@ -28,26 +29,6 @@ elements, changes, rounds = map(int, sys.argv[1:4])
 seconds, top, pids = float(sys.argv[4]), Path(sys.argv[5]), sys.argv[6:]
 outputs = [path.read_text() for path in sorted(top.glob("node-*.out"))]
 rng = random.Random(1)
-
-
-class Redis:
-    def __init__(self, address: str) -> None:
-        host, port = address.rsplit(":", 1)
-        connection = socket.create_connection((host, int(port)))
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.stream = connection.makefile("rwb")
-
-    def run(self, *commands: str) -> str:
-        """Sends commands as one pipeline, and returns the last reply. An error ends the program."""
-        self.stream.write("".join(f"{command}\r\n" for command in commands).encode())
-        self.stream.flush()
-        for command in commands:
-            reply = self.stream.readline().decode()
-            if reply[:1] in "-":
-                sys.exit(f"{command[:40]}: {reply or 'the connection was closed'}")
-            if reply[0] == "$" and int(reply[1:]) >= 0:
-                reply = self.stream.read(int(reply[1:]) + 2).decode()
-        return reply
 
 
 def cpu_us() -> float:
@@ -139,9 +120,9 @@ def measure(redis: Redis, kind: str, size: int) -> tuple[float, float, float]:
 
 
 def main() -> None:
-    redis = Redis(re.findall("Redis protocol at (.*)", outputs[0])[0])
+    redis = Redis.at(re.findall("Redis protocol at (.*)", outputs[0])[0])
     redis.run("SET ready yes")
-    redis = Redis(re.findall(r"(\S+)@0 .* connected 0-", redis.run("CLUSTER NODES"))[0])
+    redis = Redis.at(re.findall(r"(\S+)@0 .* connected 0-", redis.ask("CLUSTER", "NODES") or "")[0])
     sizes = [0, elements // 10, elements]
     table = [f"{'kind':8}{'elements':>9}{'us':>8}{'CPU us':>8}{'log bytes':>11}{'at least':>10}"]
     for kind in KINDS:

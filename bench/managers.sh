@@ -12,14 +12,5 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 minutes=10 every=60 rate=100 mode=faults
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --all-dead) mode=all-dead && shift && continue ;;
-    --minutes) minutes=$(number --minutes "${2-}") ;;
-    --every) every=$(number --every "${2-}") ;;
-    --rate) rate=$(number --rate "${2-}") ;;
-    *) usage ;;
-  esac
-  shift 2
-done
+parse_options --all-dead:mode=all-dead --minutes --every --rate -- "$@"
 python3 bench/managers.py "$(realpath "$bin")" "$dir" $mode "$minutes" "$every" "$rate"

@@ -9,17 +9,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 nodes=9 requests=192000 rounds=5 keyspaces=100 seconds=60
-while [ $# -gt 0 ]; do
-  case $1 in
-    --nodes) nodes=$(number "$1" "${2-}") ;;
-    --requests) requests=$(number "$1" "${2-}") ;;
-    --rounds) rounds=$(number "$1" "${2-}") ;;
-    --keyspaces) keyspaces=$(number "$1" "${2-}") ;;
-    --seconds) seconds=$(number "$1" "${2-}") ;;
-    *) usage ;;
-  esac
-  shift 2
-done
+parse_options --nodes --requests --rounds --keyspaces --seconds -- "$@"
 
 # cluster NAME NODES: later commands use its manager.
 cluster() {

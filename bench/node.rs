@@ -18,10 +18,10 @@
 )]
 
 use bytes::Bytes;
-use gtstore_cluster::node::io::{Input, Lane, Output};
-use gtstore_cluster::node::{Node, Options};
 use gtstore_engine::testing::SimDisk;
 use gtstore_engine::{DiskEvent, DiskRequest, ReadDone, ReadFault, ReadRequest};
+use gtstore_node::io::{Input, Lane, Output};
+use gtstore_node::{Node, Options};
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{Durability, Member, MemberState, Slot, Table};
@@ -194,8 +194,8 @@ impl Cluster {
             cache_bytes: 4 << 30,
             segment_bytes: 1 << 40,
             scrub_bytes_per_second: 0,
-            classes: gtstore_cluster::values::events::Classes::default(),
-            page_bytes: gtstore_cluster::limits::PAGE_BYTES,
+            classes: gtstore_values::events::Classes::default(),
+            page_bytes: gtstore_values::limits::PAGE_BYTES,
             runs_scripts: true,
             script_clock: None,
             hint_bytes_max: 4096,

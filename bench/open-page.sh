@@ -11,19 +11,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . bench/common.sh
 
-tabs=() pages=10 nodes=4 rate=1 rounds=3 seconds=20
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --tab) tabs=(--tabs "${2?--tab takes a name}"); shift ;;
-    --pages) pages=$(number --pages "${2-}"); shift ;;
-    --nodes) nodes=$(number --nodes "${2-}"); shift ;;
-    --rate) rate=$(number --rate "${2-}"); shift ;;
-    --rounds) rounds=$(number --rounds "${2-}"); shift ;;
-    --seconds) seconds=$(number --seconds "${2-}"); shift ;;
-    *) usage ;;
-  esac
-  shift
-done
+tab='' pages=10 nodes=4 rate=1 rounds=3 seconds=20
+parse_options --tab='a name' --pages --nodes --rate --rounds --seconds -- "$@"
 
 start_manager manager --rep 3 --min-nodes "$nodes"
 for node in $(seq "$nodes"); do start_node "$node"; done
@@ -32,4 +21,4 @@ pids=("${started[@]}")
 "$bin/gtstore-load" --rate "$rate" --conns "$nodes" --keys 10000 --duration 3600 >"$dir/load.log" 2>&1 &
 watch_last "$dir/load.log"
 TMPDIR=$top python3 bench/open-page.py --url "$(sed -n 's/.*HTTP at //p' "$dir/manager.out")" --pids "${pids[@]}" \
-  --pages "$pages" --rounds "$rounds" --seconds "$seconds" "${tabs[@]}"
+  --pages "$pages" --rounds "$rounds" --seconds "$seconds" ${tab:+--tabs "$tab"}

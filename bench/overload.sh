@@ -18,15 +18,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 seconds=30 rate_times=3 flight_times=10
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --seconds) seconds=$(number --seconds "${2-}"); shift ;;
-    --rate-times) rate_times=$(number --rate-times "${2-}"); shift ;;
-    --flight-times) flight_times=$(number --flight-times "${2-}"); shift ;;
-    *) usage ;;
-  esac
-  shift
-done
+parse_options --seconds --rate-times --flight-times -- "$@"
 
 conns=50 pipeline=16 timeout_ms=2000
 servers_with=(taskset -c 0)

@@ -19,18 +19,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 jobs=20000 libraries=celery,sidekiq,rq,bullmq modes=faults,calm rounds=3 sectors=1024 to_leader=false
-while [ $# -gt 0 ]; do
-  case $1 in
-    --jobs) jobs=$(number "$1" "${2-}") && shift ;;
-    --rounds) rounds=$(number "$1" "${2-}") && shift ;;
-    --sectors) sectors=$(number "$1" "${2-}") && shift ;;
-    --libraries) libraries=${2-} && shift ;;
-    --modes) modes=${2-} && shift ;;
-    --leader) to_leader=true ;;
-    *) usage ;;
-  esac
-  shift
-done
+parse_options --jobs --rounds --sectors --libraries=names --modes=names --leader:to_leader=true -- "$@"
 [[ $libraries, =~ ^((celery|sidekiq|rq|bullmq),)+$ && $modes, =~ ^((faults|calm),)+$ ]] || usage
 [[ $jobs =~ ^[1-9][0-9]+$ ]] || usage
 venv=$PWD/target/applications

@@ -14,18 +14,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 requests=192000 rounds=5 tests=set,get,incr,mset,lpush,hset,zadd pipelines=1,16 routing=spread
 conns=48 keys=100000 entries=5000 value_bytes=16
-while [ $# -gt 0 ]; do
-  case $1 in
-    --requests) requests=$(number "$1" "${2-}"); shift ;;
-    --keys) keys=$(number "$1" "${2-}"); shift ;;
-    --rounds) rounds=$(number "$1" "${2-}"); shift ;;
-    --tests) tests=${2-}; shift ;;
-    --pipelines) pipelines=${2-}; shift ;;
-    --leader) routing=leader ;;
-    *) usage ;;
-  esac
-  shift
-done
+parse_options --requests --keys --rounds --tests=names --pipelines=numbers --leader:routing=leader -- "$@"
 [[ $tests, =~ ^((set|get|incr|mset|lpush|hset|zadd),)+$ && $pipelines, =~ ^([1-9][0-9]*,)+$ ]] || usage
 
 start_manager manager --http off

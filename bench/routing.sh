@@ -12,16 +12,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 nodes=6 rounds=5 seconds=3 keys=100000
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --nodes) nodes=$(number --nodes "${2-}"); shift ;;
-    --keys) keys=$(number --keys "${2-}"); shift ;;
-    --rounds) rounds=$(number --rounds "${2-}"); shift ;;
-    --seconds) seconds=$(number --seconds "${2-}"); shift ;;
-    *) usage ;;
-  esac
-  shift
-done
+parse_options --nodes --keys --rounds --seconds -- "$@"
 
 start_manager manager --rep 3 --min-nodes "$nodes"
 for node in $(seq "$nodes"); do start_node "node-$node"; done

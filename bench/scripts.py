@@ -6,12 +6,13 @@
 import math
 import os
 import re
-import socket
 import sys
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+
+from resp import Redis, Refused
 
 P99_MS_MAX = 300
 # The bystander's pause between two commands, in seconds.
@@ -27,39 +28,25 @@ SCRIPTS = {
 }
 
 
-class Client:
-    """For commands whose reply is one line or one string."""
-
-    def __init__(self, port: int) -> None:
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=60)
-        self.replies = self.socket.makefile("rb")
-
-    def ask(self, *words: str) -> str:
-        """Returns the reply's first line."""
-        self.socket.sendall("".join([f"*{len(words)}\r\n", *(f"${len(w)}\r\n{w}\r\n" for w in words)]).encode())
-        line = self.replies.readline().decode().strip()
-        if not line:
-            sys.exit(f"{words[0]}: the connection was closed")
-        if line.startswith("$") and line != "$-1":
-            self.replies.read(int(line[1:]) + 2)
-        return line
+def connect(port: int) -> Redis:
+    return Redis.at(f"127.0.0.1:{port}", timeout=60)
 
 
 def run_script(text: str, port: int) -> str:
-    reply = Client(port).ask("EVAL", text, "1", "abused")
-    if not reply.startswith("-"):
-        sys.exit(f"{text}: it was not stopped, and answered {reply}")
-    return reply[1:]
+    try:
+        reply = connect(port).ask("EVAL", text, "1", "abused")
+    except Refused as refused:
+        return refused.error
+    sys.exit(f"{text}: it was not stopped, and answered {reply}")
 
 
 def never_read(port: int) -> str:
     """Publishes until the subscriber is gone, and then looks at what that was told."""
-    subscriber, publisher, message = Client(port), Client(port), "x" * 65_536
-    if (reply := subscriber.ask("SUBSCRIBE", "abused")).startswith("-"):
-        sys.exit(f"SUBSCRIBE: {reply}")
+    subscriber, publisher, message = connect(port), connect(port), "x" * 65_536
+    subscriber.ask("SUBSCRIBE", "abused")
     for sent in range(0, UNREAD_BYTES_MAX, len(message)):
         reply = publisher.ask("PUBLISH", "abused", message)
-        if reply == ":0":
+        if reply == "0":
             end = b""
             try:
                 while more := subscriber.socket.recv(1 << 20):
@@ -70,7 +57,7 @@ def never_read(port: int) -> str:
             if not error:
                 sys.exit("the subscriber was closed without an error")
             return f"closed after {sent >> 20} MiB: {error[1].decode()}"
-        if reply != ":1":
+        if reply != "1":
             sys.exit(f"PUBLISH: {reply}")
     sys.exit("the subscriber was not closed")
 
@@ -89,14 +76,16 @@ def nobody(_port: int) -> str:
 
 def measure(name: str, abuse: Callable[[int], str], port: int, seconds: float) -> float:
     """Prints a row, and returns the bystander's p99 in milliseconds."""
-    bystander, times_ms = Client(port), list[float]()
+    bystander, times_ms = connect(port), list[float]()
     with ThreadPoolExecutor(1) as thread:
         abusing = thread.submit(repeat, abuse, port, seconds)
         while not times_ms or not abusing.done():
             for command in ("SET", "bystander", "value"), ("GET", "bystander"):
                 began = time.monotonic()
-                if (reply := bystander.ask(*command)).startswith("-"):
-                    sys.exit(f"{name}: the other client's {command[0]} got {reply}")
+                try:
+                    bystander.ask(*command)
+                except Refused as refused:
+                    sys.exit(f"{name}: the other client's {command[0]} got {refused.error}")
                 times_ms.append((time.monotonic() - began) * 1000)
                 time.sleep(GAP)
     errors = abusing.result()

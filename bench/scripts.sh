@@ -18,19 +18,8 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 requests=96000 keys=100000 rounds=5 pipelines=1,16 seconds=5 conns=48 to_leader=false abuse=false
-while [ $# -gt 0 ]; do
-  case $1 in
-    --requests) requests=$(number "$1" "${2-}") && shift ;;
-    --keys) keys=$(number "$1" "${2-}") && shift ;;
-    --rounds) rounds=$(number "$1" "${2-}") && shift ;;
-    --seconds) seconds=$(number "$1" "${2-}") && shift ;;
-    --pipelines) pipelines=${2-} && shift ;;
-    --leader) to_leader=true ;;
-    --abuse) abuse=true ;;
-    *) usage ;;
-  esac
-  shift
-done
+parse_options --requests --keys --rounds --seconds --pipelines=numbers --leader:to_leader=true \
+  --abuse:abuse=true -- "$@"
 [[ $pipelines, =~ ^([1-9][0-9]*,)+$ ]] || usage
 sources=(target/applications/lib/python*/site-packages/limits/resources/redis/lua_scripts)
 $abuse || [ -d "${sources[0]}" ] || { echo "run tests/applications/install.sh first" >&2; exit 1; }

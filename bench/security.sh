@@ -14,18 +14,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 seconds=5 rounds=5 rate=5000 logins=100 handshakes=1000 nodes=3
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --seconds) seconds=$(number --seconds "${2-}"); shift ;;
-    --rounds) rounds=$(number --rounds "${2-}"); shift ;;
-    --rate) rate=$(number --rate "${2-}"); shift ;;
-    --logins) logins=$(number --logins "${2-}"); shift ;;
-    --handshakes) handshakes=$(number --handshakes "${2-}"); shift ;;
-    --nodes) nodes=$(number --nodes "${2-}"); shift ;;
-    *) usage ;;
-  esac
-  shift
-done
+parse_options --seconds --rounds --rate --logins --handshakes --nodes -- "$@"
 ulimit -n "$(ulimit -Hn)"
 
 start_manager open --rep 3 --min-nodes "$nodes"

@@ -16,23 +16,10 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 seconds=600 rate=5000 every=20 nodes=4 away=0 redis=0 kind=(--strong)
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --seconds) seconds=$(number --seconds "${2-}"); shift ;;
-    --rate) rate=$(number --rate "${2-}"); shift ;;
-    --every) every=$(number --every "${2-}"); shift ;;
-    --nodes) nodes=$(number --nodes "${2-}"); shift ;;
-    --eventual) kind=() ;;
-    --redis) redis=1 ;;
-    --away) away=1 ;;
-    --) shift; break ;;
-    *) usage ;;
-  esac
-  shift
-done
+parse_options --seconds --rate --every --nodes --eventual:'kind=()' --redis:redis=1 --away:away=1 ... -- "$@"
 
 start_manager manager --rep 3
-for node in $(seq "$nodes"); do start_node "$node" "$@"; done
+for node in $(seq "$nodes"); do start_node "$node" "${rest[@]}"; done
 await_nodes "$nodes"
 if [ "$redis" = 1 ]; then
   mapfile -t ports < <(for node in $(seq $((nodes - away))); do sed -n 's/.*Redis protocol at //p' "$dir/$node.out"; done)

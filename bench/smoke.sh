@@ -59,6 +59,7 @@ benchmarks=(
   "bench/erase.sh --seconds 0.3 --rate 200 --keys 500"
   "bench/backup.sh --keys 500 --rate 200 --rounds 1 --seconds 0.3 --sectors 64"
   "bench/mirror.sh --round-trip 10 --cut 0.2 --seconds 1 --rate 100 --keys 100"
+  "bench/mirror.sh --round-trip 10 --seconds 1 --fields 2000"
   "bench/watch.sh --rounds 1 --puts 10"
   "bench/wake.sh --pushes 9 --idle 6 --seconds 0.1"
   "bench/crowds.sh --seconds 0.3 --connects 20 --readers 5"

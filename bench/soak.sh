@@ -13,16 +13,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 minutes=60 seed=$RANDOM round=60 pace=1
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --minutes) minutes=$(number --minutes "${2-}") ;;
-    --seed) seed=$(number --seed "${2-}") ;;
-    --round) round=$(number --round "${2-}") ;;
-    --pace) pace=$(number --pace "${2-}") ;;
-    *) usage ;;
-  esac
-  shift 2
-done
+parse_options --minutes --seed --round --pace -- "$@"
 [[ $pace == *[1-9]* ]] || usage
 # The name of the image, and the label of the containers and networks.
 label=gtstore-soak-$$

@@ -13,15 +13,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 seconds=60 percent=30 keys=50000
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --seconds) seconds=$(number --seconds "${2-}"); shift ;;
-    --keys) keys=$(number --keys "${2-}"); shift ;;
-    --percent) percent=$(number --percent "${2-}"); shift ;;
-    *) usage ;;
-  esac
-  shift
-done
+parse_options --seconds --keys --percent -- "$@"
 
 start_manager manager --rep 3
 for node in 1 2 3 4 5; do start_node "$node"; done

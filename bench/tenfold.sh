@@ -13,14 +13,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 keys=2000000 value_bytes=32
-while [ $# -gt 0 ]; do
-  case $1 in
-    --keys) keys=$(number "$1" "${2-}") ;;
-    --value-bytes) value_bytes=$(number "$1" "${2-}") ;;
-    *) usage ;;
-  esac
-  shift 2
-done
+parse_options --keys --value-bytes -- "$@"
 [ "$keys" -ge 20 ] || usage
 cc -O2 -shared -fPIC -o "$top/turns.so" bench/turns.c
 

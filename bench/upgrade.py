@@ -22,6 +22,8 @@ from concurrent.futures import ThreadPoolExecutor
 from subprocess import PIPE, STDOUT
 from typing import Any
 
+import resp
+
 ACCOUNTS = [f"account{number}" for number in range(8)]
 # The pause between a client's requests, in seconds.
 GAP = 0.02
@@ -104,41 +106,34 @@ class Redis:
 
     def __init__(self, ports: list[str]) -> None:
         self.ports = itertools.cycle(ports)
-        self.stream: socket.SocketIO | None = None
+        self.link: resp.Redis | None = None
         self.retries: collections.Counter[str] = collections.Counter()
 
-    def connect(self) -> socket.SocketIO:
+    def connect(self) -> resp.Redis:
         connection = socket.create_connection(("127.0.0.1", int(next(self.ports))), PATIENCE)
         if tls := os.environ.get("GTSTORE_TLS"):
             context = ssl.create_default_context(cafile=f"{tls}/ca.pem")
             context.load_cert_chain(f"{tls}/cert.pem", f"{tls}/key.pem")
             connection = context.wrap_socket(connection, server_hostname="member.gtstore.internal")
-        return connection.makefile("rwb", buffering=0)
-
-    def line(self) -> str:
-        line = self.stream.readline().decode() if self.stream else ""
-        if not line.endswith("\r\n"):
-            raise ConnectionError
-        return line.strip()
+        return resp.Redis(connection)
 
     def ask(self, command: str) -> str | None:
         """The reply, which must be a number or one word; None for nil or an error."""
         until = time.monotonic() + PATIENCE
         while True:
             try:
-                self.stream = self.stream or self.connect()
-                self.stream.write(f"{command}\r\n".encode())
-                reply = self.line()
-                if reply[0] != "-":
-                    return None if reply[1:] == "-1" else self.line() if reply[0] == "$" else reply[1:]
+                self.link = self.link or self.connect()
+                return self.link.run(command)[0]
+            except resp.Refused as refused:
+                error = refused.error
             except OSError:
-                reply = "-reconnect"
-            cause = reply[1:].split()[0]
+                error = "reconnect"
+            cause = error.split()[0]
             if cause not in ("reconnect", "TRYAGAIN") or time.monotonic() > until:
-                complain(f"queue: {command}: {reply}")
+                complain(f"queue: {command}: {error}")
                 return None
             self.retries[cause] += 1
-            self.stream = None
+            self.link = None
             time.sleep(GAP)
 
 

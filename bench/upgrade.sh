@@ -17,20 +17,9 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 old='' modes=open,secure containers='' managers=3 rate=200 seconds=1 keys=4000 steps_back=1
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --old) old=$(cd "$caller" && realpath -e "${2-}"); shift ;;
-    --modes) modes=${2-}; shift ;;
-    --containers) containers=gtstore-upgrade-$$ ;;
-    --managers) managers=$(number --managers "${2-}"); shift ;;
-    --rate) rate=$(number --rate "${2-}"); shift ;;
-    --seconds) seconds=$(number --seconds "${2-}"); shift ;;
-    --keys) keys=$(number --keys "${2-}"); shift ;;
-    --steps-back) steps_back=$(number --steps-back "${2-}"); shift ;;
-    *) usage ;;
-  esac
-  shift
-done
+parse_options --old='a directory' --modes=names --containers:"containers=gtstore-upgrade-$$" --managers --rate \
+  --seconds --keys --steps-back -- "$@"
+[ -z "$old" ] || old=$(cd "$caller" && realpath -e "$old")
 [[ -x $old/gtstore && $modes =~ ^(open|secure|open,secure)$ && $managers =~ ^[135]$ ]] || usage
 declare -A programs=([old]=$old [new]=$(realpath "$bin")) port=() redis=() pid=()
 nodes=(node1 node2 node3 node4)
@@ -139,7 +128,8 @@ roll() {
       fail "the old program refuses the directory of $name: $(cat "$dir/check")"
     start "$name" "$1"
     step=$(next_step)
-    if [ "$step" = restart ] && gtstore cluster upgrade --finish 2>/dev/null; then
+    # After the last step back no server is new, so there is no upgrade to finish.
+    if [[ $step == restart && "$1 $name" != "old ${!#}" ]] && gtstore cluster upgrade --finish 2>/dev/null; then
       fail "the upgrade was finished beside an old server"
     fi
     sleep "$seconds"

@@ -11,15 +11,7 @@ cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
 pushes=1800 idle=300 seconds=5
-while [ $# -gt 0 ]; do
-  case $1 in
-    --pushes) pushes=$(number "$1" "${2-}"); shift ;;
-    --idle) idle=$(number "$1" "${2-}"); shift ;;
-    --seconds) seconds=$(number "$1" "${2-}"); shift ;;
-    *) usage ;;
-  esac
-  shift
-done
+parse_options --pushes --idle --seconds -- "$@"
 
 start_manager manager --http off
 for node in node-{1,2,3}; do start_node "$node" --http off; done

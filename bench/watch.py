@@ -9,6 +9,7 @@ import asyncio
 import base64
 import http.client
 import json
+import os
 import pathlib
 import re
 import statistics
@@ -88,12 +89,19 @@ def latency(gtstore: str, etcd: str, rounds: int, puts: int) -> None:
         print(f"{store.keyspace:<10}", *(f"{cell:16.2f}" for cell in cells))
 
 
-async def carry(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, delay: float, cut: pathlib.Path) -> None:
+async def carry(
+    reader: asyncio.StreamReader,
+    writer: asyncio.StreamWriter,
+    delay: float,
+    cut: pathlib.Path,
+    count: Callable[[int], None],
+) -> None:
     """Passes bytes on, each after the delay, until the link is cut."""
     loop = asyncio.get_running_loop()
     try:
         while (data := await reader.read(1 << 16)) and not cut.exists():
             loop.call_later(delay, writer.write, data)
+            count(len(data))
     except OSError:
         pass
     while cut.exists():
@@ -102,13 +110,20 @@ async def carry(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, dela
 
 
 async def link(file: pathlib.Path, delay: float) -> None:
-    """Leads to the address in a file. While FILE.cut exists, it swallows all bytes."""
-    cut = file.with_suffix(".cut")
+    """Leads to the address in a file. While FILE.cut exists, it swallows all bytes. FILE.bytes counts those sent."""
+    cut, counter = file.with_suffix(".cut"), os.open(file.with_suffix(".bytes"), os.O_WRONLY | os.O_CREAT)
+    sent = 0
+
+    def count(more: int) -> None:
+        nonlocal sent
+        sent += more
+        os.pwrite(counter, b"%20d" % sent, 0)
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         host, port = file.read_text().strip().split(":")
         far_reader, far_writer = await asyncio.open_connection(host, int(port))
-        await asyncio.gather(carry(reader, far_writer, delay, cut), carry(far_reader, writer, delay, cut))
+        there = carry(reader, far_writer, delay, cut, count)
+        await asyncio.gather(there, carry(far_reader, writer, delay, cut, lambda _: None))
 
     server = await asyncio.start_server(serve, "127.0.0.1", 0)
     print(f"listening on 127.0.0.1:{server.sockets[0].getsockname()[1]}", flush=True)

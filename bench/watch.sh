@@ -11,14 +11,7 @@ cd "$(dirname "$0")/.."
 . bench/common.sh
 
 rounds=5 puts=1000
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --rounds) rounds=$(number --rounds "${2-}") ;;
-    --puts) puts=$(number --puts "${2-}") ;;
-    *) usage ;;
-  esac
-  shift 2
-done
+parse_options --rounds --puts -- "$@"
 
 start_manager manager --rep 3
 for node in 1 2 3; do start_node "$node"; done

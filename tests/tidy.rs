@@ -117,8 +117,20 @@ fn nothing_is_left_to_be_done_later() {
 }
 
 /// The crates that use no sockets, files, clocks, threads or randomness.
-const PURE: [&str; 7] =
-    ["src/protocol", "src/engine", "src/lua", "src/cluster", "src/backup", "src/ports", "tools/sim"];
+const PURE: [&str; 12] = [
+    "src/protocol",
+    "src/engine",
+    "src/lua",
+    "src/cluster/access",
+    "src/cluster/values",
+    "src/cluster/manager",
+    "src/cluster/node",
+    "src/admin",
+    "src/backup",
+    "src/mirror",
+    "src/ports",
+    "tools/sim",
+];
 
 /// Their `clippy.toml` forbids those parts of `std`. This keeps out the libraries that offer the same.
 #[test]

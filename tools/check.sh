@@ -3,7 +3,7 @@
 #
 #   tools/check.sh            everything
 #   tools/check.sh --no-test  without `cargo test` and bench/smoke.sh, for a caller that has just run them
-#   tools/check.sh --seeds N  also N seeds of the simulator in a release build (the tests run 300)
+#   tools/check.sh --seeds N  also N seeds of the simulator in a release build (the tests run 60)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # The tests start clusters of their own, which the user's login does not fit.
@@ -38,7 +38,7 @@ step "documentation, of all crates"
 RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --locked --document-private-items
 if [ "$test" = yes ]; then
   step "tests"
-  cargo test --locked
+  GTSTORE_ALL_TESTS=1 cargo test --locked
   step "benchmarks, each for a moment"
   bench/smoke.sh
 fi

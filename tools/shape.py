@@ -28,7 +28,7 @@ Function = namedtuple("Function", "lines path line name")
 COMMENT_OR_LITERAL = re.compile(r"""//[^\n]*|/\*.*?\*/|\bb?r(#*)".*?"\1|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])'""", re.S)
 USE = re.compile(r"\b(pub(?:\([^)]*\))? )?use ([^;]+);")
 PUTS = 2000
-ROOTS = ("src/lib.rs", "src/*/lib.rs", "src/bin/*.rs", "tools/*/lib.rs", "tools/*/main.rs", "tools/*/*/main.rs")
+ROOTS = ("src/lib.rs", "src/*/lib.rs", "src/*/*/lib.rs", "src/bin/*.rs", "tools/*/lib.rs", "tools/*/main.rs", "tools/*/*/main.rs")
 
 
 def item_end(code, start):

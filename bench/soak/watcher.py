@@ -39,9 +39,12 @@ class Watcher:
                     name, _, text = line.partition(": ")
                     fields[name] = text
                 if "data" in fields:
-                    heard = time.monotonic()
+                    heard, event = time.monotonic(), json.loads(fields["data"])
+                    # A node that has left or is cut off ends the stream, and the watch resumes at another.
+                    if event["event"] == "error" and event["code"] == "unavailable":
+                        return
                     self.tally.count("answered")
-                    self.apply(json.loads(fields["data"]))
+                    self.apply(event)
                 self.position = fields.get("id", self.position)
 
     def apply(self, event: Any) -> None:

@@ -1,38 +1,60 @@
-//! A key as a backup has it, and the order in which all keys of a backup come.
+//! A key as it is stored in a backup, and the order of keys in a backup.
 
 use bytes::Bytes;
-use gtstore_cluster::values::pages::{PageName, owner_of};
 use gtstore_protocol::ring::{sector_of, tag_of};
 use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard, WallMs};
+use gtstore_protocol::wire::backup::CutId;
+use gtstore_values::pages::{PageName, owner_of};
 use twox_hash::XxHash3_64;
 
-/// A key with its values. In a run that has a base, one without values is a delete.
+/// A key with its values. In an incremental backup, an entry without values is a delete.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Entry {
     pub keyspace: KeyspaceId,
-    /// A client's key, or that of a page of its collection.
+    /// A client's key, or the internal key of a page of a collection.
     pub key: Key,
-    /// One, unless they are siblings.
+    /// The key's value, or several values if it has siblings.
     pub values: Vec<Value>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Value {
-    /// The number of a Redis collection's kind, or 0.
+    /// The type code of a Redis collection; 0 for a plain value.
     pub kind: u8,
-    /// That of a strong key; otherwise 0.
+    /// The version of a strong key; 0 for an eventual key.
     pub version: u64,
     pub expiry: Option<WallMs>,
     pub bytes: Bytes,
 }
 
-/// Where an entry stands: by shard, a shard's pages after its keys, and then in the order of a node's index.
+/// An entry's sort key: by shard, then client keys before collection pages, then in the order of a node's index.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Rank {
+    pub(crate) bucket: Bucket,
+    pub(crate) name: Name,
+}
+
+/// The part of an entry's sort key that does not reveal the key. Few keys share a bucket.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Bucket {
     pub(crate) shard: Shard,
-    is_page: bool,
-    tag: u32,
-    key: Key,
+    pub(crate) is_page: bool,
+    pub(crate) tag: u32,
+}
+
+/// The last part of an entry's sort key. Deletes that have only a hash of their key sort first, so that a reader knows
+/// them before it meets any key that they may delete.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Name {
+    /// The [`salted_hash`] of a key that is deleted.
+    Hash(u64),
+    Key(Key),
+}
+
+/// The hash that replaces a deleted key in the backup with id `run`. It is part of the file format, and must not
+/// change.
+pub(crate) fn salted_hash(key: &[u8], run: CutId) -> u64 {
+    XxHash3_64::oneshot_with_seed(run as u64, key)
 }
 
 impl Entry {
@@ -41,19 +63,19 @@ impl Entry {
         self.keyspace.is_strong() && PageName::of(&self.key).is_some()
     }
 
-    /// The client's key: its own, or that of its collection.
+    /// The client's key that this entry belongs to: the entry's own key, or for a page the key of its collection.
     #[must_use]
     pub fn owner(&self) -> &[u8] {
         if self.keyspace.is_strong() { owner_of(&self.key) } else { &self.key }
     }
 
-    /// The bytes of its key and values.
+    /// The total bytes of the entry's key and values.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.key.len() + self.values.iter().map(|value| value.bytes.len()).sum::<usize>()
     }
 
-    /// Its sector in a cluster with this many.
+    /// The entry's sector in a cluster with `sectors` sectors.
     #[must_use]
     pub fn sector(&self, sectors: u16) -> SectorId {
         sector_of(&self.key, sectors.into())
@@ -61,10 +83,11 @@ impl Entry {
 
     pub(crate) fn rank(&self, sectors: u16) -> Rank {
         let shard = (self.keyspace, self.sector(sectors));
-        Rank { shard, is_page: self.is_page(), tag: tag_of(&self.key), key: self.key.clone() }
+        let bucket = Bucket { shard, is_page: self.is_page(), tag: tag_of(&self.key) };
+        Rank { bucket, name: Name::Key(self.key.clone()) }
     }
 
-    /// A hash of its key and values. It is part of the format.
+    /// A hash of the entry's key and values. It is part of the file format, and must not change.
     pub(crate) fn digest(&self) -> u64 {
         self.values.iter().fold(XxHash3_64::oneshot(&self.key), |digest, value| {
             let numbers = [value.kind.into(), value.version, value.expiry.unwrap_or_default().0];

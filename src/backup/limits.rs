@@ -2,27 +2,35 @@
 
 use gtstore_protocol::limits::PEER_BODY_BYTES_MAX;
 
-/// How long a backup waits for a shard that too few owners serve, in milliseconds: enough for a node to restart.
+/// How long a backup waits by default for a shard that too few owners serve, in milliseconds: enough for a restart.
 pub const PATIENCE_MS: u64 = 30_000;
-/// The pause before it asks again, in milliseconds.
+/// The pause before a backup retries nodes that did not answer, in milliseconds.
 pub(crate) const RETRY_MS: u64 = 200;
-/// How long a node may take to greet, in milliseconds. It is left out of the cut after that.
+/// How long a node may take to answer a backup's first request, in milliseconds. After that it is left out of the
+/// snapshot.
 pub(crate) const GREETING_MS: u64 = 2000;
-/// How long a node may take for its pages, in milliseconds. They may all be on a slow disk.
+/// How long a node may take to return a page of keys, in milliseconds. Their values may all be on a slow disk.
 pub(crate) const READ_MS: u64 = 10_000;
-/// The first hold in milliseconds, and at least this many round trips. It ends once the copies are checked.
+/// How long strong requests may be paused on the first try at a snapshot: `HOLD_MS` milliseconds or `HOLD_ROUND_TRIPS`
+/// round trips, whichever is longer. The pause ends earlier once the copies are checked.
 pub(crate) const HOLD_MS: u64 = 100;
 pub(crate) const HOLD_ROUND_TRIPS: u64 = 10;
+/// The fewest tries at a snapshot before a backup leaves out shards whose owners answer. Six of them have the longest
+/// hold, so a slow node gets several chances however short the backup's wait is.
+pub(crate) const TRIES_MIN: u32 = 10;
 /// Shards that are read at once, so that round trips overlap.
 pub(crate) const SHARDS_AT_ONCE: usize = 24;
-/// Bytes of entries that a shard may have ready before its turn comes.
+/// The most bytes of entries that are read ahead for one shard while earlier shards are still being written.
 pub(crate) const AHEAD_BYTES: usize = 1 << 20;
 
-/// A block ends at this many bytes before compression. Each open run of a chain has one in memory.
+/// A block of a backup file ends at this many bytes before compression. Each open file of a chain has one in memory.
 pub(crate) const BLOCK_BYTES: usize = 256 << 10;
 /// The largest block: a nearly full one, and a key with all its siblings.
 pub(crate) const BLOCK_BYTES_MAX: usize = BLOCK_BYTES + 2 * PEER_BODY_BYTES_MAX;
 
-/// The writes of a restore that are handed over together, and their bytes.
+/// The most writes, and the most bytes, that a restore sends as one batch.
 pub(crate) const WRITES_AT_ONCE: usize = 16_384;
 pub(crate) const WRITTEN_BYTES_AT_ONCE: usize = 8 << 20;
+/// The most keys that a restore into a keyspace in use reads at once, to see whether they exist. All their values are
+/// held in memory, and each may have a megabyte.
+pub(crate) const READS_AT_ONCE: usize = 256;

@@ -1,7 +1,7 @@
 //! How a backup reaches the cluster, and what it remembers of nodes that do not answer.
 
-use crate::Error;
-use crate::limits::{PATIENCE_MS, READ_MS, RETRY_MS};
+use crate::limits::{READ_MS, RETRY_MS};
+use crate::{Error, Unread};
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{Instant, NodeId};
 use gtstore_protocol::wire::backup::{BackupRefusal, BackupReply, BackupRequest, Page};
@@ -23,23 +23,29 @@ pub trait Nodes {
 
     fn pause(&mut self, ms: u64) -> Result<(), Error>;
 
-    /// A number that no other backup draws.
+    /// How long to wait for unreachable nodes, in milliseconds. After that the backup continues and is marked as
+    /// partial.
+    fn patience_ms(&self) -> u64;
+
+    /// A random id that is unique to this backup attempt.
     fn random(&mut self) -> u128;
 }
 
-/// The nodes, for reading pages.
+/// The cluster's nodes as a backup reads from them, with what it has learned about their failures.
 pub(crate) struct Owners<'a> {
     pub(crate) nodes: &'a mut dyn Nodes,
     pub(crate) table: Table,
-    /// Nodes that are not asked until they are needed, each with its failure.
+    /// Nodes that did not answer, each with the error. They are skipped until a shard cannot be read without them.
     pub(crate) silent: BTreeMap<NodeId, String>,
-    /// Nodes that have refused a strong shard for now. They are asked for none until they are needed.
+    /// Nodes that have temporarily refused a strong shard. They are skipped for strong shards until one cannot be read
+    /// without them.
     pub(crate) busy: BTreeSet<NodeId>,
-    /// Nodes whose copies of eventual keys are missing from the backup.
-    pub(crate) missed: BTreeSet<NodeId>,
+    /// Nodes that have been waited for in vain. No eventual shard waits for them again.
+    pub(crate) given_up: BTreeSet<NodeId>,
+    pub(crate) unread: Unread,
 }
 
-/// A node's page, or its refusal. `None` if it is silent.
+/// A node's page of keys, or its refusal. `None` if the node did not answer.
 pub(crate) type Sent = Option<Result<Page, BackupRefusal>>;
 
 impl Owners<'_> {
@@ -57,9 +63,21 @@ impl Owners<'_> {
         Ok(asked.into_iter().zip(self.nodes.ask(reads, READ_MS)?).map(sent).collect())
     }
 
-    /// Waits a moment, and gives all nodes another chance. `since` is when the trouble began, and `what` is stuck.
+    /// Whether to continue without the nodes that have blocked progress since `since`. Never true if no node answers at
+    /// all: the fault is then more likely on this machine, and the backup can be resumed.
+    pub(crate) fn must_give_up(&mut self, since: Instant) -> bool {
+        self.is_out_of_patience(since)
+            && self.table.present().any(|(node, _)| !self.silent.contains_key(&node))
+    }
+
+    fn is_out_of_patience(&mut self, since: Instant) -> bool {
+        self.nodes.now() >= since.after_ms(self.nodes.patience_ms())
+    }
+
+    /// Pauses briefly, then gives all nodes another chance. Fails if the wait that began at `since` has lasted too
+    /// long; `what` describes the problem for the error.
     pub(crate) fn wait(&mut self, since: Instant, what: impl FnOnce() -> String) -> Result<(), Error> {
-        if self.nodes.now() >= since.after_ms(PATIENCE_MS) {
+        if self.is_out_of_patience(since) {
             return Err(Error::Unavailable(what() + &silence(&self.silent)));
         }
         self.nodes.pause(RETRY_MS)?;

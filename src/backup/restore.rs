@@ -1,10 +1,13 @@
 //! Turns the entries of one keyspace into clients' writes, so that a cluster of any shape can take them.
 //!
-//! The keyspace must be empty, and a strong one must have a name that ends in `.restoring`.
+//! A strong keyspace must be empty, and have a name that ends in `.restoring`. An eventual one may be in use: no put
+//! from here replaces a client's write, however late or often it arrives.
 
-use crate::limits::{WRITES_AT_ONCE, WRITTEN_BYTES_AT_ONCE};
+use crate::limits::{READS_AT_ONCE, WRITES_AT_ONCE, WRITTEN_BYTES_AT_ONCE};
 use crate::{Entry, Error, Value};
-use gtstore_protocol::client::{Call, Item, Outcome};
+use gtstore_protocol::client::{self, Answer, Call, Item, Outcome};
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::ring::Conflict;
 use gtstore_protocol::text;
 use gtstore_protocol::types::{Key, Stamp, WallMs};
 use gtstore_protocol::wire::client::{Action, Command, Condition, Reason, Status};
@@ -14,6 +17,19 @@ use std::collections::BTreeSet;
 pub trait Writes {
     /// Makes calls, many at a time, and returns their outcomes in the same order.
     fn call_all(&mut self, calls: Vec<Call>) -> Result<Vec<Outcome>, Error>;
+
+    /// Like `call_all`, for puts into an `lww` keyspace. These puts must lose against every other write of their keys.
+    fn put_yielding(&mut self, puts: Vec<Call>) -> Result<Vec<Outcome>, Error>;
+}
+
+/// The keyspace that a restore writes to.
+#[derive(Clone, Debug)]
+pub struct Destination {
+    pub keyspace: String,
+    /// The keyspace's conflict policy, which matters only if the keyspace is eventual.
+    pub conflict: Conflict,
+    /// Clients may have written to the keyspace. Each key is then read first, and left alone if it exists.
+    pub is_in_use: bool,
 }
 
 /// What a restore has done.
@@ -22,65 +38,79 @@ pub struct Restored {
     pub keys: u64,
     /// Keys that were left out, because their values had expired since the backup.
     pub expired: u64,
-    /// Keys that lack some of their siblings. Merged copies may have more than clients can write.
+    /// Keys that were left out, because they exist.
+    pub existing: u64,
+    /// Keys that were restored without some of their siblings. A backup merges several copies, which can give more
+    /// siblings than a client may write.
     pub crowded: BTreeSet<Key>,
 }
 
 /// Fills one keyspace.
 #[derive(Debug)]
 pub struct Restoring {
-    keyspace: String,
+    destination: Destination,
     now: WallMs,
-    calls: Vec<Call>,
-    /// The key and the old version of each call.
-    named: Vec<(Key, u64)>,
+    planted: Planted,
+    unsent: Vec<Unsent>,
     bytes: usize,
-    /// One of the calls is for the key of a collection.
+    /// Whether an unsent write is for a collection's key. That write must complete before the collection's pages are
+    /// sent.
     has_collection: bool,
+    is_strong: bool,
     done: Restored,
 }
 
+/// The write of one value.
+#[derive(Debug)]
+struct Unsent {
+    call: Call,
+    key: Key,
+    /// The version that the value had.
+    version: u64,
+}
+
 impl Restoring {
-    /// `now` is the time of the cluster that is filled.
+    /// Starts restoring a keyspace. `now` is the destination cluster's time, by which expired values are left out.
     #[must_use]
-    pub fn new(keyspace: &str, now: WallMs) -> Self {
-        let (calls, named, bytes, has_collection, done) = Default::default();
-        Self { keyspace: keyspace.to_owned(), now, calls, named, bytes, has_collection, done }
+    pub fn new(destination: Destination, now: WallMs, planted: Planted) -> Self {
+        let (unsent, bytes, has_collection, is_strong, done) = Default::default();
+        Self { destination, now, planted, unsent, bytes, has_collection, is_strong, done }
     }
 
     /// Takes the next entry.
     pub fn add(&mut self, entry: Entry, writes: &mut dyn Writes) -> Result<(), Error> {
-        // A leader removes the pages whose collection it does not find.
+        // Write a collection's key before its pages, because a leader removes pages whose collection it cannot find.
         let must_wait = self.has_collection && entry.is_page();
-        if must_wait || self.calls.len() >= WRITES_AT_ONCE || self.bytes >= WRITTEN_BYTES_AT_ONCE {
+        if must_wait || self.unsent.len() >= WRITES_AT_ONCE || self.bytes >= WRITTEN_BYTES_AT_ONCE {
             self.send(writes)?;
         }
-        let (before, is_key) = (self.calls.len(), !entry.is_page());
+        let (before, is_key) = (self.unsent.len(), !entry.is_page());
         self.bytes += entry.bytes();
+        self.is_strong = entry.keyspace.is_strong();
         for Value { kind, version, expiry, bytes } in entry.values {
             if expiry.is_some_and(|at| at <= self.now) {
                 continue;
             }
-            // A later time than the last that can be named is as good as none.
+            // An expiry too far in the future to encode is treated as no expiry.
             let item = Item {
                 ttl_ms: expiry.and_then(WallMs::as_ttl),
-                ..Item::new(&self.keyspace, entry.key.clone())
+                ..Item::new(&self.destination.keyspace, entry.key.clone())
             };
-            self.calls.push(match entry.keyspace.is_strong() {
+            let call = match self.is_strong {
                 true => Command::new(Condition::Always, Action::Restore { kind, value: bytes, version })
                     .call(item),
-                // Without a context, each becomes a sibling.
+                // Without a context, each of the key's values becomes a sibling.
                 false => Call::Put { item, value: bytes, context: None },
-            });
-            self.named.push((entry.key.clone(), version));
+            };
+            self.unsent.push(Unsent { call, key: entry.key.clone(), version });
             self.has_collection |= kind != 0;
         }
-        let count = if self.calls.len() > before { &mut self.done.keys } else { &mut self.done.expired };
+        let count = if self.unsent.len() > before { &mut self.done.keys } else { &mut self.done.expired };
         *count += u64::from(is_key);
         Ok(())
     }
 
-    /// The keys that it has taken so far.
+    /// The number of keys accepted so far, including those not yet written.
     #[must_use]
     pub fn keys(&self) -> u64 {
         self.done.keys
@@ -93,8 +123,17 @@ impl Restoring {
 
     fn send(&mut self, writes: &mut dyn Writes) -> Result<(), Error> {
         (self.bytes, self.has_collection) = (0, false);
-        let outcomes = writes.call_all(std::mem::take(&mut self.calls))?;
-        for ((key, version), outcome) in self.named.drain(..).zip(outcomes) {
+        if self.destination.is_in_use {
+            self.leave_existing(writes)?;
+        }
+        let (calls, named): (Vec<_>, Vec<_>) =
+            self.unsent.drain(..).map(|Unsent { call, key, version }| (call, (key, version))).unzip();
+        // In a keyspace with siblings, a put without a context replaces no value anyway.
+        let yields = !self.is_strong
+            && self.destination.conflict == Conflict::Lww
+            && !self.planted.is(Mutant::RestoreOverWrites);
+        let outcomes = if yields { writes.put_yielding(calls)? } else { writes.call_all(calls)? };
+        for ((key, version), outcome) in named.into_iter().zip(outcomes) {
             if outcome
                 .as_ref()
                 .is_err_and(|error| matches!(error.reason, Some(Reason::TooManySiblings { .. })))
@@ -106,19 +145,53 @@ impl Restoring {
         }
         Ok(())
     }
+
+    /// Drops the writes of keys that already exist, because they would lose and remain as hidden siblings. Every other
+    /// put gets its key's current context, because it would otherwise lose even against a tombstone or an expired
+    /// value.
+    fn leave_existing(&mut self, writes: &mut dyn Writes) -> Result<(), Error> {
+        let keyspace = &self.destination.keyspace;
+        let get = |unsent: &Unsent| Call::Get { item: Item::new(keyspace, unsent.key.clone()) };
+        let mut existing = BTreeSet::new();
+        // The values that come back may be far larger than those that are restored.
+        for chunk in self.unsent.chunks_mut(READS_AT_ONCE) {
+            let outcomes = writes.call_all(chunk.iter().map(get).collect())?;
+            for (Unsent { call, key, .. }, outcome) in chunk.iter_mut().zip(outcomes) {
+                match (outcome.map_err(|error| failure(key, &error))?, call) {
+                    (Answer::Missing { context: seen, .. }, Call::Put { context, .. }) => {
+                        *context = Some(seen);
+                    }
+                    _ => drop(existing.insert(key.clone())),
+                }
+            }
+        }
+        self.unsent.retain(|unsent| !existing.contains(&unsent.key));
+        self.done.keys -= existing.len() as u64;
+        self.done.existing += existing.len() as u64;
+        Ok(())
+    }
 }
 
 fn check(key: &[u8], version: u64, outcome: Outcome) -> Result<(), Error> {
-    let about =
-        |why: &dyn std::fmt::Display| format!("the key {} cannot be written: {why}", text::quoted(key));
     match outcome.map(|answer| answer.effect().map_or(Status::Applied, |effect| effect.status)) {
         Ok(Status::Applied) => Ok(()),
-        Ok(Status::Unmet) => Err(Error::Refused(about(&format_args!(
-            "its version would go back: it is of {}, and the cluster's clocks are behind; set them right",
-            text::utc(Stamp(version).wall().0)
-        )))),
-        Ok(status) => Err(Error::Refused(about(&status))),
-        Err(error) if error.may_pass() => Err(Error::Unavailable(about(&error))),
-        Err(error) => Err(Error::Refused(about(&error))),
+        Ok(Status::Unmet) => {
+            let time = text::utc(Stamp(version).wall().0);
+            let why = format!(
+                "its version would go back: it is of {time}, and the cluster's clocks are behind; set them right"
+            );
+            Err(Error::Refused(about(key, &why)))
+        }
+        Ok(status) => Err(Error::Refused(about(key, &status))),
+        Err(error) => Err(failure(key, &error)),
     }
+}
+
+fn failure(key: &[u8], error: &client::Error) -> Error {
+    let text = about(key, error);
+    if error.may_pass() { Error::Unavailable(text + "; see `gtstore health`") } else { Error::Refused(text) }
+}
+
+fn about(key: &[u8], why: &dyn std::fmt::Display) -> String {
+    format!("the key {} cannot be written: {why}", text::quoted(key))
 }

@@ -46,7 +46,8 @@ impl Arguments<'_> {
         if self.words.is_empty() { Err(self.wrong()) } else { Ok(self.words) }
     }
 
-    /// A word as a key. With `--escaped` it is read as `keys` prints it, so that any bytes can be named.
+    /// Converts a word to a key. With `--escaped`, the word is read as `keys` prints it, so that any bytes can be
+    /// named.
     pub(super) fn key(&self, word: &str) -> Key {
         if self.has("escaped") {
             unescaped(word.as_bytes()).into()
@@ -107,7 +108,8 @@ impl Arguments<'_> {
         Err(Failure::usage_of(self.name, &text))
     }
 
-    /// A number from 1 to `max`. The client would read 0 as "not given" and silently clamp a larger number.
+    /// Parses the option as a number from 1 to `max`. The client library would read 0 as "not given", and would
+    /// silently clamp a larger number.
     pub(super) fn within<T>(&self, option: &str, what: &str, max: T) -> Result<Option<T>, Failure>
     where
         T: FromStr + PartialOrd + From<u8> + Display,
@@ -121,7 +123,7 @@ impl Arguments<'_> {
     }
 }
 
-/// An option as it is typed.
+/// The option's name with its dashes, as it is typed.
 pub(super) fn dashed(option: &str) -> String {
     format!("{}{option}", if option.len() == 1 { "-" } else { "--" })
 }

@@ -5,10 +5,10 @@
 use super::exit::{Failure, warn};
 use super::options::Format;
 use super::suggest;
+use gtstore_admin::names::Names;
+use gtstore_admin::survey::{self, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster};
 use gtstore_client::store::unexpected;
 use gtstore_client::{Call, Outcome, Reason, Store, StoreOptions, Target};
-use gtstore_ports::report::names::Names;
-use gtstore_ports::report::survey::{self, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster};
 use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Table};
 use gtstore_protocol::types::{Health, KeyspaceId, NodeId};
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ClusterStatus, v1};
@@ -19,25 +19,26 @@ pub(crate) fn ask_status(store: &mut Store) -> Result<ClusterStatus, Failure> {
     Ok(status)
 }
 
-/// Whether an error says that no manager acts.
+/// Whether an error message says that the managers have no acting leader.
 pub(crate) fn is_leaderless(text: &str) -> bool {
     text.contains(v1::NO_MAJORITY) || text.contains(v1::TAKING_OVER)
 }
 
-/// Asks for the names of the nodes. A failure only leaves names out.
+/// Asks a server for the names of the nodes. If a request fails, the names that it would have given are left out.
 pub(crate) fn ask_names(store: &mut Store, whom: Target) -> Names {
     let told =
-        ask_one(store, whom.clone(), &survey::posture()).map(|report| report.names).unwrap_or_default();
+        ask_one(store, whom.clone(), &survey::security()).map(|report| report.names).unwrap_or_default();
     Names::new(&told, &ask_one(store, whom, &survey::status()).unwrap_or_default())
 }
 
-/// The manager's names of the nodes, all or none. Without those of certificates, a host could stand for another node.
+/// Asks the manager for the names of the nodes. Returns none if the names in the certificates cannot be fetched,
+/// because a host name could then be taken for the name of another node.
 pub(crate) fn ask_certain_names(store: &mut Store) -> Names {
-    let Ok(report) = ask_one(store, Target::Manager, &survey::posture()) else { return Names::default() };
+    let Ok(report) = ask_one(store, Target::Manager, &survey::security()) else { return Names::default() };
     Names::new(&report.names, &ask_one(store, Target::Manager, &survey::status()).unwrap_or_default())
 }
 
-/// The names that label nodes in a table for people. Other formats have numbers there.
+/// The names that label nodes in table output. Other formats show node numbers, so no names are fetched for them.
 pub(crate) fn ask_labels(store: &mut Store, format: Format) -> Names {
     if format == Format::Table { ask_names(store, Target::Any) } else { Names::default() }
 }
@@ -48,7 +49,7 @@ pub(crate) fn ask_settings(store: &mut Store) -> Result<KeyspaceSettings, Failur
     settings_in(&store.table(Target::Any)?, store.options())
 }
 
-/// Like [`ask_settings`], with a table that is at hand.
+/// Like [`ask_settings`], but looks in a table that the caller already has.
 pub(crate) fn settings_in(table: &Table, options: &StoreOptions) -> Result<KeyspaceSettings, Failure> {
     let name = &options.keyspace;
     let (_, Keyspace { settings, .. }) =
@@ -60,7 +61,7 @@ pub(crate) fn settings_in(table: &Table, options: &StoreOptions) -> Result<Keysp
     Ok(*settings)
 }
 
-/// The settings for the like of another cluster's keyspace, in a cluster with this many copies.
+/// Adapts the settings of another cluster's keyspace to a cluster that keeps at most `copies` replicas of a key.
 pub(crate) fn fitted(id: KeyspaceId, settings: KeyspaceSettings, copies: u8) -> KeyspaceSettings {
     let KeyspaceSettings { n, conflict, durability, .. } = settings;
     match n.min(copies) {
@@ -70,12 +71,13 @@ pub(crate) fn fitted(id: KeyspaceId, settings: KeyspaceSettings, copies: u8) -> 
     }
 }
 
-/// The keyspace that these options choose.
+/// The name of the keyspace that these options choose.
 pub(crate) fn keyspace_name(options: &StoreOptions) -> &str {
     if options.keyspace.is_empty() { Keyspace::DEFAULT } else { &options.keyspace }
 }
 
-/// Makes a refusal about a keyspace name it, which a node's reply cannot. `names` are those that the command used.
+/// Adds the keyspace's name to an "unknown keyspace" or "not strong" error, since a node's reply lacks the name.
+/// `names` are the keyspaces that the command used.
 pub(crate) fn name_keyspace(store: &mut Store, names: &[&str], failure: Failure) -> Failure {
     let must_be_strong = match failure.cause.as_ref().and_then(|cause| cause.reason) {
         Some(Reason::UnknownKeyspace) => false,
@@ -90,7 +92,7 @@ pub(crate) fn ask_one<T>(store: &mut Store, to: Target, question: &Question<T>) 
     question.read(store.call(question.call(to)))
 }
 
-/// Asks the nodes of a roster concurrently, and waits until each has replied or timed out.
+/// Sends a request to each of the listed nodes concurrently, and waits until each has replied or timed out.
 pub(crate) fn ask_each<T>(
     store: &mut Store,
     roster: &Roster,
@@ -100,7 +102,7 @@ pub(crate) fn ask_each<T>(
     round.finish(call_nodes(store, calls))
 }
 
-/// Makes a survey's calls concurrently, and returns their outcomes in the same order.
+/// Makes calls to nodes concurrently, and returns their outcomes in the same order.
 pub(crate) fn call_nodes(store: &mut Store, calls: Vec<Call>) -> Vec<Outcome> {
     let timeout_ms = match store.options().timeout_ms {
         0 => REPLY_TIMEOUT_MS,
@@ -109,13 +111,13 @@ pub(crate) fn call_nodes(store: &mut Store, calls: Vec<Call>) -> Vec<Outcome> {
     store.within_ms(timeout_ms, |store| store.many(calls, |_, call| call, Ok))
 }
 
-/// Whether no server hears the node.
+/// Whether the cluster reports the node as down, which means that no server hears it.
 pub(crate) fn is_down(status: &ClusterStatus, node: NodeId) -> bool {
     status.nodes.iter().any(|row| row.node == node && row.health == Health::Down)
 }
 
-/// Warns that a node has not replied. `what` it was asked ends the sentence. Of a node that the cluster knows to be
-/// down, the error of our own connection says nothing new, unless another node has taken its address.
+/// Warns that a node has not replied. `what` is the information that was asked for, and `why` is the error. The error
+/// is left out if the cluster already knows that the node is down, unless another node has taken its address.
 pub(crate) fn warn_silent(status: &ClusterStatus, node: NodeId, what: &str, why: &str) {
     let addr = status.nodes.iter().find(|row| row.node == node).map(|row| &row.addr);
     let is_taken = status.nodes.iter().any(|row| row.node != node && Some(&row.addr) == addr);
@@ -126,13 +128,13 @@ pub(crate) fn warn_silent(status: &ClusterStatus, node: NodeId, what: &str, why:
     }
 }
 
-/// Finds out which nodes of a roster are really at their addresses.
+/// Asks each listed node for its status, to find out whether it is really at its address.
 pub(crate) fn roll_call(store: &mut Store, roster: Roster) -> RollCall {
     let statuses = ask_each(store, &roster, |_| survey::status());
     RollCall::new(roster, statuses)
 }
 
-/// Asks every member that passes a roll call. The others count as silent.
+/// Asks every member that [`roll_call`] has found at its address. The other members count as not replying.
 pub(crate) fn ask_members<T>(
     store: &mut Store,
     status: &ClusterStatus,

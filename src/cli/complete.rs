@@ -1,5 +1,5 @@
-//! What Tab offers, at the prompt and in bash, zsh and fish. It all comes from the table of commands: the values of an
-//! option are those that the help shows after it. The servers' options come from their table of settings.
+//! Tab completion, at the prompt and in bash, zsh and fish. Completions come from the table of commands, and an
+//! option's values from its placeholder in the help. The servers' options come from their table of settings.
 
 use super::commands::{self, GLOBAL_OPTIONS, KEYSPACE, Opt, Spec};
 use super::credentials;
@@ -12,10 +12,10 @@ use gtstore_server::args;
 use gtstore_server::settings::Server;
 use std::io::Write;
 
-/// The argument with which a shell's script asks. It is followed by the line up to the cursor.
+/// The hidden command that a shell's completion script calls. It is followed by the line up to the cursor.
 pub(super) const REQUEST: &str = "__complete";
 
-/// What may stand at the cursor.
+/// The completions for the word at the cursor.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Offer {
     /// Words, each with a description that may be empty.
@@ -45,14 +45,15 @@ pub(super) fn print(out: &mut dyn Write, globals: &Globals, line: &str) -> Comma
     Ok(())
 }
 
-/// The finished words of a line, and the one at its end as it was typed. `None` inside quotes.
+/// Splits a line into its finished words and the unfinished last word, as it was typed. Returns `None` if the line ends
+/// inside quotes.
 pub(super) fn split(line: &str) -> Option<(Vec<String>, &str)> {
     let mut words = words::of_line(line).ok()?;
     let last = words.pop_if(|word| word.start + word.typed.len() == line.len());
     Some((words.into_iter().map(|word| word.text).collect(), last.map_or("", |word| word.typed)))
 }
 
-/// What may follow the words `before`. The caller keeps the words that begin with `word`.
+/// The completions that may follow the words `before`. The caller keeps those that begin with `word`.
 pub(super) fn offer(cluster: &StoreOptions, before: &[String], word: &str) -> Offer {
     let (mut free, mut open, mut cluster) = (Vec::new(), None, cluster.clone());
     for typed in before {
@@ -65,14 +66,14 @@ pub(super) fn offer(cluster: &StoreOptions, before: &[String], word: &str) -> Of
         }
     }
     let is_named = |spec: &&Spec| free.starts_with(&spec.name.split(' ').collect::<Vec<_>>());
-    let spec = commands::all().find(is_named);
+    let spec = commands::all().filter(is_named).max_by_key(|spec| spec.name.len());
     match (open, spec, &free[..]) {
         (Some(option), ..) if *option == KEYSPACE => keyspaces(cluster),
         (Some(option), ..) => of_placeholder(help::placeholder(spec, option).unwrap_or_default()),
         (None, ..) if word.starts_with('-') => options(spec),
         (None, None, []) => first_words([("help".to_owned(), "explain a command".to_owned())]),
         (None, None, ["help"]) => first_words([]),
-        (None, None, [first] | ["help", first]) => {
+        (None, None, [first] | ["help", first]) | (None, Some(_), [first @ "mirror"]) => {
             let second = |spec: &Spec| Some((spec.second_word()?.to_owned(), spec.summary.to_owned()));
             let specs = commands::all().filter(|spec| spec.first_word() == *first);
             Offer::Words(specs.filter_map(second).collect())
@@ -112,7 +113,7 @@ fn options(spec: Option<&Spec>) -> Offer {
     Offer::Words(own.iter().chain(&GLOBAL_OPTIONS).map(described).collect())
 }
 
-/// What a help text means by `FILE` or `lww|siblings`.
+/// The completions for a placeholder in a help text, such as `FILE` or `lww|siblings`.
 fn of_placeholder(placeholder: &str) -> Offer {
     if ["FILE", "PATH", "DIR"].iter().any(|name| placeholder.contains(name)) {
         return Offer::Files;

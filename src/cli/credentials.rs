@@ -1,4 +1,4 @@
-//! The credentials with which every store of this process connects. They are chosen once, so that a password is asked
+//! The credentials with which every client of this process connects. They are chosen once, so that a password is asked
 //! for once.
 
 use gtstore_client::Credentials;
@@ -11,7 +11,7 @@ pub(crate) fn set(credentials: Credentials) {
     *CURRENT.lock().unwrap_or_else(PoisonError::into_inner) = Some(credentials);
 }
 
-/// The credentials that were set; before that, none.
+/// The credentials that were last set, or empty ones if none were set.
 pub(crate) fn current() -> Credentials {
     CURRENT.lock().unwrap_or_else(PoisonError::into_inner).clone().unwrap_or_default()
 }

@@ -1,126 +1,134 @@
-//! Connections straight to servers, for the message families that a store does not carry.
+//! The sockets of an [`Exchange`]: connections straight to servers, for the administrative requests that the client
+//! library does not carry.
 
 use crate::exit::Failure;
 use crate::{credentials, interrupt};
+use gtstore_admin::exchange::{Broadcast, Exchange, Heard, Order, Orders, Reply};
+use gtstore_admin::servers::reply_in;
+pub(crate) use gtstore_admin::servers::{Endpoint, NoReply};
 use gtstore_net::sockets::{Net, NetEvent};
 use gtstore_net::{clock, random};
-use gtstore_ports::report::servers::reply_in;
-pub(crate) use gtstore_ports::report::servers::{Endpoint, NoReply};
 use gtstore_protocol::limits::cli::INTERRUPT_POLL;
-use gtstore_protocol::types::{ClientId, ClusterId, ConnId, Incarnation, RequestId};
+use gtstore_protocol::types::{ClientId, ClusterId, ConnId, Incarnation};
 use gtstore_protocol::wire::Message;
-use gtstore_protocol::wire::hello::{Hello, Role, Server};
+use gtstore_protocol::wire::hello::{Hello, Role};
+use gtstore_protocol::wire::operator::OperatorRequest;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub(crate) struct Direct {
     net: Net,
-    hello: Hello,
-    capability: u64,
-    /// The connections that have answered their last request, by address.
-    idle: BTreeMap<String, (Server, ConnId)>,
+    id: ClientId,
+    cluster: ClusterId,
+    exchange: Exchange,
+    /// The open connections, by address.
+    conns: BTreeMap<String, ConnId>,
 }
 
 impl Direct {
-    /// For servers of this cluster, and messages behind this capability.
-    pub(crate) fn new(cluster: ClusterId, capability: u64) -> Result<Self, Failure> {
+    /// Prepares to ask the servers of this cluster.
+    pub(crate) fn new(cluster: ClusterId) -> Result<Self, Failure> {
         let failed = |error| Failure::error(format!("cannot open connections: {error}"));
         let (mut net, id) = (Net::new().map_err(failed)?, random::id().map_err(failed)?);
         net.set_credentials(credentials::current());
-        let hello = Hello::new(Role::Client(ClientId(id)), cluster, Incarnation(0));
-        Ok(Self { net, hello, capability, idle: BTreeMap::new() })
+        Ok(Self { net, id: ClientId(id), cluster, exchange: Exchange::default(), conns: BTreeMap::new() })
     }
 
-    /// Sends a request to servers concurrently, and returns their replies in the same order.
+    /// Sends a request to servers concurrently, and returns their decoded replies in the same order.
     pub(crate) fn ask<R: Message>(
         &mut self,
         servers: &[Endpoint],
-        request: &impl Message,
+        request: &OperatorRequest,
         timeout_ms: u32,
     ) -> Result<Vec<Result<R, NoReply>>, Failure> {
-        // This finds the idle connections that have been closed.
-        self.poll(Duration::ZERO)?;
-        let mut waiting: BTreeMap<ConnId, usize> =
-            servers.iter().map(|to| self.begin(to, request)).zip(0..).collect();
-        let late = NoReply::Silent(format!("it has not answered within {timeout_ms} ms"));
-        let mut replies: Vec<_> = servers.iter().map(|_| Err(late.clone())).collect();
-        let until = clock::mono().after_ms(timeout_ms.into());
-        while !waiting.is_empty() {
-            let left = Duration::from_micros(until.micros_since(clock::mono()));
-            for event in self.poll(left.min(INTERRUPT_POLL))? {
-                if let Some((&conn, &at)) = event.conn().and_then(|conn| waiting.get_key_value(&conn))
-                    && let Some(reply) = self.hear(&servers[at], request, event)
-                {
-                    waiting.remove(&conn);
-                    replies[at] = reply;
-                }
-            }
-            // If this process has stood still, the replies are in the sockets.
-            if left.is_zero() && !self.net.has_unread() {
-                break;
-            }
-        }
-        waiting.into_keys().for_each(|conn| self.net.close(conn));
-        Ok(replies)
+        let broadcast = Broadcast {
+            cluster: self.cluster,
+            servers: servers.to_vec(),
+            request: request.clone(),
+            timeout_ms,
+        };
+        Ok(self.broadcast(broadcast)?.into_iter().map(|reply| reply.and_then(reply_in)).collect())
     }
 
-    /// Like [`ask`](Self::ask), of one server.
+    /// Like [`ask`](Self::ask), for one server.
     pub(crate) fn ask_one<R: Message>(
         &mut self,
         to: &Endpoint,
-        request: &impl Message,
+        request: &OperatorRequest,
         timeout_ms: u32,
     ) -> Result<Result<R, NoReply>, Failure> {
         Ok(self.ask(std::slice::from_ref(to), request, timeout_ms)?.remove(0))
     }
 
-    /// Sends the request, or dials. The Welcome then sends it.
-    fn begin(&mut self, to: &Endpoint, request: &impl Message) -> ConnId {
-        match self.idle.remove(&to.addr) {
-            Some((server, conn)) if server == to.server && self.net.send(conn, RequestId(1), request) => conn,
-            unfit => {
-                unfit.into_iter().for_each(|(_, conn)| self.net.close(conn));
-                self.net.dial(&to.addr, self.hello)
+    /// Blocks until every server has replied, failed or timed out.
+    pub(crate) fn broadcast(&mut self, broadcast: Broadcast) -> Result<Vec<Reply>, Failure> {
+        // This finds the idle connections that their servers have closed.
+        self.poll(Duration::ZERO)?;
+        let mut orders = Orders::new();
+        let id = self.exchange.begin(clock::mono(), broadcast, &mut orders);
+        loop {
+            self.carry_out(&mut orders);
+            if let Some((_, replies)) = self.exchange.take_finished().filter(|(finished, _)| *finished == id)
+            {
+                return Ok(replies);
+            }
+            let now = clock::mono();
+            let left = Duration::from_micros(self.exchange.deadline().map_or(0, |due| due.micros_since(now)));
+            self.poll(left.min(INTERRUPT_POLL))?;
+            // If this process was paused, the replies may be waiting in the sockets. They are read first.
+            if !self.net.has_unread() {
+                self.exchange.expire(now, &mut orders);
             }
         }
     }
 
-    fn poll(&mut self, timeout: Duration) -> Result<Vec<NetEvent>, Failure> {
+    /// Waits for the sockets, and passes their events to the exchange.
+    fn poll(&mut self, timeout: Duration) -> Result<(), Failure> {
         interrupt::check()?;
         self.net.flush();
-        let mut events = Vec::new();
+        let (mut events, mut orders) = (Vec::new(), Orders::new());
         let polled = self.net.poll(Some(timeout), &mut events);
-        polled.map(|_| events).map_err(|error| Failure::error(format!("waiting for sockets failed: {error}")))
+        polled.map_err(|error| Failure::error(format!("waiting for sockets failed: {error}")))?;
+        for event in events {
+            let open = self.conns.iter().find(|&(_, &conn)| Some(conn) == event.conn());
+            let Some(addr) = open.map(|(addr, _)| addr.clone()) else { continue };
+            let heard = match event {
+                NetEvent::Welcomed { welcome, .. } => Heard::Welcomed(welcome),
+                NetEvent::Frame { frame, .. } => Heard::Frame(frame),
+                NetEvent::Closed { why, .. } => {
+                    self.conns.remove(&addr);
+                    Heard::Closed(why)
+                }
+                NetEvent::Opened { .. }
+                | NetEvent::Connected { .. }
+                | NetEvent::Asked { .. }
+                | NetEvent::Redis { .. }
+                | NetEvent::Authenticator(_)
+                | NetEvent::Drained { .. }
+                | NetEvent::Woken => continue,
+            };
+            self.exchange.hear(&addr, &heard, &mut orders);
+            self.carry_out(&mut orders);
+        }
+        Ok(())
     }
 
-    /// Returns the outcome of a request, if this event ends it.
-    fn hear<R: Message>(
-        &mut self,
-        from: &Endpoint,
-        request: &impl Message,
-        event: NetEvent,
-    ) -> Option<Result<R, NoReply>> {
-        match event {
-            NetEvent::Welcomed { conn, welcome } => {
-                let Err(unfit) = from.check(&welcome, self.capability) else {
-                    self.net.send(conn, RequestId(1), request);
-                    return None;
-                };
-                self.net.close(conn);
-                Some(Err(unfit))
+    fn carry_out(&mut self, orders: &mut Orders) {
+        for (addr, order) in orders.drain(..) {
+            match (order, self.conns.get(&addr).copied()) {
+                (Order::Dial(cluster), _) => {
+                    let conn =
+                        self.net.dial(&addr, Hello::new(Role::Client(self.id), cluster, Incarnation(0)));
+                    self.conns.insert(addr, conn);
+                }
+                // If the connection is closed, the next poll reports that.
+                (Order::Send(id, request), Some(conn)) => drop(self.net.send(conn, id, &request)),
+                (Order::Hangup, Some(conn)) => {
+                    self.conns.remove(&addr);
+                    self.net.close(conn);
+                }
+                (Order::Send(..) | Order::Hangup, None) => {}
             }
-            NetEvent::Frame { conn, frame } => {
-                self.idle.insert(from.addr.clone(), (from.server, conn));
-                Some(reply_in(frame))
-            }
-            NetEvent::Closed { why, .. } => Some(Err(NoReply::Silent(why))),
-            NetEvent::Opened { .. }
-            | NetEvent::Connected { .. }
-            | NetEvent::Asked { .. }
-            | NetEvent::Redis { .. }
-            | NetEvent::Door(_)
-            | NetEvent::Drained { .. }
-            | NetEvent::Woken => None,
         }
     }
 }

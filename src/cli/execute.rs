@@ -15,7 +15,7 @@ use std::io::Write;
 pub(crate) struct Command {
     pub(crate) runs: Runs,
     pub(crate) prints: Prints,
-    /// The key that it writes, if it is just one. A conflict in JSON names it.
+    /// The key that the command writes, if it writes exactly one. The JSON output for a conflict names this key.
     pub(crate) key: Option<Key>,
     pub(crate) stdin: Stdin,
     pub(crate) contact: Contact,
@@ -23,9 +23,9 @@ pub(crate) struct Command {
 
 pub(crate) enum Runs {
     OnStore(OnStore),
-    /// It needs neither a cluster nor a login.
+    /// The command needs neither a cluster nor a login.
     Alone(Alone),
-    /// Only outside the interactive shell.
+    /// The command is a program of its own, which can run only outside the interactive shell.
     Program(Program),
 }
 
@@ -39,19 +39,20 @@ pub(crate) enum Prints {
     Data,
     /// Sentences and tables.
     Report,
-    /// A description of its exit code, which is its result.
+    /// A description of the command's result. The exit code is the result itself.
     Verdict,
-    /// A verdict on a write, which may have been applied although the command was interrupted.
+    /// Like `Verdict`, for a write. The write may have been applied even if the command was interrupted.
     Change,
 }
 
-/// What a command reads from standard input, where the interactive shell has its own lines.
+/// What a command reads from standard input. This matters because the interactive shell reads its commands from there
+/// too.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stdin {
     Nothing,
-    /// A script may end with it.
+    /// The command reads data, which may be the rest of a script that is piped into the shell.
     Data,
-    /// The shell takes it on the command's line instead.
+    /// The command reads a transaction. In the shell, the transaction must be given as an argument instead.
     Transaction,
 }
 
@@ -59,9 +60,9 @@ pub(crate) enum Stdin {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Contact {
     Once,
-    /// It waits a moment for a manager that a script has started in the line before.
+    /// The command waits briefly for a manager, which a script may have started in the line before.
     Patiently,
-    /// The command outlasts a cluster that does not answer.
+    /// The cluster is not contacted first, because the command keeps running while the cluster does not answer.
     Never,
 }
 
@@ -82,7 +83,7 @@ impl Command {
         Self::new(Prints::Change, Runs::OnStore(Box::new(run)))
     }
 
-    /// A change of one key.
+    /// A command that writes one key.
     pub(crate) fn write(
         key: Key,
         run: impl FnOnce(&mut Store, &mut Output<'_>, &Key) -> CommandResult + 'static,

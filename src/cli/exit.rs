@@ -26,11 +26,13 @@ pub(crate) enum Exit {
     Conflict,
     /// 7: `health` found a problem.
     NotWell,
+    /// 8: a backup or a restore is partial, and the message names what it lacks.
+    Partial,
     /// 130: Ctrl-C ended it.
     Interrupted,
     /// 141: the reader closed our output. Shells report this code for programs that die of SIGPIPE.
     NoReader,
-    /// The code given to `exit CODE` in the shell, or that of the command under `lock`.
+    /// The code given to `exit CODE` in the shell, or the exit code of the command that `lock` has run.
     Asked(u8),
 }
 
@@ -44,6 +46,7 @@ impl Exit {
             Exit::Unknown => 5,
             Exit::Conflict => 6,
             Exit::NotWell => 7,
+            Exit::Partial => 8,
             Exit::Interrupted => 130,
             Exit::NoReader => 141,
             Exit::Asked(code) => code,
@@ -57,7 +60,7 @@ pub(crate) struct Failure {
     pub(crate) exit: Exit,
     /// The message for standard error; empty if the failure has been reported already.
     pub(crate) text: String,
-    /// The error of the call that failed, if it was one.
+    /// The client library's error, if the failure came from a call.
     pub(crate) cause: Option<Box<Error>>,
 }
 
@@ -83,12 +86,12 @@ impl Failure {
         Self::new(Exit::Usage, format!("{text}\nTry 'gtstore help {command}'."))
     }
 
-    /// The same failure, pointing to the prompt's own `help`.
+    /// Returns this failure with its hint changed from `gtstore help` to the prompt's own `help`.
     pub(crate) fn at_prompt(&self) -> Self {
         Self { text: self.text.replace("\nTry 'gtstore help", "\nTry 'help"), ..self.clone() }
     }
 
-    /// The same failure, with a further line.
+    /// Returns this failure with a line appended to its message.
     pub(crate) fn followed_by(self, line: &str) -> Self {
         Self { text: format!("{self}\n{line}"), ..self }
     }
@@ -165,7 +168,7 @@ pub(crate) fn tell(failure: &Failure) {
 
 /// Prints a problem on standard error, behind the program's name and fitted to the terminal.
 pub(crate) fn warn(problem: impl fmt::Display) {
-    // It may repeat what a file or a server has said.
+    // Escape control characters, because the message may quote a file or a server.
     let (screen, problem) = (Screen::stderr(), printable(problem.to_string().as_bytes()));
     say(screen.wrap(&format!("{} {problem}", screen.paint(Style::Bad, "gtstore:"))));
 }

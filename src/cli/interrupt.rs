@@ -1,4 +1,4 @@
-//! Ctrl-C that ends a command instead of the process.
+//! Lets Ctrl-C end the running command instead of the whole process.
 //!
 //! After [`catch`], SIGINT only raises a flag. Every wait of a command looks at it: those of a store from
 //! [`open_store`], [`sleep`], and the reads in `terminal`. The prompt clears the flag before each command.
@@ -7,7 +7,7 @@ use super::credentials;
 use super::exit::{CommandResult, Exit, Failure};
 use gtstore_client::{Credentials, Store, StoreOptions};
 use gtstore_protocol::limits::cli::INTERRUPT_POLL;
-use gtstore_server::process::heeded;
+use gtstore_server::process::{heeded, take_over};
 use signal_hook::consts::SIGINT;
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,6 +34,7 @@ pub(crate) fn never_catch() {
 pub(crate) fn catch_also(signal: i32) -> CommandResult {
     for signal in heeded(&[signal]).into_iter().filter(|_| is_caught()) {
         signal_hook::flag::register(signal, Arc::clone(&RAISED))?;
+        take_over(&[signal]);
     }
     Ok(())
 }
@@ -58,18 +59,21 @@ pub(crate) fn check() -> CommandResult {
     if is_raised() { Err(Failure::new(Exit::Interrupted, "interrupted")) } else { Ok(()) }
 }
 
-/// Ends the process by SIGINT. A calling shell then stops its loop, which it does not for exit code 130.
+/// Ends the process by SIGINT. A calling shell then stops its loop, which it does not for exit code 130. Returns in the
+/// first process of a container, which cannot die of its own signal.
 pub(crate) fn end_process() {
-    let _ = signal_hook::low_level::emulate_default_handler(SIGINT);
+    if !rustix::process::getpid().is_init() {
+        let _ = signal_hook::low_level::emulate_default_handler(SIGINT);
+    }
 }
 
-/// Opens a store whose waits fail while the flag is raised. It must be dropped afterwards: it would send the calls of
-/// the interrupted command along with the next ones.
+/// Opens a store whose waits fail while the flag is raised. After an interruption the store must be dropped, or it
+/// would send the calls of the interrupted command along with the next ones.
 pub(crate) fn open_store(options: StoreOptions) -> Result<Store, Failure> {
     open_store_with(options, credentials::current())
 }
 
-/// Does [`open_store`] for another cluster.
+/// Like [`open_store`], with explicit credentials, as for another cluster.
 pub(crate) fn open_store_with(options: StoreOptions, credentials: Credentials) -> Result<Store, Failure> {
     let mut store = Store::open_with(options, credentials)?;
     store.interrupt_on(Arc::clone(&RAISED));
@@ -86,7 +90,7 @@ pub(crate) fn sleep(time: Duration) -> CommandResult {
     }
 }
 
-/// Runs work that may block for good, such as reading a named pipe. Ctrl-C abandons it on its thread.
+/// Runs work that may block forever, such as reading a named pipe, on its own thread. Ctrl-C abandons the thread.
 pub(crate) fn abandoning<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
     let (sender, done) = channel();
     std::thread::Builder::new().spawn(move || drop(sender.send(work())))?;
@@ -121,7 +125,7 @@ mod tests {
 
     #[test]
     fn a_command_of_a_script_catches_no_signal() {
-        // It stands in for SIGTERM, which would end the test.
+        // SIGURG stands in for SIGTERM, which would end the test.
         let signal = signal_hook::consts::SIGURG;
         never_catch();
         catch().and_then(|()| catch_also(signal)).unwrap();

@@ -17,10 +17,11 @@
 //! | `lock` | a program that runs under a lock |
 //! | `cluster` | status, health, repair, keyspaces, membership changes, upgrades, the audit, bug reports |
 //! | `access` | whoami, users, tokens, closing the cluster |
-//! | `certs` | the authority, invitations, revocations |
+//! | `certs` | the CA, invitations, revocations |
 //! | `dev` | a whole cluster on this machine |
 //! | `repl`, `words` | the interactive shell, and how it splits a line |
 //! | `sharded` | the words of the sharded store, for that shell |
+//! | `spool` | the temporary copy of a pipe |
 //! | `stdout` | standard output, and what follows when it cannot be written |
 //! | `screen`, `terminal`, `interrupt` | widths and colours; questions; Ctrl-C |
 //! | `credentials` | what every store of the process logs in with |
@@ -54,6 +55,7 @@ mod progress;
 mod repl;
 mod screen;
 mod sharded;
+mod spool;
 mod stdout;
 mod suggest;
 mod terminal;
@@ -83,6 +85,7 @@ use stdout::{Messages, Stdout};
 /// dev` needs no other executable.
 #[must_use]
 pub fn main(args: &[OsString]) -> ExitCode {
+    gtstore_server::process::end_at_signals();
     let (name, rest) = args.split_first().map_or((OsStr::new(""), args), |(name, rest)| (name, rest));
     let name = Path::new(name).file_name().and_then(OsStr::to_str);
     if name == Some(lock::STARTER_NAME) {
@@ -114,8 +117,8 @@ fn end(failure: &Failure) -> ExitCode {
     failure.exit.into()
 }
 
-/// The arguments as text. Lossy conversion could map two different keys to one, so only the command under `lock` may
-/// have other bytes. That is run with the original ones.
+/// Converts the arguments to text. Lossy conversion could map two different keys to one, so invalid UTF-8 is refused.
+/// The exception is the command under `lock`, which is run with its original bytes.
 fn texts(args: &[OsString]) -> Result<Vec<String>, Failure> {
     let texts: Vec<String> = args.iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
     let Some(at) = args.iter().position(|arg| arg.to_str().is_none()) else { return Ok(texts) };
@@ -141,7 +144,7 @@ fn run(args: &[String], out: &mut dyn Write) -> CommandResult {
     if let [word, line] = args
         && word == complete::REQUEST
     {
-        // Tab asks for no password.
+        // Tab completion never asks for a password.
         credentials::set(config.credentials(&inherited.login, |_| Err(String::new())).unwrap_or_default());
         return complete::print(out, &inherited, line);
     }

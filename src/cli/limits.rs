@@ -4,10 +4,10 @@ use gtstore_protocol::limits::{KEY_BYTES_MAX, LARGE_VALUE_BYTES_MAX, VALUE_BYTES
 
 /// How long a command waits for all nodes to confirm a change before it names those that have not.
 pub(crate) const ACCESS_CONFIRM_MS: u64 = 2000;
-/// How long `gtstore security close` watches a client without an open connection before it takes it for gone.
+/// How long `gtstore security close` watches a client without an open connection before it considers the client gone.
 pub(crate) const CLIENT_QUIET_MS: u64 = 5000;
 
-/// Longest lifetime of a server's certificate that Apple's systems accept, in days.
+/// Longest validity of a server's certificate that Apple's systems accept, in days.
 pub(crate) const APPLE_VALID_DAYS_MAX: u64 = 825;
 
 /// Longest line read from a terminal without a line editor, in bytes. Linux itself cuts lines at 4096.
@@ -15,8 +15,8 @@ pub(crate) const TYPED_LINE_BYTES_MAX: usize = 64 << 10;
 /// Longest line of a script, and longest text of a transaction, in bytes. As in an imported line, escapes can make the
 /// text several times as long as its values.
 pub(crate) const SCRIPT_BYTES_MAX: usize = IMPORT_LINE_BYTES_MAX;
-/// Most words of such a text, or values if it is JSON: as many as Linux passes to a program. Each takes far more memory
-/// than the two bytes that it needs in the text.
+/// Most words in a script's line or a transaction's text, or most values if it is JSON: as many as Linux passes to a
+/// program. Each takes far more memory than the two bytes that it needs in the text.
 pub(crate) const SCRIPT_WORDS_MAX: usize = 1 << 18;
 /// Lines that the prompt's history keeps.
 pub(crate) const HISTORY_LINES_MAX: usize = 1000;
@@ -27,18 +27,19 @@ pub(crate) const HISTORY_FILE_BYTES_MAX: usize = 8 << 20;
 const _: () = assert!(HISTORY_FILE_BYTES_MAX > HISTORY_LINES_MAX * (2 * HISTORY_LINE_BYTES_MAX + 2));
 /// Keys that `gtstore keys` sorts in memory: at most 100 MiB. More are printed in the order in which they come.
 pub(crate) const KEYS_SORTED_MAX: usize = 100_000;
-/// Timeout of a request that only improves a hint, such as the keyspaces for Tab, in milliseconds. The user waits.
+/// Timeout in milliseconds of a request that is only a convenience, such as fetching the keyspaces for Tab. It is short
+/// because the user is waiting.
 pub(crate) const HINT_TIMEOUT_MS: u32 = 500;
 /// Longest line of an imported file, in bytes: the largest key and value, with every byte escaped to six in JSON,
 /// and some slack. No more of a line is held in memory.
 pub(crate) const IMPORT_LINE_BYTES_MAX: usize = 8 << 20;
 const _: () = assert!(IMPORT_LINE_BYTES_MAX >= (KEY_BYTES_MAX + VALUE_BYTES_MAX) * 6 + 1024);
-/// Further bytes of a JSON record that an import skips to find the next one. An export has the longest string of a
-/// Redis client in one record, and its other keys must still be imported.
+/// How many bytes of an oversized JSON record an import skips to find the next record. An export may hold the largest
+/// string that a Redis client can write in one record, and its other keys must still be imported.
 pub(crate) const IMPORT_SKIPPED_BYTES_MAX: usize = 6 * LARGE_VALUE_BYTES_MAX;
 /// Bytes at the start of an imported file that decide its format.
 pub(crate) const IMPORT_HEAD_BYTES: usize = 1 << 20;
-/// How long an import waits for more of these bytes from a pipe, in milliseconds. A slow writer's first records are
+/// How long an import waits for a pipe to fill `IMPORT_HEAD_BYTES`, in milliseconds. A slow writer's first records are
 /// stored that much later.
 pub(crate) const IMPORT_HEAD_WAIT_MS: u64 = 500;
 /// Most cells of an imported row, fields of an object or words of a command: the columns of an Excel sheet. Each takes
@@ -49,45 +50,53 @@ pub(crate) const IMPORT_SETTINGS_BYTES_MAX: usize = 1 << 20;
 /// Most bytes of an imported file without a record: empty lines, white space or padding, which may never end. It allows
 /// for the million empty rows of a spreadsheet.
 pub(crate) const IMPORT_GAP_BYTES_MAX: usize = 64 << 20;
-/// Keys that an import remembers to tell of repeated ones, as hashes in 5 MiB.
+/// How many keys an import remembers in order to report repeated ones. Their hashes take 5 MiB.
 pub(crate) const IMPORT_KEYS_REMEMBERED_MAX: usize = 400_000;
 /// Largest window of an imported zstd file in bytes, which the decoder holds in memory. The `zstd` program has the same
 /// default limit.
 pub(crate) const IMPORT_ZSTD_WINDOW_BYTES_MAX: u64 = 128 << 20;
 /// Most elements of a collection in one imported JSON record. Each takes far more memory than its three bytes of text.
 pub(crate) const IMPORT_ELEMENTS_MAX: usize = 100_000;
-/// Largest listpack or ziplist of an imported snapshot in bytes, which is held whole. Those of Redis have some KiB.
+/// Largest listpack or ziplist of an imported snapshot in bytes. Each is held in memory whole. Redis normally keeps
+/// them to a few KiB.
 pub(crate) const IMPORT_PACKED_BYTES_MAX: usize = 64 << 20;
-/// Most elements of a collection that an import or export moves at once. One command can change so many anywhere in a
-/// large sorted set.
+/// Most elements of a collection that an import or export moves at once. One command can still change this many
+/// elements scattered over a large sorted set.
 pub(crate) const SLICE_ELEMENTS_MAX: usize = 1000;
-/// Most elements of a slice of a stream. Each is a command with the key in it, and a node runs them in one turn.
+/// Most elements of a Redis stream that are moved at once. Each is a command with the key in it, and a node runs them
+/// all without a break.
 pub(crate) const SLICE_STREAM_ELEMENTS_MAX: usize = 100;
-/// Their bytes. A larger element travels alone.
+/// Most bytes of elements in one slice of a collection. A larger element gets a slice of its own.
 pub(crate) const SLICE_BYTES: usize = 128 << 10;
-/// What a further command counts toward them, beside its key. Each walks the trees of its hash anew.
+/// Bytes that each additional command counts toward `SLICE_BYTES`, on top of its key. Each command walks the hash's
+/// trees again.
 pub(crate) const SLICE_COMMAND_BYTES: usize = 192;
 /// Bytes of records that an import reads ahead.
 pub(crate) const IMPORT_QUEUE_BYTES: usize = 512 << 10;
-/// Writes that an import keeps in flight. Each waits for a sync, so this many per sync bound its rate.
+/// Writes that an import keeps in flight. Each waits for a disk sync, so the import stores at most this many per sync.
 pub(crate) const IMPORT_IN_FLIGHT: usize = 2048;
 
-/// The most runs in a chain of backups. Each has a file open and a block in memory while the chain is read.
+/// The most files in a chain of one full backup and its incremental ones. Each is open and has a block in memory while
+/// the chain is read.
 pub(crate) const CHAIN_RUNS_MAX: usize = 256;
-/// Cuts that one `backup create` takes before it gives up, if nodes keep losing them.
+/// The most snapshots that one `backup create` takes before it gives up, if nodes keep losing them.
 pub(crate) const CUTS_MAX: u32 = 5;
-/// The writes that a restore keeps in flight: enough to fill each sync of the nodes' disks.
-pub(crate) const RESTORE_IN_FLIGHT: usize = 2048;
+/// How many writes a restore keeps in flight. The first number is enough to fill each sync of the nodes' disks. The
+/// smaller ones are for retrying the writes that overloaded nodes have refused.
+pub(crate) const RESTORE_IN_FLIGHT: [usize; 3] = [2048, 256, 32];
+/// How long a restore waits for all nodes to learn that the empty keyspace it replaces has been renamed. A connected
+/// node learns that almost at once.
+pub(crate) const RENAME_WAIT: std::time::Duration = std::time::Duration::from_secs(3);
 /// How long a restore waits for the cluster's clocks to pass the time of its backup, in milliseconds.
 pub(crate) const CLOCK_WAIT_MS: u64 = 2000;
 
-/// The lease of a mirror's lock. A second mirror takes over after it, and a shorter outage costs the first nothing.
-pub(crate) const MIRROR_LEASE: std::time::Duration = std::time::Duration::from_secs(10);
-/// The pause before a mirror repeats what has failed.
-pub(crate) const MIRROR_PAUSE: std::time::Duration = std::time::Duration::from_millis(250);
-/// How long a mirror's watch may wait, in milliseconds. The lag of a quiet mirror shows as up to twice this.
-pub(crate) const MIRROR_WAIT_MS: u32 = 250;
-/// The time between two saves of a mirror's position, in milliseconds. After a crash, so much is copied again.
-pub(crate) const MIRROR_SAVE_MS: u64 = 1000;
+/// How long a mirror waits for a table or a page of keys from its target, in milliseconds. The link may be narrow.
+pub(crate) const MIRROR_PAGE_MS: u32 = 30_000;
+/// The least time between two warnings of a mirror about one thing, in milliseconds.
+pub(crate) const MIRROR_WARN_MS: u64 = 10_000;
+/// How often a mirror reads its clock while it waits for a batch, in milliseconds. Its lag is overstated by up to that.
+pub(crate) const MIRROR_CLOCK_MS: u64 = 100;
+/// How long `mirror promote` lets a mirror catch up by default, in milliseconds.
+pub(crate) const PROMOTE_WAIT_MS: u64 = 60_000;
 /// The `nice` value at which a backup into a directory is read and written.
 pub(crate) const BACKUP_NICE: i32 = 19;

@@ -4,7 +4,7 @@ use super::options::Format;
 use super::screen::{Screen, Style, width, wrap};
 use crate::exit::CommandResult;
 use comfy_table::{CellAlignment, Table};
-pub(crate) use gtstore_ports::report::json::{json_provenance, json_version, object};
+pub(crate) use gtstore_admin::json::{json_provenance, json_version, object};
 use gtstore_protocol::text::{escaped, human_bytes, printable, printable_json};
 use serde_json::Value;
 use std::borrow::Cow;
@@ -111,7 +111,7 @@ fn fit(screen: Screen, mut columns: Vec<Column<'_>>, spare: &[&str]) -> String {
     {
         last.cells.iter_mut().for_each(|cell| *cell = wrap(cell, 0, left));
     }
-    // The first columns say what a row is about, so each part repeats them.
+    // The first columns identify a row, so each part of a split table repeats them.
     let repeated = columns.iter().take(3).position(|column| column.heading == "Node").unwrap_or(0) + 1;
     let mut parts = Vec::new();
     loop {

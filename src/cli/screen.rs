@@ -6,11 +6,11 @@
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 
-/// The width of a terminal that does not tell its own.
+/// The width that is assumed for a terminal that does not report its own.
 pub(crate) const COLUMNS_USUAL: usize = 80;
 /// Moves the cursor home and clears a screen that [redraws](Screen::redraws).
 pub(crate) const CLEAR: &str = "\x1b[H\x1b[2J";
-/// Nothing is fitted into fewer columns.
+/// The smallest width that output is fitted to, even on a narrower terminal.
 const COLUMNS_MIN: usize = 30;
 
 /// The abilities of a stream. The default is a pipe.
@@ -18,14 +18,14 @@ const COLUMNS_MIN: usize = 30;
 pub(crate) struct Screen {
     /// `None` if the stream is no terminal.
     pub(crate) columns: Option<usize>,
-    /// Whether it obeys escape sequences that move the cursor and erase.
+    /// Whether the terminal obeys escape sequences that move the cursor and erase.
     pub(crate) redraws: bool,
     has_colours: bool,
     /// Whether it is a terminal that may not show UTF-8.
     pub(crate) is_ascii: bool,
 }
 
-/// A way to stand out. The value is the parameter of ECMA-48's SGR.
+/// A text style. The value is its SGR parameter in ECMA-48.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Style {
     Heading = 1,
@@ -43,7 +43,7 @@ impl Screen {
         Self::of(io::stderr())
     }
 
-    /// Unit tests see a pipe wherever they run.
+    /// Detects the abilities of a stream. Unit tests always get those of a pipe, wherever they run.
     fn of(stream: impl AsFd) -> Self {
         match rustix::termios::tcgetwinsize(stream) {
             Ok(size) if !cfg!(test) => Self::terminal(size.ws_col.into(), variable),
@@ -51,7 +51,8 @@ impl Screen {
         }
     }
 
-    /// A terminal that reports this width, 0 for none, in an environment.
+    /// The abilities of a terminal that reports `columns` as its width, or 0 if it reports none. `variable` looks up
+    /// environment variables.
     pub(crate) fn terminal(columns: usize, variable: impl Fn(&str) -> Option<String>) -> Self {
         let told = Some(columns).filter(|&columns| columns > 0).or_else(|| variable("COLUMNS")?.parse().ok());
         let redraws = !is_dumb(variable("TERM").as_deref());
@@ -85,7 +86,7 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// Whether the terminal knows no escape sequences. The names are those at which `rustyline` edits no lines.
+/// Whether the terminal supports no escape sequences. These are the names for which `rustyline` turns line editing off.
 fn is_dumb(term: Option<&str>) -> bool {
     matches!(term, None | Some("dumb" | "emacs" | "cons25"))
 }

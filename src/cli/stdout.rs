@@ -1,7 +1,7 @@
 //! Standard output, and what follows when it cannot be written.
 //!
 //! The output of `get` or `export -` is the command's result, so the command fails without it. The output of `put` or
-//! `cluster apply` only tells what was done: the command goes on, and its exit code says whether the change was made.
+//! `cluster apply` only reports what was done: the command goes on, and its exit code says whether the change was made.
 
 use gtstore_server::console::{self, say};
 use std::io::{self, ErrorKind, Write};
@@ -34,7 +34,8 @@ impl Write for Stdout {
     }
 }
 
-/// A writer for messages, which never fails. The first loss is reported on standard error, unless the reader has gone.
+/// A writer for messages, which never fails. The first write error is reported on standard error, unless it is a broken
+/// pipe.
 pub(crate) struct Messages<'a>(pub(crate) &'a mut dyn Write);
 
 impl Write for Messages<'_> {

@@ -5,7 +5,8 @@ use gtstore_ports::redis::run::Database;
 use gtstore_protocol::limits::KEYSPACE_NAME_BYTES_MAX;
 use gtstore_protocol::ring::{Keyspace, Table};
 
-/// The known word that `typed` begins, or else the one that takes the fewest edits, if they are few for its length.
+/// The known word that begins with `typed`, or else the one with the smallest edit distance, if that is small for the
+/// length of `typed`.
 pub(crate) fn closest<'a>(typed: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     // No name is longer than a keyspace's, and a line of a script may have megabytes.
     if typed.len() > 2 * KEYSPACE_NAME_BYTES_MAX {
@@ -42,7 +43,7 @@ pub(crate) fn keyspace(table: &Table, name: &str) -> Failure {
     Failure::new(Exit::Usage, text)
 }
 
-/// The first of these keyspaces that is missing, or eventual though it `must_be_strong`.
+/// The failure for the first of these keyspaces that is missing, or that is eventual although `must_be_strong` is set.
 pub(crate) fn wrong_keyspace(table: &Table, names: &[&str], must_be_strong: bool) -> Option<Failure> {
     names.iter().find_map(|&name| match table.keyspace(name) {
         None => Some(keyspace(table, name)),
@@ -55,7 +56,7 @@ fn is_database(name: &str) -> bool {
 }
 
 fn eventual(table: &Table, keyspace: &Keyspace) -> Failure {
-    // A Redis database holds its application's keys, and FLUSHDB deletes all others with them.
+    // Never suggest a Redis database: it holds an application's keys, and FLUSHDB would delete any others with them.
     let strong = table.keyspaces.iter().find(|(id, strong)| id.is_strong() && !is_database(&strong.name));
     let choice = strong.map_or("NAME", |(_, strong)| &strong.name);
     let text = format!(

@@ -27,7 +27,7 @@ pub(crate) fn confirm(question: &str, yes: bool) -> CommandResult {
     if agrees(question)? { Ok(()) } else { Err(Failure::error("nothing was changed")) }
 }
 
-/// Asks at the terminal. Only `y` and `yes` agree.
+/// Asks a question at the terminal. Returns true only for the answers `y` and `yes`.
 ///
 /// # Errors
 /// Ctrl-C was pressed, or the terminal cannot be read.

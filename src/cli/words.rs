@@ -7,11 +7,11 @@ use std::str::CharIndices;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Word<'a> {
-    /// Without its quotes and backslashes.
+    /// The word without its quotes and backslashes.
     pub(super) text: String,
-    /// As it was typed.
+    /// The word as it was typed.
     pub(super) typed: &'a str,
-    /// The offset of its first byte.
+    /// The byte offset of the word in the text.
     pub(super) start: usize,
 }
 

@@ -47,7 +47,7 @@ pub use gtstore_protocol::client::{
 #[doc(inline)]
 pub use store::{Draft, Keys, Listing, Lock, Owners, SharedStore, Store, StoreOptions, Watch, WithTtl};
 
-// Everything that the signatures above use, directly or through fields.
+// These re-exports cover every type that the API above uses, directly or through fields.
 #[doc(no_inline)]
 pub use bytes::Bytes;
 #[doc(inline)]

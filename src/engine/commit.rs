@@ -1,6 +1,6 @@
-//! From records to disk requests: appending, counting live bytes, and asking what is durable.
+//! Turns log records into disk requests: appends them, counts live bytes, and reports what is durable.
 //!
-//! At the end of a turn the node takes the batch first, then the other requests.
+//! At the end of each turn of the event loop, the node takes the batch of records first, then the other disk requests.
 
 use super::index::outline::{Location, Outline, records_of};
 use super::log::appender::Appended;
@@ -15,11 +15,11 @@ impl Engine {
     /// Adds a record to the turn's batch and updates the segment table.
     pub(super) fn append(&mut self, record: &Record, sync: bool) -> Location {
         let appended = self.log.append(record, sync);
-        self.book(&appended);
+        self.note_appended(&appended);
         appended.location
     }
 
-    pub(super) fn book(&mut self, appended: &Appended) {
+    pub(super) fn note_appended(&mut self, appended: &Appended) {
         if let Some(start) = appended.began {
             self.segments.open(start);
             // The loss of a segment is only detectable once a manifest covers it. Unhandled damage must be handled
@@ -51,7 +51,8 @@ impl Engine {
         }
     }
 
-    /// Gives later manifests at least this level. The writer raises the stored one before it stores such a table.
+    /// Makes all later manifests carry at least this cluster level. The log writer itself raises the level of the
+    /// manifest on disk before it stores a cluster table of a higher level.
     pub fn raise_level(&mut self, level: Level) {
         self.segments.level = self.segments.level.max(level);
     }
@@ -77,7 +78,7 @@ impl Engine {
         self.log.take_batch()
     }
 
-    /// Further disk requests, in order, to be made after the batch.
+    /// Takes the queued manifest updates and file removals, in order. They must be sent to the disk after the batch.
     pub fn take_requests(&mut self) -> impl Iterator<Item = DiskRequest> {
         let intents = std::mem::take(&mut self.intents).into_iter();
         intents.map(|intent| match intent {
@@ -97,7 +98,7 @@ impl Engine {
         self.log.replace(file, bytes)
     }
 
-    /// Has all records so far synced, whatever their durability. Returns the ticket to wait for.
+    /// Requests a sync of all records so far, whatever their durability. Returns the ticket to wait for.
     pub fn request_sync(&mut self) -> Ticket {
         if !self.log.is_durable(self.log.last_record(), Durability::Sync) {
             self.append(&Record::Batch { watermark: self.log.watermark() }, true);

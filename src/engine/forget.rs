@@ -1,7 +1,8 @@
 //! Removes a key durably, including its context.
 //!
-//! Used for delivered hints and reaped keys. Unlike a delete, it leaves no tombstone. A context never goes on
-//! covering a forgotten sibling: any replica that merged it would treat the sibling as replaced.
+//! This is used for delivered hints, and for deleted or expired keys whose grace period is over. Unlike a delete, it
+//! leaves no tombstone. A key's version vector must never go on covering a forgotten sibling: any replica that merged
+//! it would treat the sibling as replaced.
 //!
 //! The log gets an empty merge record, which stays live while an older record of the key may be in the log.
 
@@ -28,7 +29,7 @@ impl Engine {
         let Some(before) = held else {
             return Merged { ticket: self.log.last_record(), changed: false, replaced: false };
         };
-        // A delete was named when it came.
+        // Watchers were notified of a deleted key when its tombstone was written, and need no second event.
         if !before
             .siblings()
             .iter()
@@ -53,8 +54,9 @@ impl Engine {
         Merged { ticket: self.log.last_record(), changed: true, replaced: false }
     }
 
-    /// Removes siblings as if they had never arrived: the context no longer covers them, nor any later dot of their
-    /// actors. No such later dot may be a sibling that stays. A key without siblings is forgotten.
+    /// Removes the siblings with the given dots as if they had never arrived. The key's context is lowered so that it
+    /// covers neither those dots nor any later dot of the same actors, so no remaining sibling may have such a later
+    /// dot. A key that is left without siblings is forgotten.
     pub fn forget_siblings(&mut self, shard: Shard, key: &Key, dots: &[Dot], durability: Durability) {
         let Some(before) = self.outline(shard, key) else { return };
         let kept: Vec<_> = before.siblings().iter().filter(|one| !dots.contains(&one.dot)).cloned().collect();
@@ -94,7 +96,7 @@ impl Engine {
         Merged { ticket: self.log.last_record(), changed: true, replaced: false }
     }
 
-    /// Replaces a key's outline with one that has no new sibling.
+    /// Replaces a key's index entry with one that has no new sibling.
     fn replace_outline(
         &mut self,
         shard: Shard,

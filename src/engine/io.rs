@@ -1,4 +1,4 @@
-//! The engine's requests to the disk, and the disk's replies. The shell or the simulator carries them out.
+//! The engine's requests to the disk, and the disk's replies. The server or the simulator carries the requests out.
 
 use super::storage::{FileName, ReadFault, Storage, is_lost};
 use bytes::Bytes;
@@ -32,14 +32,15 @@ pub enum DiskRequest {
         /// Whether a write is waiting for this batch to be synced.
         sync: bool,
     },
-    /// Replace a small file atomically: write a draft, sync it, rename it, sync the directory. The manifest, the
-    /// identity and the fences describe the log, so all earlier writes are synced before one of them is replaced.
+    /// Replace a small file atomically: write a temporary file, sync it, rename it, and sync the directory. The
+    /// manifest, the identity file and the fence file make claims about the log, so all earlier writes are synced
+    /// before one of them is replaced.
     Replace {
         /// The request's number.
         ticket: Ticket,
-        /// Which file.
+        /// The file to replace.
         file: FileName,
-        /// Its new content.
+        /// The file's new content.
         bytes: Bytes,
     },
     /// Remove obsolete files, after syncing all earlier writes.
@@ -64,16 +65,16 @@ pub enum DiskEvent {
     Room,
     /// Free bytes available to this process. Reported at startup and on change, unless the disk has no size.
     Free(u64),
-    /// The disk's size in bytes, reported likewise.
+    /// The disk's size in bytes. Reported at startup and on change, unless the disk has no size.
     Size(u64),
 }
 
 /// A read from the disk. Reads run in any order, concurrently with writes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ReadRequest {
-    /// Bytes that a request waits for.
+    /// Read a value that a request is waiting for.
     Value(Stretch),
-    /// Bytes for work in the background.
+    /// A read for background work: compaction, or rescuing the records of a damaged segment.
     Scan(Stretch),
     /// Bytes read from the device, bypassing the page cache, to detect corruption.
     Scrub(Stretch),
@@ -83,7 +84,7 @@ pub enum ReadRequest {
         id: ReadId,
         /// The segment.
         segment: u64,
-        /// The log position at which it ends.
+        /// The log position at which the segment ends.
         end: u64,
     },
 }
@@ -133,7 +134,8 @@ impl Stretch {
 pub struct ReadDone {
     /// The read's number.
     pub id: ReadId,
-    /// The bytes: fewer than asked for where the segment ends, none for an index file.
+    /// The bytes read, which are fewer than requested if the segment ends first. Empty for a request to build an index
+    /// file.
     pub result: Result<Bytes, ReadFault>,
 }
 

@@ -4,9 +4,9 @@
 //! acknowledged when the disk has reported that ticket at the keyspace's durability. [`Engine::read`] answers from
 //! memory or names the values that must be read from disk first.
 //!
-//! A running engine does no I/O. It emits [`DiskRequest`]s and [`ReadRequest`]s, which the shell's threads or the
-//! simulator carry out over [`Storage`] and answer with [`DiskEvent`]s and [`ReadDone`]s. Writes are carried out in
-//! the order given: a record is appended, then durable, then acknowledged.
+//! A running engine does no I/O. It emits [`DiskRequest`]s and [`ReadRequest`]s, which the server's threads or the
+//! simulator carry out over [`Storage`] and answer with [`DiskEvent`]s and [`ReadDone`]s. Writes are carried out in the
+//! order given: a record is appended, then durable, then acknowledged.
 //!
 //! | file | owns |
 //! |---|---|
@@ -24,7 +24,7 @@
 //! | `upkeep/` | compaction, purges, scrub, salvage, expiry, deleted keyspaces |
 //! | `inspect` | offline checks and dumps |
 //! | `lookup`, `shard_map` | maps for the hot paths, here and in the crates above |
-//! | `testing/` | a disk in memory and seeded chance, with the feature `testing` |
+//! | `testing/` | an in-memory disk and seeded random numbers, with the feature `testing` |
 
 mod changes;
 mod commit;
@@ -129,22 +129,23 @@ enum Intent {
 }
 
 impl Engine {
-    /// The reaping horizon: this node's wall clock has shown no earlier time for `reap_after_ms`. By this node's
-    /// clock, data that expired before it may be dropped.
+    /// The time before which expired data may be dropped, according to this node's clock (the reaping horizon). The
+    /// wall clock has shown no earlier time for `reap_after_ms`.
     #[must_use]
     pub fn long_past(&self) -> WallMs {
         if self.settings.planted.is(Mutant::TrustOwnClock) { self.past.wall() } else { self.past.end() }
     }
 
-    /// Lets compaction empty only values that expired before a time that other clocks confirm. This copy may be the
-    /// only one. Without this call the reaping horizon alone decides.
+    /// Restricts compaction to dropping values that expired before `agreed`, a time that most clocks of the cluster
+    /// confirm. This node's clock may be ahead, and its copy may be the only one. Without this call, the node's own
+    /// reaping horizon decides alone.
     pub fn limit_emptying(&mut self, agreed: WallMs) {
         if !self.settings.planted.is(Mutant::TrustOwnClock) {
             self.past.agreed = Some(agreed);
         }
     }
 
-    /// Compaction empties values that expired before this time.
+    /// Compaction drops the bytes of values that expired before this time, and keeps only their versions.
     fn empties_before(&self) -> WallMs {
         self.past.agreed.map_or(self.long_past(), |agreed| agreed.min(self.long_past()))
     }

@@ -8,16 +8,17 @@ pub(crate) const STORED_KEY_BYTES_MAX: usize = KEY_BYTES_MAX + 4;
 /// Most bytes of memory-only values under 16 KiB, regardless of `--cache-bytes`. Their arena addresses 32 GiB, and
 /// a value beyond that would be acknowledged but not stored.
 pub(crate) const PINNED_SMALL_BYTES_MAX: u64 = 30 << 30;
-/// Headroom above [`PINNED_SMALL_BYTES_MAX`] for copies from peers, so that a chunk still fits, however often it
-/// is resent.
+/// Headroom in bytes above [`PINNED_SMALL_BYTES_MAX`] for memory-only values that peers send, so that a transfer still
+/// fits, however often it is resent.
 pub(crate) const PINNED_SMALL_BYTES_OVER: u64 = 1 << 30;
-/// Records of removed keys in the log at which old segments are compacted to get rid of them. Such a record is
-/// needed only while the log may hold an older record of its key.
+/// The number of log records that mark keys as removed for good (forgotten), above which old segments are compacted to
+/// get rid of them. Such a record is needed only while the log may hold an older record of its key.
 pub(crate) const FORGOTTEN_MAX: u64 = 1 << 16;
-/// Bytes of such records that are never worth that compaction, however small the segments are.
+/// Records that mark keys as removed for good do not trigger compaction by their size while they take fewer bytes than
+/// this, however small the segments are.
 pub(crate) const FORGOTTEN_BYTES_MIN: u64 = 1 << 20;
-/// Stored keys that allow the log one more record of a removed key. Purging those records takes a pass over the
-/// whole log, which must not become more frequent as the log grows.
+/// For every this many stored keys, the log may hold one record that marks a key as removed for good. Dropping those
+/// records takes a pass over the whole log, which must not become more frequent as the log grows.
 pub(crate) const KEYS_PER_FORGOTTEN: u64 = 8;
 
 /// Log size, in percent of live data, above which compaction runs. Including the segments being written and
@@ -32,11 +33,11 @@ pub(crate) const CACHE_CHUNKS_PER_TURN: usize = 256;
 pub(crate) const CACHE_COPIES_PER_TURN: usize = 4;
 /// Least time between two rounds of the scrub, in milliseconds: a day.
 pub(crate) const SCRUB_EVERY_MS: u64 = 86_400_000;
-/// Keys handled per turn when finding those in a damaged log range, or removing those of dropped sectors: a tenth
-/// of a millisecond.
+/// The number of keys that a background sweep handles per turn, for example to find the keys of a damaged log range or
+/// to free those of dropped shards. That takes about a tenth of a millisecond.
 pub(crate) const SWEEP_KEYS_PER_TURN: usize = 500;
-/// Longest wait for the next turn while such keys remain, in milliseconds. No space is reclaimed until they are
-/// handled, and an idle node has few turns.
+/// The longest wait for the next turn while a background sweep has keys left, in milliseconds. No space is reclaimed
+/// until the sweep ends, and an idle node has few turns otherwise.
 pub(crate) const SWEEP_EVERY_MS: u64 = 1;
 
 /// Unwritten log bytes at which writes are refused: one second of a fast disk. Nothing else bounds writes from
@@ -46,7 +47,7 @@ pub(crate) const WAITING_BYTES_MAX: u64 = 256 << 20;
 /// Largest body of a log record.
 pub(crate) const RECORD_BYTES_MAX: usize = PEER_BODY_BYTES_MAX;
 
-/// The ring of changed keys: the bytes of one chunk, and the most chunks. 4 MiB hold 170,000 names of 20 bytes, which
-/// is more than a second of a busy node.
+/// The size of the ring of changed keys that watches read: the bytes per chunk, and the number of chunks. Its 4 MiB
+/// hold 170,000 keys of 20 bytes, which is more than a second of writes on a busy node.
 pub(crate) const RING_CHUNK_BYTES: usize = 16 << 10;
 pub(crate) const RING_CHUNKS_MAX: usize = 256;

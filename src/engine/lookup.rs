@@ -8,7 +8,7 @@ use gtstore_protocol::limits::PREFETCHED_KEYS;
 use smallvec::SmallVec;
 use std::hash::Hash;
 
-/// Marks per bucket, which fill one cache line.
+/// The number of marks (references to entries) per bucket. Eight fill one cache line.
 const MARKS: usize = 8;
 /// Average entries per bucket. At half load, overflows are rare.
 const SHARE: usize = MARKS / 2;
@@ -117,7 +117,7 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
         self.entries.get(place).map(|entry| &entry.1)
     }
 
-    /// The entry of a key, to change.
+    /// The value stored for a key, mutably.
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         let place = self.find(self.hasher.hash_one(key), key)?;
         self.entries.get_mut(place).map(|entry| &mut entry.1)

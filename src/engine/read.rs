@@ -12,8 +12,8 @@ use gtstore_protocol::types::{Dot, Key, Shard};
 use gtstore_protocol::version::{Content, Few, Object, Sibling};
 use std::collections::BTreeMap;
 
-/// Identifies a value on disk by its record's log position and its dot. The dot alone is not enough: if a context
-/// claims future writes, two keys can get the same dot.
+/// Identifies a value on disk by its record's log position and its dot (the id of its write). The dot alone is not
+/// enough: if a client's version vector claims future writes, two keys can get the same dot.
 pub type ValueName = (u64, Dot);
 
 /// Values read from disk for one request.
@@ -55,7 +55,7 @@ pub(super) enum Source {
     Here(Content),
     /// In a record of the log.
     OnDisk(Location),
-    /// It cannot be read.
+    /// The content is damaged or lost, and cannot be read.
     Nowhere,
 }
 
@@ -81,7 +81,7 @@ impl Engine {
         self.index.seek_hashed(key).is_found()
     }
 
-    /// A sibling's value, if it is in memory. The sibling must be of an outline that is still valid.
+    /// A sibling's value, if it is in memory. The sibling must come from an outline that was read after the last write.
     #[inline]
     pub fn cached(&mut self, sibling: &Sibling<Stored>) -> Option<&[u8]> {
         self.index.borrow_value(sibling.content.slot.filter(|_| !sibling.content.damaged)?)
@@ -106,7 +106,8 @@ impl Engine {
         self.read_outline((shard, key), &outline, wanted, loaded)
     }
 
-    /// Does [`read`](Self::read) for an outline that is still valid: that of the index, or of a pin.
+    /// Like [`read`](Self::read), for an index entry that the caller has just taken from the index or from a backup's
+    /// snapshot.
     #[inline]
     pub fn read_outline(
         &mut self,
@@ -200,7 +201,7 @@ impl Engine {
         self.unreadable += 1;
     }
 
-    /// Marks a segment as damaged, which schedules its salvage.
+    /// Marks a segment as damaged, which schedules copying its readable records elsewhere.
     pub(super) fn note_damaged(&mut self, segment: u64) {
         if self.segments.note_damaged(segment) {
             let file = FileName::Segment(segment).to_text();

@@ -1,4 +1,4 @@
-//! A map from shards, for state that every request looks up. Sectors are dense, so they index a vector.
+//! A map keyed by shard, for state that every request looks up. Sector numbers are dense, so they index a vector.
 
 use gtstore_protocol::types::{KeyspaceId, Shard};
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ impl<T> Default for ShardMap<T> {
 }
 
 impl<T> ShardMap<T> {
-    /// The place of a shard's value.
+    /// The slot for a shard's value, which is created empty if it does not exist.
     #[inline]
     pub fn slot(&mut self, (keyspace, sector): Shard) -> &mut Option<T> {
         let (sectors, at) = (self.0.entry(keyspace).or_default(), usize::from(sector.0));
@@ -24,7 +24,7 @@ impl<T> ShardMap<T> {
         &mut sectors[at]
     }
 
-    /// Removes a shard's value, and with the last of a keyspace its vector.
+    /// Removes a shard's value. The keyspace's vector is freed with its last value.
     pub(crate) fn remove(&mut self, shard: Shard) {
         *self.slot(shard) = None;
         if self.0.get(&shard.0).is_some_and(|sectors| sectors.iter().all(Option::is_none)) {

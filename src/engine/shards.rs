@@ -9,17 +9,18 @@ use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Ballot, Key, KeyspaceId, SectorId, Shard};
 
 impl Engine {
-    /// The keys of a shard after `after`, with their outlines, in index order.
+    /// The keys of a shard after `after`, in index order, each with its versions and value locations.
     pub fn walk(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = (Key, Outline)> {
         self.index.walk(shard, after)
     }
 
-    /// Like [`walk`](Self::walk), without the outlines.
+    /// Like [`walk`](Self::walk), but returns only the keys.
     pub fn names(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = &[u8]> {
         self.index.names(shard, after)
     }
 
-    /// Like [`names`](Self::names), after a tag and a key. An empty key is before all of its tag.
+    /// Like [`names`](Self::names), but starts after the position given as a hash tag and a key. An empty key sorts
+    /// before all keys with that tag.
     pub fn names_after(&self, shard: Shard, after: (u32, &[u8])) -> impl Iterator<Item = &[u8]> {
         self.index.names_after(shard, after)
     }
@@ -68,7 +69,8 @@ impl Engine {
         let below = self.log.end();
         let mut record = self.shelf_record(shard);
         if shard.0.is_strong() {
-            // Without its keys the floor would claim that they were removed.
+            // Reset `floor`, the ballot under which even absent keys count as accepted. Otherwise this replica would
+            // claim that the dropped keys had been deleted by consensus.
             record.votes = Votes { floor: Ballot(0), is_learner: needs_rebuild, ..record.votes };
         }
         (record.dropped_below, record.needs_rebuild) = (below.max(1), needs_rebuild);
@@ -94,14 +96,14 @@ impl Engine {
         self.index.is_dropping() || self.valueless.is_dropping()
     }
 
-    /// What this node has agreed to for a strong shard.
+    /// The consensus state that this node has accepted for a strong shard.
     #[must_use]
     #[inline]
     pub fn votes(&self, shard: Shard) -> Votes {
         self.shelf_records.get(&shard).map(|entry| entry.0.votes).unwrap_or_default()
     }
 
-    /// Logs new votes for a strong shard.
+    /// Logs a strong shard's new consensus state, such as its promised term.
     pub fn store_votes(&mut self, shard: Shard, votes: Votes, durability: Durability) -> Ticket {
         self.write_shelf(ShelfRecord { votes, ..self.shelf_record(shard) }, durability == Durability::Sync);
         self.log.last_record()

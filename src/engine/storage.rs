@@ -20,13 +20,14 @@ pub enum FileName {
     ManifestDraft,
     /// The directory's cluster, node, disk id and incarnation.
     Identity,
-    /// The latest table.
+    /// The latest cluster table.
     Table,
-    /// The fence below which copies in flight are refused.
+    /// The fence: a counter by which the node refuses copies that were read before tombstones were removed, so that
+    /// deleted keys cannot return.
     Fence,
     /// A small file about to replace [`Fence`](Self::Fence).
     FenceDraft,
-    /// The known incarnations of the other nodes.
+    /// The latest known incarnation (restart count) of each other node.
     Lives,
     /// A small file about to replace [`Lives`](Self::Lives).
     LivesDraft,
@@ -34,7 +35,7 @@ pub enum FileName {
     LastBackup,
     /// A small file about to replace [`LastBackup`](Self::LastBackup).
     LastBackupDraft,
-    /// What a manager of a group has learned, promised and voted.
+    /// A manager's Paxos state: what it has learned, promised and voted in its group.
     Decree,
     /// A file about to replace [`Decree`](Self::Decree).
     DecreeDraft,
@@ -200,7 +201,7 @@ impl FileName {
         Some(if draft { file.draft() } else { file })
     }
 
-    /// The draft that becomes this file, for the files that are replaced whole.
+    /// The temporary file that is written first and then renamed to this file, for the files that are replaced whole.
     #[must_use]
     pub fn draft(self) -> Self {
         match self {
@@ -222,7 +223,7 @@ impl FileName {
     }
 }
 
-/// Sixteen lower-case hexadecimal digits, and nothing else.
+/// Parses a log position from a file name. It must be exactly sixteen lower-case hexadecimal digits.
 fn position(digits: &str) -> Option<u64> {
     let is_hex = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
     let whole = digits.len() == 16 && digits.bytes().all(is_hex);

@@ -18,7 +18,7 @@ pub struct Figures {
     pub segments: usize,
     /// Bytes of memory: index and cached values.
     pub memory_bytes: usize,
-    /// Values that could not be read back since the start.
+    /// The number of values that could not be read from disk since the process started.
     pub unreadable: u64,
 }
 
@@ -48,19 +48,20 @@ impl Engine {
         self.index.pinned().is_used_up(self.settings.cache_bytes as u64)
     }
 
-    /// Keys with at least one value, and bytes of keys and values.
+    /// The number of keys with at least one value, and the total bytes of keys and values.
     #[must_use]
     pub fn size(&self) -> (u64, u64) {
         self.index.size()
     }
 
-    /// The keys that can be read, and those that are deleted or expired and not reaped yet. Hints are in neither.
+    /// The number of live keys, and the number of deleted or expired keys that are not removed yet. Hints are not
+    /// counted.
     #[must_use]
     pub fn key_counts(&self) -> (u64, u64) {
         self.index.key_counts()
     }
 
-    /// The bytes of the log, and those of its records that are still needed.
+    /// The total bytes of the log, and the bytes of its records that are still needed.
     #[must_use]
     pub fn log_bytes(&self) -> (u64, u64) {
         self.segments.totals()

@@ -33,8 +33,8 @@ impl Engine {
         self.merge_found((key, &self.find(key)), &object.borrowed(), None, durability)
     }
 
-    /// Does [`merge`](Self::merge) for a key that was just looked up. All writes go through here. If the object is
-    /// encoded already, `body` spares the log a second encoding.
+    /// Like [`merge`](Self::merge), for a key that was just looked up. All writes go through here. If the object is
+    /// already encoded, pass the bytes as `body` so that the log need not encode it again.
     #[inline]
     pub fn merge_found(
         &mut self,
@@ -90,7 +90,7 @@ impl Engine {
             let appended = self.log.append_with(durability == Durability::Sync, |batch, position| {
                 write_merge(batch, position, shard, key, after.context(), kept, added)
             });
-            self.book(&appended);
+            self.note_appended(&appended);
             let location = appended.location;
             position = Some(location.position);
             if !after.siblings().iter().any(is_new) {
@@ -119,8 +119,8 @@ impl Engine {
     }
 }
 
-/// Keeps a value that another node has emptied until it is past this node's reaping horizon too, even if the
-/// emptied copy has a higher stamp and would otherwise replace it.
+/// Protects a stored value from an arriving copy whose bytes another node has dropped as expired. The value stays until
+/// it has expired before `past` here too, even if the arriving copy has a higher stamp.
 fn spare_values(held: &Outline, arriving: Outline, past: WallMs) -> Outline {
     let spared = |sibling: &Sibling<Stored>| {
         let held = (sibling.content.kind == Kind::Emptied).then(|| find(held, sibling.dot))??;

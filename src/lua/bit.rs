@@ -39,7 +39,7 @@ fn shift(call: &Call<'_>, operation: fn(u32, u32) -> u32) -> Results {
     signed(operation(bits(call, 1)?, bits(call, 2)?))
 }
 
-/// A negative count of digits asks for capitals.
+/// `bit.tohex`. A negative number of digits selects upper case.
 fn tohex(call: &Call<'_>) -> Results {
     let value = bits(call, 1)?;
     let digits = if call.arguments.len() < 2 { 8 } else { bits(call, 2)?.cast_signed() };

@@ -1,7 +1,8 @@
-//! Inserts charges into a compiled script, for the instructions whose time depends on their operands.
+//! Inserts calls that charge steps into a compiled script, for the instructions whose time depends on their operands.
 //!
 //! The hook counts instructions, but `..` and `<` may each work through megabytes, and `...` copies thousands of
-//! values. Each such instruction gets a call of a meter from `prelude.lua`, in registers above the function's own.
+//! values. Each such instruction gets a call of a *meter*, a function in `prelude.lua` that charges for the operands'
+//! size. The call uses registers above the function's own.
 //!
 //! The input is always what Lua 5.1's compiler has just dumped (`ldump.c`), never bytes from outside. Lua verifies
 //! the output when it loads it.
@@ -27,18 +28,20 @@ const VARARG: u32 = 37;
 
 const HEADER_BYTES: usize = 12;
 const REGISTERS_MAX: u8 = 250;
-/// A meter and two operands.
+/// The extra registers for calling a meter: one for the function and two for its operands.
 const METER_REGISTERS: u8 = 3;
-/// An operand from here on names a constant.
+/// Operands from this value on are indexes of constants, not of registers.
 const FIRST_CONSTANT: u32 = 256;
 const WIDE_OPERAND_MAX: u32 = (1 << 18) - 1;
 /// A jump's operand is its distance plus this.
 const JUMP_BIAS: usize = (WIDE_OPERAND_MAX / 2) as usize;
 const STRING_TAG: u8 = 4;
-/// A comparison with a constant of at most this many bytes needs no charge.
+/// A comparison with a string constant of at most this many bytes is cheap, so it is not charged to the script's work
+/// limit.
 const SHORT_BYTES: usize = 64;
 
-/// The meters, in the order in which their names are added to each function's constants.
+/// The Lua functions (meters) that charge a script for an expensive instruction, in the order in which their names are
+/// added to each function's constants.
 #[derive(Clone, Copy)]
 enum Meter {
     Joined,
@@ -48,7 +51,8 @@ enum Meter {
 
 const METER_NAMES: [&str; 3] = ["(joined)", "(compared)", "(passed)"];
 
-/// The chunk with its charges, or `None` if they take a function past Lua's limits on registers or jumps.
+/// Returns the compiled chunk with calls inserted that charge for its expensive instructions. `None` if those calls
+/// would take a function past Lua's limits on registers or jumps.
 pub(crate) fn metered(chunk: &[u8]) -> Option<Vec<u8>> {
     let mut copy = Copier { rest: chunk, out: Vec::with_capacity(chunk.len() * 2) };
     copy.bytes(HEADER_BYTES)?;
@@ -56,17 +60,18 @@ pub(crate) fn metered(chunk: &[u8]) -> Option<Vec<u8>> {
     Some(copy.out)
 }
 
-/// Reads a dump and writes another. Methods named for a part copy it, and those named `take` only read.
+/// Reads a bytecode dump and writes the metered one. Methods named after a part of the dump copy it, and those named
+/// `take...` only read.
 struct Copier<'a> {
     rest: &'a [u8],
     out: Vec<u8>,
 }
 
 impl<'a> Copier<'a> {
-    /// Recurses as deep as functions nest, which the parser limits to 200.
+    /// Copies a function and its nested functions. The recursion is bounded, since the parser limits nesting to 200.
     fn function(&mut self, is_main: bool) -> Option<()> {
         self.string()?;
-        // Its first and last line, and the counts of its upvalues and parameters, and whether it takes `...`.
+        // Copy the function's first and last line, its numbers of upvalues and parameters, and whether it takes `...`.
         self.bytes(4 + 4 + 3)?;
         let registers = *self.take(1)?.first()?;
         let code = self.take_words()?;
@@ -91,7 +96,8 @@ impl<'a> Copier<'a> {
         self.debug_information(&new.starts)
     }
 
-    /// The line of each instruction, the scope of each local, and the names of upvalues.
+    /// Copies the debug information, adjusted for the inserted instructions: the line of each instruction, the scope of
+    /// each local, and the names of upvalues.
     fn debug_information(&mut self, starts: &[usize]) -> Option<()> {
         let lines = self.take_words()?;
         self.put(*starts.get(lines.len())?)?;
@@ -126,7 +132,7 @@ impl<'a> Copier<'a> {
         Some(())
     }
 
-    /// Their bytes, and for each whether it is a long string.
+    /// Reads a function's constants. Returns their bytes, and for each whether it is a long string.
     fn take_constants(&mut self) -> Option<(&'a [u8], Vec<bool>)> {
         let count = self.take_word()?;
         let all = self.rest;
@@ -161,7 +167,8 @@ impl<'a> Copier<'a> {
 /// The new instructions of one function.
 struct Code {
     words: Vec<u32>,
-    /// For each old instruction, and for the end, where its new ones begin.
+    /// For each original instruction, and for the end of the code, the index in `words` at which its replacement
+    /// begins.
     starts: Vec<usize>,
     /// The first register that the function does not use.
     spare: u32,
@@ -172,7 +179,8 @@ struct Code {
 impl Code {
     fn rewrite(&mut self, code: &[u32], is_main: bool) -> Option<()> {
         let mut jumps = Vec::new();
-        // Whether a register was loaded from a global, or from a field of one.
+        // For each register, whether it was loaded from a global or from a field of one, and so probably holds a
+        // library function.
         let mut is_library = [false; 512];
         let mut is_data = false;
         for (at, &word) in code.iter().enumerate() {
@@ -187,7 +195,7 @@ impl Code {
                 GETTABLE => is_library[a as usize] = is_library[b as usize],
                 MOVE | GETUPVAL | SELF | CALL | CLOSURE => is_library[a as usize] = false,
                 JMP | FORLOOP | FORPREP => jumps.push(at),
-                // The next word is the number of a batch in a large constructor.
+                // If C is 0, the next word is not an instruction but the batch number of a large table constructor.
                 SETLIST => is_data = c == 0,
                 LT | LE if self.may_be_long(b) && self.may_be_long(c) => {
                     self.call(Meter::Compared, &[b, c])?;
@@ -198,8 +206,9 @@ impl Code {
                 }
                 _ => {}
             }
-            // Library functions are written in C in Redis, so a tail call of one keeps the caller's frame, and its
-            // errors have a line. Here many are written in Lua. A RETURN follows every tail call.
+            // In Redis, library functions are written in C, so a tail call of one keeps the caller's frame, and its
+            // errors have a line number. Here many are written in Lua, so such a tail call becomes a plain call. That
+            // is safe because a RETURN follows every tail call.
             let keeps_frame = opcode == TAILCALL && (is_main || is_library[a as usize]);
             self.words.push(if keeps_frame { narrow(CALL, a, b, 0) } else { word });
             if opcode == CONCAT {

@@ -10,13 +10,13 @@ const FALSE: u8 = 0xc2;
 const TRUE: u8 = 0xc3;
 const FLOAT: u8 = 0xca;
 const DOUBLE: u8 = 0xcb;
-/// Each of these is followed by the tags for twice the width.
+/// The MessagePack tag of each type's narrowest form. Adding 1 to a tag gives the form that is twice as wide.
 const UNSIGNED_8: u8 = 0xcc;
 const SIGNED_8: u8 = 0xd0;
 const STRING_8: u8 = 0xd9;
 const ARRAY_16: u8 = 0xdc;
 const MAP_16: u8 = 0xde;
-/// Each of these has a length in its low bits.
+/// The tags of the short forms, which hold the length in their low bits.
 const SHORT_MAP: u8 = 0x80;
 const SHORT_ARRAY: u8 = 0x90;
 const SHORT_STRING: u8 = 0xa0;
@@ -65,7 +65,7 @@ impl Packer<'_> {
                 let doublings = doublings.into_iter().map(u8::from).sum::<u8>();
                 self.tagged(SIGNED_8 + doublings, 1 << doublings, negative.cast_unsigned())
             }
-            // Only negative zero: the other is an integer.
+            // Only negative zero gets here: mlua presents positive zero as an integer.
             Value::Number(0.0) => self.output.push(&[0]),
             Value::Number(number) if f64::from(number as f32) == number => {
                 self.tagged(FLOAT, 4, (number as f32).to_bits().into())
@@ -111,7 +111,7 @@ impl Packer<'_> {
         }
     }
 
-    /// Writes a number in the narrowest form that holds it, from the one with this tag and width on.
+    /// Writes a number in the narrowest form that holds it, starting from the form with this tag and width in bytes.
     fn unsigned(&mut self, mut tag: u8, mut width: usize, number: u64) -> Result<(), Fault> {
         while width < 8 && number >> (8 * width) != 0 {
             (tag, width) = (tag + 1, width * 2);
@@ -125,12 +125,13 @@ impl Packer<'_> {
     }
 }
 
-/// Without a limit and an offset, returns all values. Otherwise the next offset, or -1 at the end, comes first.
+/// Unpacks values. If `limit` and `offset` are both 0, returns all values. Otherwise the first result is the next
+/// offset, or -1 at the end of the input.
 fn unpack(call: &Call<'_>, limit: i64, offset: i64) -> Results {
     let input = call.bytes(1)?;
     let length = input.len();
     let (Ok(limit), Ok(start)) = (usize::try_from(limit), usize::try_from(offset)) else {
-        // Redis names the length as the limit.
+        // The message calls the input's length "limit". That is a mistake in Redis, which is kept for compatibility.
         let message = format!("Invalid request to unpack with offset of {offset} and limit of {length}.");
         return Err(Fault::Message(message));
     };
@@ -191,7 +192,7 @@ impl<'a> Unpacker<'a> {
             FALSE | TRUE => Value::Boolean(tag == TRUE),
             FLOAT => Value::Number(f32::from_bits(self.bits(4)? as u32).into()),
             DOUBLE => Value::Number(f64::from_bits(self.bits(8)?)),
-            // As in Redis, those from 2^63 on become negative.
+            // As in Redis, unsigned values from 2^63 on become negative.
             UNSIGNED_8..SIGNED_8 => Value::Integer(self.bits(1 << (tag - UNSIGNED_8))?.cast_signed()),
             SIGNED_8..=0xd3 => {
                 let width = 1 << (tag - SIGNED_8);

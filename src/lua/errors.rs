@@ -1,4 +1,4 @@
-//! What an error becomes when it is caught, by a script or by the run.
+//! Converts errors when they are caught, either by a script or by the sandbox.
 //!
 //! A script sees only plain values, never mlua's userdata, and no position inside the prelude.
 
@@ -7,15 +7,15 @@ use mlua::{Lua, Value};
 use crate::budget::{Budget, End};
 use crate::limits::{BYTES_PER_STEP, ERROR_STEPS, FRAMES_SEARCHED};
 
-/// The names of the two chunks.
+/// The chunk names of the script and of the prelude, which Lua puts in error positions.
 pub(crate) const SCRIPT_SOURCE: &str = "@user_script";
 pub(crate) const PRELUDE_SOURCE: &str = "=(prelude)";
-/// How Lua begins an error that was raised in the prelude.
+/// The prefix that Lua puts on the message of an error raised in `prelude.lua`, the sandbox's own Lua code.
 const PRELUDE_POSITION: &[u8] = b"(prelude):";
-/// What Lua raises when the allocator refuses.
+/// The error message that Lua raises when an allocation fails.
 const OUT_OF_MEMORY: &[u8] = b"not enough memory";
 
-/// The line at which the innermost function of the script stands.
+/// The current line of the innermost script function on the stack.
 pub(crate) fn script_line(lua: &Lua) -> Option<u32> {
     let line_at = |level| {
         lua.inspect_stack(level, |frame| {
@@ -25,10 +25,10 @@ pub(crate) fn script_line(lua: &Lua) -> Option<u32> {
     (1..=FRAMES_SEARCHED).map_while(line_at).flatten().next().and_then(|line| line.try_into().ok())
 }
 
-/// The error as the script may see it. Ends the run if it says that memory ran out.
+/// Converts an error to a plain value that the script may see. An out-of-memory error ends the run.
 pub(crate) fn plain(lua: &Lua, budget: &Budget, error: Value, line: Option<u32>) -> Value {
     let unchanged = if error.is_error() { Value::Nil } else { error.clone() };
-    // Also fails if the run has ended, or if C calls are nested too deep for one more.
+    // The conversion can itself fail: if the run has ended, or if C calls are nested too deeply for one more.
     convert(lua, budget, error, line).unwrap_or_else(|failure| {
         if let mlua::Error::MemoryError(_) = failure {
             budget.finish(End::TooLarge);

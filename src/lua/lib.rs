@@ -11,6 +11,7 @@
 //! | `strings/` | patterns, `string.rep` and `table.concat` |
 //! | `cjson/`, `cmsgpack`, `bit`, `structs`, `random` | the libraries that Redis adds or replaces |
 //! | `number` | numbers as text |
+//! | `vendor/` | the interpreter, with a hash of whole strings and a bound on the work inside one instruction |
 //!
 //! The crate is pure, and knows nothing of keys or commands: its user supplies the `redis` table.
 
@@ -33,4 +34,4 @@ mod tests;
 pub use budget::{Budget, Limits};
 pub use mlua;
 pub use native::raising;
-pub use sandbox::{Failure, Sandbox, Script};
+pub use sandbox::{Failure, KeyHash, Sandbox, Script};

@@ -10,7 +10,8 @@ use crate::errors::PRELUDE_SOURCE;
 use crate::limits::{BYTES_PER_STEP, CALL_STEPS, FRACTION_STEPS, VALUE_STEPS};
 use crate::number;
 
-/// Where the registry has the function that makes wrappers.
+/// The key in Lua's registry of a function that wraps a Rust function in a Lua one. The wrapper raises the Rust
+/// function's errors as plain Lua values.
 const WRAP: &str = "gtstore.wrap";
 const WRAP_SOURCE: &str = "
     local error = error
@@ -20,8 +21,8 @@ const WRAP_SOURCE: &str = "
     end
     return function(inner) return function(...) return finish(inner(...)) end end";
 
-/// Makes a function that calls `inner`, which returns `true` and a value or `false` and an error, and that returns
-/// the value or raises the error as it is. `lua` is a sandbox's state.
+/// Wraps `inner`, which must return either `true` and a value, or `false` and an error. The wrapper returns the value,
+/// or raises the error unchanged. `lua` must be a sandbox's state.
 pub fn raising(lua: &Lua, inner: Function) -> mlua::Result<Function> {
     lua.named_registry_value::<Function>(WRAP)?.call(inner)
 }
@@ -31,9 +32,9 @@ pub fn raising(lua: &Lua, inner: Function) -> mlua::Result<Function> {
 pub(crate) enum Fault {
     /// An error for the script, to which the caller's position is added.
     Message(String),
-    /// The argument at this position, from 1, is wrong.
+    /// The argument at this position, counted from 1, is wrong. The text says why.
     Argument(usize, String),
-    /// The run has ended, or mlua has failed.
+    /// A limit has stopped the script, or mlua has failed.
     Lua(mlua::Error),
 }
 
@@ -54,7 +55,8 @@ impl Fault {
         Fault::Argument(position, why.to_owned())
     }
 
-    /// The text of `luaL_error` or `luaL_argerror`. Level 1 of the stack is the wrapper, and level 2 its caller.
+    /// The message that `luaL_error` or `luaL_argerror` would give. Level 1 of the stack is the wrapper, and level 2
+    /// its caller.
     fn into_text(self, lua: &Lua) -> mlua::Result<String> {
         let message = match self {
             Fault::Lua(error) => return Err(error),
@@ -80,13 +82,14 @@ pub(crate) type Results = Result<MultiValue, Fault>;
 /// A library function without state, and its name.
 pub(crate) type Entry = (&'static str, fn(&Call<'_>) -> Results);
 
-/// Makes library functions.
+/// Turns Rust functions into library functions that scripts can call.
 #[derive(Clone)]
 pub(crate) struct Natives {
     budget: Budget,
-    /// Lua's own `next`. mlua's iterators borrow their table or nest C calls, of which Lua allows 200.
+    /// Lua's own `next`. mlua's iterators cannot be used: they borrow their table or nest C calls, of which Lua allows
+    /// only 200.
     next: Function,
-    /// A C function that allocates nothing.
+    /// Lua's `rawequal`, which allocates nothing. Calling it tests whether the C stack has room for one more call.
     rawequal: Function,
 }
 
@@ -128,8 +131,9 @@ impl Natives {
         body: &dyn Fn(&Call<'_>) -> Results,
     ) -> mlua::Result<MultiValue> {
         self.budget.charge(CALL_STEPS + arguments.len() * VALUE_STEPS)?;
-        // Any allocation may call one of mlua's finalizers. If that C call were one too many, Lua would jump out of the
-        // unprotected allocation and over these frames. So the same call is tried first, under protection.
+        // Any allocation may call one of mlua's finalizers. If that C call exceeded Lua's nesting limit, Lua would
+        // longjmp out of the unprotected allocation and over these Rust frames. So first make a harmless C call at the
+        // same depth, under protection.
         self.rawequal.call::<()>((false, false))?;
         match body(&Call { lua, budget: &self.budget, natives: self, arguments }) {
             Ok(mut results) => {
@@ -155,7 +159,7 @@ impl Call<'_> {
         self.arguments.get(position - 1).filter(|value| !value.is_nil())
     }
 
-    /// A string, or a number as one.
+    /// The argument as a string. A number is converted, as in Lua.
     pub(crate) fn bytes(&self, position: usize) -> Result<BorrowedBytes, Fault> {
         let string = match self.given(position) {
             Some(Value::String(string)) => return Ok(string.as_bytes()),
@@ -168,7 +172,7 @@ impl Call<'_> {
         string.map(|string| string.as_bytes()).ok_or_else(|| self.expected(position, "string"))
     }
 
-    /// A number, or a string that is one.
+    /// The argument as a number. A numeric string is converted, as in Lua.
     pub(crate) fn number(&self, position: usize) -> Result<f64, Fault> {
         let number = match self.given(position) {
             Some(value) => self.coerce(value)?,
@@ -196,7 +200,7 @@ impl Call<'_> {
         Fault::Argument(position, format!("{wanted} expected, got {got}"))
     }
 
-    /// Accounts for one more value, which has `bytes` beside its slot.
+    /// Charges steps and reserves memory for one more value, whose contents take `bytes` bytes.
     pub(crate) fn allocate(&self, bytes: usize) -> Result<(), Fault> {
         self.budget.reserve(self.lua, bytes)?;
         Ok(self.budget.charge(VALUE_STEPS + bytes / BYTES_PER_STEP)?)
@@ -222,14 +226,14 @@ impl Call<'_> {
         Ok(table.raw_get(index)?)
     }
 
-    /// The key and value after `key`, or the first ones after nil.
+    /// The table's entry after `key`, or its first entry if `key` is nil.
     pub(crate) fn next(&self, table: &Table, key: &Value) -> Result<Option<(Value, Value)>, Fault> {
         self.budget.charge(2 * VALUE_STEPS)?;
         let entry: (Value, Value) = self.natives.next.call((table, key))?;
         Ok(Some(entry).filter(|(key, _)| !key.is_nil()))
     }
 
-    /// The count and the highest of a table's keys, if all are integers from 1.
+    /// If all keys of a table are positive integers: their number, and the highest of them.
     pub(crate) fn indexes(&self, table: &Table) -> Result<Option<(i64, i64)>, Fault> {
         let (mut count, mut highest, mut key) = (0, 0, Value::Nil);
         while let Some((next, _)) = self.next(table, &key)? {
@@ -240,14 +244,14 @@ impl Call<'_> {
     }
 }
 
-/// The results of a call, with room for the flag before them.
+/// Collects the results of a call, with spare capacity for the success flag that is put before them.
 pub(crate) fn results<const N: usize>(values: [Value; N]) -> Results {
     let mut results = MultiValue::with_capacity(N + 1);
     results.extend(values);
     Ok(results)
 }
 
-/// What Lua's `type` says.
+/// The name of a value's type, as Lua's `type` returns it.
 pub(crate) fn type_name(value: &Value) -> &'static str {
     match value {
         Value::Integer(_) => "number",

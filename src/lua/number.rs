@@ -5,7 +5,7 @@ use mlua::Value;
 /// The significant digits with which Lua writes a number.
 pub(crate) const LUA_DIGITS: usize = 14;
 
-/// The number that a value is. Lua 5.1 has only floats, but mlua presents whole ones as integers.
+/// The value as a float, if it is a number. Lua 5.1 has only floats, but mlua presents whole ones as integers.
 pub(crate) fn of(value: &Value) -> Option<f64> {
     match *value {
         Value::Integer(integer) => Some(integer as f64),
@@ -14,7 +14,8 @@ pub(crate) fn of(value: &Value) -> Option<f64> {
     }
 }
 
-/// The usual case, without allocating: a whole number of at most `digits` digits, which is at most `LUA_DIGITS`.
+/// Formats a whole number of at most `digits` digits without allocating, which is the usual case. Returns `None` for
+/// any other number. `digits` must be at most `LUA_DIGITS`.
 pub(crate) fn small_integer(number: f64, digits: usize, buffer: &mut [u8; LUA_DIGITS + 1]) -> Option<&[u8]> {
     let mut rest = number.abs() as u64;
     if rest as f64 != number.abs() || rest >= 10_u64.pow(digits as u32) {
@@ -33,7 +34,7 @@ pub(crate) fn small_integer(number: f64, digits: usize, buffer: &mut [u8; LUA_DI
     Some(&buffer[start..])
 }
 
-/// Any number, with `digits` significant digits, which is at least 1.
+/// Formats any number as `%g` does, with `digits` significant digits. `digits` must be at least 1.
 pub(crate) fn general(number: f64, digits: usize) -> String {
     let sign = if number.is_sign_negative() { "-" } else { "" };
     if !number.is_finite() {

@@ -1,4 +1,4 @@
--- The globals of scripts: which there are, that they are read-only, and what Lua's own library is charged.
+-- Builds the globals of scripts, makes them read-only, and wraps Lua's own library so that its work is charged.
 --
 -- It runs once, among Lua's original globals, which no script can reach. Its instructions are counted like a script's,
 -- so a wrapper charges only for work that grows with its arguments. The locals keep the names of the functions that
@@ -12,13 +12,13 @@ local byte, format, sub = string.byte, string.format, string.sub
 local insert, remove, sort = table.insert, table.remove, table.sort
 local concat, gsub, next_match = strings.concat, strings.gsub, strings.next_match
 
--- Shorter strings and lists cost no more than the instructions around them.
+-- Strings and lists up to these lengths are not charged: they cost no more than the instructions around them.
 local SHORT_BYTES, SHORT_LIST = 64, 16
 -- Steps for a byte that is copied, and for one that is compared or converted.
 local COPY_STEPS, SCAN_STEPS = 0.25, 4
 -- Steps for a value that is copied on the stack, moved in a table, or formatted.
 local PASS_STEPS, MOVE_STEPS, FORMAT_STEPS = 8, 20, 200
--- C's int, less one so that Lua's loops cannot overflow it.
+-- The largest index: the maximum of C's int, less one so that Lua's loops cannot overflow.
 local INDEX_MAX = 2 ^ 31 - 2
 -- The slots of Lua's stack for C functions.
 local RESULTS_MAX = 8000
@@ -40,7 +40,7 @@ G.redis, G.server = host.redis, host.redis
 G.os = { clock = function() return spent() / 1e9 end }
 G.KEYS, G.ARGV = false, false
 
--- The meters. bytecode.rs inserts calls of them into each script.
+-- The meters, which charge for the size of operands. bytecode.rs inserts calls of them into each script.
 
 local function joined(result)
   if type(result) == "string" and #result > SHORT_BYTES then charge(#result * COPY_STEPS) end
@@ -59,7 +59,7 @@ local function passed(...)
   return ...
 end
 
--- Read-only tables. A script has an empty view, and never the table behind it.
+-- Read-only tables. A script gets an empty proxy (a view), and never the table behind it.
 
 local behind, views = {}, {}
 
@@ -95,7 +95,7 @@ function G.pairs(t)
   return pairs(t)
 end
 
--- Errors. `caught` makes one plain, and says whether the run has ended. Nothing may catch that.
+-- Errors. `caught` converts one to a plain value, and says whether the run has ended, which no script may catch.
 
 local function landed(unwraps, ok, ...)
   if ok then return true, ... end
@@ -112,7 +112,7 @@ function G.pcall(...) return landed(true, pcall(...)) end
 function G.xpcall(body, handler)
   return landed(false, xpcall(body, function(raised)
     local failure, has_ended = caught(raised)
-    -- After an error from the hook, a handler would run without hooks.
+    -- Skip the script's handler: after an error from the hook, it would run without hooks and so without limits.
     if has_ended then return failure end
     return handler(failure)
   end))
@@ -216,7 +216,7 @@ end
 
 G.table.concat = concat
 
--- A number as an index that C's int holds, or `default` for nil. Anything else is left for Lua to refuse.
+-- Clamps a number to an index that fits C's int, or returns `default` for nil. Lua itself refuses anything else.
 local function index(value, default)
   if value == nil then return default end
   local number = tonumber(value)
@@ -235,7 +235,7 @@ function G.unpack(t, first, last)
   if type(t) ~= "table" then return unpack(t) end
   first, last = index(first, 1), index(last, #t)
   if type(first) == "number" and type(last) == "number" and last - first > SHORT_LIST then
-    -- Lua's own check overflows.
+    -- Check the count here, because Lua's own check overflows.
     if last - first >= RESULTS_MAX then error("too many results to unpack", 2) end
     charge((last - first) * PASS_STEPS)
   end
@@ -266,7 +266,7 @@ local function less_charged(a, b)
   return a < b
 end
 
--- Lua's quicksort can take quadratic time, so it always gets an order written in Lua, whose instructions are counted.
+-- Lua's quicksort can take quadratic time, so it always gets a comparator in Lua, whose instructions are counted.
 function G.table.sort(t, order)
   if type(order) == "function" then return sort(t, function(a, b) return order(a, b) end) end
   if order ~= nil or type(t) ~= "table" then return sort(t, order) end

@@ -18,7 +18,7 @@ const SEED_FILL: u64 = 0x330E;
 pub(crate) struct Random(Rc<Cell<u64>>);
 
 impl Random {
-    /// Begins a run. The seed is mixed, so that neighbouring ones give unrelated numbers.
+    /// Seeds the generator for a new run. The seed is mixed, so that consecutive seeds give unrelated numbers.
     pub(crate) fn reset(&self, seed: u64) {
         let mixed = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15);
         self.0.set((mixed ^ mixed >> 32).wrapping_mul(0xBF58_476D_1CE4_E5B9) >> 16);

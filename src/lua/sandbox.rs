@@ -12,8 +12,8 @@ use mlua::{Function, HookTriggers, Lua, LuaOptions, LuaString, RegistryKey, StdL
 use crate::budget::{Budget, End, Limits};
 use crate::errors::{self, PRELUDE_SOURCE, SCRIPT_SOURCE};
 use crate::limits::{
-    BRANCHES_MAX, BYTES_PER_STEP, GARBAGE_BYTES, HOOK_INSTRUCTIONS, SCRIPT_BYTES_MAX, SHRINK_BYTES,
-    VALUE_STEPS,
+    BRANCHES_MAX, BYTES_PER_STEP, COMPILE_NS, GARBAGE_BYTES, HOOK_INSTRUCTIONS, SCRIPT_BYTES_MAX,
+    SHRINK_BYTES, VALUE_STEPS, WATCHED_NS_PER_STEP,
 };
 use crate::native::Natives;
 use crate::random::Random;
@@ -28,10 +28,19 @@ pub struct Script(Rc<RegistryKey>);
 pub enum Failure {
     /// The script has raised `value`, such as a string or `{err = ...}`, at this line.
     Raised { value: Value, line: Option<u32> },
-    /// It has used up its steps, or was aborted.
+    /// The script has exceeded its limit on work or time, or was aborted.
     TooLong,
-    /// It has used up its memory.
+    /// The script has used up its memory.
     TooLarge,
+}
+
+/// Which bytes of a string are hashed for its place in a table, and so decide the order of `pairs`. For strings of
+/// under 32 bytes both variants give the same hash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyHash {
+    Whole,
+    /// At most 31 bytes, as in Lua 5.1.5. A table takes quadratic time for keys that differ only in other bytes.
+    Sampled,
 }
 
 /// One Lua state, which all scripts of a node use in turn.
@@ -41,22 +50,32 @@ pub struct Sandbox {
     /// The table of globals, and the read-only view of it that scripts have.
     globals: Table,
     environment: Table,
-    /// The names `KEYS` and `ARGV`.
+    /// The Lua strings `KEYS` and `ARGV`, which name the globals that hold a run's inputs.
     inputs: [LuaString; 2],
-    /// Lua's own `xpcall`, and the handler that sets `line`.
+    /// Lua's own `xpcall`, by which scripts are run. `caught` is its error handler, which stores the script's current
+    /// line in `line`.
     xpcall: Function,
     caught: Function,
     line: Rc<Cell<Option<u32>>>,
+    /// Sets how much work the interpreter may do inside single instructions (see `vendor/lbound.h`), and returns
+    /// whether the previous allowance was exceeded.
+    allow: Function,
     random: Random,
     json: cjson::Shared,
-    /// The state's size after the last collection between runs.
+    /// The size of the Lua state, in bytes, after the last garbage collection between two scripts.
     settled_bytes: Cell<usize>,
 }
 
 impl Sandbox {
-    /// `install` returns the table that scripts know as `redis` and `server`.
-    pub fn new(install: impl FnOnce(&Lua, &Budget) -> mlua::Result<Table>) -> mlua::Result<Sandbox> {
+    /// Creates a sandbox. `install` must return the table that scripts know as `redis` and `server`.
+    pub fn new(
+        key_hash: KeyHash,
+        install: impl FnOnce(&Lua, &Budget) -> mlua::Result<Table>,
+    ) -> mlua::Result<Sandbox> {
         let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new())?;
+        if key_hash == KeyHash::Sampled {
+            lua.globals().raw_get::<Function>("samplekeys")?.call::<()>(())?;
+        }
         let budget = Budget::new();
         let natives = Natives::new(&lua, &budget)?;
         let (random, json, line) = (Random::default(), cjson::Shared::default(), Rc::new(Cell::new(None)));
@@ -83,6 +102,7 @@ impl Sandbox {
         Ok(Sandbox {
             inputs: [lua.create_string("KEYS")?, lua.create_string("ARGV")?],
             xpcall: lua.globals().raw_get("xpcall")?,
+            allow: lua.globals().raw_get("allow")?,
             settled_bytes: Cell::new(lua.used_memory()),
             lua,
             budget,
@@ -95,7 +115,7 @@ impl Sandbox {
         })
     }
 
-    /// The state. Read a script's tables with raw access only: their metamethods are the script's code.
+    /// The Lua state. Read a script's tables with raw access only: their metamethods are the script's code.
     pub fn lua(&self) -> &Lua {
         &self.lua
     }
@@ -104,8 +124,8 @@ impl Sandbox {
         &self.budget
     }
 
-    /// Also ends a run as too long once `clock_ns` shows twice its steps. This catches the work that cannot be
-    /// counted, such as lookups among keys that were made to collide. The first clock that is given stays.
+    /// Sets a clock, so that a run also ends as too long once it has taken two nanoseconds per step of its limit. This
+    /// catches work that costs more than it is charged. Only the first call has an effect.
     pub fn watch(&self, clock_ns: impl Fn() -> u64 + 'static) {
         self.budget.watch(Box::new(clock_ns));
     }
@@ -124,7 +144,7 @@ impl Sandbox {
         }
         self.lua.expire_registry_values();
         self.settle();
-        // The parser does not protect the chunk's name from the collector.
+        // Stop the collector, because the parser does not protect the chunk's name from it.
         self.lua.gc_stop();
         let script = self.load(text);
         self.lua.gc_restart();
@@ -147,52 +167,71 @@ impl Sandbox {
         self.random.reset(seed);
         self.json.take();
         self.line.set(None);
-        let steps = self
+        self.budget.begin(limits.steps);
+        let outcome = self
             .input(&self.inputs[0], keys)
-            .and_then(|steps| Ok(steps + self.input(&self.inputs[1], args)?));
-        let bytes_max = self.budget.begin(limits, self.lua.used_memory());
-        let outcome =
-            steps.and_then(|steps| self.budget.charge(steps)).and_then(|()| self.call(script, bytes_max));
+            .and_then(|()| self.input(&self.inputs[1], args))
+            .and_then(|()| self.call(script, limits));
         self.conclude(outcome)
     }
 
     fn load(&self, text: &[u8]) -> mlua::Result<Script> {
-        let parsed = self.lua.load(text).set_name(SCRIPT_SOURCE).set_mode(ChunkMode::Text).into_function()?;
-        let metered = bytecode::metered(&parsed.dump(false))
+        let source = self.lua.load(text).set_name(SCRIPT_SOURCE).set_mode(ChunkMode::Text);
+        let parsed = self.within(COMPILE_NS * (1 + text.len() as u64 / 512), || source.into_function())?;
+        let metered = parsed
+            .transpose()?
+            .and_then(|parsed| bytecode::metered(&parsed.dump(false)))
             .ok_or_else(|| mlua::Error::runtime("user_script: function or expression too complex"))?;
         let chunk = self.lua.load(metered).set_name(SCRIPT_SOURCE).set_mode(ChunkMode::Binary);
         let function = chunk.set_environment(self.environment.clone()).into_function()?;
-        // In the registry, since a `Function` would hold one of the 8,000 references that calls need for arguments.
+        // Keep the script in the registry: a `Function` would hold one of mlua's 8,000 references, which calls need for
+        // their arguments.
         Ok(Script(Rc::new(self.lua.create_registry_value(function)?)))
     }
 
-    /// Sets a global to a list of strings, and returns the steps that this took.
-    fn input(&self, name: &LuaString, strings: &[impl AsRef<[u8]>]) -> mlua::Result<usize> {
-        self.globals.raw_set(name, self.lua.create_sequence_from(strings.iter().map(LuaString::wrap))?)?;
-        Ok(strings.iter().map(|string| VALUE_STEPS + string.as_ref().len() / BYTES_PER_STEP).sum())
+    /// Sets a global to a list of strings.
+    fn input(&self, name: &LuaString, strings: &[impl AsRef<[u8]>]) -> mlua::Result<()> {
+        let list = self.lua.create_table_with_capacity(strings.len(), 0)?;
+        for (at, string) in (1_usize..).zip(strings) {
+            self.budget.charge(VALUE_STEPS + string.as_ref().len() / BYTES_PER_STEP)?;
+            list.raw_set(at, self.lua.create_string(string.as_ref())?)?;
+        }
+        self.globals.raw_set(name, list)
     }
 
-    /// Returns what `xpcall` does.
-    fn call(&self, script: &Script, bytes_max: usize) -> mlua::Result<(bool, Value)> {
+    /// Runs `work`, allowing `allowance_ns` for the loops inside Lua's instructions, which no hook can interrupt.
+    /// Returns `None` if the allowance was exceeded: those loops then stop early, so the result is wrong.
+    fn within<T>(&self, allowance_ns: u64, work: impl FnOnce() -> T) -> mlua::Result<Option<T>> {
+        self.allow.call::<()>(allowance_ns as f64)?;
+        let result = work();
+        let is_overdrawn: bool = self.allow.call(())?;
+        Ok((!is_overdrawn).then_some(result))
+    }
+
+    /// Runs the script under its limits. Returns what `xpcall` does: whether it succeeded, and its result or error.
+    fn call(&self, script: &Script, limits: Limits) -> mlua::Result<(bool, Value)> {
+        let bytes_max = self.budget.limit_memory(self.lua.used_memory(), limits.memory_bytes);
         let function: Function = self.lua.registry_value(&script.0)?;
         // Setting the hook restarts its count, so that a run's steps do not depend on the run before.
         let budget = self.budget.clone();
         let triggers = HookTriggers::new().every_nth_instruction(HOOK_INSTRUCTIONS);
         self.lua.set_global_hook(triggers, move |lua, _| budget.tick(lua).map(|()| VmState::Continue))?;
-        self.lua.set_memory_limit(bytes_max)?;
-        let outcome = self.xpcall.call((function, &self.caught));
-        self.lua.set_memory_limit(0)?;
+        let outcome = self.within((limits.steps as u64).saturating_mul(WATCHED_NS_PER_STEP), || {
+            self.lua.set_memory_limit(bytes_max)?;
+            let outcome = self.xpcall.call((function, &self.caught));
+            self.lua.set_memory_limit(0).and(outcome)
+        })?;
         for name in &self.inputs {
             self.globals.raw_set(name, false)?;
         }
-        outcome
+        outcome.unwrap_or_else(|| Err(self.budget.abort()))
     }
 
     fn conclude(&self, outcome: mlua::Result<(bool, Value)>) -> Result<Value, Failure> {
         let line = self.line.get();
         let result = match outcome.unwrap_or_else(|error| (false, Value::Error(Box::new(error)))) {
             (true, value) => Ok(value),
-            // Lua calls no handler when memory runs out.
+            // Convert the error here too, because Lua calls no error handler when memory runs out.
             (false, error) => Err(errors::plain(&self.lua, &self.budget, error, line)),
         };
         let result = match self.budget.end() {
@@ -204,14 +243,15 @@ impl Sandbox {
         result
     }
 
-    /// Frees what the last run's result has held, and notes the size of the state without it.
+    /// Collects the garbage left by the last run's result, if there is much, and then records the state's size as the
+    /// new baseline.
     fn settle(&self) {
         if self.shrink() {
             self.settled_bytes.set(self.lua.used_memory());
         }
     }
 
-    /// Collects garbage if there is much, and says whether it has.
+    /// Collects garbage if the state has grown well beyond its baseline. Returns whether it did.
     fn shrink(&self) -> bool {
         let mut before = self.lua.used_memory();
         if before <= 2 * self.settled_bytes.get() + GARBAGE_BYTES {
@@ -230,7 +270,7 @@ impl fmt::Debug for Sandbox {
     }
 }
 
-/// The prelude's access to the budget: `charge(steps)` and `spent()`.
+/// Builds the functions through which `prelude.lua` accounts for a script's work: `charge(steps)` and `spent()`.
 fn meters(lua: &Lua, budget: &Budget) -> mlua::Result<Table> {
     let (charged, read) = (budget.clone(), budget.clone());
     let charge = lua.create_function(move |lua, steps: f64| {

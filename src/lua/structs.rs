@@ -17,7 +17,8 @@ enum Kind {
     Double,
     /// `x`: a zero byte.
     Padding,
-    /// `c`: a string of a fixed size. Size 0 takes the whole string, or as many bytes as the value before says.
+    /// `c`: a string of a fixed size. With size 0, `pack` takes the whole string, and `unpack` uses the previous value
+    /// as the size.
     Chars,
     /// `s`: a string and a zero byte.
     Terminated,

@@ -1,7 +1,7 @@
 //! Maps the servers of a [`Client`](gtstore_protocol::client::Client) to socket connections.
 //!
-//! Decides nothing. Called by the blocking client, which has the sockets to itself, and by a server, whose
-//! gateway shares those of its process.
+//! This module makes no decisions. The blocking client uses it with sockets of its own, and a server's HTTP gateway
+//! uses it with the sockets of the server's process.
 
 use crate::sockets::{Net, NetEvent};
 use gtstore_protocol::client::{CallId, Input, Outcome, Output, ServerId};
@@ -15,9 +15,9 @@ use std::collections::BTreeMap;
 #[derive(Debug)]
 pub struct ClientConns {
     id: ClientId,
-    /// Further bits for the `capabilities` of each Hello.
+    /// Extra capability bits to set in the Hello of each new connection.
     pub capabilities: u64,
-    /// The capabilities that every server so far has had; `None` before the first Welcome.
+    /// The capabilities that all servers reached so far have in common; `None` before the first Welcome.
     agreed: Option<u64>,
     conns: BTreeMap<ServerId, ConnId>,
     servers: BTreeMap<ConnId, ServerId>,
@@ -29,7 +29,7 @@ impl ClientConns {
         Self { id, capabilities: 0, agreed: None, conns: BTreeMap::new(), servers: BTreeMap::new() }
     }
 
-    /// Whether a connection is one of these.
+    /// Whether a connection belongs to this client.
     pub fn has(&self, conn: ConnId) -> bool {
         self.servers.contains_key(&conn)
     }
@@ -55,11 +55,11 @@ impl ClientConns {
                 self.forget(server);
                 Some(Input::Closed { server, why })
             }
-            // Nobody dials a client.
+            // These events concern accepted connections or wakeups, and a client only dials.
             NetEvent::Opened { .. }
             | NetEvent::Asked { .. }
             | NetEvent::Redis { .. }
-            | NetEvent::Door(_)
+            | NetEvent::Authenticator(_)
             | NetEvent::Drained { .. }
             | NetEvent::Woken => None,
         }
@@ -82,7 +82,7 @@ impl ClientConns {
             }
             Output::Send { server, request, message } => {
                 if let Some(&conn) = self.conns.get(&server) {
-                    // The next poll reports a closed connection.
+                    // A failed send is ignored, because the next poll reports that the connection has closed.
                     net.send(conn, request, &message);
                 }
             }
@@ -91,12 +91,12 @@ impl ClientConns {
         None
     }
 
-    /// Whether a server has been reached, and each so far has had this capability.
+    /// Whether at least one server has been reached, and all servers reached so far have this capability.
     pub fn servers_have(&self, capability: u64) -> bool {
         self.agreed.is_some_and(|agreed| agreed & capability != 0)
     }
 
-    /// Closes all connections, and returns the inputs that tell the client so.
+    /// Closes all connections, and returns the inputs that report the closures to the client.
     pub fn close(&mut self, net: &mut Net) -> Vec<Input> {
         std::mem::take(&mut self.servers).into_keys().for_each(|conn| net.close(conn));
         let closed = |server| Input::Closed { server, why: "closed by this side".to_owned() };

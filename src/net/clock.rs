@@ -1,8 +1,13 @@
-//! The monotonic clock and the wall clock.
+//! The monotonic clock, the wall clock, and a thread's CPU time.
 
 use gtstore_protocol::types::{Instant, Now, WallMs};
+use rustix::time::{ClockId, clock_gettime};
+use std::cell::Cell;
 use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
+
+/// How long a reading of the thread's CPU time is cached, in microseconds.
+const CPU_READING_US: u64 = 250;
 
 /// Reads both clocks. Monotonic time is clamped so that it never runs backwards, because timeouts depend on it.
 #[derive(Debug)]
@@ -20,14 +25,34 @@ pub fn mono() -> Instant {
 
 #[cfg(any(target_os = "linux", target_os = "android"))]
 fn since_boot() -> Duration {
-    let time = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
-    Duration::new(u64::try_from(time.tv_sec).unwrap_or(0), u32::try_from(time.tv_nsec).unwrap_or(0))
+    read(ClockId::Boottime)
 }
 
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
 fn since_boot() -> Duration {
     static START: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
     START.elapsed()
+}
+
+/// The CPU time that this thread has used. The result may be up to a quarter of a millisecond old.
+///
+/// It is cached because reading the CPU time takes a system call, whereas reading the monotonic clock does not.
+pub fn thread_cpu() -> Instant {
+    thread_local! {
+        static USED: Cell<Instant> = const { Cell::new(Instant(0)) };
+        static STALE_AT: Cell<Instant> = const { Cell::new(Instant(0)) };
+    }
+    let now = mono();
+    if now >= STALE_AT.get() {
+        USED.set(Instant(0).after(read(ClockId::ThreadCPUTime)));
+        STALE_AT.set(now.after_us(CPU_READING_US));
+    }
+    USED.get()
+}
+
+fn read(clock: ClockId) -> Duration {
+    let time = clock_gettime(clock);
+    Duration::new(u64::try_from(time.tv_sec).unwrap_or(0), u32::try_from(time.tv_nsec).unwrap_or(0))
 }
 
 impl Clock {
@@ -37,7 +62,7 @@ impl Clock {
         Self { latest: mono() }
     }
 
-    /// Both clocks, read once.
+    /// Reads the monotonic clock and the wall clock.
     pub fn now(&mut self) -> Now {
         self.latest = self.latest.max(mono());
         Now { mono: self.latest, wall: wall() }
@@ -53,6 +78,17 @@ pub fn wall() -> WallMs {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cpu_time_passes_only_while_the_thread_works() {
+        let start = thread_cpu();
+        std::thread::sleep(Duration::from_millis(100));
+        assert!(thread_cpu() < start.after_ms(50));
+        let until = mono().after_ms(60_000);
+        while thread_cpu() < start.after_ms(50) {
+            assert!(mono() < until);
+        }
+    }
 
     #[test]
     fn monotonic_time_never_runs_backwards() {

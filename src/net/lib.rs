@@ -1,4 +1,4 @@
-//! What clients and servers need from the operating system to talk: sockets, TLS, time and chance.
+//! What clients and servers need from the operating system to communicate: sockets, TLS, clocks and randomness.
 //!
 //! | module | owns |
 //! |---|---|
@@ -6,7 +6,7 @@
 //! | [`tls`] | a server's certificates, and a client's credentials |
 //! | [`client_conns`], [`watch_conn`] | a client's connections; that of its watches |
 //! | [`whole_file`] | small files: read up to a limit, and replaced atomically |
-//! | [`clock`], [`random`] | time; chance |
+//! | [`clock`], [`random`] | clocks; randomness |
 
 pub mod client_conns;
 pub mod clock;

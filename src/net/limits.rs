@@ -6,9 +6,9 @@ use gtstore_protocol::limits::{
 };
 use std::time::Duration;
 
-/// Body cap of a frame before the Hello is answered. Small, because the sender is still unknown.
+/// The largest frame body accepted before the Hello is answered. It is small, because the sender is still unknown.
 pub(crate) const HELLO_BODY_BYTES_MAX: usize = 1024;
-/// Body cap of a reply to a client: every sibling of an object, or a whole table.
+/// The largest body of a reply to a client. It must fit all siblings of an object, or a whole cluster table.
 pub(crate) const REPLY_BODY_BYTES_MAX: usize = PEER_BODY_BYTES_MAX;
 
 /// Connections reserved for other nodes, so that clients cannot make a node unreachable. Each peer uses two.
@@ -18,15 +18,17 @@ pub(crate) const NODE_CONNECTIONS_MAX: usize = MEMBERS_MAX;
 pub(crate) const ACCEPT_QUEUE_MAX: i32 = 16_384;
 /// Bytes of large replies written per turn: a millisecond or two of copying.
 pub(crate) const LARGE_WRITE_BYTES_PER_TURN: usize = 2 << 20;
-/// Messages read from one link per turn. It covers what a turn of the peer sends even if nothing is batched.
+/// The most messages read from one peer's connection per turn. That covers all that the peer sends in one of its own
+/// turns, even if it batches nothing.
 pub(crate) const MESSAGES_PER_LINK_PER_TURN: usize = 2 * CLIENT_REQUESTS_PER_TURN;
-/// Bytes read from all clients together per turn. A peer reads as much from this node in one of its turns, so few
-/// writes queue between nodes, and the turn's buffers stay in the processor's cache.
+/// The most bytes read from all clients together per turn. A peer reads the same amount from this node per turn, so few
+/// writes queue up between nodes, and the turn's buffers stay in the CPU cache.
 pub(crate) const CLIENT_BYTES_PER_TURN: usize = READ_BYTES_PER_TURN;
 /// How long a new connection may take to say Hello.
 pub(crate) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Least and most time after which a dial also tries the next address of a name, in milliseconds (RFC 8305, section 5).
+/// The shortest and longest delay before a dial also tries a host name's next address, in milliseconds (RFC 8305,
+/// section 5).
 pub(crate) const NEXT_ADDRESS_MS: (u64, u64) = (10, 250);
 /// Most host names cached or being resolved: enough for all members.
 pub(crate) const NAMES_MAX: usize = 2 * MEMBERS_MAX;
@@ -44,11 +46,13 @@ pub(crate) const ARRIVING_BYTES_MAX: usize = 256 << 20;
 pub(crate) const UNREAD_BYTES_MAX: usize = 512 << 20;
 /// While unread replies are over their cap, a client must read [`UNREAD_BYTES_MIN`] within this time.
 pub(crate) const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
-/// See [`UNREAD_TIMEOUT`].
+/// The fewest bytes that a client with unread replies must read per [`UNREAD_TIMEOUT`] while the cap is exceeded.
 pub(crate) const UNREAD_BYTES_MIN: usize = 1 << 20;
-/// How long a request that is not urgent waits for others. A write is that much later if the peer is needed after all.
+/// How long a non-urgent request to a peer is held back to be batched with others. If the quorum turns out to need that
+/// peer, the write is delayed by this much.
 pub(crate) const DEFERRED_FOR: Duration = Duration::from_millis(3);
-/// Bytes of such requests that leave at once, because they cost the peer more than its wakeup.
+/// Held-back requests are sent at once when they exceed this many bytes. Handling them then costs the peer more than
+/// being woken, so further batching gains little.
 pub(crate) const DEFERRED_BYTES_MAX: usize = 32 << 10;
 
 /// Most HTTP connections. The cap is separate, so that browsers and silent connections cannot crowd out clients
@@ -70,40 +74,44 @@ pub(crate) const HTTP_STREAM_BYTES_MAX: usize = 256 << 10;
 pub(crate) const REDIS_UNSENT_BYTES_MAX: usize = 64 << 20;
 /// How long an ending Redis connection is still read from, so that the client receives the last reply.
 pub(crate) const REDIS_LINGER: Duration = Duration::from_secs(2);
-/// How long the client of an ending Redis connection has to read a full backlog, and the error behind it.
+/// How long a Redis client that is being disconnected has to read its backlog of replies and the final error.
 pub(crate) const REDIS_DISMISSED_FOR: Duration = Duration::from_secs(10);
 
-/// Bytes of an applicant's request: a key, a secret and `HOSTS_MAX` names.
+/// The largest request for a certificate, in bytes. It holds a public key, a secret and up to `HOSTS_MAX` names.
 pub(crate) const APPLICATION_BYTES_MAX: usize = 8 << 10;
 
-/// Most bytes read from a connection before its login, and again for its TLS handshake. A chain of certificates takes
-/// a few KiB, and so do a browser's headers.
+/// The most bytes read from a connection before it logs in. The same limit applies separately to its TLS handshake. A
+/// certificate chain takes a few KiB, and so do a browser's headers.
 pub(crate) const STRANGER_BYTES_MAX: usize = 16 << 10;
 /// How long an HTTP or Redis connection may take to log in, its TLS handshake included.
 pub const STRANGER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Applicants for certificates get places of their own: one for this many of clients. Each stays for one round trip.
+/// The quota of connections that request a certificate is the clients' quota divided by this number. It can be small,
+/// because each such connection lasts for one round trip.
 pub(crate) const APPLICANT_SHARE: usize = 4;
-/// Strangers may hold one in this many HTTP places at the cost of idle connections that have logged in. Without a
-/// share, newcomers to a full server would close each other before their logins.
+/// Unauthenticated connections may take one in this many HTTP connection slots by displacing idle authenticated ones.
+/// Without that share, new connections to a full server would evict each other before they could log in.
 pub(crate) const HTTP_STRANGER_SHARE: usize = 8;
-/// Bytes buffered by all HTTP connections above which a stranger's response is not kept if its socket does not take
-/// it. The other half is for those that have logged in.
+/// When all HTTP connections together buffer more bytes than this, an unauthenticated connection is closed if its
+/// socket cannot take its response at once. The other half of the buffer is kept for authenticated connections.
 pub(crate) const HTTP_STRANGER_BYTES_MAX: usize = HTTP_BYTES_MAX / 2;
-/// While the loop has other work, accepted TLS handshakes get one part in this many of its time.
+/// While the event loop has other work, incoming TLS handshakes get its time divided by this number.
 pub(crate) const HANDSHAKE_SHARE: u32 = 4;
 /// Longest time that one turn spends on accepted TLS handshakes: about five of them.
 pub(crate) const HANDSHAKE_TIME_PER_TURN: Duration = Duration::from_millis(1);
-/// Pause before files that cannot be used are read a second time at a start. A renewal syncs between its renames.
+/// The pause before unusable certificate files are read a second time at startup. A renewal replaces them one by one
+/// and syncs in between, so they can briefly mismatch.
 pub(crate) const PEM_SETTLE: Duration = Duration::from_millis(100);
-/// Most authorities that a server trusts. Each could sign a login, so a system's bundle of about 140 must not pass.
+/// The most CAs that a server trusts. Each could sign a login, so a system bundle of about 140 CAs must be refused.
 pub(crate) const AUTHORITIES_MAX: usize = 100;
-/// Most bytes of the certificates that one side sends, in DER. With the rest they fit into [`STRANGER_BYTES_MAX`].
+/// The largest certificate chain that one side sends, in bytes of DER. Together with the rest of the handshake it must
+/// fit into [`STRANGER_BYTES_MAX`].
 pub(crate) const CHAIN_BYTES_MAX: usize = 12 << 10;
-/// Most bytes of its authorities' names that a server sends when it asks for a certificate. Beyond that it sends none.
+/// The most bytes of CA names that a server sends when it requests a client certificate. If the names are longer, it
+/// sends none.
 pub(crate) const AUTHORITY_NAMES_BYTES_MAX: usize = 2 << 10;
-/// Most authorities that a server sends with its certificate. More would not fit into a handshake.
+/// The most CA certificates that a server sends along with its own. More would not fit into a handshake.
 pub(crate) const AUTHORITIES_SENT_MAX: usize = 4;
-/// Interval at which a server checks that the certificates of its open connections are still good.
+/// The interval at which a server checks that the certificates of its open connections are still valid.
 pub(crate) const TRUST_SWEEP_EVERY: Duration = Duration::from_millis(500);
 /// Interval at which a server or client looks for new certificates in its directory.
 pub(crate) const TLS_RELOAD_EVERY: Duration = Duration::from_secs(1);

@@ -1,11 +1,11 @@
-//! Logs a connection that was closed for bad input once, although its host dials again and again.
+//! Rate-limits the warning for a connection closed on bad input, because its host usually reconnects and fails again.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-/// The module that the warnings are about.
+/// The log target of these warnings, which is that of the socket code.
 const TARGET: &str = "gtstore::shell::net";
 /// Minimum interval between identical warnings about one host.
 const REPEAT: Duration = Duration::from_secs(60);
@@ -22,7 +22,7 @@ pub(crate) struct LogLimit {
 #[derive(Debug)]
 struct Repeat {
     shown: Instant,
-    /// Repeats suppressed since then.
+    /// The number of repeats suppressed since the warning was last shown.
     hidden: u32,
 }
 

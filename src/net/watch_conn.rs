@@ -11,7 +11,7 @@ use gtstore_protocol::wire::watch::WatchReply;
 #[derive(Debug)]
 pub struct WatchConn {
     id: ClientId,
-    /// That of the first node, so that a watch never passes to another cluster at the same address.
+    /// The cluster id of the first node reached, so that a watch never moves to another cluster at the same address.
     cluster: ClusterId,
     conn: Option<ConnId>,
 }
@@ -22,13 +22,13 @@ impl WatchConn {
         Self { id, cluster: ClusterId(0), conn: None }
     }
 
-    /// Whether an event is of this connection.
+    /// Whether an event belongs to this connection.
     pub fn has(&self, event: &NetEvent) -> bool {
         self.conn.is_some() && event.conn() == self.conn
     }
 
-    /// The input that has the connection replaced, if one is open. A node would end its watches when the certificate
-    /// that it was made with ends.
+    /// The input that makes the watcher reconnect after a certificate renewal; `None` if no connection is open. The
+    /// node would otherwise end the watches when the old certificate expires.
     #[must_use]
     pub fn renewal(&self) -> Option<Input> {
         self.conn.map(|_| Input::Down("reconnecting with a renewed certificate".to_owned()))
@@ -66,7 +66,7 @@ impl WatchConn {
                 self.conn =
                     Some(net.dial(&addr, Hello::new(Role::Client(self.id), self.cluster, Incarnation(0))));
             }
-            // The next poll reports a closed connection.
+            // A failed send is ignored, because the next poll reports that the connection has closed.
             Link::Send(id, request) => drop(self.conn.map(|conn| net.send(conn, id, &request))),
             Link::Hangup => self.conn.take().into_iter().for_each(|conn| net.close(conn)),
         }

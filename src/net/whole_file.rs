@@ -24,10 +24,10 @@ pub fn read_any(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Replaces a file atomically and durably. It has its `mode` before it has any content.
+/// Replaces a file atomically and durably. The permissions in `mode` are set before any content is written.
 pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let draft = path.with_added_extension("draft");
-    // A leftover would keep its own mode.
+    // Remove a leftover draft first, because it would keep its old permissions.
     let _ = fs::remove_file(&draft);
     let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&draft)?;
     file.write_all(bytes)?;
@@ -38,5 +38,13 @@ pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
 /// Renames a file durably.
 pub fn rename(source: &Path, target: &Path) -> io::Result<()> {
     fs::rename(source, target)?;
-    File::open(target.with_file_name("."))?.sync_all()
+    sync_name(target)
+}
+
+/// Makes a file's name durable. Some SMB and FUSE mounts cannot sync a directory, and leave that to their server.
+pub fn sync_name(file: &Path) -> io::Result<()> {
+    match File::open(file.with_file_name("."))?.sync_all() {
+        Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
+        synced => synced,
+    }
 }

@@ -6,9 +6,11 @@ use gtstore_protocol::limits::LARGE_VALUE_BYTES_MAX;
 pub(crate) const HTTP_STREAMS_MAX: usize = 64;
 /// Most recent events kept for later subscribers.
 pub(crate) const EVENTS_MAX: usize = 200;
-/// The shortest and longest time for which pages share the answer to a poll, and what each node adds to the shortest.
-/// A larger cluster is asked less often; an event ends the sharing at once.
-pub(crate) const POLL_SHARED_MS: (u64, u64) = (1500, 15_000);
+/// The shortest time for which pages of the web console share the answer to a poll. An event ends the sharing at once.
+pub(crate) const POLL_SHARED_MS_MIN: u64 = 1500;
+/// The longest time for which pages share the answer to a poll.
+pub(crate) const POLL_SHARED_MS_MAX: u64 = 15_000;
+/// What each node adds to [`POLL_SHARED_MS_MIN`], so that a larger cluster is asked less often.
 pub(crate) const POLL_SHARED_MS_PER_NODE: u64 = 100;
 /// Most operations in a batch. They are all in flight at once.
 pub(crate) const BATCH_OPERATIONS_MAX: usize = 1000;
@@ -20,17 +22,22 @@ pub(crate) const HTTP_JSON_VALUES_MAX: usize = 16 * BATCH_OPERATIONS_MAX;
 pub(crate) const HTTP_VALUE_BYTES_MAX: usize = 8 << 20;
 /// Requests to `/v1/redis` in flight at a server. Each takes a session.
 pub(crate) const HTTP_REDIS_REQUESTS_MAX: usize = 256;
-/// Bytes of their bodies together, and likewise of their unfinished responses.
+/// The most bytes that the bodies of all `/v1/redis` requests in flight may take together. The same cap applies
+/// separately to their unfinished responses.
 pub(crate) const HTTP_REDIS_BYTES_MAX: usize = 32 << 20;
-/// How long one may take, which allows for a change of leader; and how long a listener lasts without a poll.
+/// The timeout of a request to `/v1/redis`, which allows for a change of leader. A pub/sub subscription over HTTP also
+/// ends if it is not polled for this long.
 pub(crate) const HTTP_REDIS_MS: u64 = 10_000;
-/// How often its conditions are checked while other clients change their keys. Each time takes three round trips.
+/// The most attempts at a conditional `/v1/redis` request whose watched keys other clients keep changing. Each attempt
+/// takes three round trips.
 pub(crate) const HTTP_REDIS_ATTEMPTS_MAX: usize = 32;
-/// How long a manager waits for a node to accept its link, and for a response beyond [`HTTP_REDIS_MS`].
+/// How long a manager that relays Redis commands waits for a node to accept its connection. It also waits this much
+/// longer than [`HTTP_REDIS_MS`] for the node's response.
 pub(crate) const HTTP_RELAY_MS: u64 = 2000;
-/// Subscriptions that HTTP polls, at one node.
+/// The most pub/sub subscriptions that a node keeps for clients that poll over HTTP.
 pub(crate) const HTTP_LISTENERS_MAX: usize = 64;
-/// Messages that each keeps between two polls, and the bytes kept of one: more than a person reads.
+/// The most pub/sub messages that an HTTP subscription keeps between two polls, and the most bytes kept of each. The
+/// messages are for display, and this is more than a person reads.
 pub(crate) const HTTP_MESSAGES_MAX: usize = 100;
 pub(crate) const HTTP_MESSAGE_BYTES_MAX: usize = 4096;
 
@@ -41,61 +48,78 @@ pub(crate) const REDIS_REQUEST_BYTES_MAX: usize = 2 * LARGE_VALUE_BYTES_MAX;
 pub(crate) const REDIS_ARGUMENTS_MAX: usize = 1 << 18;
 /// Longest inline command in bytes, as in Redis.
 pub(crate) const REDIS_INLINE_BYTES_MAX: usize = 64 << 10;
-/// Most bytes of the requests of all Redis clients together. Above it, a client whose large share grows is closed.
+/// The most memory for the requests of all Redis clients together. Above it, a client that already holds much of that
+/// memory is disconnected when it takes more.
 pub(crate) const REDIS_HELD_BYTES_MAX: usize = 256 << 20;
-/// Commands that one Redis connection may have in flight: at first, and at most.
-pub const REDIS_WINDOW_KEYS: (usize, usize) = (16, 256);
-/// Keys in flight for all Redis connections at which each gets one job at a time. The rest waits in the sockets.
+/// Commands that a new Redis connection may have in flight.
+pub const REDIS_WINDOW_KEYS_INITIAL: usize = 16;
+/// Most commands that one Redis connection may have in flight.
+pub const REDIS_WINDOW_KEYS_MAX: usize = 256;
+/// Once all Redis connections together have this many keys in flight, each connection may have only one job in flight.
+/// Its further commands wait in its socket.
 pub(crate) const REDIS_KEYS_IN_FLIGHT_MAX: usize = 2048;
-/// A Redis command with more keys does not overlap others of its connection. Comparing their slots would cost more.
+/// A Redis command with more keys than this never runs concurrently with other commands of its connection. Checking
+/// their hash slots for conflicts would cost more than it saves.
 pub(crate) const REDIS_OVERLAPPING_KEYS_MAX: usize = 32;
-/// Keys in flight for all Redis connections up to which a connection's commands are gathered. A leader may have to
-/// run them all in one turn.
+/// Pipelined Redis commands are combined into one job only until all connections together have this many keys in
+/// flight. A leader may have to run them all in one turn of its event loop.
 pub(crate) const REDIS_GATHERED_KEYS_MAX: usize = 8192;
-/// Buffers for gathered commands that are kept for reuse: their number, and the most bytes of each.
-pub(crate) const REDIS_SPARE_COMMANDS: (usize, usize) = (256, 32 << 10);
-/// How long replies wait for those to the rest of their pipeline, in milliseconds. A write to a socket costs a third of
-/// a command.
+/// The most empty buffers for pipelined Redis commands that are kept for reuse.
+pub(crate) const REDIS_SPARE_BUFFERS_MAX: usize = 256;
+/// The largest buffer for pipelined Redis commands that is kept for reuse.
+pub(crate) const REDIS_SPARE_BUFFER_BYTES_MAX: usize = 32 << 10;
+/// How long Redis replies are held back so that they can be written together with the rest of their pipeline, in
+/// milliseconds. A write to a socket costs a third as much as a command.
 pub const REDIS_CORK_MS: u64 = 5;
-/// How often in a row a command must have had a successor in its flight before it waits for one. So at most one such
-/// command in nine waits in vain.
+/// Some Redis clients write each command of a pipeline separately. Once a command has been followed by another this
+/// many times in a row before its reply, the session waits briefly for the next one and sends both together. So at most
+/// one such wait in nine is wasted.
 pub const REDIS_TRICKLE_STREAK: u8 = 8;
-/// How long it then waits, in milliseconds: the shortest time that the event loop can sleep.
+/// How long a session waits for the next command of a client that writes its pipeline command by command, in
+/// milliseconds. This is the shortest time that the event loop can sleep.
 pub const REDIS_TRICKLE_WAIT_MS: u64 = 1;
 /// Bytes that are read ahead from a Redis client that does not read its replies yet: two million short commands.
 pub(crate) const REDIS_READ_AHEAD_BYTES_MAX: usize = 64 << 20;
-/// The pause of a blocking command after a step that has failed for a reason that passes, in milliseconds.
+/// How long a blocking Redis command pauses before it retries after a transient error, in milliseconds.
 pub(crate) const REDIS_POP_PAUSE_MS: u64 = 50;
-/// A client that was woken within this many milliseconds waits as long for its next wake before it looks at the keys.
+/// If a client's last blocking pop was woken within this many milliseconds, its next pop waits this long for a wakeup
+/// before it reads its keys. On a busy queue that saves the read.
 pub const REDIS_LOOK_DELAY_MS: u64 = 20;
-/// How many of its pops in a row do so. Only a look notices a backlog, with which it is cheaper to enter no line.
+/// The most consecutive blocking pops of one client that delay reading their keys. Only that read detects a backlog of
+/// elements, and with a backlog it is cheaper to pop at once than to register as a waiter.
 pub(crate) const REDIS_LOOKS_DELAYED_MAX: u8 = 7;
-/// How often a blocked command looks at its keys and renews its places, in milliseconds. That bounds the delay after a
-/// lost message or a change of leader.
+/// The interval at which a blocked command reads its keys again and renews its registration at their leaders, in
+/// milliseconds. That bounds the delay after a lost message or a change of leader.
 pub const REDIS_POLL_MS: u64 = 1000;
-/// The instants of such a period at which a node polls. More would share fewer messages, and fewer make longer turns.
+/// The polls of blocked commands are aligned to this many instants per [`REDIS_POLL_MS`], so that they share messages.
+/// More instants would mean more messages, and fewer would mean longer turns of the event loop.
 pub(crate) const REDIS_POLL_PHASES: u64 = 8;
-/// The keys of a blocking command at which it is woken. It only polls the others, so its notes stay small.
+/// The most keys for which a blocking command registers to be woken. It only polls any further keys, so that its
+/// messages to the leaders stay small.
 pub(crate) const REDIS_WAITED_KEYS_MAX: usize = 1024;
-/// How long a map of slots must have lasted before a cluster client gets MOVED, in milliseconds, so that the nodes do
-/// not send it to and fro. A connection that may be a plain client's gets MOVED for as long.
+/// How long a slot map must be unchanged before a cluster client gets MOVED, in milliseconds, so that nodes do not
+/// redirect it back and forth. A connection that may not be a cluster client's gets MOVED for only this long.
 pub const REDIS_MAP_MS: u64 = 1000;
 /// Most subscriptions of one Redis connection. They all end in one turn.
 pub(crate) const REDIS_SUBSCRIPTIONS_MAX: usize = 1 << 18;
-/// The memory of a subscription beside its name, about.
+/// The approximate memory of one subscription in bytes, not counting its name.
 pub(crate) const REDIS_SUBSCRIPTION_BYTES: usize = 256;
-/// Unsent bytes of a subscriber at which its publishers are slowed down if it reads, and at which it is closed.
-pub const REDIS_SUBSCRIBER_BYTES: (usize, usize) = (16 << 20, 64 << 20);
+/// Unsent bytes of a subscriber above which its publishers are slowed down, if it still reads.
+pub const REDIS_SUBSCRIBER_BYTES_HIGH: usize = 16 << 20;
+/// Unsent bytes of a subscriber above which it is closed.
+pub const REDIS_SUBSCRIBER_BYTES_MAX: usize = 64 << 20;
 /// How long a subscriber that has read something counts as reading, in milliseconds.
 pub(crate) const REDIS_SUBSCRIBER_READS_MS: u64 = 2000;
-/// The pace of a publisher whose subscriber is behind, in bytes per microsecond, and its longest pause in milliseconds.
-/// A client in Python reads faster than that.
-pub(crate) const REDIS_PUBLISHER_PACE: (u64, u64) = (1, 500);
+/// The rate of a publisher whose subscriber is behind. A client in Python reads faster than that.
+pub(crate) const REDIS_PUBLISHER_BYTES_PER_US: u64 = 1;
+/// The longest pause of a publisher whose subscriber is behind.
+pub(crate) const REDIS_PUBLISHER_PAUSE_MS_MAX: u64 = 500;
 /// Bytes of messages in flight at which further publishers wait, so that the queues for other nodes do not overflow.
 pub(crate) const REDIS_PUBLISHING_BYTES_MAX: usize = 8 << 20;
-/// The work that one turn spends on messages for subscribers, and what each subscriber or pattern counts. A step is a
-/// few nanoseconds.
-pub(crate) const REDIS_DELIVERY_STEPS: (usize, usize) = (1 << 20, 64);
+/// The CPU budget for delivering pub/sub messages in one turn of the event loop, in steps of a few nanoseconds each.
+pub(crate) const REDIS_DELIVERY_STEPS_PER_TURN: usize = 1 << 20;
+/// The steps that a delivery is charged for each message, subscriber or pattern that it visits.
+pub(crate) const REDIS_DELIVERY_STEPS_PER_VISIT: usize = 64;
 /// Most steps of matching one pattern against one channel. An ordinary pattern takes one for each letter.
 pub(crate) const REDIS_MATCH_STEPS_MAX: usize = 1 << 16;
 /// How long other nodes may go on sending messages that have lost their last subscriber here, in milliseconds.
@@ -105,54 +129,55 @@ pub(crate) const REDIS_NAME_BYTES_MAX: usize = 256;
 /// Most entries that the slow log can be set to keep.
 pub(crate) const REDIS_SLOWLOG_ENTRIES_MAX: usize = 4096;
 
-/// How long a node that starts before the others stays unready, in milliseconds. Nodes that are started together have
-/// met by then.
-pub(crate) const READY_ALONE_AFTER_MS: u64 = 5000;
 /// How long `/readyz` waits for the manager's view, in milliseconds. Orchestrators give a probe one second.
 pub(crate) const READY_MANAGER_WAIT_MS: u32 = 500;
 
-/// A clock that is further from the cluster's is reported. Twice the error of a reading, and far above NTP's.
-pub(crate) const CLOCK_OFFSET_MS_MAX: u64 = 1000;
-
-/// Age at which `health` reports a prepared transaction as a problem. A working coordinator decides far sooner.
-pub(crate) const PREPARED_OVERDUE_MS: u64 = 60_000;
-/// First phases that an HTTP follower remembers: two entries each for more than a leader has in flight.
+/// The most votes that an HTTP follower of two-phase commit remembers. Each request takes two entries, and this covers
+/// more requests than a leader has in flight.
 pub(crate) const FOLLOWER_VOTES_MAX: usize = 256;
 
-/// The pause before a Redis command's request is repeated, in milliseconds: initial and maximum. It doubles.
-pub(crate) const REDIS_PAUSE_MS: (u64, u64) = (2, 64);
-/// How long after a batch of Redis commands the next may leave without its answer, in milliseconds. Distant nodes and
-/// slow disks then add no more wait.
+/// The first pause before a Redis command's request is repeated. It doubles with each retry.
+pub(crate) const REDIS_PAUSE_MS_MIN: u64 = 2;
+/// The longest pause before a Redis command's request is repeated.
+pub(crate) const REDIS_PAUSE_MS_MAX: u64 = 64;
+/// The longest time that the next batch of Redis commands waits for the answer to the previous batch, in milliseconds.
+/// The cap keeps distant nodes and slow disks from delaying it further.
 pub(crate) const REDIS_BATCH_WAIT_MS: u64 = 1;
-/// Most scripts and the like that share one commit across groups, and the work after which no further one joins them,
-/// in steps of about a nanosecond. They all run again for each round of keys and pages that they need.
+/// The most queued scripts or multi-key commands that are committed in one transaction, and the CPU budget after which
+/// no more are added, in steps of about a nanosecond. All of them are executed again whenever more data must be
+/// fetched.
 pub(crate) const REDIS_SHARED_WORKS_MAX: usize = 32;
 pub(crate) const REDIS_SHARED_STEPS: usize = 4_000_000;
-/// Values that one Redis command reads at once.
+/// The most values that one Redis command reads concurrently.
 pub(crate) const REDIS_FETCHES_MAX: usize = 64;
 /// Most bytes of values that a command combines. Decoded, a collection may take twelve times its bytes.
 pub(crate) const REDIS_COMBINED_BYTES_MAX: usize = 2 * LARGE_VALUE_BYTES_MAX;
-/// Keys from which FLUSHDB has its keyspace replaced. Fewer are deleted faster than all nodes learn of a new table.
+/// From this number of keys on, FLUSHDB replaces the keyspace with an empty one. Fewer keys are deleted one by one,
+/// which is faster than telling all nodes of a new cluster table.
 pub(crate) const REDIS_REPLACED_KEYS_MIN: u64 = 10_000;
+/// How long after its failure a delete of FLUSHDB may still be applied, in milliseconds: a request's timeout, and a
+/// margin for a leader that underestimates how long the request was on its way.
+pub(crate) const REDIS_LATE_DELETE_MS: u64 = gtstore_protocol::limits::REQUEST_TTL_MS as u64 + 500;
 /// Requests for single keys that one Redis command has in flight, as FLUSHDB does.
 pub(crate) const REDIS_FAN_OUT_MAX: usize = 1000;
 /// Pages that one SCAN fetches before it answers with fewer keys than were asked for.
 pub(crate) const SCAN_PAGES_MAX: usize = 8;
 
-/// Erasures that an HTTP gateway runs or remembers. The oldest finished one makes room.
+/// The most erasures that an HTTP gateway runs or remembers. At the cap, the oldest finished one is forgotten.
 pub(crate) const HTTP_ERASURES_MAX: usize = 64;
 
 /// How long a client's connection stays open after its login has ended, in milliseconds. New requests are refused at
 /// once. The time is for replies, such as that to a user who has changed its own password.
 pub(crate) const ENDED_SESSION_MS: u64 = 500;
-/// Longest pause between two looks at the wall clock, for tokens and certificates that end. With [`ENDED_SESSION_MS`]
-/// it stays below a second.
+/// The longest interval between checks for sessions whose token or certificate has expired. Together with
+/// [`ENDED_SESSION_MS`] it stays below a second.
 pub(crate) const SESSION_LOOK_MS: u64 = 250;
 /// How long a login of the web console lasts at most, in milliseconds: a long working day.
 pub(crate) const TICKET_LIFETIME_MS: u64 = 12 * 3_600_000;
-/// How long it lasts without a request. An open page polls, so this counts from the closing of the last one.
+/// How long a login of the web console lasts without a request. An open page polls, so in effect this counts from when
+/// the last page is closed.
 pub(crate) const TICKET_IDLE_MS: u64 = 30 * 60_000;
-/// Most such logins at one server. Each takes about 200 bytes.
+/// The most logins of the web console at one server. Each takes about 200 bytes.
 pub(crate) const TICKETS_MAX: usize = 1024;
 /// Most new passwords that wait for their hash. Logins wait behind them.
 pub(crate) const NEW_PASSWORDS_MAX: usize = 4;
@@ -162,8 +187,6 @@ pub(crate) const ACCESS_REPLY_MS: u64 = 7000;
 pub(crate) const AUDIT_SEARCH_MS: u32 = 3000;
 /// Default lifetime of a token.
 pub const TOKEN_LIFETIME_MS_DEFAULT: u64 = 90 * 86_400_000;
-/// Fewest characters of a new password.
-pub(crate) const PASSWORD_CHARS_MIN: usize = 8;
 /// Default time in which an invitation must be used: enough to paste it, too short to be found in old notes.
 pub const INVITATION_MS: u64 = 3_600_000;
 /// How long a node that was turned away for a revoked certificate is reported, in milliseconds. It redials within one
@@ -171,7 +194,7 @@ pub const INVITATION_MS: u64 = 3_600_000;
 pub(crate) const REVOKED_SHOWN_MS: u64 = 5000;
 /// Most different passwords that wait to be checked. More would wait longer than their clients do.
 pub(crate) const PASSWORD_CHECKS_MAX: usize = 64;
-/// Most of them from one host, so that a host which guesses leaves room for the others.
+/// The most queued password checks from one host, so that a host that guesses passwords leaves room for the others.
 pub(crate) const PASSWORD_CHECKS_PER_HOST_MAX: usize = 8;
 /// Most hosts that are remembered for a wrong password. Each login searches them. A forgotten one is checked at the
 /// usual priority again.
@@ -184,18 +207,35 @@ pub(crate) const GUESSER_MISTAKES: u8 = 3;
 pub(crate) const WATCHES_MAX: usize = 65_536;
 pub(crate) const WATCHES_PER_CONNECTION_MAX: usize = 16_384;
 pub(crate) const HTTP_WATCHES_MAX: usize = 1024;
-/// Bytes of all watches' events and names above which those of clients that are not waiting are dropped, and the bytes
-/// up to which a watch is spared. Its client goes on from its position.
-pub(crate) const WATCH_BYTES_MAX: (usize, usize) = (128 << 20, 2048);
-/// Names of unread keys at which a watch asks for no more: of changed keys, and of listed ones, which come second.
-pub(crate) const WATCH_BACKLOG_MAX: (usize, usize) = (4096, 1024);
-/// Reads that one watch has in flight: at first, and at most. The number is halved when values overfill a batch.
-pub(crate) const WATCH_WINDOW_READS: (usize, usize) = (16, 256);
+/// How long a manager looks for a node that can serve its HTTP watches before it ends their streams, in milliseconds.
+/// That is enough to give up on a hung node and try another.
+pub(crate) const HTTP_WATCH_TROUBLE_MS: u64 = 10_000;
+/// The memory cap for the buffered events and changed keys of all watches. Above it, a watch is dropped unless its
+/// client is waiting for a reply. The client can resume from its last position.
+pub(crate) const WATCH_TOTAL_BYTES_MAX: usize = 128 << 20;
+/// A watch with at most this many bytes is not dropped for [`WATCH_TOTAL_BYTES_MAX`].
+pub(crate) const WATCH_SPARED_BYTES_MAX: usize = 2048;
+/// A watch stops polling the nodes for changes while it has this many changed keys that it has not read yet.
+pub(crate) const WATCH_BACKLOG_CHANGED_MAX: usize = 4096;
+/// A watch pauses its listing of all keys while it has this many keys that it has not read yet. This is below the limit
+/// for changed keys, so that changes take priority.
+pub(crate) const WATCH_BACKLOG_LISTED_MAX: usize = 1024;
+/// Reads that a new watch may have in flight. The number is halved when values overfill a batch.
+pub(crate) const WATCH_WINDOW_READS_INITIAL: usize = 16;
+/// Most reads that one watch has in flight.
+pub(crate) const WATCH_WINDOW_READS_MAX: usize = 256;
 /// Reads in flight for all watches. The rest of the node's table of requests stays for clients.
 pub(crate) const WATCH_READS_MAX: usize = 2048;
-/// Watches that go on in one turn of the loop, and those of them that list or walk, which takes a millisecond.
-pub(crate) const WATCH_STEPS_PER_TURN: (usize, usize) = (1024, 2);
-/// Keys whose last event a watch remembers at least. Every owner names a change, and it is reported once.
+/// The most watches that are advanced in one turn of the event loop.
+pub(crate) const WATCH_STEPS_PER_TURN: usize = 1024;
+/// The most watches that may scan a page of keys in one turn of the event loop. Each scan takes about a millisecond.
+pub(crate) const WATCH_LONG_STEPS_PER_TURN: usize = 2;
+/// A watch remembers the last event of at least this many keys, to drop duplicates. Every replica reports a change, but
+/// the client should see it once.
 pub(crate) const WATCH_RECENT_KEYS: usize = 8192;
-/// The pause before a watch repeats a failed request, and between two looks at the links, in milliseconds.
+/// How long a watch pauses before it retries a failed request, in milliseconds. It is also the interval between checks
+/// of which nodes are reachable.
 pub(crate) const WATCH_PAUSE_MS: u64 = 100;
+/// The least time for which a watch lets a node hold a poll, in milliseconds. It bounds the cost of a quiet watch whose
+/// client hardly waits.
+pub(crate) const WATCH_POLL_WAIT_MS_MIN: u32 = 250;

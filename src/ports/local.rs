@@ -1,12 +1,13 @@
-//! The client by which a port asks the machine in its own process. It names and stamps writes, and decides on repeats.
+//! The client through which a port sends requests to the node or manager in its own process. It gives writes their ids
+//! and stamps, and decides on retries.
 //!
 //! All attempts at a write have one id, so a strong key applies it once. Such a key remembers only the latest write of
 //! each client id. So writes that may be in flight to it together have different *slots*, which are added to that id.
 //!
-//! The Redis port repeats its requests, by [`Attempts`]. The gateway does not, since HTTP has a status for every
+//! The Redis port retries its requests, by [`Attempts`]. The gateway does not, since HTTP has a status for every
 //! outcome. It sends a write again only if that was refused for its stamp.
 
-use crate::limits::REDIS_PAUSE_MS;
+use crate::limits::{REDIS_PAUSE_MS_MAX, REDIS_PAUSE_MS_MIN};
 use gtstore_protocol::client::{Answer, Call, Error, ErrorKind, Intent, Item, Outcome};
 use gtstore_protocol::clock::HybridClock;
 use gtstore_protocol::limits::{REDIS_RETRY_MS, REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
@@ -18,13 +19,14 @@ use gtstore_protocol::wire::client::{
 use gtstore_protocol::wire::peer::TimeLeft;
 use slab::Slab;
 
-/// One port's identity toward the local machine.
+/// The client through which the HTTP or Redis port sends requests to the node or manager in its own process.
 #[derive(Debug)]
 pub(crate) struct Client {
     id: ClientId,
     writes: u64,
     clock: HybridClock,
-    /// The calls in flight that may be strong writes, each with its request until that has been restamped.
+    /// The calls in flight that may be strong writes. Each keeps a copy of its request until it has been sent again
+    /// with a new stamp.
     slots: Slab<Option<ClientRequest>>,
 }
 
@@ -35,15 +37,16 @@ pub(crate) enum Sent {
     Write { slot: Option<usize> },
 }
 
-/// The attempts at one request. After one that may have been applied, every failure is "unknown".
+/// The retry state of one request. Once an attempt may have been applied, any failure is reported as an unknown
+/// outcome.
 #[derive(Default, Debug)]
 pub(crate) struct Attempts {
-    /// When the first was due.
+    /// When the first attempt was due.
     pub(crate) started: Option<Instant>,
     pub(crate) is_strong: bool,
     /// The id and the stamp of a write that has been sent.
     name: Option<(OpId, Stamp)>,
-    /// The stamp that a key has asked for in the place of this node's.
+    /// The stamp that a refusal has asked for, to be used instead of one from this node's clock.
     corrected: Option<Stamp>,
     pub(crate) may_be_applied: bool,
     pauses: u8,
@@ -54,7 +57,8 @@ impl Client {
         Self { id, writes: 0, clock: HybridClock::default(), slots: Slab::new() }
     }
 
-    /// The next attempt at a write. A strong one is stamped with `time`, which should be the cluster's.
+    /// Builds the next attempt at a write. A write to a strong key gets the timestamp `time`, which should be the
+    /// cluster's time.
     pub(crate) fn write(
         &mut self,
         attempts: &mut Attempts,
@@ -65,7 +69,8 @@ impl Client {
         ttl_ms: Option<u64>,
     ) -> Write {
         let (op, stamp) = *attempts.name.get_or_insert_with(|| {
-            // A strong key's context has a version in the place of a stamp.
+            // A strong key's context holds a version instead of a timestamp, so it sets no lower bound on the new
+            // timestamp.
             let floor = context.as_ref().filter(|context| context.version().is_none());
             let stamp = match attempts.is_strong {
                 true => attempts.corrected.unwrap_or(Stamp::at(time)),
@@ -87,7 +92,7 @@ impl Client {
             Call::Put { item, value, context } => (item, Content::Value(value), context),
             Call::Delete { item, context } => (item, Content::Tombstone, context),
         };
-        // The default keyspace is never strong, so its plain writes need no slot of their own.
+        // Only concurrent strong writes need distinct client ids (slots). The default keyspace is never strong.
         let may_be_strong =
             !item.keyspace.is_empty() || Payload::of(item.quorum, content.value()).needs_strong();
         let slot = if may_be_strong { self.slots.vacant_key() } else { 0 };
@@ -97,8 +102,9 @@ impl Client {
         (request, Sent::Write { slot })
     }
 
-    /// Frees the slot of an answered call. If it was refused because this machine's clock is wrong, it keeps its slot
-    /// and is returned, once, with a new id and the cluster's time.
+    /// Frees the slot of an answered call. If the call was refused because this machine's clock is wrong, it keeps its
+    /// slot instead, and its request is returned with a new id and the cluster's time. That happens at most once per
+    /// call.
     pub(crate) fn release_or_restamp(&mut self, sent: Sent, reply: &ClientReply) -> Option<ClientRequest> {
         let Sent::Write { slot: Some(slot) } = sent else { return None };
         let mut request = self.slots.get_mut(slot)?.take();
@@ -137,7 +143,7 @@ impl Sent {
 }
 
 impl Attempts {
-    /// Takes a refusal, which may come with the stamp to use.
+    /// Records a refusal. `time` is the stamp that the refusal asks the next attempt to use, if any.
     pub(crate) fn refuse(&mut self, reason: Rejection, time: Option<Stamp>, writes: bool) {
         self.may_be_applied |= reason == Rejection::Unconfirmed && writes;
         if time.is_some() && !self.may_be_applied {
@@ -145,8 +151,8 @@ impl Attempts {
         }
     }
 
-    /// When to try again after a refusal, or else why the request has failed. `creates`: it names a keyspace that is
-    /// created at its first use.
+    /// Returns when to try again after a refusal, or else why the request has failed. `creates` says that the request
+    /// names a keyspace that is created at its first use.
     pub(crate) fn next(
         &mut self,
         now: Instant,
@@ -154,7 +160,7 @@ impl Attempts {
         creates: bool,
     ) -> Result<Instant, Rejection> {
         let is_worth_repeating = match reason {
-            // An eventual keyspace could apply it twice.
+            // An eventual keyspace could apply the write twice.
             _ if self.may_be_applied && !self.is_strong => false,
             Rejection::Stopping => false,
             // Another node may not have the table with a new keyspace yet.
@@ -162,13 +168,13 @@ impl Attempts {
             Rejection::WrongClock => !self.may_be_applied,
             _ => matches!(reason.retry(), Retry::Soon | Retry::WithTime),
         };
-        let until = now.after_ms((REDIS_PAUSE_MS.0 << self.pauses.min(16)).min(REDIS_PAUSE_MS.1));
+        let until = now.after_ms((REDIS_PAUSE_MS_MIN << self.pauses.min(16)).min(REDIS_PAUSE_MS_MAX));
         if is_worth_repeating && until < self.started.unwrap_or(now).after_ms(REDIS_RETRY_MS) {
             self.pauses = self.pauses.saturating_add(1);
             return Ok(until);
         }
         Err(match reason {
-            // It has a receipt, so it holds for every attempt.
+            // The key stores a `Held` refusal as this write's result, so no attempt at the write has been applied.
             Rejection::Held => reason,
             _ if self.may_be_applied => Rejection::Unconfirmed,
             Rejection::Unconfirmed => Rejection::NoQuorum,

@@ -24,8 +24,9 @@ impl HybridClock {
 
     /// A new stamp, above every earlier one of this clock and above `floor`.
     ///
-    /// `floor` (a context's or an object's highest stamp) is obeyed however far ahead it is: a
-    /// write must beat what it replaces. It does not move the clock beyond its clamp.
+    /// The new stamp exceeds `floor`, the highest stamp of the versions that the write replaces, however far in the
+    /// future that is: the write must win over them. The clock itself still follows `floor` to at most
+    /// `CLOCK_DRAG_MS_MAX` ahead of wall time.
     #[inline]
     pub fn stamp(&mut self, wall: WallMs, floor: Stamp) -> Stamp {
         self.observe(floor, wall);

@@ -1,4 +1,4 @@
-//! Bytes as hexadecimal digits, and back. Other crates get these from `text`.
+//! Converts bytes to hexadecimal digits, and back. Other crates use these functions through the `text` module.
 
 /// Bytes as lower-case hex.
 pub fn hex(bytes: &[u8]) -> String {

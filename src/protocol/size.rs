@@ -1,4 +1,5 @@
-//! A number of bytes as people read it. It is apart from `text`, because the client library has it too.
+//! Formats a number of bytes for people. It is not in `text`, because the client library needs it and is built without
+//! that module.
 
 /// A number of bytes for a person: `0 B`, `12.3 KiB`.
 pub fn human_bytes(bytes: u64) -> String {

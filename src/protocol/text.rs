@@ -51,7 +51,7 @@ pub fn escaped(bytes: &[u8]) -> String {
     text
 }
 
-/// Whether a terminal obeys a character instead of showing it.
+/// Whether a terminal interprets a character instead of showing it.
 fn is_control(letter: char) -> bool {
     letter.is_control() || is_bidi_control(letter)
 }
@@ -61,8 +61,8 @@ pub fn is_bidi_control(letter: char) -> bool {
     matches!(letter, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Bytes for a terminal to show. Tabs, line feeds and backslashes stay; other controls and invalid UTF-8
-/// become `\xNN`. Unlike [`escaped`] it cannot be undone, and may be applied twice.
+/// Escapes bytes for display in a terminal. Tabs, line feeds and backslashes are kept; other controls and invalid UTF-8
+/// become `\xNN`. Unlike [`escaped`] it is not reversible, and applying it twice changes nothing more.
 pub fn printable(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
@@ -78,7 +78,8 @@ pub fn printable(bytes: &[u8]) -> String {
     text
 }
 
-/// The same JSON with `\uNNNN` for the controls that JSON itself allows in strings.
+/// Escapes as `\uNNNN` the control characters that JSON allows unescaped in strings, so that a terminal can show the
+/// JSON.
 pub fn printable_json(json: &str) -> Cow<'_, str> {
     let is_left = |letter: char| letter > ' ' && is_control(letter);
     if !json.contains(is_left) {
@@ -102,8 +103,7 @@ pub fn push_hex(text: &mut String, bytes: &[u8]) {
     }
 }
 
-/// A tab-separated field back to bytes. A backslash before anything but `\ t n r xNN` stands
-/// for itself.
+/// Decodes a field that [`escaped`] has written. A backslash before anything but `\ t n r xNN` stands for itself.
 pub fn unescaped(field: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(field.len());
     let mut rest = field;
@@ -130,7 +130,7 @@ pub fn context_hex(context: &Context) -> String {
     hex(&encode(context))
 }
 
-/// `--context`, back to a context.
+/// Parses a context in hex, as `--context` takes it.
 pub fn context_from_hex(text: &str) -> Option<Context> {
     decode(Bytes::from(from_hex(text.as_bytes())?)).ok()
 }
@@ -236,7 +236,8 @@ pub fn http_date(ms: u64) -> String {
     format!("{weekday:.3}, {day:02} {month:.3} {year:04} {hour:02}:{minute:02}:{second:02} GMT")
 }
 
-/// Both formats have four digits for the year, so later times become the end of the year 9999.
+/// Converts a wall time to a UTC date. The formats have four digits for the year, so later times become the end of the
+/// year 9999.
 fn calendar(ms: u64) -> UtcDateTime {
     UtcDateTime::from_unix_timestamp_nanos(i128::from(ms) * 1_000_000).unwrap_or(UtcDateTime::MAX)
 }

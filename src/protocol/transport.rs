@@ -1,4 +1,4 @@
-//! What the sockets of a process report to the machines behind them. `Net` raises these events, and so does the
+//! The events that a process's sockets report to its state machines. `Net` raises these events, and so does the
 //! simulator.
 
 use crate::http::{Fault, Request};
@@ -30,41 +30,42 @@ pub enum NetEvent {
         /// The request, or why it was rejected.
         request: Result<Request, Fault>,
     },
-    /// An HTTP connection has sent the events that it was given.
+    /// An HTTP connection that streams events has sent all that were queued.
     Drained { conn: ConnId },
     /// Something happened on a Redis client's connection.
     Redis { conn: ConnId, event: RedisEvent },
-    /// A connection asks to be let in, or was kept out. Only a server with TLS raises it.
-    Door(DoorEvent),
+    /// A connection waits for authentication, or was refused. Only a server with TLS raises this event.
+    Authenticator(AuthEvent),
     /// An opened or dialed connection has closed, or a dial has failed. This is its last event.
     Closed {
         conn: ConnId,
         /// The reason, for display.
         why: String,
     },
-    /// Another thread woke the loop, or a watched source is readable.
+    /// Another thread woke the event loop, or a registered source other than a connection is readable.
     Woken,
 }
 
-/// An event about a connection that has not logged in. If one breaks while it waits, [`NetEvent::Closed`] follows.
+/// An event about a connection that has not logged in. If the connection breaks while it waits, [`NetEvent::Closed`]
+/// follows.
 #[derive(Debug)]
-pub enum DoorEvent {
+pub enum AuthEvent {
     /// A Hello waits for `Net::admit` or `Net::turn_away`.
     Hello {
         conn: ConnId,
         /// The peer's Hello. Nothing has checked that the peer may have its role.
         hello: Hello,
-        /// The password or token that came with it.
+        /// The password or token that came with the Hello.
         login: Option<Login>,
     },
-    /// In a closed cluster, the head of an HTTP request has arrived without its body. It waits for
-    /// `Net::admit`, or for `Net::respond`, which ends the connection.
+    /// In a secure cluster, the head of an HTTP request has arrived without its body. The connection waits for
+    /// `Net::admit`, or for `Net::respond`, which closes it.
     Head {
         conn: ConnId,
         /// The request, with an empty body.
         request: Request,
     },
-    /// A TLS handshake has failed over the peer's certificate, or a connection has been ended over it.
+    /// A TLS handshake has failed, or a connection has been closed, because of the peer's certificate.
     Untrusted {
         peer: SocketAddr,
         /// What is wrong with the certificate.
@@ -72,49 +73,49 @@ pub enum DoorEvent {
     },
 }
 
-/// An event on a Redis client's connection. If it breaks, its last event is [`NetEvent::Closed`].
+/// An event on a Redis client's connection. If the connection breaks, its last event is [`NetEvent::Closed`].
 #[derive(Debug)]
 pub enum RedisEvent {
-    /// It was accepted, and any TLS handshake is complete.
+    /// The connection was accepted, and any TLS handshake is complete.
     Accepted {
         peer: SocketAddr,
-        /// The address that the client has reached.
+        /// The local address that the client has connected to.
         local: SocketAddr,
     },
     Bytes(BytesMut),
-    /// The client sends no more, but may still read.
+    /// The client has closed its sending side, but may still read.
     Ended,
     /// The client has caught up with a backlog of replies.
     Drained,
 }
 
-/// What a Redis client has not been sent yet.
+/// The replies that are queued for a Redis client.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Unsent {
     pub bytes: usize,
-    /// It is so much that no more of its requests may start before [`RedisEvent::Drained`].
+    /// True if so much is queued that no more of the client's requests may start before [`RedisEvent::Drained`].
     pub is_backed_up: bool,
 }
 
 /// What to do with a Redis client's further bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Flow {
-    /// Pass them on.
+    /// Read the bytes and report them.
     Reads,
-    /// Leave them in the socket.
+    /// Stop reading, and leave the bytes in the socket.
     Waits,
-    /// Discard them, and close the connection once its replies are sent. It raises no more events.
+    /// Discard the bytes, and close the connection once its replies are sent. The connection raises no more events.
     Ends,
 }
 
 impl NetEvent {
-    /// How many events it stands for in metrics.
+    /// How many events this one counts as in metrics. A frame that packs several messages counts once for each.
     #[must_use]
     pub fn weight(&self) -> usize {
         if let NetEvent::Frame { frame, .. } = self { frame.messages().len() } else { 1 }
     }
 
-    /// The connection it is about, if any.
+    /// The connection that the event is about, if any.
     #[must_use]
     pub fn conn(&self) -> Option<ConnId> {
         match self {
@@ -125,14 +126,15 @@ impl NetEvent {
             | NetEvent::Asked { conn, .. }
             | NetEvent::Drained { conn }
             | NetEvent::Redis { conn, .. }
-            | NetEvent::Door(DoorEvent::Hello { conn, .. } | DoorEvent::Head { conn, .. })
+            | NetEvent::Authenticator(AuthEvent::Hello { conn, .. } | AuthEvent::Head { conn, .. })
             | NetEvent::Closed { conn, .. } => Some(*conn),
-            NetEvent::Door(DoorEvent::Untrusted { .. }) | NetEvent::Woken => None,
+            NetEvent::Authenticator(AuthEvent::Untrusted { .. }) | NetEvent::Woken => None,
         }
     }
 }
 
-/// The host of an address. One that has IPv6 may use a whole /64.
+/// The host of an address, for per-host limits. An IPv6 address is reduced to its /64, since one host may use all of
+/// that.
 #[must_use]
 pub fn host(peer: SocketAddr) -> IpAddr {
     match peer.ip().to_canonical() {

@@ -31,7 +31,7 @@ pub struct DiskUuid(pub u128);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Epoch(pub u64);
 
-/// One of the Q equal slices of the hash space.
+/// The number of a sector, which is one of the equal slices of the hash space.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct SectorId(pub u16);
 
@@ -79,7 +79,9 @@ pub struct Term(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Ballot(pub u64);
 
-/// A cluster-wide counter for reaping. Once a fence is enforced, objects read under an older one are refused.
+/// A cluster-wide counter that rises with each round of tombstone removal (reaping). Every object sent between nodes
+/// carries the value under which it was read. Once a value is enforced, objects with an older one are refused, so that
+/// deleted keys cannot return.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Fence(pub u32);
 
@@ -98,11 +100,12 @@ pub struct OpId {
     pub seq: u64,
 }
 
-/// A connection of the shell: slab slot and generation, so that a reused slot is a new id.
+/// A connection of a server's event loop: its slab slot and generation, so that a reused slot gets a new id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct ConnId(pub u64);
 
-/// A request's id on a connection, chosen by its sender. Between nodes it encodes a pending row's slot and generation.
+/// A request's id on a connection, chosen by its sender. Between nodes it encodes the slot and generation of the
+/// request in the sender's table of pending requests.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct RequestId(pub u64);
 
@@ -110,21 +113,22 @@ pub struct RequestId(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Instant(pub u64);
 
-/// Wall time in milliseconds since the Unix epoch. Breaks ties and expires values, no more.
+/// Wall time in milliseconds since the Unix epoch. It is used only to break ties between writes and to expire values.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct WallMs(pub u64);
 
 /// One process's view of another's liveness. Other processes may disagree.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub enum Health {
-    /// It answers.
+    /// The process answers.
     #[default]
     Up,
-    /// It has been silent for a while; others are being asked. It is still sent requests.
+    /// The process has been silent for a while, and is being probed indirectly through other nodes. It is still sent
+    /// requests.
     Suspected,
-    /// It does not answer this process, but others hear it.
+    /// The process does not answer this one, but answers other nodes.
     CutOff,
-    /// It answers neither this process nor those who were asked.
+    /// The process answers neither this one nor the nodes that were asked to probe it.
     Down,
 }
 
@@ -140,17 +144,18 @@ pub enum Room {
     Full,
 }
 
-/// The two clocks, read once a turn and handed to a machine with every input.
+/// The monotonic and the wall clock. They are read once per iteration of the event loop, and passed to a state machine
+/// with every input.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Now {
-    /// Monotonic: timeouts and durations.
+    /// The monotonic time, for timeouts and durations.
     pub mono: Instant,
-    /// Wall: ties and expiry.
+    /// The wall time, for breaking ties between writes and for expiry.
     pub wall: WallMs,
 }
 
 impl Fence {
-    /// The fence of the round after this one.
+    /// The next higher value, which the next round of tombstone removal uses.
     #[inline]
     #[must_use]
     pub fn next(self) -> Self {
@@ -159,8 +164,8 @@ impl Fence {
 }
 
 impl KeyspaceId {
-    /// Strong keyspaces are numbered from here on. So a shard or a log record shows its kind without the table, and
-    /// the table keeps a format that every client reads.
+    /// The first id of a strong keyspace. The id thus shows whether a shard or log record is strong without a look at
+    /// the table, and the table keeps a format that every client reads.
     #[doc(hidden)]
     pub const FIRST_STRONG: Self = Self(0x2000);
 
@@ -173,8 +178,8 @@ impl KeyspaceId {
 }
 
 impl Term {
-    /// A term above all that a shard can have had before a time, since it has far fewer than ten elections a second.
-    /// However wrong the clock is, half of all terms remain.
+    /// A term above any that a shard can have reached by `time`: it counts ten terms per second, far more than a shard
+    /// has elections. It is capped, so that half of all terms remain however wrong the clock is.
     #[doc(hidden)]
     #[must_use]
     pub fn at(time: WallMs) -> Self {
@@ -192,28 +197,29 @@ impl Ballot {
         Self(term.0.saturating_add(1) << Self::COUNT_BITS)
     }
 
-    /// Its term.
+    /// The ballot's term.
     #[inline]
     #[must_use]
     pub fn term(self) -> Term {
         Term(self.0 >> Self::COUNT_BITS)
     }
 
-    /// Whether half of the term's numbers are used, so that the leader should take the next term.
+    /// Whether the leader has used half of the proposal numbers of its term, and so should start a new term before they
+    /// run out.
     #[inline]
     #[must_use]
     pub fn is_near_end(self) -> bool {
         self.0 >> (Self::COUNT_BITS - 1) & 1 == 1
     }
 
-    /// Whether it belongs to a term, and fits in a dot.
+    /// Whether the ballot has a non-zero term, and is small enough to be a dot's sequence number.
     #[inline]
     #[must_use]
     pub fn is_valid(self) -> bool {
         self.term() > Term(0) && self.0 <= u64::MAX / 2
     }
 
-    /// The dot under which a register with this ballot is stored.
+    /// The ballot in the form of a write id (dot), which is how the storage engine keeps it with a strong key.
     #[inline]
     #[must_use]
     pub fn dot(self) -> Dot {
@@ -222,11 +228,13 @@ impl Ballot {
 }
 
 impl WallMs {
-    /// The expiry of a strong key's tombstone. It is stored as a value that ended long ago, because it has receipts.
+    /// The expiry that marks a strong key's tombstone. The tombstone must keep the results of recent commands, to
+    /// answer their retries, so it is stored as a value that expired long ago.
     #[doc(hidden)]
     pub const DELETED: Self = Self(1);
-    /// The top 16 bits of a write's `ttl_ms` that holds a time of expiry in its other 48. The wire format and the
-    /// client's structs have no room for another field. As spans these numbers are 378 million years.
+    /// If the top 16 bits of a write's `ttl_ms` have this value, the other 48 are an absolute expiry time. The wire
+    /// format and the client's structs have no room for another field. No real TTL collides: it would be 378 million
+    /// years.
     const EXPIRY_TAG: u64 = 0xa5c3;
 
     /// The `ttl_ms` of a write whose value is to expire at exactly this time; `None` after the year 10889.
@@ -236,12 +244,13 @@ impl WallMs {
         (self.0 >> 48 == 0).then_some(Self::EXPIRY_TAG << 48 | self.0)
     }
 
-    /// When a value expires that is written now with this `ttl_ms`: a span, or the result of [`as_ttl`](Self::as_ttl).
+    /// The expiry of a value that is written at this time. `ttl_ms` is a duration, or the result of
+    /// [`as_ttl`](Self::as_ttl).
     #[inline]
     #[doc(hidden)]
     pub fn expiry_after(self, ttl_ms: u64) -> Self {
         if ttl_ms >> 48 == Self::EXPIRY_TAG {
-            // Earlier times stand for "never" and for a tombstone.
+            // The times 0 and 1 are reserved for "never expires" and for a tombstone.
             return Self((ttl_ms & (u64::MAX >> 16)).max(Self::DELETED.0 + 1));
         }
         Self(self.0.saturating_add(ttl_ms))
@@ -293,7 +302,7 @@ impl Stamp {
         Self(wall.0 << 16)
     }
 
-    /// The wall time this stamp claims.
+    /// The wall time in the stamp's high bits.
     #[inline]
     #[must_use]
     pub fn wall(self) -> WallMs {
@@ -309,7 +318,7 @@ impl Stamp {
 }
 
 impl Health {
-    /// Whether it answers.
+    /// Whether the process answers.
     #[inline]
     #[must_use]
     pub fn is_up(self) -> bool {

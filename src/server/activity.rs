@@ -1,16 +1,16 @@
-//! Connects a server's sieves, recorder and sockets, and answers questions about its activity.
+//! Records a server's slow requests, hot keys and clients, and answers operators' requests about them.
 
 use crate::server::Server;
-use gtstore_cluster::node::{Node, Sieve};
+use gtstore_admin::activity::grouped;
+use gtstore_node::{Node, Sampler};
 use gtstore_ports::activity::Recorder;
 use gtstore_ports::redis::session::Sessions;
-use gtstore_ports::report::activity::grouped;
 use gtstore_protocol::limits::activity::{SLOW_US, STEP_MS};
 use gtstore_protocol::types::{ConnId, Instant, RequestId};
 use gtstore_protocol::wire::activity::{ActivityReply, Ask, ClientGroup, Mirroring, Origin, Told};
 use gtstore_protocol::wire::client::ClientReply;
 
-/// Its times need no deadline, since a node has turns all the time.
+/// The activity recorder and its timers. The timers need no poll deadline, because a node has frequent turns anyway.
 #[derive(Default)]
 pub(crate) struct Activity {
     recorder: Recorder,
@@ -19,19 +19,21 @@ pub(crate) struct Activity {
 }
 
 impl Server {
-    /// Takes the node's notes. It must precede the replies, after which the gateway no longer knows who has asked.
+    /// Records the requests that the node has sampled. Call this before sending the replies, because the gateway then
+    /// forgets which client made each request.
     #[cold]
-    pub(crate) fn record_notes(&mut self, sieve: &mut Sieve) {
-        for mut note in std::mem::take(&mut sieve.notes) {
-            (note.timed.origin, note.timed.stall_us) = (self.origin_of(note.asker), self.lag_us());
-            self.activity.recorder.record(self.now.mono, note, sieve.is_saturated());
+    pub(crate) fn record_notes(&mut self, sampler: &mut Sampler) {
+        for mut note in std::mem::take(&mut sampler.notes) {
+            (note.timed.origin, note.timed.stall_us) = (self.origin_of(note.requester), self.lag_us());
+            self.activity.recorder.record(self.now.mono, note, sampler.is_saturated());
         }
     }
 
-    /// Ends a node's turn: takes the notes of its Redis port, and does what is due.
+    /// Called at the end of a node's turn. Records the requests sampled by the Redis port, and runs periodic
+    /// measurements.
     #[inline]
     pub(crate) fn tend_activity(&mut self, node: &mut Node) {
-        if self.service.redis_sessions().is_some_and(|it| !it.sieve().notes.is_empty()) {
+        if self.service.redis_sessions().is_some_and(|it| !it.sampler().notes.is_empty()) {
             self.record_redis_notes(node);
         }
         if self.now.mono >= self.activity.step_at {
@@ -39,13 +41,13 @@ impl Server {
         }
     }
 
-    /// For an erasure.
+    /// Removes all key names from the recorded activity, so that an erasure leaves no trace here.
     pub(crate) fn forget_keys(&mut self) {
         self.activity.recorder.forget_keys();
         self.service.redis_sessions().into_iter().for_each(Sessions::forget_keys);
     }
 
-    /// Answers a question that has passed the door.
+    /// Answers an authorized request about this server's activity.
     pub(crate) fn tell_activity(
         &mut self,
         (conn, request): (ConnId, RequestId),
@@ -56,16 +58,16 @@ impl Server {
             Ok(told) => self.net.send(conn, request, &ActivityReply::Told(told)),
             Err(text) => self.net.send(conn, request, &ClientReply::Error(text)),
         };
-        node.into_iter().for_each(|node| self.tune_sieves(node));
+        node.into_iter().for_each(|node| self.tune_samplers(node));
     }
 
     fn answer_activity(
         &mut self,
-        asker: (ConnId, RequestId),
+        requester: (ConnId, RequestId),
         ask: Ask,
         node: Option<&mut Node>,
     ) -> Result<Told, String> {
-        let (now, threshold_us, origin) = (self.now.mono, self.slow_us(), self.origin_of(asker));
+        let (now, threshold_us, origin) = (self.now.mono, self.slow_us(), self.origin_of(requester));
         let (node, recorder) = (node.ok_or("the manager has no keys"), &mut self.activity.recorder);
         Ok(match ask {
             Ask::Slow { by_duration, limit } => {
@@ -84,14 +86,14 @@ impl Server {
                 Told::Noted
             }
             Ask::Clients => {
-                let all = self.clients_but(asker.0);
+                let all = self.clients_but(requester.0);
                 Told::Clients {
                     connections: all.len() as u32,
                     groups: grouped(all.into_iter().map(|it| it.1)),
                 }
             }
             Ask::Disconnect { host, protocol, user } => {
-                let mut meant = self.clients_but(asker.0);
+                let mut meant = self.clients_but(requester.0);
                 meant.retain(|(conn, ClientGroup { origin, .. })| {
                     origin.addr == host
                         && protocol.is_none_or(|protocol| protocol == origin.protocol)
@@ -104,15 +106,15 @@ impl Server {
         })
     }
 
-    fn clients_but(&self, asker: ConnId) -> Vec<(ConnId, ClientGroup)> {
+    fn clients_but(&self, requester: ConnId) -> Vec<(ConnId, ClientGroup)> {
         let mut all: Vec<_> =
-            self.net.clients().filter(|it| it.0 != asker && !self.service.is_of_gateway(it.0)).collect();
+            self.net.clients().filter(|it| it.0 != requester && !self.service.is_of_gateway(it.0)).collect();
         all.iter_mut().for_each(|(conn, group)| group.origin.user = self.service.user_on(*conn));
         all
     }
 
-    fn origin_of(&self, asker: (ConnId, RequestId)) -> Origin {
-        let (conn, protocol) = self.service.source_of(asker);
+    fn origin_of(&self, requester: (ConnId, RequestId)) -> Origin {
+        let (conn, protocol) = self.service.source_of(requester);
         let known =
             conn.and_then(|conn| Some((self.net.peer_addr(conn)?.to_string(), self.service.user_on(conn))));
         let (addr, user) = known.unwrap_or_default();
@@ -122,10 +124,10 @@ impl Server {
     #[cold]
     fn record_redis_notes(&mut self, node: &Node) {
         let (now, stall_us) = (self.now.mono, self.lag_us());
-        let Some(sieve) = self.service.redis_sessions().map(Sessions::sieve) else { return };
-        for mut note in std::mem::take(&mut sieve.notes) {
+        let Some(sampler) = self.service.redis_sessions().map(Sessions::sampler) else { return };
+        for mut note in std::mem::take(&mut sampler.notes) {
             (note.timed.awaited, note.timed.stall_us) = (node.awaited_by_redis(note.timed.at), stall_us);
-            self.activity.recorder.record(now, note, sieve.is_saturated());
+            self.activity.recorder.record(now, note, sampler.is_saturated());
         }
     }
 
@@ -137,19 +139,19 @@ impl Server {
         if now >= activity.second_at {
             activity.second_at = now.after_ms(1000);
             activity.recorder.expire(now);
-            self.sieves(node).for_each(Sieve::begin_second);
+            self.samplers(node).for_each(Sampler::begin_second);
         }
-        self.tune_sieves(node);
+        self.tune_samplers(node);
     }
 
-    fn tune_sieves(&mut self, node: &mut Node) {
+    fn tune_samplers(&mut self, node: &mut Node) {
         let slow_us = self.slow_us();
         let interest = self.activity.recorder.interest(slow_us);
-        self.sieves(node).for_each(|sieve| sieve.set_interest(interest.clone()));
+        self.samplers(node).for_each(|sampler| sampler.set_interest(interest.clone()));
     }
 
-    fn sieves<'a>(&'a mut self, node: &'a mut Node) -> impl Iterator<Item = &'a mut Sieve> {
-        self.service.redis_sessions().map(Sessions::sieve).into_iter().chain([node.sieve()])
+    fn samplers<'a>(&'a mut self, node: &'a mut Node) -> impl Iterator<Item = &'a mut Sampler> {
+        self.service.redis_sessions().map(Sessions::sampler).into_iter().chain([node.sampler()])
     }
 
     fn slow_us(&mut self) -> Option<u64> {

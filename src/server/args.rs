@@ -17,13 +17,13 @@ pub const EXIT_USAGE: u8 = 2;
 /// A program's command line.
 #[derive(Debug)]
 pub struct Program {
-    /// Its name, as in messages.
+    /// The program's name, as it appears in messages.
     pub name: &'static str,
     /// A short description for `--help`.
     pub summary: &'static str,
     /// Runnable example command lines, each with its description.
     pub examples: &'static [(&'static str, &'static str)],
-    /// Its options; `--help` and `--version` are added to them.
+    /// The program's options. `--help` and `--version` are added to them.
     pub options: Options,
 }
 

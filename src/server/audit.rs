@@ -6,7 +6,7 @@
 //! The process has one audit, as it has one log. Until [`start`], and so in an open cluster, entries are dropped.
 
 use crate::limits::{AUDIT_BATCH, AUDIT_FILE_BYTES_MAX, AUDIT_PERIOD, AUDIT_QUEUE_MAX, LOG_DRAIN_WITHIN};
-use gtstore_cluster::access::audit::{Entry, Repeats, Trail};
+use gtstore_access::audit::{Entry, Repeats, Trail};
 use gtstore_net::clock::wall;
 use gtstore_protocol::types::WallMs;
 use std::collections::BTreeMap;
@@ -27,17 +27,17 @@ struct Audit {
 
 #[derive(Default)]
 struct State {
-    /// By trail.
+    /// One queue of entries for each audit trail.
     queues: [Queue; Trail::ALL.len()],
     repeats: Repeats,
-    /// Entries are queued, or are being written.
+    /// Whether entries are queued or being written.
     is_busy: bool,
 }
 
 #[derive(Default)]
 struct Queue {
     entries: Vec<(WallMs, Entry)>,
-    /// Entries that were lost, and of which the file does not tell yet, by their user.
+    /// The number of dropped entries by user, for those whose loss has not been written to the file yet.
     lost: BTreeMap<Option<String>, u64>,
 }
 
@@ -110,7 +110,7 @@ impl Audit {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The thread.
+    /// The body of the audit thread: writes queued entries in batches, and periodically sums up repeated refusals.
     fn write(&self) {
         let mut sum_up_at = Instant::now() + AUDIT_PERIOD;
         loop {
@@ -151,7 +151,7 @@ impl Audit {
     }
 }
 
-/// Appends lines to a trail's file. Before a line that would take it over `bytes_max`, it becomes the older file.
+/// Appends lines to a trail's file. The file is rotated before a line that would take it over `bytes_max`.
 ///
 /// The file is opened for each batch, so another program may move it away at any time.
 fn append(folder: &Path, trail: Trail, mut lines: &str, bytes_max: u64) -> io::Result<()> {
@@ -163,7 +163,7 @@ fn append(folder: &Path, trail: Trail, mut lines: &str, bytes_max: u64) -> io::R
         let fits = lines[..lines.floor_char_boundary(room)].rfind('\n').map_or(0, |at| at + 1);
         let (now, later) = lines.split_at(fits);
         if let Err(error) = file.write_all(now.as_bytes()) {
-            // Half a line would spoil the next one.
+            // Cut off the partial write, because half a line would corrupt the next one.
             return file.set_len(size).and(Err(error));
         }
         if matches!(trail, Trail::Changes | Trail::Cluster) {

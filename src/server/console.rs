@@ -9,15 +9,15 @@ use std::io::{self, ErrorKind, Write};
 use std::os::fd::AsFd;
 use std::time::Duration;
 
-/// Begins the message of a server that cannot bind a port.
+/// The start of the error message of a server that cannot bind a port.
 pub(crate) const CANNOT_LISTEN: &str = "cannot listen";
-/// Is in the message of a server whose data directory is locked.
+/// A part of the error message of a server whose data directory is locked.
 pub(crate) const IN_USE: &str = "in use by another process";
 /// Pause before a full non-blocking pipe is tried again.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
 
-/// Whether the last lines of a server that did not start say that its port or directory was taken. Its exit code does
-/// not tell.
+/// Whether the last output of a server that failed to start says that its port or data directory was in use. The exit
+/// code does not distinguish these cases from other failures.
 #[must_use]
 pub fn says_taken(lines: &str) -> bool {
     lines.contains(CANNOT_LISTEN) || lines.contains(IN_USE)

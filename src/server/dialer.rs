@@ -23,15 +23,16 @@ pub(super) struct Dialer {
     /// The target's addresses, tried in turn.
     addrs: Vec<String>,
     next: usize,
-    /// The address that a standby has named, which goes before the next in turn.
+    /// The acting manager's address as named by a standby. It is tried before the next address in `addrs`.
     referred: Option<String>,
-    /// Dials in a row that were given up.
+    /// The number of dials that have timed out since the last successful one.
     timeouts: usize,
     /// How long to wait after the next failure.
     backoff_ms: u64,
     /// Whether the current outage has been logged.
     is_told: bool,
-    /// A connection is logged only if it ends an outage.
+    /// Whether the connection is short-lived. Its establishment is then logged only at debug level, unless it ends an
+    /// outage.
     pub(super) is_brief: bool,
     /// The last connection error; empty while connected.
     trouble: String,
@@ -95,7 +96,8 @@ impl Dialer {
         self.addrs.len() > 1 || self.referred.is_some()
     }
 
-    /// When the dial in progress is given up for the next address.
+    /// When the dial in progress times out in favour of the next address; `None` if there is no dial or no other
+    /// address.
     pub(super) fn patience_ends(&self) -> Option<Instant> {
         let State::Dialing { since, .. } = self.state else { return None };
         let rounds = self.timeouts / self.addrs.len().max(1);
@@ -116,7 +118,7 @@ impl Dialer {
     pub(super) fn went_down(&mut self, now: Instant, why: &dyn Display) -> bool {
         self.trouble = why.to_string();
         self.timeouts += usize::from(self.patience_ends().is_some_and(|end| end <= now));
-        // One referral in a row, since two standbys may name each other.
+        // Follow only one referral in a row, because two standbys may name each other.
         if let (None, Some(acting)) = (&self.referred, v1::acting_in(&self.trouble)) {
             let was_up = self.conn().is_some();
             (self.referred, self.state) = (Some(acting.to_owned()), State::Waiting { until: now });
@@ -129,7 +131,7 @@ impl Dialer {
             self.is_told = true;
         }
         let (was_up, failed) = (self.conn().is_some(), self.referred.take());
-        // The next in turn may be the one that has just failed.
+        // Skip the next address if it is the referred address that has just failed.
         let step = if failed.is_some() && failed.as_ref() == self.addrs.iter().cycle().nth(self.next + 1) {
             2
         } else {

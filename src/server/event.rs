@@ -9,7 +9,7 @@ use gtstore_protocol::wire::frame::Frame;
 use gtstore_protocol::wire::hello::{Hello, Role, Welcome};
 use gtstore_protocol::wire::local::LocalRequest;
 
-/// What a driver hears.
+/// An event for the driver of a node or a manager.
 pub(super) enum Event {
     /// Clients' reads and writes, still encoded. Only for a node.
     Requests(Vec<(ConnId, Frame)>),
@@ -19,9 +19,9 @@ pub(super) enum Event {
     Question(Question),
     /// A question about this server's activity.
     Activity((ConnId, RequestId), Box<Ask>),
-    /// An operator asks for this level.
+    /// An operator asks to finish an upgrade by raising the cluster to this level.
     FinishUpgrade { conn: ConnId, request: RequestId, level: Level },
-    /// An operator asks for the round trips to the peers.
+    /// An operator asks for the round-trip times to this node's peers.
     RoundTrips { conn: ConnId, request: RequestId },
     /// An accepted connection has completed its handshake.
     Opened { conn: ConnId, hello: Hello },
@@ -35,7 +35,7 @@ pub(super) enum Event {
     Disk(DiskEvent),
     /// The outcome of a write of the access list.
     Stored(Result<(), String>),
-    /// The outcome of signing a certificate for the applicant on this connection.
+    /// The outcome of signing the certificate that was requested on this connection.
     Signed { conn: ConnId, outcome: Result<(String, String), String> },
     /// A stop signal has arrived.
     Stop,
@@ -45,6 +45,6 @@ pub(super) enum Event {
 pub(super) enum Dialed {
     Welcomed(Welcome),
     Frame(Frame),
-    /// With the reason, for display.
+    /// The connection has closed. The text is the reason, for display.
     Closed(String),
 }

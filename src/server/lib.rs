@@ -10,9 +10,9 @@
 //! | `server` | what both processes have: sockets, ports, disk, clock, signals |
 //! | `turn`, `event` | the event loop of both, and what it passes to their machines |
 //! | `dialer` | a persistent outgoing connection |
-//! | [`certs`] | the cluster's authority: signing, joining, renewing |
+//! | [`certs`] | the cluster's CA: signing, joining, renewing |
 //! | `logging` | a server's log and status lines, written by threads of their own |
-//! | `ports`, `serve` | start and run the [service](gtstore_ports::service) of either server: door, HTTP and Redis |
+//! | `ports`, `serve` | start and run the [service](gtstore_ports::service) of either server: logins, HTTP and Redis |
 //! | `audit` | the audit trail's files, written by a thread of their own |
 //! | `history` | runs the recorder of series and events; their files |
 //! | `operator` | answers about this process: its release, diagnostics and audit |

@@ -3,18 +3,21 @@
 use gtstore_protocol::limits::PENDING_ROWS_MAX;
 use std::time::Duration;
 
-/// Most bytes of large values that wait for their turn on the links to forwarders. Most are shared with the cache.
+/// The most bytes of large replies that are held back on their way to nodes that forwarded the reads. Most of that
+/// memory is shared with the cache.
 pub(crate) const HELD_RELAY_BYTES_MAX: usize = 256 << 20;
 
 /// Most bytes of log lines that wait for standard error: some 8,000 lines. Further lines are dropped and counted.
 pub(crate) const LOG_QUEUE_BYTES_MAX: usize = 1 << 20;
 /// How long a server that exits waits for its last log lines to be read.
 pub(crate) const LOG_DRAIN_WITHIN: Duration = Duration::from_secs(1);
-/// Log lines of one kind that are shown before the rest is only counted: enough to see how a trouble began.
+/// The number of similar log lines that are shown before the rest are only counted. That is enough to see how a problem
+/// began.
 pub(crate) const LOG_REPEATS_MAX: u32 = 10;
-/// Interval between the counts of a repeated log line.
+/// The interval between the summaries that count suppressed repeats of a log line.
 pub(crate) const LOG_REPEATS_WINDOW: Duration = Duration::from_secs(60);
-/// Most kinds of log lines that are told apart: a line about each link of a node in a cluster of a thousand.
+/// The most distinct kinds of log lines that are tracked for repeats. That allows one for each connection of a node in
+/// a cluster of a thousand.
 pub(crate) const LOG_KINDS_MAX: usize = 2048;
 
 /// Minimum age of a tombstone before it is reaped, in milliseconds. It exceeds the lifetime of any request with
@@ -26,8 +29,9 @@ pub(crate) const REAP_AFTER_MS: u64 = 600_000;
 /// repairs the rest.
 pub(crate) const HINT_BYTES_MAX: u64 = 64 << 20;
 
-/// Segments' worth of garbage tolerated while the disk has room. If a few keys are overwritten repeatedly, a
-/// segment left alone becomes all garbage and is deleted without being read. This few barely slow down a start.
+/// The garbage tolerated in the log while the disk has space, in segments. If a few keys are overwritten repeatedly, a
+/// segment that is left alone becomes all garbage and is deleted without being read. So few extra segments barely slow
+/// down startup.
 pub(crate) const GARBAGE_SEGMENTS: u64 = 4;
 /// Bytes of the log that the scrub reads in a second: a terabyte in three days.
 pub(crate) const SCRUB_BYTES_PER_SECOND: u64 = 4 << 20;
@@ -37,11 +41,11 @@ pub(crate) const SEGMENT_BYTES: u64 = 64 << 20;
 /// Bytes preallocated at a time for a segment, so that a small sync rarely waits for the file system's journal.
 /// Kept low for small disks; unused space is released when the segment is sealed.
 pub(crate) const SEGMENT_ROOM_BYTES: u64 = 1 << 20;
-/// Unsynced bytes at which the log thread syncs unasked, so that no sync takes long: a tenth of a second on a slow
-/// disk.
+/// The log thread syncs by itself once this many bytes are unsynced, so that no sync takes long. This amount takes a
+/// tenth of a second on a slow disk.
 pub(crate) const UNSYNCED_BYTES_MAX: usize = 8 << 20;
-/// Queue length at which the log thread is taken to be stuck in a sync. The loop then writes records that await a
-/// sync itself.
+/// The queue length at which the log thread is assumed to be blocked in a sync. The event loop then writes even the
+/// records that need a sync, which it otherwise leaves to that thread.
 pub(crate) const REQUESTS_QUEUED_HIGH: usize = 256;
 /// Smallest configurable segment size. Below it, files would outnumber records.
 pub(crate) const SEGMENT_BYTES_MIN: u64 = 64 << 10;
@@ -50,10 +54,10 @@ pub(crate) const SEGMENT_BYTES_MAX: u64 = 1 << 30;
 /// Minimum and maximum of the default disk reserve, which is 1 % of the file system. Puts are refused below the
 /// reserve. It only has to leave room for deletes and compaction, so it need not grow with a large disk.
 pub(crate) const DISK_RESERVE_BYTES: (u64, u64) = (64 << 20, 4 << 30);
-/// The default reserve is at most this fraction of the disk, so that a small disk is not all reserve.
+/// The default reserve is at most the disk's size divided by this number, so that a small disk is not all reserve.
 pub(crate) const DISK_RESERVE_PART: u64 = 4;
-/// By default a segment is at most this fraction of the disk, so that compaction has sealed segments to reclaim, and
-/// room in the reserve to rewrite one.
+/// By default a segment is at most the disk's size divided by this number. Compaction then has sealed segments to
+/// reclaim, and space in the reserve to rewrite one.
 pub(crate) const DISK_SEGMENT_PART: u64 = 16;
 /// Minimum and maximum of the part of the reserve that is allocated in advance: enough for many deletes, and to
 /// compact a segment.
@@ -67,8 +71,8 @@ pub(crate) const BACKGROUND_READS_MAX: usize = 256;
 /// Largest read that the loop itself copies out of the page cache.
 pub(crate) const READ_AT_ONCE_BYTES_MAX: usize = 256 << 10;
 
-/// Minimum interval between drops of copies that a node no longer owns, in milliseconds. Each drop starts a new
-/// incarnation, and contexts grow with incarnations.
+/// Minimum interval between deletions of sector copies that a node no longer owns, in milliseconds. After each, the
+/// node writes under a new incarnation, which adds an entry to version vectors.
 pub(crate) const LEFTOVERS_EVERY_MS: u64 = 30_000;
 
 /// Size at which an audit file is replaced by an empty one: some 40,000 lines. One older file is kept, so the four
@@ -76,46 +80,52 @@ pub(crate) const LEFTOVERS_EVERY_MS: u64 = 30_000;
 pub(crate) const AUDIT_FILE_BYTES_MAX: u64 = 8 << 20;
 /// Most entries of one trail that wait for the disk. Further ones are counted as lost, since the loop must not wait.
 pub(crate) const AUDIT_QUEUE_MAX: usize = 16_384;
-/// Requests for pages of the audit that may wait. A `gtstore audit` has one at a time.
+/// The most requests for pages of the audit that may be queued. One `gtstore audit` command makes one at a time.
 pub(crate) const AUDIT_READS_MAX: usize = 16;
 /// The period for which repeated refusals are counted instead of written.
 pub(crate) const AUDIT_PERIOD: Duration = Duration::from_secs(10);
 /// How long entries are collected for one write, so that a busy keyspace does not wake the thread for each.
 pub(crate) const AUDIT_BATCH: Duration = Duration::from_millis(20);
 
-/// Bytes of a file with an invitation, which has about 130.
+/// The largest invitation file that is read, in bytes. An invitation has about 130.
 pub(crate) const INVITATION_FILE_BYTES_MAX: usize = 64 << 10;
 
-/// Interval at which a server checks whether to renew. It cannot sleep until then, since the clock may be set.
+/// The interval at which a server checks whether its certificate needs renewal. It cannot simply sleep until the due
+/// date, because the wall clock may be changed.
 pub(crate) const RENEWAL_LOOK_MS: u64 = 250;
-/// Time for one application: the connection, the handshake and the manager's sync.
+/// The timeout of one certificate request. It covers the connect, the handshake and the manager's disk sync.
 pub(crate) const APPLY_WITHIN_MS: u64 = 10_000;
 /// First and longest pause between a server's attempts to get a certificate.
 pub(crate) const APPLY_AGAIN_MS: (u64, u64) = (250, 60_000);
-/// Attempts in a row, which outlast a lost reply or a manager's start. A wrong address still shows within seconds.
+/// The number of attempts at one certificate request. They outlast a lost reply or a manager's startup, and a wrong
+/// address is still reported within seconds.
 pub(crate) const APPLY_ATTEMPTS: u32 = 4;
 
-/// Most bytes read of an answer to a probe. Its reasons may name every node.
+/// The most bytes read of a `/readyz` response. Its list of reasons may name every node.
 pub(crate) const PROBE_REPLY_BYTES_MAX: usize = 64 << 10;
 /// Largest `config.toml` in bytes: far more than its seven keys need.
 pub(crate) const CONFIG_BYTES_MAX: usize = 64 << 10;
 
-/// After a wrong password a thread rests this many times as long as the check took. So guesses get at most a
-/// tenth of its time.
+/// After a wrong password, a checking thread sleeps for this multiple of the time that the check took. Password
+/// guessing thus gets at most a tenth of its time.
 pub(crate) const WRONG_PASSWORD_REST_TIMES: u32 = 9;
-/// Cap on that rest in milliseconds. On a busy machine a check takes long because it waits for a processor.
+/// The longest sleep after a wrong password, in milliseconds. On a busy machine a check seems slow because it waits for
+/// a CPU, which would inflate the sleep.
 pub(crate) const WRONG_PASSWORD_REST_MS_MAX: u64 = 300;
-/// How much the thread for the hosts that guess yields: on a busy processor it gets a tenth of the loop's share.
+/// The `nice` value of the thread that checks passwords from hosts that are guessing. On a busy CPU it gets a tenth of
+/// the event loop's share.
 pub(crate) const GUESSES_NICE: i32 = 10;
-/// How long a dial may take if there are other addresses to try, in milliseconds. A paused manager accepts connections.
-/// It covers the three round trips of TLS at the greatest distance, and doubles with each round of such dials.
+/// How long a dial may take if there are other addresses to try, in milliseconds. A paused manager accepts connections
+/// but never answers. The timeout covers the three round trips of TLS at the greatest distance, and doubles after each
+/// round of timed-out dials.
 pub(crate) const DIAL_PATIENCE_MS: u64 = 1000;
 
-/// Bytes queued on a link from which the history waits, so that tables and heartbeats do not queue behind it.
+/// History messages are held back while a connection has this many bytes queued, so that tables and heartbeats do not
+/// queue behind them.
 pub(crate) const HISTORY_QUEUED_BYTES_MAX: usize = 16 << 10;
 /// Most batches that wait for the history's files: 16 seconds' worth, or more.
 pub(crate) const HISTORY_BATCHES_MAX: usize = 64;
-/// Most bytes of a file of rows: a day of 100 nodes fits.
+/// The largest history file of metrics, in bytes. One day of 100 nodes fits.
 pub(crate) const HISTORY_FILE_BYTES_MAX: u64 = 32 << 20;
-/// Most bytes of a file of events: about twice as many as are kept.
+/// The largest history file of events, in bytes. It fits about twice as many events as are kept.
 pub(crate) const HISTORY_EVENT_FILE_BYTES_MAX: u64 = 1 << 20;

@@ -55,7 +55,8 @@ fn limit_v2(group: &Path, read: Read<'_>) -> Option<u64> {
     ["memory.max", "memory.high"].iter().filter_map(|file| read(&group.join(file)).trim().parse().ok()).min()
 }
 
-/// A group's limit in version 1. Its statistics also have the limit of the groups above, which a container cannot see.
+/// A cgroup's limit in version 1. `memory.stat` also gives the limit of the parent groups, which a container cannot
+/// see.
 fn limit_v1(group: &Path, read: Read<'_>) -> Option<u64> {
     let [own, stat] = ["memory.limit_in_bytes", "memory.stat"].map(|file| read(&group.join(file)));
     let above = stat.lines().filter_map(|line| line.strip_prefix("hierarchical_memory_limit "));

@@ -19,8 +19,8 @@ pub(super) fn started() {
     send("READY=1\nSTATUS=");
 }
 
-/// Reports the start as complete once the server at the HTTP address `http` is ready, and until then why it is not.
-/// Without HTTP there is nothing to ask, and it is complete now.
+/// Tells systemd that startup is complete once the server at the HTTP address `http` is ready, and until then reports
+/// why it is not. Without HTTP, readiness cannot be probed, so startup is reported as complete at once.
 pub(super) fn started_when_ready(http: Option<SocketAddr>) -> Result<(), String> {
     let Some(http) = http.filter(|_| std::env::var_os(SOCKET_VARIABLE).is_some()) else {
         started();

@@ -3,8 +3,8 @@
 //! It blocks, so the event loops never call it. `gtstore ready` and the thread that notifies systemd do.
 
 use crate::limits::PROBE_REPLY_BYTES_MAX;
+use gtstore_admin::readiness::Verdict;
 use gtstore_net::sockets::resolve;
-use gtstore_ports::report::readiness::Verdict;
 use gtstore_protocol::text::printable;
 use serde_json::Value;
 use std::io::{self, ErrorKind, Read, Write};
@@ -58,7 +58,7 @@ fn verdict_in(reply: &[u8]) -> Option<Verdict> {
     let text = |value: &Value| value.as_str().map(|text| printable(text.as_bytes()).replace('\n', " "));
     let reasons = match body.get("reasons") {
         Some(reasons) => reasons.as_array()?.iter().map(text).collect::<Option<_>>()?,
-        // The server could not find out, for example because it is overloaded. `error` is the example's field.
+        // The server could not determine its readiness, for example because it is overloaded. Use its error message.
         None => vec![text(body.get("detail").or(body.get("error"))?)?],
     };
     let verdict = Verdict { reasons, note: body.get("note").and_then(text) };

@@ -1,6 +1,9 @@
-//! Metrics and limits of this process, from the OS.
+//! Metrics, limits and signals of this process, from the OS.
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, getpid, getrlimit, setrlimit};
+use signal_hook::consts::{SIGINT, SIGTERM};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 /// The open-file limit that a server requests, for its connections and segments.
 const OPEN_FILES_WANTED: u64 = 16_384;
@@ -8,10 +11,40 @@ const OPEN_FILES_WANTED: u64 = 16_384;
 /// The unit of CPU times in `/proc`, independent of the kernel's tick rate.
 const TICK_US: u64 = 10_000;
 
+/// A handler that stands in for a signal's default action.
+struct StandIn {
+    signal: i32,
+    is_active: Arc<AtomicBool>,
+}
+
+static STAND_INS: OnceLock<Vec<StandIn>> = OnceLock::new();
+
+/// Makes SIGTERM and SIGINT end this process if it is PID 1 of a container, to which the kernel delivers only signals
+/// that have a handler. The exit code is then 128 plus the signal, as a shell reports it. Call this first in `main`.
+pub fn end_at_signals() {
+    let stand_in = |signal| {
+        let is_active = Arc::new(AtomicBool::new(true));
+        let registered =
+            signal_hook::flag::register_conditional_shutdown(signal, 128 + signal, Arc::clone(&is_active));
+        registered.ok().map(|_| StandIn { signal, is_active })
+    };
+    if getpid().is_init() {
+        STAND_INS.get_or_init(|| heeded(&[SIGTERM, SIGINT]).into_iter().filter_map(stand_in).collect());
+    }
+}
+
+/// Says that these signals now have handlers of their own, so that [`end_at_signals`] no longer applies to them.
+pub fn take_over(signals: &[i32]) {
+    for stand_in in STAND_INS.get().into_iter().flatten().filter(|it| signals.contains(&it.signal)) {
+        stand_in.is_active.store(false, Ordering::SeqCst);
+    }
+}
+
 /// CPU time in microseconds; 0 if unavailable.
 pub(super) fn cpu_us() -> u64 {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // Behind the name, which may hold anything, user and system time are the 12th and 13th field.
+    // Skip past the command name, which may contain anything. User and system time are the 12th and 13th fields after
+    // it.
     let fields = stat.rsplit_once(')').map_or("", |(_, fields)| fields).split_whitespace();
     fields.skip(11).take(2).filter_map(|ticks| ticks.parse::<u64>().ok()).sum::<u64>() * TICK_US
 }
@@ -22,8 +55,8 @@ pub(super) fn resident_bytes() -> u64 {
     kib.unwrap_or(0) * 1024
 }
 
-/// Those of `signals` that were not inherited as ignored. A shell ignores SIGINT for a command behind `&`, so that
-/// Ctrl-C ends only the program in front. Call this before installing a handler.
+/// The subset of `signals` that were not inherited as ignored. A shell ignores SIGINT for a background command, so that
+/// Ctrl-C ends only the foreground program. Call this before installing a handler.
 #[must_use]
 pub fn heeded(signals: &[i32]) -> Vec<i32> {
     signals.iter().copied().filter(|&signal| !ignores(signal)).collect()

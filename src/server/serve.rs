@@ -5,13 +5,13 @@ use crate::ports::checkers::Checkers;
 use crate::ports::{certificate_of, web};
 use crate::server::Server;
 use crate::{certs, logging};
-use gtstore_cluster::access::admin::AccessRequest;
-use gtstore_cluster::access::certs::{Concern, Expiry};
-use gtstore_cluster::node::Node;
+use gtstore_access::admin::AccessRequest;
+use gtstore_access::certs::{Concern, Expiry};
 use gtstore_net::sockets::{Flow, Net, NetEvent};
 use gtstore_net::watch_conn::WatchConn;
-use gtstore_ports::door;
-use gtstore_ports::redis::session::Wish;
+use gtstore_node::Node;
+use gtstore_ports::auth;
+use gtstore_ports::redis::session::ConnAction;
 use gtstore_ports::service::{Context, Output, Question, Service};
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::transport::Unsent;
@@ -22,7 +22,8 @@ use gtstore_protocol::wire::operator::OperatorRequest;
 use std::fmt::Display;
 
 impl Server {
-    /// Leaves only the events that may pass the door. `table` names keyspaces for the audit.
+    /// Checks logins and rights, and removes from `events` those that are refused or must wait. `table` provides
+    /// keyspace names for the audit.
     pub(crate) fn screen(&mut self, table: Option<&Table>, events: &mut Vec<NetEvent>) {
         let checked: Vec<_> = self.ports.checkers.iter().flat_map(Checkers::finished).collect();
         let lag_us = self.lag_us();
@@ -32,7 +33,7 @@ impl Server {
         }
     }
 
-    /// Passes an event to the service, and returns what the driver must hear of it.
+    /// Passes a socket event to the service. Returns an event if the node or manager must handle it.
     pub(crate) fn route(&mut self, event: NetEvent) -> Option<Event> {
         match event {
             NetEvent::Frame { conn, frame } if let Some(role) = self.service.role(conn) => {
@@ -82,10 +83,10 @@ impl Server {
                 self.call(|service, cx| service.closed(cx, conn));
                 return Some(Event::Dialed(conn, Dialed::Closed(why)));
             }
-            // The disk and the signals are checked in every turn.
+            // Only audit pages need handling here. Disk events and signals are checked when each turn begins.
             NetEvent::Woken => self.send_audit_pages(),
-            // The door has taken its events.
-            NetEvent::Connected { .. } | NetEvent::Door(_) => {}
+            // `screen` has already handled the login events.
+            NetEvent::Connected { .. } | NetEvent::Authenticator(_) => {}
         }
         None
     }
@@ -96,7 +97,7 @@ impl Server {
         self.events.extend(self.service.forget(conn).then_some(Event::Gone { conn }));
     }
 
-    /// Closes an accepted connection that has done no wrong. [`Event::Gone`] follows.
+    /// Closes an accepted connection without a warning. [`Event::Gone`] follows.
     pub(crate) fn close(&mut self, conn: ConnId) {
         self.net.close(conn);
         self.events.extend(self.service.forget(conn).then_some(Event::Gone { conn }));
@@ -133,12 +134,12 @@ impl Server {
     /// Queues the turn's batches of watches and Redis replies on their connections.
     pub(crate) fn queue_replies(&mut self) {
         self.call(Service::end_turn);
-        self.service.flush(|conn, replies, wish| match wish {
-            Wish::Read => self.net.send_redis(conn, replies, Flow::Reads),
-            Wish::Wait => self.net.send_redis(conn, replies, Flow::Waits),
-            Wish::End => self.net.send_redis(conn, replies, Flow::Ends),
-            Wish::Dismiss => self.net.dismiss_redis(conn, replies),
-            Wish::Close => {
+        self.service.flush(|conn, replies, action| match action {
+            ConnAction::Read => self.net.send_redis(conn, replies, Flow::Reads),
+            ConnAction::Wait => self.net.send_redis(conn, replies, Flow::Waits),
+            ConnAction::End => self.net.send_redis(conn, replies, Flow::Ends),
+            ConnAction::Dismiss => self.net.dismiss_redis(conn, replies),
+            ConnAction::Close => {
                 self.net.close(conn);
                 Unsent::default()
             }
@@ -161,7 +162,7 @@ impl Server {
         for output in outputs.drain(..) {
             let (net, ports) = (&mut self.net, &mut self.ports);
             match output {
-                Output::Door(output) => carry_out_door(net, ports.checkers.as_ref(), output),
+                Output::Authenticator(output) => carry_out_auth(net, ports.checkers.as_ref(), output),
                 Output::Hash { password, salt } => {
                     if let Some(checkers) = &ports.checkers {
                         checkers.hash(password, salt);
@@ -188,7 +189,7 @@ impl Server {
                     let event = self.complete(question);
                     self.events.extend(event);
                 }
-                // Outcomes stay inside the gateway.
+                // The result is ignored, because the gateway has already handled the outcomes of its calls.
                 Output::Client(output) => {
                     drop(ports.conns.as_mut().map(|conns| conns.carry_out(net, output)));
                 }
@@ -197,7 +198,8 @@ impl Server {
         self.ports.outputs = outputs;
     }
 
-    /// Adds the state of the server's certificate to a question about access. A search of the audit ends here.
+    /// Adds the state of the server's certificate to a request about access, and returns the request as an event. A
+    /// search of the audit is started here instead, and gives no event.
     fn complete(&mut self, mut question: Question) -> Option<Event> {
         if let Question::Access(asked) = &question
             && let Ok(AccessRequest::Audit(search)) = &asked.request
@@ -216,8 +218,8 @@ impl Server {
         Some(Event::Question(question))
     }
 
-    /// Replaces the gateway's connections after a renewal, while they carry no call. Other servers refuse requests on
-    /// them once the old certificate has ended.
+    /// Reopens the gateway's connections after a certificate renewal, as soon as they are idle. Other servers would
+    /// refuse requests on them once the old certificate expires.
     pub(crate) fn follow_certificate(&mut self) {
         if certificate_of(&self.net) != self.ports.certificate && self.service.is_http_idle() {
             self.ports.certificate = certificate_of(&self.net);
@@ -236,8 +238,8 @@ impl Server {
     }
 }
 
-fn carry_out_door(net: &mut Net, checkers: Option<&Checkers>, output: door::Output) {
-    use door::Output;
+fn carry_out_auth(net: &mut Net, checkers: Option<&Checkers>, output: auth::Output) {
+    use auth::Output;
     match output {
         Output::SetClosed(is_closed) => net.set_closed(is_closed),
         Output::Admit(conn) => net.admit(conn),
@@ -253,7 +255,7 @@ fn carry_out_door(net: &mut Net, checkers: Option<&Checkers>, output: door::Outp
                 checkers.begin(by, hash, password);
             }
         }
-        // The service has taken these.
+        // The service has already handled these outputs.
         Output::LoggedIn { .. } | Output::NewCallers => {}
     }
 }

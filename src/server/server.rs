@@ -1,4 +1,5 @@
-//! What both servers have around their machine: sockets, ports, disk, clock and signals. `turn` has their loop.
+//! What both servers have around their state machine: sockets, ports, disk, clock and signals. `turn` has the event
+//! loop.
 
 use super::activity::Activity;
 use super::audit;
@@ -15,7 +16,7 @@ use super::process;
 use super::settings::{Configured, Reloads, TlsSettings, Values, table};
 use super::signals::StopSignals;
 use crate::console::CANNOT_LISTEN;
-use gtstore_cluster::access::{self, AccessList};
+use gtstore_access::{self as access, AccessList};
 use gtstore_engine::DiskRequest;
 use gtstore_net::clock::Clock;
 use gtstore_net::sockets::{Net, NetEvent};
@@ -35,7 +36,7 @@ use std::time::Duration;
 const STOP_WITHIN: Duration = Duration::from_secs(5);
 /// Time allowed at shutdown for sending the last replies.
 const DRAIN_WITHIN: Duration = Duration::from_millis(500);
-/// Interval between the loop's statistics lines, at debug level, and between looks for repeated log lines.
+/// The interval at which the event loop logs its statistics at debug level, and summarizes repeated log lines.
 const METER_EVERY: Duration = Duration::from_secs(10);
 /// A turn longer than this counts as a stall.
 const STALL_US: u64 = 100_000;
@@ -44,7 +45,7 @@ const CATCH_UP: Duration = Duration::from_millis(500);
 /// Minimum interval between stall warnings.
 const STALL_TOLD_EVERY: Duration = Duration::from_secs(1);
 
-/// One process, apart from its machine.
+/// Everything of a server process except its state machine, which is the node or the manager.
 pub(super) struct Server {
     pub(super) net: Net,
     pub(super) service: Service,
@@ -55,9 +56,9 @@ pub(super) struct Server {
     pub(super) now: Now,
     /// Events for the driver that do not come straight from a socket.
     pub(super) events: VecDeque<Event>,
-    /// This turn is the last.
+    /// Whether the event loop exits after this turn.
     pub(super) is_ended: bool,
-    /// `None` without an audit.
+    /// The thread that reads the audit; `None` if this server keeps no audit.
     pub(super) audit_reader: Option<AuditReader>,
     list_file: ListFile,
     renewal: Renewal,
@@ -72,7 +73,8 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// Starts the threads and installs the signal handlers. `managers` renew the certificate.
+    /// Starts the threads and installs the signal handlers. `managers` are the addresses at which to renew the
+    /// certificate.
     pub(super) fn start<S: Configured>(
         mut net: Net,
         (files, list_file): (Files, ListFile),
@@ -166,7 +168,8 @@ impl Server {
         self.renewal.hear(&mut self.net, list);
     }
 
-    /// Executes an effect of the machine's access list, which is `list` now. A closed connection is not an error.
+    /// Executes an output of the access-control state machine. `list` is its current access list. A closed connection
+    /// is not an error.
     pub(super) fn carry_out_access(
         &mut self,
         output: access::Output,
@@ -189,7 +192,7 @@ impl Server {
         }
     }
 
-    /// Takes reloaded names: those that the certificate should have, and those that HTTP answers to.
+    /// Applies reloaded host names: those that the certificate should contain, and those that HTTP accepts as `Host`.
     pub(super) fn set_hosts(&mut self, settings: &TlsSettings, hosts: Hosts) {
         self.net.tls().into_iter().for_each(|tls| settings.want_hosts(tls));
         self.service.set_hosts(hosts);
@@ -207,7 +210,7 @@ impl Server {
         ProcessFigures { open_files, open_files_max, ..self.quick_figures() }
     }
 
-    /// Those without the open files, which take a while to count.
+    /// The process's metrics without the number of open files, which is slow to count.
     pub(super) fn quick_figures(&self) -> ProcessFigures {
         let traffic = self.net.traffic();
         ProcessFigures {
@@ -260,14 +263,14 @@ impl Server {
             polled.map_err(|error| format!("cannot poll sockets: {error}"))?;
             self.net.flush();
         }
-        // Its write must end while the log thread holds the directory's lock.
+        // Wait for a pending write of the access list first, while the log thread still holds the directory's lock.
         drop(self.list_file);
         self.log.finish()
     }
 }
 
-/// The length of a recent stall, kept while its backlog may still be unread. It bounds the age of requests that, unlike
-/// most, carry no send time.
+/// The length of the event loop's last stall, kept while requests that arrived during it may still be unread. It bounds
+/// the age of requests that carry no send time, such as those over HTTP.
 #[derive(Default)]
 struct Lag {
     until: Instant,
@@ -282,7 +285,8 @@ impl Lag {
             (self.us, self.until) = (us, now.after(CATCH_UP));
             self.at_last = self.until.after(Duration::from_micros(us));
         } else {
-            // A further stall does not count as catch-up time.
+            // The loop reads no backlog during a further, shorter stall, so remember the first stall for that much
+            // longer.
             self.until = self.until.after(Duration::from_micros(us)).min(self.at_last);
         }
     }
@@ -369,7 +373,7 @@ pub(super) fn main<S: Configured>(
     values: Values,
     serve: impl FnOnce(&Reloads<S>) -> Result<(), String>,
 ) -> ExitCode {
-    // This is quickest before the first thread starts.
+    // Raise the open-file limit before any thread starts, when growing the kernel's descriptor table is cheapest.
     process::allow_open_files();
     let outcome = logging::start(values.text(&table::LOG_LEVEL).as_deref())
         .and_then(|()| serve(&Reloads::start(values)?));

@@ -42,6 +42,7 @@ impl StopSignals {
         };
         let mut signals = Signals::new(&stop_signals)?;
         net.watch(&mut signals)?;
+        process::take_over(&stop_signals);
         let came_before = has_come.load(Ordering::SeqCst);
         if came_before {
             net.waker().wake()?;

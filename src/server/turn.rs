@@ -2,7 +2,7 @@
 //! ```text
 //! wait      poll until something happens or a deadline passes
 //! reload    new settings hold for all that follows
-//! screen    the door takes out what is refused or must wait
+//! screen    login and rights checks remove what is refused or must wait
 //! hear      the sockets' events in order, each to the ports or to the machine
 //! settle    what the disk and the ports have for the machine; then its deadline; until nothing is left
 //! flush     one write per socket with queued bytes
@@ -14,9 +14,9 @@
 use super::event::Event;
 use super::server::Server;
 use super::settings::{Configured, Reloads};
-use gtstore_cluster::node::Node;
 use gtstore_net::sockets::NetEvent;
-use gtstore_ports::history::Scene;
+use gtstore_node::Node;
+use gtstore_ports::history::ServerState;
 use gtstore_ports::service::Service;
 use gtstore_protocol::ring::{Level, Table};
 use gtstore_protocol::types::{Instant, Now};
@@ -28,7 +28,8 @@ use gtstore_protocol::wire::pack::PACK;
 pub(super) trait Driver {
     type Settings: Configured;
 
-    /// Returns when the next turn must begin.
+    /// Prepares for the next wait, for example by starting due dials. Returns the deadline at which the next turn must
+    /// begin.
     fn before_wait(&mut self, server: &mut Server) -> Option<Instant>;
 
     /// Puts reloaded settings in force.
@@ -36,14 +37,15 @@ pub(super) trait Driver {
 
     fn on(&mut self, server: &mut Server, event: Event) -> Result<(), String>;
 
-    /// No event is left: ticks the machine if its deadline has passed. That may bring further events.
+    /// Called when no event is left. Ticks the state machine if its deadline has passed, which may produce further
+    /// events.
     fn settle(&mut self, server: &mut Server) -> Result<(), String>;
 
-    /// The level of the machine's table.
+    /// The cluster level (feature version) in the state machine's table.
     fn level(&self) -> Level;
 
-    /// What the history looks at, once there is a table.
-    fn scene(&self, now: Now) -> Option<Scene<'_>>;
+    /// The server's current state for the web console's history; `None` until there is a cluster table.
+    fn server_state(&self, now: Now) -> Option<ServerState<'_>>;
 
     /// The node that serves reads and writes.
     fn node(&self) -> Option<&Node> {

@@ -1,11 +1,13 @@
 //! Pub/sub in the sessions. The stage's node has no peers, unless a test holds its answers back.
 
 use crate::stage::{ONE, Stage, TWO};
-use gtstore_ports::limits::REDIS_SUBSCRIBER_BYTES;
-use gtstore_ports::redis::session::Wish;
+use gtstore_node::Isolation;
+use gtstore_ports::limits::{REDIS_SUBSCRIBER_BYTES_HIGH, REDIS_SUBSCRIBER_BYTES_MAX};
+use gtstore_ports::redis::session::{ConnAction, Order};
 use gtstore_protocol::types::{ConnId, Instant};
 use gtstore_protocol::wire::local::ChannelEvent;
 use gtstore_protocol::wire::peer::{Audience, Publication};
+use gtstore_values::reply::{Fate, Reply};
 
 const THREE: ConnId = ConnId(3);
 
@@ -60,7 +62,10 @@ fn only_the_subscribers_that_may_have_missed_a_message_are_closed() {
     stage.ask(THREE, "PING");
     stage.sessions.on_channels(vec![ChannelEvent::Missed { from: Instant(0), to: Instant(5000) }]);
     stage.turns();
-    assert_eq!([ONE, TWO, THREE].map(|conn| stage.wish(conn)), [Wish::End, Wish::Read, Wish::Read]);
+    assert_eq!(
+        [ONE, TWO, THREE].map(|conn| stage.action(conn)),
+        [ConnAction::End, ConnAction::Read, ConnAction::Read]
+    );
     assert_eq!(stage.ask(THREE, "PUBLISH a 1"), ":1");
 }
 
@@ -71,17 +76,17 @@ fn a_subscriber_that_is_behind_slows_its_publishers_only_while_it_reads() {
         let mut stage = Stage::new();
         stage.open(THREE);
         stage.ask(ONE, "SUBSCRIBE a");
-        stage.unsent.insert(ONE, REDIS_SUBSCRIBER_BYTES.0);
+        stage.unsent.insert(ONE, REDIS_SUBSCRIBER_BYTES_HIGH);
         for _ in 0..3 {
             *stage.unsent.get_mut(&ONE).unwrap() -= usize::from(reads);
             assert_eq!(stage.ask(TWO, &publish), ":1");
         }
         assert_eq!(stage.ask(TWO, &publish), if reads { "" } else { ":1" });
         assert_eq!(stage.ask(THREE, "PUBLISH b 1"), ":0");
-        stage.unsent.insert(ONE, REDIS_SUBSCRIBER_BYTES.1);
+        stage.unsent.insert(ONE, REDIS_SUBSCRIBER_BYTES_MAX);
         stage.pass_ms(20);
         stage.ask(THREE, "PUBLISH a 1");
-        assert_eq!(stage.wish(ONE), Wish::Dismiss);
+        assert_eq!(stage.action(ONE), ConnAction::Dismiss);
         assert!(stage.heard(ONE).ends_with("connect and subscribe again"));
     }
 }
@@ -96,7 +101,72 @@ fn many_patterns_take_many_turns_and_a_slow_one_ends_its_connection() {
     let before = stage.turn_count;
     assert_eq!(stage.ask(TWO, &format!("PUBLISH {}999y 1", "x".repeat(4000))), ":3");
     assert!(stage.turn_count - before > 5);
-    assert_eq!((stage.heard(ONE).matches("pmessage").count(), stage.wish(ONE)), (3, Wish::Read));
+    assert_eq!((stage.heard(ONE).matches("pmessage").count(), stage.action(ONE)), (3, ConnAction::Read));
     assert!(stage.heard(THREE).starts_with("-ERR a pattern of this connection takes too long"));
-    assert_eq!(stage.wish(THREE), Wish::End);
+    assert_eq!(stage.action(THREE), ConnAction::End);
+}
+
+#[test]
+fn a_node_that_is_apart_from_its_cluster_takes_no_message_and_no_subscriber() {
+    let mut stage = Stage::new();
+    stage.isolate(Isolation::Left);
+    let refusal = "-CLUSTERDOWN this node has left the cluster; connect to another node";
+    assert_eq!(stage.ask(ONE, "PUBLISH a 1;SET k v"), format!("{refusal} +OK"));
+    assert!(stage.ask(ONE, "MULTI;GETDEL k;PUBLISH a 1;EXEC").ends_with(&format!("*2 $1 v {refusal}")));
+    assert_eq!(stage.ask(TWO, "SUBSCRIBE a"), refusal);
+    assert_eq!([ONE, TWO].map(|conn| stage.action(conn)), [ConnAction::Read, ConnAction::End]);
+}
+
+#[test]
+fn a_script_that_has_published_at_such_a_node_gets_its_reply_and_is_then_closed() {
+    let mut stage = Stage::new();
+    stage.isolate(Isolation::Left);
+    stage.send(ONE, "MULTI\nGETDEL k\nEXEC\n");
+    let message = Reply::Array(vec![Reply::Boolean(false), Reply::bulk("a"), Reply::bulk("1")]);
+    stage.answer(Reply::Array(vec![Reply::Publishing(vec![message, Reply::bulk("job")])]));
+    assert_eq!((&stage.heard(ONE)[..], stage.action(ONE)), ("+OK +QUEUED *1 $3 job", ConnAction::End));
+}
+
+#[test]
+fn a_pop_behind_such_a_script_does_not_run_once_its_connection_is_closed() {
+    let mut stage = Stage::new();
+    stage.isolate(Isolation::Left);
+    stage.send(ONE, "EVAL return 1 k\nLPOP jobs\n");
+    assert_eq!(stage.gathered(), [2]);
+    let message = Reply::Array(vec![Reply::Boolean(false), Reply::bulk("a"), Reply::bulk("1")]);
+    stage.answer_first(Reply::Publishing(vec![message, Reply::OK]));
+    assert_eq!((&stage.heard(ONE)[..], stage.action(ONE)), ("+OK", ConnAction::End));
+    assert!(stage.jobs.is_empty());
+}
+
+#[test]
+fn entries_that_may_be_incomplete_are_delivered_and_their_connection_is_then_closed() {
+    for option in ["NOACK", "BLOCK 0"] {
+        let mut stage = Stage::new();
+        stage.send(ONE, format!("XREADGROUP GROUP g c {option} STREAMS a b > >\nLPOP jobs\n"));
+        stage.answer_as_last(Reply::Keyed(vec![(Reply::bulk("a"), Reply::bulk("entries"))]));
+        assert_eq!((&stage.heard(ONE)[..], stage.action(ONE)), ("*1 *2 $1 a $7 entries", ConnAction::End));
+        assert!(stage.jobs.is_empty());
+    }
+}
+
+#[test]
+fn no_later_reply_takes_the_place_of_a_dropped_command() {
+    let mut stage = Stage::with(Order::Slot);
+    stage.send(ONE, "XREADGROUP GROUP g c STREAMS a b > >\nLPOP {a}jobs\nGET other\n");
+    stage.finish(1);
+    stage.answer_as_last(Reply::Keyed(vec![(Reply::bulk("a"), Reply::bulk("entries"))]));
+    assert_eq!((&stage.heard(ONE)[..], stage.action(ONE)), ("*1 *2 $1 a $7 entries", ConnAction::End));
+}
+
+#[test]
+fn a_blocked_client_waits_out_an_outage_unless_its_node_is_cut_off() {
+    let (mut stage, outage) = (Stage::new(), Fate::Transient.fixed_error("CLUSTERDOWN too few owners"));
+    stage.send(ONE, "BLPOP jobs 0\n");
+    stage.answer(outage.clone());
+    assert_eq!(stage.heard(ONE), "");
+    stage.isolate(Isolation::CutOff);
+    stage.pass_ms(1000);
+    stage.answer(outage);
+    assert!(stage.heard(ONE).starts_with("-CLUSTERDOWN this node is cut off"));
 }

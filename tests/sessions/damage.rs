@@ -1,10 +1,10 @@
 //! Damaged requests, through the decoder, the sessions and the commands. `GTSTORE_DAMAGED` says how many.
 
 use crate::stage::Stage;
-use gtstore_cluster::values::table;
 use gtstore_engine::testing::Rng;
-use gtstore_ports::redis::session::{Order, Wish};
+use gtstore_ports::redis::session::{ConnAction, Order};
 use gtstore_protocol::types::ConnId;
+use gtstore_values::table;
 
 /// Words that commands take, at the edges of what they take. Keys are among them.
 const WORDS: &str = "a b c {a}x a b c a b c  0 1 2 3 -1 -2 0 1 2 10 100 4096 1.5 -0 01 +1 1e400 nan inf -inf +inf \
@@ -92,9 +92,9 @@ fn damaged_requests_break_nothing() {
                 stage.finish(rng.below(stage.jobs.len() as u64) as usize);
             }
             stage.pass_ms(if rng.once_in(200) { 40_000 } else { 1 });
-            let (sent, wish) = stage.sent.remove(conn).unwrap_or((Vec::new(), Wish::Read));
+            let (sent, action) = stage.sent.remove(conn).unwrap_or((Vec::new(), ConnAction::Read));
             assert!(are_replies(&sent), "seed {seed}: {}", sent.escape_ascii());
-            if wish != Wish::Read || rng.once_in(20) {
+            if action != ConnAction::Read || rng.once_in(20) {
                 stage.sessions.close(*conn);
                 last += 1;
                 *conn = ConnId(last);

@@ -6,15 +6,15 @@ mod channels;
 mod damage;
 mod stage;
 
-use gtstore_cluster::values::reply::Fate;
 use gtstore_ports::limits::{
     REDIS_CORK_MS, REDIS_LOOK_DELAY_MS, REDIS_MAP_MS, REDIS_POLL_MS, REDIS_TRICKLE_STREAK,
-    REDIS_TRICKLE_WAIT_MS, REDIS_WINDOW_KEYS,
+    REDIS_TRICKLE_WAIT_MS, REDIS_WINDOW_KEYS_INITIAL,
 };
 use gtstore_ports::redis::run::Job;
-use gtstore_ports::redis::session::{Order, Wish};
+use gtstore_ports::redis::session::{ConnAction, Order};
 use gtstore_protocol::limits::FRAME_TIMEOUT;
 use gtstore_protocol::types::ConnId;
+use gtstore_values::reply::Fate;
 use stage::{ONE, Stage, TWO};
 
 #[test]
@@ -90,14 +90,18 @@ fn commands_that_have_arrived_run_although_their_client_is_gone() {
 fn a_client_is_not_served_faster_than_the_cluster_answers_and_it_reads() {
     let mut stage = Stage::new();
     stage.send(ONE, "GET k\n".repeat(20_000));
-    assert_eq!((stage.gathered(), stage.wish(ONE)), (vec![REDIS_WINDOW_KEYS.0], Wish::Wait));
+    assert_eq!((stage.gathered(), stage.action(ONE)), (vec![REDIS_WINDOW_KEYS_INITIAL], ConnAction::Wait));
     stage.is_backed_up = true;
     stage.ask(ONE, "");
-    assert_eq!((stage.jobs.len(), stage.wish(ONE)), (0, Wish::Read), "it may write all before it reads");
+    assert_eq!(
+        (stage.jobs.len(), stage.action(ONE)),
+        (0, ConnAction::Read),
+        "it may write all before it reads"
+    );
     stage.is_backed_up = false;
     stage.sessions.drained(ONE);
     stage.turns();
-    assert!(stage.gathered()[0] > REDIS_WINDOW_KEYS.0);
+    assert!(stage.gathered()[0] > REDIS_WINDOW_KEYS_INITIAL);
 }
 
 #[test]
@@ -155,12 +159,15 @@ fn a_request_that_trickles_in_is_refused_in_time_and_an_idle_client_stays() {
     stage.ask(TWO, "PING");
     stage.send(ONE, "*1\r\n$100\r\n");
     for _ in 0..FRAME_TIMEOUT.as_secs() {
-        assert_eq!(stage.wish(ONE), Wish::Read);
+        assert_eq!(stage.action(ONE), ConnAction::Read);
         stage.send(ONE, "x");
         stage.pass_ms(1000);
     }
     assert_eq!(stage.heard(ONE), "-ERR Protocol error: the request did not arrive in time");
-    assert_eq!((stage.wish(ONE), stage.wish(TWO), stage.sessions.deadline()), (Wish::End, Wish::Read, None));
+    assert_eq!(
+        (stage.action(ONE), stage.action(TWO), stage.sessions.deadline()),
+        (ConnAction::End, ConnAction::Read, None)
+    );
 }
 
 #[test]
@@ -189,7 +196,7 @@ fn a_transaction_runs_all_of_its_commands_or_none() {
     assert_eq!(stage.ask(ONE, "MULTI;INCR a;DISCARD;MULTI;EXEC;GET a"), "+OK +QUEUED +OK +OK *0 $1 2");
     stage.send(ONE, "MULTI\nGET a\nSELECT 3\nGET a\nEXEC\n");
     let Job::Exec(calls, _) = &stage.jobs[0].1 else { panic!("no transaction") };
-    assert_eq!([calls[0].0.keyspace(), calls[1].0.keyspace()], ["redis-0", "redis-3"]);
+    assert_eq!([calls[0].database.keyspace(), calls[1].database.keyspace()], ["redis-0", "redis-3"]);
 }
 
 #[test]
@@ -199,7 +206,7 @@ fn a_blocking_pop_takes_nothing_for_a_client_that_has_hung_up() {
     stage.sessions.end_input(ONE);
     stage.ask(TWO, "LPUSH jobs a");
     stage.pass_ms(1000);
-    assert_eq!((stage.wish(ONE), stage.ask(TWO, "LLEN jobs")), (Wish::End, ":1".to_owned()));
+    assert_eq!((stage.action(ONE), stage.ask(TWO, "LLEN jobs")), (ConnAction::End, ":1".to_owned()));
 }
 
 #[test]
@@ -283,7 +290,7 @@ fn a_connection_keeps_its_choices_until_reset() {
     assert!(line.contains("name=ann age=0 idle=0 flags=N db=-1 ") && line.contains(" keyspace=default"));
     assert_eq!(stage.ask(ONE, "CLIENT REPLY SKIP;INCR a;INCR a;CLIENT REPLY OFF;INCR a"), ":2");
     assert_eq!(stage.ask(ONE, "RESET;CLIENT GETNAME;SELECT 16"), "+RESET $-1 -ERR DB index is out of range");
-    assert_eq!((stage.ask(ONE, "QUIT;INCR a"), stage.wish(ONE)), ("+OK".to_owned(), Wish::End));
+    assert_eq!((stage.ask(ONE, "QUIT;INCR a"), stage.action(ONE)), ("+OK".to_owned(), ConnAction::End));
 }
 
 #[test]
@@ -307,7 +314,7 @@ fn one_client_can_watch_pause_and_close_another() {
     assert_eq!(stage.ask(ONE, "EXISTS k;DEL k"), ":1");
     stage.pass_ms(100);
     assert_eq!(stage.ask(ONE, ""), ":1");
-    assert_eq!((stage.ask(TWO, "CLIENT KILL ID 1"), stage.wish(ONE)), (":1".to_owned(), Wish::Close));
+    assert_eq!((stage.ask(TWO, "CLIENT KILL ID 1"), stage.action(ONE)), (":1".to_owned(), ConnAction::Close));
 }
 
 #[test]

@@ -2,14 +2,9 @@
 //! The keys with the tag `{far}` are a group of their own.
 
 use bytes::Bytes;
-use gtstore_cluster::values::batch::{Held, Setting};
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::commands::{Stored, View};
-use gtstore_cluster::values::events::Classes;
-use gtstore_cluster::values::reply::{Fate, Reply};
-use gtstore_cluster::values::runs::{Batch, Commands, Draft, Run, Terms, decode_progress};
-use gtstore_ports::redis::run::{Done, Job, Outcome, Replies, Ticket};
-use gtstore_ports::redis::session::{Host, Options, Order, Sessions, Wish};
+use gtstore_node::Isolation;
+use gtstore_ports::redis::run::{Done, Job, JobId, Outcome, Replies};
+use gtstore_ports::redis::session::{ConnAction, Host, Options, Order, Sessions};
 use gtstore_protocol::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{
@@ -22,6 +17,12 @@ use gtstore_protocol::types::{
 use gtstore_protocol::wire::client::Action;
 use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder, Origin};
 use gtstore_protocol::wire::peer::WaitNote;
+use gtstore_values::batch::{Held, Setting};
+use gtstore_values::call::Call;
+use gtstore_values::commands::{Stored, View};
+use gtstore_values::events::Classes;
+use gtstore_values::reply::{Fate, Reply};
+use gtstore_values::runs::{Batch, Commands, Draft, Run, Terms, decode_progress};
 use std::collections::BTreeMap;
 
 pub const ONE: ConnId = ConnId(1);
@@ -30,7 +31,7 @@ const VALUE_BYTES: usize = VALUE_BYTES_MAX / 256;
 const BOUND: &str = "192.0.2.1:7379";
 
 /// Node 1 of three, which lead a sector each and one more. Node 3 is on another machine, with its port on loopback.
-struct Nodes(Table);
+struct Nodes(Table, Option<Isolation>);
 
 impl Nodes {
     fn new() -> Self {
@@ -44,7 +45,7 @@ impl Nodes {
         for (sector, id) in table.sectors.iter_mut().zip([1, 3, 2, 1]) {
             sector.slots = vec![Slot::Settled(NodeId(id))];
         }
-        Self(table)
+        Self(table, None)
     }
 }
 
@@ -54,6 +55,9 @@ impl Host for Nodes {
     }
     fn table(&self) -> Option<&Table> {
         Some(&self.0)
+    }
+    fn isolation(&self) -> Option<Isolation> {
+        self.1
     }
     fn leader(&self, shard: Shard) -> Option<NodeId> {
         self.0.sector(shard.1).holders(1).next()
@@ -91,11 +95,11 @@ pub struct Stage {
     now: Now,
     keys: BTreeMap<Bytes, Stored>,
     /// Jobs that are not finished, in the order of their start.
-    pub jobs: Vec<(Ticket, Job)>,
+    pub jobs: Vec<(JobId, Job)>,
     /// What the leaders of keys have been told.
     pub notes: Vec<WaitNote>,
-    /// What each connection was sent, and its latest wish.
-    pub sent: BTreeMap<ConnId, (Vec<u8>, Wish)>,
+    /// What each connection was sent, and the latest action for it.
+    pub sent: BTreeMap<ConnId, (Vec<u8>, ConnAction)>,
     pub is_backed_up: bool,
     /// The unsent bytes of the connections whose clients read nothing by themselves.
     pub unsent: BTreeMap<ConnId, usize>,
@@ -145,6 +149,11 @@ impl Stage {
         self.nodes.0.keyspaces.insert(KeyspaceId::FIRST_STRONG, keyspace);
     }
 
+    /// Has the node be apart from its cluster.
+    pub fn isolate(&mut self, why: Isolation) {
+        self.nodes.1 = Some(why);
+    }
+
     /// Gives a sector to another node.
     pub fn move_sector(&mut self, sector: usize, node: u32) {
         self.nodes.0.sectors[sector].slots = vec![Slot::Settled(NodeId(node))];
@@ -162,14 +171,14 @@ impl Stage {
             self.obey_orders();
             self.turn_count += 1;
             self.notes.extend(self.sessions.take_wait_notes().unwrap_or_default());
-            self.sessions.flush(|conn, out, wish| {
+            self.sessions.flush(|conn, out, action| {
                 let bytes = self.unsent.get_mut(&conn).map_or(0, |unsent| {
                     *unsent += out.len();
                     *unsent
                 });
-                let sent = self.sent.entry(conn).or_insert((Vec::new(), wish));
+                let sent = self.sent.entry(conn).or_insert((Vec::new(), action));
                 out.take(|bytes| sent.0.extend(bytes));
-                sent.1 = wish;
+                sent.1 = action;
                 Unsent { bytes, is_backed_up: self.is_backed_up }
             });
         }
@@ -216,14 +225,39 @@ impl Stage {
 
     /// Fails the first run of the oldest job.
     pub fn fail(&mut self, fate: Fate, text: &'static str) {
-        let (ticket, Job::Commands(_, commands)) = self.jobs.remove(0) else { return };
+        let (job_id, Job::Commands(_, commands)) = self.jobs.remove(0) else { return };
         let replies = Replies::Same(first_run(&commands).unwrap().count, fate.fixed_error(text));
-        self.sessions.finish(Done { ticket, outcome: Outcome::Commands(commands, replies) });
+        self.sessions.finish(Done { job_id, outcome: Outcome::Commands(commands, replies) });
+        self.turns();
+    }
+
+    /// Answers only the first command of the oldest job.
+    pub fn answer_first(&mut self, reply: Reply) {
+        let (job_id, Job::Commands(_, commands)) = self.jobs.remove(0) else { return };
+        self.sessions.finish(Done { job_id, outcome: Outcome::Commands(commands, Replies::Same(1, reply)) });
+        self.turns();
+    }
+
+    /// Answers the first command of the oldest job with a reply that must be its connection's last.
+    pub fn answer_as_last(&mut self, reply: Reply) {
+        let (job_id, job) = self.jobs.remove(0);
+        let outcome = match job {
+            Job::Commands(_, commands) => Outcome::Commands(commands, Replies::Same(1, reply)),
+            _ => Outcome::Reply(reply),
+        };
+        self.sessions.finish(Done { job_id, outcome: Outcome::Last(Box::new(outcome)) });
+        self.turns();
+    }
+
+    /// Ends the oldest job with this reply.
+    pub fn answer(&mut self, reply: Reply) {
+        let (job_id, _) = self.jobs.remove(0);
+        self.sessions.finish(Done { job_id, outcome: Outcome::Reply(reply) });
         self.turns();
     }
 
     pub fn finish(&mut self, at: usize) {
-        let (ticket, job) = self.jobs.remove(at);
+        let (job_id, job) = self.jobs.remove(at);
         let outcome = match job {
             Job::Commands(_, commands) => {
                 let alone = |stage: &mut Self| Replies::Same(1, stage.run(&commands.first_call().unwrap()));
@@ -241,10 +275,10 @@ impl Stage {
             Job::Script(..) => Outcome::Reply(Reply::Nil),
             Job::Watch(..) => Outcome::Watched(Vec::new()),
             Job::Exec(calls, _) => {
-                Outcome::Reply(Reply::Array(calls.iter().map(|(_, call)| self.run(call)).collect()))
+                Outcome::Reply(Reply::Array(calls.iter().map(|it| self.run(&it.call)).collect()))
             }
         };
-        self.sessions.finish(Done { ticket, outcome });
+        self.sessions.finish(Done { job_id, outcome });
         self.turns();
     }
 
@@ -306,7 +340,7 @@ impl Stage {
         self.heard(conn)
     }
 
-    pub fn wish(&self, conn: ConnId) -> Wish {
+    pub fn action(&self, conn: ConnId) -> ConnAction {
         self.sent[&conn].1
     }
 }

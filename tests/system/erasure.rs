@@ -7,7 +7,7 @@ use crate::http::addr_of;
 use crate::http::client::Http;
 use crate::redis::client::Client as Redis;
 use gtstore::client::{ErrorKind, Op, Store, StoreOptions, Transaction};
-use gtstore_cluster::limits::ERASURES_MAX;
+use gtstore_node::limits::ERASURES_MAX;
 use gtstore_protocol::ring::Durability;
 use serde_json::Value;
 use std::fs;

@@ -19,6 +19,7 @@ mod cli;
 mod common;
 mod copies;
 mod deploy;
+mod drill;
 mod encryption;
 mod erasure;
 mod faults;

@@ -4,6 +4,8 @@ use crate::common::cluster::Cluster;
 use crate::common::process::Server;
 use crate::common::secure::{complaint, gtstore, printed, text};
 use crate::common::{Stop, wait_out, wait_until};
+use crate::http::client::Http;
+use crate::http::{addr_of, http};
 use gtstore::client::{Store, StoreOptions, Target};
 use gtstore_protocol::ring::KeyspaceSettings;
 use gtstore_protocol::wire::client::ClientRequest;
@@ -272,8 +274,8 @@ fn three_empty_managers_found_one_cluster_which_becomes_secure_one_restart_at_a_
 fn the_history_passes_to_the_manager_that_takes_over() {
     let mut group = Group::of_three(Cluster::new(1, 1));
     let wait_for = |server: &mut Server, text: &str| {
-        let mut http = crate::http::http(server);
-        wait_until(text, || http.get("/v1/history/events").text().contains(text).then_some(()));
+        let mut web = http(server);
+        wait_until(text, || web.get("/v1/history/events").text().contains(text).then_some(()));
     };
     group.insist(1, &["keyspace", "create", "carts"]);
     wait_for(group.manager(2), "keyspace carts was created");
@@ -285,5 +287,66 @@ fn the_history_passes_to_the_manager_that_takes_over() {
         for text in ["keyspace carts was created", &takeover, "keyspace orders was created"] {
             wait_for(server, text);
         }
+    }
+}
+
+/// One field of each object in a JSON array.
+fn column(rows: &Value, field: &str) -> Vec<Value> {
+    rows.as_array().unwrap().iter().map(|row| row[field].clone()).collect()
+}
+
+#[test]
+fn the_command_line_and_http_agree_on_three_managers_and_a_dead_node() {
+    let mut group = Group::of_three(Cluster::mixed(2, 1));
+    let login = format!("Authorization: Bearer {}\r\n", printed(group.run(0, &["token", "create", "admin"])));
+    let mut ports: Vec<_> = (0..3).map(|at| addr_of(group.manager(at))).collect();
+    ports.push(addr_of(&mut group.cluster.nodes[0]));
+    // A client without a login that only the last manager knows of.
+    let mut anonymous = Http::to(&ports[2]);
+    wait_until("a put", || (anonymous.ask("PUT", "/v1/kv/k", "", b"v").status < 300).then_some(()));
+    let dead = group.cluster.nodes[1].addr();
+    group.cluster.nodes[1].kill();
+    group.cluster.settle();
+    let command = |at: usize, words: &[&str]| {
+        let output = group.run(at, &[words, &["-o", "json"]].concat());
+        (serde_json::from_slice::<Value>(&output.stdout).unwrap(), output.status.code())
+    };
+    let get = |at: usize, path: &str| Http::to(&ports[at]).ask("GET", path, &login, b"").json();
+
+    for at in 0..ports.len() {
+        // On a slow machine the connection would otherwise be closed as idle.
+        anonymous.get("/v1/kv/k");
+        // The ports show the same state once each has the token, and all agree on the acting manager.
+        let upgrade = wait_until("equal states of the upgrade", || {
+            Some(get(at, "/v1/cluster/upgrade"))
+                .filter(|seen| *seen == command(at % 3, &["cluster", "upgrade"]).0)
+        });
+        let addrs = column(&upgrade["servers"], "addr");
+        assert!(addrs.len() == 5 && (0..3).all(|at| addrs.contains(&group.addr(at).into())), "{upgrade}");
+        assert!(
+            upgrade["advice"].as_str().unwrap().contains(&format!("{dead} does not answer")),
+            "{upgrade}"
+        );
+
+        let ((listed, code), served) = (command(at % 3, &["clients"]), get(at, "/v1/activity/clients"));
+        assert_eq!((&listed["silent"], code), (&served["silent"], Some(4)));
+        assert_eq!(column(&served["silent"], "node").len(), 1, "{served}");
+        for report in [listed, served] {
+            let is_anonymous = |row: &Value| row["protocol"] == "http" && row["user"] == "(anonymous)";
+            assert!(report["clients"].as_array().unwrap().iter().any(is_anonymous), "{report}");
+        }
+    }
+
+    for at in 0..3 {
+        anonymous.get("/v1/kv/k");
+        // The command line has one row for all managers, and HTTP has a row for each.
+        for status in [command(at, &["security", "status"]).0, get(at, "/v1/access/status")] {
+            let lists = column(&status["servers"], "clients");
+            assert_eq!(lists.iter().filter(|list| list.is_null()).count(), 1, "the dead node: {status}");
+            let mut clients = lists.iter().filter_map(Value::as_array).flatten();
+            assert!(clients.any(|client| client["anonymous"] == true), "{status}");
+        }
+        let question = complaint(group.run(at, &["security", "close"]));
+        assert!(question.contains("127.0.0.1 (http): no login"), "{question}");
     }
 }

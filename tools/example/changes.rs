@@ -1,4 +1,4 @@
-//! Tells open pages that something has changed. One watch serves them all.
+//! Notifies open browser pages that something has changed. One watch serves them all.
 //!
 //! Every post and every follow changes a key that begins with `user_`. A page asks for a count of such changes that
 //! differs from the one it knows, and then loads its data again.
@@ -9,7 +9,8 @@ use std::time::Duration;
 
 /// How long a page waits for a change, which is less than the server's timeout.
 const WAIT: Duration = Duration::from_secs(10);
-/// Each waiting page holds a thread of the server, and most must stay for other requests.
+/// The maximum number of waiting pages. Each holds a thread of the server, and most threads must stay free for other
+/// requests.
 const WAITING_MAX: usize = 128;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -45,7 +46,8 @@ impl Changes {
         Ok(())
     }
 
-    /// The count, once it differs from `known` or the wait is over. `None` if too many wait.
+    /// Waits until the count of changes differs from `known` or `WAIT` has passed, and returns the count. Returns
+    /// `None` if too many pages are waiting already.
     pub fn after(&self, known: u64) -> Option<u64> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         if state.waiting >= WAITING_MAX {

@@ -9,8 +9,8 @@
 //! | `erasure_N_ids` | `user_13,post_59,`: what to erase. It names the user, so it is erased too, last |
 //! | `erasure_N` | the receipt, which names nobody |
 //!
-//! The user's id was also in `all_users` and in the lists of others, which stay. Their old values go all the same,
-//! because an erasure has each node rewrite its whole log.
+//! The user's id was also in `all_users` and in the lists of other users, and those keys are not erased. Their old
+//! values are removed anyway, because an erasure makes each node rewrite its whole log.
 
 use crate::network::{
     ALL_USERS, ERASURES, Network, Problem, author_of, delist, enlist, entries, followers_of, follows_of,
@@ -26,7 +26,7 @@ const WAITING_MAX: usize = 1000;
 const RECEIPT_TTL: Duration = Duration::from_secs(30 * 24 * 3600);
 const POLL: Duration = Duration::from_secs(1);
 
-/// What this process is doing. Only the page needs it, so it is not stored.
+/// The progress of the erasure that this process is working on. Only the page needs it, so it is not stored.
 struct Progress {
     erasure: String,
     doing: String,
@@ -59,7 +59,7 @@ pub fn begin(network: &Network, user: &str, erasure: &str) -> Result<(), Problem
             return Ok(false);
         }
         require(keys, user)?;
-        // Without a name the user can post no more, so these ids are all.
+        // Once its key is deleted the user cannot post any more, so this list of ids is complete.
         keys.delete(user);
         delist(keys, ALL_USERS, user)?;
         let posts = entries(keys.get(posts_of(user))?);
@@ -103,12 +103,13 @@ pub fn work(network: &Network) -> ! {
     }
 }
 
-/// Each step can be repeated, also by two processes at once.
+/// Carries out one erasure. Each step is idempotent, and safe for two processes to run at once.
 fn finish(network: &Network, erasure: &str) -> Result<(), Error> {
     if let [user, posts @ ..] = &network.list(&ids_of(erasure))?[..]
         && network.store.get(erasure)?.value().is_none()
     {
-        // `begin` may have been interrupted. An id that the prompt has used again since then is somebody else's.
+        // `begin` may have been interrupted, so the user is deleted again. An id that the shell has reused since then
+        // belongs to somebody else, and is not erased.
         let mut keys = Vec::new();
         if network.store.get(user)?.value().is_none() {
             network.delete_user(user)?;

@@ -77,11 +77,11 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &getopts::Matches) -> Result<(), Box<dyn std::error::Error>> {
-    // There is nothing to save. A request that is cut off was applied or not, and can be repeated.
+    // Exit at once on a signal, since there is no state to save. An interrupted request is atomic, and can be retried.
     for signal in [SIGTERM, SIGINT] {
         signal_hook::flag::register_conditional_shutdown(signal, 0, Arc::new(true.into()))?;
     }
-    // Each connection of a browser may need several to the cluster.
+    // Raise the limit on open files, since each connection of a browser may need several connections to the cluster.
     let files = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files })?;
 
@@ -115,7 +115,8 @@ fn run(args: &getopts::Matches) -> Result<(), Box<dyn std::error::Error>> {
     Ok(server.join()?)
 }
 
-/// Whether waiting cannot help. Nodes learn of a keyspace a moment after another program has made it.
+/// Whether an error is permanent. An unknown keyspace is not, because nodes learn of a keyspace only a moment after
+/// another program has created it.
 fn is_final(error: &Error) -> bool {
     matches!(error.kind, ErrorKind::Refused | ErrorKind::Usage)
         && error.reason != Some(Reason::UnknownKeyspace)

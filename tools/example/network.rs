@@ -25,15 +25,17 @@ use std::sync::{Mutex, PoisonError};
 pub const ALL_USERS: &str = "all_users";
 pub const ERASURES: &str = "erasures";
 const POST_CHARS_MAX: usize = 500;
-/// Entries of a list, which is one value and is read whole.
+/// The maximum number of entries in a list, which is stored as one value and read whole.
 pub const LIST_MAX: usize = 5000;
-/// A timeline reads [`TIMELINE_POSTS`] posts of each followed user.
+/// The maximum number of users that one may follow. A timeline reads [`TIMELINE_POSTS`] posts of each.
 const FOLLOWS_MAX: usize = 200;
 const TIMELINE_POSTS: usize = 30;
-/// Entries that one transaction takes from each of a user's three lists. It may have 128 keys, and a post has two.
+/// The number of entries that one transaction removes from each of a user's three lists. A transaction may have 128
+/// keys, and a post has two.
 const ENTRIES_AT_ONCE: usize = 30;
 
-/// Versions count up from 0 until the nodes have agreed on the time, as in a cluster's first second.
+/// A smaller stamp is not a time: versions count up from 0 until the nodes have agreed on the time, as in a cluster's
+/// first second.
 const TIME_MS_MIN: u64 = 1_000_000_000_000;
 
 /// Why something was not done.
@@ -41,9 +43,9 @@ const TIME_MS_MIN: u64 = 1_000_000_000_000;
 pub enum Problem {
     /// The input breaks a rule.
     Invalid(String),
-    /// What it names does not exist.
+    /// The user, post or erasure that the request names does not exist.
     Missing(String),
-    /// It does not fit what is stored: a name is taken, or a list is full.
+    /// The request conflicts with what is stored: a name is taken, or a list is full.
     Clash(String),
     /// The cluster has failed or refused.
     Store(Error),
@@ -59,7 +61,8 @@ impl From<Error> for Problem {
 pub struct Record {
     pub id: String,
     pub text: String,
-    /// About when it was written, in milliseconds since 1970. The prompt stores no time, so this is the version's.
+    /// About when the record was written, in milliseconds since 1970. The shell stores no time, so the version's stamp
+    /// is used.
     pub written_ms: Option<u64>,
 }
 
@@ -67,7 +70,7 @@ pub struct Record {
 pub struct ErasedIds(BTreeSet<String>);
 
 impl ErasedIds {
-    /// Fails for one of these ids: its erasure would delete whatever is stored there meanwhile.
+    /// Fails if `id` is being erased, because the erasure would delete whatever is stored under it meanwhile.
     pub fn refuse(&self, id: &str) -> Result<(), Problem> {
         if self.0.contains(id) {
             return Err(Problem::Clash(format!("The id {id} is being erased.")));
@@ -80,8 +83,9 @@ pub struct Network {
     pub store: SharedStore,
     pub changes: Changes,
     pub sign_ups: SignUps,
-    /// Held by every change of `all_users`. Without turns, a deletion would lose to each of a stream of sign-ups, which
-    /// have less to read. Only the transaction makes names unique: another copy of the program has its own turns.
+    /// Serialises this process's changes of `all_users`. Otherwise a deletion would keep losing conflicts to a stream
+    /// of sign-ups, which have less to read. Names are kept unique by the transaction and not by this mutex, since
+    /// another copy of the program has its own.
     all_users_turn: Mutex<()>,
 }
 
@@ -144,7 +148,7 @@ impl Network {
     }
 
     /// Deletes a user, its posts, and its id in every list. That may take several transactions. Each leaves the lists
-    /// right, and the user goes with the last, so a deletion that was interrupted can be repeated.
+    /// consistent, and only the last deletes the user's key, so an interrupted deletion can be repeated.
     pub fn delete_user(&self, user: &str) -> Result<(), Error> {
         let lists = [posts_of(user), follows_of(user), followers_of(user)];
         let part = |keys: &mut Draft<'_>| {
@@ -203,8 +207,9 @@ impl Network {
         Ok(records)
     }
 
-    /// Call it after reading an id's key: an erasure names an id before it deletes that. It reads outside the caller's
-    /// transaction, because a commit locks all keys that were read, and all posts would wait for `erasures` in turn.
+    /// Reads the ids that are being erased. Call it after reading an id's key, since an erasure lists an id before it
+    /// deletes the key. It reads outside the caller's transaction, because a commit locks all keys that were read, and
+    /// all posts would then queue for the lock on `erasures`.
     pub fn erased_ids(&self) -> Result<ErasedIds, Error> {
         let lists: Vec<_> = self.list(ERASURES)?.iter().map(|erasure| ids_of(erasure)).collect();
         Ok(ErasedIds(
@@ -217,7 +222,8 @@ impl Network {
         self.store.get(ALL_USERS).map(drop)
     }
 
-    /// Applies all writes of `work` or none. It runs again if a key that it has read changes meanwhile.
+    /// Runs `work` as a transaction, which applies all of its writes or none. `work` is run again if a key that it has
+    /// read changes meanwhile.
     pub fn change<T, E: From<Error>>(
         &self,
         work: impl FnMut(&mut Draft<'_>) -> Result<T, E>,
@@ -225,12 +231,13 @@ impl Network {
         self.store.with(|store| store.transact(work))
     }
 
-    /// A change that may write `all_users`. It waits for its turn.
+    /// Runs a transaction that may write `all_users`, one at a time in this process.
     pub fn change_all_users<T, E: From<Error>>(
         &self,
         work: impl FnMut(&mut Draft<'_>) -> Result<T, E>,
     ) -> Result<T, E> {
-        // Without a cluster, all fail here at once, not one after the other.
+        // Check before taking the mutex, so that without a cluster all callers fail together and not one after the
+        // other.
         self.check()?;
         let _turn = self.all_users_turn.lock().unwrap_or_else(PoisonError::into_inner);
         self.change(work)
@@ -281,12 +288,13 @@ pub fn check_text(what: &str, text: &str, chars_max: usize) -> Result<(), Proble
     Ok(())
 }
 
-/// Reading the user also makes the transaction run again if the user is deleted before its commit.
+/// Fails unless the user exists. The read also makes the transaction retry if the user is deleted before the commit.
 pub fn require(keys: &mut Draft<'_>, user: &str) -> Result<(), Problem> {
     keys.get(user)?.map(drop).ok_or_else(|| Problem::Missing(format!("There is no {user}.")))
 }
 
-/// Deletes an entry of a user's list of posts. A list that was written by hand may name what is not the user's.
+/// Deletes a post that is on a user's list. A list written by hand may name keys that are not this user's posts, and
+/// those are left alone.
 fn remove_post(keys: &mut Draft<'_>, user: &str, post: &str) -> Result<(), Error> {
     if is_id(post, "post") && keys.get(author_of(post))?.is_none_or(|author| author == user) {
         keys.delete(post);

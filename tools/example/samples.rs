@@ -6,7 +6,7 @@ use gtstore::client::{Comparison, Error, Op, Transaction};
 const USERS: [(&str, &str); 3] =
     [("user_1", "Otter (sample)"), ("user_2", "Heron (sample)"), ("user_3", "Badger (sample)")];
 
-/// Oldest first.
+/// The author and text of each sample post, oldest first.
 const POSTS: [(&str, &str); 6] = [
     ("user_3", "Dug a second exit today. One should never have a single point of failure."),
     ("user_2", "Stood in the river for four hours. Caught one fish. Would stand again."),

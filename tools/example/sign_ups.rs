@@ -8,7 +8,7 @@ use std::sync::mpsc::{self, Sender};
 use std::sync::{Condvar, Mutex, PoisonError};
 
 const NAME_CHARS_MAX: usize = 40;
-/// Sign-ups in one transaction, which may have 128 keys.
+/// The maximum number of sign-ups in one transaction, which may have 128 keys.
 const BATCH_MAX: usize = 32;
 
 /// The sign-ups that wait for [`work`].
@@ -40,11 +40,12 @@ impl SignUps {
     }
 }
 
-/// Adds a user, unless another has that name in any mix of capitals.
+/// Adds a user, unless another user has the same name, ignoring case.
 pub fn sign_up(network: &Network, user: &str, name: &str) -> Result<(), Problem> {
     let name = name.split_whitespace().collect::<Vec<_>>().join(" ");
     check_text("A name", &name, NAME_CHARS_MAX)?;
-    // A repeat need not wait. And without a cluster, all fail here at once, not one batch after the other.
+    // A repeated sign-up need not queue. This read also makes all callers fail together if the cluster is down, and not
+    // one batch after the other.
     if network.store.get(user)?.value().is_some_and(|stored| *stored == name) {
         return Ok(());
     }
@@ -53,7 +54,7 @@ pub fn sign_up(network: &Network, user: &str, name: &str) -> Result<(), Problem>
     result.recv().map_err(|_| Error::new(ErrorKind::Unknown, "The sign-up was interrupted."))?
 }
 
-/// Decides the waiting sign-ups, for ever.
+/// Processes the waiting sign-ups in batches, forever.
 pub fn work(network: &Network) -> ! {
     loop {
         let batch = network.sign_ups.next_batch();
@@ -61,19 +62,19 @@ pub fn work(network: &Network) -> ! {
             .change_all_users(|keys| decide(network, keys, &batch))
             .unwrap_or_else(|error| batch.iter().map(|_| Err(error.clone().into())).collect());
         for (sign_up, result) in batch.iter().zip(results) {
-            // The receiver is dropped only after this reply.
+            // The send cannot fail, since `sign_up` keeps the receiver until it has this reply.
             let _ = sign_up.reply.send(result);
         }
     }
 }
 
-/// Adds the users of a batch in their order. One that is refused writes nothing, and does not hinder the others.
+/// Adds the users of a batch in order. A refused sign-up writes nothing, and does not affect the others.
 fn decide(
     network: &Network,
     keys: &mut Draft<'_>,
     batch: &[SignUp],
 ) -> Result<Vec<Result<(), Problem>>, Error> {
-    // The prompt keeps no index of names, so all are read, pipelined and outside the transaction. The transaction
+    // The shell keeps no index of names, so all names are read, pipelined and outside the transaction. The transaction
     // reads `all_users` first. Adding or deleting a user changes that key, so the commit then fails and is retried.
     let listed: BTreeSet<_> = entries(keys.get(ALL_USERS)?).into_iter().collect();
     let ids: Vec<_> = listed.iter().chain(batch.iter().map(|sign_up| &sign_up.user)).cloned().collect();
@@ -84,7 +85,8 @@ fn decide(
         listed.iter().filter_map(|user| names.get(user)).map(|name| name.to_lowercase()).collect();
     let add = |SignUp { user, name, .. }: &SignUp| {
         erased.refuse(user)?;
-        // An id that is listed without a name would leave the list as it is, so the transaction must read its key.
+        // If the id is listed but has no name, a concurrent sign-up with it would not change `all_users`. So the
+        // transaction reads the user's key to detect that conflict.
         let stored = match names.get(user) {
             None if listed.contains(user) => keys.get(user)?,
             known => known.cloned().map(Bytes::from),

@@ -13,10 +13,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const BODY_BYTES_MAX: u64 = 16 * 1024;
-/// Further ones wait to be accepted.
+/// The maximum number of open connections. Further ones wait in the accept queue.
 const CONNECTIONS_MAX: usize = 512;
 const SILENCE_MAX: Duration = Duration::from_secs(15);
-/// The page runs no script but its own, and no other page may frame it.
+/// The Content-Security-Policy: the page runs only its own scripts, and no other page may frame it.
 const POLICY: &str = "default-src 'self'; img-src data:; frame-ancestors 'none'; form-action 'none'";
 
 /// Starts to serve. `hosts` are the names that browsers may use, besides `localhost` and IP addresses.
@@ -87,16 +87,17 @@ fn route(network: &Network, request: &mut Request<Body>) -> Result<Response<Body
     Ok(response(StatusCode::OK, "application/json", reply.to_string()))
 }
 
-/// Why a request may come from another site's page, if it may.
+/// Returns the reason to refuse a request that may come from another site's page, or `None` to serve it.
 fn refusal(request: &Request<Body>, hosts: &[String]) -> Option<&'static str> {
-    // Another site can point its own name at this address, and browsers then take this server for that site.
+    // Guards against DNS rebinding: another site can point its own name at this address, and browsers then take this
+    // server for that site.
     let host = request.uri().host().unwrap_or_default();
     let is_ours = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
         || hosts.iter().map(String::as_str).chain(["localhost"]).any(|name| name.eq_ignore_ascii_case(host));
     if !is_ours {
         return Some("This host name is not known here. Start the server with --http-host NAME.");
     }
-    // Browsers send JSON for another site only with the server's leave, which this one never gives.
+    // Guards against CSRF: browsers send JSON across sites only after a CORS preflight, which this server never allows.
     let kind = request.headers().get("content-type").map(HeaderValue::as_bytes).unwrap_or_default();
     (request.method() != "GET" && !kind.starts_with(b"application/json"))
         .then_some("Send JSON, with Content-Type: application/json.")
@@ -173,7 +174,7 @@ fn placed(network: &Network, records: &[Record], id: &str, text: &str) -> Result
     Ok(each.collect())
 }
 
-/// 503 means: send the same request again.
+/// Turns a problem into an HTTP response. Status 503 tells the client to send the same request again.
 fn explain(problem: Problem) -> Response<Body> {
     match problem {
         Problem::Invalid(text) => failure(StatusCode::BAD_REQUEST, &text),
@@ -195,8 +196,8 @@ fn failure(status: StatusCode, text: &str) -> Response<Body> {
 fn response(status: StatusCode, kind: &'static str, body: impl Into<Body>) -> Response<Body> {
     let mut response = Response::new(body.into());
     *response.status_mut() = status;
-    // The client is to close the connection, and oxhttp drops `Connection: close`. To an idle one it sends a 500 after
-    // `SILENCE_MAX`, which a browser can take for the response to its next request.
+    // HTTP/1.0 makes the client close the connection; oxhttp would drop a `Connection: close` header. On a connection
+    // left idle for `SILENCE_MAX`, oxhttp sends a 500, which a browser can take for the response to its next request.
     *response.version_mut() = Version::HTTP_10;
     for (name, value) in [
         ("content-type", kind),

@@ -1,7 +1,7 @@
 //! The runs of a backup. Each part of an input is a block's kind and content, and each head begins another run.
 
 use crate::input::{length, part, parts};
-use gtstore_backup::{Chain, Entry, Error, Head, SavedKeyspace, Saving, Value, summarize};
+use gtstore_backup::{Chain, Entry, Error, Gaps, Head, SavedKeyspace, Saving, Value, summarize};
 use gtstore_protocol::ring::{KeyspaceLimits, KeyspaceSettings};
 use gtstore_protocol::types::{ClusterId, KeyspaceId, NodeId, WallMs};
 use gtstore_protocol::wire::client::TransactionId;
@@ -10,7 +10,7 @@ use std::hint::black_box;
 use std::io::Cursor;
 use twox_hash::XxHash3_64;
 
-const SIGNATURE: &[u8] = b"GTSTORE-BACKUP\n\x01";
+const SIGNATURE: &[u8] = b"GTSTORE-BACKUP\n";
 /// Bytes that are no block.
 const RAW: u8 = 0;
 const HEAD: u8 = 1;
@@ -66,7 +66,9 @@ fn runs(input: &[u8]) -> Vec<Vec<u8>> {
     let (mut runs, mut run, mut checksum) = (Vec::new(), Vec::new(), 0);
     for (kind, content) in parts(input) {
         if kind == HEAD {
-            runs.push(std::mem::replace(&mut run, SIGNATURE.to_vec()));
+            // The second run of a chain, and every other one after it, has hashed deletes.
+            let format = 1 + runs.len() as u8 % 2;
+            runs.push(std::mem::replace(&mut run, [SIGNATURE, &[format]].concat()));
             checksum = 0;
         }
         let (kind, plain_bytes, stored) = match (kind, content.split_first_chunk()) {
@@ -97,7 +99,7 @@ fn save(head: &Head, entries: &[Entry]) -> Vec<u8> {
     let mut run = Vec::new();
     let saved = Saving::<&[u8], _>::new((&mut run, "run"), head, None).and_then(|mut saving| {
         entries.iter().try_for_each(|entry| saving.add(entry))?;
-        saving.finish([NodeId(1)])
+        saving.finish([NodeId(1)], Gaps::default())
     });
     saved.expect("memory takes every write");
     run

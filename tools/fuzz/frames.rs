@@ -2,8 +2,8 @@
 
 use crate::input::{crc, length, part, parts, pieces, summed};
 use bytes::Bytes;
-use gtstore_cluster::access::sync::{ToManager, ToNode};
-use gtstore_cluster::manager::group::messages::GroupMessage;
+use gtstore_access::sync::{ToManager, ToNode};
+use gtstore_manager::group::messages::GroupMessage;
 use gtstore_ports::history::entry::HistoryMessage;
 use gtstore_protocol::limits::PEER_BODY_BYTES_MAX;
 use gtstore_protocol::ring::{KeyspaceLimits, Level, Revision, Table};

@@ -6,10 +6,10 @@ mod grammar;
 
 use crate::input::pieces;
 use bytes::Bytes;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::Reply;
 use gtstore_ports::redis::resp::{Decoder, Fault, Protocol, encode};
 use gtstore_protocol::wire::codec::Writer;
+use gtstore_values::call::Call;
+use gtstore_values::reply::Reply;
 use std::hint::black_box;
 
 /// The commands of the differential test. They are inline, so that a mutation needs to fit no length.

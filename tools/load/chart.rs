@@ -48,7 +48,7 @@ pub struct Bar {
     pub value: f64,
     /// The text after the bar.
     pub label: String,
-    /// Which of the series it belongs to.
+    /// The index of the series that the bar belongs to.
     pub series: usize,
 }
 

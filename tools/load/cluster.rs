@@ -23,7 +23,7 @@ const TABLE: RequestId = RequestId(2);
 pub struct Cluster {
     /// Nodes that a client may connect to, with their addresses.
     pub contacts: Vec<(NodeId, String)>,
-    /// Owners of keys.
+    /// The cluster's table, which gives the owners of keys.
     pub table: Table,
 }
 
@@ -31,7 +31,7 @@ impl Cluster {
     /// The settings of the keyspace asked for.
     ///
     /// # Errors
-    /// The cluster cannot serve it, or not with the quorums asked for.
+    /// The cluster cannot serve the keyspace, or not with the quorums asked for.
     pub fn keyspace(&self, settings: &Settings) -> Result<KeyspaceSettings, Failure> {
         let Some((id, keyspace)) = self.table.keyspace(&settings.keyspace) else {
             return Err(Failure::Usage(format!(
@@ -130,7 +130,7 @@ fn ask_on(net: &mut Net, conn: ConnId) -> Result<Cluster, String> {
                 | NetEvent::Connected { .. }
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
-                | NetEvent::Door(_)
+                | NetEvent::Authenticator(_)
                 | NetEvent::Drained { .. }
                 | NetEvent::Woken => {}
             }

@@ -9,7 +9,8 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::process::ExitCode;
 
-/// Largest file that is read, in bytes. A result has about 80 for each second of its run, so this allows for two days.
+/// Largest file that is read, in bytes. A result has about 80 bytes for each second of its run, so this allows for two
+/// days.
 const RESULT_BYTES_MAX: u64 = 16 << 20;
 
 const HELP: &str = "\

@@ -49,7 +49,7 @@ impl Data {
 
     /// The key of this number.
     pub fn key(&mut self, number: u64) -> Bytes {
-        // With room for its value: the buffer cannot be reused while this key lies in it.
+        // Reserve room for the key's value too, because the buffer cannot be reused while this key lies in it.
         if self.buffer.capacity() < self.prefix.len() + DIGITS_MAX + HEAD_BYTES + self.filler.len() {
             self.buffer.reserve(BUFFER_BYTES + self.filler.len());
         }
@@ -59,7 +59,7 @@ impl Data {
         self.buffer.split().freeze()
     }
 
-    /// A value of this key and this size, unlike that of any other `write`.
+    /// Generates a value of this size for this key. Each write number gives a different value.
     pub fn value(&mut self, key: &[u8], write: u64, value_bytes: usize) -> Bytes {
         self.buffer.put_bytes(0, value_bytes.min(SUM_BYTES));
         let number = write.to_le_bytes();

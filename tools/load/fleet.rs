@@ -29,10 +29,10 @@ pub struct Fleet {
 struct Link {
     /// Index into `targets`.
     target: usize,
-    /// The client id in its Hello.
+    /// The client id that this connection sends in its Hello.
     client: ClientId,
     state: State,
-    /// When it last received a reply.
+    /// When the connection last received a reply.
     heard: Instant,
     /// How long to wait after the next failure.
     backoff_ms: u64,

@@ -1,10 +1,12 @@
 //! Random numbers and key distributions.
 
+use gtstore_protocol::splitmix::{SplitMix, mix};
+
 /// Exponent of the zipfian choice, as YCSB has it: the key of rank k is asked in proportion to
 /// 1 / k^0.99.
 const EXPONENT: f64 = 0.99;
-/// Ranks of the zipfian choice, whatever the number of keys, as in YCSB's `ScrambledZipfianGenerator`. The first gets
-/// 3.8 % of the requests.
+/// The number of ranks of the zipfian distribution. It is independent of the number of keys, as in YCSB's
+/// `ScrambledZipfianGenerator`. The first rank gets 3.8 % of the requests.
 const SCRAMBLED_RANKS: u64 = 10_000_000_000;
 
 /// A key distribution.
@@ -34,32 +36,24 @@ impl Spread {
     }
 }
 
-/// Pseudo-random numbers: SplitMix64 (Steele, Lea, Flood, "Fast splittable pseudorandom number
-/// generators", 2014).
+/// Pseudo-random numbers.
 #[derive(Debug)]
-pub struct Chance(pub u64);
+pub struct Chance(SplitMix);
 
 impl Chance {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        mixed(self.0)
+    pub fn new(seed: u64) -> Self {
+        Self(SplitMix(seed))
     }
 
     /// A number in `0.0..1.0`.
     pub fn fraction(&mut self) -> f64 {
-        (self.next() >> 11) as f64 / (1_u64 << 53) as f64
+        (self.0.draw() >> 11) as f64 / (1_u64 << 53) as f64
     }
 
     /// A number in `0..end`.
     pub fn below(&mut self, end: u64) -> u64 {
-        scaled(self.next(), end)
+        scaled(self.0.draw(), end)
     }
-}
-
-fn mixed(number: u64) -> u64 {
-    let mixed = (number ^ number >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-    let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
-    mixed ^ mixed >> 31
 }
 
 /// Scales a `u64` to `0..end`, with a bias of at most `end` / 2^64.
@@ -91,7 +85,7 @@ impl Chooser {
             Spread::Uniform => chance.below(keys),
             // Ranks are scattered by a hash, as in YCSB, so several map to one key. They cover only the initial
             // keys, or every insert would move them all.
-            Spread::Zipfian => scaled(mixed(self.ranks.next(chance)), self.initial),
+            Spread::Zipfian => scaled(mix(self.ranks.next(chance)), self.initial),
             Spread::Latest => {
                 if keys != self.ranks.count {
                     self.ranks = Ranks::new(keys);
@@ -156,7 +150,7 @@ mod tests {
 
     /// How often each of `keys` keys is chosen.
     fn counts(spread: Spread, keys: u64, rounds: u64) -> Vec<u64> {
-        let (mut chance, mut chooser) = (Chance(1), Chooser::new(spread, keys));
+        let (mut chance, mut chooser) = (Chance::new(1), Chooser::new(spread, keys));
         let mut counts = vec![0; keys as usize];
         (0..rounds).for_each(|_| counts[chooser.next(&mut chance, keys) as usize] += 1);
         counts
@@ -172,7 +166,7 @@ mod tests {
     #[test]
     fn ranks_fall_as_zipf_says() {
         for keys in [1, 2, 10, 1000] {
-            let (ranks, mut chance) = (Ranks::new(keys), Chance(7));
+            let (ranks, mut chance) = (Ranks::new(keys), Chance::new(7));
             let sum: f64 = (1..=keys).map(|rank| weight(rank as f64)).sum();
             let mut counts = vec![0; keys as usize + 1];
             (0..200_000).for_each(|_| counts[ranks.next(&mut chance) as usize] += 1);
@@ -192,7 +186,7 @@ mod tests {
     fn the_latest_keys_are_asked_most_and_follow_the_inserts() {
         let all = counts(Spread::Latest, 1000, 10_000);
         assert!(all[999] > all[998] && all[998] > all[900] && all[999] > 1000, "{:?}", &all[990..]);
-        let (mut chance, mut chooser) = (Chance(1), Chooser::new(Spread::Latest, 10));
+        let (mut chance, mut chooser) = (Chance::new(1), Chooser::new(Spread::Latest, 10));
         let grown = (0..1000).filter(|_| chooser.next(&mut chance, 5000) >= 4990).count();
         assert!(grown > 200, "{grown}");
     }

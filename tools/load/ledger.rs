@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The outcomes of the writes so far.
 #[derive(Debug, Default)]
 pub struct Ledger {
-    /// By key: the smallest number that its value can have.
+    /// For each key, the smallest write number that its value may have.
     least: BTreeMap<u64, u64>,
     /// Writes whose outcome is not known. They may be applied at any time, or never.
     unsure: BTreeSet<u64>,

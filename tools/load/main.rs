@@ -36,6 +36,7 @@ use workload::Work;
 const ENDED_AT_ONCE: i32 = 130;
 
 fn main() -> ExitCode {
+    process::end_at_signals();
     gtstore_server::logging::start_unqueued("warn");
     let args = args::of_process();
     if let [first, files @ ..] = args.as_slice()
@@ -142,6 +143,7 @@ fn stop_flag() -> io::Result<Arc<AtomicBool>> {
         // Order matters: the first signal must test the flag before setting it.
         flag::register_conditional_shutdown(signal, ENDED_AT_ONCE, Arc::clone(&stop))?;
         flag::register(signal, Arc::clone(&stop))?;
+        process::take_over(&[signal]);
     }
     Ok(stop)
 }

@@ -80,10 +80,12 @@ impl Trouble {
     /// Classifies a refusal of an operation of this kind.
     pub fn of(kind: OpKind, reason: Rejection) -> Self {
         match (reason, kind) {
-            (Rejection::NoQuorum, _) => Trouble::NoQuorum,
+            (Rejection::NoQuorum | Rejection::MajorityLost, _) => Trouble::NoQuorum,
             (Rejection::Unconfirmed, kind) if kind.writes() => Trouble::Unknown,
             (Rejection::Unconfirmed | Rejection::Expired, _) => Trouble::Timeout,
-            (Rejection::Overloaded | Rejection::Contended | Rejection::OverLimit, _) => Trouble::Overloaded,
+            (Rejection::Overloaded | Rejection::Contended | Rejection::Sealed | Rejection::OverLimit, _) => {
+                Trouble::Overloaded
+            }
             (Rejection::NotServing { .. }, _) => Trouble::NotServing,
             (Rejection::NotOwner(_), _) => Trouble::NotOwner,
             (Rejection::Stopping, _) => Trouble::Stopping,
@@ -190,7 +192,7 @@ pub struct Stats {
     began: Instant,
     /// The end of the duration or the last success, whichever is later.
     ended: Instant,
-    /// Indexed like [`OpKind::ALL`].
+    /// The latencies of each kind of operation, indexed like [`OpKind::ALL`].
     times: Vec<Times>,
     /// Latency of all kinds of operation. Samples since the last progress line are still in `lately`.
     pub all: Histogram<u64>,
@@ -209,7 +211,7 @@ pub struct Stats {
     pub cpu_us: u64,
     /// Total elapsed time, in microseconds.
     took_us: u64,
-    /// Indexed by [`Trouble`].
+    /// The counts of each kind of error, indexed by [`Trouble`].
     troubles: [Count; Trouble::ALL.len()],
 }
 

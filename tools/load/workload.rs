@@ -116,7 +116,7 @@ pub struct Workload {
     work: Work,
     chance: Chance,
     mix: Mix,
-    /// The keys of each operation of the mix, if those are transactions.
+    /// How many keys each operation of the mix has, if the operations are transactions.
     txn_keys: Option<u32>,
     chooser: Chooser,
     /// Smallest and largest size of a value.
@@ -134,7 +134,7 @@ impl Workload {
     pub fn new(seed: u64, mix: Mix, spread: Spread, keys: u64, value_bytes: (usize, usize)) -> Self {
         Self {
             work: Work::Mix,
-            chance: Chance(seed),
+            chance: Chance::new(seed),
             mix,
             txn_keys: None,
             chooser: Chooser::new(spread, keys),

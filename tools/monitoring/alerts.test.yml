@@ -487,3 +487,114 @@ tests:
         expr: *firing
         exp_samples: [{labels: '{alertname="GTStoreDiskStalled",gtstore_cluster="a"}', value: 1}]
       - {eval_time: 4m, expr: *firing, exp_samples: []}
+
+  - name: the managers that are left have no majority
+    interval: 1m
+    input_series:
+      - {series: 'gtstore_cluster_info{job="kv",instance="a0",gtstore_cluster="a",gtstore_node="manager"}', values: '1x12'}
+      - {series: 'gtstore_manager_acting{job="kv",instance="a0"}', values: '1 1 0x3 1x5'}
+    promql_expr_test:
+      - {eval_time: 3m, expr: *firing, exp_samples: []}
+      - eval_time: 4m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreNoManager",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+
+  - name: only the nodes say that the manager is down
+    interval: 1m
+    input_series:
+      - {series: 'gtstore_cluster_info{job="kv",instance="a1",gtstore_cluster="a",gtstore_node="1"}', values: '1x12'}
+      - {series: 'gtstore_findings{job="kv",instance="a1",kind="manager"}', values: '_ _ 1x3 stale'}
+    promql_expr_test:
+      - {eval_time: 3m, expr: *firing, exp_samples: []}
+      - eval_time: 4m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreNoManager",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+
+  - name: a standby manager runs, and does not vote
+    interval: 1m
+    input_series:
+      - {series: 'gtstore_cluster_info{job="kv",instance="a0",gtstore_cluster="a",gtstore_node="manager"}', values: '1x15'}
+      - {series: 'gtstore_manager_acting{job="kv",instance="a0"}', values: '1x15'}
+      - {series: 'gtstore_managers{job="kv",instance="a0"}', values: '3x15'}
+      - {series: 'gtstore_managers_voting{job="kv",instance="a0"}', values: '3 3 2x6 3x5'}
+    promql_expr_test:
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+      - eval_time: 7m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreManagerNotVoting",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 9m, expr: *firing, exp_samples: []}
+
+  - name: the nightly backup fails once, beside a node that has missed earlier ones
+    interval: 1m
+    input_series:
+      - {series: 'gtstore_cluster_info{job="kv",instance="a1",gtstore_cluster="a",gtstore_node="1"}', values: '1x20'}
+      - {series: 'gtstore_cluster_info{job="kv",instance="a2",gtstore_cluster="a",gtstore_node="2"}', values: '1x20'}
+      - {series: 'gtstore_backup_age_seconds{job="kv",instance="a1"}', values: '107940+60x9 5+60x10'}
+      - {series: 'gtstore_backup_age_seconds{job="kv",instance="a2"}', values: '900000+60x20'}
+    promql_expr_test:
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+      - eval_time: 7m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreBackupOld",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 10m, expr: *firing, exp_samples: []}
+
+  - name: a cluster gets its first backup on its second day
+    interval: 2m
+    input_series:
+      - {series: 'gtstore_cluster_info{job="kv",instance="a1",gtstore_cluster="a",gtstore_node="1"}', values: '1x920'}
+      - {series: 'gtstore_backup_age_seconds{job="kv",instance="a1"}', values: '_x910 5+120x9'}
+    promql_expr_test:
+      - {eval_time: 29h, expr: *firing, exp_samples: []}
+      - eval_time: 30h
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreNoBackup",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 30h30m, expr: *firing, exp_samples: []}
+
+  - name: a mirror falls behind, while a second one waits
+    interval: 1m
+    input_series:
+      - {series: 'gtstore_mirror_lag_seconds{job="carts",instance="m1"}', values: '1 1 70+60x6 1x5'}
+      - {series: 'gtstore_mirror_lag_seconds{job="carts",instance="m2"}', values: 'Inf+0x14'}
+    promql_expr_test:
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+      - eval_time: 7m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreMirrorLags"}', value: 1}]
+      - {eval_time: 9m, expr: *firing, exp_samples: []}
+
+  - name: a mirror exits
+    interval: 1m
+    input_series:
+      - {series: 'gtstore_mirror_lag_seconds{job="carts",instance="m1"}', values: '1 1 stale _x18 1x3'}
+      - {series: 'up{job="carts",instance="m1"}', values: '1 1 0x18 1x3'}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - eval_time: 20m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreMirrorDown"}', value: 1}]
+      - {eval_time: 21m, expr: *firing, exp_samples: []}
+
+  - name: a mirror has never answered
+    interval: 1m
+    input_series:
+      - {series: 'up{job="gtstore-mirror-carts",instance="m1"}', values: '0x3 1x3'}
+    promql_expr_test:
+      - {eval_time: 0m, expr: *firing, exp_samples: []}
+      - eval_time: 1m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreMirrorDown"}', value: 1}]
+      - {eval_time: 4m, expr: *firing, exp_samples: []}
+
+  - name: a sync keyspace loses a majority, and an operator accepts that
+    interval: 1m
+    input_series:
+      - {series: 'gtstore_cluster_info{job="kv",instance="a1",gtstore_cluster="a",gtstore_node="1"}', values: '1x12'}
+      - {series: 'gtstore_findings{job="kv",instance="a1",kind="majority_lost"}', values: '_ _ 1x3 stale'}
+    promql_expr_test:
+      - {eval_time: 1m, expr: *firing, exp_samples: []}
+      - eval_time: 2m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreMajorityLost",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 6m, expr: *firing, exp_samples: []}

@@ -123,6 +123,77 @@ groups:
           summary: "{{ $labels.instance }} drops lines of its log"
           description: "Its standard error is not read fast enough. Requests are not delayed."
 
+      # Managers. If all are down, only the nodes can say so.
+      - alert: GTStoreNoManager
+        expr: |
+          group by (gtstore_cluster) (
+            (gtstore_manager_acting or gtstore_findings{kind="manager"})
+            * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          )
+          unless max by (gtstore_cluster) (
+            gtstore_manager_acting * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          ) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "No manager acts"
+          description: "Reads and writes go on, but no node can be replaced and no certificate renewed. See 'gtstore health'."
+      - alert: GTStoreManagerNotVoting
+        expr: |
+          min by (gtstore_cluster) (
+            (gtstore_managers - gtstore_managers_voting)
+            * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          ) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} of the managers cannot vote"
+          description: "The next failure may leave none that acts. 'gtstore health' names them, and says why."
+
+      # Backups. A partial run does not count. A node that was away knows only an older run, so the youngest age counts.
+      - alert: GTStoreBackupOld
+        expr: |
+          min by (gtstore_cluster) (
+            gtstore_backup_age_seconds * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          ) > 30 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last complete backup is {{ $value | humanizeDuration }} old"
+          description: "The job fails, does not run, or saves only partial runs. See 'journalctl -u gtstore-backup'."
+      - alert: GTStoreNoBackup
+        expr: |
+          group by (gtstore_cluster) (gtstore_cluster_info{gtstore_node!~"manager|"})
+          unless group by (gtstore_cluster) (
+            gtstore_backup_age_seconds * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          )
+        for: 30h
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster has never had a complete backup"
+          description: "Enable gtstore-backup.timer, or see why it fails. Silence this for a cluster that needs no backup."
+
+      # Mirrors. The processes that stand in for each other share a job, and the one that copies has the least lag.
+      - record: gtstore:mirror
+        expr: |
+          group by (job, instance) (gtstore_mirror_lag_seconds)
+          or on (job, instance) (gtstore:mirror and on (job, instance) up == 0)
+          or on (job, instance) group by (job, instance) (up{job=~"gtstore-mirror.*"})
+      - alert: GTStoreMirrorDown
+        expr: (up == 0) * on (job, instance) gtstore:mirror
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.instance }} of {{ $labels.job }} does not answer"
+          description: "Unless a second one has taken over, the standby falls behind. Its log says why it has exited."
+      - alert: GTStoreMirrorLags
+        expr: min without (instance) (gtstore_mirror_lag_seconds) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The copy of {{ $labels.job }} is over a minute behind, or not complete yet"
+          description: "A switch-over now would lose those writes. The mirror's log says what it waits for."
+
       # Service. A process that is cut off sees no quorum anywhere, so the most hopeful view counts.
       - alert: GTStoreNotServing
         expr: |
@@ -144,6 +215,15 @@ groups:
         annotations:
           summary: "{{ $value }} sectors cannot be read or written"
           description: "Too few of their owners are up: start those that are down, see 'gtstore health'."
+      - alert: GTStoreMajorityLost
+        expr: |
+          group by (gtstore_cluster) (
+            gtstore_findings{kind="majority_lost"} * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          )
+        labels: {severity: critical}
+        annotations:
+          summary: "A sync keyspace refuses keys, because most of their copies were lost"
+          description: "That lasts until you accept the loss. 'gtstore health' names the keyspace and the command."
       - alert: GTStoreNoMajority
         expr: |
           min by (gtstore_cluster) (

@@ -110,6 +110,8 @@ done
 
 step "the nightly backup"
 on db2 'systemctl start gtstore-backup; gtstore backup verify /var/lib/gtstore-backup/runs'
+on db2 'gtstore backup list /var/lib/gtstore-backup/runs | grep "and users"'
+on db2 'journalctl -u gtstore-backup | grep "has the certificate of the user nightly"'
 on db1 "$admin health | grep 'The last backup'"
 
 step "a rolling restart, a reload, a crash, an upgrade and a reboot"

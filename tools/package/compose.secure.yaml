@@ -11,6 +11,8 @@ x-once: &once
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   healthcheck: {disable: true}
+  # A shell that is the first process ignores SIGTERM.
+  init: true
 
 x-secure-node: &node
   depends_on:

@@ -1,11 +1,11 @@
-//! Starts the state machines of simulated processes as the shell would, and checks that the cluster has formed.
+//! Starts the state machines of simulated processes as the real servers would, and checks that the cluster has formed.
 
 use super::process::{LinkKey, ProcId, Process, Running};
 use super::swarm::Setup;
 use super::world::{MANAGER, World};
-use gtstore_cluster::node::{self, Node};
 use gtstore_engine::LogWriter;
 use gtstore_engine::testing::Rng;
+use gtstore_node::{self as node, Node};
 use gtstore_protocol::client::{self, Client, Routing};
 use gtstore_protocol::limits::COMPARE_EVERY_MS;
 use gtstore_protocol::ring::MemberState;
@@ -26,7 +26,7 @@ fn open_node(process: &mut Process, setup: Setup, fresh: u128) -> Result<Running
         leave_on_stop: false,
         transfer_bytes_per_second: 0,
         cache_bytes: tuning.cache_bytes,
-        classes: gtstore_cluster::values::events::Classes::default(),
+        classes: gtstore_values::events::Classes::default(),
         page_bytes: tuning.page_bytes,
         runs_scripts: true,
         script_clock: None,
@@ -55,7 +55,8 @@ fn open_node(process: &mut Process, setup: Setup, fresh: u128) -> Result<Running
 }
 
 impl World {
-    /// Opens the manager or a node on its process's disk. `fresh` stands for the system's randomness.
+    /// Opens the manager or a node on its process's disk. `fresh` is the random number that the real process would get
+    /// from the system.
     pub(super) fn open(&mut self, proc: ProcId, fresh: u128) -> Result<Running, String> {
         self.found_at_old_level(proc, fresh)?;
         self.choose_release(proc);
@@ -97,7 +98,7 @@ impl World {
         names.iter().map(|name| self.add_client(&format!("{role} of {name}"), name, ttl_ms, rng)).collect()
     }
 
-    /// Starts a client that first asks this server.
+    /// Starts a client that has `server` as its only seed.
     pub(super) fn add_client(&mut self, name: &str, server: &str, ttl_ms: u32, rng: &mut Rng) -> ProcId {
         let proc = self.add(name);
         self.start_client(proc, server, Routing::Forwarder, ttl_ms, rng.any());
@@ -126,6 +127,7 @@ impl World {
         let (name, life) = (process.name.clone(), process.life);
         self.note(|| format!("{name} starts, life {life}"));
         if self.node(proc).is_some() {
+            self.open_ports(proc);
             self.want_link(proc, LinkKey::Manager, "manager");
             self.tell_node(proc, node::io::Input::Tick);
         }

@@ -12,7 +12,7 @@ const ATTEMPT_US: u64 = 10_000_000;
 
 /// Returns a description of every violated guarantee.
 ///
-/// `spaces` are the keyspaces with their ids. `off` has the periods in which clocks were hours off.
+/// `spaces` are the keyspaces with their ids. `off` has the periods in which clocks were wrong by hours.
 pub(super) fn check(
     history: &[Op],
     spaces: &[(Space, KeyspaceId)],
@@ -98,7 +98,7 @@ impl Judge<'_> {
         if self.is_stored_once(write) { write.end_us } else { write.start_us.saturating_add(ATTEMPT_US) }
     }
 
-    /// Whether a clock was hours off during the write, which set the expiry, or during the read.
+    /// Whether a clock was wrong by hours during the write, which set the expiry, or during the read.
     fn is_end_unsure(&self, write: &Op, read: &Op) -> bool {
         let were_off = |from_us, until_us| self.off.is_some_and(|clocks| clocks.were_off(from_us, until_us));
         were_off(write.start_us, self.done_us(write)) || were_off(read.start_us, read.end_us)
@@ -147,8 +147,8 @@ impl Judge<'_> {
             }
         }
         // "Not found" needs enough owners to overlap every write that owners acknowledged, whichever other nodes were
-        // asked. An owner that knows it lost writes does not vouch for absence, but a tombstone it received since may
-        // be older than those writes.
+        // asked. An owner that knows it lost writes does not confirm that a key is absent, but a tombstone it received
+        // since may be older than those writes.
         let is_there = |dot: Dot| !self.seen.is_reaped(self.id, &self.key, dot, read.end_us);
         let may_be_older = |write: &Op| !context.is_empty() && self.is_forgotten_since(write.start_us);
         let mut missed = self.acknowledged_before(read).filter(|(write, dot)| {
@@ -164,9 +164,10 @@ impl Judge<'_> {
         }
     }
 
-    /// Whether a write was reaped before a read. Restoring a key's only copy brings it back, as a backup should.
-    /// So does a read with R = 1 from a restored node that has not reached a peer yet, and one that only nodes
-    /// answer that do not know yet that they were excluded.
+    /// Whether a write's tombstone was removed before a read, so that the write must not be returned. There are three
+    /// exceptions. Restoring a key's only copy brings the write back, as a backup should. So does a read with R = 1
+    /// from a restored node that has not reached a peer yet. And so does a read that is answered only by nodes that do
+    /// not know yet that tombstones were removed without them.
     fn must_stay_gone(&self, dot: Dot, read: &Op) -> bool {
         if self.seen.absences.unaware_during(read.start_us, read.end_us) >= usize::from(read.needed).max(1) {
             return false;
@@ -190,7 +191,8 @@ impl Judge<'_> {
             if self.must_stay_gone(*dot, read) {
                 broken.push(self.say(read, &format!("value {value:?} ({dot}) is back from the dead")));
             }
-            // Only the vector counts: a separately named dot survives if the coordinator had not seen it.
+            // Only the version vector of a write's context counts. The context may also name the client's own last
+            // write, but that survives if the coordinator had not seen it.
             let replaced = self.known_to(read).find(|(write, _)| write.given.vector.covers(*dot));
             if let Some((write, by)) = replaced {
                 let what =

@@ -17,16 +17,16 @@ pub(super) struct Climate {
     pub(super) ordered: bool,
     /// Range of sync latency, in microseconds.
     pub(super) sync_us: (u64, u64),
-    /// Longest turn of a loop.
+    /// The longest that one turn of an event loop takes, in microseconds.
     pub(super) turn_us_max: u64,
     /// Disk requests in a thousand that are interrupted by a power loss.
     pub(super) crash_per_mille: u64,
-    /// Wall clocks are wrong by at most this.
+    /// The largest error of a wall clock, in milliseconds.
     pub(super) clock_skew_ms: u64,
 }
 
 impl Climate {
-    /// Nothing is lost and little is slow.
+    /// Fair conditions: no message is lost, duplicated or reordered, and latencies are low.
     pub(super) const FAIR: Climate = Climate {
         latency_us: (50, 400),
         slow_per_mille: 0,

@@ -22,7 +22,7 @@ pub(super) struct Clocks {
     rng: Rng,
     /// The one node whose clock may stay wrong long enough for it to discard values as expired.
     pub(super) loser: Option<ProcId>,
-    /// Time after which a node trusts its clock.
+    /// How long a clock must stay wrong before its node trusts it.
     believed_after_us: u64,
     /// The wrong clocks, with their offsets in milliseconds.
     off: Vec<(ProcId, i64)>,

@@ -72,7 +72,7 @@ impl Model {
     /// All models.
     pub const ALL: [Model; 3] = [Model::LnkdSsd, Model::LnkdDisk, Model::Ymmr];
 
-    /// Its name in the paper.
+    /// The model's name in the paper.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -82,7 +82,7 @@ impl Model {
         }
     }
 
-    /// The paper's share of reads that see the last write at once, for R = W = 1.
+    /// The share of reads that see the last write immediately for R = W = 1, according to the paper.
     #[must_use]
     pub fn told_by_paper(self) -> f64 {
         match self {

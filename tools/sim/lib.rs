@@ -6,7 +6,7 @@
 //!
 //! | file | owns |
 //! |---|---|
-//! | `world` | the event queue, processes, connections, the network and the disks |
+//! | `world` | the event queue, processes, connections, the network, the disks and the nodes' ports |
 //! | `process` | one process: its machine, its disk, its links, its clocks |
 //! | `boot` | how the machines of processes are started |
 //! | `crash` | one engine alone, crashed after every operation of its disk |
@@ -22,6 +22,7 @@
 //! | `checks` | consistency checks on a history, independent of the code under test |
 //! | `strong` | the clients of a strong keyspace, and the check that each key is linearizable |
 //! | `transactions` | the clients that run transactions, and the checks of their lists, bank and decisions |
+//! | `resp` | the client's side of RESP |
 //! | `redis` | Redis commands under the same weather, and the checks of their replies |
 //! | `channels` | Redis' pub/sub under the same weather |
 //! | `rights` | users who log in and ask over all three protocols, while the access list changes |
@@ -32,8 +33,11 @@
 //! | `managers` | one, three and five managers that change, die, and return with old or empty disks |
 //! | `scale` | traffic of large clusters, idle and during membership changes |
 //! | `run` | one seed from start to verdict |
+//! | `scenario` | every kind of run behind one function |
+//! | `catches` | which scenario catches which planted bug |
 
 mod boot;
+pub mod catches;
 mod channels;
 mod checks;
 mod climate;
@@ -47,9 +51,11 @@ pub mod overload;
 mod process;
 mod redis;
 mod resize;
+mod resp;
 mod rights;
 mod run;
 pub mod scale;
+mod scenario;
 pub mod staleness;
 mod strong;
 mod swarm;
@@ -63,21 +69,22 @@ mod world;
 pub use channels::run_channels;
 pub use crash::{CrashReport, CrashSettings, FlipReport, crash_sweep, flip_sweep};
 pub use managers::{managers_journal, run_managers};
-pub use redis::{RedisReport, redis_journal, run_redis};
+pub use redis::{RedisReport, redis_journal, run_flushes, run_redis};
 pub use resize::RESIZING_SEEDS;
 pub use rights::run_rights;
 pub use run::{Report, Settings, Shape, run};
+pub use scenario::{OPS, REDIS_OPS, Scenario};
 pub use strong::{Excuse, Recorder, StrongReport};
 pub use transactions::TransactionReport;
 pub use trouble::{
-    LARGE_COUNT, TROUBLE_COUNT, run_backups, run_erasure, run_large, run_trouble, run_waiters, run_watches,
-    trouble_journal,
+    LARGE_COUNT, TROUBLE_COUNT, run_backups, run_erasure, run_large, run_mirror, run_trouble, run_waiters,
+    run_watches, trouble_journal,
 };
 pub use users::run_users;
 pub use weather::{Fault, LeftOut};
 pub use workload::Outcomes;
 
-/// Fails with the text unless the promise holds.
+/// Returns the error from `broken` unless `holds` is true.
 fn insist(holds: bool, broken: impl FnOnce() -> String) -> Result<(), String> {
     if holds { Ok(()) } else { Err(broken()) }
 }

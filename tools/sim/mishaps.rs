@@ -77,8 +77,8 @@ impl World {
         self.stopped(proc);
     }
 
-    /// Ends a node that has stopped in order, as the shell does: its queue is written and synced, and the stop is
-    /// marked. Every other time its machine is rebooted, which must cost it nothing.
+    /// Ends a node that has stopped gracefully, as the real server does: its queue is written and synced, and the stop
+    /// is marked. Half the time its machine is then rebooted, which must not lose any data.
     pub(super) fn stopped_in_order(&mut self, proc: ProcId) {
         let process = &mut self.procs[proc.0];
         let is_synced = !process.sync_fails && {

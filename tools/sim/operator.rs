@@ -9,8 +9,8 @@
 use super::process::ProcId;
 use super::swarm::one_of;
 use super::world::{Deed, Outside, World};
-use gtstore_cluster::limits::REPORT_STALE_MS;
 use gtstore_engine::testing::Rng;
+use gtstore_manager::limits::REPORT_STALE_MS;
 use gtstore_protocol::ring::{Change, MemberState, Slot, Table};
 use gtstore_protocol::types::{NodeId, SectorId};
 use gtstore_protocol::wire::client::ClusterCommand;
@@ -19,7 +19,7 @@ use gtstore_protocol::wire::client::ClusterCommand;
 const LOOK_US: (u64, u64) = (100_000, 1_500_000);
 /// Time to replace a dead disk. Sometimes shorter than the eviction takes.
 const NEW_DISK_US: (u64, u64) = (200_000, 5_000_000);
-/// How often sectors go back and forth, and how long they stay.
+/// How many times sectors are moved back and forth, and how long they stay between two moves.
 const SWINGS: usize = 4;
 const SWING_US: (u64, u64) = (1_500_000, 5_000_000);
 /// The operator's retry interval.
@@ -116,7 +116,7 @@ impl World {
                 self.operate(ClusterCommand::Revert);
                 if table.eligible().filter(|(node, _)| *node != dead).count() < usize::from(table.n) {
                     self.operate(ClusterCommand::Cancel);
-                    // So may a join that was called off.
+                    // A cancelled join may also leave too few members, so the waiting nodes are joined again.
                     for (&node, member) in &table.members {
                         if member.state == MemberState::Waiting && node != dead {
                             self.operate(ClusterCommand::Stage(Change::Join(node)));
@@ -128,6 +128,19 @@ impl World {
                 self.order(2 * AGAIN_US, Outside::Operator(deed));
             }
         }
+    }
+
+    /// Applies the manual's remedy for the one state that does not heal by itself: two owners of a sector have missed
+    /// rounds of reaping, and the third was restored from a snapshot. Returns whether the run has had those faults.
+    pub(super) fn replace_restored_among_outdated(&mut self) -> bool {
+        let Some(restored) = self.seen.restored().filter(|proc| !self.gone.contains_key(proc)) else {
+            return false;
+        };
+        let have_two_missed = self.seen.absences.unaware_during(0, self.now_us) >= 2;
+        let Some(node) = self.node_id(restored).filter(|_| have_two_missed) else { return false };
+        self.lose_for_good(restored);
+        self.order(REPORT_STALE_MS * 1000, Outside::Operator(Deed::GiveUp(node)));
+        true
     }
 
     fn operate(&mut self, command: ClusterCommand) {

@@ -3,9 +3,9 @@
 //! ```text
 //! form --> as many calls in flight as keep it busy: the peak --> three times that rate, in an open loop
 //! ```
-//! The real machines on a fair network, but here a node takes time for its work, and input that arrives
-//! meanwhile waits: clients' requests last, as in the shell's loop. A refusal takes a tenth of
-//! that time.
+//! It runs the real state machines on a reliable network, but here a node takes time for its work. Input that arrives
+//! meanwhile waits, and clients' requests are served last, as in the real event loop. A refusal takes a tenth of the
+//! time of other work.
 
 use super::climate::Climate;
 use super::process::ProcId;

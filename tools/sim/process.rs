@@ -1,12 +1,13 @@
 //! One simulated process: its machine, its disk and log thread, its links and its clocks.
 
+use crate::world::Ports;
 use bytes::Bytes;
-use gtstore_cluster::access::AccessList;
-use gtstore_cluster::manager::group::Seat;
-use gtstore_cluster::node::Node;
-use gtstore_cluster::node::io::Lane;
+use gtstore_access::AccessList;
 use gtstore_engine::testing::{Rng, SimDisk};
 use gtstore_engine::{DiskRequest, LogWriter};
+use gtstore_manager::group::GroupMember;
+use gtstore_node::Node;
+use gtstore_node::io::Lane;
 use gtstore_protocol::client::Client;
 use gtstore_protocol::types::{Instant, NodeId, Now, WallMs};
 use std::collections::{BTreeMap, VecDeque};
@@ -16,16 +17,16 @@ use std::sync::Arc;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct ProcId(pub(super) usize);
 
-/// The file `access` of a server.
+/// A server's file `access`, which holds its access list.
 #[derive(Debug, Default)]
 pub(crate) struct ListFile {
     pub(crate) durable: Option<Bytes>,
-    /// The write in progress. A crash may leave either.
+    /// The write in progress. A crash may leave either this or the durable contents.
     pub(crate) draft: Option<Bytes>,
     /// Writes fail until this time.
     pub(crate) full_until_us: u64,
-    /// The list that the door judges by. It takes the machine's at the start, and at each `InForce`.
-    pub(crate) at_door: Option<Arc<AccessList>>,
+    /// The list that the authenticator uses. It is copied from the state machine at the start, and at each `InForce`.
+    pub(crate) in_auth: Option<Arc<AccessList>>,
 }
 
 impl ListFile {
@@ -34,12 +35,12 @@ impl ListFile {
     }
 }
 
-/// The machine a process runs, while it is up.
+/// The state machine that a process runs while it is up.
 #[derive(Debug, Default)]
 pub(super) enum Running {
     #[default]
     Down,
-    Manager(Box<Seat>),
+    Manager(Box<GroupMember>),
     Node(Box<Node>),
     Client(Box<Client>),
 }
@@ -69,7 +70,7 @@ pub(super) struct Link {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Traffic {
     pub(super) messages: u64,
-    /// Includes frame headers.
+    /// Bytes sent, including frame headers.
     pub(super) bytes: u64,
     /// Bytes of the messages that carried tables.
     pub(super) table_bytes: u64,
@@ -90,13 +91,15 @@ pub(super) struct Process {
     /// A node's zone; may be empty.
     pub(super) zone: String,
     pub(super) running: Running,
+    /// The ports of a node that is up.
+    pub(super) ports: Option<Box<Ports>>,
     /// Incremented on every start and crash, so that events for an earlier incarnation are ignored.
     pub(super) life: u64,
     /// When the current incarnation started.
     pub(super) born_us: u64,
     /// Paused, as by SIGSTOP: its events are delayed until this time.
     pub(super) paused_until: u64,
-    /// Its monotonic clock's start, and its wall clock's error.
+    /// The offset of the process's monotonic clock. `wall_skew_ms` is the error of its wall clock.
     pub(super) clock_base_us: u64,
     pub(super) wall_skew_ms: i64,
     pub(super) tick_at: Option<u64>,
@@ -113,14 +116,14 @@ pub(super) struct Process {
     pub(super) has_dropped: bool,
     /// Syncs are slow until this time.
     pub(super) disk_slow_until: u64,
-    /// If set, every sync takes this long, whatever the climate.
+    /// If set, every sync takes this many microseconds instead of a random time.
     pub(super) sync_us: Option<u64>,
     /// No sync returns before this time.
     pub(super) disk_stalled_until: u64,
     pub(super) writer: LogWriter,
     pub(super) links: BTreeMap<LinkKey, Link>,
     pub(super) sent: Traffic,
-    /// Changes with every power loss.
+    /// The machine's boot id, which changes with every power loss.
     pub(super) boot_id: u64,
 }
 
@@ -156,7 +159,7 @@ impl Process {
     /// Replaces the data directory.
     pub(super) fn replace_disk(&mut self, disk: SimDisk) {
         self.disk = disk;
-        // A planned failure belongs to the machine that the image was taken of.
+        // A scheduled disk failure belongs to the machine that the image was taken from, so it is cancelled.
         self.disk.fail_no_more();
         self.has_dropped = false;
     }
@@ -183,6 +186,7 @@ impl Process {
     /// Discards the process's volatile state. Its disk stays.
     pub(super) fn stop(&mut self) {
         self.running = Running::Down;
+        self.ports = None;
         self.life += 1;
         self.paused_until = 0;
         self.tick_at = None;

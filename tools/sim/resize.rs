@@ -1,4 +1,4 @@
-//! An operator who changes the number of copies of all keyspaces, again and again, beside any scenario.
+//! A simulated operator who repeatedly changes the number of copies of all keyspaces, alongside any scenario.
 
 use super::world::{Outside, World};
 use gtstore_protocol::ring::{Copies, Edit, KeyspaceSettings, MemberState, SettingsChoice};
@@ -6,27 +6,27 @@ use gtstore_protocol::types::Epoch;
 use gtstore_protocol::wire::client::ClusterCommand;
 use std::collections::VecDeque;
 
-/// Seeds from this one on change the number of copies. `--copies` adds it to those that are given.
+/// Seeds from this number on change the number of copies. `--copies` adds this number to the given seeds.
 pub const RESIZING_SEEDS: u64 = 1_000_000_000;
 /// The keyspace that keeps R = W = 1. All others get majorities.
 pub(super) const LOOSE: &str = "loose";
 
 /// How often the operator looks at the table.
 const LOOK_US: (u64, u64) = (50_000, 600_000);
-/// One look in this many cancels a change, which then begins again.
+/// At one in this many of its checks, the operator cancels the change in progress, and then begins it again.
 const CANCEL_ONE_IN: u64 = 40;
-/// Clients pause this many times as long, so that their calls last through the course.
+/// The factor by which clients' pauses are lengthened, so that their calls last through all the changes.
 pub(super) const STRETCH: u64 = 8;
-/// They do not for this long after a change begins or ends, while nodes may have different tables.
+/// For this long after a change begins or ends, pauses are not lengthened, since nodes may then have different tables.
 const BUSY_US: u64 = 400_000;
 
-/// The numbers of copies that the operator goes through.
+/// The operator's plan of replication factors to set one after the other, and its progress.
 #[derive(Debug, Default)]
 pub(super) struct Course {
     pub(super) left: VecDeque<u8>,
-    /// The changes that have ended.
+    /// How many changes have finished.
     pub(super) done: usize,
-    /// The quorums have changed since this was cleared.
+    /// True if the quorums have changed since this flag was last cleared.
     pub(super) has_news: bool,
     look_at_us: u64,
     /// The latest change of the quorums, and when it was seen.
@@ -34,7 +34,7 @@ pub(super) struct Course {
 }
 
 impl World {
-    /// Has the operator go through these numbers, if the seed is one of the [`RESIZING_SEEDS`].
+    /// Makes the operator go through these numbers of copies, if the seed is at least [`RESIZING_SEEDS`].
     pub(super) fn begin_course(&mut self, seed: u64, course: &[u8]) {
         self.course.left.extend(course.iter().filter(|_| seed >= RESIZING_SEEDS));
     }
@@ -88,7 +88,8 @@ impl World {
         }
     }
 
-    /// The delay of an event while the operator is on a course. A change ends only while all owners are up.
+    /// The delay of an event, lengthened while the operator has changes left. Faults are spaced out too, because a
+    /// change finishes only while all owners are up.
     pub(super) fn stretched(&self, after_us: u64, event: Outside) -> u64 {
         match event {
             _ if self.course.left.is_empty() || self.now_us < self.course.seen.1 + BUSY_US => after_us,

@@ -4,9 +4,8 @@
 //! form --a strong keyspace, and a key for each sector--> at rest --> a node joins --> one leaves
 //!   --> one falls silent until all know --> it is evicted      (each until all has settled)
 //! ```
-//! The real machines on a fair network. It has *settled* when the manager's table is in force on every
-//! node, with N owners in each sector who have the sector's key, nothing moves, and every node takes all
-//! others to be up.
+//! It runs the real state machines on a fair network. The cluster has *settled* when the manager's table is in force on
+//! every node, each sector has N owners that hold its key, nothing moves, and every node sees all others as up.
 
 use super::climate::Climate;
 use super::process::{ProcId, Traffic};
@@ -28,9 +27,11 @@ const TUNING: Tuning = Tuning { cache_bytes: 1 << 20, ..Tuning::SMALL };
 const SETTLE_US: u64 = 120_000_000;
 /// Duration of the idle measurement.
 const REST_US: u64 = 10_000_000;
-/// Time before it, in which the links of the first requests close and the routine visits begin.
+/// The wait before the idle measurement, in microseconds. In it the connections opened by the first requests close, and
+/// nodes begin their periodic contacts with the peers that they do not probe.
 const CALM_US: u64 = 66_000_000;
-/// No node may send as many messages a second at rest, and all must know of a death within this time.
+/// An idle node must send fewer than `RATE_MAX` messages a second, and all nodes must know of a death within
+/// `DEATH_MS_MAX`.
 pub const RATE_MAX: u64 = 200;
 pub const DEATH_MS_MAX: u64 = 5000;
 /// Interval between checks that the cluster has settled.
@@ -50,7 +51,7 @@ pub struct Stage {
     pub nodes: u64,
     /// Messages that all nodes sent.
     pub messages: u64,
-    /// Their bytes, headers of frames included.
+    /// Bytes that all nodes sent, including frame headers.
     pub bytes: u64,
     /// Bytes of the messages that carried tables.
     pub table_bytes: u64,
@@ -62,7 +63,7 @@ pub struct Stage {
 #[derive(Clone, Debug)]
 pub struct Cost {
     pub stages: Vec<Stage>,
-    /// The messages that a node sends in a second at rest, and its open sockets then: the mean, and the most.
+    /// The mean and the maximum, over the idle nodes, of messages sent per second. `sockets` has both for open sockets.
     pub rate: (u64, u64),
     pub sockets: (u64, u64),
     /// The time until every node knew that one had fallen silent.
@@ -125,7 +126,7 @@ impl Scale {
         let (proc, node) = self.any_node()?;
         let death_ms = self.silence(proc, node)?;
         self.world.lose_for_good(proc);
-        // The manager needs their reports.
+        // Give the nodes time to report the death to the manager.
         self.world.pass(10 * LOOK_US);
         self.stage("a dead node is replaced", |scale| {
             scale.operate(Change::Replace { dead: node, by: None });
@@ -136,7 +137,8 @@ impl Scale {
 
     // ---- actions ---------------------------------------------------------------------------
 
-    /// Stops a node without breaking its links, which is the slowest death to notice. Returns how long that takes all.
+    /// Stops a node without breaking its links, which is the slowest death to notice. Returns the milliseconds until
+    /// all other nodes see it as down.
     fn silence(&mut self, proc: ProcId, node: NodeId) -> Result<u64, String> {
         let from_us = self.world.now_us;
         self.world.procs[proc.0].paused_until = from_us + 2 * SETTLE_US;

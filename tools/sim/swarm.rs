@@ -1,7 +1,7 @@
 //! Swarm testing: each seed draws its own node and workload settings, which finds bugs that fixed settings hide.
 
-use gtstore_cluster::limits::REPLICAS_DEFAULT;
 use gtstore_engine::testing::Rng;
+use gtstore_manager::limits::REPLICAS_DEFAULT;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{Conflict, Durability, KeyspaceSettings};
 
@@ -88,7 +88,8 @@ pub(super) struct Mix {
     pub(super) fleeting_per_mille: u64,
     /// The range of TTLs, in milliseconds.
     pub(super) ttl_ms: (u64, u64),
-    /// Clients call at the same instants, this far apart, and in one keyspace at a time. Their calls form batches.
+    /// If set, clients call at the same instants, this many microseconds apart, and in one keyspace at a time. Their
+    /// calls then form batches.
     pub(super) beat_us: Option<u64>,
 }
 
@@ -112,7 +113,7 @@ impl Mix {
 pub(super) struct Space {
     pub(super) name: String,
     pub(super) settings: KeyspaceSettings,
-    /// Whether its requests count owners alone.
+    /// Whether the keyspace's requests count only owners toward their quorums.
     pub(super) strict: bool,
 }
 

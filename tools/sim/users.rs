@@ -1,16 +1,16 @@
 //! An administrator adds and drops users while the manager and the nodes crash, disks fill and links break.
 //!
-//! The promises: an acknowledged change is audited and never lost, a dropped user does not come back on a node that has
-//! confirmed the drop, a server's door is told of every new list, and in the end one list is in force on all servers
-//! and on the nodes' disks. Between two storms the manager loses its list, or gets an old one back, and must recover it
-//! from the nodes.
+//! The run checks that an acknowledged change is audited and never lost, that a dropped user does not come back on a
+//! node that has confirmed the drop, that a server's authenticator gets every new list, and that in the end one list is
+//! in force on all servers and on the nodes' disks. Between two periods of faults the manager loses its list, or gets
+//! an old one back, and must recover it from the nodes.
 
 use crate::climate::Climate;
 use crate::process::ProcId;
 use crate::swarm::Setup;
 use crate::world::{MANAGER, Outside, World};
-use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Change, Link};
-use gtstore_cluster::access::{AccessList, Rights, User, Version};
+use gtstore_access::admin::{AccessReply, AccessRequest, Change, Link};
+use gtstore_access::{AccessList, Rights, User, Version};
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::types::{NodeId, RequestId};
@@ -19,13 +19,14 @@ use std::collections::BTreeMap;
 const NODES: usize = 3;
 const STORM_STEPS: usize = 120;
 const SETTLE_MS_MAX: u64 = 30_000;
-/// The id of requests for the nodes' standing. Every other id is the number of a user.
+/// The request id for asking the manager which access list each node has confirmed. Every other request has the number
+/// of its user as its id.
 const STANDING: RequestId = RequestId(u64::MAX);
 
 /// Runs one seed.
 ///
 /// # Errors
-/// The promise that was broken.
+/// The guarantee that was violated.
 pub fn run_users(seed: u64, planted: Planted) -> Result<(), String> {
     let mut rng = Rng::new(seed);
     let world = World::new(rng.any(), Climate::FAIR, Setup { sectors: 8, planted, ..Setup::default() });
@@ -52,12 +53,12 @@ pub fn run_users(seed: u64, planted: Planted) -> Result<(), String> {
 struct Run {
     world: World,
     rng: Rng,
-    /// By number. No name is used twice.
+    /// What is known of each user, indexed by the user's number. No name is used twice.
     users: Vec<Fate>,
-    /// The newest list that the manager has shown as durable on each node.
+    /// For each node, the newest version of the access list that the manager has reported as durable there.
     confirmed: BTreeMap<NodeId, Version>,
     acks: usize,
-    /// The manager's own list is known to be old.
+    /// The manager has lost its access list or got an old one back, and has yet to recover it from the nodes.
     is_recovering: bool,
 }
 
@@ -92,7 +93,7 @@ impl Run {
                 5..=7 => self.start_all()?,
                 _ => self.change(),
             }
-            // Short gaps put the next fault into a write.
+            // Short gaps make the next fault strike during a write of the list.
             let gap_ms = if self.rng.once_in(2) { self.rng.below(30) } else { self.rng.below(400) };
             self.pass(gap_ms)?;
         }
@@ -121,7 +122,8 @@ impl Run {
             let list = self.world.list_of(MANAGER).filter(|list| !list.is_awaited());
             let has_it = |proc: ProcId| {
                 let file = &self.world.procs[proc.0].list;
-                // The manager's file may have a change that it has refused.
+                // The manager's file is not compared, because a write that reported failure may have left a refused
+                // change in it.
                 let is_stored =
                     proc == MANAGER || file.read().ok().flatten().as_ref() == list.map(AsRef::as_ref);
                 self.world.list_of(proc) == list && is_stored && file.draft.is_none()
@@ -175,7 +177,7 @@ impl Run {
         Ok(())
     }
 
-    /// Lets time pass, takes the manager's replies, and checks the promises.
+    /// Lets time pass, processes the manager's replies, and checks that no acknowledged change is lost.
     fn pass(&mut self, ms: u64) -> Result<(), String> {
         self.world.order(ms * 1000, Outside::Fault);
         while self.world.step().is_none() {}
@@ -203,7 +205,7 @@ impl Run {
             return Err(fatal.clone());
         }
         for proc in servers().filter(|proc| self.world.procs[proc.0].is_up()) {
-            if self.world.list_of(proc) != self.world.procs[proc.0].list.at_door.as_ref() {
+            if self.world.list_of(proc) != self.world.procs[proc.0].list.in_auth.as_ref() {
                 return Err(format!("the door of {} judges by an old list", self.world.name_of(proc)));
             }
         }
@@ -218,7 +220,7 @@ impl Run {
         Ok(())
     }
 
-    /// Checks that a list has the acknowledged changes whose versions are due there.
+    /// Checks that a list has every acknowledged change whose version `is_due` selects.
     fn check_list(
         &self,
         place: &str,

@@ -3,8 +3,8 @@
 use super::operator::{self, Begun};
 use super::process::ProcId;
 use super::world::{Harm, MANAGER, Outside, Rot, World};
-use gtstore_cluster::node::io::Input;
 use gtstore_engine::testing::Rng;
+use gtstore_node::io::Input;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A kind of fault.
@@ -47,10 +47,11 @@ pub enum Fault {
     FailedSync,
     /// A node is stopped gracefully.
     Stop,
-    /// A node is down for so long that the others reap strong keys without it. Affects one node at a time.
+    /// A node is down for so long that the others remove the tombstones of strong keys without it. Affects one node at
+    /// a time.
     Absence,
-    /// A node is down, stopped or cut off from the other servers for so long that they may reap without it. Clients
-    /// still reach it. Affects one node at a time.
+    /// A node is down, stopped or cut off from the other servers for so long that they may remove tombstones without
+    /// it. Clients still reach it. Affects one node at a time.
     Exclusion,
 }
 
@@ -117,7 +118,7 @@ pub(super) struct Weather {
     pub(super) due_us: u64,
     /// Faults drawn so far, whether or not they happened.
     drawn: u64,
-    /// No absence begins before this time.
+    /// No node is taken away for a long time, as by `Fault::Absence`, before this time.
     absence_from_us: u64,
 }
 
@@ -170,7 +171,8 @@ impl Weather {
 
     /// Injects one fault and schedules the next.
     pub(super) fn strike(&mut self, world: &mut World) {
-        // Its clone goes on with its identity and its losses, so harm to it would now hit a second member.
+        // If the one node that may lose data has been displaced by its clone, the clone carries on its identity and its
+        // losses. Harming the original would now hit a second member, so no node may be harmed.
         if self.rotten.is_some_and(|node| world.displaced.contains(&node)) {
             self.rotten = Some(MANAGER);
         }
@@ -206,7 +208,7 @@ impl Weather {
         match fault {
             Fault::Kill => world.kill_for(victim, away_us),
             Fault::PowerLoss | Fault::TornWrite => lose_power(world, rng, victim),
-            Fault::Pause => world.procs[victim.0].paused_until = world.now_us + away_us / 2,
+            Fault::Pause => world.pause(victim, away_us / 2),
             Fault::Stall => stall(world, rng, victim),
             Fault::Partition => {
                 let (one, other): (Vec<ProcId>, Vec<ProcId>) = world.all().partition(|_| rng.once_in(2));
@@ -299,7 +301,7 @@ impl Weather {
     }
 }
 
-/// How long an absence lasts.
+/// The least and the most time for which a node stays away, in microseconds.
 const ABSENCE_US: (u64, u64) = (6_000_000, 16_000_000);
 /// Maximum free bytes left by a full-disk fault.
 const ROOM_BYTES: u64 = 2000;
@@ -308,7 +310,7 @@ const ROOM_BYTES: u64 = 2000;
 pub(super) fn send_away(world: &mut World, rng: &mut Rng, victim: ProcId, away_us: u64) {
     match rng.below(3) {
         0 => world.kill_for(victim, away_us),
-        1 => world.procs[victim.0].paused_until = world.now_us + away_us,
+        1 => world.pause(victim, away_us),
         _ => {
             let others: Vec<ProcId> = servers(world).filter(|&id| id != victim).collect();
             others.into_iter().for_each(|other| world.part(victim, other));

@@ -26,7 +26,7 @@ pub(super) enum Told {
     /// No reply yet.
     #[default]
     Nothing,
-    /// A write is durable; its dot.
+    /// The write was acknowledged, and was given this unique id.
     Stored(Dot),
     /// The values with their dots, and the read's context. No values means "not found".
     Values(Vec<(Dot, Bytes)>, VersionVector),
@@ -52,11 +52,11 @@ pub(super) struct Op {
     pub(super) end_us: u64,
     pub(super) told: Told,
     pub(super) op: Option<OpId>,
-    /// Quorum slots filled by fallbacks.
+    /// How many replies in the quorum came from fallback nodes, which stand in for unreachable owners.
     pub(super) fallbacks: u8,
     /// The quorum size.
     pub(super) needed: u8,
-    /// A read of all owners after everything has healed.
+    /// True for the final read of all owners, after everything has healed.
     pub(super) is_last: bool,
 }
 
@@ -195,7 +195,7 @@ pub(super) fn key_bytes(key: usize) -> Bytes {
     Bytes::from(format!("key{key}"))
 }
 
-/// The mark that another cluster with the same keyspaces would put on this key's contexts.
+/// The hash by which a causal context would identify this key if it came from another cluster with the same keyspaces.
 fn foreign_mark(space: usize, key: usize) -> u32 {
     let keyspace = KeyspaceId(u16::try_from(space).unwrap_or_default());
     KeyMarks::new(new_cluster_id(1 << 100), keyspace).of(&key_bytes(key))

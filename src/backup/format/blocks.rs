@@ -1,12 +1,13 @@
-//! The frame of a run: a signature, and compressed blocks whose checksums form a chain.
+//! The container format of a backup file: a signature, then compressed blocks whose checksums form a chain.
 //!
 //! ```text
-//! run    | GTSTORE-BACKUP\n | format = 1 | block | block | ...
+//! run    | GTSTORE-BACKUP\n | format u8 | block | block | ...
 //! block  | kind u8 | stored bytes u32 | plain bytes u32 | checksum u64 | an LZ4 block |
 //! ```
 //! A checksum is XXH3-64 of the stored bytes. Its seed is XXH3-64 of the nine bytes before it, whose own seed is the
 //! previous checksum, or 0. So a block that is changed, missing, repeated or from another run is noticed.
 
+use super::Deletes;
 use crate::Error;
 use crate::limits::BLOCK_BYTES_MAX;
 use bytes::Bytes;
@@ -14,7 +15,6 @@ use std::io::{self, Read, Seek, Write};
 use twox_hash::XxHash3_64;
 
 const SIGNATURE: &[u8; 15] = b"GTSTORE-BACKUP\n";
-const FORMAT: u8 = 1;
 const HEADER_BYTES: usize = 17;
 const CUT_OFF: &str = "is cut off: its end is missing";
 
@@ -26,7 +26,7 @@ pub(super) struct BlockWriter<W> {
     out: W,
     name: String,
     checksum: u64,
-    /// The length of the run so far.
+    /// The number of bytes written so far.
     pub(super) bytes: u64,
 }
 
@@ -35,6 +35,8 @@ pub(super) struct BlockReader<R> {
     name: String,
     checksum: u64,
     offset: u64,
+    /// How deletes are encoded, according to the file's format byte.
+    pub(super) deletes: Deletes,
 }
 
 struct Header {
@@ -55,9 +57,9 @@ impl Header {
 }
 
 impl<W: Write> BlockWriter<W> {
-    pub(super) fn new(out: W, name: &str) -> Result<Self, Error> {
+    pub(super) fn new(out: W, name: &str, deletes: Deletes) -> Result<Self, Error> {
         let mut writer = Self { out, name: name.to_owned(), checksum: 0, bytes: 0 };
-        writer.put(&[SIGNATURE, &[FORMAT]])?;
+        writer.put(&[SIGNATURE, &[deletes as u8]])?;
         Ok(writer)
     }
 
@@ -79,10 +81,12 @@ impl<W: Write> BlockWriter<W> {
 
 impl<R: Read> BlockReader<R> {
     pub(super) fn new(input: R, name: &str) -> Result<Self, Error> {
-        let mut reader = Self { input, name: name.to_owned(), checksum: 0, offset: 0 };
+        let mut reader =
+            Self { input, name: name.to_owned(), checksum: 0, offset: 0, deletes: Deletes::Named };
         let start = reader.take(SIGNATURE.len() + 1)?;
         match start.strip_prefix(SIGNATURE) {
-            Some([FORMAT]) => Ok(reader),
+            Some(&[format]) if format == Deletes::Named as u8 => Ok(reader),
+            Some(&[format]) if format == Deletes::Hashed as u8 => Ok(Self { deletes: Deletes::Hashed, ..reader }),
             Some([format]) => Err(reader.damage(format!(
                 "has format {format}, which this program does not know: it is damaged, or needs a newer gtstore"
             ))),
@@ -98,7 +102,7 @@ impl<R: Read> BlockReader<R> {
         Ok((header.kind, self.content(&header)?))
     }
 
-    /// Insists that nothing follows.
+    /// Checks that the file has no further bytes.
     pub(super) fn end(&mut self) -> Result<(), Error> {
         if self.take(1)?.is_empty() {
             Ok(())
@@ -142,7 +146,7 @@ impl<R: Read> BlockReader<R> {
         ))
     }
 
-    /// Reads this many bytes, or all that are left.
+    /// Reads `bytes` bytes, or fewer at the end of the file.
     fn take(&mut self, bytes: usize) -> Result<Vec<u8>, Error> {
         let mut read = Vec::with_capacity(bytes.min(1 << 20));
         self.input.by_ref().take(bytes as u64).read_to_end(&mut read).map_err(|error| self.failure(error))?;
@@ -156,7 +160,7 @@ impl<R: Read> BlockReader<R> {
 }
 
 impl<R: Read + Seek> BlockReader<R> {
-    /// The content of the tail. The blocks before it are passed over, and not checked.
+    /// Returns the content of the trailer block. The blocks before it are skipped without being verified.
     pub(super) fn skip_to_tail(&mut self) -> Result<Bytes, Error> {
         loop {
             let header = self.header()?;

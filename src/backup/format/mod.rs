@@ -1,13 +1,14 @@
-//! The bytes of a *run*, which is what one `backup create` writes: a head, entries in their order, and a tail.
+//! The format of a backup file (a *run*), which is what one `backup create` writes: a header (head), the sorted
+//! entries, and a trailer (tail).
 //!
-//! The format is released, and `docs/design/backup.md` draws it. [`blocks`] has its frame. Bytes that are read here
-//! come from outside: they never cause a panic, and no length counts before it is checked.
+//! The format has been released and must stay compatible; `docs/design/backup.md` shows it. [`blocks`] implements the
+//! container. Input is untrusted: it must never cause a panic, and no length is used before it is checked.
 
 mod blocks;
 #[cfg(test)]
 mod tests;
 
-use crate::entry::Rank;
+use crate::entry::{Bucket, Name, Rank, salted_hash};
 use crate::limits::{BLOCK_BYTES, BLOCK_BYTES_MAX};
 use crate::{Entry, Error, Value};
 use blocks::{BlockReader, BlockWriter, ENTRIES, HEAD, TAIL};
@@ -17,27 +18,46 @@ use gtstore_protocol::limits::{
     SIBLINGS_DECODED_MAX, STORED_VALUE_BYTES_MAX,
 };
 use gtstore_protocol::ring::{KeyspaceLimits, KeyspaceSettings};
-use gtstore_protocol::types::{ClusterId, KeyspaceId, NodeId, WallMs};
+use gtstore_protocol::types::{ClusterId, KeyspaceId, NodeId, SectorId, WallMs};
 use gtstore_protocol::wire::backup::CutId;
 use gtstore_protocol::wire::client::TransactionId;
 use gtstore_protocol::wire::codec::{DecodeError, Reader, Writer};
-use gtstore_protocol::wire::field::{Field, List, Max, NoneIsZero, Optional, Trailing, decode, encode};
+use gtstore_protocol::wire::field::{
+    Field, List, Max, NoneIsZero, Optional, Plain, Trailing, decode, encode,
+};
 use gtstore_protocol::wire::layout::structs;
 use std::io::{Read, Seek, Write};
 
-/// What a run says before its entries.
+/// How a backup file encodes deletes. The discriminant is the file's format number.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Deletes {
+    /// A delete contains its key. Every release can read this format.
+    Named = 1,
+    /// A delete contains only hashes of its key, so that a backup taken after an erasure does not hold the erased name.
+    Hashed = 2,
+}
+
+/// What a delete of [`Deletes::Hashed`] has in the place of its key.
+struct HashedDelete {
+    sector: SectorId,
+    is_page: bool,
+    tag: u32,
+    hash: u64,
+}
+
+/// The header of a backup file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Head {
-    /// Names the state that the run leads to.
+    /// The id of the snapshot that this backup restores.
     pub id: CutId,
-    /// The state whose changes it has; `None` if it has every key.
+    /// The id of the backup that this incremental backup builds on; `None` for a full backup.
     pub base: Option<CutId>,
     pub cluster: ClusterId,
-    /// The time of the cut.
+    /// The time of the snapshot.
     pub at: WallMs,
     /// The number of the cluster's sectors, on which the order of entries depends.
     pub sectors: u16,
-    /// In the order of their ids.
+    /// The saved keyspaces, in the order of their ids.
     pub keyspaces: Vec<SavedKeyspace>,
     /// Prepared transactions that waited for a decision. Their writes are left out.
     pub prepared: Vec<TransactionId>,
@@ -49,30 +69,43 @@ pub struct Head {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SavedKeyspace {
-    /// Its id in the cluster, which says whether it is strong.
+    /// The keyspace's id in the original cluster. The id also shows whether the keyspace is strong.
     pub id: KeyspaceId,
     pub name: String,
     pub settings: KeyspaceSettings,
 }
 
-/// What a run says after its entries.
+/// The trailer of a backup file.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Tail {
-    /// Of the whole state, the base included, for each keyspace with entries.
+    /// The totals of each non-empty keyspace. They describe the whole restored state, including earlier backups of the
+    /// chain.
     pub totals: Vec<(KeyspaceId, Totals)>,
-    /// The number of this run's entries with values, and of those without.
+    /// `written` counts this file's entries with values, and `deleted` counts its deletes.
     pub written: u64,
     pub deleted: u64,
-    /// The owners whose copies of eventual keys could not all be read.
+    /// The owners whose copies could not all be read.
     pub missed: Vec<NodeId>,
+    /// What is missing; `None` if the backup is complete. Release 0.2.0 refuses a trailer with this field, so it cannot
+    /// mistake a partial backup for a complete one.
+    pub gaps: Option<Gaps>,
 }
 
-/// The sums over some entries.
+/// What a partial backup could not save.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Gaps {
+    /// The keyspaces in which keys may be missing or outdated.
+    pub keyspaces: Vec<KeyspaceId>,
+    /// Users and tokens were asked for, and are missing.
+    pub users: bool,
+}
+
+/// The key count, size and checksum of one keyspace's entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Totals {
-    /// Pages do not count.
+    /// The number of client keys. Pages of collections are not counted.
     pub keys: u64,
-    /// Of keys and values.
+    /// The total bytes of keys and values.
     pub bytes: u64,
     digests: u64,
 }
@@ -86,7 +119,9 @@ structs! {
     SavedKeyspace { id, name: Max<KEYSPACE_NAME_BYTES_MAX>, settings }
     Entry { keyspace, key: Max<KEY_BYTES_MAX>, values: List<SIBLINGS_DECODED_MAX> }
     Value { kind, version, expiry: NoneIsZero, bytes: Max<STORED_VALUE_BYTES_MAX> }
-    Tail { totals: List<KEYSPACES_MAX>, written, deleted, missed: List<MEMBERS_MAX> }
+    Tail { totals: List<KEYSPACES_MAX>, written, deleted, missed: List<MEMBERS_MAX>, gaps: Trailing<Plain> }
+    Gaps { keyspaces: List<KEYSPACES_MAX>, users }
+    HashedDelete { sector, is_page, tag, hash }
     Totals { keys, bytes, digests }
 }
 
@@ -99,7 +134,7 @@ impl Head {
 }
 
 impl Tail {
-    /// The keys of all keyspaces.
+    /// The number of keys in all keyspaces.
     #[must_use]
     pub fn keys(&self) -> u64 {
         self.totals.iter().fold(0, |keys, (_, totals)| keys.saturating_add(totals.keys))
@@ -111,7 +146,19 @@ impl Tail {
         self.totals.iter().find(|totals| totals.0 == keyspace).map(|totals| totals.1).unwrap_or_default()
     }
 
-    /// Counts an entry of the state. Entries come in their order.
+    /// Whether keys of a keyspace may be missing or outdated.
+    #[must_use]
+    pub fn lacks(&self, keyspace: KeyspaceId) -> bool {
+        self.gaps.as_ref().is_some_and(|gaps| gaps.keyspaces.contains(&keyspace))
+    }
+
+    /// Whether users were asked for, and could not be saved.
+    #[must_use]
+    pub fn lacks_users(&self) -> bool {
+        self.gaps.as_ref().is_some_and(|gaps| gaps.users)
+    }
+
+    /// Adds an entry to its keyspace's totals. Entries must be counted in sorted order.
     pub(crate) fn count(&mut self, entry: &Entry) {
         if self.totals.last().is_none_or(|last| last.0 != entry.keyspace) {
             self.totals.push((entry.keyspace, Totals::default()));
@@ -127,27 +174,59 @@ impl Tail {
 pub(crate) struct RunWriter<W> {
     blocks: BlockWriter<W>,
     entries: Writer,
+    id: CutId,
+    sectors: u16,
+    deletes: Deletes,
+    /// With hashed deletes, the entries of the current bucket. They are buffered because its deletes must be written
+    /// first.
+    waiting: Vec<(Rank, Entry)>,
 }
 
 impl<W: Write> RunWriter<W> {
-    pub(crate) fn new(out: W, name: &str, head: &Head) -> Result<Self, Error> {
-        let mut blocks = BlockWriter::new(out, name)?;
+    pub(crate) fn new(out: W, name: &str, head: &Head, deletes: Deletes) -> Result<Self, Error> {
+        let mut blocks = BlockWriter::new(out, name, deletes)?;
         blocks.write(HEAD, &encode(head))?;
-        Ok(Self { blocks, entries: Writer::default() })
+        let Head { id, sectors, .. } = *head;
+        Ok(Self { blocks, entries: Writer::default(), id, sectors, deletes, waiting: Vec::new() })
     }
 
+    /// Adds an entry. Entries must come in sorted order, and one without values is a delete.
     pub(crate) fn add(&mut self, entry: &Entry) -> Result<(), Error> {
-        entry.write(&mut self.entries);
-        if self.entries.len() >= BLOCK_BYTES { self.end_block() } else { Ok(()) }
+        if self.deletes == Deletes::Named {
+            return self.write(entry);
+        }
+        let (mut rank, mut entry) = (entry.rank(self.sectors), entry.clone());
+        if self.waiting.first().is_some_and(|(first, _)| first.bucket != rank.bucket) {
+            self.end_bucket()?;
+        }
+        if entry.values.is_empty() {
+            let Bucket { shard: (_, sector), is_page, tag } = rank.bucket;
+            let hash = salted_hash(&entry.key, self.id);
+            (rank.name, entry.key) = (Name::Hash(hash), encode(&HashedDelete { sector, is_page, tag, hash }));
+        }
+        self.waiting.push((rank, entry));
+        Ok(())
     }
 
-    /// Returns the run's length in bytes.
+    /// Writes the remaining entries and the trailer. Returns the file's length in bytes.
     pub(crate) fn finish(mut self, tail: &Tail) -> Result<u64, Error> {
+        self.end_bucket()?;
         if !self.entries.is_empty() {
             self.end_block()?;
         }
         self.blocks.write(TAIL, &encode(tail))?;
         Ok(self.blocks.bytes)
+    }
+
+    fn end_bucket(&mut self) -> Result<(), Error> {
+        let mut waiting = std::mem::take(&mut self.waiting);
+        waiting.sort_by(|a, b| a.0.cmp(&b.0));
+        waiting.iter().try_for_each(|(_, entry)| self.write(entry))
+    }
+
+    fn write(&mut self, entry: &Entry) -> Result<(), Error> {
+        entry.write(&mut self.entries);
+        if self.entries.len() >= BLOCK_BYTES { self.end_block() } else { Ok(()) }
     }
 
     fn end_block(&mut self) -> Result<(), Error> {
@@ -163,7 +242,7 @@ pub(crate) struct RunReader<R> {
     pub(crate) head: Head,
     entries: Reader,
     last: Option<Rank>,
-    /// Once all entries have been read.
+    /// The trailer; `None` until all entries have been read.
     pub(crate) tail: Option<Tail>,
 }
 
@@ -180,7 +259,7 @@ impl<R: Read> RunReader<R> {
         Ok(Self { blocks, head, entries: Reader::new(Bytes::new()), last: None, tail: None })
     }
 
-    /// The next entry with its rank; `None` once the tail has been read.
+    /// The next entry with its sort key; `None` once the trailer has been read.
     pub(crate) fn next(&mut self) -> Result<Option<(Rank, Entry)>, Error> {
         while self.entries.left() == 0 {
             if self.tail.is_some() {
@@ -197,7 +276,7 @@ impl<R: Read> RunReader<R> {
         }
         let entry =
             Entry::read(&mut self.entries, "entry").map_err(|error| malformed(&self.blocks, error))?;
-        let rank = entry.rank(self.head.sectors);
+        let rank = self.rank_of(&entry).map_err(|error| malformed(&self.blocks, error))?;
         if self.last.replace(rank.clone()).is_some_and(|last| last >= rank) {
             return Err(malformed(&self.blocks, DecodeError::Invalid("order of entries")));
         }
@@ -207,9 +286,22 @@ impl<R: Read> RunReader<R> {
     pub(crate) fn damage(&self, why: &str) -> Error {
         self.blocks.damage(why)
     }
+
+    fn rank_of(&self, entry: &Entry) -> Result<Rank, DecodeError> {
+        if self.blocks.deletes == Deletes::Named || !entry.values.is_empty() {
+            return Ok(entry.rank(self.head.sectors));
+        }
+        let HashedDelete { sector, is_page, tag, hash } = decode(entry.key.clone())?;
+        Ok(Rank { bucket: Bucket { shard: (entry.keyspace, sector), is_page, tag }, name: Name::Hash(hash) })
+    }
 }
 
-/// Reads the head and the tail of a run, and checks nothing between them.
+/// Reads only the header of a backup file.
+pub fn read_head(input: impl Read, name: &str) -> Result<Head, Error> {
+    RunReader::new(input, name).map(|run| run.head)
+}
+
+/// Reads the header and the trailer of a backup file, without verifying the entries between them.
 pub fn summarize(input: impl Read + Seek, name: &str) -> Result<(Head, Tail), Error> {
     let RunReader { mut blocks, head, .. } = RunReader::new(input, name)?;
     let tail = decode(blocks.skip_to_tail()?).map_err(|error| malformed(&blocks, error))?;

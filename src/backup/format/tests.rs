@@ -1,7 +1,8 @@
-//! Runs are read as they were written, and no damage goes unnoticed.
+//! Tests that backup files are read back as they were written, and that all damage is detected.
 
 use super::*;
-use crate::{Chain, Saving};
+use crate::{Base, Chain, Saving};
+use gtstore_protocol::ring::{sector_of, tag_of};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::io::Cursor;
@@ -25,6 +26,10 @@ fn open(runs: &[Vec<u8>]) -> Result<Chain<&[u8]>, Error> {
 }
 
 fn save(state: &State, base: &[Vec<u8>]) -> (Vec<u8>, Tail) {
+    save_entries(&entries(state), base, Deletes::Hashed)
+}
+
+fn save_entries(entries: &[Entry], base: &[Vec<u8>], deletes: Deletes) -> (Vec<u8>, Tail) {
     let settings = KeyspaceSettings::majority(3);
     let head = Head {
         id: base.len() as u128 + 1,
@@ -38,9 +43,10 @@ fn save(state: &State, base: &[Vec<u8>]) -> (Vec<u8>, Tail) {
         limits: None,
     };
     let mut run = Vec::new();
-    let mut saving = Saving::new((&mut run, "new"), &head, open(base).ok()).unwrap();
-    entries(state).iter().for_each(|entry| saving.add(entry).unwrap());
-    let (tail, _) = saving.finish(Vec::new()).unwrap();
+    let base = open(base).ok().map(|chain| Base { chain, deletes });
+    let mut saving = Saving::new((&mut run, "new"), &head, base).unwrap();
+    entries.iter().for_each(|entry| saving.add(entry).unwrap());
+    let (tail, _) = saving.finish([], Gaps::default()).unwrap();
     (run, tail)
 }
 
@@ -63,10 +69,12 @@ fn state() -> impl Strategy<Value = State> {
 
 proptest! {
     #[test]
-    fn a_chain_leads_to_its_last_state_and_has_only_changes(states in prop::collection::vec(state(), 1..5)) {
+    fn a_chain_leads_to_its_last_state_and_has_only_changes(
+        states in prop::collection::vec((state(), prop_oneof![Just(Deletes::Named), Just(Deletes::Hashed)]), 1..5),
+    ) {
         let (mut runs, mut before) = (Vec::new(), State::new());
-        for state in states {
-            let (run, tail) = save(&state, &runs);
+        for (state, deletes) in states {
+            let (run, tail) = save_entries(&entries(&state), &runs, deletes);
             let written = state.iter().filter(|&(key, value)| before.get(key) != Some(value)).count();
             let deleted = before.keys().filter(|key| !state.contains_key(key)).count();
             prop_assert_eq!((tail.written, tail.deleted), (written as u64, deleted as u64));
@@ -80,10 +88,11 @@ proptest! {
     #[test]
     fn blocks_with_right_checksums_and_any_content_cause_no_panic(
         kind in 0..4u8,
+        deletes in prop_oneof![Just(Deletes::Named), Just(Deletes::Hashed)],
         content in prop::collection::vec(prop_oneof![Just(0u8), Just(1), any::<u8>()], 0..80),
     ) {
         let (whole, mut run) = (save(&sample(), &[]).0, Vec::new());
-        let mut blocks = BlockWriter::new(&mut run, "run").unwrap();
+        let mut blocks = BlockWriter::new(&mut run, "run", deletes).unwrap();
         blocks.write(HEAD, &encode(&RunReader::new(&whole[..], "run").unwrap().head)).unwrap();
         blocks.write(kind, &content).unwrap();
         blocks.write(TAIL, &encode(&Tail::default())).unwrap();
@@ -113,7 +122,47 @@ fn changes_need_the_base_that_they_were_made_from() {
     assert!(read(&[other, second]).unwrap_err().to_string().contains("run 2 does not add up"));
 }
 
-/// People keep these bytes for years. The compressor may change, so only reading is pinned.
+fn entry(key: &[u8], value: &'static str) -> Entry {
+    let values = vec![Value { kind: 0, version: 0, expiry: None, bytes: value.into() }];
+    Entry { keyspace: KeyspaceId(0), key: Bytes::copy_from_slice(key), values }
+}
+
+#[test]
+fn a_hashed_delete_does_not_hold_its_key() {
+    const KEY: &[u8] = b"user:q7xk2mzw@example.org";
+    let base = [save_entries(&[entry(KEY, "x")], &[], Deletes::Named).0];
+    let holds_key =
+        |deletes| save_entries(&[], &base, deletes).0.windows(KEY.len()).any(|bytes| bytes == KEY);
+    assert!(holds_key(Deletes::Named) && !holds_key(Deletes::Hashed));
+}
+
+#[test]
+fn a_hashed_delete_spares_the_other_keys_of_its_bucket() {
+    let mut seen = BTreeMap::new();
+    let mut twins = (0u32..)
+        .map(|number| Bytes::from(number.to_string()))
+        .find_map(|key| {
+            Some([seen.insert((sector_of(&key, SECTORS.into()), tag_of(&key)), key.clone())?, key])
+        })
+        .unwrap();
+    twins.sort();
+    let [low, high] = &twins;
+    let states = [
+        vec![entry(low, "1"), entry(high, "1")],
+        vec![entry(low, "2")],
+        vec![entry(high, "3")],
+        vec![entry(low, "4"), entry(high, "3")],
+        vec![],
+    ];
+    let mut runs = Vec::new();
+    for state in states {
+        runs.push(save_entries(&state, &runs, Deletes::Hashed).0);
+        assert_eq!(read(&runs).unwrap(), state);
+    }
+}
+
+/// Backups are kept for years, so a released format must stay readable. The compressor's output may change, so only
+/// reading is tested against fixed bytes.
 #[test]
 fn a_released_run_is_read() {
     let released = include_str!("released.hex").split_whitespace().collect::<String>();

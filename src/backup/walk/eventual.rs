@@ -1,7 +1,8 @@
 //! Reads an eventual shard from all its owners, and merges their copies as a read would.
 //!
-//! A write with W = 1, or one that a fallback has counted for, is on a single owner. So every owner is asked, and
-//! N - W + 1 of them must vouch for their copies.
+//! A write with W = 1, or one whose quorum included a fallback node, may be on a single owner. Every owner is therefore
+//! asked, and N - W + 1 of them must confirm that their copies hold every write that they have acknowledged. If too few
+//! do so for too long, the shard is merged from the owners that answer, and its keyspace counts as partial.
 
 use super::{Progress, Source};
 use crate::nodes::Sent;
@@ -17,11 +18,13 @@ use gtstore_protocol::wire::peer::Place;
 pub(super) struct Merging {
     shard: Shard,
     after: Option<Key>,
+    /// The owners whose pages were missing, outdated or possibly incomplete at the last try.
+    pub(super) awaited: Vec<NodeId>,
 }
 
 impl Merging {
     pub(super) fn new(shard: Shard) -> Self {
-        Self { shard, after: None }
+        Self { shard, after: None, awaited: Vec::new() }
     }
 
     pub(super) fn requests(&self, source: &Source<'_>) -> Vec<(NodeId, BackupRequest)> {
@@ -33,20 +36,8 @@ impl Merging {
     }
 
     pub(super) fn take(&mut self, replies: Vec<(NodeId, Sent)>, source: &mut Source<'_>) -> Progress {
-        let KeyspaceSettings { n, w, conflict, .. } = self.settings(source);
-        let (nodes, mut pages): (Vec<NodeId>, Vec<Page>) =
-            replies.into_iter().filter_map(|(node, sent)| Some((node, sent?.ok()?))).unzip();
-        // If all owners that are left have answered, no other copy exists.
-        let missed: Vec<NodeId> =
-            self.holders(source).into_iter().filter(|node| !nodes.contains(node)).collect();
-        let is_enough = pages.iter().filter(|page| page.vouches).count() > usize::from(n.saturating_sub(w))
-            || (missed.is_empty() && !pages.is_empty());
-        // A key may be reaped between two fences. A stale value in the earlier page would then be all that is left.
-        let has_one_fence = pages.windows(2).all(|pair| pair[0].fence == pair[1].fence);
-        if !is_enough || !(has_one_fence || source.planted.is(Mutant::BackupAcrossFence)) {
-            return Progress::Nothing;
-        }
-        source.owners.missed.extend(missed);
+        let conflict = self.settings(source).conflict;
+        let Some(mut pages) = self.usable(replies, source) else { return Progress::Nothing };
         if source.planted.is(Mutant::BackupOneOwner) {
             pages.truncate(1);
         }
@@ -60,8 +51,37 @@ impl Merging {
         if self.after.is_some() { Progress::More(entries) } else { Progress::Last(entries) }
     }
 
-    /// Those of the cut: a later W concerns only later writes. A change of N brings all writes to its next owners,
-    /// though, and then its settings hold.
+    /// The pages to merge, or `None` if they must be requested again. Missing owners and a partial keyspace are
+    /// recorded.
+    fn usable(&mut self, replies: Vec<(NodeId, Sent)>, source: &mut Source<'_>) -> Option<Vec<Page>> {
+        let (KeyspaceSettings { n, w, .. }, holders) = (self.settings(source), self.holders(source));
+        let mut pages: Vec<(NodeId, Page)> =
+            replies.into_iter().filter_map(|(node, sent)| Some((node, sent?.ok()?))).collect();
+        // Use only the replies with the highest fence, which counts the rounds of tombstone removal. A reply from
+        // before a removal may have a stale value whose tombstone is gone from the others, and would resurrect its key.
+        let (fence, sent) = (pages.iter().map(|(_, page)| page.fence).max(), pages.len());
+        pages.retain(|(_, page)| Some(page.fence) == fence || source.planted.is(Mutant::BackupAcrossFence));
+        let page_of = |node: NodeId| pages.iter().find(|(sender, _)| *sender == node).map(|(_, page)| page);
+        let missed: Vec<NodeId> = holders.iter().copied().filter(|&node| page_of(node).is_none()).collect();
+        // Replies are enough if N - W + 1 owners confirm that they have lost no write, or if all remaining owners have
+        // answered, since no other copy exists then.
+        let is_enough = pages.iter().filter(|(_, page)| page.vouches).count()
+            > usize::from(n.saturating_sub(w))
+            || (missed.is_empty() && !pages.is_empty());
+        self.awaited =
+            holders.into_iter().filter(|&node| page_of(node).is_none_or(|page| !page.vouches)).collect();
+        let owners = &mut source.owners;
+        let has_given_up = self.awaited.iter().all(|node| owners.given_up.contains(node));
+        if !(has_given_up || (is_enough && pages.len() == sent)) {
+            return None;
+        }
+        owners.unread.nodes.extend(missed);
+        owners.unread.keyspaces.extend((!is_enough).then_some(self.shard.0));
+        Some(pages.into_iter().map(|(_, page)| page).collect())
+    }
+
+    /// The keyspace's settings at the time of the snapshot, because a later change of W affects only later writes. If N
+    /// has changed, the current settings apply instead, because all data moves to the new owners.
     fn settings(&self, source: &Source<'_>) -> KeyspaceSettings {
         let at_cut = source.cut.table.keyspaces.get(&self.shard.0);
         let now = source.owners.table.keyspaces.get(&self.shard.0);
@@ -78,7 +98,7 @@ impl Merging {
     }
 }
 
-/// The keys up to `last`, which all pages cover, in the order of the index.
+/// Merges the owners' pages into one list in index order. It stops at `last`, the last key that all pages cover.
 fn merge(pages: Vec<Page>, last: Option<&Key>) -> Vec<(Key, Object)> {
     let tagged =
         pages.into_iter().flat_map(|page| page.objects).map(|(key, object)| (tag_of(&key), key, object));
@@ -96,7 +116,7 @@ fn merge(pages: Vec<Page>, last: Option<&Key>) -> Vec<(Key, Object)> {
     all.into_iter().map(|(_, key, object)| (key, object)).collect()
 }
 
-/// What a get would return, oldest first.
+/// The values that a get of this object would return, oldest first.
 fn values(object: &Object, conflict: Conflict, now: WallMs) -> Vec<Value> {
     let mut siblings: Vec<&Sibling> = match conflict {
         Conflict::Lww => object.winner().into_iter().collect(),

@@ -1,4 +1,5 @@
-//! Settles the locks in a cut by the records in the same cut, as the leaders would after a power failure.
+//! Resolves the locks in a snapshot by the transaction records in the same snapshot, as the leaders would after a power
+//! failure.
 //!
 //! A transaction that has committed may not have unlocked its keys yet. Its writes are applied here, by the code that
 //! a leader runs. All other locks are dropped.
@@ -7,29 +8,30 @@ use super::Source;
 use super::strong::{Sources, open};
 use crate::Error;
 use bytes::Bytes;
-use gtstore_cluster::limits::PAGE_BYTES;
-use gtstore_cluster::register::{ClusterTime, Holder, LeaderClock, Register, Rules};
-use gtstore_cluster::values::batch::Paging;
-use gtstore_cluster::values::pages::{Book, Page, Pages};
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::types::{Key, KeyspaceId};
 use gtstore_protocol::wire::backup::Keys;
 use gtstore_protocol::wire::client::TransactionId;
 use gtstore_protocol::wire::peer::{Address, End, Run, Step, StepReply};
+use gtstore_values::batch::Paging;
+use gtstore_values::limits::PAGE_BYTES;
+use gtstore_values::pages::{Page, PageCache, Pages};
+use gtstore_values::register::{ClusterTime, Holder, LeaderClock, Register, Rules};
 use std::cell::{Cell, RefCell};
 use twox_hash::XxHash3_64;
 
-/// The pages of a keyspace in the cut.
+/// Reads a keyspace's collection pages from the snapshot, for applying a committed transaction.
 struct PinnedPages<'a, 'b> {
     source: RefCell<&'a mut Source<'b>>,
     keyspace: KeyspaceId,
-    /// The latest id of a new collection.
+    /// The id most recently given to a collection that the transaction creates.
     id: Cell<u64>,
     failure: RefCell<Option<Error>>,
 }
 
 impl Source<'_> {
-    /// Applies the writes of a register's lock, if its transaction has committed. Returns the pages that they change.
+    /// If a key is locked by a transaction that has committed, applies that transaction's writes to it. Returns the
+    /// collection pages that they change.
     pub(super) fn settle(
         &mut self,
         (keyspace, key): (KeyspaceId, &Key),
@@ -37,12 +39,18 @@ impl Source<'_> {
     ) -> Result<Vec<(Key, Option<Bytes>)>, Error> {
         let lock = register.lock().filter(|_| !self.planted.is(Mutant::DropLocks));
         let Some(run) = lock.map(|lock| lock.run) else { return Ok(Vec::new()) };
+        let record = Address::record(run.transaction);
+        if self.cut.doubtful.contains(&(record.keyspace, self.cut.table.sector_of(&record.key))) {
+            // The shard with the transaction's record had no majority in the snapshot. The transaction may have
+            // committed unseen, so this key may be outdated.
+            self.owners.unread.keyspaces.insert(keyspace);
+        }
         let Some(end @ End::Commit(_)) = self.end_of(run)? else { return Ok(Vec::new()) };
         let (rules, id) = (self.rules(), Cell::new(XxHash3_64::oneshot_with_seed(run.number, key)));
         let pages = PinnedPages { source: RefCell::new(self), keyspace, id, failure: RefCell::new(None) };
-        let (book, unlock) = (Book::new(&pages), Step::Unlock { run: run.number, end });
-        register.step(&unlock, Holder::Unknown, &rules, Some(Paging { key, book: &book }));
-        let changed = book.into_changes().collect();
+        let (page_cache, unlock) = (PageCache::new(&pages), Step::Unlock { run: run.number, end });
+        register.step(&unlock, Holder::Unknown, &rules, Some(Paging { key, page_cache: &page_cache }));
+        let changed = page_cache.into_changes().collect();
         pages.failure.into_inner().map_or(Ok(changed), Err)
     }
 
@@ -60,7 +68,7 @@ impl Source<'_> {
         Ok(undecided)
     }
 
-    /// What a run's locks must do; `None` if it is prepared and waits.
+    /// Whether the locks of a transaction attempt commit or abort; `None` if it is prepared and awaits a decision.
     fn end_of(&mut self, run: Run) -> Result<Option<End>, Error> {
         let reply = self.ask(&Address::record(run.transaction), &Step::Ask { run, aborts: false })?;
         Ok(if let Some(StepReply::Decided(verdict)) = reply {
@@ -70,7 +78,7 @@ impl Source<'_> {
         })
     }
 
-    /// Runs a step that only reads, on a register of the cut.
+    /// Runs a read-only step of the transaction protocol on a key's state in the snapshot, as the key's leader would.
     fn ask(&mut self, address: &Address, step: &Step) -> Result<Option<StepReply>, Error> {
         let (register, rules) = (self.fetch(address)?, self.rules());
         Ok(register
@@ -102,6 +110,7 @@ impl Source<'_> {
             value_bytes_max: self.cut.table.profile.value_bytes_max(),
             redis_bytes_max: 0,
             is_full: false,
+            has_reply_registers: false,
             planted: Planted::NONE,
         };
         rules.unlimited()

@@ -1,4 +1,4 @@
-//! The entries of a cut, in their order. Several shards are read at once, and each is handed out in its turn.
+//! Reads the entries of a snapshot (cut) in sorted order. Several shards are fetched at once, but returned one by one.
 //!
 //! | file | owns |
 //! |---|---|
@@ -12,26 +12,26 @@ mod strong;
 
 use crate::limits::{AHEAD_BYTES, SHARDS_AT_ONCE};
 use crate::nodes::{Nodes, Owners, Sent};
-use crate::{Cut, Entry, Error, Head, SavedKeyspace};
+use crate::{Cut, Entry, Error, Head, SavedKeyspace, Unread};
 use eventual::Merging;
-use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::types::{Instant, NodeId, SectorId, Shard};
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::types::{Instant, KeyspaceId, NodeId, SectorId, Shard};
 use gtstore_protocol::wire::backup::{BackupRequest, CutId, RESTORING};
 use std::collections::{BTreeSet, VecDeque};
 use strong::Copying;
 
-/// Reads a cut.
+/// Reads all entries of a snapshot from the nodes.
 pub struct Walk<'a> {
     source: Source<'a>,
-    /// The shards that have not been begun.
+    /// The shards whose reading has not started yet.
     ahead: VecDeque<Shard>,
     reading: VecDeque<Reading>,
     shards: usize,
-    /// Since when the first shard has made no progress.
+    /// The time since which the first shard being read has made no progress.
     stuck_since: Option<Instant>,
 }
 
-/// What all shards are read from.
+/// The snapshot and the nodes, shared by the readers of all shards.
 struct Source<'a> {
     cut: &'a Cut,
     owners: Owners<'a>,
@@ -40,7 +40,7 @@ struct Source<'a> {
 
 struct Reading {
     shard: Shard,
-    /// `None` once all its entries are ready.
+    /// The shard's reader; `None` once all its entries have been fetched.
     way: Option<Way>,
     ready: VecDeque<Entry>,
     ready_bytes: usize,
@@ -53,14 +53,14 @@ enum Way {
 
 /// What the replies for one shard have brought.
 enum Progress {
-    /// They were too few, and the page must be asked for again.
+    /// Too few owners replied, so the page must be requested again.
     Nothing,
     More(Vec<Entry>),
     Last(Vec<Entry>),
 }
 
 impl<'a> Walk<'a> {
-    /// Begins at a shard.
+    /// Starts reading the snapshot at the shard `first`. Earlier shards are skipped, for a resumed backup.
     pub fn new(cut: &'a Cut, first: Shard, nodes: &'a mut dyn Nodes, planted: Planted) -> Self {
         let sectors = || (0..=u16::MAX).map(SectorId).take(cut.table.sectors.len());
         let all =
@@ -74,7 +74,9 @@ impl<'a> Walk<'a> {
             table: cut.table.clone(),
             silent: cut.silent.clone(),
             busy: BTreeSet::new(),
-            missed: cut.missed.iter().copied().collect(),
+            // If shards lack a majority, the snapshot has already waited for the silent nodes, so do not wait again.
+            given_up: cut.silent.keys().copied().filter(|_| !cut.doubtful.is_empty()).collect(),
+            unread: cut.unread.clone(),
         };
         Self {
             source: Source { cut, owners, planted },
@@ -85,7 +87,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// The head of the run that saves this cut, without users.
+    /// The header for a backup file of this snapshot. Users and tokens are left for the caller to add.
     pub fn head(&mut self, base: Option<CutId>) -> Result<Head, Error> {
         let Cut { id, at, table, .. } = self.source.cut;
         Ok(Head {
@@ -120,16 +122,29 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// The number of shards that are done, and of all.
+    /// The number of shards that are done, and the total number of shards.
     #[must_use]
     pub fn progress(&self) -> (usize, usize) {
         (self.shards - self.ahead.len() - self.reading.len(), self.shards)
     }
 
-    /// The owners whose copies of eventual keys could not all be read.
+    /// What could not be read so far.
     #[must_use]
-    pub fn missed(&self) -> &BTreeSet<NodeId> {
-        &self.source.owners.missed
+    pub fn unread(&self) -> &Unread {
+        &self.source.owners.unread
+    }
+
+    /// The saved keyspaces in which keys may be missing or outdated. That includes a keyspace that has lost a majority
+    /// of its copies, until an operator accepts the loss. Such a backup must not count as complete, or pruning could
+    /// remove the backups that still have the lost keys.
+    #[must_use]
+    pub fn partial_keyspaces(&self) -> Vec<KeyspaceId> {
+        let is_partial = |id: &KeyspaceId| {
+            let is_short =
+                self.unread().keyspaces.contains(id) || self.source.cut.table.unaccepted_loss(*id).is_some();
+            is_short && !self.source.planted.is(Mutant::HideGaps)
+        };
+        saved_keyspaces(self.source.cut).map(|keyspace| keyspace.id).filter(is_partial).collect()
     }
 
     /// Asks for the next page of each shard that has room for one.
@@ -146,20 +161,33 @@ impl<'a> Walk<'a> {
         for (at, (reading, count)) in self.reading.iter_mut().zip(counts).enumerate() {
             let Some(count) = count else { continue };
             if !reading.take(replies.by_ref().take(count).collect(), &mut self.source)? && at == 0 {
-                // A strong shard turns to its next source at once.
+                // A strong shard tries its next source at once, and waits only if it has none left to ask.
                 stuck = Some((reading.shard, count == 0 || !reading.shard.0.is_strong()));
             }
         }
         self.stuck_since = stuck.map(|_| self.stuck_since.unwrap_or(began));
         match stuck.zip(self.stuck_since) {
-            Some(((shard, true), since)) => self.source.wait(since, shard),
+            Some(((shard, true), since)) => self.wait_or_give_up(since, shard),
             Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Waits for the owners of the earliest shard that is being read. After the timeout, an eventual shard continues
+    /// without them.
+    fn wait_or_give_up(&mut self, since: Instant, shard: Shard) -> Result<(), Error> {
+        let owners = &mut self.source.owners;
+        match self.reading.front().and_then(|first| first.way.as_ref()) {
+            Some(Way::Eventual(merging)) if owners.must_give_up(since) => {
+                owners.given_up.extend(&merging.awaited);
+                Ok(())
+            }
+            Some(Way::Eventual(_) | Way::Strong(_)) | None => self.source.wait(since, shard),
         }
     }
 }
 
 impl Source<'_> {
-    /// Waits before a shard is tried again. Only a new cut can do without the sources of a strong one.
+    /// Waits before a shard is tried again. If a strong shard's sources stay away, the error asks for a new snapshot.
     fn wait(&mut self, since: Instant, (keyspace, sector): Shard) -> Result<(), Error> {
         let name = self.cut.table.keyspaces.get(&keyspace).map_or("", |keyspace| &keyspace.name);
         match self
@@ -184,7 +212,7 @@ impl Reading {
         Self { shard, way: Some(way), ready: VecDeque::new(), ready_bytes: 0 }
     }
 
-    /// `None` if it wants no page now.
+    /// The requests for the shard's next page; `None` if it is finished or has read far enough ahead.
     fn requests(&self, source: &Source<'_>) -> Option<Vec<(NodeId, BackupRequest)>> {
         Some(match self.way.as_ref().filter(|_| self.ready_bytes < AHEAD_BYTES)? {
             Way::Strong(copying) => copying.request(source).into_iter().collect(),
@@ -192,7 +220,7 @@ impl Reading {
         })
     }
 
-    /// Returns whether the replies were of use.
+    /// Processes the replies for this shard. Returns whether they brought progress.
     fn take(&mut self, mut replies: Vec<(NodeId, Sent)>, source: &mut Source<'_>) -> Result<bool, Error> {
         let progress = match (&mut self.way, replies.len()) {
             (Some(Way::Eventual(merging)), _) => merging.take(replies, source),

@@ -8,17 +8,17 @@ use crate::cut::Pinned;
 use crate::nodes::Sent;
 use crate::{Entry, Error, Value};
 use bytes::Bytes;
-use gtstore_cluster::register::Register;
-use gtstore_cluster::values::pages::{PageName, collection_id};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::tag_of;
 use gtstore_protocol::types::{Epoch, Key, NodeId, Shard};
 use gtstore_protocol::version::Object;
 use gtstore_protocol::wire::backup::{BackupRefusal, BackupRequest, Keys, Page};
 use gtstore_protocol::wire::peer::Place;
+use gtstore_values::pages::{PageName, collection_id};
+use gtstore_values::register::Register;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The nodes that can still send a pinned shard.
+/// The nodes that can still send their snapshot of a strong shard.
 pub(super) struct Sources {
     shard: Shard,
     nodes: Vec<NodeId>,
@@ -28,7 +28,7 @@ pub(super) struct Sources {
 pub(super) struct Copying {
     sources: Sources,
     next: Keys,
-    /// The root, less the hashes in the replies so far.
+    /// The shard's hash root minus the hashes received so far. It is 0 once all entries have arrived.
     missing: u64,
     /// The ids of the collections whose keys are in the backup. All other pages are orphans.
     collections: BTreeSet<u64>,
@@ -37,7 +37,7 @@ pub(super) struct Copying {
 }
 
 impl Sources {
-    /// Shards begin at different nodes, which shares the work.
+    /// Orders the sources so that different shards start at different nodes, which spreads the load.
     pub(super) fn new(shard: Shard, pinned: &Pinned) -> Self {
         let mut nodes = pinned.sources.clone();
         let first = usize::from(shard.1.0).checked_rem(nodes.len());
@@ -45,7 +45,7 @@ impl Sources {
         Self { shard, nodes }
     }
 
-    /// The request for the first source that answers.
+    /// The read request for the first source that is neither silent nor busy; `None` if there is no such source.
     pub(super) fn request(&self, keys: Keys, source: &Source<'_>) -> Option<(NodeId, BackupRequest)> {
         let node = *self
             .nodes
@@ -55,7 +55,7 @@ impl Sources {
         Some((node, BackupRequest::Read { cut: source.cut.id, place, keys }))
     }
 
-    /// The page in a reply. Without one, the next request goes to another source.
+    /// Extracts the page from a reply. If there is none, the next request goes to another source.
     pub(super) fn take(
         &mut self,
         (node, sent): (NodeId, Sent),
@@ -134,7 +134,7 @@ impl Copying {
         Ok(entries)
     }
 
-    /// The pages up to `last`, with the changes of transactions.
+    /// Builds the entries for the collection pages up to `last`, with the changes of committed transactions applied.
     fn pages(&mut self, objects: Vec<(Key, Object)>, last: Option<&Key>) -> Result<Vec<Entry>, Error> {
         let mut pages = BTreeMap::new();
         for (key, object) in objects {

@@ -6,15 +6,15 @@ pub(super) mod tokens;
 mod unready;
 pub(super) mod users;
 
-pub(super) use security::postures;
+pub(super) use security::security_statuses;
 
 use super::exit::{CommandResult, Exit, Failure};
 use super::interrupt;
 use super::output::{Output, cells, object};
 use crate::limits::ACCESS_CONFIRM_MS;
+use gtstore_access::admin::{AccessReply, AccessRequest, Change, Link, Refusal, Standing, UserEdit};
+use gtstore_access::{Pattern, Version};
 use gtstore_client::{Store, Target};
-use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Change, Link, Refusal, Standing, UserEdit};
-use gtstore_cluster::access::{Pattern, Version};
 use gtstore_net::random;
 use gtstore_ports::redis::run::Database;
 use gtstore_protocol::limits::access::ACCESS_ROLL_CALL_MS;
@@ -25,10 +25,10 @@ use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// Pause between two questions to a manager that waits for its nodes.
+/// The pause before the manager is asked again, while it waits for its nodes.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
 
-/// Sends a change as it is. `done` has the words for its success.
+/// Sends a change, and prints `done` if it succeeds.
 pub(super) fn apply(store: &mut Store, out: &mut Output<'_>, asked: Change, done: &str) -> CommandResult {
     match &asked {
         Change::SetUser { edit, .. } => note_missing_keyspaces(store, keyspaces_in(edit)),
@@ -42,7 +42,8 @@ fn keyspaces_in(edit: &UserEdit) -> BTreeSet<&str> {
     edit.read.iter().chain(&edit.write).flatten().filter_map(Pattern::keyspace).collect()
 }
 
-/// Rights and the audit may name a keyspace that is created later, but more often its name is misspelt.
+/// Prints a note for each keyspace that does not exist. Rights and the audit may name a keyspace that is created later,
+/// but more often the name is misspelt.
 fn note_missing_keyspaces(store: &mut Store, mut names: BTreeSet<&str>) {
     names.retain(|name| !matches!(Database::named(name), Database::Numbered(_)));
     let Some(Ok(table)) = (!names.is_empty()).then(|| store.table(Target::Manager)) else { return };
@@ -100,12 +101,13 @@ pub(super) fn unexpected() -> Failure {
 /// A change that is durable at the manager.
 pub(super) struct Changed {
     version: Version,
-    /// The nodes that have not confirmed it; `None` if the manager could not be asked.
+    /// The nodes that have not confirmed the change; `None` if the manager could not be asked.
     unconfirmed: Option<Vec<(NodeId, Link)>>,
 }
 
 impl Changed {
-    /// Waits a moment for the connected nodes to confirm a version, and warns of all nodes that have not.
+    /// Waits a moment for the connected nodes to confirm a version of the access list, and warns of all nodes that have
+    /// not.
     pub(super) fn confirm(store: &mut Store, version: Version) -> Self {
         let until = Instant::now() + Duration::from_millis(ACCESS_CONFIRM_MS);
         let unconfirmed = loop {
@@ -139,7 +141,7 @@ impl Changed {
         object([("version", self.version.number.into()), ("unconfirmed", nodes.into())])
     }
 
-    /// Prints the success, which `done` puts in words.
+    /// Prints the success of the change. `done` describes the change for people.
     pub(super) fn print(&self, out: &mut Output<'_>, done: &str) -> CommandResult {
         out.report(&format!("OK, {done}\n"), &[cells(&[&"OK", &self.version.number])], self.json())
     }

@@ -3,17 +3,17 @@
 use super::random_bits;
 use crate::exit::{Exit, Failure};
 use crate::terminal;
-use gtstore_cluster::access::PasswordHash;
-use gtstore_ports::report::access::check_password;
+use gtstore_access::PasswordHash;
+use gtstore_admin::access::check_password;
 use gtstore_protocol::limits::access::PASSWORD_COST;
 use gtstore_protocol::secret::Secret;
 use gtstore_server::console::say;
 use std::io::{self, IsTerminal};
 
-/// Where a new password comes from. It is never an argument.
+/// Where a new password comes from. It is never a command-line argument.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum PasswordSource {
-    /// It is typed at the terminal, if there is one.
+    /// The password is typed at the terminal, if there is one.
     Terminal,
     /// The first line of standard input.
     Stdin,

@@ -2,38 +2,43 @@
 
 use super::unready::Clients;
 use super::{change, standing};
-use crate::ask::{ask_members, ask_one, ask_status};
+use crate::ask::ask_members;
+use crate::cluster::driver::Driver;
 use crate::exit::{CommandResult, Failure};
 use crate::options::Format;
 use crate::output::{Output, cell, object};
 use crate::terminal;
-use gtstore_client::{Store, Target};
-use gtstore_cluster::access::Mode;
-use gtstore_cluster::access::admin::{Change, Link, Posture, Standing};
-use gtstore_cluster::access::lately::Unready;
-use gtstore_ports::report::access::json_standing;
-use gtstore_ports::report::survey::{self, Replies, answered};
+use gtstore_access::Mode;
+use gtstore_access::admin::{AccessReply, AccessRequest, Change, Link, SecurityStatus, Standing};
+use gtstore_access::lately::Unready;
+use gtstore_admin::access::json_standing;
+use gtstore_admin::directory::{Directory, NO_MANAGER, ask_each};
+use gtstore_admin::survey::{self, REPLY_TIMEOUT_MS, Replies, answered};
+use gtstore_client::Store;
 use gtstore_protocol::limits::access::CLIENT_SEEN_LATELY_MS;
 use gtstore_protocol::text::human_span;
 use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::hello::Server;
 use gtstore_server::console::say;
 use serde_json::Value;
 use std::io::Write;
 
 const MANAGER: NodeId = NodeId(0);
 
-/// One server's row in `security status`. `None` is unknown.
+/// One server's row in `security status`. A field is `None` if its value is unknown.
 struct Row {
     server: NodeId,
     has_certificate: Option<bool>,
     is_confirmed: bool,
-    posture: Option<Posture>,
+    security: Option<SecurityStatus>,
 }
 
 pub(crate) fn status(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     let standing = standing(store)?;
-    let rows = rows(&standing, &postures(store)?);
-    let clients = Clients::ask(store)?;
+    let mut driver = Driver::contact(store)?;
+    let servers = driver.directory(store)?;
+    let rows = rows(&standing, &ask_statuses(store, &mut driver, &servers)?);
+    let clients = Clients::ask(store, &mut driver, &servers)?;
     if out.format == Format::Json {
         return out.json(json_standing(&standing, rows.iter().map(|row| row.json(&clients)).collect()));
     }
@@ -59,8 +64,10 @@ pub(crate) fn close(
     let is_cut_off = |client: &Unready| {
         client.is_anonymous && !mode.is_closed() || client.is_plain && mode.allows_plain() && !allows_plain
     };
+    let mut driver = Driver::contact(store)?;
+    let servers = driver.directory(store)?;
     if !is_forced && !yes {
-        let clients = Clients::at_work(store, is_cut_off)?;
+        let clients = Clients::active(store, &mut driver, &servers, is_cut_off)?;
         let question = format!(
             "These clients are reading or writing keys, and would be refused:\n{}\
              Make the cluster secure and cut them off?",
@@ -68,14 +75,14 @@ pub(crate) fn close(
         );
         terminal::confirm(&question, clients.is_empty())?;
     }
-    let postures = postures(store)?;
+    let security_statuses = ask_statuses(store, &mut driver, &servers)?;
     let changed = change(store, Change::Close { allows_plain, is_forced })?;
     let lately = human_span(CLIENT_SEEN_LATELY_MS / 1000);
-    for (server, posture) in answered(&postures) {
-        let lacking = match posture {
-            Posture { saw_anonymous: true, mode: Mode::Mixed, .. } => "a login",
-            Posture { saw_plain: true, mode, .. } if mode.allows_plain() && !allows_plain => "TLS",
-            Posture { .. } => continue,
+    for (server, security) in answered(&security_statuses) {
+        let lacking = match security {
+            SecurityStatus { saw_anonymous: true, mode: Mode::Mixed, .. } => "a login",
+            SecurityStatus { saw_plain: true, mode, .. } if mode.allows_plain() && !allows_plain => "TLS",
+            SecurityStatus { .. } => continue,
         };
         let server = if server == MANAGER { "the manager".to_owned() } else { format!("node {server}") };
         say(format!(
@@ -90,28 +97,49 @@ pub(crate) fn open(store: &mut Store, out: &mut Output<'_>, yes: bool) -> Comman
     change(store, Change::Open)?.print(out, "the cluster is mixed: it lets anybody in")
 }
 
-/// Asks the manager and every node how it guards its ports.
-pub(crate) fn postures(store: &mut Store) -> Result<Replies<Posture>, Failure> {
-    let status = ask_status(store)?;
-    let mut postures = ask_members(store, &status, survey::posture);
-    postures.insert(MANAGER, ask_one(store, Target::Manager, &survey::posture()));
-    Ok(postures.into_iter().map(|(server, reply)| (server, reply.map(|report| report.posture))).collect())
+/// Asks every server how it guards its ports. The managers share the entry of node 0.
+pub(crate) fn security_statuses(store: &mut Store) -> Result<Replies<SecurityStatus>, Failure> {
+    let mut driver = Driver::contact(store)?;
+    let servers = driver.directory(store)?;
+    ask_statuses(store, &mut driver, &servers)
 }
 
-fn rows(standing: &Standing, postures: &Replies<Posture>) -> Vec<Row> {
-    let posture = |server| postures.get(&server).and_then(|reply| reply.as_ref().ok()).copied();
+fn ask_statuses(
+    store: &mut Store,
+    driver: &mut Driver,
+    servers: &Directory,
+) -> Result<Replies<SecurityStatus>, Failure> {
+    let reports = ask_members(store, &driver.contact.status, survey::security).into_iter();
+    let mut statuses: Replies<_> = reports.map(|(node, reply)| (node, reply.map(|it| it.security))).collect();
+    let replies =
+        driver.run(store, ask_each(servers.managers.clone(), &AccessRequest::Report, REPLY_TIMEOUT_MS))?;
+    let of_managers = replies.into_iter().filter_map(|(_, reply)| {
+        if let Ok(AccessReply::Report(report)) = reply { Some(report.security) } else { None }
+    });
+    // The acting manager is last, so the entry is its status, together with the clients that any manager has seen.
+    let merged = of_managers.reduce(|earlier, later| SecurityStatus {
+        saw_anonymous: earlier.saw_anonymous || later.saw_anonymous,
+        saw_plain: earlier.saw_plain || later.saw_plain,
+        ..later
+    });
+    statuses.insert(MANAGER, merged.ok_or_else(|| NO_MANAGER.to_owned()));
+    Ok(statuses)
+}
+
+fn rows(standing: &Standing, security_statuses: &Replies<SecurityStatus>) -> Vec<Row> {
+    let security = |server| security_statuses.get(&server).and_then(|reply| reply.as_ref().ok()).copied();
     let (has_tls, unconfirmed) = (standing.mode != Mode::Open, standing.unconfirmed(standing.version));
     let manager = Row {
         server: MANAGER,
         has_certificate: Some(has_tls),
         is_confirmed: has_tls,
-        posture: posture(MANAGER),
+        security: security(MANAGER),
     };
     let node = |&(server, link): &(NodeId, Link)| Row {
         server,
         has_certificate: (link != Link::Away).then_some(link != Link::Plain),
         is_confirmed: !unconfirmed.contains(&(server, link)),
-        posture: posture(server),
+        security: security(server),
     };
     std::iter::once(manager).chain(standing.nodes.iter().map(node)).collect()
 }
@@ -132,17 +160,18 @@ fn summary(standing: &Standing) -> String {
 }
 
 impl Row {
-    /// Whether it has served anonymous and plain clients lately. A server without `--tls` does not keep track.
+    /// Whether the server has lately served clients without a login, and clients without TLS. A server without `--tls`
+    /// does not keep track.
     fn clients(&self) -> (Option<bool>, Option<bool>) {
-        let posture = self.posture.filter(|posture| posture.mode != Mode::Open);
-        posture.map(|posture| (posture.saw_anonymous, posture.saw_plain)).unzip()
+        let security = self.security.filter(|security| security.mode != Mode::Open);
+        security.map(|security| (security.saw_anonymous, security.saw_plain)).unzip()
     }
 
     fn cells(&self) -> Vec<String> {
         let yes = |known: Option<bool>| cell(known.map(|is_so| if is_so { "yes" } else { "no" }));
         vec![
             if self.server == MANAGER { "manager".to_owned() } else { self.server.to_string() },
-            cell(self.posture.map(|posture| posture.mode.name())),
+            cell(self.security.map(|security| security.mode.name())),
             yes(self.has_certificate),
             yes(Some(self.is_confirmed)),
             yes(self.clients().0),
@@ -151,14 +180,15 @@ impl Row {
     }
 
     fn json(&self, clients: &Clients) -> Value {
+        let server = if self.server == MANAGER { Server::Manager } else { Server::Node(self.server) };
         Value::Object(object([
             ("node", self.server.0.into()),
-            ("mode", self.posture.map(|posture| posture.mode.name()).into()),
+            ("mode", self.security.map(|security| security.mode.name()).into()),
             ("certificate", self.has_certificate.into()),
             ("confirmed", self.is_confirmed.into()),
             ("anonymous_clients", self.clients().0.into()),
             ("plain_clients", self.clients().1.into()),
-            ("clients", clients.json(self.server)),
+            ("clients", clients.json(server)),
         ]))
     }
 }

@@ -1,14 +1,14 @@
-//! `token create` and `list`. A token is made here, and only its digest is sent.
+//! `token create` and `list`. A token is generated in this process, and only its digest is sent to the manager.
 
 use super::users::{caller, own_name};
 use super::{ask, change, random_bits, unexpected};
 use crate::exit::CommandResult;
 use crate::options::Format;
 use crate::output::{Output, object};
+use gtstore_access::admin::{AccessReply, AccessRequest, Change, TokenInfo};
+use gtstore_access::{Digest, Token};
+use gtstore_admin::access::json_token;
 use gtstore_client::{Store, Target};
-use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Change, TokenInfo};
-use gtstore_cluster::access::{Digest, Token};
-use gtstore_ports::report::access::json_token;
 use gtstore_protocol::text::{human_span, utc};
 use gtstore_server::console::say;
 use serde_json::Value;

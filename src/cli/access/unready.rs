@@ -1,69 +1,67 @@
 //! The clients that `security close` would cut off: asks the servers for them, and puts them into words.
 
-use crate::ask::ask_status;
+use crate::cluster::driver::Driver;
 use crate::exit::Failure;
 use crate::interrupt;
 use crate::limits::CLIENT_QUIET_MS;
-use gtstore_client::{Answer, Call, Store, Target};
-use gtstore_cluster::access::admin::{AccessReply, AccessRequest};
-use gtstore_cluster::access::lately::Unready;
-use gtstore_ports::report::access::json_client;
+use gtstore_access::lately::Unready;
+use gtstore_admin::access::json_client;
+use gtstore_admin::directory::{Directory, FromEach, NO_MANAGER, unready_clients};
+use gtstore_client::Store;
 use gtstore_protocol::limits::access::CLIENT_SEEN_LATELY_MS;
 use gtstore_protocol::text::{escaped, human_span};
-use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::hello::Server;
 use gtstore_server::console::say;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// Pause between two looks at clients that may come again.
+/// Pause between two polls for clients that may reconnect.
 const LOOK_AGAIN: Duration = Duration::from_millis(250);
 
-/// The clients of each server that has answered, the manager as node 0. Only an administrator is told of any.
-pub(super) struct Clients {
-    told: BTreeMap<NodeId, Vec<Unready>>,
-    /// The nodes that are up, and have not answered here.
-    silent: Vec<NodeId>,
-}
+/// Each server's clients that lack a login or TLS. Servers list them only for an administrator.
+pub(super) struct Clients(FromEach<Vec<Unready>>);
 
 impl Clients {
-    pub(super) fn ask(store: &mut Store) -> Result<Self, Failure> {
-        let nodes = ask_status(store)?.nodes.into_iter().filter(|node| node.health.is_up());
-        let servers =
-            nodes.map(|node| (node.node, Target::Addr(node.addr))).chain([(NodeId(0), Target::Manager)]);
-        let request = AccessRequest::Clients.message();
-        let calls: BTreeMap<_, _> = servers
-            .map(|(server, to)| (store.submit(Call::Ask { to, request: request.clone() }), server))
-            .collect();
-        let mut told = BTreeMap::new();
-        while let Some((call, outcome)) = store.next_done()? {
-            if let (Some(&server), Ok(Answer::Told(reply))) = (calls.get(&call), outcome)
-                && let Some(AccessReply::Clients(listed)) = AccessReply::of(&reply)
-            {
-                told.insert(server, listed);
-            }
-        }
-        let silent = calls.into_values().filter(|server| !told.contains_key(server)).collect();
-        Ok(Self { told, silent })
+    pub(super) fn ask(store: &mut Store, driver: &mut Driver, servers: &Directory) -> Result<Self, Failure> {
+        let procedure = unready_clients(servers, store.options().timeout_ms);
+        driver.run(store, procedure).map(Self)
     }
 
-    /// Those of the clients that are `meant` which are at work. One that has no open connection may make one for each
-    /// request, or be done. So it is watched until it comes again, or has been quiet for [`CLIENT_QUIET_MS`].
-    pub(super) fn at_work(store: &mut Store, is_meant: impl Fn(&Unready) -> bool) -> Result<Self, Failure> {
+    /// The active clients among those that `is_meant` accepts. A client without an open connection may connect for each
+    /// request, or may be done. So it is watched until it returns, or has been quiet for [`CLIENT_QUIET_MS`].
+    pub(super) fn active(
+        store: &mut Store,
+        driver: &mut Driver,
+        servers: &Directory,
+        is_meant: impl Fn(&Unready) -> bool,
+    ) -> Result<Self, Failure> {
         let began = Instant::now();
         loop {
             let watched_ms = began.elapsed().as_millis();
-            let mut clients = Self::ask(store)?;
+            let mut clients = Self::ask(store, driver, servers)?;
             clients.retain(&is_meant);
             let is_quiet = clients.all().all(|client| client.idle_ms >= CLIENT_QUIET_MS);
             clients.retain(|client| client.is_connected || u128::from(client.idle_ms) < watched_ms);
             if is_quiet || !clients.is_empty() {
-                for node in clients.silent.iter().filter(|_| !clients.told.is_empty()) {
-                    say(format_args!("warning: node {node} could not be asked for its clients"));
-                }
+                clients.warn_of_silent(servers);
                 return Ok(clients);
             }
             interrupt::sleep(LOOK_AGAIN)?;
+        }
+    }
+
+    /// Names the servers whose clients are unknown. If no server has answered, the user probably lacks the right, and
+    /// the change itself will say so.
+    fn warn_of_silent(&self, servers: &Directory) {
+        if self.0.iter().all(|(_, reply)| reply.is_err()) {
+            return;
+        }
+        if servers.managers.is_empty() {
+            say(format_args!("warning: the managers could not be asked for their clients: {NO_MANAGER}"));
+        }
+        for (server, _) in self.0.iter().filter(|(server, reply)| reply.is_err() && !server.is_down) {
+            say(format_args!("warning: {} could not be asked for its clients", server.at));
         }
     }
 
@@ -71,7 +69,7 @@ impl Clients {
         self.all().next().is_none()
     }
 
-    /// An indented line for each client, whichever servers it uses.
+    /// An indented line for each client. A client that uses several servers gets one line.
     pub(super) fn lines(&self) -> String {
         let mut merged: BTreeMap<_, (u64, bool)> = BTreeMap::new();
         for client in self.all() {
@@ -93,16 +91,18 @@ impl Clients {
         lines.collect()
     }
 
-    /// The clients of one server; null if it has not told them.
-    pub(super) fn json(&self, server: NodeId) -> Value {
-        self.told.get(&server).map_or(Value::Null, |clients| clients.iter().map(json_client).collect())
+    /// The clients of one node, or of all managers together; null if none of those servers has listed its clients.
+    pub(super) fn json(&self, of: Server) -> Value {
+        let replies = self.0.iter().filter(|(server, _)| server.at.server == of);
+        let mut lists = replies.flat_map(|(_, reply)| reply).peekable();
+        if lists.peek().is_none() { Value::Null } else { lists.flatten().map(json_client).collect() }
     }
 
     fn retain(&mut self, is_kept: impl Fn(&Unready) -> bool) {
-        self.told.values_mut().for_each(|clients| clients.retain(&is_kept));
+        self.0.iter_mut().flat_map(|(_, reply)| reply).for_each(|clients| clients.retain(&is_kept));
     }
 
     fn all(&self) -> impl Iterator<Item = &Unready> {
-        self.told.values().flatten()
+        self.0.iter().flat_map(|(_, reply)| reply).flatten()
     }
 }

@@ -5,10 +5,10 @@ use super::{ask, change, random_bits, unexpected};
 use crate::exit::{CommandResult, Failure};
 use crate::options::Format;
 use crate::output::{Output, bytes_cell, cell, object, plain};
+use gtstore_access::admin::{AccessReply, AccessRequest, CallerInfo, Change, UserEdit, UserInfo};
+use gtstore_access::{Rights, User};
+use gtstore_admin::access::{json_user, texts};
 use gtstore_client::{Store, Target};
-use gtstore_cluster::access::admin::{AccessReply, AccessRequest, CallerInfo, Change, UserEdit, UserInfo};
-use gtstore_cluster::access::{Rights, User};
-use gtstore_ports::report::access::{json_user, texts};
 use serde_json::Value;
 use std::io::Write;
 

@@ -1,4 +1,8 @@
 //! A connection to each node, for the messages of a backup. The store is used only for the table.
+//!
+//! This is not an `Exchange` of `gtstore_admin`, whose rules would harm a backup. A connection stays open after a
+//! timeout, so that a node gets its requests in order. A node may have many requests in flight, and the first refusal
+//! ends the backup.
 
 use super::heed_interrupt;
 use crate::{credentials, interrupt};
@@ -23,40 +27,48 @@ pub(super) struct Connections<'a> {
     net: Net,
     cluster: ClusterId,
     addrs: BTreeMap<NodeId, String>,
-    /// Each with whether the node has sent its Welcome.
-    conns: BTreeMap<NodeId, (ConnId, bool)>,
-    /// The id of the first request that is being waited for. Replies with lower ones are late.
+    conns: BTreeMap<NodeId, Connection>,
+    /// The id of the first request that is being waited for. Replies with lower ids are late, and are ignored.
     first: u64,
     asked: Vec<(NodeId, BackupRequest)>,
     answers: Vec<Option<Answer>>,
     random: u128,
+    patience_ms: u64,
+}
+
+struct Connection {
+    id: ConnId,
+    /// Whether the node has sent its Welcome. Requests are held back until then.
+    is_welcomed: bool,
 }
 
 impl<'a> Connections<'a> {
-    pub(super) fn new(store: &'a mut Store) -> io::Result<Self> {
+    pub(super) fn new(store: &'a mut Store, patience_ms: u64) -> io::Result<Self> {
         let (mut net, random) = (Net::new()?, random::id()?);
         net.set_credentials(credentials::current());
         let (cluster, addrs, conns, asked, answers) = Default::default();
-        Ok(Self { store, net, cluster, addrs, conns, first: 1, asked, answers, random })
+        Ok(Self { store, net, cluster, addrs, conns, first: 1, asked, answers, random, patience_ms })
     }
 
-    /// Sends one of the requests, or dials its node. The Welcome then sends it.
+    /// Sends the request with this index, or dials its node. In that case the request is sent when the Welcome arrives.
     fn send(&mut self, at: usize) {
         let (node, request) = &self.asked[at];
         match (self.conns.get(node), self.addrs.get(node)) {
-            (Some(&(conn, true)), _) => drop(self.net.send(conn, RequestId(self.first + at as u64), request)),
-            (Some((_, false)), _) => {}
+            (Some(&Connection { id, is_welcomed: true }), _) => {
+                let _ = self.net.send(id, RequestId(self.first + at as u64), request);
+            }
+            (Some(Connection { is_welcomed: false, .. }), _) => {}
             (None, Some(addr)) => {
                 let hello = Hello::new(Role::Client(ClientId(self.random)), self.cluster, Incarnation(0));
-                self.conns.insert(*node, (self.net.dial(addr, hello), false));
+                self.conns.insert(*node, Connection { id: self.net.dial(addr, hello), is_welcomed: false });
             }
             (None, None) => self.answers[at] = Some(Err("it is no longer a member".to_owned())),
         }
     }
 
     fn hear(&mut self, event: NetEvent) -> Result<(), Error> {
-        let line = self.conns.iter().find(|(_, line)| Some(line.0) == event.conn());
-        let Some((&node, &(conn, _))) = line else { return Ok(()) };
+        let found = self.conns.iter().find(|(_, conn)| Some(conn.id) == event.conn());
+        let Some((&node, &Connection { id: conn, .. })) = found else { return Ok(()) };
         match event {
             NetEvent::Welcomed { welcome, .. } => return self.welcome(node, conn, &welcome),
             NetEvent::Frame { frame, .. } => return self.take(node, frame),
@@ -79,7 +91,7 @@ impl<'a> Connections<'a> {
                 "node {node} is of a release without backups; upgrade the servers"
             )));
         }
-        self.conns.insert(node, (conn, true));
+        self.conns.insert(node, Connection { id: conn, is_welcomed: true });
         for at in 0..self.asked.len() {
             if self.asked[at].0 == node && self.answers[at].is_none() {
                 self.send(at);
@@ -104,9 +116,9 @@ impl<'a> Connections<'a> {
         Ok(())
     }
 
-    /// Closes a node's connection, and fails its requests. The next one dials again.
+    /// Closes a node's connection, and fails its pending requests. The next request dials again.
     fn lose(&mut self, node: NodeId, why: &str) {
-        self.conns.remove(&node).into_iter().for_each(|(conn, _)| self.net.close(conn));
+        self.conns.remove(&node).into_iter().for_each(|conn| self.net.close(conn.id));
         for (_, answer) in self.asked.iter().zip(&mut self.answers).filter(|(asked, _)| asked.0 == node) {
             answer.get_or_insert_with(|| Err(why.to_owned()));
         }
@@ -131,7 +143,8 @@ impl Nodes for Connections<'_> {
     }
 
     fn ask(&mut self, requests: Vec<(NodeId, BackupRequest)>, timeout_ms: u64) -> Result<Vec<Answer>, Error> {
-        // The other requests take a moment, and to break them off would leave a cut at the nodes.
+        // Only reads may be interrupted. The other requests are quick, and abandoning one would leave the nodes holding
+        // a snapshot.
         let heeds_interrupt =
             requests.iter().any(|(_, request)| matches!(request, BackupRequest::Read { .. }));
         self.first += self.asked.len() as u64;
@@ -147,7 +160,7 @@ impl Nodes for Connections<'_> {
             let polled = self.net.poll(Some(left.min(INTERRUPT_POLL)), &mut events);
             polled.map_err(|error| Error::Refused(format!("waiting for sockets failed: {error}")))?;
             events.drain(..).try_for_each(|event| self.hear(event))?;
-            // If this process has stood still, the replies are in the sockets.
+            // If this process was paused, the replies may be waiting in the sockets. They are read first.
             if left.is_zero() && !self.net.has_unread() {
                 break;
             }
@@ -158,6 +171,10 @@ impl Nodes for Connections<'_> {
 
     fn pause(&mut self, ms: u64) -> Result<(), Error> {
         interrupt::sleep(Duration::from_millis(ms)).map_err(|_| Error::Interrupted)
+    }
+
+    fn patience_ms(&self) -> u64 {
+        self.patience_ms
     }
 
     fn random(&mut self) -> u128 {

@@ -1,56 +1,66 @@
-//! `backup create`: takes a cut, and writes it to standard output or as the next run of a directory.
+//! `backup create`: takes a snapshot, and writes it to standard output or as the next backup file of a directory.
 
 use super::connections::Connections;
-use super::runs::{Directory, io_error};
-use super::{Meter, logins};
-use crate::exit::{CommandResult, Failure};
+use super::logins::{self, Fetched};
+use super::runs::{CUT, Directory, PARTIAL, io_error};
+use super::{Meter, gaps_of, is_disk_full, partial_keyspaces, short_id};
+use crate::exit::{CommandResult, Exit, Failure};
 use crate::interrupt;
 use crate::limits::{BACKUP_NICE, CHAIN_RUNS_MAX, CUTS_MAX};
 use crate::output::{Output, cells, joined, object};
-use bytes::Bytes;
-use gtstore_backup::{Chain, Cut, Error, Head, Nodes, Saving, Tail, Walk};
+use gtstore_backup::{Base, Chain, Cut, Error, Gaps, Head, Nodes, Saving, Tail, Unread, Walk};
 use gtstore_client::Store;
 use gtstore_net::whole_file;
-use gtstore_protocol::limits::backup::CUT_KEPT_MS;
 use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::{Level, Table};
 use gtstore_protocol::text::{counted, human_bytes, utc};
-use gtstore_protocol::types::{ClusterId, NodeId, Shard};
+use gtstore_protocol::types::{ClusterId, Shard};
 use gtstore_protocol::wire::backup::RESTORING;
 use gtstore_server::console::say;
 use signal_hook::consts::SIGTERM;
 use std::fs::{self, File};
 use std::io::{self, IsTerminal, Seek, Write};
-use std::time::{Duration, Instant};
-
-/// The run that is being written, and its cut.
-const PARTIAL: &str = "partial";
-const CUT: &str = "cut";
+use std::time::Instant;
 
 pub(crate) struct Create {
     /// A directory, or `-`.
     pub(crate) target: String,
     pub(crate) is_full: bool,
     pub(crate) with_users: bool,
+    /// How long to wait for nodes that are away.
+    pub(crate) patience_ms: u64,
     pub(crate) is_quiet: bool,
 }
 
 /// One `backup create`.
 struct Job<'a> {
     nodes: Connections<'a>,
-    logins: Option<Bytes>,
+    logins: Fetched,
     is_quiet: bool,
 }
 
-/// What an interrupted run has saved: its chain, which is right up to a shard.
-type Begun = (Chain<File>, Shard);
+/// What an interrupted backup has saved.
+struct Begun {
+    chain: Chain<File>,
+    /// The entries are complete for all shards before this one.
+    resumes_at: Shard,
+}
 
-/// A run that is whole.
+/// A backup file that has been written to its end.
 struct Saved {
     head: Head,
     tail: Tail,
     bytes: u64,
     held_us: u64,
     is_resumed: bool,
+}
+
+impl Saved {
+    /// Whether the backup lacks nothing. The nodes record only a complete backup as their last one, so the alert for
+    /// overdue backups fires if all recent ones are partial.
+    fn is_complete(&self) -> bool {
+        self.tail.gaps.is_none()
+    }
 }
 
 pub(crate) fn create(store: &mut Store, out: &mut Output<'_>, asked: &Create) -> CommandResult {
@@ -62,43 +72,50 @@ pub(crate) fn create(store: &mut Store, out: &mut Output<'_>, asked: &Create) ->
             "standard output is a terminal: redirect it, or name a directory",
         ));
     }
-    let (began, logins) = (Instant::now(), asked.with_users.then(|| logins::fetch(store)).transpose()?);
-    let mut job = Job { nodes: Connections::new(store)?, logins, is_quiet: asked.is_quiet };
+    let began = Instant::now();
+    let logins = if asked.with_users { logins::fetch(store) } else { Fetched::default() };
+    let mut job =
+        Job { nodes: Connections::new(store, asked.patience_ms)?, logins, is_quiet: asked.is_quiet };
     if asked.target == "-" {
         let saved = job.stream(out)?;
         warn(&saved);
         if !asked.is_quiet {
             say(sentence(&saved, began));
         }
-        return Ok(());
+        return verdict(&saved);
     }
     let directory = Directory::make(&asked.target)?;
     let number = directory.runs.latest().unwrap_or(0).saturating_add(1);
     let saved = job.add_run(&directory, number, asked.is_full).map_err(|error| {
         let next = match error {
             Error::Interrupted | Error::Unavailable(_) => "Repeat the command to go on.",
+            _ if is_disk_full(&error) => {
+                "No run was added, and the earlier ones are as they were. `gtstore backup prune` makes room."
+            }
             _ => "No run was added, and the earlier ones are as they were.",
         };
         Failure::from(error).followed_by(next)
     })?;
     warn(&saved);
-    report(out, number, &saved, began)
+    report(out, number, &saved, began)?;
+    verdict(&saved)
 }
 
 impl Job<'_> {
-    /// A stream cannot be taken back, so it has one cut.
+    /// Writes a full backup to `out`. Streamed bytes cannot be taken back, so there is no retry with a new snapshot.
     fn stream(&mut self, out: &mut dyn Write) -> Result<Saved, Error> {
         let cut = Cut::take(&mut self.nodes, Planted::NONE)?;
         let saved = self.save(&cut, (out, "standard output"), (None, None), |_| Ok(()));
-        let ended = cut.end(&mut self.nodes, saved.is_ok());
+        let ended = cut.end(&mut self.nodes, saved.as_ref().is_ok_and(Saved::is_complete));
         saved.and_then(|saved| ended.map(|()| saved))
     }
 
-    /// Starts over with a new cut if the nodes lose one, and without the base if that is damaged.
+    /// Writes backup `number` of the directory. Starts over with a new snapshot if the nodes lose theirs, and as a full
+    /// backup if the one that it builds on is damaged.
     fn add_run(&mut self, directory: &Directory, number: u64, is_full: bool) -> Result<Saved, Error> {
-        let cluster = self.nodes.table()?.cluster_id;
-        let mut base = if is_full { Vec::new() } else { base_in(directory, cluster)? };
-        let mut interrupted = self.interrupted(directory, &base, cluster)?;
+        let table = self.nodes.table()?;
+        let mut base = if is_full { Vec::new() } else { base_in(directory, &table)? };
+        let mut interrupted = self.interrupted(directory, &base, table.cluster_id)?;
         let mut cuts = 0;
         loop {
             let (cut, begun) = match interrupted.take() {
@@ -109,9 +126,10 @@ impl Job<'_> {
             if let Err(Error::Interrupted | Error::Unavailable(_)) = result {
                 return result;
             }
-            [PARTIAL, CUT].into_iter().for_each(|name| drop(fs::remove_file(directory.file(name))));
-            // The run is whole, or has failed, whatever the nodes say now.
-            let _ = cut.end(&mut self.nodes, result.is_ok());
+            directory.remove_unfinished();
+            // An error in releasing the snapshot is ignored, because the backup is already on disk or has already
+            // failed.
+            let _ = cut.end(&mut self.nodes, result.as_ref().is_ok_and(Saved::is_complete));
             cuts += 1;
             match result {
                 Err(Error::CutLost(why)) if cuts < CUTS_MAX => {
@@ -135,14 +153,14 @@ impl Job<'_> {
     ) -> Result<Saved, Error> {
         let base = (!base.is_empty()).then(|| Chain::open(directory.runs.files(base)?)).transpose()?;
         let ((mut file, name), path) = (directory.begin(PARTIAL)?, directory.file(CUT));
-        let note_missed = |missed: Vec<NodeId>| {
+        let note_unread = |unread: &Unread| {
             let mut cut = cut.clone();
-            cut.missed = missed;
+            cut.unread.clone_from(unread);
             whole_file::replace(&path, &cut.encode(), 0o600).map_err(|error| io_error(&path, error))
         };
-        note_missed(cut.missed.clone())?;
-        let saved = self.save(cut, (&mut file, &name), (base, begun), note_missed)?;
-        directory.finish((&file, PARTIAL), number).map(|()| saved)
+        note_unread(&cut.unread)?;
+        let saved = self.save(cut, (&mut file, &name), (base, begun), note_unread)?;
+        directory.finish(file, PARTIAL, number).map(|()| saved)
     }
 
     fn save(
@@ -150,7 +168,7 @@ impl Job<'_> {
         cut: &Cut,
         out: (&mut dyn Write, &str),
         (base, mut begun): (Option<Chain<File>>, Option<Begun>),
-        note_missed: impl Fn(Vec<NodeId>) -> Result<(), Error>,
+        note_unread: impl Fn(&Unread) -> Result<(), Error>,
     ) -> Result<Saved, Error> {
         for skipped in cut.table.keyspaces.values().filter(|keyspace| keyspace.name.ends_with(RESTORING)) {
             say(format_args!(
@@ -158,29 +176,36 @@ impl Job<'_> {
                 skipped.name
             ));
         }
-        let first = begun.as_ref().map(|(_, shard)| *shard).unwrap_or_default();
+        let first = begun.as_ref().map(|begun| begun.resumes_at).unwrap_or_default();
         let mut walk = Walk::new(cut, first, &mut self.nodes, Planted::NONE);
-        let head =
-            Head { logins: self.logins.clone(), ..walk.head(base.as_ref().map(|base| base.head().id))? };
-        let mut saving = Saving::new(out, &head, base)?;
+        let head = Head {
+            logins: self.logins.encoded.clone(),
+            ..walk.head(base.as_ref().map(|base| base.head().id))?
+        };
+        let mut saving = Saving::new(out, &head, base.map(|chain| Base { chain, deletes: cut.deletes() }))?;
         let mut meter = Meter::new("saving", walk.progress().1 as u64, self.is_quiet);
-        while let Some(entry) = begun.as_mut().map_or(Ok(None), |(chain, _)| chain.next_before(first))? {
+        while let Some(entry) = begun.as_mut().map_or(Ok(None), |begun| begun.chain.next_before(first))? {
             saving.add(&entry)?;
             meter.count(|| (saving.keys(), 0))?;
         }
-        let mut missed = walk.missed().len();
+        let mut noted = cut.unread.clone();
         while let Some(entry) = walk.next_entry()? {
-            if std::mem::replace(&mut missed, walk.missed().len()) != missed {
-                note_missed(walk.missed().iter().copied().collect())?;
+            // Record on disk which nodes and keyspaces could not be read, so that a resumed backup knows what its first
+            // part lacks.
+            if noted != *walk.unread() {
+                noted.clone_from(walk.unread());
+                note_unread(&noted)?;
             }
             saving.add(&entry)?;
             meter.count(|| (saving.keys(), walk.progress().0 as u64))?;
         }
-        let (tail, bytes) = saving.finish(walk.missed().clone())?;
+        let gaps = Gaps { keyspaces: walk.partial_keyspaces(), users: self.logins.has_failed };
+        let (tail, bytes) = saving.finish(walk.unread().nodes.clone(), gaps)?;
         Ok(Saved { head, tail, bytes, held_us: cut.held_us, is_resumed: begun.is_some() })
     }
 
-    /// The run that an earlier command has left, if it can go on. Otherwise its cut is ended.
+    /// Returns the backup that an interrupted command has left, if it can be resumed. Otherwise releases its snapshot
+    /// at the nodes.
     fn interrupted(
         &mut self,
         directory: &Directory,
@@ -189,7 +214,7 @@ impl Job<'_> {
     ) -> Result<Option<(Cut, Begun)>, Error> {
         let cut = fs::read(directory.file(CUT)).ok().and_then(|bytes| Cut::decode(bytes.into()).ok());
         let Some(cut) = cut.filter(|cut| cut.table.cluster_id == cluster) else { return Ok(None) };
-        let Some(begun) = begun_in(directory, base).filter(|(chain, _)| chain.head().id == cut.id) else {
+        let Some(begun) = begun_in(directory, base).filter(|begun| begun.chain.head().id == cut.id) else {
             return cut.end(&mut self.nodes, false).map(|()| None);
         };
         say(format_args!("note: going on with the interrupted backup of {}", utc(cut.at.0)));
@@ -197,8 +222,8 @@ impl Job<'_> {
     }
 }
 
-/// Leaves the CPU to nodes and clients on this machine. It takes a thread, because a priority cannot be raised again,
-/// and neither the next cut nor the prompt may be slow.
+/// Runs `work` at low priority, to leave the CPU to nodes and clients on this machine. It uses a separate thread
+/// because a priority cannot be raised again, and neither the next snapshot nor the prompt may be slow.
 fn at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     let lowered = || {
         let _ = rustix::process::nice(BACKUP_NICE);
@@ -208,18 +233,24 @@ fn at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
         .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-/// The chain that the next run builds on; empty if it must have every key.
-fn base_in(directory: &Directory, cluster: ClusterId) -> Result<Vec<u64>, Error> {
+/// The numbers of the backups that the next one builds on. Empty if the next one must be a full backup.
+fn base_in(directory: &Directory, table: &Table) -> Result<Vec<u64>, Error> {
     let runs = &directory.runs;
     let Some(latest) = runs.latest() else { return Ok(Vec::new()) };
-    match runs.summary(latest).and_then(|(head, _)| Ok((head.cluster, runs.chain_of(latest)?))) {
-        Ok((saved, _)) if saved != cluster => {
+    match runs
+        .summary(latest)
+        .and_then(|(head, tail)| Ok((head.cluster, tail.gaps.is_some(), runs.chain_of(latest)?)))
+    {
+        Ok((saved, ..)) if saved != table.cluster_id => {
             say(format_args!(
-                "note: {} is of another cluster, so this run has every key",
-                runs.name_of(latest)
+                "warning: {} is of another cluster, {}, so this run has every key. That cluster's runs are kept",
+                runs.name_of(latest),
+                short_id(saved)
             ));
         }
-        Ok((_, chain)) if chain.len() < CHAIN_RUNS_MAX => return Ok(chain),
+        // Release 0.2.0 cannot read a chain with a partial backup, and the cluster may still be downgraded to it.
+        Ok((_, true, _)) if table.level < Level::ELEVEN => {}
+        Ok((.., chain)) if chain.len() < CHAIN_RUNS_MAX => return Ok(chain),
         Ok(_) => {
             say(format_args!("note: a chain has at most {CHAIN_RUNS_MAX} runs, so this run has every key"));
         }
@@ -229,14 +260,14 @@ fn base_in(directory: &Directory, cluster: ClusterId) -> Result<Vec<u64>, Error>
     Ok(Vec::new())
 }
 
-/// What the partial run has, if it has anything, builds on this base, and the nodes may still have its cut.
+/// Reads what the unfinished backup has saved. Returns `None` if it has saved nothing, does not build on `base`, or is
+/// so old that the nodes no longer have its snapshot.
 fn begun_in(directory: &Directory, base: &[u64]) -> Option<Begun> {
-    let mut partial = File::open(directory.file(PARTIAL)).ok()?;
-    let age = partial.metadata().ok()?.modified().ok()?.elapsed().ok()?;
-    let shard = Chain::last_shard(&partial, PARTIAL).filter(|_| age < Duration::from_millis(CUT_KEPT_MS))?;
+    let mut partial = File::open(directory.file(PARTIAL)).ok().filter(|_| directory.may_resume())?;
+    let resumes_at = Chain::last_shard(&partial, PARTIAL)?;
     partial.rewind().ok()?;
     let files = directory.runs.files(base).ok()?.into_iter().chain([(partial, PARTIAL.to_owned())]);
-    Some((Chain::open(files).ok()?, shard))
+    Some(Begun { chain: Chain::open(files).ok()?, resumes_at })
 }
 
 fn warn_of_damage(damage: &Error) {
@@ -258,13 +289,24 @@ fn warn(Saved { head, tail, .. }: &Saved) {
     }
 }
 
+/// Fails the command if the backup is partial. The file itself is kept.
+fn verdict(Saved { head, tail, .. }: &Saved) -> CommandResult {
+    let Some(gaps) = gaps_of(head, tail) else { return Ok(()) };
+    let text = format!(
+        "the run is partial: {gaps}. Everything else is saved. See `gtstore health`, and repeat the command when \
+         the servers are back"
+    );
+    Err(Failure::new(Exit::Partial, text))
+}
+
 fn sentence(Saved { head, tail, bytes, .. }: &Saved, began: Instant) -> String {
     let changes = head
         .base
         .map(|_| format!("; {} written and {} deleted since the last run", tail.written, tail.deleted));
     format!(
-        "saved {} as of {} ({}, {:.1} s){}",
+        "saved {}{} as of {} ({}, {:.1} s){}",
         counted(tail.keys(), "key"),
+        if head.logins.is_some() { " and the users" } else { "" },
         utc(head.at.0),
         human_bytes(*bytes),
         began.elapsed().as_secs_f64(),
@@ -285,9 +327,13 @@ fn report(out: &mut Output<'_>, number: u64, saved: &Saved, began: Instant) -> C
         ("resumed", (*is_resumed).into()),
         ("held_ms", (*held_us as f64 / 1e3).into()),
         ("missed_nodes", tail.missed.iter().map(|node| node.0).collect()),
+        ("complete", saved.is_complete().into()),
+        ("partial_keyspaces", partial_keyspaces(head, tail).into()),
+        ("users", head.logins.is_some().into()),
         ("prepared", head.prepared.iter().map(ToString::to_string).collect()),
         ("seconds", began.elapsed().as_secs_f64().into()),
     ]);
-    let row = cells(&[&"OK", &number, &head.at.0, &tail.keys(), &tail.written, &tail.deleted, bytes]);
-    out.report(&format!("OK, run {number}: {}\n", sentence(saved, began)), &[row], json)
+    let word = if saved.is_complete() { "OK" } else { "PARTIAL" };
+    let row = cells(&[&word, &number, &head.at.0, &tail.keys(), &tail.written, &tail.deleted, bytes]);
+    out.report(&format!("{word}, run {number}: {}\n", sentence(saved, began)), &[row], json)
 }

@@ -1,29 +1,56 @@
 //! The users and tokens of a backup. Certificates are never in one: they belong to their cluster's CA.
 
 use crate::access::{Changed, ask, unexpected};
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 use bytes::Bytes;
+use gtstore_access::Token;
+use gtstore_access::admin::{AccessReply, AccessRequest, Change, Logins};
+use gtstore_access::registry::NO_USERS;
 use gtstore_client::{Store, Target};
-use gtstore_cluster::access::Token;
-use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Change, Logins};
+use gtstore_protocol::text::counted;
 use gtstore_protocol::types::WallMs;
 use gtstore_protocol::wire::field::{decode, encode};
 use gtstore_server::console::say;
 
-/// Asks the manager for them, and encodes them.
-pub(super) fn fetch(store: &mut Store) -> Result<Bytes, Failure> {
-    current(store).map(|logins| encode(&logins))
+/// The users and tokens to be saved in a new backup.
+#[derive(Default)]
+pub(super) struct Fetched {
+    pub(super) encoded: Option<Bytes>,
+    /// True if the users were requested, but the manager did not send them. The keys are saved anyway.
+    pub(super) has_failed: bool,
 }
 
-/// The changes that add the users whom the cluster lacks. A user who exists stays as it is, and gets no old token.
+/// Asks the manager for the users and tokens. An open cluster has none, which is not a failure.
+pub(super) fn fetch(store: &mut Store) -> Fetched {
+    match current(store) {
+        Ok(logins) => Fetched { encoded: Some(encode(&logins)), has_failed: false },
+        Err(failure) if failure.exit == Exit::Conflict && failure.text == NO_USERS => Fetched::default(),
+        Err(failure) => {
+            say(format_args!("warning: the users cannot be saved: {failure}"));
+            Fetched { encoded: None, has_failed: true }
+        }
+    }
+}
+
+/// Returns the changes that add the saved users whom the cluster lacks. An existing user is left unchanged, and gets
+/// none of the saved tokens.
 pub(super) fn plan(store: &mut Store, saved: Option<Bytes>, now: WallMs) -> Result<Vec<Change>, Failure> {
-    let text = "this backup has no users: it was taken without --users";
+    let text = "this backup has no users: it was taken without --users, or of an open cluster";
     let saved = saved.ok_or_else(|| Failure::usage_of("backup restore", text))?;
     let Logins { mut users, tokens } = decode(saved)
         .map_err(|error| Failure::error(format!("the backup's users cannot be read: {error}")))?;
-    let present = current(store)?.users;
-    for user in users.extract_if(.., |user| present.iter().any(|it| it.name == user.name)) {
-        say(format_args!("note: the user {:?} exists, and stays as it is", user.name));
+    let present = current(store)?;
+    let is_missing =
+        |token: &Token| token.is_valid(now) && present.tokens.iter().all(|it| it.digest != token.digest);
+    for user in users.extract_if(.., |user| present.users.iter().any(|it| it.name == user.name)) {
+        let name = user.name;
+        match tokens.iter().filter(|token| token.user == name && is_missing(token)).count() as u64 {
+            0 => say(format_args!("note: the user {name:?} exists, and stays as it is")),
+            count => say(format_args!(
+                "warning: the user {name:?} exists, and stays as it is, without {} of the backup",
+                counted(count, "token")
+            )),
+        }
     }
     let mut changes = Vec::new();
     for user in users {
@@ -39,7 +66,7 @@ pub(super) fn plan(store: &mut Store, saved: Option<Bytes>, now: WallMs) -> Resu
     Ok(changes)
 }
 
-/// Makes the changes, and returns the number of users among them.
+/// Applies the changes, and returns the number of users added.
 pub(super) fn apply(store: &mut Store, changes: Vec<Change>) -> Result<u64, Failure> {
     let (mut users, mut last) = (0, None);
     for change in changes {

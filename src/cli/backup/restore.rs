@@ -2,14 +2,15 @@
 
 use super::inspect::check;
 use super::runs::Runs;
-use super::staging::{Stage, Staging, copies_max};
-use super::{Meter, heed_interrupt, logins};
+use super::staging::{Stage, Staging};
+use super::{Meter, choice, heed_interrupt, logins};
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::limits::{CLOCK_WAIT_MS, RESTORE_IN_FLIGHT};
 use crate::output::{Output, cells, joined, object};
 use crate::{credentials, interrupt};
-use gtstore_backup::{Chain, Error, Head, Restored, Restoring, Tail, Writes};
-use gtstore_client::{Call, Key, Outcome, Store, Target, WallMs};
+use gtstore_backup::{Chain, Error, Head, Restored, Restoring, SavedKeyspace, Tail, Writes};
+use gtstore_client::{Call, ErrorKind, Key, Outcome, Reason, Store, Target, WallMs};
+use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::text::{counted, quoted, utc};
 use gtstore_protocol::wire::hello::BACKUPS;
 use gtstore_server::console::say;
@@ -23,22 +24,50 @@ pub(crate) struct Restore {
     pub(crate) source: String,
     pub(crate) run: Option<u64>,
     pub(crate) keyspace: Option<String>,
-    /// The name that this keyspace gets.
+    /// From `--as`: the name under which `keyspace` is restored.
     pub(crate) name: Option<String>,
     pub(crate) prefix: Key,
-    pub(crate) with_users: bool,
+    pub(crate) users: Users,
+    /// From `--merge`: the keyspace `default` may already have keys, and gets only the keys that it lacks.
+    pub(crate) merges: bool,
+    pub(crate) takes_partial: bool,
     pub(crate) is_quiet: bool,
+}
+
+/// Whether a restore adds the saved users.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Users {
+    Without,
+    With,
+    /// Only the users are restored, and no keyspace.
+    Only,
+}
+
+impl Restore {
+    pub(super) fn wants(&self, saved: &SavedKeyspace) -> bool {
+        self.users != Users::Only && self.keyspace.as_ref().is_none_or(|name| *name == saved.name)
+    }
 }
 
 /// Makes the writes of a restore.
 struct Writing<'a>(&'a mut Store);
 
+/// What a restore has done.
+struct Done<'a> {
+    run: u64,
+    head: &'a Head,
+    keyspaces: Vec<(&'a str, Restored)>,
+    users: Option<u64>,
+    /// Describes the requested keyspaces and users that the backup lacks, if any.
+    shortfall: Option<String>,
+}
+
 pub(crate) fn restore(store: &mut Store, out: &mut Output<'_>, asked: &Restore) -> CommandResult {
     interrupt::catch()?;
     interrupt::catch_also(SIGTERM)?;
     let (began, runs) = (Instant::now(), Runs::open(&asked.source)?);
-    let number = asked.run.or(runs.latest()).unwrap_or_default();
-    let (head, tail) = check(&runs, number, asked.is_quiet).map_err(|error| {
+    let run = choice::run(&runs, asked)?;
+    let (head, tail) = check(&runs, run, asked.is_quiet).map_err(|error| {
         let advice = if runs.numbers().count() > 1 {
             " `gtstore backup verify` names the runs that are whole."
         } else {
@@ -46,33 +75,41 @@ pub(crate) fn restore(store: &mut Store, out: &mut Output<'_>, asked: &Restore) 
         };
         Failure::from(error).followed_by(&format!("Nothing was written.{advice}"))
     })?;
+    let shortfall = choice::shortfall(&runs, &head, &tail, asked);
+    if let Some(lines) = shortfall.as_ref().filter(|_| !asked.takes_partial) {
+        let advice =
+            "Nothing was written. Add --partial to restore what it has, or choose a keyspace with -k NAME.";
+        return Err(Failure::new(Exit::Conflict, format!("run {run} is partial:{lines}")).followed_by(advice));
+    }
     let mut stagings = plan(store, asked, &head, &tail)?;
     let now = time_after(store, &head, &stagings)?;
-    let changes = asked.with_users.then(|| logins::plan(store, head.logins.clone(), now)).transpose()?;
+    let adds_users = asked.users != Users::Without && !tail.lacks_users();
+    let changes = adds_users.then(|| logins::plan(store, head.logins.clone(), now)).transpose()?;
     let total = stagings.iter().map(|staging| tail.of(staging.saved).keys).sum();
     let meter = Meter::new("restoring", total, asked.is_quiet);
-    let restored = fill(store, runs.chain(number)?, &mut stagings, (&asked.prefix, now), meter)
-        .map_err(|failure| give_up(store, &stagings, failure))?;
+    let restored = fill(store, runs.chain(run)?, &mut stagings, (&asked.prefix, now), meter)
+        .map_err(|failure| give_up(store, &stagings, failure, adds_users))?;
     let users = changes.map(|changes| logins::apply(store, changes)).transpose().map_err(|failure| {
-        failure.followed_by("All keys are restored. `gtstore user list` shows the users that are.")
+        failure.followed_by("All keys are restored. Add the remaining users with --users-only.")
     })?;
+    note_left_out(&head, asked);
+    let keyspaces = stagings.iter().map(|it| &it.name[..]).zip(restored).collect();
+    report(out, &Done { run, head: &head, keyspaces, users, shortfall }, began)
+}
+
+fn note_left_out(head: &Head, asked: &Restore) {
     if !head.prepared.is_empty() {
         say(format_args!(
             "note: the backup lacks the prepared transactions {}",
             joined(&head.prepared, ", ")
         ));
     }
-    let named: Vec<(&str, Restored)> = stagings.iter().map(|it| &it.name[..]).zip(restored).collect();
-    report(out, (number, &head), &named, users, began)?;
-    let crowded = named
-        .iter()
-        .flat_map(|(name, it)| it.crowded.iter().map(move |key| format!("\n  {} in {name}", quoted(key))));
-    let crowded: String = crowded.collect();
-    let text = format!("these keys had more siblings than clients can write, and lack some:{crowded}");
-    if crowded.is_empty() { Ok(()) } else { Err(Failure::new(Exit::Conflict, text)) }
+    if head.logins.is_some() && asked.users == Users::Without && asked.keyspace.is_none() {
+        say("note: the run also has users and tokens; the same command with --users-only adds them");
+    }
 }
 
-/// Where each keyspace goes. Nothing is changed.
+/// Decides where each keyspace is restored to, without changing anything.
 fn plan(store: &mut Store, asked: &Restore, head: &Head, tail: &Tail) -> Result<Vec<Staging>, Failure> {
     let table = store.table(Target::Manager)?;
     if !store.servers_have(BACKUPS) {
@@ -87,30 +124,13 @@ fn plan(store: &mut Store, asked: &Restore, head: &Head, tail: &Tail) -> Result<
             format!("the backup has no keyspace {name:?}; it has {names}"),
         ));
     }
-    let mut stagings = Vec::new();
-    for saved in
-        head.keyspaces.iter().filter(|it| asked.keyspace.as_ref().is_none_or(|name| *name == it.name))
-    {
-        let name = asked.name.as_ref().unwrap_or(&saved.name);
-        stagings.extend(Staging::plan(
-            store,
-            &table,
-            (saved, head.limits_of(saved.id), tail.of(saved.id).keys > 0),
-            name,
-        )?);
-        let copies = copies_max(&table, name);
-        if saved.settings.n > copies {
-            say(format_args!(
-                "note: the keyspace {name:?} had {} copies, and this cluster has {copies}",
-                saved.settings.n
-            ));
-        }
-    }
-    Ok(stagings)
+    let wanted = head.keyspaces.iter().filter(|saved| asked.wants(saved));
+    wanted.filter_map(|saved| Staging::plan(store, &table, (head, tail), saved, asked).transpose()).collect()
 }
 
-/// The cluster's time. For strong keys it must be after the cut: a lock that was free then has no key in the backup,
-/// and its next holder must get a higher fencing number all the same.
+/// Returns the cluster's time, and waits briefly if that is before the backup's snapshot. Strong keys must be restored
+/// after that time: a lock that was free then has no key in the backup, yet its next holder must get a higher fencing
+/// number.
 fn time_after(store: &mut Store, head: &Head, stagings: &[Staging]) -> Result<WallMs, Failure> {
     let now = store.contact()?.stamp.wall();
     let behind_ms = head.at.0.saturating_sub(now.0);
@@ -125,7 +145,7 @@ fn time_after(store: &mut Store, head: &Head, stagings: &[Staging]) -> Result<Wa
     interrupt::sleep(Duration::from_millis(behind_ms.min(CLOCK_WAIT_MS))).map(|()| now)
 }
 
-/// Writes the entries, and publishes the keyspaces. Returns what each has got.
+/// Writes the entries, and publishes the keyspaces. Returns what was restored into each keyspace.
 fn fill(
     store: &mut Store,
     mut chain: Chain<File>,
@@ -136,7 +156,8 @@ fn fill(
     stagings.iter_mut().try_for_each(|staging| staging.begin(store))?;
     let (mut restored, mut next, mut seen) = (Vec::<Restored>::new(), chain.next_entry()?, 0);
     for staging in stagings.iter_mut() {
-        let (mut restoring, before) = (Restoring::new(&staging.hidden, now), sum(&restored).keys);
+        let (mut restoring, before) =
+            (Restoring::new(staging.destination(), now, Planted::NONE), sum(&restored).keys);
         while let Some(entry) = next.take_if(|entry| entry.keyspace <= staging.saved) {
             seen += u64::from(entry.keyspace == staging.saved && !entry.is_page());
             if entry.keyspace == staging.saved && entry.owner().starts_with(prefix) {
@@ -153,37 +174,73 @@ fn fill(
             staging.stage = Stage::Published;
         }
     }
-    stagings.iter_mut().try_for_each(|staging| staging.publish(store))?;
-    Ok(restored)
+    stagings.iter_mut().for_each(Staging::note_filled);
+    // A name that clients have taken meanwhile does not hold up the other keyspaces.
+    let mut conflict: Option<Failure> = None;
+    for staging in stagings {
+        match staging.publish(store) {
+            Err(failure) if failure.exit == Exit::Conflict => {
+                conflict = Some(conflict.map_or(failure.clone(), |first| first.followed_by(&failure.text)));
+            }
+            published => published?,
+        }
+    }
+    conflict.map_or(Ok(restored), Err)
 }
 
-/// Removes what a failed restore has made, and says what is left of it.
-fn give_up(store: &Store, stagings: &[Staging], failure: Failure) -> Failure {
-    // The store would go on with the calls that were in flight, and waits for nothing after Ctrl-C.
+/// Removes the half-filled keyspaces of a failed restore, and adds to the failure what remains and what to do next.
+fn give_up(store: &Store, stagings: &[Staging], mut failure: Failure, adds_users: bool) -> Failure {
+    // Use a new client. The old one would continue the calls in flight, and waits for no reply after Ctrl-C.
     if let Ok(mut store) = Store::open_with(store.options().clone(), credentials::current()) {
         stagings.iter().for_each(|staging| staging.abandon(&mut store));
     }
-    let at = |stage| {
-        joined(stagings.iter().filter(|it| it.stage == stage).map(|it| format!("{:?}", it.name)), ", ")
+    failure.cause = None;
+    let left = |Staging { name, hidden, stage, .. }: &Staging| match stage {
+        Stage::Planned | Stage::Hidden(_) => None,
+        Stage::HalfFilled => Some(format!("The keyspace {name:?} may have a part of its keys.")),
+        Stage::Filled(_) => Some(format!(
+            "The keyspace {name:?} is restored whole as {hidden:?}. If `gtstore keyspace list` still shows that, \
+             name it with `gtstore keyspace rename {hidden} NAME`."
+        )),
+        Stage::Published => Some(format!("The keyspace {name:?} is restored whole.")),
     };
-    let left = match (at(Stage::HalfFilled), at(Stage::Published)) {
-        (half, _) if !half.is_empty() => format!(
-            "The keyspace {half} may have a part of its keys. Before you repeat the command, empty it with \
-             `gtstore del --all`, which also deletes what clients have written there."
-        ),
-        (_, whole) if !whole.is_empty() => {
-            format!("Restored whole: {whole}. Restore the other keyspaces with -k NAME.")
-        }
-        _ => "No keyspace is half restored, and the command can be repeated.".to_owned(),
+    let mut lines: Vec<String> = stagings.iter().filter_map(left).collect();
+    let is_unpublished =
+        |it: &Staging| it.is_in_place() || matches!(it.stage, Stage::Planned | Stage::Hidden(_));
+    let next = match stagings.iter().all(is_unpublished) {
+        _ if lines.is_empty() => "No keyspace is half restored, and the command can be repeated.",
+        true => "Repeat the command with --merge, which keeps all that clients have written to \"default\".",
+        false if adds_users => "Restore any other keyspace with -k NAME, and the users with --users-only.",
+        false => "Restore any other keyspace with -k NAME.",
     };
-    Failure { cause: None, ..failure.followed_by(&left) }
+    lines.push(next.to_owned());
+    failure.followed_by(&lines.join("\n"))
 }
 
 impl Writes for Writing<'_> {
+    /// Overloaded nodes refuse some of the calls. The refused calls are made again, with ever fewer in flight.
     fn call_all(&mut self, calls: Vec<Call>) -> Result<Vec<Outcome>, Error> {
-        let outcomes =
-            self.0.insisting(|store| store.many_within(RESTORE_IN_FLIGHT, calls, |_, call| call, Ok));
-        heed_interrupt().map(|()| outcomes)
+        let mut call = |in_flight, calls: Vec<Call>| {
+            let outcomes = self.0.insisting(|store| store.many_within(in_flight, calls, |_, call| call, Ok));
+            heed_interrupt().map(|()| outcomes)
+        };
+        let is_refused = |outcome: &Outcome| {
+            outcome
+                .as_ref()
+                .is_err_and(|it| it.kind == ErrorKind::Failed && it.reason == Some(Reason::Overloaded))
+        };
+        let [first, fewer @ ..] = RESTORE_IN_FLIGHT;
+        let mut outcomes = call(first, calls.clone())?;
+        for in_flight in fewer {
+            let refused: Vec<usize> = (0..calls.len()).filter(|&at| is_refused(&outcomes[at])).collect();
+            let again = call(in_flight, refused.iter().map(|&at| calls[at].clone()).collect())?;
+            refused.into_iter().zip(again).for_each(|(at, outcome)| outcomes[at] = outcome);
+        }
+        Ok(outcomes)
+    }
+
+    fn put_yielding(&mut self, puts: Vec<Call>) -> Result<Vec<Outcome>, Error> {
+        self.0.yielding(|store| Writing(store).call_all(puts))
     }
 }
 
@@ -196,35 +253,55 @@ fn sum<'a>(all: impl IntoIterator<Item = &'a Restored>) -> Restored {
     all.into_iter().fold(Restored::default(), add)
 }
 
-fn report(
-    out: &mut Output<'_>,
-    (number, head): (u64, &Head),
-    named: &[(&str, Restored)],
-    users: Option<u64>,
-    began: Instant,
-) -> CommandResult {
-    let (all, seconds) = (sum(named.iter().map(|(_, it)| it)), began.elapsed().as_secs_f64());
+/// Prints what was restored, and fails if that is not all that was asked for.
+fn report(out: &mut Output<'_>, done: &Done<'_>, began: Instant) -> CommandResult {
+    let Done { run, head, keyspaces, users, shortfall } = done;
+    let (all, seconds) = (sum(keyspaces.iter().map(|(_, it)| it)), began.elapsed().as_secs_f64());
+    let word = if shortfall.is_none() { "OK" } else { "PARTIAL" };
     let users_text = users.map(|users| format!(" and {}", counted(users, "user"))).unwrap_or_default();
     let mut text = format!(
-        "OK, restored {}{users_text} as of {} ({seconds:.1} s)\n",
+        "{word}, restored {}{users_text} as of {} ({seconds:.1} s)\n",
         counted(all.keys, "key"),
         utc(head.at.0)
     );
-    for (name, Restored { keys, expired, .. }) in named {
-        let expired = if *expired > 0 { format!("; {expired} more had expired") } else { String::new() };
-        text += &format!("  {name}: {}{expired}\n", counted(*keys, "key"));
+    for (name, Restored { keys, expired, existing, .. }) in keyspaces {
+        let more =
+            |count: u64, why: &str| if count > 0 { format!("; {count} more {why}") } else { String::new() };
+        let (expired, existing) = (more(*expired, "had expired"), more(*existing, "were there already"));
+        text += &format!("  {name}: {}{expired}{existing}\n", counted(*keys, "key"));
     }
-    let keyspace = |&(name, ref it): &(&str, Restored)| {
-        Value::from(object([("name", name.into()), ("keys", it.keys.into()), ("expired", it.expired.into())]))
+    let keyspace = |&(name, Restored { keys, expired, existing, .. }): &(&str, Restored)| {
+        let (keys, expired, existing) = (keys.into(), expired.into(), existing.into());
+        Value::from(object([
+            ("name", name.into()),
+            ("keys", keys),
+            ("expired", expired),
+            ("existing", existing),
+        ]))
     };
     let json = object([
-        ("run", number.into()),
+        ("run", (*run).into()),
         ("at_ms", head.at.0.into()),
         ("keys", all.keys.into()),
         ("expired", all.expired.into()),
-        ("keyspaces", named.iter().map(keyspace).collect()),
-        ("users", users.into()),
+        ("keyspaces", keyspaces.iter().map(keyspace).collect()),
+        ("users", (*users).into()),
+        ("complete", shortfall.is_none().into()),
         ("seconds", seconds.into()),
     ]);
-    out.report(&text, &[cells(&[&"OK", &number, &head.at.0, &all.keys, &all.expired])], json)
+    out.report(&text, &[cells(&[&word, run, &head.at.0, &all.keys, &all.expired])], json)?;
+    verdict(done)
+}
+
+fn verdict(Done { run, keyspaces, shortfall, .. }: &Done<'_>) -> CommandResult {
+    let crowded: String = keyspaces
+        .iter()
+        .flat_map(|(name, it)| it.crowded.iter().map(move |key| format!("\n  {} in {name}", quoted(key))))
+        .collect();
+    let crowded = (!crowded.is_empty())
+        .then(|| format!("these keys had more siblings than clients can write, and lack some:{crowded}"));
+    let exit = if shortfall.is_some() { Exit::Partial } else { Exit::Conflict };
+    let partial = shortfall.as_ref().map(|lines| format!("run {run} is partial:{lines}"));
+    let text = joined(partial.into_iter().chain(crowded), "\n");
+    if text.is_empty() { Ok(()) } else { Err(Failure::new(exit, text)) }
 }

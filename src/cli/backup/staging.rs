@@ -1,70 +1,78 @@
 //! The keyspaces that a restore fills. Each is hidden under another name until all are complete.
 //!
 //! `default` can be neither renamed nor replaced, so it is filled in place.
+//!
+//! A keyspace is deleted only if no client can have written to it. So a hidden one is never deleted once its rename may
+//! have been sent: the rename may take effect first, and the delete names the keyspace by its id.
 
-use crate::ask::fitted;
+use super::restore::Restore;
+use crate::ask::{ask_status, call_nodes};
 use crate::exit::{Exit, Failure};
 use crate::interrupt;
-use gtstore_backup::SavedKeyspace;
+use crate::limits::RENAME_WAIT;
+use gtstore_admin::survey::{self, Roster};
+use gtstore_backup::{Destination, Head, SavedKeyspace, Tail};
 use gtstore_client::{Error, KeyspaceId, KeyspaceSettings, Store, StoreOptions, Target};
 use gtstore_protocol::client::keyspaces::KeyspaceCall;
 use gtstore_protocol::limits::KEYSPACE_NAME_BYTES_MAX;
+use gtstore_protocol::limits::cli::INTERRUPT_POLL;
 use gtstore_protocol::ring::{Edit, Keyspace, KeyspaceLimits, Table, tag_of};
 use gtstore_protocol::wire::backup::RESTORING;
 use gtstore_server::console::say;
+use std::time::Instant;
 
 const DEFAULT: &str = "default";
-/// The end of the name of an empty keyspace while it makes way.
+/// The suffix that an existing empty keyspace is renamed with, to free its name for the restored one.
 const REPLACED: &str = ".replaced";
 
 /// Where one keyspace of a backup goes.
 pub(super) struct Staging {
-    /// Its id in the backup.
+    /// The keyspace's id in the backup.
     pub(super) saved: KeyspaceId,
-    /// Its name in the end.
+    /// The keyspace's final name.
     pub(super) name: String,
-    /// Its name while it is filled.
+    /// The keyspace's temporary name while it is being filled.
     pub(super) hidden: String,
     settings: KeyspaceSettings,
-    /// It gets them once it is filled, so that nothing is refused or evicted on the way.
+    /// The keyspace's limits. They are set after it is filled, so that no restored key is refused or evicted.
     limits: KeyspaceLimits,
+    /// True if the keyspace is `default` and `--merge` keeps its existing keys.
+    is_merged: bool,
     pub(super) stage: Stage,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stage {
     Planned,
-    /// The hidden keyspace has this id.
+    /// The keyspace is being filled under its temporary name, and has this id.
     Hidden(Option<KeyspaceId>),
     /// `default` has been sent some of its keys.
     HalfFilled,
-    /// It has its name, and all its keys.
+    /// The hidden keyspace has this id and all its keys. It is kept, whatever happens.
+    Filled(Option<KeyspaceId>),
+    /// The keyspace has its final name and all its keys.
     Published,
 }
 
 impl Staging {
-    /// Checks that a keyspace can be restored under a name, and changes nothing. `None` if it has no keys, and one of
-    /// that name exists with keys.
+    /// Checks that a keyspace can be restored, and changes nothing. Returns `None` to skip a saved keyspace that has no
+    /// keys and conflicts with an existing keyspace.
     pub(super) fn plan(
         store: &Store,
         table: &Table,
-        (saved, limits, has_keys): (&SavedKeyspace, KeyspaceLimits, bool),
-        name: &str,
+        (head, tail): (&Head, &Tail),
+        saved: &SavedKeyspace,
+        asked: &Restore,
     ) -> Result<Option<Self>, Failure> {
-        let settings = fitted(saved.id, saved.settings, copies_max(table, name));
-        let hidden = if name == DEFAULT { name.to_owned() } else { with_ending(name, RESTORING) };
+        let name = asked.name.as_ref().unwrap_or(&saved.name);
+        let settings = settings_for(saved, name, table);
+        let is_merged = asked.merges && name == DEFAULT;
+        let hidden = if name == DEFAULT { name.clone() } else { with_ending(name, RESTORING) };
         if name.ends_with(RESTORING) || Keyspace::check(name, &saved.settings, u8::MAX).is_err() {
             let text =
                 format!("{name:?} cannot be the name: use 1 to 64 of a-z A-Z 0-9 _ . -, without {RESTORING}");
             return Err(Failure::usage_of("backup restore", &text));
         }
-        let conflict = |why: &str| {
-            let advice = format!("Restore it beside that one with -k {} --as NAME", saved.name);
-            Err(Failure::new(
-                Exit::Conflict,
-                format!("the keyspace {name:?} {why}. {advice}. Nothing was written"),
-            ))
-        };
         if name != DEFAULT && table.keyspace(&hidden).is_some() && has_any_key(store, &hidden)? {
             let text = format!(
                 "the keyspace {hidden:?} has keys, of a restore that is running or was killed. If it was killed, \
@@ -77,20 +85,42 @@ impl Staging {
             Some((_, there)) if name == DEFAULT && unlike(there) => {
                 Some("is of another kind in this cluster")
             }
-            Some(_) if has_any_key(store, name)? => Some("has keys, and a restore replaces none"),
-            Some(_) | None => None,
+            Some(_) if is_merged || !has_any_key(store, name)? => None,
+            Some(_) if name == DEFAULT => {
+                Some("has keys, and a restore replaces none; --merge adds those that it lacks")
+            }
+            Some(_) => Some("has keys, and a restore replaces none"),
+            None => None,
         };
-        match why {
-            Some(why) if has_keys => conflict(why),
-            Some(_) => Ok(None),
-            None => Ok(Some(Self {
-                saved: saved.id,
-                name: name.to_owned(),
-                hidden,
-                settings,
-                limits,
-                stage: Stage::Planned,
-            })),
+        if let Some(why) = why {
+            let advice =
+                format!("Restore it beside that one with -k {} --as NAME. Nothing was written", saved.name);
+            let conflict = Failure::new(Exit::Conflict, format!("the keyspace {name:?} {why}. {advice}"));
+            return if tail.of(saved.id).keys > 0 { Err(conflict) } else { Ok(None) };
+        }
+        if settings.n != saved.settings.n {
+            let (had, gets) = (saved.settings.n, settings.n);
+            say(format_args!(
+                "note: the keyspace {name:?} gets this cluster's number of copies, {gets}; it had {had}"
+            ));
+        }
+        let (name, limits) = (name.clone(), head.limits_of(saved.id));
+        let differs = |(id, there): (KeyspaceId, &Keyspace)| {
+            there.settings != settings || table.limits_of(id) != limits
+        };
+        if is_merged && table.keyspace(DEFAULT).is_some_and(differs) {
+            say(
+                "note: with --merge, \"default\" keeps its settings and limits, and those of the backup differ",
+            );
+        }
+        Ok(Some(Self { saved: saved.id, name, hidden, settings, limits, is_merged, stage: Stage::Planned }))
+    }
+
+    pub(super) fn destination(&self) -> Destination {
+        Destination {
+            keyspace: self.hidden.clone(),
+            conflict: self.settings.conflict,
+            is_in_use: self.is_in_place(),
         }
     }
 
@@ -98,7 +128,7 @@ impl Staging {
         self.name == DEFAULT
     }
 
-    /// Makes the hidden keyspace, in the place of an empty one that an earlier restore has left.
+    /// Creates the hidden keyspace, replacing an empty one that an earlier restore has left.
     pub(super) fn begin(&mut self, store: &mut Store) -> Result<(), Failure> {
         if self.is_in_place() {
             return Ok(());
@@ -111,13 +141,25 @@ impl Staging {
         Ok(())
     }
 
-    /// Gives the keyspace its name.
+    /// Marks the hidden keyspace as filled. Called once all keyspaces have their keys.
+    pub(super) fn note_filled(&mut self) {
+        if let Stage::Hidden(id) = self.stage {
+            self.stage = Stage::Filled(id);
+        }
+    }
+
+    /// Gives the filled keyspace its limits and its final name.
     pub(super) fn publish(&mut self, store: &mut Store) -> Result<(), Failure> {
+        // A keyspace in use keeps its settings. A size limit with eviction would delete what clients have written.
+        if self.is_merged {
+            return Ok(());
+        }
         if self.is_in_place() {
             self.set_limits(store)?;
             return self.set_default(store);
         }
-        if Stage::Hidden(id_of(store, &self.hidden)?) != self.stage {
+        if Stage::Filled(id_of(store, &self.hidden)?) != self.stage {
+            self.stage = Stage::Planned;
             return Err(Failure::new(
                 Exit::Conflict,
                 format!("another restore has replaced {:?}", self.hidden),
@@ -132,24 +174,34 @@ impl Staging {
         Ok(())
     }
 
-    /// Deletes the hidden keyspace, if it can.
+    /// Deletes the hidden keyspace, if it is half filled and the manager answers.
     pub(super) fn abandon(&self, store: &mut Store) {
         if id_of(store, &self.hidden).is_ok_and(|id| Stage::Hidden(id) == self.stage) {
             let _ = store.delete_keyspace(&self.hidden);
         }
     }
 
-    /// Deletes the keyspace that has the name. It loses the name first, so that no write comes after the last look.
+    /// Deletes the existing, empty keyspace that has the final name. It is renamed first, so that no write can arrive
+    /// after the last check for keys.
     fn remove_empty(&self, store: &mut Store) -> Result<(), Failure> {
         let aside = with_ending(&self.name, REPLACED);
-        store.rename_keyspace(&self.name, &aside)?;
         let name_aside = |error: Error| {
             Failure::from(error)
                 .followed_by(&format!("The keyspace {:?} may now be called {aside:?}.", self.name))
         };
+        store.rename_keyspace(&self.name, &aside).map_err(name_aside)?;
+        let is_known = do_all_nodes_follow(store);
         let found = has_any_key(store, &aside);
-        if found == Ok(false) {
+        if found == Ok(false) && is_known {
             return store.delete_keyspace(&aside).map_err(name_aside);
+        }
+        if found == Ok(false) {
+            say(format_args!(
+                "warning: a node that does not answer may have writes to the earlier {:?}, so that is kept as \
+                 {aside:?}. Delete it if it is still empty when all nodes are back",
+                self.name
+            ));
+            return Ok(());
         }
         store.rename_keyspace(&aside, &self.name).map_err(name_aside)?;
         let text = format!(
@@ -167,7 +219,8 @@ impl Staging {
         Ok(())
     }
 
-    /// The cluster decides on the copies of `default`, and on whether it is in memory.
+    /// Applies the saved settings to `default` if the cluster allows it. The cluster decides how many replicas
+    /// `default` has, and whether it is in memory.
     fn set_default(&self, store: &mut Store) -> Result<(), Failure> {
         let present = store.table(Target::Manager)?.keyspace(DEFAULT).map(|(_, it)| it.settings);
         if present != Some(self.settings) && store.set_keyspace(DEFAULT, self.settings).is_err() {
@@ -177,12 +230,37 @@ impl Staging {
     }
 }
 
-/// The most copies that a keyspace gets when it is restored under this name.
-pub(super) fn copies_max(table: &Table, name: &str) -> u8 {
-    table.keyspace(name).filter(|_| name == DEFAULT).map_or(table.n, |(_, it)| it.settings.n)
+/// The settings that a saved keyspace gets when it is restored as `name`. It gets as many replicas as `default` has. A
+/// keyspace that had more keeps its number, up to the number of owners of a sector.
+fn settings_for(saved: &SavedKeyspace, name: &str, table: &Table) -> KeyspaceSettings {
+    let KeyspaceSettings { n: had, conflict, durability, .. } = saved.settings;
+    let n = if name == DEFAULT { table.usual_n() } else { had.max(table.usual_n()).min(table.n) };
+    match n {
+        _ if saved.id.is_strong() => KeyspaceSettings::strong(n, durability),
+        _ if n == had => saved.settings,
+        _ => KeyspaceSettings { conflict, durability, ..KeyspaceSettings::majority(n) },
+    }
 }
 
-/// A name with an ending. A long one is cut, and gets a hash of itself so that it stays unique.
+/// Waits briefly until every member has the manager's current table, and returns whether all have it. A member without
+/// that table still accepts writes under the old keyspace names.
+fn do_all_nodes_follow(store: &mut Store) -> bool {
+    let (Ok(table), Ok(status)) = (store.table(Target::Manager), ask_status(store)) else { return false };
+    let roster = Roster::all(&status).only(|node| !table.is_lost(node));
+    let until = Instant::now() + RENAME_WAIT;
+    loop {
+        let (calls, round) = roster.ask(|_| survey::status());
+        let views = round.finish(call_nodes(store, calls));
+        if views.values().all(|view| view.as_ref().is_ok_and(|view| view.epoch >= table.epoch)) {
+            return true;
+        }
+        if Instant::now() >= until || interrupt::sleep(INTERRUPT_POLL).is_err() {
+            return false;
+        }
+    }
+}
+
+/// Appends a suffix to a name. A name that is too long is truncated, and gets a hash so that it stays unique.
 fn with_ending(name: &str, ending: &str) -> String {
     let room = KEYSPACE_NAME_BYTES_MAX - ending.len();
     if name.len() <= room {

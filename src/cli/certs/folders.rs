@@ -1,13 +1,13 @@
-//! `certs init`, `join`, `renew DIR` and `show`: the commands about a folder on this machine.
+//! `certs init`, `join`, `renew DIR` and `show`: the commands about a certificate directory on this machine.
 
 use crate::exit::{CommandResult, Failure, warn};
 use crate::options::Format;
 use crate::output::{Output, object, plain};
 use crate::terminal;
-use gtstore_cluster::access::certs::Invitation;
-use gtstore_cluster::access::names::is_loopback;
+use gtstore_access::certs::Invitation;
+use gtstore_access::names::is_loopback;
+use gtstore_admin::access::{date, kind};
 use gtstore_net::tls::{CA_FILE, CERT_FILE, locate};
-use gtstore_ports::report::access::{date, kind};
 use gtstore_protocol::certificate::Certificate;
 use gtstore_protocol::text::escaped;
 use gtstore_server::certs::{self, ADMIN_FOLDER, AUTHORITY_KEY_FILE, INVITATION_VARIABLE};
@@ -82,13 +82,14 @@ pub(crate) fn join(
     if invitation.is_member {
         return Ok(());
     }
-    // A loopback address that has not answered was meant for another machine. Here it may be another cluster's.
+    // Drop the loopback addresses that did not answer. They were meant for the inviter's machine, and may belong to
+    // another cluster on this one.
     let others = invitation.managers.into_iter().filter(|addr| *addr != manager && !is_loopback(addr));
     configure(out, &dir, &[vec![manager.clone()], others.collect()].concat())
 }
 
-/// Lets later commands find the cluster if `dir` is the usual folder, and prints what they still need. Another folder
-/// may be for a program, or for a second cluster.
+/// Saves the managers' addresses for later commands if `dir` is the default TLS directory, and prints the variables
+/// that still have to be set. Any other directory may be meant for a program or a second cluster, so nothing is saved.
 fn configure(out: &mut Output<'_>, dir: &Path, managers: &[String]) -> CommandResult {
     let is_usual = |base: &PathBuf| base.join(config::TLS_DIR).canonicalize().ok() == dir.canonicalize().ok();
     let saved = config::dir().filter(is_usual).map(|base| config::save_manager(&base, managers));
@@ -105,7 +106,7 @@ fn configure(out: &mut Output<'_>, dir: &Path, managers: &[String]) -> CommandRe
     }
     writeln!(out)?;
     for (name, value) in [("GTSTORE_MANAGER", managers), ("GTSTORE_TLS", dir.display().to_string())] {
-        // The environment comes before the file.
+        // A variable overrides the configuration file, so one that is set differently must be changed.
         if saved.is_none() || std::env::var(name).is_ok_and(|set| !set.is_empty() && set != value) {
             writeln!(out, "    export {name}={value}")?;
         }
@@ -125,7 +126,7 @@ fn read_invitation() -> Result<Invitation, Failure> {
     String::from_utf8_lossy(&line).parse().map_err(|why| Failure::usage_of("certs", why))
 }
 
-/// The folder in which the command line looks for a user's certificate.
+/// The default directory in which the command line looks for a user's certificate.
 fn usual_folder(invitation: &Invitation) -> Result<PathBuf, Failure> {
     let usual = config::dir().filter(|_| !invitation.is_member).map(|dir| dir.join(config::TLS_DIR));
     usual.ok_or_else(|| {
@@ -135,7 +136,7 @@ fn usual_folder(invitation: &Invitation) -> Result<PathBuf, Failure> {
 
 pub(crate) fn renew(out: &mut Output<'_>, dir: &str, managers: &[String]) -> CommandResult {
     let authorities = || certs::read_certificates(&locate(Path::new(dir), CA_FILE)).map_err(Failure::error);
-    // The renewal gives better advice on a file that cannot be read.
+    // An unreadable file is ignored here, because the renewal reports it with better advice.
     let before = authorities().unwrap_or_default();
     let certificate = certs::renew(Path::new(dir), managers).map_err(Failure::error)?;
     for new in authorities()?.iter().filter(|new| before.iter().all(|old| old.key != new.key)) {
@@ -163,7 +164,7 @@ pub(crate) fn show(out: &mut Output<'_>, path: &str) -> CommandResult {
     print(out, &all)
 }
 
-/// Reports the new certificate of a folder.
+/// Reports the new certificate in a directory.
 fn tell(out: &mut Output<'_>, dir: &Path, certificate: Certificate) -> CommandResult {
     if out.format != Format::Table {
         return print(out, &[(dir.join(CERT_FILE), certificate)]);

@@ -1,4 +1,4 @@
-//! The `certs` commands. Those of `folders` need no login; those of `records` need an administrator.
+//! The `certs` commands. The commands in `folders` need no login; the commands in `records` need an administrator.
 
 pub(super) mod folders;
 pub(super) mod records;

@@ -8,17 +8,17 @@ use crate::interrupt;
 use crate::limits::APPLE_VALID_DAYS_MAX;
 use crate::options::Format;
 use crate::output::{Output, cell, joined};
+use gtstore_access::Version;
+use gtstore_access::admin::{AccessReply, AccessRequest, Reach};
+use gtstore_access::certs::Invitation;
+use gtstore_access::names::is_loopback;
+use gtstore_admin::access::{Record, json_invitation};
+use gtstore_admin::names::Names;
+use gtstore_admin::survey::answered;
 use gtstore_client::{Store, Target};
-use gtstore_cluster::access::Version;
-use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Reach};
-use gtstore_cluster::access::certs::Invitation;
-use gtstore_cluster::access::names::is_loopback;
 use gtstore_net::clock;
 use gtstore_net::random;
 use gtstore_net::tls::{CERT_FILE, locate};
-use gtstore_ports::report::access::{Record, json_invitation};
-use gtstore_ports::report::names::Names;
-use gtstore_ports::report::survey::answered;
 use gtstore_protocol::certificate::{Fingerprint, Holder};
 use gtstore_protocol::limits::certs::DAY_MS;
 use gtstore_protocol::text::{counted, human_span};
@@ -31,15 +31,15 @@ use std::io::{self, IsTerminal, Write};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// How long `renew` waits after the last server that renewed. A running one takes milliseconds.
+/// How long `renew` keeps waiting after the last server has renewed. A running server renews in milliseconds.
 const RENEW_PATIENCE: Duration = Duration::from_secs(5);
 const RENEW_POLL: Duration = Duration::from_millis(50);
 
-/// `certs invite`.
+/// The arguments of `certs invite`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Invite {
     pub(crate) terms: Terms,
-    /// How many nodes may use it, if it is for several.
+    /// How many nodes may use the invitation; `None` if it works only once.
     pub(crate) nodes: Option<u16>,
     /// How long the invitation works.
     pub(crate) within_ms: u64,
@@ -49,7 +49,7 @@ pub(crate) struct Invite {
 /// `certs invite`. Standard output has the invitation alone, so that a script can capture it.
 pub(crate) fn invite(store: &mut Store, out: &mut Output<'_>, asked: &Invite) -> CommandResult {
     let invitation = new_invitation(store, asked)?;
-    // A certificate is backdated, so exactly that many days are too many.
+    // Certificates are backdated, so a validity of exactly Apple's limit already exceeds it.
     if invitation.is_member && asked.terms.valid_ms >= APPLE_VALID_DAYS_MAX * DAY_MS {
         say(format_args!(
             "warning: macOS and iOS refuse a server's certificate that lasts {APPLE_VALID_DAYS_MAX} days or more; \
@@ -101,9 +101,9 @@ pub(crate) fn new_invitation(store: &mut Store, asked: &Invite) -> Result<Invita
     Ok(invitation)
 }
 
-/// Where the receiver of an invitation is to look for the manager: at those of a group, and where this command does. A
-/// loopback address is of no use elsewhere, so the manager's own comes first then.
-/// The loopback address stays, since it may be a mapped port.
+/// The addresses at which the receiver of an invitation looks for the manager: those of the manager group, if any, and
+/// those that this command uses. If this command has only loopback addresses, which are useless elsewhere, the address
+/// that the manager advertises comes first. The loopback addresses stay, since they may be mapped ports.
 fn managers(store: &mut Store) -> Vec<String> {
     let mut addrs = store.options().addrs.clone();
     if let Some(group) = ask_group(store).ok().filter(|group| group.decree > 0) {
@@ -164,9 +164,11 @@ pub(crate) fn renew(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     Err(Failure::new(Exit::Unavailable, text))
 }
 
-/// The certificates of the cluster's authority that the servers which answer use.
+/// The fingerprint of the certificate that each answering server uses, if the cluster's CA has issued it.
 fn in_use(store: &mut Store) -> Result<BTreeMap<Holder, Fingerprint>, Failure> {
-    Ok(answered(&access::postures(store)?).filter_map(|(_, posture)| posture.expiry?.renewable).collect())
+    Ok(answered(&access::security_statuses(store)?)
+        .filter_map(|(_, security)| security.expiry?.renewable)
+        .collect())
 }
 
 pub(crate) fn revoke(store: &mut Store, out: &mut Output<'_>, which: &str) -> CommandResult {
@@ -185,14 +187,15 @@ fn ask(store: &mut Store, request: CertsRequest) -> Result<CertsReply, Failure> 
     change(store, request).map(|(reply, _)| reply)
 }
 
-/// The records after a request, and the version of the access list that has them.
+/// Sends a request to the manager. Returns the resulting records, and the version of the access list that has them.
 fn change(store: &mut Store, request: CertsRequest) -> Result<(CertsReply, Version), Failure> {
     let reply = access::ask(store, &Target::Manager, &AccessRequest::Certs(request))?;
     let AccessReply::Certs { reply, version } = reply else { return Err(access::unexpected()) };
     Ok((reply, version))
 }
 
-/// What a word stands for. A name must be that of one holder, since a revocation cannot be undone.
+/// Resolves an id, a certificate's path or a name to a holder. A name must match exactly one holder, since a revocation
+/// cannot be undone.
 fn find(records: &[Record], which: &str) -> Result<Holder, Failure> {
     if let Ok(id) = which.parse() {
         return Ok(id);
@@ -206,7 +209,7 @@ fn find(records: &[Record], which: &str) -> Result<Holder, Failure> {
     let named = || records.iter().filter(|record| record.name == which);
     let mut live: Vec<&Record> =
         named().filter(|record| !matches!(record.state, "revoked" | "ended")).collect();
-    // After a theft it is the certificate that is meant.
+    // Prefer a certificate to an open invitation of the same name: after a theft, the certificate is what is meant.
     if live.iter().any(|record| record.state != "invited") {
         live.retain(|record| record.state != "invited");
     }
@@ -228,7 +231,7 @@ fn find(records: &[Record], which: &str) -> Result<Holder, Failure> {
 }
 
 fn records(reply: CertsReply) -> Vec<Record> {
-    gtstore_ports::report::access::records(reply, clock::wall())
+    gtstore_admin::access::records(reply, clock::wall())
 }
 
 fn print(out: &mut Output<'_>, records: &[Record], names: &Names) -> CommandResult {

@@ -1,21 +1,19 @@
 //! `clients`, `disconnect` and `follow`: who uses the cluster just now, and for what.
 
-use super::servers;
+use super::driver::{Driver, no_manager};
 use crate::ask::{ask_settings, ask_status, keyspace_name};
-use crate::direct::Direct;
 use crate::exit::{CommandResult, Exit, Failure, warn};
 use crate::interrupt;
 use crate::options::Format;
 use crate::output::{Output, bytes_cell, plain};
+use gtstore_admin::activity::{self, Answers};
+use gtstore_admin::directory;
+use gtstore_admin::servers::NoReply;
+use gtstore_admin::survey::REPLY_TIMEOUT_MS;
 use gtstore_client::Store;
 use gtstore_net::{clock, random};
-use gtstore_ports::report::activity::{self as merge, Answers};
-use gtstore_ports::report::servers::{Endpoint, NoReply, nodes};
-use gtstore_ports::report::survey::REPLY_TIMEOUT_MS;
 use gtstore_protocol::text::{bytes_of_json, counted, escaped, utc};
-use gtstore_protocol::wire::activity::{ActivityReply, Ask, KeyName};
-use gtstore_protocol::wire::hello::LEVELS;
-use gtstore_protocol::wire::operator::OperatorRequest;
+use gtstore_protocol::wire::activity::{Ask, KeyName};
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -23,62 +21,61 @@ use std::time::Duration;
 
 const FOLLOW_EVERY: Duration = Duration::from_millis(250);
 
-/// The servers that are asked.
-struct Panel {
-    direct: Direct,
-    servers: Vec<Endpoint>,
-    /// The addresses of those that have been reported as silent.
+/// Puts questions about activity to the servers, and remembers which servers were left out.
+struct Poller {
+    driver: Driver,
+    /// The addresses of the servers that a warning has named as silent.
     silent: BTreeSet<String>,
-    /// Why the managers are missing.
-    missing: Option<Failure>,
+    lacks_managers: bool,
 }
 
-impl Panel {
-    fn new(store: &mut Store, with_managers: bool) -> Result<Self, Failure> {
-        let status = ask_status(store)?;
-        let (servers, missing) =
-            if with_managers { servers::all(store, &status) } else { (nodes(&status).collect(), None) };
-        Ok(Self {
-            direct: Direct::new(status.cluster_id, LEVELS)?,
-            servers,
-            silent: BTreeSet::new(),
-            missing,
-        })
+impl Poller {
+    fn new(store: &mut Store) -> Result<Self, Failure> {
+        Ok(Self { driver: Driver::contact(store)?, silent: BTreeSet::new(), lacks_managers: false })
     }
 
-    /// Fails if no server answers.
-    fn ask(&mut self, ask: Ask) -> Result<Box<Answers>, Failure> {
-        let replies =
-            self.direct.ask(&self.servers, &OperatorRequest::Activity(Box::new(ask)), REPLY_TIMEOUT_MS)?;
-        if replies.iter().all(Result::is_err) {
-            return Err(match replies.first() {
+    /// Puts a question to the servers, and warns once of each that is silent. Fails if no server answers.
+    fn ask(&mut self, store: &mut Store, ask: Ask) -> Result<Box<Answers>, Failure> {
+        let gathered = self.driver.run(store, activity::gather(&self.driver.contact, ask, None))?;
+        if gathered.replies.iter().all(|(_, reply)| reply.is_err()) {
+            return Err(match gathered.replies.first().map(|(_, reply)| reply) {
                 Some(Err(NoReply::Refused(why))) => Failure::error(why.clone()),
                 Some(Err(why)) => Failure::new(Exit::Unavailable, format!("no server answers: {why}")),
                 Some(Ok(_)) | None => Failure::new(Exit::Unavailable, "the cluster has no nodes"),
             });
         }
-        let answers = self.servers.iter().zip(replies).map(|(at, reply)| {
-            if let Err(why) = &reply
+        for (at, reply) in &gathered.replies {
+            if let Err(why) = reply
                 && self.silent.insert(at.addr.clone())
             {
                 warn(format_args!("{at} is left out: {why}"));
             }
-            (at.server, reply.map(|ActivityReply::Told(told)| told).map_err(|why| why.to_string()))
-        });
-        Ok(answers.collect())
+        }
+        self.lacks_managers |= gathered.lacks_managers;
+        Ok(gathered.answers())
+    }
+
+    /// Fetches the status again while a node is down, so that the node is asked once it is back.
+    fn refresh(&mut self, store: &mut Store) {
+        let status = &mut self.driver.contact.status;
+        if directory::nodes(status).iter().any(|node| node.is_down)
+            && let Ok(newer) = store.within_ms(REPLY_TIMEOUT_MS, ask_status)
+        {
+            *status = newer;
+        }
     }
 
     fn finish(self, out: &mut Output<'_>) -> CommandResult {
         out.flush()?;
         let silent = (!self.silent.is_empty())
             .then(|| Failure::new(Exit::Unavailable, "not all servers have answered"));
-        self.missing.or(silent).map_or(Ok(()), Err)
+        self.lacks_managers.then(no_manager).or(silent).map_or(Ok(()), Err)
     }
 }
 
 pub(crate) fn clients(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
-    let mut panel = Panel::new(store, true)?;
-    let (json, format) = (merge::clients(&panel.ask(Ask::Clients)?), out.format);
+    let mut poller = Poller::new(store)?;
+    let (json, format) = (activity::clients(&poller.ask(store, Ask::Clients)?), out.format);
     if format == Format::Json {
         out.json(json)?;
     } else {
@@ -97,19 +94,19 @@ pub(crate) fn clients(store: &mut Store, out: &mut Output<'_>) -> CommandResult 
             lines.collect(),
         )?;
     }
-    panel.finish(out)
+    poller.finish(out)
 }
 
 pub(crate) fn disconnect(store: &mut Store, out: &mut Output<'_>, ask: Ask) -> CommandResult {
-    let mut panel = Panel::new(store, true)?;
-    let json = merge::disconnected(&panel.ask(ask)?);
+    let mut poller = Poller::new(store)?;
+    let json = activity::disconnected(&poller.ask(store, ask)?);
     let closed = json["closed"].as_u64().unwrap_or(0);
     out.report(
         &format!("OK, closed {}\n", counted(closed, "connection")),
         &[vec!["OK".to_owned(), closed.to_string()]],
         json,
     )?;
-    panel.finish(out)
+    poller.finish(out)
 }
 
 pub(crate) fn follow(store: &mut Store, out: &mut Output<'_>, prefix: &[u8], for_ms: u64) -> CommandResult {
@@ -118,10 +115,9 @@ pub(crate) fn follow(store: &mut Store, out: &mut Output<'_>, prefix: &[u8], for
         id: random::id()? as u64,
         prefix: KeyName::new(keyspace_name(store.options()), prefix),
     };
-    let (mut panel, until, mut has_warned) =
-        (Panel::new(store, false)?, clock::mono().after_ms(for_ms), false);
+    let (mut poller, until, mut has_warned) = (Poller::new(store)?, clock::mono().after_ms(for_ms), false);
     loop {
-        let json = merge::followed(&panel.ask(ask.clone())?);
+        let json = activity::followed(&poller.ask(store, ask.clone())?);
         for row in rows(&json, "requests") {
             if out.format == Format::Json {
                 out.json(row.clone())?;
@@ -139,9 +135,10 @@ pub(crate) fn follow(store: &mut Store, out: &mut Output<'_>, prefix: &[u8], for
             warn("there are too many requests to show all; name a longer prefix");
         }
         if clock::mono() >= until {
-            return panel.finish(out);
+            return poller.finish(out);
         }
         interrupt::sleep(FOLLOW_EVERY)?;
+        poller.refresh(store);
     }
 }
 

@@ -1,28 +1,27 @@
-//! `audit`: the audit trails of all servers, merged by time. It holds one page of each trail.
+//! `audit`: the audit trails of all servers, merged by time. Only one page of each trail is in memory at a time.
 
-use super::servers::{self, json_server, label};
-use crate::ask::ask_status;
+use super::driver::{Driver, label, no_manager};
 use crate::direct::{Direct, Endpoint, NoReply};
 use crate::exit::{CommandResult, Exit, Failure, warn};
 use crate::options::Format;
 use crate::output::{Output, cell};
+use gtstore_admin::servers::json_server;
 use gtstore_client::{Bytes, Store};
 use gtstore_net::clock;
 use gtstore_protocol::text::{counted, escaped};
 use gtstore_protocol::types::WallMs;
-use gtstore_protocol::wire::hello::LEVELS;
 use gtstore_protocol::wire::operator::{AuditCursor, OperatorReply, OperatorRequest, Trail};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::io::Write;
 
-/// How long a server may take for a page. It may have to skip both files of a trail.
+/// How long a server may take to send one page. It may have to read past both files of a trail to find the page.
 const PAGE_MS: u32 = 5000;
 
-/// The lines that are wanted.
+/// Which lines of the audit the user has asked for.
 pub(crate) struct Selection {
     pub(crate) trails: Vec<Trail>,
-    /// Their greatest age.
+    /// The greatest age of a line, in milliseconds.
     pub(crate) within_ms: Option<u64>,
     pub(crate) user: Option<String>,
 }
@@ -37,18 +36,19 @@ struct Source {
     next: Option<AuditCursor>,
 }
 
-struct Reader {
-    direct: Direct,
+struct Reader<'a> {
+    direct: &'a mut Direct,
     since: WallMs,
-    /// The servers of which lines are missing.
+    /// The servers whose lines are missing or incomplete, each with the reason.
     failed: Vec<(Endpoint, NoReply)>,
 }
 
 pub(crate) fn audit(store: &mut Store, out: &mut Output<'_>, wanted: &Selection) -> CommandResult {
-    let status = ask_status(store)?;
+    let mut driver = Driver::contact(store)?;
+    let directory = driver.directory(store)?;
     let since = WallMs(wanted.within_ms.map_or(0, |ms| clock::wall().0.saturating_sub(ms)));
-    let mut reader = Reader { direct: Direct::new(status.cluster_id, LEVELS)?, since, failed: Vec::new() };
-    let (all, no_managers) = servers::all(store, &status);
+    let mut reader = Reader { direct: driver.direct()?, since, failed: Vec::new() };
+    let all = directory.endpoints();
     let mut sources = reader.open(all.clone(), &wanted.trails)?;
     // The next entry of each source, by time.
     let mut heads = BTreeMap::new();
@@ -63,13 +63,15 @@ pub(crate) fn audit(store: &mut Store, out: &mut Output<'_>, wanted: &Selection)
         heads.extend(reader.next(&mut sources[at])?.map(|entry| head(at, entry)));
     }
     let verdict = reader.verdict(all.len());
-    let Some(failure) = no_managers else { return verdict };
+    if !directory.managers.is_empty() {
+        return verdict;
+    }
     verdict.unwrap_or_else(warn);
-    Err(failure.followed_by("The managers' lines are missing."))
+    Err(no_manager().followed_by("The managers' lines are missing."))
 }
 
-impl Reader {
-    /// Gets the first page of each trail. A server that fails is not asked for the others.
+impl Reader<'_> {
+    /// Fetches the first page of each trail from each server. A server that fails is not asked for further trails.
     fn open(&mut self, mut servers: Vec<Endpoint>, trails: &[Trail]) -> Result<Vec<Source>, Failure> {
         let mut sources = Vec::new();
         for &trail in trails {
@@ -131,7 +133,8 @@ impl Reader {
         self.failed.iter().any(|(at, _)| at == server)
     }
 
-    /// Fails unless the output was complete. A refusal by all of the `servers` is told once.
+    /// Fails unless the output was complete. `servers` is the number of servers asked. If all of them gave the same
+    /// refusal, it is reported once.
     fn verdict(&self, servers: usize) -> CommandResult {
         let Some((at, first)) = self.failed.first() else { return Ok(()) };
         if matches!(first, NoReply::Refused(_))

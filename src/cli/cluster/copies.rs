@@ -9,9 +9,9 @@ use crate::exit::{CommandResult, Exit, Failure};
 use crate::output::Output;
 use crate::progress::Progress;
 use crate::{interrupt, terminal};
+use gtstore_admin::tally::Tally;
+use gtstore_admin::{survey, usage};
 use gtstore_client::{ErrorKind, Store, Target};
-use gtstore_ports::report::tally::Tally;
-use gtstore_ports::report::{survey, usage};
 use gtstore_protocol::client::keyspaces::KeyspaceCall;
 use gtstore_protocol::ring::{Durability, Edit, Keyspace, LimitsChoice, SettingsChoice, Table};
 use gtstore_protocol::text::human_bytes;
@@ -20,7 +20,7 @@ use gtstore_server::console::say;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// How long a manager may be silent during the wait. That is enough for a restart or a takeover.
+/// How long the manager may be unreachable while the command waits. This is enough for a restart or a takeover.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// `cluster copies N`: changes every keyspace, and lists them.
@@ -40,7 +40,8 @@ pub(crate) fn set_all(
     print_all(store, out, &changed)
 }
 
-/// Gives keyspaces `n` copies. Returns the table once they have them or, unless it `waits`, once they are changing.
+/// Gives keyspaces `n` copies. With `waits` it returns the table once the change is complete, and otherwise once the
+/// change has begun.
 pub(super) fn change(
     store: &mut Store,
     names: &[&str],
@@ -73,7 +74,8 @@ pub(super) fn change(
     }
 }
 
-/// Says what follows from the keyspaces' different numbers of copies. Those of Redis are easily forgotten.
+/// Prints notes on the risks of keyspaces that have fewer copies than others. The keyspaces of Redis databases are
+/// easily overlooked.
 pub(super) fn note_differences(table: &Table) {
     if let Some(names) = names_with(table, |copies| copies == 1) {
         say(format_args!(
@@ -92,15 +94,17 @@ pub(super) fn note_differences(table: &Table) {
     }
 }
 
-/// The keyspaces that have, or are getting, such a number of copies; none if there are none.
+/// The names of the keyspaces whose number of copies, present or upcoming, `is_meant` accepts; `None` if there are
+/// none.
 fn names_with(table: &Table, is_meant: impl Fn(u8) -> bool) -> Option<String> {
     let meant = table.keyspaces.iter().filter(|&(&id, _)| is_meant(table.copies_of(id).next));
     let names = Vec::from_iter(meant.map(|(_, keyspace)| keyspace.name.as_str()));
     (!names.is_empty()).then(|| names.join(", "))
 }
 
-/// Sends the changes at once, so that they share tables: each of those ends all terms and restarts the streams. Returns
-/// whether any was granted. [`begin`] repeats them, and explains refusals.
+/// Sends the changes of all keyspaces at once, so that few new tables are made: each new table ends all leader terms
+/// and restarts the transfers. Returns whether any change was granted. [`begin`] repeats the requests, and explains
+/// refusals.
 fn begin_together(store: &mut Store, names: &[&str], choice: SettingsChoice) -> Result<bool, Failure> {
     let (table, mut has_begun) = (store.table(Target::Manager)?, false);
     let calls = names.iter().map(|name| KeyspaceCall::set(table.clone(), name, choice));
@@ -113,8 +117,8 @@ fn begin_together(store: &mut Store, names: &[&str], choice: SettingsChoice) -> 
     Ok(has_begun)
 }
 
-/// Refuses more copies that cannot fit: the change would never end, and full nodes refuse puts. It counts only keys and
-/// values, so the estimate is low.
+/// Refuses additional copies that cannot fit on the disks: the change would never end, and full nodes refuse puts. Only
+/// keys and values are counted, so the estimate is low.
 fn check_room(store: &mut Store, names: &[&str], n: u8) -> CommandResult {
     let (table, roster) = (store.table(Target::Manager)?, usage::roster(&ask_status(store)?));
     let used = ask_each(store, &roster, |_| survey::storage_use());
@@ -144,7 +148,7 @@ fn check_room(store: &mut Store, names: &[&str], n: u8) -> CommandResult {
     Ok(())
 }
 
-/// Begins one keyspace's change, after the moves that are in its way. Nodes that have just joined cause some.
+/// Begins one keyspace's change, once the moves that block it have ended. Nodes that have just joined cause such moves.
 fn begin(
     store: &mut Store,
     name: &str,

@@ -4,12 +4,12 @@ use crate::ask::{ask_names, ask_status, is_down, roll_call, settings_in};
 use crate::exit::{CommandResult, Exit, Failure, exit_of};
 use crate::options::{Format, Named};
 use crate::output::{Output, cell, cells, joined, object, plain};
+use gtstore_admin::names::Names;
+use gtstore_admin::ranges::{range, shortened};
+use gtstore_admin::standing;
+use gtstore_admin::survey::Roster;
 use gtstore_client::store::unexpected;
 use gtstore_client::{Key, Store, Target};
-use gtstore_ports::report::names::Names;
-use gtstore_ports::report::ranges::{range, shortened};
-use gtstore_ports::report::standing;
-use gtstore_ports::report::survey::Roster;
 use gtstore_protocol::ring::{Slot, Table};
 use gtstore_protocol::text::{escaped, json_bytes};
 use gtstore_protocol::types::SectorId;
@@ -64,7 +64,7 @@ fn slot_text(slot: &Slot) -> String {
     }
 }
 
-/// Neighbouring sectors with equal owners, as first, last and slots.
+/// The ranges of consecutive sectors that have equal owners, each as its first sector, its last sector and its slots.
 fn runs(table: &Table) -> Vec<(u16, u16, &[Slot])> {
     let mut runs: Vec<(u16, u16, &[Slot])> = Vec::new();
     for (at, sector) in (0..).zip(&table.sectors) {

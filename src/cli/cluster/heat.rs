@@ -3,15 +3,15 @@
 use crate::ask::{ask_members, ask_status};
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::output::{Output, joined, object, table};
+use gtstore_admin::heat::{Heat, per_second};
+use gtstore_admin::survey::{self, all_silent};
 use gtstore_client::{Store, Target};
-use gtstore_ports::report::heat::{Heat, per_second};
-use gtstore_ports::report::survey::{self, all_silent};
 use gtstore_protocol::ring::{Slot, Table};
 use gtstore_protocol::types::{NodeId, SectorId};
 use gtstore_protocol::wire::client::SectorLoad;
 use serde_json::Value;
 
-/// Sectors shown in table output.
+/// Most sectors that the table for people shows.
 const SHOWN: usize = 10;
 
 fn ask(store: &mut Store) -> Result<Heat, Failure> {

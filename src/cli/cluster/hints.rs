@@ -5,9 +5,9 @@ use crate::exit::{CommandResult, Exit, Failure};
 use crate::interrupt;
 use crate::options::Format;
 use crate::output::{Output, bytes_cell, cells};
+use gtstore_admin::json::json_hints;
+use gtstore_admin::survey::{self, all_silent, answered};
 use gtstore_client::Store;
-use gtstore_ports::report::json::json_hints;
-use gtstore_ports::report::survey::{self, all_silent, answered};
 use gtstore_protocol::types::NodeId;
 use gtstore_protocol::wire::client::HintStatus;
 use std::io::Write;
@@ -26,7 +26,7 @@ pub(crate) fn hints(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
             let headings = ["Holder", "Owed to", "Hints", "Bytes", "Missed", "Delivered", "Dropped"];
             out.rows(&headings, &[0, 1, 2, 3, 4, 5, 6], rows)?;
             if out.format == Format::Table {
-                // The counters miss hints that were dropped before a restart.
+                // The counters begin at zero when a node restarts, so say that earlier hints are not included.
                 writeln!(
                     out,
                     "\nMissed, delivered and dropped are counted since the holder was last started."

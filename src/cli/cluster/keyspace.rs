@@ -9,10 +9,10 @@ use crate::exit::{CommandResult, Exit, Failure};
 use crate::options::Format;
 use crate::output::{Output, cell, cells};
 use crate::{suggest, terminal};
+use gtstore_admin::json::json_keyspace;
+use gtstore_admin::survey::{self, Replies};
+use gtstore_admin::usage;
 use gtstore_client::{KeyspaceInfo, Store, Target};
-use gtstore_ports::report::json::json_keyspace;
-use gtstore_ports::report::survey::{self, Replies};
-use gtstore_ports::report::usage;
 use gtstore_protocol::client::keyspaces::KeyspaceCall;
 use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::ring::{
@@ -37,7 +37,7 @@ pub(crate) fn create(
     carry_out(store, out, KeyspaceCall::create(table, name, choice.over(usual))?.limited(limits)?)
 }
 
-/// `keyspace set NAME`. With another N it `waits` for the copies, or only until the change has begun.
+/// `keyspace set NAME`. If N changes, `waits` says whether to wait for the copies, or only until the change has begun.
 pub(crate) fn set(
     store: &mut Store,
     out: &mut Output<'_>,
@@ -62,7 +62,8 @@ pub(crate) fn rename(store: &mut Store, out: &mut Output<'_>, name: &str, new: &
     carry_out(store, out, KeyspaceCall::edit(table, name, &Edit::Rename(new.to_owned()))?)
 }
 
-/// `keyspace delete NAME`. The call is made for the keyspace that has the name before the question.
+/// `keyspace delete NAME`. The name is resolved before the user is asked, so a keyspace that takes the name meanwhile
+/// is not deleted.
 pub(crate) fn delete(store: &mut Store, out: &mut Output<'_>, name: &str, yes: bool) -> CommandResult {
     let (table, _) = find(store, name)?;
     let call = KeyspaceCall::edit(table, name, &Edit::Delete)?;
@@ -114,7 +115,7 @@ fn check(name: &str, settings: &KeyspaceSettings, n_max: u8) -> CommandResult {
     })
 }
 
-/// Names the one of N, R and W that is out of range, and its range.
+/// The message that says which of N, R and W is out of range, and what its range is.
 fn bad_quorum(asked: &KeyspaceSettings, n_max: u8) -> String {
     if !(1..=n_max).contains(&asked.n) {
         return format!(
@@ -126,7 +127,7 @@ fn bad_quorum(asked: &KeyspaceSettings, n_max: u8) -> String {
     format!("--{name} takes 1 to {}, the copies of this keyspace, not {wrong}", asked.n)
 }
 
-/// Names the settings that differ, if the keyspace exists with others.
+/// Fails if the keyspace exists with other settings, and names the settings that differ.
 fn check_existing(table: &Table, name: &str, (asked, strong): (&KeyspaceSettings, bool)) -> CommandResult {
     let Some((id, there)) = table.keyspace(name) else { return Ok(()) };
     let pairs =
@@ -179,7 +180,7 @@ pub(super) fn print_all(store: &mut Store, out: &mut Output<'_>, table: &Table) 
         return out.json(all.collect::<Value>());
     }
     let titles = ["Keyspace", "N", "R", "W", "Conflict", "Durability", "Max bytes", "When full", "Max value"];
-    // The limits are shown once a keyspace has some.
+    // The columns of limits are shown only if some keyspace has limits.
     let columns = if table.limits.is_empty() { 6 } else { titles.len() };
     let size = |bytes: u64| match bytes {
         0 => "-".to_owned(),

@@ -4,8 +4,8 @@ use crate::access::{self, unexpected};
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::interrupt;
 use crate::output::{Output, object, table};
+use gtstore_access::admin::{AccessReply, AccessRequest};
 use gtstore_client::{ErrorKind, Store, Target};
-use gtstore_cluster::access::admin::{AccessReply, AccessRequest};
 use gtstore_protocol::text::{counted, escaped};
 use gtstore_protocol::wire::client::v1;
 use gtstore_protocol::wire::group::{GroupView, ManagerView};
@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 /// How long a change may take once it has begun. A new acting manager waits up to 30 s for nodes that are all down.
 const SETTLE_WITHIN: Duration = Duration::from_secs(45);
-/// When the command says what it waits for.
+/// After this time the command prints what it is waiting for.
 const TELL_AFTER: Duration = Duration::from_secs(2);
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
@@ -49,8 +49,8 @@ pub(crate) fn set(store: &mut Store, out: &mut Output<'_>, addrs: &[String]) -> 
             "No longer managers, and safe to stop once no client names only them: {}\n",
             former.join(", ")
         );
-        let posture = access::ask(store, &Target::Manager, &AccessRequest::Posture);
-        if matches!(posture, Ok(AccessReply::Posture(posture)) if posture.expiry.is_some()) {
+        let security = access::ask(store, &Target::Manager, &AccessRequest::SecurityStatus);
+        if matches!(security, Ok(AccessReply::SecurityStatus(security)) if security.expiry.is_some()) {
             say(
                 "warning: a former manager's --tls directory gives all rights: unless others use it, revoke its \
                  certificate and destroy it. Keep its audit, of which there is no copy",
@@ -60,12 +60,12 @@ pub(crate) fn set(store: &mut Store, out: &mut Output<'_>, addrs: &[String]) -> 
     print(out, &(head + "\n"), &group)
 }
 
-/// The managers, as the first one that answers sees them.
+/// The group of managers, as the first manager that answers sees it.
 pub(crate) fn ask_group(store: &mut Store) -> Result<GroupView, Failure> {
     ask(store, &AccessRequest::Managers)
 }
 
-/// Repeats the request until its change is complete. The acting manager may change on the way.
+/// Repeats the request to set the managers until the change is complete. The acting manager may change meanwhile.
 fn settle(store: &mut Store, addrs: &[String]) -> Result<GroupView, Failure> {
     let (request, began) = (AccessRequest::SetManagers(addrs.to_vec()), Instant::now());
     let (mut may_have_begun, mut has_told) = (false, false);

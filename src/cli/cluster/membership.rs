@@ -11,12 +11,12 @@ use crate::exit::{CommandResult, Exit, Failure};
 use crate::interrupt;
 use crate::options::{Balance, Format, Named, Typed};
 use crate::output::{Output, joined};
+use gtstore_admin::eviction::{evicted_by, losses};
+use gtstore_admin::names::Names;
+use gtstore_admin::plan::{called_off, weights};
+use gtstore_admin::survey::Replies;
 use gtstore_client::store::unexpected;
 use gtstore_client::{ErrorKind, Store, Target};
-use gtstore_ports::report::eviction::{evicted_by, losses};
-use gtstore_ports::report::names::Names;
-use gtstore_ports::report::plan::{called_off, weights};
-use gtstore_ports::report::survey::Replies;
 use gtstore_protocol::ring::change::{enact, stage};
 use gtstore_protocol::ring::{Change, ChangeError, Table};
 use gtstore_protocol::text::counted;
@@ -29,8 +29,9 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-/// How long a command is repeated while the manager does not know yet whether a node is down, and how often.
+/// How long a command is repeated while the manager does not know yet whether a node is down.
 const VERDICT_WITHIN: Duration = Duration::from_secs(6);
+/// Pause before such a command is repeated.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
 
 /// `cluster plan`, which stages a rebalance first if one is asked for.
@@ -66,7 +67,8 @@ fn look(store: &mut Store) -> Result<Outlook, Failure> {
     Ok(Outlook { plan, names, obstacle, weights: weights(&table), losses, ..Outlook::default() })
 }
 
-/// Sends a command to the manager. It replied a moment ago, so a missing reply means that the outcome is unknown.
+/// Sends a command to the manager. The manager has replied a moment ago, so a missing reply means that the outcome is
+/// unknown.
 fn command(store: &mut Store, command: ClusterCommand) -> Result<ClusterPlan, Failure> {
     let began = Instant::now();
     let reply = loop {
@@ -230,7 +232,7 @@ fn is_of_one(staged: &[Change], before: &[Change], changes: &[Change]) -> bool {
 pub(crate) fn apply(store: &mut Store, out: &mut Output<'_>, epoch: Epoch, yes: bool) -> CommandResult {
     let mut outlook = look(store)?;
     let dead = evicted_by(&outlook.plan.staged);
-    // Under another epoch the manager refuses.
+    // If the epoch differs, the manager refuses the plan anyway.
     if !dead.is_empty() && outlook.plan.epoch == epoch {
         let table = store.table(Target::Manager)?;
         check_silent(store, &table, &dead)?;

@@ -1,14 +1,17 @@
 //! Commands that inspect or change the cluster. Most files are named after their command;
 //! `membership` has `cluster join` and its relatives, `plan` prints their result, and `replace` guards evictions.
+//! `driver` runs the procedures that the HTTP API runs too.
 
 pub(super) mod activity;
 pub(super) mod audit;
 pub(super) mod copies;
+pub(super) mod driver;
 pub(super) mod dump;
 pub(super) mod health;
 pub(super) mod heat;
 pub(super) mod hints;
 pub(super) mod keyspace;
+pub(super) mod loss;
 pub(super) mod managers;
 pub(super) mod membership;
 mod plan;
@@ -18,7 +21,6 @@ pub(super) mod repair;
 mod replace;
 pub(super) mod report;
 pub(super) mod ring;
-mod servers;
 pub(super) mod status;
 pub(super) mod transfers;
 pub(super) mod upgrade;

@@ -2,10 +2,10 @@
 
 use crate::exit::CommandResult;
 use crate::output::{Output, cell, cells, joined, object, table};
-use gtstore_ports::report::eviction::Loss;
-use gtstore_ports::report::names::Names;
-use gtstore_ports::report::plan::{WEIGHT_USUAL, json_plan, parts};
-use gtstore_ports::report::standing::word;
+use gtstore_admin::eviction::Loss;
+use gtstore_admin::names::Names;
+use gtstore_admin::plan::{WEIGHT_USUAL, json_plan, parts};
+use gtstore_admin::standing::word;
 use gtstore_protocol::ring::{ChangeError, MemberState};
 use gtstore_protocol::text::{human_bytes, human_span};
 use gtstore_protocol::types::NodeId;
@@ -26,12 +26,12 @@ pub(super) struct Outlook {
     pub(super) bytes_per_second: Option<u64>,
     /// The members' weights, including staged changes.
     pub(super) weights: BTreeMap<NodeId, u16>,
-    /// Each keyspace that has keys only on the nodes to be evicted.
+    /// The keyspaces that have keys only on the nodes to be evicted.
     pub(super) losses: Vec<Loss>,
 }
 
 impl Outlook {
-    /// Prints the plan as JSON or as plain rows. People get `text` instead.
+    /// Prints the plan as JSON or as plain rows. In the format for people it prints `text` instead.
     pub(super) fn print(&self, out: &mut Output<'_>, text: &str) -> CommandResult {
         out.report(text, &self.plain_rows(), self.json())
     }
@@ -62,7 +62,7 @@ impl Outlook {
         format!("Staged, at epoch {}:\n{}\n", self.plan.epoch, self.names.label_text(&staged))
     }
 
-    /// One row per node, then the totals with `hint` below them, and last what is lost.
+    /// One row per node, then the totals with `hint` below them, and last a warning of the keys that would be lost.
     pub(super) fn rows_text(&self, hint: &str) -> String {
         let mut headings = vec!["Node", "State", "Sectors", "First in", "Copies to get", "Bytes to get"];
         // The column is omitted if all nodes have the default weight.

@@ -3,10 +3,10 @@
 use crate::ask::ask_labels;
 use crate::exit::CommandResult;
 use crate::output::{Output, cells, object, table};
+use gtstore_admin::names::Names;
+use gtstore_admin::ranges::{Owned, Range, json_ranges, range, shortened};
+use gtstore_admin::standing::word;
 use gtstore_client::{Store, Target};
-use gtstore_ports::report::names::Names;
-use gtstore_ports::report::ranges::{Owned, Range, json_ranges, range, shortened};
-use gtstore_ports::report::standing::word;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::NodeId;
 use serde_json::{Map, Value};

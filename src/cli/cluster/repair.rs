@@ -6,9 +6,9 @@ use crate::interrupt;
 use crate::options::Format;
 use crate::output::{Output, cells};
 use crate::progress::Progress;
+use gtstore_admin::repair::json_repair;
+use gtstore_admin::survey::{self, Replies, Roster, all_silent, answered};
 use gtstore_client::Store;
-use gtstore_ports::report::repair::json_repair;
-use gtstore_ports::report::survey::{self, Replies, Roster, all_silent, answered};
 use gtstore_protocol::types::{NodeId, SectorId};
 use gtstore_protocol::wire::client::{ClusterStatus, RepairStatus};
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 /// Interval between progress requests.
 const POLL: Duration = Duration::from_millis(100);
-/// Consecutive missed replies after which a node is no longer polled.
+/// The number of consecutive missed replies after which a node is no longer polled.
 const SILENT_MAX: u8 = 3;
 
 /// Each node's progress.

@@ -1,13 +1,13 @@
 //! What the command line does around an eviction: it checks that the node is silent, asks before last copies are lost,
-//! and names the certificate that is left.
+//! and names the certificate that stays valid.
 
 use crate::ask::{ask_each, ask_names, ask_one};
 use crate::exit::CommandResult;
 use crate::output::joined;
 use crate::terminal;
+use gtstore_admin::eviction::{self, losses};
+use gtstore_admin::survey;
 use gtstore_client::{Store, Target};
-use gtstore_ports::report::eviction::{self, losses};
-use gtstore_ports::report::survey;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::NodeId;
 use std::collections::BTreeSet;
@@ -45,7 +45,7 @@ pub(super) fn confirm_loss(
 /// What to do about the certificates of evicted nodes, if the cluster has any.
 pub(super) fn certificate_note(store: &mut Store, dead: &BTreeSet<NodeId>) -> Option<String> {
     dead.first()?;
-    ask_one(store, Target::Manager, &survey::posture()).ok()?.posture.expiry?;
+    ask_one(store, Target::Manager, &survey::security()).ok()?.security.expiry?;
     let names = ask_names(store, Target::Manager);
     eviction::certificate_note(&names, dead)
 }

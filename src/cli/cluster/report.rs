@@ -1,23 +1,23 @@
 //! `report`: one JSON document that describes a cluster for a bug report.
 //!
-//! It must never have a secret, a key or a value. A part that cannot be collected holds its error instead, because a
-//! report is most needed when the cluster is unwell.
+//! The report must never contain a secret, a key or a value. A part that cannot be collected holds its error instead,
+//! because a report is most needed when the cluster is unwell.
 
-use super::servers::{self, json_server};
+use super::driver::Driver;
 use super::{dump, health, hints, keyspace, status, transfers, upgrade};
-use crate::direct::{Direct, NoReply};
+use crate::direct::NoReply;
 use crate::exit::{CommandResult, Failure, warn};
 use crate::interrupt;
 use crate::options::Format;
 use crate::output::{Output, object};
+use gtstore_admin::checkup::Checkup;
+use gtstore_admin::directory::NO_MANAGER;
+use gtstore_admin::rounds::Listing;
+use gtstore_admin::servers::json_server;
+use gtstore_admin::survey::{REPLY_TIMEOUT_MS, Survey};
 use gtstore_client::Store;
 use gtstore_net::clock;
-use gtstore_ports::report::checkup::Checkup;
-use gtstore_ports::report::rounds::Listing;
-use gtstore_ports::report::survey::REPLY_TIMEOUT_MS;
 use gtstore_protocol::text::{human_bytes, utc};
-use gtstore_protocol::wire::client::ClusterStatus;
-use gtstore_protocol::wire::hello::LEVELS;
 use gtstore_protocol::wire::operator::{Diagnostics, OperatorReply, OperatorRequest, Warning};
 use serde_json::{Map, Value};
 use std::fs::{self, File};
@@ -53,7 +53,7 @@ fn collect(store: &mut Store, time: &str) -> Result<Map<String, Value>, Failure>
         ("health", Checkup::of(&survey).json().into()),
         ("status", json_of(|out| status::print(store, out, &survey))),
         ("upgrade", json_of(|out| upgrade::show(store, out, None))),
-        ("servers", diagnostics(store, &survey.status)?),
+        ("servers", diagnostics(store, &survey)?),
         ("keyspaces", json_of(|out| keyspace::list(store, out))),
         ("transfers", json_of(|out| transfers::transfers(store, out))),
         ("hints", json_of(|out| hints::hints(store, out))),
@@ -70,11 +70,14 @@ fn json_of(command: impl FnOnce(&mut Output<'_>) -> CommandResult) -> Value {
     })
 }
 
-fn diagnostics(store: &mut Store, status: &ClusterStatus) -> Result<Value, Failure> {
-    let (all, no_managers) = servers::all(store, status);
-    no_managers.inspect(|failure| warn(format_args!("the report lacks the managers: {failure}")));
-    let replies =
-        Direct::new(status.cluster_id, LEVELS)?.ask(&all, &OperatorRequest::Diagnostics, REPLY_TIMEOUT_MS)?;
+fn diagnostics(store: &mut Store, survey: &Survey) -> Result<Value, Failure> {
+    let mut driver = Driver::after(store, survey);
+    let directory = driver.directory(store)?;
+    if directory.managers.is_empty() {
+        warn(format_args!("the report lacks the managers: {NO_MANAGER}"));
+    }
+    let all = directory.endpoints();
+    let replies = driver.direct()?.ask(&all, &OperatorRequest::Diagnostics, REPLY_TIMEOUT_MS)?;
     let rows = all.iter().zip(replies).map(|(at, reply)| {
         let mut json = json_server(at);
         json.extend(reply.and_then(json_diagnostics).unwrap_or_else(|why| {

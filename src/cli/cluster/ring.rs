@@ -7,19 +7,19 @@ use crate::output::{Output, cell, cells, object};
 use crate::progress::bar;
 use crate::screen::Screen;
 use crate::suggest;
+use gtstore_admin::diagnosis::explain_damage;
+use gtstore_admin::json::{json_owners, json_shares, share};
+use gtstore_admin::plan::WEIGHT_USUAL;
+use gtstore_admin::standing::state_letters;
+use gtstore_admin::status::Known;
 use gtstore_client::{Store, Target};
-use gtstore_ports::report::diagnosis::explain_damage;
-use gtstore_ports::report::json::{json_owners, json_shares, share};
-use gtstore_ports::report::plan::WEIGHT_USUAL;
-use gtstore_ports::report::standing::state_letters;
-use gtstore_ports::report::status::Known;
 use gtstore_protocol::ring::{Slot, hash_slot};
 use gtstore_protocol::text::quoted;
 use gtstore_protocol::wire::client::NodeStatus;
 use std::collections::BTreeMap;
 use std::io::Write;
 
-/// `ring`: how evenly sectors and keys lie.
+/// `ring`: how evenly sectors and keys are spread over the nodes.
 pub(crate) fn ring(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     let status = ask_status(store)?;
     let sectors: u64 = status.nodes.iter().map(|node| u64::from(node.sectors.0)).sum();

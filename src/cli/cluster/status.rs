@@ -7,16 +7,16 @@ use crate::ask::{ask_each, ask_one};
 use crate::exit::CommandResult;
 use crate::options::Format;
 use crate::output::{Output, cell, plain, table_sparing};
+use gtstore_admin::checkup::Checkup;
+use gtstore_admin::diagnosis::manager_clock_offset_ms;
+use gtstore_admin::json::{json_process, json_status};
+use gtstore_admin::names::Names;
+use gtstore_admin::rounds::Listing;
+use gtstore_admin::standing::{self, state_letters};
+use gtstore_admin::status::Known;
+use gtstore_admin::survey::{self, Replies, Roster, Survey};
+use gtstore_admin::usage::{json_disk, json_keyspaces};
 use gtstore_client::{Store, Target};
-use gtstore_ports::report::checkup::Checkup;
-use gtstore_ports::report::diagnosis::manager_clock_offset_ms;
-use gtstore_ports::report::json::{json_process, json_status};
-use gtstore_ports::report::names::Names;
-use gtstore_ports::report::rounds::Listing;
-use gtstore_ports::report::standing::{self, state_letters};
-use gtstore_ports::report::status::Known;
-use gtstore_ports::report::survey::{self, Replies, Roster, Survey};
-use gtstore_ports::report::usage::{json_disk, json_keyspaces};
 use gtstore_protocol::text::{counted, escaped, human_bytes};
 use gtstore_protocol::types::{NodeId, Room};
 use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
@@ -41,23 +41,23 @@ const HEADINGS: [&str; 12] = [
     "Incarnation",
 ];
 
-/// What the columns mean whose headings do not say it.
+/// Explanations of the columns whose headings are not self-explanatory.
 const LEGEND: [(&str, &str); 3] = [
     ("First in", "sectors whose requests it is the first choice to coordinate"),
     ("Working on", "requests in flight"),
     ("Incarnation", "rises at each start, and when it drops sectors that have moved"),
 ];
 
-/// The place of the column that is shown if some node has a name.
+/// The index of the column of names, which is shown if some node has a name.
 const NAME_AT: usize = 3;
 
 /// The column that is shown if some node holds deleted or expired keys.
 const DEAD_KEYS: &str = "Dead keys";
 
-/// The size of a node's log, and the space left beside it.
+/// The headings for the size of a node's log, and for the free space on its disk.
 const DISK: [&str; 2] = ["On disk", "Disk free"];
 
-/// The columns that a narrow terminal does without, the least needed first.
+/// The columns that are dropped on a narrow terminal, the least important first.
 const SPARE: [&str; 9] =
     ["Epoch", "Working on", "Incarnation", "First in", DEAD_KEYS, DISK[0], "Health", DISK[1], "Zone"];
 
@@ -153,7 +153,7 @@ pub(super) fn print(store: &mut Store, out: &mut Output<'_>, survey: &Survey) ->
     Ok(())
 }
 
-/// Asks the nodes that have reported what they store.
+/// Asks the nodes how much storage they use. Nodes that were silent in the health check are not asked again.
 fn ask_storage(
     store: &mut Store,
     status: &ClusterStatus,
@@ -164,8 +164,8 @@ fn ask_storage(
     ask_each(store, &answering, |_| survey::storage_use())
 }
 
-/// The status as JSON, with the process metrics of the contacted server, and those of each node with its HTTP address
-/// and clock offset (null if it is silent).
+/// The status as JSON, with the process metrics of the contacted server. Each node's row gets the node's process
+/// metrics, HTTP address and clock offset, which are null if the node is silent.
 fn with_processes(
     store: &mut Store,
     status: &ClusterStatus,

@@ -9,10 +9,10 @@ use crate::options::Format;
 use crate::output::{Output, cell, plain, table};
 use crate::progress::bar;
 use crate::screen::{CLEAR, Screen};
+use gtstore_admin::names::Names;
+use gtstore_admin::survey::{self, answered};
+use gtstore_admin::tally::{Sums, Tally};
 use gtstore_client::{Store, Target};
-use gtstore_ports::report::names::Names;
-use gtstore_ports::report::survey::{self, answered};
-use gtstore_ports::report::tally::{Sums, Tally};
 use gtstore_protocol::ring::MemberState;
 use gtstore_protocol::text::{human_bytes, human_span};
 use gtstore_protocol::types::{self, Health, NodeId};
@@ -85,12 +85,12 @@ pub(crate) fn watch(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     Ok(())
 }
 
-/// Polls once, and returns the summary line; none if no server replies.
+/// Polls once, and returns the summary line; `None` if no server replies.
 pub(super) fn summary(store: &mut Store, tally: &mut Tally, start: Instant) -> Option<String> {
     look(store, tally, start).ok().map(|seen| line(tally, &seen))
 }
 
-/// The results of a poll other than progress.
+/// What a poll has found, apart from the progress that goes into the [`Tally`].
 #[derive(Default)]
 struct Seen {
     status: ClusterStatus,

@@ -1,15 +1,16 @@
-//! The servers' versions and the cluster's level, as `status` shows them.
+//! The servers' versions and the cluster's compatibility level, as `status` shows them.
 
-use super::servers::{self, node_of};
-use crate::direct::Direct;
+use super::driver::Driver;
 use crate::exit::Failure;
 use crate::output::joined;
+use gtstore_admin::servers::node_of;
+use gtstore_admin::survey::Survey;
+use gtstore_admin::{directory, upgrade};
 use gtstore_client::Store;
-use gtstore_ports::report::survey::Survey;
 use gtstore_protocol::text::escaped;
 use gtstore_protocol::types::NodeId;
 use gtstore_protocol::wire::group::State;
-use gtstore_protocol::wire::hello::{LEVELS, Server};
+use gtstore_protocol::wire::hello::Server;
 use gtstore_protocol::wire::operator::Release;
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
@@ -18,26 +19,28 @@ use std::collections::BTreeSet;
 pub(super) struct Versions(Vec<(Server, Release)>);
 
 impl Versions {
-    /// Asks only those that have answered the survey, so that no timeout is waited for twice.
+    /// Asks the servers for their releases. It skips those that were silent in the health check, so that no timeout is
+    /// waited for twice.
     pub(super) fn ask(store: &mut Store, survey: &Survey) -> Result<Self, Failure> {
-        let status = &survey.status;
-        let mut all = if matches!(survey.manager, Some(Ok(_))) {
-            servers::managers(store, status).unwrap_or_default()
+        let mut driver = Driver::after(store, survey);
+        let mut servers = if matches!(survey.manager, Some(Ok(_))) {
+            driver.run(store, directory::managers(&driver.contact))?
         } else {
             Vec::new()
         };
-        all.retain(|at| {
-            !survey.group.managers.iter().any(|it| it.addr == at.addr && it.state == State::Down)
+        servers.retain(|server| {
+            !survey.group.managers.iter().any(|it| it.addr == server.at.addr && it.state == State::Down)
         });
-        all.extend(servers::nodes(status));
+        servers.extend(directory::nodes(&survey.status));
+        let mut all: Vec<_> = servers.into_iter().map(|server| server.at).collect();
         all.retain(|at| node_of(at.server).is_none_or(|node| survey.views.contains_key(&node)));
-        let releases = servers::releases(&mut Direct::new(status.cluster_id, LEVELS)?, &all)?;
+        let releases = driver.run(store, upgrade::releases(survey.status.cluster_id, all.clone()))?;
         Ok(Self(
             all.iter().zip(releases).filter_map(|(at, release)| Some((at.server, release.ok()?))).collect(),
         ))
     }
 
-    /// Of several managers, the version of the one that acts.
+    /// A server's version. If there are several managers, the manager's version is that of the acting one.
     pub(super) fn of(&self, server: Server) -> Option<String> {
         self.0.iter().rfind(|known| known.0 == server).map(|(_, release)| escaped(release.version.as_bytes()))
     }
@@ -46,7 +49,7 @@ impl Versions {
         self.distinct().len() > 1
     }
 
-    /// A line for people; empty if no server has answered.
+    /// A line on the versions and the level, for people; empty if no server has answered.
     pub(super) fn line(&self) -> String {
         let Some(level) = self.level() else { return String::new() };
         let is_unfinished = self.differ() || self.0.iter().any(|(_, release)| release.level_max.0 > level);

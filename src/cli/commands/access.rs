@@ -6,10 +6,10 @@ use crate::access::{self, security, tokens, users};
 use crate::arguments::Arguments;
 use crate::execute::Command;
 use crate::exit::Failure;
-use gtstore_cluster::access::User;
-use gtstore_cluster::access::admin::{Change, UserEdit};
+use gtstore_access::User;
+use gtstore_access::admin::{Change, UserEdit};
+use gtstore_admin::access::check_token_id;
 use gtstore_ports::limits::TOKEN_LIFETIME_MS_DEFAULT;
-use gtstore_ports::report::access::check_token_id;
 use gtstore_protocol::limits::access::{PATTERNS_MAX, TOKEN_NOTE_BYTES_MAX};
 use gtstore_protocol::limits::{KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX};
 use gtstore_server::args;
@@ -201,7 +201,7 @@ fn edit(given: &Arguments<'_>) -> Result<UserEdit, Failure> {
     })
 }
 
-/// An option's items, with commas between them, or `none`.
+/// Parses an option's value as a comma-separated list, or as `none` for the empty list.
 fn items<T>(given: &Arguments<'_>, option: Opt) -> Result<Option<Vec<T>>, Failure>
 where
     T: FromStr<Err = String> + PartialEq,
@@ -221,7 +221,7 @@ where
     Ok(Some(items))
 }
 
-/// An option's number above 0, or `none`.
+/// Parses an option's value as a number above 0, or as `none` for no limit.
 fn limit<T: Default + PartialEq>(
     given: &Arguments<'_>,
     option: Opt,
@@ -300,7 +300,7 @@ Quote patterns for your shell. The right to write does not include the right to 
   cluster        change the membership, and start repairs
   transactions   prepare, list and decide prepared transactions
   faults         inject faults
-  backup         take backups, and thereby read every key
+  backup         take backups, and thereby read every key and the hashes of all passwords
   scripts        run Lua scripts in Redis, on the keys that it has rights to
   admin          manage users, tokens and certificates; includes every other right
 

@@ -5,7 +5,7 @@ use crate::arguments::Arguments;
 use crate::certs::{folders, records};
 use crate::execute::{Command, Contact, Prints, Stdin};
 use crate::exit::Failure;
-use gtstore_cluster::access::certs::check_host;
+use gtstore_access::certs::check_host;
 use gtstore_ports::limits::INVITATION_MS;
 use gtstore_protocol::limits::certs::{
     AUTHORITY_VALID_MS, COMMON_NAME_BYTES_MAX, HOSTS_MAX, INVITED_NODES_MAX, MEMBER_VALID_MS, USER_VALID_MS,

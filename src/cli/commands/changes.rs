@@ -1,4 +1,4 @@
-//! `watch` and `mirror`: table entries, argument parsers and help texts.
+//! `watch`, `mirror` and `mirror promote`: table entries, argument parsers and help texts.
 
 use super::files::QUIET;
 use super::{ESCAPED, KEYSPACE, Spec, flag, value};
@@ -6,7 +6,8 @@ use crate::arguments::Arguments;
 use crate::execute::Command;
 use crate::exit::Failure;
 use crate::keys::watch::watch;
-use crate::mirror::{Mirror, mirror};
+use crate::limits::PROMOTE_WAIT_MS;
+use crate::mirror::{Mirror, Promote, mirror, promote};
 use gtstore_client::{WatchFrom, Watched};
 
 pub(super) const COMMANDS: &[Spec] = &[
@@ -34,6 +35,14 @@ pub(super) const COMMANDS: &[Spec] = &[
         ],
         parse: parse_mirror,
         help: MIRROR_HELP,
+    },
+    Spec {
+        name: "mirror promote",
+        usage: "",
+        summary: "switch over to a mirror's copy, at its target",
+        options: &[KEYSPACE, value("wait"), flag("force")],
+        parse: parse_promote,
+        help: PROMOTE_HELP,
     },
 ];
 
@@ -68,6 +77,14 @@ fn parse_mirror(given: &Arguments<'_>) -> Result<Command, Failure> {
     Ok(Command::report(move |store, _| mirror(store, &asked)))
 }
 
+fn parse_promote(given: &Arguments<'_>) -> Result<Command, Failure> {
+    given.none()?;
+    given.at_most_one(&["wait", "force"])?;
+    let asked =
+        Promote { wait_ms: given.span_ms("wait")?.unwrap_or(PROMOTE_WAIT_MS), is_forced: given.has("force") };
+    Ok(Command::change(move |store, out| promote(store, out, &asked)))
+}
+
 const WATCH_HELP: &str = "\
 gtstore watch KEY
 gtstore watch --prefix PREFIX
@@ -97,14 +114,16 @@ const MIRROR_HELP: &str = "\
 gtstore mirror --to HOST[:PORT] [-k NAME] [--as NAME]
 
 Copies a keyspace to another cluster, and then each change, until it is stopped. It makes the
-keyspace there if need be, and deletes every key in it that this cluster lacks. Nothing else may
-write to the copy. Keys arrive one by one, so the copy may have a part of a transaction.
+keyspace there if need be, and deletes every key in it that this cluster lacks. Each key arrives
+in one step, and a change of a large collection costs about the change. Keys arrive one by one,
+so the copy may have a part of a transaction. 'gtstore mirror promote' switches over to it.
 
 Its position is kept in the other cluster's keyspace 'mirrors', so it goes on where it was, from
 any machine. A second mirror to the same keyspace waits, and takes over if the first one dies.
 
-If the source is made anew, as by a FLUSHDB of 10,000 keys or more, it keeps the copy and
-exits with 6. It then needs --replace.
+It follows a FLUSHDB, and undoes what others write to the copy, with a warning. It exits with 6,
+and keeps the copy, if the copy is promoted, if the source is deleted, is made anew or seems to
+have lost its data, or if the source is itself a copy of the target.
 
 Options:
   --to HOST[:PORT]     the other cluster: its manager, and perhaps nodes, with commas
@@ -114,10 +133,34 @@ Options:
   --to-user NAME       the user there, whose password is in GTSTORE_TO_PASSWORD; a token goes
                        into GTSTORE_TO_TOKEN
   --metrics HOST:PORT  serve its lag and its counts to Prometheus
-  --replace            take over a keyspace that has keys from elsewhere, and delete those;
-                       for one run, and not for a supervisor
+  --replace            make the copy equal to the source, even if it has keys from elsewhere or
+                       the source has lost data; for one run, and not for a supervisor
   --quiet              print only warnings
 
 Example:
   gtstore mirror -k carts --to backup.example.com --metrics 127.0.0.1:9400
+";
+
+const PROMOTE_HELP: &str = "\
+gtstore mirror promote -k NAME -m TARGET [--wait TIME | --force]
+
+Ends the mirroring to a copy, so that clients can use it. Run it at the target, with the name of
+the copy. If the source still runs, first stop its writers: nothing is missing then.
+
+It waits until the mirror has brought every change from before now, unless the mirror is dead or
+has lost its source. Then it bars all mirrors, and returns once none can write any more. That
+takes up to 10 seconds for one that is dead or paused. It prints the time until which the copy is
+complete, and may be repeated.
+
+It changes nothing and exits with 6 if the copy is not complete, or if the mirror is still
+catching up at the end of the wait. It exits with 3 if no mirror has written to the keyspace,
+and with 2 if there is no such keyspace.
+
+Options:
+  -k NAME       the copy
+  --wait TIME   how long the mirror may take to catch up (default 60s)
+  --force       promote the copy as it is, without that wait, even if it is not complete
+
+Example:
+  gtstore mirror promote -k carts -m standby.example.com
 ";

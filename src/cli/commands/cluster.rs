@@ -197,7 +197,7 @@ in place on a terminal, else a line each time; its exit code says nothing of the
 findings[kind, node, count, text, advice], and sides[nodes, without_majority, unserved,
 without_quorum, unwritable], each of the last four with sectors and keyspaces. The kinds that
 say which keys are refused are not_serving, split, no_quorum, no_majority and no_writes. The
-others are node, learners, given_up, manager, manager_cut_off, manager_disk, standby,
+others are node, learners, given_up, manager, manager_cut_off, manager_disk, standby, sealed,
 shared_address, short, lost, disk, disk_stalled, hints, hints_dropped, unreaped, damaged,
 refilling, overloaded, in_doubt, distance, clock and certificate. given_up, no_quorum,
 no_majority, no_writes, short and lost count sectors. There may be two of no_quorum, for the

@@ -5,7 +5,7 @@ use crate::arguments::Arguments;
 use crate::execute::{Command, Prints, Stdin};
 use crate::exit::Failure;
 use crate::files::{export, import};
-use crate::options::{Choices, Export, FileFormat, Import};
+use crate::options::{Choices, Databases, Export, FileFormat, Import};
 
 const FORMAT: Opt = value("format");
 pub(super) const QUIET: Opt = flag("quiet").or("q");
@@ -31,6 +31,8 @@ pub(super) const COMMANDS: &[Spec] = &[
             value("separator"),
             flag("header"),
             flag("no-header"),
+            value("database"),
+            flag("merge-databases"),
         ],
         parse: import,
         help: IMPORT_HELP,
@@ -49,6 +51,8 @@ fn import(given: &Arguments<'_>) -> Result<Command, Failure> {
     let files = given.some()?.to_vec();
     given.at_most_one(&["header", "no-header"])?;
     given.at_most_one(&["value", "row"])?;
+    given.at_most_one(&["database", "merge-databases"])?;
+    let unpicked = if given.has("merge-databases") { Databases::Merged } else { Databases::Unsaid };
     let formats = "jsonl, json, json-object, tsv, tsv-raw, csv, redis, env, ini, properties, toml or yaml";
     let choices = Choices {
         format: given.value("format", formats)?,
@@ -59,6 +63,7 @@ fn import(given: &Arguments<'_>) -> Result<Command, Failure> {
         takes_row: given.has("row"),
         has_header: (given.has("header") || given.has("no-header")).then(|| given.has("header")),
         separator: given.text("separator").map(|text| separator(&text)).transpose()?,
+        databases: given.value("database", "the number of a Redis database, or all")?.unwrap_or(unpicked),
     };
     if choices.separator.is_some() && matches!(choices.format, Some(FileFormat::Tabs | FileFormat::RawTabs)) {
         return Err(Failure::usage_of("import", "--separator goes with --format csv, or with no --format"));
@@ -66,7 +71,9 @@ fn import(given: &Arguments<'_>) -> Result<Command, Failure> {
     let stdin = if files.iter().any(|file| file == "-") { Stdin::Data } else { Stdin::Nothing };
     let asked = Import { files, choices, is_quiet: given.has("quiet") };
     let command = match given.has("dry-run") {
-        true => Command::alone(Prints::Data, move |_, out| import::dry_run(out, &asked)),
+        true => {
+            Command::alone(Prints::Data, move |globals, out| import::dry_run(&globals.store, out, &asked))
+        }
         false => Command::change(move |store, out| import::import(store, out, &asked)),
     };
     Ok(Command { stdin, ..command })
@@ -121,6 +128,9 @@ Options:
   --no-header       the first row of a table is data
   --separator C     the character between the cells of a table
   --encoding NAME   such as windows-1251 or shift_jis; 'bytes' converts nothing
+  --database N|all  take only this database of Redis, or put each into its own redis-N
+  --merge-databases
+                    put all into one keyspace, where equal keys replace each other
   --ttl SPAN        the TTL of records that have none
   -q, --quiet       no progress, and no line about the format
 
@@ -129,6 +139,11 @@ pipe can be refused after its start was stored. A single bad record is told on s
 the others are stored, and the exit code is that of the first failure. A write that fails
 because nodes are away or overloaded is tried again for ten seconds. The import stops when no
 server answers any more, and says where to go on.
+
+A file with several databases of Redis puts each into its own keyspace redis-N, and creates
+those that are missing. With -k it is refused, unless one is picked or they are merged. A file
+with one database goes into the keyspace of -k, or into default. With --database and without
+-k, a database always goes into its redis-N.
 
 Redis collections and streams, from an export or a dump.rdb, need a strong keyspace. Each
 replaces its key and counts as one value. A large one is written in slices: if the import is
@@ -142,6 +157,7 @@ seconds. -o plain: those four numbers. Over a link of less than 20 Mbit/s give l
 more time, as with --timeout-ms 10000.
 
   gtstore import people.csv --key id --value name --dry-run
+  gtstore import dump.rdb --database all
   consul kv export | gtstore import -
   dpkg-query -W -f='${Package}\\t${Version}\\n' | gtstore import -
 ";

@@ -208,7 +208,7 @@ fn del(given: &Arguments<'_>) -> Result<Command, Failure> {
     let by_prefix =
         |prefix: Key| Command::change(move |store, out| delete::by_prefix(store, out, &prefix, yes));
     match (given.words, given.text("prefix").as_deref(), given.has("all"), condition(given)?) {
-        // An empty prefix is more likely an unset variable than meant.
+        // An empty prefix is more likely an unset shell variable than intended.
         ([], Some(""), ..) => wrong("--prefix is empty; to delete every key of the keyspace, use --all"),
         ([], Some(prefix), ..) => Ok(by_prefix(given.key(prefix))),
         ([], None, true, _) => Ok(by_prefix(Key::new())),
@@ -228,7 +228,7 @@ fn del(given: &Arguments<'_>) -> Result<Command, Failure> {
 
 fn erase(given: &Arguments<'_>) -> Result<Command, Failure> {
     let erasure = match given.text("prefix").as_deref() {
-        // An empty prefix is more likely an unset variable than meant.
+        // An empty prefix is more likely an unset shell variable than intended.
         Some("") => return Err(Failure::usage_of("erase", "--prefix is empty")),
         Some(prefix) => {
             Erasure::prefix(given.key(prefix)).and_keys(given.words.iter().map(|word| given.key(word)))

@@ -2,13 +2,14 @@
 
 use super::{N, Opt, R, Spec, W, YES, flag, value};
 use crate::arguments::Arguments;
-use crate::cluster::keyspace;
+use crate::cluster::{keyspace, loss};
 use crate::execute::Command;
 use crate::exit::Failure;
 use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::ring::{Durability, LimitsChoice, SettingsChoice};
+use gtstore_protocol::types::Epoch;
 
-/// The options of `create`: all but the last of `set`.
+/// The options of `keyspace create`, which are all options of `keyspace set` except the last.
 const SETTINGS: &[Opt] = CHANGES.split_at(CHANGES.len() - 1).0;
 const CHANGES: &[Opt] = &[
     N,
@@ -70,7 +71,21 @@ pub(super) const COMMANDS: &[Spec] = &[
         },
         help: KEYSPACE_HELP,
     },
+    Spec {
+        name: "keyspace accept-loss",
+        usage: "NAME...",
+        summary: "serve keys again that have lost most of their copies",
+        options: &[value("epoch")],
+        parse: accept_loss,
+        help: ACCEPT_LOSS_HELP,
+    },
 ];
+
+fn accept_loss(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let (names, seen) =
+        (given.some()?.to_vec(), given.value("epoch", "the epoch that 'health' names")?.map(Epoch));
+    Ok(Command::change(move |store, out| loss::accept(store, out, &names, seen)))
+}
 
 fn create(given: &Arguments<'_>) -> Result<Command, Failure> {
     let ([name], choice, limits) = (given.exactly()?, choice(given)?, limits(given)?);
@@ -148,12 +163,30 @@ LIMITS:
 copies of any keyspace while that serves: see 'gtstore help cluster copies'. Other changes are not
 safe for stored keys, and are refused: create another keyspace, and copy with export and import.
 
+'rename' and 'delete' first stop the keyspace's writes. If too few nodes are up for that, nothing
+is changed: exit code 4.
+
 'rename' keeps the keys, and requests with the old name are refused. A name that is taken: exit
 code 6.
 
 'delete' cannot be undone. It asks first at a terminal, and needs -y, --yes elsewhere. The name
 is free at once, and the nodes give the disk space back in the background: that of a strong
 keyspace once its transactions have ended. 'default' can be neither renamed nor deleted.
+";
+
+const ACCEPT_LOSS_HELP: &str = "\
+gtstore keyspace accept-loss NAME... [--epoch N]
+
+A strong keyspace with durability sync refuses the keys of the sectors that have lost most of
+their copies: because most of their owners were replaced, restored from snapshots, or damaged.
+Those keys may lack acknowledged writes, and parts of transactions. 'gtstore health' names the
+keyspaces, and this command in full.
+
+It has the keys served again, from the newest copies that are left. It changes no data, and
+covers no later loss. A keyspace that refuses nothing stays as it is. It needs the manager.
+
+  --epoch N  accept only what was lost up to this epoch, which 'health' names. If more was lost
+             since, nothing is accepted: exit code 6
 ";
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use crate::cluster::{copies, managers, membership, query, transfers};
 use crate::execute::{Command, Prints};
 use crate::exit::Failure;
 use crate::options::{Named, Typed};
-use gtstore_cluster::manager::group::check_addrs;
+use gtstore_manager::group::check_addrs;
 use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::types::{Epoch, SectorId};
 use gtstore_server::args;
@@ -195,7 +195,7 @@ fn node(word: &str) -> Result<Named, Failure> {
     parsed(word, "NODE is a node's name or number, as in 'gtstore status', or its address, HOST:PORT")
 }
 
-/// `rule` says what the word must be.
+/// Parses an argument. `rule` describes the valid values, for the error message.
 fn parsed<T: FromStr>(word: &str, rule: &str) -> Result<T, Failure> {
     word.parse().map_err(|_| Failure::usage_of("cluster", &format!("{rule}, not '{word}'")))
 }

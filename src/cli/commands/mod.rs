@@ -69,13 +69,13 @@ const R: Opt = letter("r");
 const W: Opt = letter("w");
 
 pub(super) struct Spec {
-    /// One or two words.
+    /// The command's name, which is one or two words.
     pub(super) name: &'static str,
-    /// Its arguments, as the overview and usage errors show them.
+    /// The command's arguments, as the overview and usage errors show them.
     pub(super) usage: &'static str,
-    /// Its line in the overview.
+    /// The command's one-line description in the overview.
     pub(super) summary: &'static str,
-    /// The options it accepts in addition to [`GLOBAL_OPTIONS`].
+    /// The options that the command accepts in addition to [`GLOBAL_OPTIONS`].
     pub(super) options: &'static [Opt],
     pub(super) parse: fn(&Arguments<'_>) -> Result<Command, Failure>,
     /// The text of `gtstore help NAME`.
@@ -136,12 +136,12 @@ pub(super) fn all() -> impl Iterator<Item = &'static Spec> {
     COMMANDS.into_iter().flat_map(|(_, specs)| specs)
 }
 
-/// Every option, some of them several times.
+/// The options of all commands. An option that several commands accept appears several times.
 pub(super) fn options() -> impl Iterator<Item = &'static Opt> {
     all().flat_map(|spec| spec.options).chain(&GLOBAL_OPTIONS)
 }
 
-/// The option that was typed, with its dashes, if the next word is its value.
+/// Looks up an option as it was typed, with its dashes. Returns it only if it takes the next word as its value.
 pub(super) fn option_before_value(typed: &str) -> Option<&'static Opt> {
     let name = typed.strip_prefix("--").or(typed.strip_prefix('-')).filter(|name| !name.is_empty())?;
     let is_it = |option: &Opt| option.short == name || option.long == name && typed.starts_with("--");

@@ -113,7 +113,7 @@ fn persist(given: &Arguments<'_>) -> Result<Command, Failure> {
     Ok(when(key, condition(given)?.unwrap_or(Condition::Always), Action::Persist))
 }
 
-/// The failure for a command under a lock that does not follow `--`.
+/// The usage error for a `lock` whose command to run is not preceded by `--`.
 pub(crate) fn lock_without_dashes() -> Failure {
     Failure::usage_of("lock", "the command to run goes after '--', as in: lock NAME -- ls -l")
 }

@@ -1,7 +1,7 @@
 //! `completions` and `man`: table entries, argument parsers, help texts, and the scripts for the shells.
 //!
-//! A script only passes the typed line to `gtstore __complete`, so it needs no change when commands do. For a server
-//! it asks the `gtstore` beside it.
+//! A script only passes the typed line to `gtstore __complete`, so it needs no change when commands do. To complete a
+//! server's command line, it calls the `gtstore` in the server's directory.
 
 use super::Spec;
 use crate::arguments::Arguments;

@@ -6,7 +6,7 @@ use crate::execute::{Command, Stdin};
 use crate::exit::Failure;
 use crate::transaction::{self, prepared};
 
-/// The digits of an id that must be given. With fewer, a prefix might well fit another transaction than was meant.
+/// How many digits of a transaction's id may be given. A shorter prefix could easily match the wrong transaction.
 const ID_DIGITS: std::ops::RangeInclusive<usize> = 4..=32;
 
 pub(super) const COMMANDS: &[Spec] = &[
@@ -67,7 +67,7 @@ fn txn(given: &Arguments<'_>) -> Result<Command, Failure> {
     let source = match given.words {
         [] => "-".to_owned(),
         [source] => source.clone(),
-        // Joining them would let a ';' in a value begin another operation.
+        // Several arguments are refused, because joining them would let a ';' in a value begin another operation.
         [..] => {
             let text = "a transaction is one argument: put it in quotes, as in: gtstore txn 'del a; put b 1'";
             return Err(Failure::usage_of("txn", text));

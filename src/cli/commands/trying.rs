@@ -90,7 +90,8 @@ fn dev(given: &Arguments<'_>) -> Result<Command, Failure> {
 }
 
 fn vocabulary(given: &Arguments<'_>) -> Result<Vocabulary, Failure> {
-    // The sharded store's output is fixed, and its keys are strong.
+    // The prompt of `--words sharded` has a fixed output format and uses a strong keyspace, so these options do not
+    // apply.
     for other in ["output", "r", "w", "no-shell"] {
         given.at_most_one(&["words", other])?;
     }

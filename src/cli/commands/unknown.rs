@@ -3,7 +3,7 @@
 use crate::exit::Failure;
 use crate::suggest::{clause, closest};
 
-/// Bytes of an unknown command that its message repeats.
+/// The most bytes of an unknown command that its error message repeats.
 const SHOWN_BYTES_MAX: usize = 60;
 /// What other stores and shells call our commands.
 const SYNONYMS: [(&[&str], &str); 9] = [

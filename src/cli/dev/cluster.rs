@@ -27,13 +27,13 @@ const GROUP_POLL: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub(super) struct Server {
     pub(super) process: Process,
-    /// 0 for a manager, and for a node that has not joined yet.
+    /// The node's id; 0 for a manager, and for a node that has not joined yet.
     pub(super) id: u32,
-    /// Empty until the first start.
+    /// The address that the server listens on. Empty until the first start, unless it is pinned.
     pub(super) addr: String,
-    /// Other managers know it by that address, so no other will do.
+    /// True for a manager in a group. The other managers know it by `addr`, so it must not listen elsewhere.
     is_pinned: bool,
-    /// URL of its web page; empty until the first start.
+    /// The URL of the server's web console; empty until the first start.
     pub(super) page: String,
     /// Where a node answers the Redis protocol, once it has started.
     pub(super) redis: Option<String>,
@@ -49,14 +49,14 @@ pub(crate) struct DevCluster {
     pub(super) temporary: bool,
     /// Whether the OS chooses all ports.
     any_ports: bool,
-    /// Its certificates, if it is closed.
+    /// The cluster's certificates, if it is a secure cluster.
     pub(super) secure: Option<Secure>,
-    /// At least one.
+    /// The managers, of which there is at least one.
     pub(super) managers: Vec<Server>,
     /// Arguments common to all nodes.
     node_args: Vec<String>,
     pub(super) found: Found,
-    /// Ordered by directory number.
+    /// The storage nodes, ordered by directory number.
     pub(super) nodes: Vec<Server>,
     /// Directory name and failure of each node that did not start.
     pub(super) failed: Vec<(String, Failure)>,
@@ -152,8 +152,9 @@ impl DevCluster {
             manager.start(&listen, &mut self.watch, &self.stopping)?;
         }
         self.await_group();
-        // Ids are given in the order of joining. The first of a new cluster goes alone, so that node 1 has the ports
-        // that clients are told to use. The others share an epoch, and returning nodes may need each other.
+        // Ids are given in the order of joining. The first node of a new cluster joins alone, so that node 1 has the
+        // ports that clients are told to use. The others start together: they then share an epoch, and returning nodes
+        // may need each other.
         let are_new =
             self.found.numbers.iter().all(|number| !self.dir.join(format!("node-{number}")).exists());
         for number in self.found.numbers.clone() {
@@ -171,7 +172,8 @@ impl DevCluster {
         Err(Failure::error(all.join("\n")))
     }
 
-    /// New managers sign nothing before they have found each other. A lasting failure is reported with its node.
+    /// Waits until a group of managers can sign the nodes' certificates, which new managers do only after they have
+    /// found each other. A lasting failure is reported later, when the node is started.
     fn await_group(&self) {
         let until = Instant::now() + GROUP_PATIENCE;
         let certifies =
@@ -264,12 +266,12 @@ impl DevCluster {
         Ok(at)
     }
 
-    /// Gets a node of a closed cluster its certificate, if it lacks one.
+    /// In a secure cluster, obtains a certificate for the node if it lacks one.
     fn certify(&self, name: &str) -> Result<(), Failure> {
         self.secure.iter().try_for_each(|secure| secure.certify(name, &self.manager_list()))
     }
 
-    /// The server of this name: a node's number, or the name of a directory.
+    /// Finds a server by its node number or by the name of its directory.
     pub(super) fn find(&mut self, name: &str) -> Result<&mut Server, Failure> {
         find(&mut self.managers, &mut self.nodes, name)
     }
@@ -359,7 +361,7 @@ impl Server {
         let mut hear = |line: &str| {
             page = page_url(line).or(page.take());
             addr = listening_addr(line).or(addr.take());
-            // A node's Redis port follows its address.
+            // A node prints its Redis address after its listening address, so wait for that line too.
             let redis = if is_node { Some(redis_addr(line)?) } else { None };
             Some((addr.take()?, redis))
         };
@@ -385,7 +387,7 @@ impl Server {
     }
 }
 
-/// The server of this name: a node's number, or the name of a directory.
+/// Finds a server by its node number or by the name of its directory.
 fn find<'a>(
     managers: &'a mut [Server],
     nodes: &'a mut [Server],

@@ -3,16 +3,17 @@
 //! Read-only. Called once, before anything is started.
 
 use crate::options::DevOptions;
-use gtstore_cluster::node::identity::Identity;
 use gtstore_engine::FileName;
 use gtstore_net::whole_file;
+use gtstore_node::identity::Identity;
 use gtstore_protocol::limits::MANAGER_BODY_BYTES_MAX;
 use gtstore_protocol::ring::{MemberState, Table};
 use gtstore_protocol::types::NodeId;
 use gtstore_protocol::wire::decode_table;
 use std::path::Path;
 
-/// A table travels in one message from the manager, and an identity is far smaller.
+/// The size limit for reading a table or an identity file. A table fits in one message from the manager, and an
+/// identity is far smaller.
 const FILE_BYTES_MAX: usize = MANAGER_BODY_BYTES_MAX;
 
 #[derive(Debug)]

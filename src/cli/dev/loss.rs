@@ -1,4 +1,5 @@
-//! What would be lost if a dev cluster stopped now, for the question before its prompt is left.
+//! Finds the data that would be lost if a dev cluster stopped now, so that the user can be warned before leaving the
+//! prompt.
 
 use crate::exit::Failure;
 use crate::interrupt;

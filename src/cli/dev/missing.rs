@@ -6,7 +6,7 @@ use super::cluster::DevCluster;
 use super::found::Former;
 use crate::exit::warn;
 use crate::output::joined;
-use gtstore_ports::report::diagnosis::explain_damage;
+use gtstore_admin::diagnosis::explain_damage;
 use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
 
 /// Members that are not up.

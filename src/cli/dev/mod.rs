@@ -1,8 +1,8 @@
 //! `gtstore dev`: a whole cluster on this machine, and a shell in it.
 //!
-//! It starts the real servers, this executable under their names, and stops them again: when the
-//! shell is left, on SIGTERM and SIGHUP (a thread waits for these), on SIGINT unless there is a prompt, and, through
-//! [`watch`](mod@watch), even when it is itself killed or ends by a panic.
+//! It starts the real servers by running this executable under their names. It stops them when the shell is left, on
+//! SIGTERM and SIGHUP (a thread waits for these), and on SIGINT unless there is a prompt. If it is itself killed or
+//! panics, [`watch`](mod@watch) stops them.
 
 mod cluster;
 mod found;
@@ -29,8 +29,8 @@ use super::screen::Wrapped;
 use super::stdout::Messages;
 use crate::ask::{ask_one, ask_status};
 use cluster::Server;
+use gtstore_admin::survey;
 use gtstore_client::{Store, StoreOptions, Target};
-use gtstore_ports::report::survey;
 use gtstore_protocol::ring::MemberState;
 use gtstore_protocol::text::counted;
 use gtstore_protocol::types::NodeId;
@@ -82,7 +82,7 @@ fn start_and_serve(
         };
         tell(out, &format!("Starting {managers} and {nodes} ..."));
     }
-    // Whatever the user has configured is for another cluster.
+    // Ignore the credentials that the user has configured, since they are for another cluster.
     let login = lock(cluster).secure.as_ref().map(Secure::credentials).transpose()?.unwrap_or_default();
     credentials::set(login.clone());
     lock(cluster).start()?;
@@ -93,7 +93,7 @@ fn start_and_serve(
         Store::open_with(StoreOptions { addrs: managers.clone(), ..globals.store.clone() }, login)?;
     let status = wait_ready(&mut store, cluster, &started)?;
     if options.shell && std::io::stdin().is_terminal() {
-        // From here on there may be data, which no slip of a finger must delete.
+        // From here on the cluster may hold data, which an accidental Ctrl-C must not delete.
         interrupt::catch()?;
         interrupt::catch_also(SIGQUIT)?;
     }
@@ -119,14 +119,14 @@ fn start_and_serve(
     let store = interrupt::open_store(own.store.clone())?;
     let result = repl::run(store, &own, out, options.vocabulary, Some(cluster));
     if !cluster.is_stopping() {
-        // After a signal, the signal thread has printed this.
+        // Print this only if no signal is stopping the cluster, since the signal thread prints it too.
         tell(out, "Stopping ...");
         lock(cluster).stop();
     }
     result
 }
 
-/// Prints a line at once, or drops it.
+/// Prints and flushes a line, ignoring write errors.
 fn tell(out: &mut dyn Write, line: &str) {
     let mut out = Messages(out);
     let _ = writeln!(out, "{line}").and_then(|()| out.flush());
@@ -149,6 +149,7 @@ fn lock(cluster: &SharedCluster) -> MutexGuard<'_, DevCluster> {
 fn stop_on_signals(cluster: &SharedCluster) -> CommandResult {
     // Under `nohup` SIGHUP stays ignored, so the cluster outlives its terminal.
     let mut signals = Signals::new(heeded(&[SIGINT, SIGTERM, SIGHUP]))?;
+    gtstore_server::process::take_over(&[SIGINT, SIGTERM]);
     let cluster = Arc::clone(cluster);
     let stopping = Arc::clone(&lock(&cluster).stopping);
     std::thread::spawn(move || {
@@ -164,7 +165,7 @@ fn stop_on_signals(cluster: &SharedCluster) -> CommandResult {
     Ok(())
 }
 
-/// The shell's line editor may be in the middle of a line, with the terminal in raw mode.
+/// Resets the terminal, because the shell's line editor may be in the middle of a line, in raw mode.
 fn restore_terminal() {
     if std::io::stdin().is_terminal() {
         let _ = Command::new("stty").arg("sane").status();
@@ -351,7 +352,7 @@ fn print_ready(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResult {
     Ok(writeln!(out)?)
 }
 
-/// The line with which another terminal reaches the cluster.
+/// The `export` line that lets commands in another terminal reach the cluster.
 fn exports(cluster: &DevCluster) -> String {
     let tls = cluster.secure.as_ref().map(|secure| format!(" GTSTORE_TLS='{}'", secure.admin().display()));
     format!("export GTSTORE_MANAGER={}{}", cluster.manager_list(), tls.unwrap_or_default())

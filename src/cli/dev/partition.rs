@@ -1,4 +1,4 @@
-//! `partition 1,2|3,4,5` and `heal`: nodes that do not hear each other, though all of them run.
+//! `partition 1,2|3,4,5` and `heal`: simulate a network partition between running nodes, and end it.
 //!
 //! The nodes drop the messages themselves (`--allow-fault-injection`, which `dev` gives to its
 //! nodes); clients and the manager go on reaching all of them.
@@ -8,13 +8,13 @@ use crate::ask::ask_each;
 use crate::exit::{CommandResult, Failure};
 use crate::interrupt;
 use crate::output::joined;
+use gtstore_admin::survey::{self, Roster};
 use gtstore_client::StoreOptions;
-use gtstore_ports::report::survey::{self, Roster};
 use gtstore_protocol::types::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
-/// Nodes that hear each other.
+/// The nodes on one side of a partition, which can still reach each other.
 type Group = BTreeSet<NodeId>;
 
 /// `partition GROUPS`.
@@ -50,7 +50,7 @@ fn tell(nodes: BTreeMap<NodeId, String>, groups: &[Group]) -> CommandResult {
     if failed.is_empty() { Ok(()) } else { Err(Failure::error(failed.join("\n"))) }
 }
 
-/// `1,2|3,4,5`: groups of nodes, each node in one at most.
+/// Parses groups of nodes, as in `1,2|3,4,5`. A node may be in at most one group.
 fn parse(text: &str) -> Result<Vec<Group>, String> {
     let wrong = || format!("'{text}' is no partition: name two groups of nodes or more, as in 1,2|3,4,5");
     let mut named = BTreeSet::new();

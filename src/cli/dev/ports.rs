@@ -1,4 +1,4 @@
-//! The ports of a dev cluster, and what is said when the usual ones are taken.
+//! The ports of a dev cluster, and the message that is printed when the default ports are taken.
 
 use crate::ask::ask_status;
 use crate::limits::HINT_TIMEOUT_MS;
@@ -9,7 +9,7 @@ use std::net::TcpListener;
 
 pub(super) const ANY_PORT: &str = "127.0.0.1:0";
 
-/// What holds the usual ports.
+/// Whether the default ports are taken, and by what.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Taken {
     No,
@@ -17,7 +17,7 @@ pub(super) enum Taken {
     ByOthers,
 }
 
-/// Says on standard error what holds any of these ports.
+/// Finds out whether any of these ports is taken, and if so reports by what on standard error.
 pub(super) fn tell_taken(ports: impl Iterator<Item = u16>) -> Taken {
     let addrs: Vec<String> = ports.map(local).filter(|addr| !is_free(addr)).collect();
     let (taken, text) = match addrs.iter().find(|addr| is_server(addr)) {
@@ -40,7 +40,7 @@ pub(super) fn tell_taken(ports: impl Iterator<Item = u16>) -> Taken {
     taken
 }
 
-/// This port if it is free, else one that the system chooses.
+/// A local listen address: with this port if it is free, or else with port 0, so that the system chooses.
 pub(super) fn preferred(port: u16) -> String {
     Some(local(port)).filter(|addr| is_free(addr)).unwrap_or_else(|| ANY_PORT.to_owned())
 }
@@ -53,7 +53,7 @@ fn is_free(addr: &str) -> bool {
     TcpListener::bind(addr).is_ok()
 }
 
-/// Whether a manager or storage node answers there.
+/// Whether a manager or a storage node answers at `addr`.
 fn is_server(addr: &str) -> bool {
     let store = Store::open(StoreOptions { timeout_ms: HINT_TIMEOUT_MS, ..StoreOptions::new(addr) });
     store.is_ok_and(|mut store| ask_status(&mut store).is_ok())

@@ -17,9 +17,9 @@ const START_PATIENCE: Duration = Duration::from_secs(30);
 /// How long a stopping server may take to finish its requests in flight.
 const STOP_PATIENCE: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(10);
-/// Lines of its log that are shown when a server ends unexpectedly.
+/// How many lines of a server's log are shown when the server ends unexpectedly.
 const LOG_TAIL: usize = 8;
-/// Bytes at the end of the log that are read for them.
+/// The most bytes that are read from the end of a log to find its last lines.
 const LOG_TAIL_BYTES_MAX: u64 = 64 << 10;
 
 /// A server process, running or not.
@@ -57,15 +57,15 @@ impl Process {
         Self { name, executable, program, args, log, log_start: 0, state: State::Stopped }
     }
 
-    /// Runs this executable under the server's name, in its own process group so that Ctrl-C does not reach it.
-    /// It listens on `listen`, and on the addresses of `others`, each behind its option.
+    /// Runs this executable under the server's name, in its own process group so that Ctrl-C does not reach it. The
+    /// server listens on `listen`. `others` are pairs of an option and an address for its other ports.
     pub(super) fn start(&mut self, listen: &str, others: &[[&str; 2]]) -> Result<u32, Failure> {
         let failed =
             |error: std::io::Error| Failure::error(format!("cannot start {}: {error}", self.program));
         let log = OpenOptions::new().create(true).append(true).open(&self.log).map_err(failed)?;
         self.log_start = log.metadata().map_err(failed)?.len();
         let mut command = Command::new(&self.executable);
-        // They are meant for the user's own servers.
+        // Remove server settings from the environment, since they are meant for the user's own servers.
         let is_setting = |name: &str| Server::BOTH.iter().any(|server| name.starts_with(server.prefix()));
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_setting)) {
             command.env_remove(name);
@@ -138,7 +138,7 @@ impl Process {
         Failure::error(format!("{} ended while starting ({how}); the end of {log}:\n  {tail}", self.name))
     }
 
-    /// Its process id, while it runs.
+    /// The process id, or `None` if the process is not running.
     pub(super) fn pid(&mut self) -> Option<u32> {
         let State::Running { child, .. } = &mut self.state else { return None };
         if matches!(child.try_wait(), Ok(None)) {
@@ -225,7 +225,7 @@ pub(super) fn listening_addr(line: &str) -> Option<String> {
     line.split_once(" listening on ").map(|(_, addr)| addr.trim().to_owned())
 }
 
-/// `HOST:PORT` of a page.
+/// The `HOST:PORT` part of a web console's URL.
 pub(super) fn page_addr(url: &str) -> Option<&str> {
     url.split_once("://")?.1.strip_suffix('/')
 }

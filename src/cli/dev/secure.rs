@@ -1,7 +1,7 @@
 //! `dev --secure`: the certificates of a dev cluster, made in the same steps as by hand.
 //!
 //! ```text
-//! DIR/tls/          the authority, and the manager's certificate
+//! DIR/tls/          the CA, and the manager's certificate
 //! DIR/tls/admin/    what the prompt logs in with
 //! DIR/tls/node-N/   from an invitation
 //! ```
@@ -17,12 +17,13 @@ use gtstore_protocol::wire::certs::Terms;
 use gtstore_server::certs::{self, ADMIN_FOLDER};
 use std::path::{Path, PathBuf};
 
-/// The folder of a closed dev cluster's certificates.
+/// The directory with the certificates of a secure dev cluster.
 #[derive(Debug)]
 pub(super) struct Secure(PathBuf);
 
 impl Secure {
-    /// Makes or finds the authority of the cluster in `dir`. A cluster that was made closed stays so, asked or not.
+    /// Creates or finds the CA of the cluster in `dir`. A cluster that was created secure stays secure, even without
+    /// `--secure`.
     pub(super) fn prepare(dir: &Path, is_asked: bool, is_new: bool) -> Result<Option<Self>, Failure> {
         let folder = dir.join("tls");
         match (folder.join(CA_FILE).exists(), is_asked, is_new) {
@@ -38,7 +39,7 @@ impl Secure {
         }
     }
 
-    /// The folder with the administrator's certificate.
+    /// The directory with the administrator's certificate.
     pub(super) fn admin(&self) -> PathBuf {
         self.0.join(ADMIN_FOLDER)
     }
@@ -47,17 +48,17 @@ impl Secure {
         Ok(Credentials::from_dir(self.admin())?)
     }
 
-    /// The option that gives the manager its folder.
+    /// The option that gives the manager its certificate directory.
     pub(super) fn manager_arg(&self) -> String {
         format!("--tls={}", self.0.display())
     }
 
-    /// The option that gives a node its folder.
+    /// The option that gives a node its certificate directory.
     pub(super) fn node_arg(&self, name: &str) -> String {
         format!("--tls={}", self.0.join(name).display())
     }
 
-    /// Gets a node a certificate, unless it has one that has not ended.
+    /// Obtains a certificate for a node, unless it has one that has not expired.
     pub(super) fn certify(&self, name: &str, manager: &str) -> CommandResult {
         let (dir, now) = (self.0.join(name), clock::wall());
         let found = certs::read_certificates(&dir.join(CERT_FILE)).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! gzip and zstd, both ways. Import goes by a file's first bytes, export by its name.
+//! Compresses and decompresses gzip and zstd. Import detects them by a file's first bytes, and export by its name.
 
 use super::record::refusal;
 use crate::limits::{IMPORT_GAP_BYTES_MAX, IMPORT_ZSTD_WINDOW_BYTES_MAX};
@@ -12,7 +12,7 @@ use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 
 /// Bytes that go into one frame of zstd. The encoder takes a frame's input all at once.
 const FRAME_BYTES: usize = 1 << 20;
-/// The last is a skippable frame, with which `pzstd` begins.
+/// The magic numbers that a compressed file begins with. The last marks a skippable frame, which `pzstd` writes first.
 const MAGIC: [(&[u8], Compression); 3] = [
     (b"\x1f\x8b", Compression::Gzip),
     (b"\x28\xb5\x2f\xfd", Compression::Zstd),
@@ -43,7 +43,7 @@ impl Compression {
         }
     }
 
-    /// Says that a decoder's error is the fault of the data, unless the system reported it.
+    /// Rewords a decoder's error as damaged data. An error from the operating system is returned unchanged.
     pub(super) fn blame(self, error: io::Error) -> io::Error {
         if error.raw_os_error().is_some() {
             return error;
@@ -52,13 +52,13 @@ impl Compression {
     }
 }
 
-/// Waits for the first bytes of `input`, and decompresses it if they say so.
+/// Waits for the first bytes of `input`, and decompresses the input if they are a known magic number.
 pub(super) fn unpack(
     mut input: impl Read + Send + 'static,
 ) -> io::Result<(Box<dyn Read + Send>, Option<Compression>)> {
     let mut start = Vec::new();
     while MAGIC.iter().any(|(magic, _)| magic.len() > start.len() && magic.starts_with(&start)) {
-        // A terminal tells its end only once, so it must not be read again.
+        // A terminal reports end of input only once, so it must not be read again.
         if input.by_ref().take(1).read_to_end(&mut start)? == 0 {
             return Ok((Box::new(io::Cursor::new(start)), None));
         }
@@ -153,7 +153,7 @@ fn affordable_window_bytes() -> u64 {
         let mut trial = Vec::<u8>::new();
         let is_reserved =
             usize::try_from(3 * window_bytes).is_ok_and(|bytes| trial.try_reserve(bytes).is_ok());
-        // The optimizer would take an unused allocation to succeed.
+        // Without this, the optimizer would assume that the unused allocation succeeds.
         std::hint::black_box(trial);
         is_reserved
     };

@@ -19,11 +19,11 @@ use gtstore_protocol::wire::client::{Objection, Rejection};
 use gtstore_server::console::say;
 use std::io::{self, IsTerminal, Write};
 
-/// Keys an export reads at once.
+/// How many keys an export reads at once.
 const EXPORT_BATCH: usize = 2 * IN_FLIGHT;
-/// Collections that an export begins to read at once. A listing does not tell their size.
+/// How many collections an export begins to read at once. The number is fixed, since a listing lacks their sizes.
 const COLLECTIONS_AT_ONCE: usize = 64;
-/// Why CSV and TSV fail a collection.
+/// The error for a collection in a CSV or TSV export.
 const NO_COLLECTIONS: &str = "the key holds a Redis collection or stream, which csv and tsv cannot carry, \
                               or a string of over 1 MiB; use --format jsonl";
 /// The export stops after this many consecutive keys without a quorum, since each further key would probably use
@@ -33,20 +33,20 @@ const UNAVAILABLE_KEYS_MAX: u64 = 2 * IN_FLIGHT as u64;
 #[derive(Default)]
 struct Tally {
     done: u64,
-    /// Values exported. A collection is one.
+    /// The number of values exported. A collection counts as one value.
     values: u64,
     /// Exported values that have a time to live.
     expiring: usize,
-    /// Exported values whose row had a formula, which was made text.
+    /// The number of rows in which a cell was escaped, so that a spreadsheet does not run it as a formula.
     formulas: u64,
     failed: u64,
     /// The exit code of the first failed read.
     exit: Option<Exit>,
     /// Consecutive keys without a quorum.
     unavailable: u64,
-    /// Why keys may be missing that were never read.
+    /// Why the export ended before all keys were listed and read, if it did.
     gap: Option<String>,
-    /// What a node has objected to the listing, if that has caused the gap.
+    /// A node's reason for refusing the listing, if that has caused `gap`.
     objection: Option<Objection>,
 }
 
@@ -59,7 +59,8 @@ pub(crate) fn export(store: &mut Store, out: &mut Output<'_>, asked: &Export) ->
     let mut target = Target::open(out, &asked.file)?;
     let is_file = target.is_file();
     if is_file {
-        // To remove the partial file. A write to a pipe may block, so there Ctrl-C keeps its effect.
+        // Catch Ctrl-C in order to remove the partial file. A write to a pipe may block, so there Ctrl-C keeps its
+        // default effect.
         interrupt::catch()?;
     }
     let copied = Writer::new(target.writer(), style, asked.is_raw).and_then(|mut writer| {
@@ -99,7 +100,8 @@ pub(crate) fn export(store: &mut Store, out: &mut Output<'_>, asked: &Export) ->
             return Err(Failure::error(format!("refused: {gap}{kept}")));
         }
         (Some(gap), _) => (Exit::Unavailable, gap),
-        // Such as a Redis collection in CSV. The cluster is well, and each key's message has the cause.
+        // The format cannot carry some keys, such as a Redis collection in CSV. The cluster is healthy, and each key's
+        // own message gives the cause.
         (None, Some(Exit::Usage)) => {
             return Err(Failure::new(Exit::Usage, format!("some keys cannot be exported{kept}")));
         }
@@ -110,7 +112,8 @@ pub(crate) fn export(store: &mut Store, out: &mut Output<'_>, asked: &Export) ->
     Err(Failure::new(exit, format!("{why}{kept}; see `gtstore health`")))
 }
 
-/// No key at all is more often a wrong keyspace or prefix than what is meant. A script is not asked.
+/// Asks before replacing a file with an empty export, which usually comes from a wrong keyspace or prefix. A script is
+/// not asked.
 fn confirm_emptying(file: &str) -> CommandResult {
     let is_script = !io::stdin().is_terminal() || !io::stderr().is_terminal();
     terminal::confirm(
@@ -119,7 +122,7 @@ fn confirm_emptying(file: &str) -> CommandResult {
     )
 }
 
-/// About how many keys there are to export, if the cluster's count says so.
+/// Estimates the number of keys from the cluster's total. Returns `None` if a keyspace or a prefix was given.
 fn expected_keys(store: &mut Store, asked: &Export) -> Result<Option<u64>, Failure> {
     if !store.options().keyspace.is_empty() || !asked.prefix.is_empty() {
         return Ok(None);
@@ -247,7 +250,7 @@ fn copy_collection(
     }
 }
 
-/// Splits a page by count and by bytes, so that the reads of a batch finish within their timeout.
+/// Splits a page of listed keys by count and by bytes, so that the reads of a batch finish within their timeout.
 fn batches(mut page: &[ListedKey]) -> impl Iterator<Item = &[ListedKey]> {
     std::iter::from_fn(move || {
         let mut bytes = 0;
@@ -273,7 +276,7 @@ impl Tally {
         self.failed += 1;
         let exit = exit_of(error);
         self.exit.get_or_insert(exit);
-        // These do not show that the cluster is down.
+        // These rejections come from nodes that are serving, so they do not show that the cluster is down.
         let is_served = matches!(
             error.reason.map(Rejection::from),
             Some(Rejection::Unreadable { .. } | Rejection::Contended | Rejection::OverLimit)

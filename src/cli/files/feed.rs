@@ -3,18 +3,20 @@
 //! The thread queues what it finds, and waits while the queue is full. The import takes the whole queue at a time.
 
 use super::read::{Listener, Origin, read};
-use super::record::{Parsed, Place, Record};
+use super::record::{Found, Record};
 use crate::limits::IMPORT_QUEUE_BYTES;
 use crate::options::Choices;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, ErrorKind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
-/// What is found in a file, in this order.
+/// What the reading thread reports about a file. The events come in the order of the variants.
 pub(super) enum Event {
-    /// What the file is taken for.
+    /// The file's format has been detected, and this text describes it.
     Recognised(String),
-    Found(Place, Parsed),
+    /// The file was checked to its end, and has keys in these databases of Redis.
+    Checked(BTreeSet<u64>),
+    Found(Found),
     /// The notes about the file, or why the rest of it cannot be read.
     Ended(io::Result<Vec<String>>),
 }
@@ -64,7 +66,7 @@ impl Feed {
         Ok(Self { shared, taken: VecDeque::new() })
     }
 
-    /// The next event, if there is one yet.
+    /// Returns the next event without waiting; `None` if none is queued yet.
     pub(super) fn next_event(&mut self) -> Option<Event> {
         if self.taken.is_empty() {
             let mut queue = self.shared.lock();
@@ -122,8 +124,12 @@ impl<F: Fn()> Listener for Sender<F> {
         self.shared.lock().check_open()
     }
 
-    fn found(&mut self, place: Place, parsed: Parsed) -> io::Result<()> {
-        let bytes = parsed.as_ref().map_or_else(String::len, Record::weight);
-        self.send(Event::Found(place, parsed), bytes)
+    fn checked(&mut self, databases: BTreeSet<u64>) -> io::Result<()> {
+        self.send(Event::Checked(databases), 0)
+    }
+
+    fn found(&mut self, found: Found) -> io::Result<()> {
+        let bytes = found.parsed.as_ref().map_or_else(String::len, Record::weight);
+        self.send(Event::Found(found), bytes)
     }
 }

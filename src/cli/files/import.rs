@@ -1,62 +1,67 @@
-//! `import`: opens the files, gives their records to the cluster or to a dry run, and tells what came of it.
+//! `import`: opens the files, passes their records to the cluster or to a dry run, and reports the result.
 
 use super::FAILURES_TOLD;
+use super::databases::{Route, Router, keyspace_of};
 use super::feed::{Event, Feed};
 use super::load::{Load, Tally};
-use super::read::Origin;
-use super::record::{Content, Place, Record};
+use super::read::{Origin, databases_in};
+use super::record::{Content, Found, Place, Record, refusal};
 use super::repeats::Repeats;
-use crate::ask::settings_in;
 use crate::exit::{CommandResult, Exit, Failure};
-use crate::options::{Format, Import};
+use crate::options::{Databases, Format, Import};
 use crate::output::{Output, object};
 use crate::progress::Progress;
 use crate::{interrupt, terminal};
-use gtstore_client::{Store, Target};
+use gtstore_client::{Store, StoreOptions};
 use gtstore_net::clock;
+use gtstore_ports::redis::run::DATABASES;
 use gtstore_protocol::limits::cli::INTERRUPT_POLL;
-use gtstore_protocol::ring::Conflict;
 use gtstore_protocol::text::{counted, escaped, human_span, json_bytes, quoted};
 use gtstore_server::console::say;
 use serde_json::{Map, Value};
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Records that a dry run shows.
+/// How many records a dry run shows.
 const RECORDS_SHOWN: usize = 10;
 
 /// An import under way.
 struct Run<'a> {
     asked: &'a Import,
+    /// The keyspace of `-k`; empty if none was named.
+    chosen: String,
+    /// The keyspace that records currently go to. It changes when a record comes from another Redis database.
+    route: Route,
+    /// The databases whose own keyspaces are known to exist.
+    provided: BTreeSet<u64>,
+    /// The databases of Redis in the regular files, and in the pipes so far.
+    databases: BTreeSet<u64>,
     tally: Tally,
-    /// `None` if nothing is to be said of repeated keys.
+    /// Detects repeated keys; `None` under `--quiet`.
     repeats: Option<Repeats>,
     progress: Progress,
-    /// The size of the files that are done.
+    /// The total size in bytes of the files that are finished.
     done_bytes: u64,
-    /// Whether the latest key had expired. The first slice of a collection decides that for all.
+    /// Whether the latest key had expired. A collection's first slice decides this for all its slices.
     has_expired: bool,
 }
 
 /// Where the records of a file go.
 enum Destination<'a, 'b> {
     Cluster(&'a mut Load<'b>),
-    /// A dry run keeps the first ones.
+    /// A dry run, which keeps the first records to show them.
     Preview(&'a mut Vec<Record>),
 }
 
 pub(crate) fn import(store: &mut Store, out: &mut Output<'_>, asked: &Import) -> CommandResult {
-    let mut run = Run::begin(asked, "importing")?;
-    let table = store.table(Target::Any)?;
-    let conflict = settings_in(&table, store.options())?.conflict;
-    let is_strong = table.keyspace(&store.options().keyspace).is_some_and(|(id, _)| id.is_strong());
-    run.repeats.take_if(|_| conflict == Conflict::Siblings);
+    let mut run = Run::begin(asked, store.options(), "importing")?;
     let ended = store.insisting(|store| {
         asked.files.iter().try_for_each(|file| {
             let waker = store.waker();
-            let mut load = Load::new(store, conflict, is_strong);
+            let mut load = Load::new(store)?;
             // If waking fails, the poll is broken too and reports the error.
             let ended = run.read(file, Destination::Cluster(&mut load), move || drop(waker.wake()));
             // Even after an error, the requests in flight are awaited and counted.
@@ -67,6 +72,7 @@ pub(crate) fn import(store: &mut Store, out: &mut Output<'_>, asked: &Import) ->
             load.check_heard(name_of(file)).and(ended).and(drained)
         })
     });
+    store.switch_keyspace(run.chosen.clone());
     run.progress.clear();
     if !interrupt::is_raised() {
         run.print_count(out, ended.is_ok())?;
@@ -75,8 +81,8 @@ pub(crate) fn import(store: &mut Store, out: &mut Output<'_>, asked: &Import) ->
 }
 
 /// `import FILE... --dry-run`, which needs no cluster.
-pub(crate) fn dry_run(out: &mut Output<'_>, asked: &Import) -> CommandResult {
-    let (mut run, mut first) = (Run::begin(asked, "reading")?, Vec::new());
+pub(crate) fn dry_run(options: &StoreOptions, out: &mut Output<'_>, asked: &Import) -> CommandResult {
+    let (mut run, mut first) = (Run::begin(asked, options, "reading")?, Vec::new());
     let ended = asked.files.iter().try_for_each(|file| {
         let thread = std::thread::current();
         run.read(file, Destination::Preview(&mut first), move || thread.unpark())
@@ -96,7 +102,8 @@ fn cannot_open(file: &str, error: &io::Error) -> Failure {
     Failure::error(format!("cannot open {file}: {error}"))
 }
 
-/// Opens a file. `position` follows the reading of a regular one, whose size is returned too.
+/// Opens a file, and returns its size if it is a regular file, or else 0. `position` then tracks how many bytes of it
+/// have been read.
 fn open(file: &str, position: &Arc<AtomicU64>) -> Result<(Origin, u64), Failure> {
     if file == "-" {
         terminal::check_stdin()?;
@@ -111,9 +118,40 @@ fn open(file: &str, position: &Arc<AtomicU64>) -> Result<(Origin, u64), Failure>
     })
 }
 
+/// The Redis databases of the `regular` files, if the user has named several files and has not said where databases go.
+/// Fails if they would share a keyspace, so that this is noticed before anything is imported.
+fn survey<'a>(
+    asked: &Import,
+    regular: impl Iterator<Item = &'a str>,
+    is_named: bool,
+) -> Result<BTreeSet<u64>, Failure> {
+    let mut all = BTreeSet::new();
+    if asked.files.len() < 2 || asked.choices.databases != Databases::Unsaid {
+        return Ok(all);
+    }
+    for file in regular {
+        let (origin, _) = open(file, &Arc::default())?;
+        let (name, choices) = (file.to_owned(), asked.choices.clone());
+        // The import ends at a file that cannot be read, and says why when it gets there.
+        let Ok(found) = interrupt::abandoning(move || databases_in(origin, &name, &choices))? else { break };
+        if is_named {
+            let mut router = Router::new(Databases::Unsaid, is_named).among(all.clone());
+            let refused =
+                |why: String| Failure::new(Exit::Usage, format!("nothing was imported: {file}: {why}"));
+            router.survey(found.clone()).map_err(refused)?;
+        }
+        all.extend(found);
+    }
+    Ok(all)
+}
+
 impl<'a> Run<'a> {
-    /// Fails if a file is missing, before any other is imported.
-    fn begin(asked: &'a Import, verb: &'static str) -> Result<Self, Failure> {
+    /// Prepares the import. Fails if any file is missing, so that this is noticed before anything is imported.
+    fn begin(asked: &'a Import, options: &StoreOptions, verb: &'static str) -> Result<Self, Failure> {
+        if asked.choices.databases == Databases::Each && !options.keyspace.is_empty() {
+            let text = "--database all puts each database into its own redis-N, so leave out -k";
+            return Err(Failure::usage_of("import", text));
+        }
         let size_of = |file: &String| match file.as_str() {
             "-" => Ok(None),
             _ => fs::metadata(file)
@@ -122,9 +160,22 @@ impl<'a> Run<'a> {
         };
         let sizes: Vec<Option<u64>> = asked.files.iter().map(size_of).collect::<Result<_, _>>()?;
         interrupt::catch()?;
+        let regular = asked.files.iter().zip(&sizes).filter_map(|(file, size)| size.map(|_| file.as_str()));
+        let databases = survey(asked, regular, !options.keyspace.is_empty())?;
         let progress = Progress::new(verb, "values", sizes.into_iter().sum());
         let repeats = (!asked.is_quiet).then(Repeats::default);
-        Ok(Self { asked, tally: Tally::default(), repeats, progress, done_bytes: 0, has_expired: false })
+        Ok(Self {
+            asked,
+            chosen: options.keyspace.clone(),
+            route: Route::Chosen,
+            provided: BTreeSet::new(),
+            databases,
+            tally: Tally::default(),
+            repeats,
+            progress,
+            done_bytes: 0,
+            has_expired: false,
+        })
     }
 
     /// Passes on the records of one file, until it ends or the servers stop replying.
@@ -140,6 +191,9 @@ impl<'a> Run<'a> {
         if self.asked.files.len() > 1 {
             self.tally.label = format!("{name}, ");
         }
+        let mut router =
+            Router::new(self.asked.choices.databases, !self.chosen.is_empty()).among(self.databases.clone());
+        let refused = |why: String, count| unreadable(name, &refusal(why), count);
         let mut count = 0u64;
         let notes = loop {
             interrupt::check()?;
@@ -148,7 +202,15 @@ impl<'a> Run<'a> {
                 (None, Destination::Preview(_)) => std::thread::park_timeout(INTERRUPT_POLL),
                 (Some(Event::Recognised(_)), _) if self.asked.is_quiet => {}
                 (Some(Event::Recognised(what)), _) => self.say(format_args!("{name} is taken for {what}")),
-                (Some(Event::Found(place, parsed)), to) => {
+                (Some(Event::Checked(databases)), to) => {
+                    let own = router.survey(databases).map_err(|why| refused(why, 0))?;
+                    own.into_iter().try_for_each(|database| self.provide(database, to))?;
+                }
+                (Some(Event::Found(Found { place, database, parsed })), to) => {
+                    let Some(route) = router.route(database).map_err(|why| refused(why, count))? else {
+                        continue;
+                    };
+                    self.follow(route, to)?;
                     match parsed {
                         Ok(record) => self.take(place, record, to, name)?,
                         Err(why) => self.tally.fail(place, Exit::Usage, &why),
@@ -165,9 +227,49 @@ impl<'a> Run<'a> {
                 }
             }
         };
-        notes.iter().for_each(|note| self.say(format_args!("gtstore: {name}: {note}")));
+        router.check_pick().map_err(|why| refused(why, count))?;
+        notes
+            .into_iter()
+            .chain(router.note())
+            .for_each(|note| self.say(format_args!("gtstore: {name}: {note}")));
+        self.databases = router.all();
         self.done_bytes += bytes;
         Ok(())
+    }
+
+    /// Makes sure that the keyspace for a Redis database exists, and prints its name the first time.
+    fn provide(&mut self, database: u64, to: &mut Destination<'_, '_>) -> CommandResult {
+        if !self.provided.insert(database) {
+            return Ok(());
+        }
+        let is_new = match to {
+            Destination::Cluster(load) => load.provide(database, &mut self.tally)?,
+            Destination::Preview(_) => false,
+        };
+        let (keyspace, new) = (keyspace_of(database), if is_new { "new " } else { "" });
+        if database >= DATABASES.into() {
+            self.say(format_args!(
+                "database {database} goes into the {new}keyspace {keyspace}; clients must SELECT that name"
+            ));
+        } else if !self.asked.is_quiet {
+            self.say(format_args!("database {database} goes into the {new}keyspace {keyspace}"));
+        }
+        Ok(())
+    }
+
+    /// Directs the following records to the keyspace of `route`.
+    fn follow(&mut self, route: Route, to: &mut Destination<'_, '_>) -> CommandResult {
+        if std::mem::replace(&mut self.route, route) == route {
+            return Ok(());
+        }
+        let keyspace = match route {
+            Route::Chosen => self.chosen.clone(),
+            Route::Own(database) => self.provide(database, to).map(|()| keyspace_of(database))?,
+        };
+        match to {
+            Destination::Cluster(load) => load.switch(keyspace, &mut self.tally),
+            Destination::Preview(_) => Ok(()),
+        }
     }
 
     fn take(
@@ -188,8 +290,9 @@ impl<'a> Run<'a> {
         if self.has_expired {
             return Ok(());
         }
-        if let Some(repeats) = self.repeats.as_mut().filter(|_| is_first) {
-            repeats.take(&record.key, &self.tally.label, place);
+        let replaces = !matches!(to, Destination::Cluster(load) if !load.replaces());
+        if let Some(repeats) = self.repeats.as_mut().filter(|_| is_first && replaces) {
+            repeats.take(self.route, &record.key, &self.tally.label, place);
         }
         match to {
             Destination::Cluster(load) => {
@@ -211,7 +314,8 @@ impl<'a> Run<'a> {
         say(line);
     }
 
-    /// Says how far the import has come. `in_flight` is the first place whose outcome is unknown.
+    /// The failure for an interrupted import, which says how far it got. `in_flight` is the position of the first
+    /// record whose outcome is unknown.
     fn interrupted(&self, file: &str, in_flight: Option<Place>) -> Failure {
         let open =
             in_flight.map(|place| format!("; from {place} of {} on, some may be stored", name_of(file)));
@@ -305,7 +409,7 @@ impl<'a> Run<'a> {
     }
 }
 
-/// A value in a dry run.
+/// A value as a dry run prints it.
 fn shown(value: &Content, show: fn(&[u8]) -> String) -> String {
     match value {
         Content::String(value) => show(value),

@@ -4,12 +4,13 @@ use gtstore_protocol::text::EXPIRY;
 use gtstore_protocol::types::WallMs;
 use std::ops::Range;
 
-/// As milliseconds these times lie between 1970 and 1973, as seconds after 2001. Seconds are meant.
+/// Timestamps that are assumed to be in seconds. As milliseconds they lie between 1970 and 1973, as seconds after 2001.
 const LIKELY_SECONDS: Range<u64> = 1_000_000_000..100_000_000_000;
-/// As seconds these times lie after the year 33000, as milliseconds between 2001 and 2286. Milliseconds are meant.
+/// Timestamps that are assumed to be in milliseconds. As seconds they lie after the year 33000, as milliseconds between
+/// 2001 and 2286.
 const LIKELY_MS: Range<u64> = 1_000_000_000_000..10_000_000_000_000;
 
-/// The fields and columns that give a lifetime. The first that a record has counts.
+/// The fields and columns that give a TTL or an expiry time. The first of them that a record has is used.
 pub(super) const LIFETIME_FIELDS: [(&str, Unit); 5] = [
     (EXPIRY, Unit::UnixMs),
     ("expireat", Unit::UnixSeconds),
@@ -22,11 +23,11 @@ pub(super) const LIFETIME_FIELDS: [(&str, Unit); 5] = [
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Lifetime {
     Until(WallMs),
-    /// Milliseconds from when it is written.
+    /// A TTL in milliseconds, counted from when the value is written.
     For(u64),
 }
 
-/// How a file gives a lifetime.
+/// The unit in which a file gives a TTL or an expiry time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Unit {
     UnixMs,
@@ -36,14 +37,15 @@ pub(super) enum Unit {
 }
 
 impl Lifetime {
-    /// Reads the number in a field. Nothing, or a span that is not positive, means no lifetime.
+    /// Parses the number in a field. An empty field, or a TTL that is not positive, means that the value never expires.
     pub(super) fn parse((name, unit): (&str, Unit), text: &[u8]) -> Result<Option<Self>, String> {
         let text = String::from_utf8_lossy(text.trim_ascii());
         if text.is_empty() {
             return Ok(None);
         }
         let wrong = |what: &str| format!("\"{name}\" is not {what}");
-        // The cast saturates, and turns what is negative into 0. A positive span must not round to "no lifetime".
+        // The cast saturates, and turns a negative number into 0. A positive TTL must not round to 0, which means
+        // "never expires".
         let scaled = |ms: f64| {
             let number = text.parse::<f64>().ok().filter(|number| number.is_finite())?;
             Some(((number * ms).round() as u64).max(u64::from(number > 0.0)))
@@ -70,7 +72,7 @@ impl Lifetime {
         ms.map(|ms| (ms > 0).then(|| lifetime(ms))).ok_or_else(|| wrong(what))
     }
 
-    /// Milliseconds until it ends; 0 if it has.
+    /// Milliseconds until the value expires; 0 if it has expired.
     pub(super) fn left_ms(self, now: WallMs) -> u64 {
         match self {
             Lifetime::Until(at) => at.0.saturating_sub(now.0),

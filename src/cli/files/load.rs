@@ -2,16 +2,18 @@
 
 use super::FAILURES_TOLD;
 use super::collection::{Slice, commands};
+use super::databases::keyspace_of;
 use super::lifetime::Lifetime;
 use super::record::{Content, Place, Record};
+use crate::ask::settings_in;
 use crate::exit::{CommandResult, Exit, Failure, exit_of};
 use crate::limits::IMPORT_IN_FLIGHT;
 use ahash::AHashMap;
 use bytes::Bytes;
 use gtstore_client::store::{IN_FLIGHT_BYTES, entry, written};
-use gtstore_client::{Call, CallId, Context, Error, ErrorKind, Item, Outcome, Store};
+use gtstore_client::{Call, CallId, Context, Error, ErrorKind, Item, Outcome, Store, Target};
 use gtstore_net::clock;
-use gtstore_protocol::ring::Conflict;
+use gtstore_protocol::ring::{Conflict, Durability, KeyspaceSettings};
 use gtstore_protocol::text::quoted;
 use gtstore_protocol::wire::hello::EXPIRY_TIMES;
 use gtstore_server::console::say;
@@ -32,7 +34,7 @@ pub(super) struct Tally {
     pub(super) failed: u64,
     /// The first failure's exit code is the command's.
     pub(super) exit: Option<Exit>,
-    /// Precedes the place of a failure: the file's name, if there are several files.
+    /// The prefix of a failed record's position in messages: the file's name if there are several files, or else empty.
     pub(super) label: String,
 }
 
@@ -42,7 +44,7 @@ pub(super) struct Load<'a> {
     conflict: Conflict,
     /// Only a strong keyspace has collections.
     is_strong: bool,
-    /// The place of a collection that has got some of its slices, and is to get the others.
+    /// The position in the file of a collection of which some slices have been sent, and more are to follow.
     unfinished: Option<Place>,
     waiting: AHashMap<CallId, Waiting>,
     /// The keys of `waiting`, each with the record that is to be written after it.
@@ -55,28 +57,28 @@ pub(super) struct Load<'a> {
 #[derive(Default)]
 struct Silence {
     keys: u64,
-    /// The first place in the run.
+    /// The earliest position in the file among the unanswered records.
     from: Option<Place>,
-    /// The last place that was sent before the run began.
+    /// The position of the last record that was sent before the first one went unanswered.
     last_sent: Option<Place>,
-    /// Whether a later place is in the run.
+    /// Whether a record that was sent after `last_sent` has gone unanswered too.
     has_lasted: bool,
 }
 
 /// A record in flight.
 struct Waiting {
     key: Bytes,
-    /// Of the first record that it stands for.
+    /// The record's position in the file, or that of the first record that it has replaced.
     place: Place,
     /// Bytes of key and value.
     size: usize,
     lifetime: Option<Lifetime>,
-    /// Later records with this key have taken the place of this many. They share its outcome.
+    /// How many earlier records with this key were dropped in favour of this one. They share its outcome.
     replaced: u64,
     step: Step,
 }
 
-/// A record that waits for its key, and its value.
+/// A record that waits until an earlier write of its key has finished, together with its value.
 type Next = (Waiting, Vec<u8>);
 
 /// The request that a record waits for.
@@ -102,18 +104,47 @@ impl Tally {
 }
 
 impl<'a> Load<'a> {
-    pub(super) fn new(store: &'a mut Store, conflict: Conflict, is_strong: bool) -> Self {
-        let (waiting, keys) = (AHashMap::new(), AHashMap::new());
-        Self {
+    /// Prepares to write to the store's current keyspace.
+    pub(super) fn new(store: &'a mut Store) -> Result<Self, Failure> {
+        let mut load = Self {
             store,
-            conflict,
-            is_strong,
+            conflict: Conflict::Lww,
+            is_strong: false,
             unfinished: None,
-            waiting,
-            keys,
+            waiting: AHashMap::new(),
+            keys: AHashMap::new(),
             waiting_bytes: 0,
             silence: Silence::default(),
+        };
+        load.read_settings().map(|()| load)
+    }
+
+    /// Creates the keyspace of a Redis database with a node's default settings, unless it exists. Returns whether it
+    /// was created.
+    pub(super) fn provide(&mut self, database: u64, tally: &mut Tally) -> Result<bool, Failure> {
+        self.drain(tally)?;
+        let (name, table) = (keyspace_of(database), self.store.table(Target::Any)?);
+        if table.keyspace(&name).is_some() {
+            return Ok(false);
         }
+        let created =
+            self.store.create_keyspace(&name, KeyspaceSettings::strong(table.usual_n(), Durability::Os));
+        created.map(|_| true).map_err(|error| {
+            let text = format!("cannot create the keyspace {name} for database {database}: {error}");
+            Failure::new(exit_of(&error), text)
+        })
+    }
+
+    /// Writes later records to another keyspace, once those in flight have ended.
+    pub(super) fn switch(&mut self, keyspace: String, tally: &mut Tally) -> CommandResult {
+        self.drain(tally)?;
+        self.store.switch_keyspace(keyspace);
+        self.read_settings()
+    }
+
+    /// Whether a record replaces an earlier one of its key.
+    pub(super) fn replaces(&self) -> bool {
+        self.conflict == Conflict::Lww
     }
 
     /// Starts to write a record, once there is room for it.
@@ -184,16 +215,28 @@ impl<'a> Load<'a> {
         self.silence.check(name)
     }
 
-    /// The first place whose outcome is not known yet.
+    /// The position of the first record whose outcome is not known yet.
     pub(super) fn first_in_flight(&self) -> Option<Place> {
         self.waiting.values().map(|waiting| waiting.place).chain(self.unfinished).min()
+    }
+
+    fn read_settings(&mut self) -> CommandResult {
+        let mut table = self.store.table(Target::Any)?;
+        if table.keyspace(&self.store.options().keyspace).is_none() {
+            // A node may not have heard yet of a keyspace that was just created.
+            table = self.store.table(Target::Manager).unwrap_or(table);
+        }
+        self.conflict = settings_in(&table, self.store.options())?.conflict;
+        self.is_strong = table.keyspace(&self.store.options().keyspace).is_some_and(|(id, _)| id.is_strong());
+        Ok(())
     }
 
     fn item(&self, key: &Bytes, quorum: u8) -> Item {
         Item { key: key.clone(), ..self.store.item(b"", quorum) }
     }
 
-    /// Sends a slice of a collection whose key has nothing in flight. After one has failed, the others are dropped.
+    /// Sends a slice of a collection whose key has nothing in flight. Once a slice has failed, the collection's
+    /// remaining slices are dropped.
     fn add(&mut self, waiting: Waiting, slice: Slice, tally: &mut Tally) {
         let Slice { kind, offset, has_more, .. } = slice;
         if offset > 0 && self.unfinished.is_none() {
@@ -301,14 +344,16 @@ impl Silence {
         self.has_lasted && self.keys >= SILENT_KEYS_MAX
     }
 
-    /// A server replied. Once the import has stopped, late replies must not erase the place to resume from.
+    /// Ends the streak of unanswered keys, because a server has replied. If the streak has already stopped the import,
+    /// it is kept, since it names the place to resume from.
     fn end(&mut self) {
         if !self.is_too_long() {
             *self = Self { last_sent: self.last_sent, ..Self::default() };
         }
     }
 
-    /// A refusal counts as a reply; an error without a reason means there was none.
+    /// Counts a failed record as unanswered, unless a server has refused it. An error without a reason means that no
+    /// server replied.
     fn note(&mut self, place: Place, error: &Error) {
         let was_answered = match error.kind {
             ErrorKind::Failed | ErrorKind::Unknown | ErrorKind::Timeout => error.reason.is_some(),

@@ -11,6 +11,7 @@
 
 pub(super) mod collection;
 mod compression;
+mod databases;
 pub(super) mod export;
 mod feed;
 mod formats;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::io::{self, ErrorKind};
 
-/// Most different notes about one file. Their texts may contain names from the file.
+/// The most distinct notes that are kept about one file. A cap is needed because notes may quote names from the file.
 const NOTES_MAX: usize = 20;
 
 /// A key and one of its values.
@@ -17,14 +17,15 @@ const NOTES_MAX: usize = 20;
 pub(super) struct Record {
     pub(super) key: Vec<u8>,
     pub(super) value: Content,
-    /// `None` if the file gives none.
+    /// When the value expires; `None` if the file does not say.
     pub(super) lifetime: Option<Lifetime>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Content {
     String(Vec<u8>),
-    /// A sink passes on the slices of a collection in a row, from the first, and all with the place of the first.
+    /// A slice of a collection. A sink passes on the slices of one collection consecutively and in order, all with the
+    /// `Place` of the first.
     Slice(Slice),
 }
 
@@ -32,14 +33,22 @@ pub(super) enum Content {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Place {
     Line(u64),
-    /// For files whose lines mean nothing.
+    /// The record's number, for files in which line numbers are meaningless.
     Record(u64),
 }
 
 /// A record, or why it cannot be imported. Other records of the file are not affected.
 pub(super) type Parsed = Result<Record, String>;
 
-/// Cuts the elements of one collection into records.
+/// One record of an imported file, or its error, together with where it was found.
+pub(super) struct Found {
+    pub(super) place: Place,
+    /// The Redis database that the record is from, if the format has databases.
+    pub(super) database: Option<u64>,
+    pub(super) parsed: Parsed,
+}
+
+/// Splits the elements of one Redis collection into records of bounded size (slices).
 pub(super) struct Slicer {
     key: Vec<u8>,
     lifetime: Option<Lifetime>,
@@ -49,8 +58,9 @@ pub(super) struct Slicer {
 
 /// Takes the records of a file, and collects notes about what was decided or left out.
 pub(super) struct Sink<'a> {
-    take: &'a mut dyn FnMut(Place, Parsed) -> io::Result<()>,
+    take: &'a mut dyn FnMut(Found) -> io::Result<()>,
     count: u64,
+    database: Option<u64>,
     /// How often each note was made.
     notes: BTreeMap<String, u64>,
     unfinished: Option<Unfinished>,
@@ -60,9 +70,9 @@ pub(super) struct Sink<'a> {
 struct Unfinished {
     key: Vec<u8>,
     kind: Kind,
-    /// Of its first slice.
+    /// The position of the collection's first slice in the file.
     place: Place,
-    /// The offset of its next slice. `None` once it has failed: its slices are then dropped.
+    /// The offset that the next slice must have. `None` once the collection has failed: its slices are then dropped.
     offset: Option<u64>,
 }
 
@@ -71,7 +81,7 @@ impl Record {
         Self { key: key.into(), value: Content::String(value.into()), lifetime: None }
     }
 
-    /// About the bytes that it takes in memory.
+    /// The approximate size of the record in memory, in bytes.
     pub(super) fn weight(&self) -> usize {
         self.key.len()
             + match &self.value {
@@ -105,12 +115,12 @@ impl Display for Place {
 }
 
 impl Slicer {
-    /// `offset` elements come before the first one that is added.
+    /// Creates a slicer whose first element has the index `offset` in its collection.
     pub(super) fn new(key: Vec<u8>, kind: Kind, offset: u64, lifetime: Option<Lifetime>) -> Self {
         Self { key, lifetime, slice: Slice { kind, offset, elements: Vec::new(), has_more: true }, weight: 0 }
     }
 
-    /// Returns the elements before this one if their slice has no room for it.
+    /// Adds an element. If the current slice has no room for it, returns that slice as a record and starts a new one.
     pub(super) fn add(&mut self, element: Element) -> Option<Record> {
         let count = self.slice.elements.len();
         // A field with an expiry may need a command of its own, which repeats the key.
@@ -127,7 +137,7 @@ impl Slicer {
         full
     }
 
-    /// The remaining elements. There are some unless it [is empty](Self::is_empty).
+    /// Returns the remaining elements as a record. There are some unless the slicer [is empty](Self::is_empty).
     pub(super) fn finish(self, has_more: bool) -> Record {
         let Self { key, lifetime, slice, .. } = self;
         Record { key, value: Content::Slice(Slice { has_more, ..slice }), lifetime }
@@ -140,9 +150,14 @@ impl Slicer {
 }
 
 impl<'a> Sink<'a> {
-    /// An error of `take` ends the reading.
-    pub(super) fn new(take: &'a mut dyn FnMut(Place, Parsed) -> io::Result<()>) -> Self {
-        Self { take, count: 0, notes: BTreeMap::new(), unfinished: None }
+    /// Creates a sink that passes each record to `take`. An error from `take` ends the reading.
+    pub(super) fn new(take: &'a mut dyn FnMut(Found) -> io::Result<()>) -> Self {
+        Self { take, count: 0, database: None, notes: BTreeMap::new(), unfinished: None }
+    }
+
+    /// Says which database of Redis the next records are from.
+    pub(super) fn select(&mut self, database: Option<u64>) {
+        self.database = database;
     }
 
     /// Takes the record that begins on a line.
@@ -150,13 +165,13 @@ impl<'a> Sink<'a> {
         self.at(Place::Line(line), parsed)
     }
 
-    /// Takes the next record of a file whose lines mean nothing.
+    /// Takes the next record of a file whose records are numbered, rather than located by line.
     pub(super) fn push(&mut self, parsed: Parsed) -> io::Result<()> {
         let place = self.next_place();
         self.at(place, parsed)
     }
 
-    /// Counts a record of a file whose lines mean nothing.
+    /// Counts a record of a file whose records are numbered, and returns its position.
     pub(super) fn next_place(&mut self) -> Place {
         self.count += 1;
         Place::Record(self.count)
@@ -168,22 +183,27 @@ impl<'a> Sink<'a> {
             Ok(Record { key, value: Content::Slice(slice), lifetime }) => {
                 self.slice(place, key, slice, lifetime)
             }
-            Ok(record) => self.end_collection().and_then(|()| (self.take)(place, Ok(record))),
+            Ok(record) => self.end_collection().and_then(|()| self.give(place, Ok(record))),
             Err(why) => {
                 let loss = self.break_collection().map(|(_, loss)| format!("; {loss}"));
-                (self.take)(place, Err(why + &loss.unwrap_or_default()))
+                self.give(place, Err(why + &loss.unwrap_or_default()))
             }
         }
     }
 
-    /// Fails a collection whose last slice has not come. To be called at the end of the file too.
+    /// Fails the unfinished collection, if any, since its last slice has not come. Must also be called at the end of
+    /// the file.
     pub(super) fn end_collection(&mut self) -> io::Result<()> {
         let broken = self.break_collection();
         self.unfinished = None;
-        broken.map_or(Ok(()), |(place, loss)| (self.take)(place, Err(format!("a record is missing: {loss}"))))
+        broken.map_or(Ok(()), |(place, loss)| self.give(place, Err(format!("a record is missing: {loss}"))))
     }
 
-    /// Gives up an unfinished collection. Returns its place, and what has become of it.
+    fn give(&mut self, place: Place, parsed: Parsed) -> io::Result<()> {
+        (self.take)(Found { place, database: self.database, parsed })
+    }
+
+    /// Marks the unfinished collection as failed. Returns its position, and a message that says where it is cut off.
     fn break_collection(&mut self) -> Option<(Place, String)> {
         let Unfinished { key, kind, place, offset } = self.unfinished.as_mut()?;
         let count = counted(offset.take()?, "element");
@@ -208,7 +228,7 @@ impl<'a> Sink<'a> {
                 if offset > 0 {
                     let why = format!("the first record of the {kind} {} is missing", quoted(&key));
                     self.unfinished = Some(Unfinished { key, kind, place, offset: None });
-                    return (self.take)(place, Err(why));
+                    return self.give(place, Err(why));
                 }
                 place
             }
@@ -217,12 +237,12 @@ impl<'a> Sink<'a> {
         // A file may have more elements in a record than one command takes.
         let mut slicer = Slicer::new(key, kind, offset, lifetime);
         for element in slice.elements {
-            slicer.add(element).map_or(Ok(()), |full| (self.take)(place, Ok(full)))?;
+            slicer.add(element).map_or(Ok(()), |full| self.give(place, Ok(full)))?;
         }
-        (self.take)(place, Ok(slicer.finish(has_more)))
+        self.give(place, Ok(slicer.finish(has_more)))
     }
 
-    /// Counts a case of something that the user should know.
+    /// Records a note for the user, or counts another occurrence of it.
     pub(super) fn note(&mut self, text: &str) {
         if let Some(count) = self.notes.get_mut(text) {
             *count += 1;

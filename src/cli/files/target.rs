@@ -17,7 +17,7 @@ const STDOUT: &str = "standard output";
 pub(crate) enum Target<'a> {
     /// Standard output, a device or a pipe, which is written directly.
     Straight { out: Box<dyn Write + 'a>, name: String },
-    /// A plain file.
+    /// A regular file, which is written under a temporary name first.
     Beside {
         file: BufWriter<File>,
         /// The temporary path.
@@ -62,7 +62,7 @@ impl<'a> Target<'a> {
         let partial = PathBuf::from(partial);
         let file = match alone(&partial) {
             Ok(file) => file,
-            // The temporary folder is shared, so the file keeps its private mode.
+            // The temporary directory is shared, so the file keeps its private mode.
             Err(error) if there.is_some() && is_read_only(&error) => {
                 let (file, partial) = temporary()?;
                 return Ok(Target::Beside { file: BufWriter::new(file), partial, path });
@@ -143,7 +143,7 @@ impl<'a> Target<'a> {
     }
 }
 
-/// A terminal, which gets no control characters. Each write must end with a whole character.
+/// Wraps a terminal, and escapes the control characters written to it. Each write must end with a whole character.
 struct Printable<W>(W);
 
 impl<W: Write> Write for Printable<W> {
@@ -203,12 +203,12 @@ fn alone(partial: &Path) -> io::Result<File> {
     }
 }
 
-/// Whether an error says that no file can be made in a folder.
+/// Whether an error says that no file can be created in a directory.
 fn is_read_only(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem)
 }
 
-/// A new file in the temporary folder, which only this user can open.
+/// Creates a file in the temporary directory, which only this user can open.
 fn temporary() -> io::Result<(File, PathBuf)> {
     let path = std::env::temp_dir().join(format!("gtstore-{:032x}.partial", random::id()?));
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(|error| {
@@ -222,10 +222,7 @@ fn temporary() -> io::Result<(File, PathBuf)> {
 /// Puts the complete file in its place. If that fails, the complete file is kept.
 fn replace(partial: &Path, path: &Path) -> CommandResult {
     if fs::rename(partial, path).is_ok() {
-        let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        let synced =
-            File::open(directory.unwrap_or(Path::new("."))).and_then(|directory| directory.sync_all());
-        return synced.map_err(|error| cannot_write(path, &error));
+        return gtstore_net::whole_file::sync_name(path).map_err(|error| cannot_write(path, &error));
     }
     overwrite(partial, path).map_err(|error| {
         let failure = cannot_write(path, &error);

@@ -34,11 +34,12 @@ pub(super) struct Writer<W: Write> {
     is_first: bool,
     /// Whether cells that a spreadsheet would run are left as they are.
     is_raw: bool,
-    /// Records with such a cell that was made text.
+    /// How many records had a cell that was escaped, so that a spreadsheet does not run it as a formula.
     formulas: u64,
 }
 
-/// What an export is to write. It refuses a name that promises something else.
+/// Chooses the format and compression of an export. Refuses a file name whose extension stands for a format that cannot
+/// be written.
 pub(super) fn choose(asked: &Export) -> Result<(Form, Option<Compression>), Failure> {
     let (stem, compression) = Compression::of_name(&asked.file);
     let extension = Path::new(stem).extension().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
@@ -95,7 +96,7 @@ impl<W: Write> Writer<W> {
         self.flush_if_full()
     }
 
-    /// Writes a record. A slice needs a format that [holds collections](Self::holds_collections).
+    /// Writes a record. A part of a Redis collection needs a format that [holds collections](Self::holds_collections).
     pub(super) fn write_record(&mut self, Record { key, value, lifetime }: &Record) -> io::Result<()> {
         let expiry = lifetime.map(|lifetime| WallMs(lifetime.left_ms(WallMs(0))));
         match value {
@@ -113,7 +114,7 @@ impl<W: Write> Writer<W> {
         }
         self.buffer.extend_from_slice(if std::mem::take(&mut self.is_first) { b"\n" } else { b",\n" });
         write_line(&mut self.buffer)?;
-        // The comma comes before the line's end.
+        // Remove the line feed, so that the next record's comma stays on this line.
         self.buffer.pop();
         Ok(())
     }
@@ -126,7 +127,8 @@ impl<W: Write> Writer<W> {
         Ok(())
     }
 
-    /// Writes what is left, and the end of the format. Returns how many records had a formula that was made text.
+    /// Writes the buffered records and the format's closing text. Returns how many records had a formula that was
+    /// escaped.
     pub(super) fn finish(mut self) -> io::Result<u64> {
         if self.form == Form::JsonArray {
             self.buffer.extend_from_slice(b"\n]\n");

@@ -1,6 +1,6 @@
 //! The structure of a help text, and its layout for a terminal's width.
 //!
-//! A text is written as it reads, at any width. What a line is follows from its shape:
+//! A help text is written as plain text, at any width. The shape of each line decides which kind of block it is:
 //!
 //! | shape | block |
 //! |---|---|
@@ -13,9 +13,9 @@
 
 use crate::screen::{COLUMNS_USUAL, Screen, Style, wrap};
 
-/// Longer lines are hard to read, however wide the terminal is.
+/// The widest that help is printed. Longer lines are hard to read, however wide the terminal is.
 const COLUMNS_MAX: usize = 100;
-/// A description that would have fewer columns begins below its term.
+/// The fewest columns that a description needs beside its term. With fewer, it begins on the line below.
 const DESCRIPTION_MIN: usize = 24;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -25,7 +25,7 @@ pub(super) enum Block<'a> {
     Heading(&'a str),
     Prose(String),
     Example(&'a str),
-    /// `term` has its indentation, and the description begins at `column`.
+    /// A term and its description. `term` includes its indentation, and the description begins at `column`.
     Item {
         term: &'a str,
         column: usize,

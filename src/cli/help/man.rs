@@ -65,7 +65,7 @@ fn command_page(first: &str) -> String {
     page(&format!("gtstore-{first}"), &summary(first), &parts, ["gtstore".to_owned()].into_iter())
 }
 
-/// `parts` are help texts, each with the title of its section unless it is the first.
+/// Formats a man page. `parts` are help texts, each with the title of its section, except the first.
 fn page(
     name: &str,
     about: &str,
@@ -156,7 +156,7 @@ fn roff(blocks: &[Block<'_>]) -> Vec<String> {
     blocks.iter().zip(before).filter_map(lines).collect()
 }
 
-/// Text that roff prints as it is, so that it can be copied into a shell.
+/// Escapes text so that roff prints it literally, and it can be copied into a shell.
 fn escaped(text: &str) -> String {
     let signs =
         [('\\', "\\e"), ('-', "\\-"), ('\'', "\\(aq"), ('`', "\\(ga"), ('~', "\\(ti"), ('"', "\\(dq")];

@@ -80,6 +80,7 @@ Exit codes
   5    a write or change of unknown outcome: look before repeating it
   6    a conflict or an unmet condition; not applied (but see 'help resolve')
   7    'health' found a problem
+  8    a backup or restore is partial
   130  ended by Ctrl-C
   141  the reader closed the output, as with SIGPIPE
 ";
@@ -161,7 +162,8 @@ pub(super) fn summary(first: &str) -> String {
     spec.map_or_else(|| commands::second_words(first).join(", "), |spec| spec.summary.to_owned())
 }
 
-/// What the help shows behind an option, as `PATH` or `lww|siblings`. A list of choices is preferred.
+/// The placeholder that the help shows after an option, such as `PATH` or `lww|siblings`. A list of choices is
+/// preferred.
 pub(super) fn placeholder(spec: Option<&Spec>, option: &Opt) -> Option<&'static str> {
     let (text, typed) = (spec.map_or("", |spec| spec.help), format!("--{} ", option.long));
     let behind = |text: &'static str| text.split(typed.as_str()).skip(1);

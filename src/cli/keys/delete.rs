@@ -13,7 +13,7 @@ use gtstore_protocol::text::{counted, quoted};
 use std::collections::BTreeSet;
 use std::io::Write;
 
-/// Keys that the question shows.
+/// How many of the keys the confirmation prompt shows.
 const KEYS_SHOWN: usize = 5;
 
 /// `del KEY`.
@@ -63,10 +63,10 @@ pub(crate) fn by_prefix(store: &mut Store, out: &mut Output<'_>, prefix: &[u8], 
     Ok(())
 }
 
-/// Counts the keys and asks. Returns whether there are any.
+/// Counts the keys with this prefix, and asks the user to confirm. Returns false, without asking, if there are none.
 ///
 /// # Errors
-/// They cannot be counted, or the answer is no.
+/// The keys cannot be counted, or the user does not confirm.
 pub(super) fn ask(store: &mut Store, prefix: &[u8], verb: &str) -> Result<bool, Failure> {
     let (mut count, mut first) = (0, BTreeSet::new());
     let mut progress = Progress::new("counting", "keys", None);

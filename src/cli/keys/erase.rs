@@ -6,8 +6,8 @@ use crate::interrupt;
 use crate::options::Format;
 use crate::output::{Output, cells, joined, plain, table};
 use crate::progress::Progress;
+use gtstore_admin::json::json_receipt;
 use gtstore_client::{ErasedNode, Erasure, Receipt, Store};
-use gtstore_ports::report::json::json_receipt;
 use gtstore_protocol::text::{counted, utc};
 use std::io::{self, Write};
 use std::ops::ControlFlow;
@@ -17,7 +17,7 @@ pub(crate) fn erase(store: &mut Store, out: &mut Output<'_>, erasure: &Erasure, 
     interrupt::catch()?;
     let (_, prefixes) = erasure.names();
     for prefix in prefixes.iter().filter(|_| !yes) {
-        // Without keys there is nothing to ask, but the files may have deleted ones.
+        // Erase even if no key has the prefix, because the nodes' files may still hold deleted keys.
         delete::ask(store, prefix, "Erase")?;
     }
     let mut progress = Progress::new("erasing", "keys", None);

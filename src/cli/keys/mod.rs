@@ -106,7 +106,8 @@ fn local_note(entry: &Entry) -> Option<String> {
     is_local.then(|| format!("the copy of node {node} alone{version}; it may be out of date"))
 }
 
-/// `by node 3, 2 of 3 replicas answered, 2 needed`; and how many of them were fallbacks.
+/// Describes who answered a request, as in `by node 3, 2 of 3 replicas answered, 2 needed`, and how many of the
+/// replicas were fallbacks.
 pub(crate) fn stood_behind(by: &Provenance) -> String {
     let fallbacks = match by.fallbacks {
         0 => String::new(),
@@ -275,7 +276,7 @@ fn print_entry(out: &mut Output<'_>, key: &[u8], entry: &Entry) -> CommandResult
     }
 }
 
-/// A line of `mget`, unless that prints JSON.
+/// Prints one line of `mget` in table or plain format.
 pub(crate) fn print_pair(out: &mut Output<'_>, key: &[u8], value: &[u8]) -> CommandResult {
     let gap = if out.format == Format::Table { "  " } else { "\t" };
     Ok(writeln!(out, "{}{gap}{}", escaped(key), escaped(value))?)

@@ -1,15 +1,15 @@
 //! `siblings` and `resolve`: shows and resolves the concurrent versions of a key.
 //!
-//! Versions are numbered from 1 in dot order, so every client sees the same numbers. The resolving write carries
-//! the context of the preceding read, and replaces only the versions that this read returned.
+//! Versions are numbered from 1 in the order of their write ids (dots), so every client sees the same numbers. The
+//! resolving write carries the context of the preceding read, and replaces only the versions that this read returned.
 
 use super::{not_found, stood_behind};
 use crate::exit::{CommandResult, Exit, Failure, warn};
 use crate::options::{Choice, Format};
 use crate::output::{Output, cell, cells, json_provenance, object, plain};
+use gtstore_admin::json::json_siblings;
 use gtstore_client::{Call, Context, Entry, Error, Store, Version, Written, store as blocking};
 use gtstore_net::clock;
-use gtstore_ports::report::json::json_siblings;
 use gtstore_protocol::text::{context_hex, escaped, json_bytes, quoted, utc};
 use gtstore_protocol::types::WallMs;
 use std::io::Write;
@@ -54,7 +54,7 @@ fn read(store: &mut Store, command: &str, key: &[u8]) -> Result<Entry, Failure> 
     Ok(entry)
 }
 
-/// Number, dot, write time, expiry, length and value.
+/// The cells of one version's row: number, write id, write time, expiry, length and value.
 fn row(format: Format, number: usize, version: &Version) -> Vec<String> {
     let time = |at: WallMs| match format {
         Format::Table => utc(at.0),

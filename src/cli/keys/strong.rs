@@ -4,10 +4,10 @@ use super::print_written;
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::options::Format;
 use crate::output::Output;
+use gtstore_admin::json::json_effect;
 use gtstore_client::store::{applied, executed};
 use gtstore_client::{Action, Command, Condition, Effect, Entry, Error, Reason, Status, Store, Written};
 use gtstore_net::clock;
-use gtstore_ports::report::json::json_effect;
 use gtstore_protocol::text::{human_span, quoted};
 use std::io::Write;
 
@@ -38,7 +38,8 @@ pub(crate) fn run(store: &mut Store, out: &mut Output<'_>, key: &[u8], command: 
     Err(if out.format == Format::Json { Failure::new(failure.exit, "") } else { failure })
 }
 
-/// `ttl` in an eventual keyspace, which runs no commands. A read has the time of expiry, and our clock does the rest.
+/// `ttl` in an eventual keyspace, which runs no commands. It reads the key's expiry time, and subtracts the local
+/// clock.
 fn eventual_ttl(store: &mut Store, key: &[u8]) -> Result<(Effect, Written), Error> {
     let Entry { values, context, by, .. } = store.get(key)?;
     let status = if values.is_empty() { Status::Missing } else { Status::Applied };
@@ -57,7 +58,7 @@ fn name(command: &Command) -> &'static str {
     }
 }
 
-/// The name of the command that takes an action.
+/// The name of the command that performs an action.
 #[deny(clippy::wildcard_enum_match_arm)]
 pub(crate) fn action_name(action: &Action) -> &'static str {
     match action {
@@ -75,7 +76,7 @@ pub(crate) fn action_name(action: &Action) -> &'static str {
     }
 }
 
-/// Why a condition does not hold for a key of this version.
+/// The message that says why a write's condition does not hold for a key of this version.
 fn unmet(condition: &Condition, version: u64) -> String {
     match (condition, version) {
         (_, 0) => "the key does not exist".to_owned(),

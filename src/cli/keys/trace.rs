@@ -1,21 +1,21 @@
-//! `trace get|put`: the protocol at work, node by node.
+//! `trace get|put`: runs one request, and shows its steps node by node.
 
 use super::{Put, stood_behind, version_clause};
 use crate::ask::ask_labels;
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::options::Format;
 use crate::output::{Output, cell, joined, json_provenance, object};
+use gtstore_admin::json::{json_steps, role};
+use gtstore_admin::survey::REPLY_TIMEOUT_MS;
 use gtstore_client::store::{entry, written};
 use gtstore_client::{Answer, Call, Context, Error, Item, Provenance, Store};
-use gtstore_ports::report::json::{json_steps, role};
-use gtstore_ports::report::survey::REPLY_TIMEOUT_MS;
 use gtstore_protocol::limits::{REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
 use gtstore_protocol::text::quoted;
 use gtstore_protocol::wire::client::TraceStep;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-/// Connecting may use the timeout divided by this.
+/// Connecting to the cluster may take at most the request's timeout divided by this.
 const MEET_SHARE: u32 = 4;
 
 pub(crate) fn get(store: &mut Store, out: &mut Output<'_>, key: &[u8]) -> CommandResult {

@@ -3,14 +3,14 @@
 use crate::exit::{CommandResult, warn};
 use crate::options::Format;
 use crate::output::Output;
+use gtstore_admin::json::{event_word, json_event};
 use gtstore_client::{Store, WatchEvent, WatchFrom, WatchPosition, Watched};
-use gtstore_ports::report::json::{event_word, json_event};
 use gtstore_protocol::text::escaped;
 use gtstore_server::console::say;
 use std::io::Write;
 use std::time::Duration;
 
-/// A watch that has had no node for this long says so. A move to another node takes less.
+/// How long a watch may be without a node before it prints a warning. Moving to another node takes less.
 const QUIET: Duration = Duration::from_secs(2);
 
 pub(crate) fn watch(
@@ -30,10 +30,11 @@ pub(crate) fn watch(
             (Some(why), false) if event.is_none() => {
                 warn(format_args!("no events can come: {why}; trying on"));
             }
+            (Some(why), false) => warn(format_args!("events may be held up: {why}; trying on")),
             (None, true) => say("note: the watch goes on"),
             (Some(_) | None, _) => {}
         }
-        has_warned = watch.trouble().is_some() && (has_warned || event.is_none());
+        has_warned = watch.trouble().is_some();
         let Some(event) = event else { continue };
         let position = watch.position().filter(|&position| Some(position) != printed.as_ref());
         print(out, &event, position)?;

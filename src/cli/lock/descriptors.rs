@@ -6,13 +6,15 @@ use std::io;
 use std::os::fd::RawFd;
 use std::os::unix::fs::FileTypeExt;
 
-/// The caller's pipes and sockets. Their other ends see the command close them only if nobody else keeps them open.
+/// The pipes and sockets inherited from the caller. Their other ends notice that the command has closed them only if no
+/// other process keeps them open.
 ///
 /// Files stay open, since closing one would release the caller's `fcntl` locks. So does standard error, for messages.
 pub(super) struct Inherited(Vec<RawFd>);
 
 impl Inherited {
-    /// Must be called before the process opens a pipe or socket of its own, for these would be closed under it.
+    /// Lists the inherited descriptors. Must be called before the process opens a pipe or socket of its own, which
+    /// would otherwise be listed and later closed.
     pub(super) fn list() -> Self {
         let entries = fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
         let streams = entries.filter(|entry| {
@@ -22,7 +24,7 @@ impl Inherited {
         Self(streams.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect())
     }
 
-    /// Gives them up, once a child has inherited them. A failure only delays the end of a stream.
+    /// Closes the descriptors, once a child has inherited them. A failure only delays the end of a stream.
     pub(super) fn release(self) {
         let null = OpenOptions::new().read(true).write(true).open("/dev/null");
         for descriptor in self.0 {
@@ -35,7 +37,7 @@ impl Inherited {
         }
     }
 
-    /// Takes one of them for this process alone.
+    /// Takes one descriptor out of the list for this process's own use, so that no child inherits it.
     pub(super) fn take(&mut self, descriptor: RawFd, options: &OpenOptions) -> io::Result<File> {
         self.0.retain(|&other| other != descriptor);
         take(descriptor, options)

@@ -1,6 +1,7 @@
 //! The holder: takes the lock, starts the command, and ends it when the lock is lost or the supervisor has died.
 //!
-//! It passes no signal on. While it waits for the lock, signals act on it as on any process. Later it outlasts them.
+//! It passes no signal on. While it waits for the lock, signals act on it as on any process. Once it has the lock, it
+//! catches them and keeps running.
 
 use super::descriptors::Inherited;
 use super::tree::{self, Tree};
@@ -24,11 +25,13 @@ use std::time::Duration;
 
 /// The time between SIGTERM and SIGKILL is the lease divided by this.
 const GRACE_SHARE: u32 = 5;
-/// The most of that time if the supervisor was killed. The caller takes the command for dead then.
+/// The longest time between SIGTERM and SIGKILL if the supervisor was killed. It is short because the caller then
+/// believes that the command is dead.
 const ABANDONED_GRACE_MAX: Duration = Duration::from_secs(2);
 /// The environment variable that gives the command its fencing number.
 const FENCE_VARIABLE: &str = "GTSTORE_FENCE";
-/// How often the holder looks at lease, supervisor and command: a tenth of the margin of the shortest lease.
+/// How often the holder checks the lease, the supervisor and the command. It is a tenth of the margin that the shortest
+/// lease leaves between SIGKILL and its expiry.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// Bytes of a lock's value that a message shows.
 const OWNER_BYTES_SHOWN: usize = 120;
@@ -38,7 +41,7 @@ pub(crate) struct Holder {
     tree: Tree,
     supervisor: Pid,
     reports: File,
-    /// The pipe that the starter waits on. It is among the `inherited`.
+    /// The pipe that the starter waits on. It is also listed in `inherited`.
     go: RawFd,
     inherited: Inherited,
 }
@@ -63,16 +66,17 @@ enum End {
 impl Holder {
     /// Must be called before the process opens a socket.
     pub(crate) fn new() -> io::Result<Self> {
-        // SIGINT lets a question for the password give the terminal its echo back.
+        // This process must end with its parent. SIGINT is preferred, so that a password prompt can turn the terminal's
+        // echo back on.
         tree::end_with_parent(Some(if ignores(SIGINT) { Signal::KILL } else { Signal::INT }))?;
-        // Under another name it survives `killall -9 gtstore`, and can end the command's children.
+        // Rename this process, so that it survives `killall -9 gtstore` and can still end the command's children.
         let _ = std::fs::write("/proc/self/comm", "lock-holder");
         let pipes = std::env::var(PIPES_VARIABLE).unwrap_or_default();
         let numbers: Vec<RawFd> = pipes.split(',').map_while(|number| number.parse().ok()).collect();
         let [reports, go, started_by] = numbers[..] else {
             return Err(io::Error::other("only 'gtstore lock' starts this program"));
         };
-        // No signal comes for a supervisor that died before the signal was asked for.
+        // If the supervisor died before the parent-death signal was requested, that signal never comes.
         let Some(supervisor) = getppid().filter(|parent| parent.as_raw_pid() == started_by) else {
             return Err(io::Error::other("a process of 'gtstore lock' has died"));
         };
@@ -152,7 +156,7 @@ fn acquire(store: &mut Store, locked: &Locked, what: &str) -> Result<Lock, Failu
 }
 
 /// Catches every signal that is not ignored. Unlike a blocked or ignored signal, a handler is not inherited. Returns a
-/// flag that those raise which ask a program to end.
+/// flag that is raised by the signals that ask a program to end.
 fn outlast_signals() -> Arc<AtomicBool> {
     let (is_told_to_end, other) = (Arc::default(), Arc::default());
     let ignored = tree::signals_of(getpid(), "SigIgn").unwrap_or_default();
@@ -160,18 +164,20 @@ fn outlast_signals() -> Arc<AtomicBool> {
         |signal: &i32| !(ignored.contains(signal) || FORBIDDEN.contains(signal) || *signal == SIGBUS);
     for signal in tree::SIGNALS.filter(is_caught).filter(|&signal| signal != SIGCHLD) {
         let flag = if ENDING.contains(&signal) { &is_told_to_end } else { &other };
-        // The C library refuses those that it keeps for itself.
+        // The C library refuses handlers for the signals that it uses itself.
         let _ = signal_hook::flag::register(signal, Arc::clone(flag));
     }
     is_told_to_end
 }
 
 impl Watch {
-    /// Waits for the command, and ends what must not go on without the lock.
+    /// Waits for the command to end or the lock to be lost, and then stops the processes that must not run without the
+    /// lock.
     fn run(mut self, lock: &Lock) -> End {
         let end = self.wait(lock);
         let grace = match end {
-            // A command that was cut short has not waited for its children. Otherwise they are meant to stay.
+            // A command that ended normally means its children to keep running. One that was cut short has had no
+            // chance to wait for them, so they are stopped.
             End::Command(status)
                 if status.signal().is_none() && !self.is_told_to_end.load(Ordering::SeqCst) =>
             {
@@ -207,7 +213,8 @@ impl Watch {
                 if was_stopped && has_continued || self.supervisor_follows() {
                     self.wake_supervisor();
                 } else if !was_stopped && tree::is_stopped(self.supervisor) {
-                    // The supervisor cannot pass SIGSTOP on. It does pass on the SIGCONT that follows.
+                    // The supervisor was stopped by SIGSTOP, which it cannot catch and forward, so stop the command
+                    // here. It does forward the SIGCONT that follows.
                     let _ = kill_process(self.command, Signal::STOP);
                     // A SIGCONT to the whole group may have come just before, and would not be passed on.
                     if !tree::is_stopped(self.supervisor) {
@@ -226,7 +233,7 @@ impl Watch {
         tree::signals_of(self.supervisor, "SigBlk").is_some_and(|blocked| !blocked.contains(&SIGCHLD))
     }
 
-    /// A stopped supervisor does not see the command go on or end.
+    /// Sends SIGCONT to the supervisor if it is stopped, since it would not otherwise see the command continue or end.
     fn wake_supervisor(&self) {
         if getppid() == Some(self.supervisor) && tree::is_stopped(self.supervisor) {
             let _ = kill_process(self.supervisor, Signal::CONT);

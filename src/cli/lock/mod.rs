@@ -1,5 +1,5 @@
-//! `lock NAME -- COMMAND`: runs a command while it holds a lock. The command must never outlive the lease. Apart from
-//! that, it and its caller must fare as they do without the lock.
+//! `lock NAME -- COMMAND`: runs a command while holding a lock. The command must never outlive the lease. In every
+//! other respect, the command and its caller must behave as they would without the lock.
 //!
 //! ```text
 //!                         the caller's process group           a session of its own
@@ -8,15 +8,15 @@
 //! ```
 //! | Process | Job |
 //! |---|---|
-//! | `supervisor` | the one that the caller knows. It passes signals on, and stops and ends as the command does |
+//! | `supervisor` | the process that the caller started. It passes signals on, and stops and ends as the command does |
 //! | `holder` | takes the lock, renews it, and ends the command if it is lost |
 //! | `starter` | becomes the command |
-//! | `witness` | shows which signals the command has got by itself |
+//! | `witness` | shows which signals the command has received directly |
 //!
-//! Supervisor and holder are two so that either can be killed: the other then ends the command. The command stays in
-//! the caller's process group, so the terminal works as usual. Once it has the lock, the holder leaves the session.
-//! So Ctrl-Z does not stop the renewals, and the command's end does not orphan the caller's group, for which the kernel
-//! would send SIGHUP to its stopped members.
+//! The supervisor and the holder are separate processes so that either can be killed: the other then ends the command.
+//! The command stays in the caller's process group, so the terminal works as usual. Once it has the lock, the holder
+//! leaves the session. So Ctrl-Z does not stop the renewals, and the command's end does not orphan the caller's group,
+//! for which the kernel would send SIGHUP to its stopped members.
 //!
 //! The holder reports on a pipe: the starter's id, then its wait statuses. On a second pipe the supervisor tells the
 //! starter to go. Until then no process has blocked or ignored a signal, so the command inherits the caller's settings.
@@ -48,7 +48,7 @@ use std::process::{Child, Command, ExitStatus};
 
 /// The program name under which this executable runs as the holder.
 const HOLDER_NAME: &str = "gtstore-lock-holder";
-/// The program name under which it runs just before it becomes the command.
+/// The program name under which this executable runs as the starter, just before it becomes the command.
 pub(super) const STARTER_NAME: &str = "gtstore-lock-starter";
 /// The environment variable that gives the holder the descriptors of the two pipes, and the supervisor's id.
 const PIPES_VARIABLE: &str = "GTSTORE_LOCK_PIPES";
@@ -71,8 +71,9 @@ fn words_of(locked: &Locked) -> impl Iterator<Item = OsString> + use<> {
     args.skip(own)
 }
 
-/// Starts a process by `fork`. Unless it has a group id to set, `std` uses `posix_spawn`, after which glibc's two
-/// signals of its own stay ignored. Setting fails in a user namespace that does not map the id.
+/// Starts a process by `fork`. `std` uses `posix_spawn` unless it has a group id to set, and `posix_spawn` leaves
+/// glibc's two internal signals ignored in the child. Setting the id fails in a user namespace that does not map it, so
+/// the usual spawn is the fallback.
 fn forked(command: impl Fn() -> Command) -> io::Result<Child> {
     let forked = (getgid() == getegid()).then(|| command().gid(getgid().as_raw()).spawn().ok());
     forked.flatten().map_or_else(|| command().spawn(), Ok)

@@ -7,7 +7,8 @@
 use signal_hook::consts::{SIGCONT, SIGTSTP, SIGTTIN, SIGTTOU};
 use std::time::{Duration, Instant};
 
-/// How far apart a sender may reach the supervisor and the witness, even on a busy machine.
+/// How long a signal is held before it is forwarded. It is the longest expected delay, even on a busy machine, until
+/// the witness process shows that the command has received the signal directly.
 pub(super) const HOLD: Duration = Duration::from_millis(100);
 const STOPPING: [i32; 3] = [SIGTSTP, SIGTTIN, SIGTTOU];
 
@@ -19,11 +20,11 @@ pub(super) struct Caught {
     pub(super) is_from_kernel: bool,
 }
 
-/// The signals whose fate is open, each with the end of its time.
+/// The signals that are not yet known to need passing on, each with the deadline for deciding.
 #[derive(Default)]
 pub(super) struct Relay {
     held: Vec<(Caught, Instant)>,
-    /// Those that the witness has got first.
+    /// Signals that the witness has received first, each with the time until which the supervisor's copy is dropped.
     expected: Vec<(i32, Instant)>,
 }
 
@@ -40,7 +41,7 @@ impl Relay {
         }
     }
 
-    /// The witness has got a signal, once or more.
+    /// Records that the witness process, and so the command itself, has received a signal once or several times.
     pub(super) fn witness(&mut self, signal: i32, now: Instant) {
         self.expected.retain(|&(_, until)| now <= until);
         if self.holds(signal) {
@@ -50,7 +51,8 @@ impl Relay {
         }
     }
 
-    /// Takes the signals that only the supervisor has got, in their order.
+    /// Removes and returns, in order of arrival, the signals to forward: their wait is over, and the command has not
+    /// received them directly.
     pub(super) fn take_due(&mut self, now: Instant) -> Vec<Caught> {
         self.held.extract_if(.., |(_, until)| *until <= now).map(|(caught, _)| caught).collect()
     }
@@ -70,7 +72,8 @@ mod tests {
     use super::*;
     use signal_hook::consts::{SIGHUP, SIGTERM};
 
-    /// The signals that are passed on. An event is a time in milliseconds, and a signal: negative for the witness.
+    /// Returns the signals that the relay forwards. An event is a time in milliseconds and a signal number, which is
+    /// negative if the witness process received the signal.
     fn passed_on(events: &[(u64, i32)]) -> Vec<i32> {
         let (mut relay, start, mut passed) = (Relay::default(), Instant::now(), Vec::new());
         for &(ms, signal) in events {

@@ -1,4 +1,5 @@
-//! The starter: waits until supervisor and holder are ready, and turns into the command.
+//! The starter is the child process that waits until the other processes of `gtstore lock` are ready, and then executes
+//! the user's command.
 
 use super::{descriptors, tree};
 use crate::exit::Exit;
@@ -13,8 +14,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::{CommandExt, parent_id};
 use std::process::{Command, ExitCode};
 
-/// Takes the holder's id, the descriptor to wait on, and the command. Returns only on failure, with the codes that
-/// shells use.
+/// Runs as the starter. `args` are the holder's process id, the descriptor to wait on, and the command. Returns only on
+/// failure, with the exit codes that shells use.
 pub(crate) fn become_command(args: &[OsString]) -> ExitCode {
     let [holder, go, program, arguments @ ..] = args else { return Exit::Usage.into() };
     let Some(go) = go.to_str().and_then(|go| go.parse().ok()) else { return Exit::Usage.into() };
@@ -23,7 +24,8 @@ pub(crate) fn become_command(args: &[OsString]) -> ExitCode {
     ExitCode::from(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 })
 }
 
-/// Also has the kernel kill this process when the holder dies. That covers the death of both other processes.
+/// Waits for the supervisor's go-ahead on the pipe. It also asks the kernel to kill this process when the holder dies,
+/// which ends the command even if the supervisor and the holder both die.
 fn wait_for_go(holder: &OsString, go: RawFd) -> io::Result<()> {
     tree::end_with_parent(Some(Signal::KILL))?;
     let is_told = descriptors::take(go, File::options().read(true))?.read(&mut [0])? == 1;

@@ -1,7 +1,7 @@
-//! The supervisor: the process that the caller has started, and takes for the command.
+//! The supervisor: the process that the caller has started, and which stands in for the command.
 //!
-//! Until the lock is taken, signals act on it as on any process, and the holder dies with it. Then it blocks them all,
-//! and passes on those that the command has not got by itself.
+//! Until the lock is taken, signals act on it as on any process, and the holder dies with it. Then it blocks all
+//! signals, and passes on those that the command has not received directly.
 
 use super::descriptors::Inherited;
 use super::relay::{Caught, HOLD, Relay};
@@ -39,7 +39,8 @@ struct Supervisor {
     relay: Relay,
 }
 
-/// Starts the holder with this process's arguments, stands in for the command, and ends as that does.
+/// Starts the holder with this process's arguments, stands in for the command, and exits in the same way as the
+/// command.
 pub(crate) fn supervise(locked: &Locked) -> CommandResult {
     let (tree, inherited) = (Tree::adopt()?, Inherited::list());
     let (holder, mut reports, go) = start_holder()?;
@@ -61,7 +62,7 @@ pub(crate) fn supervise(locked: &Locked) -> CommandResult {
     ended_as(status)
 }
 
-/// Returns the holder's id, the pipe of its reports, and the one that the starter waits on.
+/// Starts the holder. Returns its process id, the pipe on which it reports, and the pipe that the starter waits on.
 fn start_holder() -> io::Result<(Pid, PipeReader, PipeWriter)> {
     let ((reports, reporting), (waiting, go)) = (io::pipe()?, io::pipe()?);
     fcntl_setfd(&reporting, FdFlags::empty())?;
@@ -79,7 +80,7 @@ fn start_holder() -> io::Result<(Pid, PipeReader, PipeWriter)> {
     Ok((Pid::from_child(&holder), reports, go))
 }
 
-/// Waits for the holder's next number; `None` once it has no more to say.
+/// Waits for the holder's next report, which is a process id or a wait status. Returns `None` once the pipe is closed.
 fn next_report(reports: &mut PipeReader) -> Option<i32> {
     let mut bytes = [0; 4];
     reports.read_exact(&mut bytes).ok().map(|()| i32::from_ne_bytes(bytes))
@@ -92,7 +93,7 @@ fn die_of(signal: i32) {
         return;
     }
     let _ = process::set_dumpable_behavior(DumpableBehavior::NotDumpable);
-    // This knows the common signals, and also undoes a handler or an inherited "ignore".
+    // `emulate_default_handler` covers the common signals, and also overrides a handler or an inherited "ignore".
     let _ = signal_hook::low_level::emulate_default_handler(signal);
     if let Some(signal) = Signal::from_raw(signal) {
         let _ = process::kill_process(getpid(), signal);
@@ -108,7 +109,7 @@ impl Supervisor {
         Ok(Self { holder, command, words, signals, witness, relay: Relay::default() })
     }
 
-    /// Lets the command run. Returns its last status, and the one with which the holder has ended.
+    /// Lets the command run. Returns the command's last wait status, and the holder's exit status.
     fn run(
         mut self,
         mut reports: PipeReader,
@@ -139,7 +140,8 @@ impl Supervisor {
         }
     }
 
-    /// The witness is read before this process's own signals, so that what a group was sent is found in both.
+    /// Reads the pending signals, and passes on those that are due. The witness is read before this process's own
+    /// signals, so that a signal sent to the whole group is found in both.
     fn relay_signals(&mut self) {
         let (now, is_apart) = (Instant::now(), self.is_command_apart());
         let witnessed = self.take_witnessed(is_apart);
@@ -150,7 +152,8 @@ impl Supervisor {
             if is_own || caught.signal == SIGCHLD || is_typed && self.witness.is_none() && !is_apart {
                 continue;
             }
-            // The holder ends the children of a command that was told to end.
+            // Inform the process that holds the lock too, so that it stops the command's children once the command has
+            // ended.
             if ENDING.contains(&caught.signal) && (!caught.is_from_kernel || caught.signal == SIGHUP) {
                 send(caught.signal, |signal| process::kill_process(self.holder, signal));
             }
@@ -169,20 +172,22 @@ impl Supervisor {
         }
     }
 
-    /// Whether the command has left a process group that it would lead without the lock, as `timeout` does. Signals for
-    /// that group are still meant for it then.
+    /// Whether the command has moved to a process group of its own, as `timeout` does, while this process leads the
+    /// original group. Without `gtstore lock` the command would lead that group, so its signals are still meant for the
+    /// command.
     fn is_command_apart(&self) -> bool {
         tree::group_of(getpid()) == Some(getpid())
             && tree::group_of(self.command).is_some_and(|group| group != getpid())
     }
 
-    /// The signals that the witness has got since the last call. It follows the command out of the group.
+    /// The signals that the witness has received since the last call. If the command has left the process group, the
+    /// next witness leaves it too.
     fn take_witnessed(&mut self, is_apart: bool) -> Vec<i32> {
         let Some(witness) = &mut self.witness else { return Vec::new() };
         if witness.is_apart == is_apart && witness.signals().is_some_and(|signals| signals.is_empty()) {
             return Vec::new();
         }
-        // The next one starts first, so that no signal is missed.
+        // The new witness starts before the old one is read, so that no signal is missed.
         let old = std::mem::replace(&mut self.witness, Witness::start_clean(&self.words, is_apart));
         let Some(mut old) = old else { return Vec::new() };
         // The command may have left the group since `is_apart` was read, and before the signals were sent.
@@ -192,13 +197,14 @@ impl Supervisor {
 
     /// Stops this process by the signal that has stopped the command, so that the caller's job control sees it.
     fn stop_with_command(&self, signal: i32) {
-        // The report may be older than a SIGCONT.
+        // A SIGCONT may have arrived since the command was reported as stopped. This process must not stop then.
         if self.relay.holds(SIGCONT) || !tree::is_stopped(self.command) {
             return;
         }
         let signal = signal::Signal::try_from(signal).ok().filter(|_| !ignores(signal));
         let signal = signal.unwrap_or(signal::Signal::SIGSTOP);
-        // The holder tells by SIGCHLD that this stop is to end with the command's.
+        // The lock-holding process sees in `/proc` that SIGCHLD is unblocked. That tells it that this process has
+        // stopped only because the command has, and must be continued with it.
         let open = signal | signal::Signal::SIGCHLD;
         let _ = SigSet::from(signal::Signal::SIGCHLD).thread_unblock();
         let _ = signal::raise(signal).and_then(|()| open.thread_unblock());
@@ -206,7 +212,7 @@ impl Supervisor {
     }
 }
 
-/// A failure means that the receiver has ended or is another user's, and nothing can be done about either.
+/// Sends a signal. A failure is ignored: the receiver has ended or belongs to another user, and neither can be helped.
 fn send(signal: i32, kill: impl FnOnce(Signal) -> rustix::io::Result<()>) {
     let _ = Signal::from_raw(signal).map(kill);
 }

@@ -1,4 +1,4 @@
-//! The processes below this one: finds them and their states in `/proc`, ends them and reaps them.
+//! The descendants of this process: finds them and their states in `/proc`, ends them and reaps them.
 //!
 //! A process group would miss every program that makes its own, such as `timeout`. This process adopts orphans
 //! instead, so that all that it has started stays below it. That needs Linux.
@@ -14,12 +14,12 @@ use std::time::{Duration, Instant};
 
 /// The numbers of all signals.
 pub(super) const SIGNALS: RangeInclusive<i32> = 1..=64;
-/// The pause between two looks at processes that are to end.
+/// The pause between two checks of whether signalled processes have ended.
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// The processes that this one starts from now on, with all their descendants.
 pub(super) struct Tree {
-    /// Processes inherited from a shell that ran this program with `exec`.
+    /// Processes that are never signalled, because they were inherited from a shell that ran this program with `exec`.
     spared: Vec<Pid>,
 }
 
@@ -37,7 +37,7 @@ impl Tree {
     pub(super) fn stop(&self, grace: Duration, may_run: impl Fn() -> bool) {
         let began = Instant::now();
         self.signal(Signal::TERM);
-        // A stopped process could not clean up.
+        // Continue the stopped processes, since they could not clean up otherwise.
         for pid in descendants(&self.spared).into_iter().filter(|&pid| is_stopped(pid) && may_run()) {
             let _ = kill_process(pid, Signal::CONT);
         }
@@ -54,7 +54,7 @@ impl Tree {
         }
     }
 
-    /// Returns how many processes got the signal. Those of another user do not.
+    /// Signals all descendants, and returns how many received the signal. Processes of another user do not.
     fn signal(&self, signal: Signal) -> usize {
         descendants(&self.spared).into_iter().filter(|&pid| kill_process(pid, signal).is_ok()).count()
     }
@@ -71,8 +71,8 @@ pub(super) fn end_with_parent(signal: Option<Signal>) -> io::Result<()> {
     Ok(())
 }
 
-/// Makes the kernel keep the statuses of children, which it does not if SIGCHLD was inherited as ignored. Call it after
-/// starting the child that is to inherit that.
+/// Makes the kernel keep the exit statuses of children, which it does not if SIGCHLD was inherited as ignored. Call it
+/// after starting the child that must inherit the ignored SIGCHLD.
 pub(super) fn keep_statuses() -> io::Result<()> {
     signal_hook::flag::register(SIGCHLD, Arc::default()).map(drop)
 }
@@ -90,7 +90,8 @@ pub(super) fn wait_for(child: Pid) -> io::Result<ExitStatus> {
     Ok(ended.map_or_else(ExitStatus::default, |(_, status)| ExitStatus::from_raw(status.as_raw())))
 }
 
-/// Reaps the children that have ended, until it meets `kept`.
+/// Collects the exit statuses of children that have ended, so that they leave no zombies. It stops at `kept`, whose
+/// status is left for the caller.
 #[cfg(target_os = "linux")]
 pub(super) fn reap_others(kept: Pid) {
     use nix::sys::wait::{Id, WaitPidFlag, waitid};
@@ -135,13 +136,14 @@ pub(super) fn is_stopped(pid: Pid) -> bool {
     stat_field(pid, 0).is_some_and(|state| state == "T")
 }
 
-/// Whether a process is stopped, or will be as soon as it gets the CPU. It passes from the one to the other, so the
-/// pending signal is looked for first.
+/// Whether a process is stopped, or will be as soon as it gets the CPU. The pending SIGSTOP is checked first, so that a
+/// process that stops between the two checks is not missed.
 pub(super) fn is_stopping(pid: Pid) -> bool {
     signals_of(pid, "ShdPnd").is_some_and(|pending| pending.contains(&SIGSTOP)) || is_stopped(pid)
 }
 
-/// State, parent and group follow the name, which may hold anything.
+/// A field of `/proc/PID/stat`, counted from after the process name, which may contain anything: 0 is the state, 1 the
+/// parent, and 2 the group.
 fn stat_field(pid: Pid, index: usize) -> Option<String> {
     let stat = std::fs::read(format!("/proc/{}/stat", pid.as_raw_pid())).ok()?;
     String::from_utf8_lossy(&stat).rsplit_once(')')?.1.split_whitespace().nth(index).map(str::to_owned)

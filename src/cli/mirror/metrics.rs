@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// The most that is read of a request, and how long a scraper may be silent.
+/// The most bytes that are read of a scraper's request, and how long a scraper may be silent.
 const HEAD_BYTES_MAX: u64 = 8192;
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 
@@ -19,11 +19,12 @@ pub(super) struct Figures {
     pub(super) is_active: AtomicBool,
     pub(super) keys: AtomicU64,
     pub(super) resets: AtomicU64,
+    pub(super) repairs: AtomicU64,
     /// The copy has every change from before this monotonic time, in microseconds; 0 if no such time is known.
     complete_until: AtomicU64,
 }
 
-/// A port that serves the figures until this is dropped.
+/// An HTTP port that serves the mirror's metrics until this is dropped.
 pub(super) struct Metrics {
     pub(super) figures: Arc<Figures>,
     addr: Option<SocketAddr>,
@@ -46,7 +47,8 @@ impl Metrics {
 
 impl Drop for Metrics {
     fn drop(&mut self) {
-        // The thread ends at its next connection. At the prompt, the port must be free for the next command.
+        // Drop the metrics and connect once, which ends the serving thread. In the interactive shell, the port must be
+        // free for the next command.
         self.figures = Arc::default();
         self.addr.inspect(|addr| drop(TcpStream::connect_timeout(addr, SILENCE_MAX)));
     }
@@ -73,7 +75,7 @@ impl Figures {
         self.complete_until.fetch_max(until.0.max(1), Relaxed);
     }
 
-    /// Nothing is known of the copy any more.
+    /// Marks the lag as unknown.
     pub(super) fn forget_lag(&self) {
         self.complete_until.store(0, Relaxed);
     }
@@ -87,12 +89,14 @@ impl Figures {
     fn text(&self) -> String {
         let lag = self.lag_us().map_or("+Inf".to_owned(), |us| format!("{:.3}", us as f64 / 1e6));
         let is_active = u8::from(self.is_active.load(Relaxed)).to_string();
-        let [keys, resets] = [&self.keys, &self.resets].map(|count| count.load(Relaxed).to_string());
+        let [keys, resets, repairs] =
+            [&self.keys, &self.resets, &self.repairs].map(|count| count.load(Relaxed).to_string());
         let metrics = [
             ("lag_seconds", "gauge", "Age of the oldest change that the copy may lack.", lag),
             ("active", "gauge", "1 while this process holds the mirror's lock.", is_active),
             ("keys_total", "counter", "Keys that were brought up to date.", keys),
             ("resets_total", "counter", "Times that all keys had to be read.", resets),
+            ("repairs_total", "counter", "Keys that somebody else had changed in the copy.", repairs),
         ];
         let lines = metrics.map(|(name, kind, help, value)| {
             let name = format!("gtstore_mirror_{name}");

@@ -1,4 +1,4 @@
-//! The thread that tells a few nodes of the source how the mirror is doing, for the web console.
+//! The thread that reports the mirror's progress to a few nodes of the source, for the web console.
 //!
 //! The mirror never waits for it, and a report that fails is dropped.
 
@@ -8,21 +8,21 @@ use crate::ask::{ask_status, keyspace_name};
 use crate::direct::Direct;
 use crate::exit::CommandResult;
 use crate::interrupt;
+use gtstore_admin::servers::Endpoint;
+use gtstore_admin::survey::REPLY_TIMEOUT_MS;
 use gtstore_client::{Store, StoreOptions};
-use gtstore_ports::report::servers::Endpoint;
-use gtstore_ports::report::survey::REPLY_TIMEOUT_MS;
 use gtstore_protocol::limits::activity::MIRROR_REPORT_MS;
 use gtstore_protocol::wire::activity::{ActivityReply, Ask, Mirroring};
-use gtstore_protocol::wire::hello::{LEVELS, Server};
+use gtstore_protocol::wire::hello::Server;
 use gtstore_protocol::wire::operator::OperatorRequest;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// The nodes that get each report.
+/// How many nodes get each report.
 const NODES: usize = 3;
 
-/// The thread ends when the figures are dropped.
+/// Starts the reporting thread. It ends when the mirror drops its metrics, `figures`.
 pub(super) fn start(source: &Store, asked: &Mirror, copy: &str, figures: &Arc<Figures>) -> CommandResult {
     let (options, figures) = (source.options().clone(), Arc::downgrade(figures));
     let (keyspace, target) = (keyspace_name(&options).to_owned(), asked.to.clone());
@@ -38,7 +38,7 @@ pub(super) fn start(source: &Store, asked: &Mirror, copy: &str, figures: &Arc<Fi
 /// Reports while this process has the lock, until something fails or the mirror ends.
 fn report(options: &StoreOptions, mirror: &Mirroring, figures: &Weak<Figures>) -> CommandResult {
     let mut store = interrupt::open_store(options.clone())?;
-    let mut direct = Direct::new(ask_status(&mut store)?.cluster_id, LEVELS)?;
+    let mut direct = Direct::new(ask_status(&mut store)?.cluster_id)?;
     let read = |it: Arc<Figures>| (it.is_active.load(Relaxed), it.lag_us(), it.keys.load(Relaxed));
     while let Some((is_active, lag_us, keys)) = figures.upgrade().map(read) {
         if is_active {

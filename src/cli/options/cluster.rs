@@ -1,7 +1,7 @@
 //! The parsed form of the `cluster` subcommands.
 
 use crate::exit::Failure;
-use gtstore_ports::report::names::Names;
+use gtstore_admin::names::Names;
 use gtstore_protocol::limits::NODE_PORT;
 use gtstore_protocol::ring::{Change, Table};
 use gtstore_protocol::types::{NodeId, SectorId};
@@ -32,7 +32,7 @@ impl FromStr for Balance {
 pub(crate) enum Named {
     Id(NodeId),
     Addr(String),
-    /// Its name, or the host of an address with the usual port.
+    /// The node's name, or the host of its address if that has the default port.
     Name(String),
 }
 
@@ -62,7 +62,7 @@ impl Typed {
 }
 
 impl Named {
-    /// The members that it may stand for.
+    /// The members that match this id, address or name.
     pub(crate) fn members(&self, table: &Table, names: &Names) -> Vec<NodeId> {
         let at =
             |addr: &str| table.present().filter(|entry| entry.1.addr == addr).map(|entry| entry.0).collect();

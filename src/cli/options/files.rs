@@ -13,19 +13,34 @@ pub(crate) struct Import {
     pub(crate) is_quiet: bool,
 }
 
-/// What the user says about a file. The content decides what is left open.
+/// The options with which the user describes an imported file. Whatever is not given is detected from the content.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Choices {
     pub(crate) format: Option<FileFormat>,
     pub(crate) charset: Option<Charset>,
-    /// The name of a field or column, or the number of a column, from 1.
+    /// From `--key`: the name of the key's field or column, or the number of its column, counted from 1.
     pub(crate) key: Option<String>,
-    /// In the same form as `key`.
+    /// From `--value`: the name of the value's field or column, or the number of its column, counted from 1.
     pub(crate) value: Option<String>,
     /// Whether the value is the whole row or object, as JSON.
     pub(crate) takes_row: bool,
     pub(crate) has_header: Option<bool>,
     pub(crate) separator: Option<u8>,
+    pub(crate) databases: Databases,
+}
+
+/// What the user says about the databases of Redis in a file.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) enum Databases {
+    /// No option was given. The keyspaces then depend on how many databases the file has.
+    #[default]
+    Unsaid,
+    /// `--database N`.
+    One(u64),
+    /// `--database all`: each goes into its own keyspace.
+    Each,
+    /// `--merge-databases`.
+    Merged,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -100,6 +115,13 @@ impl FileFormat {
             "cfg" | "conf" => Some(FileFormat::Settings(Syntax::Ini)),
             extension => extension.parse().ok(),
         }
+    }
+}
+
+impl FromStr for Databases {
+    type Err = ();
+    fn from_str(text: &str) -> Result<Self, ()> {
+        if text == "all" { Ok(Databases::Each) } else { text.parse().map(Databases::One).map_err(drop) }
     }
 }
 

@@ -4,7 +4,7 @@ mod cluster;
 mod files;
 
 pub(crate) use cluster::{Balance, Named, Typed};
-pub(crate) use files::{Charset, Choices, Export, FileFormat, Import, Syntax};
+pub(crate) use files::{Charset, Choices, Databases, Export, FileFormat, Import, Syntax};
 
 use gtstore_client::StoreOptions;
 use gtstore_protocol::ring::Profile;
@@ -45,25 +45,25 @@ pub(crate) enum Program {
     Manual(Option<String>),
 }
 
-/// The words that the interactive shell takes.
+/// The set of commands that the interactive shell accepts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Vocabulary {
     /// The commands of `gtstore`.
     Own,
-    /// Those of the sharded store.
+    /// The commands of `--words sharded`.
     Sharded,
 }
 
-/// How `resolve` replaces the versions.
+/// How `resolve` replaces a key's concurrent versions (siblings).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Choice {
     /// Keep the version with this number, counted from 1.
     KeepNumber(usize),
-    /// Keep the version with this dot.
+    /// Keep the version with this write id (dot), as `siblings` prints it.
     KeepDot(String),
     /// Write a new value.
     Value(String),
-    /// Keep the version with the highest stamp.
+    /// Keep the version with the latest timestamp.
     Latest,
     Delete,
 }
@@ -84,7 +84,7 @@ pub(crate) struct DevOptions {
     pub(crate) nodes: usize,
     /// Whether `--nodes` was given, in which case a smaller existing cluster grows.
     pub(crate) nodes_given: bool,
-    /// 1, 3 or 5; none for as many as the cluster has, or one.
+    /// The number of managers: 1, 3 or 5. `None` keeps an existing cluster's number, and gives a new cluster one.
     pub(crate) managers: Option<usize>,
     /// Copies of each key in a new cluster.
     pub(crate) rep: u8,
@@ -92,13 +92,13 @@ pub(crate) struct DevOptions {
     pub(crate) rep_given: bool,
     pub(crate) profile: Option<Profile>,
     pub(crate) data_dir: Option<String>,
-    /// Passed to each node as typed.
+    /// The value of `--cache-bytes`, which is passed to each node as typed.
     pub(crate) cache_bytes: Option<String>,
     /// Options about HTTP, passed to every server as typed.
     pub(crate) http_args: Vec<String>,
     /// Whether the OS chooses all ports.
     pub(crate) any_ports: bool,
-    /// Whether a new cluster is closed.
+    /// Whether a new cluster is secure.
     pub(crate) secure: bool,
     pub(crate) shell: bool,
     pub(crate) vocabulary: Vocabulary,

@@ -55,7 +55,7 @@ pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Fail
     let command = (spec.parse)(&given)?;
     let mut globals = globals(&given, inherited)?;
     if !spec.options.contains(&commands::N) {
-        // Beside -n, -r and -w are the keyspace's settings rather than this request's quorums.
+        // For a command that takes -n, -r and -w are the keyspace's settings rather than this request's quorums.
         globals.store.r = replicas(&given, "r")?.unwrap_or(globals.store.r);
         globals.store.w = replicas(&given, "w")?.unwrap_or(globals.store.w);
     }
@@ -78,7 +78,7 @@ fn getopts(specific: &BTreeSet<Opt>, args: &[String]) -> Result<Matches, Failure
 
 /// Parses `incr KEY -5`, whose number `getopts` takes for an option.
 fn decrement(options: &Options, mut args: Vec<String>) -> Option<Matches> {
-    /// Takes the number's place meanwhile. No argument can hold this byte.
+    /// A placeholder for the negative number during parsing. No real argument can contain this byte.
     const MARK: &str = "\0";
     let is_negative = |arg: &str| arg.starts_with('-') && arg.parse::<f64>().is_ok();
     let by = std::mem::replace(args.iter_mut().rfind(|arg| is_negative(arg))?, MARK.to_owned());
@@ -87,7 +87,7 @@ fn decrement(options: &Options, mut args: Vec<String>) -> Option<Matches> {
     (name == "incr" && std::mem::replace(last, by) == MARK).then_some(matches)
 }
 
-/// The command's name and positional arguments. A short form is named by its option.
+/// The command's name and positional arguments. For `--put` and `--get`, the option stands for the command.
 fn command_words(matches: &Matches) -> Result<Vec<String>, Failure> {
     match (matches.free.first(), matches.opt_str("put"), matches.opt_str("get")) {
         (None, None, None) if matches.opt_present("val") => {
@@ -104,8 +104,11 @@ fn command_words(matches: &Matches) -> Result<Vec<String>, Failure> {
 /// Looks up the command that starts with `first`. Returns it with the words after its name.
 fn find<'a>(first: &str, rest: &'a [String]) -> Result<(&'static Spec, &'a [String]), Failure> {
     let mut forms = Vec::new();
+    let has_second = rest.first().is_some_and(|word| commands::second_words(first).contains(&word.as_str()));
     for spec in commands::all().filter(|spec| spec.first_word() == first) {
         match (spec.second_word(), rest) {
+            // A command such as `mirror` also has a two-word form, which takes precedence.
+            (None, _) if has_second => {}
             (None, _) => return Ok((spec, rest)),
             (Some(second), [word, rest @ ..]) if word == second => return Ok((spec, rest)),
             (Some(_), _) => forms.push(format!("gtstore {}", spec.synopsis())),
@@ -124,7 +127,7 @@ fn find<'a>(first: &str, rest: &'a [String]) -> Result<(&'static Spec, &'a [Stri
     ))
 }
 
-/// Whether this is `lock` without `--`. A wrong option is then most likely one of the command to run.
+/// Whether this is `lock` without `--`. An unknown option then most likely belongs to the program that is to be run.
 fn lacks_dashes(command: &str, args: &[String]) -> bool {
     command == "lock" && !args.iter().any(|arg| arg == "--")
 }
@@ -187,7 +190,7 @@ fn lengthened(args: &[String]) -> Vec<String> {
     args.iter().map(one).collect()
 }
 
-/// R or W. Only the cluster can check it against the keyspace's N.
+/// Parses the value of `-r` or `-w`. Only the cluster can check it against the keyspace's N.
 fn replicas(given: &Arguments<'_>, option: &str) -> Result<Option<u8>, Failure> {
     given.within(option, "replicas", REPLICAS_MAX as u8)
 }

@@ -23,7 +23,7 @@ fn run(line: &str) -> (Globals, Command) {
     (*globals, *command)
 }
 
-/// What `parser` makes of the arguments of a valid line.
+/// Parses a valid command line, and returns the result of `parser` on its arguments.
 pub(crate) fn read<T>(line: &str, parser: impl FnOnce(&Arguments<'_>) -> Result<T, Failure>) -> T {
     run(line);
     let specific = commands::all().flat_map(|spec| spec.options).copied().collect();
@@ -284,10 +284,11 @@ fn a_command_under_a_lock_keeps_its_options() {
 fn arguments_in(line: &str) -> Option<Vec<String>> {
     let command = &line[line.find("$ ")?..];
     let rest = command.split(" # ").next()?.split_once(" gtstore ")?.1;
-    // This is the image of that name, in `docker run`.
+    // In `docker run`, the first `gtstore` is the name of the image, and the command follows it.
     if rest == "\\" {
         return None;
     }
+    let rest = rest.strip_prefix("gtstore ").unwrap_or(rest);
     let words = crate::words::of_line(rest).unwrap();
     let args = words.iter().take_while(|word| !word.typed.starts_with(['|', '&', '<', '>']));
     Some(args.map(|word| word.text.trim_end_matches(')').to_owned()).collect())

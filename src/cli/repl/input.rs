@@ -100,7 +100,7 @@ fn script_line(script: impl BufRead) -> Result<Typed, Failure> {
     String::from_utf8(line).map(Typed::Line).map_err(|_| broken("a line is not UTF-8 text"))
 }
 
-/// Whether a line has a token, an invitation, or a password where one might try it. It then stays out of the history.
+/// Whether a line may contain a token, an invitation or a password. Such a line stays out of the history.
 fn may_hold_secret(line: &str) -> bool {
     let words: Vec<&str> = line.split_whitespace().collect();
     let is_secret = |word: &&str| ["gts_", "gtsi_", "--password"].iter().any(|start| word.starts_with(start));
@@ -112,7 +112,7 @@ fn edit(editor: &mut Editor<Words, DefaultHistory>, prompt: &str) -> Result<Type
         Ok(line) if line.len() > HISTORY_LINE_BYTES_MAX || may_hold_secret(&line) => Ok(Typed::Line(line)),
         Ok(line) => {
             let _ = editor.add_history_entry(line.as_str());
-            // At once, so that the history outlasts a closed terminal.
+            // Save each line at once, so that the history survives a closed terminal.
             if let Some(Err(error)) = history_file().ok().flatten().map(|path| editor.append_history(&path)) {
                 log::debug!("history not saved: {error}");
             }
@@ -131,7 +131,8 @@ fn broken(error: impl std::fmt::Display) -> Failure {
     Failure::error(format!("cannot read commands: {error}"))
 }
 
-/// The history's file. It is read whole, also to add a line, so a device or pipe is not used, nor a huge file.
+/// The path of the history file. The file is read whole, even to append a line, so a device, a pipe or a huge file is
+/// not used.
 fn history_file() -> Result<Option<PathBuf>, String> {
     let Some(home) = std::env::var_os("HOME") else { return Ok(None) };
     let path = PathBuf::from(home).join(".gtstore_history");
@@ -154,7 +155,7 @@ pub(super) struct Words {
     is_empty: Cell<bool>,
 }
 
-/// The words that begin a line.
+/// The command names that Tab offers at the start of a line.
 pub(super) fn first_words(vocabulary: Vocabulary, has_processes: bool) -> Vec<&'static str> {
     let mut firsts = match vocabulary {
         Vocabulary::Own => [&commands::first_words(), SHORT, &["use"]].concat(),

@@ -5,7 +5,7 @@ use crate::{commands, words};
 /// Short forms of membership changes, which are applied at once.
 pub(super) const SHORT: &[&str] = &["join", "leave", "move"];
 
-/// The commands of what was entered. Pasted text has several: each line feed outside quotes ends one.
+/// Splits entered text into commands. Pasted text may have several, since each line feed outside quotes ends one.
 pub(super) fn commands_of(text: &str) -> Vec<&str> {
     let (mut commands, mut start) = (Vec::new(), 0);
     for (end, _) in text.match_indices('\n') {

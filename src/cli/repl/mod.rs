@@ -50,9 +50,9 @@ struct Shell<'a> {
 /// What the shell does after a line.
 enum Next {
     Read,
-    /// With this exit code, if one was asked for.
+    /// Leave the shell, with this exit code if one was given.
     Leave(Option<u8>),
-    /// Runs none of the lines that were given with this one: they were meant for another keyspace.
+    /// A `use` has failed. The rest of the pasted text or script is skipped, since it was meant for another keyspace.
     Abandon(Failure),
 }
 
@@ -108,7 +108,7 @@ pub(crate) fn run(
 }
 
 impl Shell<'_> {
-    /// It names the keyspace, unless that is the default one.
+    /// The prompt, which names the keyspace unless that is the default one.
     fn prompt(&self) -> String {
         match (self.vocabulary, keyspace_name(&self.globals.store)) {
             (Vocabulary::Sharded, _) => "sharded> ".to_owned(),
@@ -167,7 +167,7 @@ impl Shell<'_> {
         self.failed = self.failed.or((!self.is_interactive).then_some(failure.exit));
     }
 
-    /// Goes on after Ctrl-C, with a store that has forgotten the command's calls.
+    /// Continues after Ctrl-C with a new client, so that the interrupted command's calls are dropped.
     fn recover(&mut self, failure: Option<Failure>) -> Result<Next, Failure> {
         self.store = interrupt::open_store(self.store.options().clone())?;
         // Any other failure may only be a consequence of the interruption.
@@ -176,9 +176,9 @@ impl Shell<'_> {
         Ok(Next::Read)
     }
 
-    /// Asks first if data would be lost.
+    /// Whether the shell may be left. If data would be lost, the user is asked first.
     fn may_leave(&mut self) -> bool {
-        // Standard input is no terminal any more once that has closed.
+        // Once the terminal has closed, standard input is no longer a terminal, and nobody is asked.
         let cluster = self.cluster.filter(|_| io::stdin().is_terminal());
         let answer = match cluster.and_then(|cluster| cluster.loss(&self.store)) {
             Some(warning) if !interrupt::is_raised() => terminal::agrees(&format!("{warning}\nLeave?")),
@@ -195,7 +195,7 @@ impl Shell<'_> {
         let words = match self.vocabulary {
             _ if line::is_comment(line) => Vec::new(),
             Vocabulary::Own => line::arguments(line).map_err(|why| Failure::new(Exit::Usage, why))?,
-            // That prompt has no quotes: an apostrophe is part of a post.
+            // The sharded prompt has no quoting, because an apostrophe may be part of a post.
             Vocabulary::Sharded => {
                 words::check_count(line.split_ascii_whitespace().count()).map_err(Failure::usage)?;
                 line.split_ascii_whitespace().map(str::to_owned).collect()
@@ -259,7 +259,7 @@ impl Shell<'_> {
         if own.store == *self.store.options() {
             return execute(&mut self.store, own, self.out, command);
         }
-        // A command with different options needs its own store.
+        // A command with different options needs its own client.
         execute(&mut interrupt::open_store(own.store.clone())?, own, self.out, command)
     }
 }

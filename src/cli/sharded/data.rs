@@ -13,7 +13,8 @@ use gtstore_protocol::limits::TRANSACTION_KEYS_MAX;
 use std::ops::ControlFlow::{self, Break, Continue};
 
 const ALL_USERS: &str = "all_users";
-/// Keys of posts and of other users in one part of a deletion. The user, its lists and `all_users` are five more.
+/// How many keys of posts and of other users one transaction of a deletion may touch. The user, the user's lists and
+/// `all_users` take five more.
 const KEYS_AT_ONCE: usize = TRANSACTION_KEYS_MAX - 5;
 
 /// Whether a key is `user_N`.
@@ -87,7 +88,7 @@ pub(super) fn erase(store: &mut Store, user: &str) -> Result<bool, Error> {
     in_parts(store, |draft| erase_part(draft, user))
 }
 
-/// Runs a deletion, in one transaction after another until it has a result.
+/// Runs `part` in one transaction after another, until it returns a result.
 fn in_parts<T>(
     store: &mut Store,
     mut part: impl FnMut(&mut Draft<'_>) -> Result<ControlFlow<T>, Error>,
@@ -103,18 +104,19 @@ fn in_parts<T>(
 }
 
 /// Deletes as many of a user's follows and posts as fit in a transaction, and the user with the last of them. So the
-/// rules hold after each part, and a deletion that was interrupted can be repeated. Says at the end whether the user
-/// had any data.
+/// rules hold after each part, and an interrupted deletion can be repeated. The last part returns whether the user had
+/// any data.
 fn erase_part(draft: &mut Draft<'_>, user: &str) -> Result<ControlFlow<bool>, Error> {
     let Some(room) = unfollow_part(draft, user)? else { return Ok(Continue(())) };
     let list_key = posts_key(user);
     let list = draft.get(&list_key)?;
     let posts = entries(list.as_deref());
-    // A post has two keys. A part that is not the last has room for one more, in place of the user and `all_users`.
+    // Deleting a post takes two keys. A transaction that is not the last has room for one more post, because it does
+    // not delete the user or change `all_users`.
     let is_last = 2 * posts.len() <= room;
     let (now, later) = posts.split_at(posts.len().min(room / 2 + 1));
     for post in now.iter().filter_map(|post| str::from_utf8(post).ok()).filter(|post| is_post(post)) {
-        // A list that was written directly can name a post of somebody else.
+        // A client may have written the list by hand, so it can name a post of another user, which must stay.
         if draft.get(author_key(post))?.is_none_or(|author| author == user) {
             draft.delete(post);
             draft.delete(author_key(post));
@@ -130,7 +132,8 @@ fn erase_part(draft: &mut Draft<'_>, user: &str) -> Result<ControlFlow<bool>, Er
     Ok(Break(had_name || was_listed || list.is_some()))
 }
 
-/// Ends a user's follows in both directions. If all fit in the transaction, returns how many more keys do.
+/// Removes a user's follows in both directions. Returns how many more keys fit in the transaction, or `None` if some
+/// follows remain.
 fn unfollow_part(draft: &mut Draft<'_>, user: &str) -> Result<Option<usize>, Error> {
     let mut room = KEYS_AT_ONCE;
     for (own, opposite) in [("follows", "followers"), ("followers", "follows")] {

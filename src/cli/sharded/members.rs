@@ -6,14 +6,14 @@ use crate::exit::{CommandResult, Failure};
 use crate::interrupt;
 use crate::options::{Format, Named, Typed};
 use crate::output::Output;
+use gtstore_admin::ranges::Owned;
 use gtstore_client::{Store, Target};
-use gtstore_ports::report::ranges::Owned;
 use gtstore_protocol::ring::{Member, MemberState, Table};
 use gtstore_server::console::say;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
-/// How long a change waits for its moves. A node that is down can hold them up for good.
+/// How long a membership change waits for its sectors to move. A node that is down can block them forever.
 const MOVES_PATIENCE: Duration = Duration::from_secs(60);
 const MOVES_POLL: Duration = Duration::from_millis(100);
 

@@ -1,7 +1,7 @@
 //! `shell --words sharded`: a prompt for users and posts, as described in `docs/reference/compatibility.md`.
 //!
-//! Scripts read those texts, so they must not change. `data` has the rules about users and posts, and `members` the
-//! words about servers. The interactive shell calls this for each line.
+//! Scripts parse this prompt's output, so its texts must not change. `data` has the rules about users and posts, and
+//! `members` the commands about servers. The interactive shell calls this module for each line.
 
 mod data;
 mod members;

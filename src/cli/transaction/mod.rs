@@ -15,7 +15,6 @@ use crate::limits::SCRIPT_BYTES_MAX;
 use gtstore_client::{
     Action, Key, Op, OpResult, Results, Store, Transaction, TransactionCall, TransactionReply,
 };
-use gtstore_ports::report;
 use gtstore_protocol::text::{counted, escaped, json_bytes, quoted};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -30,7 +29,7 @@ pub(super) fn put_all(store: &mut Store, out: &mut Output<'_>, pairs: &[(Key, St
     out.report(&text, &[cells(&[&"OK", &keys, &version])], object(json))
 }
 
-/// `mget --all KEY...`: the values of one instant, or none of them.
+/// `mget --all KEY...`: reads all keys at one instant, and prints no values if any key is missing.
 pub(super) fn get_all(store: &mut Store, out: &mut Output<'_>, keys: &[Key]) -> CommandResult {
     let reads = keys.iter().map(Op::get).fold(Transaction::new(), Transaction::then);
     let results = store.commit(reads).map_err(|error| Failure::of("mget --all", &error))?;
@@ -51,7 +50,7 @@ pub(super) fn get_all(store: &mut Store, out: &mut Output<'_>, keys: &[Key]) -> 
     Err(Failure::new(Exit::NotFound, text))
 }
 
-/// A line of `mget`, with the fields that a transaction knows.
+/// A JSON line like that of `mget`, limited to the fields that a transaction's result has.
 fn json_read(key: &[u8], read: &OpResult) -> Value {
     let values = read.value.iter().map(|value| {
         let mut version = object([]);
@@ -65,7 +64,7 @@ fn json_read(key: &[u8], read: &OpResult) -> Value {
     line.into()
 }
 
-/// `source` is the transaction itself, a file, or `-` for standard input.
+/// `txn`: runs or prepares a transaction. `source` is the transaction's text, a file, or `-` for standard input.
 pub(super) fn run(store: &mut Store, out: &mut Output<'_>, source: &str, prepares: bool) -> CommandResult {
     let transaction = read(source)?;
     let call = if prepares { TransactionCall::Prepare } else { TransactionCall::Run };
@@ -86,7 +85,7 @@ pub(super) fn run(store: &mut Store, out: &mut Output<'_>, source: &str, prepare
         Format::Table => print_text(out, &transaction, &results, is_prepared)?,
         Format::Plain => out.text(&plain(&plain_rows(&transaction, &results, is_prepared)))?,
         Format::Json => {
-            let mut line = report::transaction::results(&transaction, &results);
+            let mut line = gtstore_admin::transaction::results(&transaction, &results);
             if is_prepared {
                 line["id"] = results.id.to_string().into();
             }

@@ -4,12 +4,12 @@ use crate::ask::ask_labels;
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::options::Format;
 use crate::output::{Output, cells, object, plain, table};
+use gtstore_admin::transaction::in_doubt;
 use gtstore_client::{InDoubt, Store, TransactionCall, TransactionId, TransactionReply};
-use gtstore_ports::report::transaction::in_doubt;
 use gtstore_protocol::text::{escaped, human_span, quoted};
 use std::io::Write;
 
-/// Keys of one transaction in the table for people.
+/// How many keys of each transaction the table output shows.
 const KEYS_SHOWN: usize = 4;
 
 pub(crate) fn list(store: &mut Store, out: &mut Output<'_>) -> CommandResult {

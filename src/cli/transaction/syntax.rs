@@ -11,7 +11,6 @@
 
 use crate::words::{self, Word};
 use gtstore_client::{Action, Comparison, Op, Relation, Test, Transaction};
-use gtstore_ports::report;
 use gtstore_protocol::types::Key;
 use gtstore_server::args::span_ms;
 
@@ -33,7 +32,7 @@ pub(super) fn parse(text: &str) -> Result<Transaction, String> {
     let transaction = if text.trim_start().starts_with('{') {
         words::check_count(json_values(text))?;
         let json = serde_json::from_str(text).map_err(|error| format!("this is not JSON: {error}"))?;
-        report::transaction::parse(&json)?
+        gtstore_admin::transaction::parse(&json)?
     } else {
         Parser { text, words: &words::of_script(text)?, at: 0 }.transaction()?
     };
@@ -177,7 +176,8 @@ impl<'a> Parser<'a> {
         Ok(value)
     }
 
-    /// Takes a word that begins a part. Separators may stand on both of its sides.
+    /// Consumes `word` if it comes next, together with any separators before and after it. Returns whether it was
+    /// there.
     fn take_part(&mut self, word: &str) -> bool {
         self.skip_separators();
         let is_there = self.take(word);

@@ -20,8 +20,8 @@ impl Store {
     /// Erases keys from every file of every node.
     ///
     /// # Errors
-    /// [`ErrorKind::Failed`] if a node is away or something else is in the way, which the text names. Some or all of
-    /// the keys may be deleted then. The call can be repeated.
+    /// [`ErrorKind::Failed`] if a node is unreachable or something else blocks the erasure; the text says what. Some or
+    /// all of the keys may have been deleted by then. The call can be repeated.
     pub fn erase<K: AsRef<[u8]>>(&mut self, keys: impl IntoIterator<Item = K>) -> Result<Receipt, Error> {
         self.erase_with(Erasure::keys(keys), |_| ControlFlow::Continue(()))
     }
@@ -34,10 +34,11 @@ impl Store {
         self.erase_with(Erasure::prefix(prefix), |_| ControlFlow::Continue(()))
     }
 
-    /// Erases keys and prefixes together. `report` is called several times a second, and may give the erasure up.
+    /// Erases keys and prefixes together. `report` is called several times a second, and cancels the erasure by
+    /// returning `ControlFlow::Break`.
     ///
     /// # Errors
-    /// As for [`erase`](Self::erase), and [`ErrorKind::Unknown`] if `report` gives up.
+    /// As for [`erase`](Self::erase), and [`ErrorKind::Unknown`] if `report` cancels.
     pub fn erase_with(
         &mut self,
         erasure: Erasure,

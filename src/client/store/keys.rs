@@ -27,10 +27,11 @@ pub struct Keys<'a> {
 pub struct Listing {
     keyspace: (KeyspaceId, KeyspaceSettings),
     prefix: Key,
-    /// The table at the start. Every write acknowledged before is on the owners that it names.
+    /// The cluster's routing table when the listing began. Every write acknowledged before then is on the owners that
+    /// this table names.
     table: Table,
     addrs: BTreeMap<NodeId, String>,
-    /// `None` once the listing has ended.
+    /// The merge of the nodes' pages; `None` once the listing has ended.
     merge: Option<Merge>,
 }
 
@@ -39,9 +40,9 @@ pub struct Listing {
 impl Store {
     /// The keys of this store's keyspace that begin with `prefix`, each once, in bounded memory.
     ///
-    /// A key that exists during the whole listing is among them; one that is written or deleted meanwhile may be. If
-    /// too few owners could be asked to be sure of that, the last item is an error. A key whose copies leave open
-    /// whether it exists is read, and is listed with 0 bytes if that read fails.
+    /// A key that exists during the whole listing is always listed; one that is written or deleted meanwhile may be. If
+    /// too few owners could be asked to guarantee that, the last item is an error. If a key's copies do not show
+    /// whether it exists, the key is read, and is listed with 0 bytes if that read fails.
     ///
     /// ```no_run
     /// # fn main() -> Result<(), gtstore::client::Error> {
@@ -78,8 +79,9 @@ impl Store {
         Ok(Listing { keyspace, prefix, table, addrs, merge: Some(merge) })
     }
 
-    /// The members that reply at their addresses. Another node at a member's address does not count for it, nor does
-    /// one whose table gives the keyspace's name another id than the table of `epoch` does.
+    /// The addresses of the nodes whose keys can be listed. A node is left out if it does not reply, if another node
+    /// replies at its address, or if in its routing table the keyspace's name no longer means the keyspace `id`, as it
+    /// did at `epoch`.
     fn nodes_present(&mut self, id: KeyspaceId, epoch: Epoch) -> Result<BTreeMap<NodeId, String>, Error> {
         let reply = self.ask(Target::Any, ClientRequest::Status)?;
         let ClientReply::Status(status) = reply else { return Err(unexpected(&reply)) };
@@ -110,7 +112,8 @@ impl Listing {
     /// the listing.
     ///
     /// # Errors
-    /// In place of the end, if keys may have been missed or the user may not list them. The listing has then ended.
+    /// Returned instead of `None` if keys may have been missed, or if the user may not list them. The listing has then
+    /// ended.
     pub fn next_page(&mut self, store: &mut Store) -> Result<Option<Vec<ListedKey>>, Error> {
         let Some(mut merge) = self.merge.take() else { return Ok(None) };
         let wanted = merge.wanted();
@@ -169,7 +172,8 @@ fn page(reply: ClientReply) -> Result<Page, Error> {
     Ok((entries, next))
 }
 
-/// The merged keys that have a value. Where the copies leave that open, a read by quorum decides.
+/// Takes the next keys from the merge, and keeps those that have a value. If a key's copies do not show whether it has
+/// one, a quorum read decides.
 fn existing(merge: &mut Merge, store: &mut Store) -> Vec<ListedKey> {
     let (mut keys, mut doubtful) = (Vec::new(), Vec::new());
     while let Some(copies) = merge.pop() {
@@ -182,7 +186,8 @@ fn existing(merge: &mut Merge, store: &mut Store) -> Vec<ListedKey> {
     for (key, read) in doubtful.iter().zip(store.get_many(&doubtful)) {
         keys.extend(match read {
             Ok(entry) => ListedKey::new(key, entry.values.iter().map(|version| version.value.len())),
-            // A caller that reads the key meets the error. It would not notice a key that is left out.
+            // The read has failed, so list the key anyway. A caller that reads it then gets the error, whereas a key
+            // that was left out would go unnoticed.
             Err(_) => ListedKey::new(key, std::iter::once(0)),
         });
     }

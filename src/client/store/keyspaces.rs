@@ -2,7 +2,7 @@
 
 use super::Store;
 use crate::{Error, ErrorKind, KeyspaceInfo, KeyspaceSettings, Target};
-use gtstore_protocol::client::keyspaces::KeyspaceCall;
+use gtstore_protocol::client::keyspaces::{KeyspaceCall, Progress};
 use gtstore_protocol::ring::{Edit, SettingsChoice};
 
 /// # Keyspaces
@@ -23,7 +23,8 @@ impl Store {
     /// [`StoreOptions::keyspace`](super::StoreOptions::keyspace).
     ///
     /// # Errors
-    /// A conflict if it exists with other settings. The name or settings are invalid, or the manager does not reply.
+    /// [`ErrorKind::Conflict`] if the keyspace exists with other settings. Another kind if the name or settings are
+    /// invalid, or the manager does not reply.
     pub fn create_keyspace(&mut self, name: &str, settings: KeyspaceSettings) -> Result<KeyspaceInfo, Error> {
         let call = KeyspaceCall::create(self.table(Target::Manager)?, name, settings)?;
         self.keyspace_call(call)
@@ -32,7 +33,8 @@ impl Store {
     /// Changes an eventual keyspace's R and W, or its durability between `sync` and `os`, for later requests.
     ///
     /// # Errors
-    /// Another setting differs from the present one, the keyspace does not exist, or the manager does not reply.
+    /// A setting that cannot be changed differs from the present one, the keyspace does not exist, or the manager does
+    /// not reply.
     pub fn set_keyspace(&mut self, name: &str, settings: KeyspaceSettings) -> Result<KeyspaceInfo, Error> {
         self.edit_keyspace(name, &Edit::Set(settings))
     }
@@ -41,7 +43,7 @@ impl Store {
     /// shows the old settings until the copies have arrived.
     ///
     /// # Errors
-    /// Sectors move, nodes are down or too few, the keyspace does not exist, or the manager does not reply.
+    /// Sectors are moving, nodes are down or too few, the keyspace does not exist, or the manager does not reply.
     pub fn resize_keyspace(&mut self, name: &str, n: u8) -> Result<KeyspaceInfo, Error> {
         let choice = SettingsChoice { n: Some(n), ..SettingsChoice::default() };
         let call = KeyspaceCall::set(self.table(Target::Manager)?, name, choice)?;
@@ -51,7 +53,8 @@ impl Store {
     /// Renames a keyspace. Its keys stay, and requests with the old name are refused.
     ///
     /// # Errors
-    /// A conflict if the new name is taken. The keyspace is `default` or does not exist, or the manager does not reply.
+    /// [`ErrorKind::Conflict`] if the new name is taken. Another kind if the keyspace is `default` or does not exist,
+    /// the manager does not reply, or too few nodes are up to stop the keyspace's writes.
     pub fn rename_keyspace(&mut self, name: &str, new_name: &str) -> Result<KeyspaceInfo, Error> {
         self.edit_keyspace(name, &Edit::Rename(new_name.to_owned()))
     }
@@ -59,7 +62,8 @@ impl Store {
     /// Deletes a keyspace with all its keys, for good. The name is free at once.
     ///
     /// # Errors
-    /// The keyspace is `default` or does not exist, or the manager does not reply.
+    /// The keyspace is `default` or does not exist, the manager does not reply, or too few nodes are up to stop the
+    /// keyspace's writes.
     pub fn delete_keyspace(&mut self, name: &str) -> Result<(), Error> {
         self.edit_keyspace(name, &Edit::Delete).map(drop)
     }
@@ -67,7 +71,8 @@ impl Store {
     #[doc(hidden)]
     pub fn keyspace_call(&mut self, call: KeyspaceCall) -> Result<KeyspaceInfo, Error> {
         let (outcome, is_in_doubt) = self.tracking(|store| store.call(call.call()));
-        let done = call.clone().finish(outcome).map_err(|error| {
+        let is_in_doubt = is_in_doubt && !call.only_seals();
+        let progress = call.finish(outcome).map_err(|error| {
             if !is_in_doubt || error.kind == ErrorKind::Unknown {
                 return error;
             }
@@ -75,7 +80,10 @@ impl Store {
                 format!("{error}; an attempt without a reply may have done it: see `gtstore keyspace list`");
             Error::new(ErrorKind::Unknown, text)
         })?;
-        call.sequel(&done).map_or(Ok(done), |sequel| self.keyspace_call(sequel))
+        match progress {
+            Progress::Done(keyspace) => Ok(keyspace),
+            Progress::Next(call) => self.keyspace_call(*call),
+        }
     }
 
     fn edit_keyspace(&mut self, name: &str, edit: &Edit) -> Result<KeyspaceInfo, Error> {

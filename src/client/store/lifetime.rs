@@ -9,14 +9,14 @@ use std::time::Duration;
 #[must_use = "the TTL applies only to writes that are made through this"]
 pub struct WithTtl<'a> {
     store: &'a mut Store,
-    /// The store's own setting, which returns when this is dropped.
+    /// The store's own TTL setting, which is restored when this is dropped.
     usual_ms: Option<u64>,
 }
 
 /// # Lifetimes
 impl Store {
-    /// Gives the values that are written through the result this time to live, in place of
-    /// [`StoreOptions::ttl_ms`](super::StoreOptions::ttl_ms). It is rounded up to a millisecond.
+    /// Returns a view of the store whose writes get this time to live, instead of
+    /// [`StoreOptions::ttl_ms`](super::StoreOptions::ttl_ms). The TTL is rounded up to a millisecond.
     ///
     /// ```no_run
     /// # fn main() -> Result<(), gtstore::client::Error> {

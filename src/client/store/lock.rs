@@ -1,7 +1,8 @@
-//! Locks: a key of a strong keyspace whose value names its holder, and which ends with its lease (`register::lease`).
+//! Locks. A lock is a key of a strong keyspace whose value names its holder, and which expires with its lease
+//! (`register::lease`).
 //!
-//! The holder must never believe in its lease for longer than the cluster does. So it counts from the moment at which
-//! it *sent* the last successful request, on a monotonic clock, and gives up a tenth early.
+//! The holder must never consider its lease valid for longer than the cluster does. So it counts from the moment at
+//! which it *sent* the last successful request, on a monotonic clock, and treats the lease as a tenth shorter.
 
 use super::{Store, StoreOptions};
 use crate::limits::{LOCK_LEASE_MS, LOCK_POLL_MS, LOCK_WATCHED_MS};
@@ -26,7 +27,7 @@ pub struct Lock {
     fence: u64,
     lease: Arc<Lease>,
     stop: Sender<()>,
-    /// `None` once the lock is released.
+    /// The thread that renews the lease; `None` once the lock is released.
     renewer: Option<JoinHandle<Result<(), Error>>>,
 }
 
@@ -34,19 +35,19 @@ pub struct Lock {
 #[derive(Debug)]
 struct Lease(Mutex<Instant>);
 
-/// One contender for a lock.
+/// One client's attempt to take a lock and keep it.
 struct Claim {
     store: Store,
     name: Bytes,
-    /// The value that marks the lock as this contender's. No other has the same.
+    /// The value that marks the lock as this contender's. It is unique to the contender.
     owner: Bytes,
     lease_ms: u64,
 }
 
-/// The cluster's word that a contender has the lock.
+/// The cluster's confirmation that a contender has the lock.
 struct Grant {
     fence: u64,
-    /// When the request for it was sent.
+    /// When the request that took the lock was sent.
     sent: Instant,
 }
 
@@ -55,7 +56,8 @@ impl Store {
     /// Takes the lock that is the key `name` in this store's strong keyspace. Waits for as long as another holds it
     /// or the cluster is unavailable. Waiters are served in no particular order.
     ///
-    /// If the holder dies or is cut off, the lock is free again after `lease`: from a second to a day.
+    /// If the holder dies or is cut off, the lock is free again after `lease`, which must be between a second and a
+    /// day.
     ///
     /// # Errors
     /// The keyspace is not strong, or the name or the lease is invalid.
@@ -70,7 +72,8 @@ impl Store {
     /// Like [`lock`](Self::lock), but returns `None` if another still holds the lock after `wait`, which may be zero.
     ///
     /// # Errors
-    /// Also if the cluster is unavailable at the end of the wait. The lock may then stay taken for one lease.
+    /// As for [`lock`](Self::lock), or the cluster is unavailable at the end of the wait. The lock may then stay taken
+    /// for one lease.
     pub fn try_lock(
         &self,
         name: impl AsRef<[u8]>,
@@ -107,8 +110,8 @@ impl Lock {
         self.fence
     }
 
-    /// Whether the lease still runs. Once `false`, it stays so. If somebody deletes or overwrites the key, that is
-    /// noticed only at the next renewal.
+    /// Whether the lease is still valid. Once this is `false`, it stays `false`. If somebody deletes or overwrites the
+    /// key, that is noticed only at the next renewal.
     #[must_use]
     pub fn is_held(&self) -> bool {
         !self.time_left().is_zero()
@@ -139,7 +142,7 @@ impl Lease {
         Duration::from_micros(end.micros_since(clock::mono()))
     }
 
-    /// Moves the end, unless it has passed: the holder may have acted on that.
+    /// Sets the end of the lease, unless it has already ended: the holder may have acted on losing the lock.
     fn end_at(&self, at: Instant) {
         let mut end = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if *end > clock::mono() {
@@ -155,7 +158,8 @@ impl Claim {
         let lease_ms =
             lease_ms.ok_or_else(|| Error::new(ErrorKind::Usage, "a lease lasts from 1 second to 1 day"))?;
         let usual_ms = if options.timeout_ms == 0 { REQUEST_TTL_MS } else { options.timeout_ms };
-        // A later reply would leave too little of the lease for a renewal.
+        // The timeout of each call is at most half the lease. A reply that came later would leave too little of the
+        // lease for a renewal.
         let (timeout_ms, lease_ms) = (usual_ms.min(lease_ms / 2), u64::from(lease_ms));
         let options = StoreOptions { timeout_ms, r: 0, ..options.clone() };
         let store = Store::open_with(options, like.credentials.clone())?;
@@ -171,7 +175,7 @@ impl Claim {
         loop {
             let mut outcome = self.attempt();
             if outcome.as_ref().is_err_and(|error| error.kind == ErrorKind::Unknown) {
-                // Even without time to wait: the key's value tells whether the lock was taken.
+                // Try again even if the wait is over: the key's value shows whether the first attempt took the lock.
                 outcome = self.attempt();
             }
             let left_ms = u64::from(until.ms_left(clock::mono()));
@@ -181,7 +185,7 @@ impl Claim {
             if outcome.is_ok() && watch.is_none() {
                 watch = Some(self.store.watch(Watched::key(&self.name), WatchFrom::Present));
             }
-            // It polls while the cluster is unavailable, and if the servers have no watches.
+            // Fall back to polling while the cluster is unavailable, or if the servers do not support watches.
             let watch = watch.as_mut().and_then(|watch| watch.as_mut().ok()).filter(|_| outcome.is_ok());
             if watch.is_none_or(|watch| await_release(watch, left_ms.min(LOCK_WATCHED_MS)).is_err()) {
                 thread::sleep(Duration::from_millis(random::jittered(pause_ms).min(left_ms)));
@@ -190,7 +194,8 @@ impl Claim {
         }
     }
 
-    /// Tries once. It reads first, because a condition that does not hold costs the cluster a write.
+    /// Tries once to take the lock. It reads the key first, because even a conditional write that fails costs the
+    /// cluster a write.
     fn attempt(&mut self) -> Result<Option<Grant>, Error> {
         let entry = self.store.get(&self.name)?;
         let eventual =
@@ -203,7 +208,8 @@ impl Claim {
             Some(_) => None,
         };
         if fence.is_some() && clock::mono() > sent.after_ms(self.lease_ms / 2) {
-            // The call's timeout does not count the time for which this process was paused.
+            // The reply came after more than half the lease. That can happen despite the call's timeout, which does not
+            // count the time for which this process was paused.
             return Err(Error::new(
                 ErrorKind::Unknown,
                 "taking the lock took most of its lease; give a longer one",
@@ -220,7 +226,7 @@ impl Claim {
         self.store.change(&self.name, condition, Action::Lease { holder, ms: self.lease_ms as u32 })
     }
 
-    /// Renews the lock four times in each lease until it is lost, and releases it when told to stop.
+    /// Renews the lock four times per lease until it is lost. Releases it when `stop` is signalled.
     fn hold(mut self, grant: &Grant, lease: &Lease, stop: &Receiver<()>) -> Result<(), Error> {
         let mut due = grant.sent.after_ms(self.lease_ms / 4);
         let pause = |due: Instant| Duration::from_micros(due.micros_since(clock::mono()));
@@ -239,7 +245,8 @@ impl Claim {
         self.store.delete_if(&self.name, Condition::Version(grant.fence)).map(drop)
     }
 
-    /// Until when the holder trusts a lease that it asked for at `sent`.
+    /// The time until which the holder trusts a lease that it asked for at `sent`. That is a tenth less than the full
+    /// lease, as a safety margin.
     fn lease_end(&self, sent: Instant) -> Instant {
         sent.after_ms(self.lease_ms - self.lease_ms / 10)
     }

@@ -51,8 +51,8 @@ use unanswered::Unanswered;
 /// How many calls [`Store::get_many`] and [`Store::put_many`] keep in flight: enough to fill one turn of a
 /// node's event loop, few enough to be fair to other clients.
 pub const IN_FLIGHT: usize = 256;
-/// How many bytes of keys and values they keep in flight. A call's timeout does not grow when calls share a
-/// link, and this amount crosses a 20 Mbit/s link within [`REQUEST_TTL_MS`].
+/// How many bytes of keys and values [`Store::get_many`] and [`Store::put_many`] keep in flight. A call's timeout does
+/// not grow when calls share a link, and this amount crosses a 20 Mbit/s link within [`REQUEST_TTL_MS`].
 pub const IN_FLIGHT_BYTES: usize = 4 << 20;
 const _: () = assert!(IN_FLIGHT_BYTES as u64 * 8 * 1000 < 20_000_000 * REQUEST_TTL_MS as u64);
 
@@ -95,18 +95,19 @@ pub struct Store {
     /// The timeout of the next calls in milliseconds; 0 for the one in `options`.
     ttl_ms: u32,
     last_call: u64,
-    /// Calls that start in the next turn, each with its timeout in milliseconds, which runs from then.
+    /// Calls that start in the next iteration of the event loop, each with its timeout in milliseconds. The timeout
+    /// runs from that start.
     submitted: Vec<(CallId, Call, u32)>,
     /// The number of unfinished calls.
     in_flight: usize,
     done: VecDeque<(CallId, Outcome)>,
     events: Vec<NetEvent>,
     outputs: Vec<Output>,
-    /// While this flag is set, every wait fails.
+    /// An interrupt flag, such as one that a signal handler sets. While it is set, every wait for a call fails.
     interrupt: Option<Arc<AtomicBool>>,
-    /// The certificate has been renewed, and the connections still have the old one.
+    /// True if the client's certificate has been renewed, and the connections still use the old one.
     is_renewed: bool,
-    /// Set during `tracking`.
+    /// The requests that have had no reply. They are recorded only while [`Store::tracking`] runs.
     unanswered: Option<Unanswered>,
 }
 
@@ -314,7 +315,8 @@ impl Store {
         let (is_for_any, call) =
             (to == Target::Any && request != ClientRequest::Contact, Call::Ask { to, request });
         match self.call(call.clone()) {
-            // While no manager acts, a standby still names the nodes, and those can answer.
+            // The managers have no leader at the moment. A standby manager still lists the storage nodes, so fetch that
+            // list and repeat the request, which a node can then answer.
             Err(error) if is_for_any && v1::is_declined(&error.text) && self.contact().is_ok() => {
                 told(self.call(call)?)
             }
@@ -322,7 +324,7 @@ impl Store {
         }
     }
 
-    /// Asks a server for its table.
+    /// Asks a server for its routing table, which lists the members, the keyspaces and the owners of all keys.
     #[doc(hidden)]
     pub fn table(&mut self, of: Target) -> Result<Table, Error> {
         let reply = self.ask(of, ClientRequest::Table { known: Epoch(0) })?;
@@ -341,9 +343,16 @@ impl Store {
     pub fn item(&self, key: impl AsRef<[u8]>, quorum: u8) -> Item {
         let StoreOptions { strict, ttl_ms, .. } = self.options;
         let key = Key::copy_from_slice(key.as_ref());
-        // No keyspace has this many copies. A higher number would make a put a command.
+        // Cap the quorum, because on the wire the value above `QUORUM_MAX` marks a put as a command. No keyspace has
+        // that many copies, so no valid quorum is changed.
         let quorum = quorum.min(v1::QUORUM_MAX);
         Item { quorum, strict, ttl_ms, ..Item::new(&self.options.keyspace, key) }
+    }
+
+    /// Sends later calls to another keyspace. Returns the name of the previous keyspace.
+    #[doc(hidden)]
+    pub fn switch_keyspace(&mut self, name: String) -> String {
+        std::mem::replace(&mut self.options.keyspace, name)
     }
 
     /// Runs `work` with a timeout of `ms` milliseconds for each call, instead of the configured one.
@@ -365,13 +374,33 @@ impl Store {
         done
     }
 
+    /// Runs `work` with puts that lose against every other write of their key. It is only for `lww` keyspaces.
+    #[doc(hidden)]
+    pub fn yielding<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+        self.client.yield_puts(true);
+        let done = work(self);
+        self.client.yield_puts(false);
+        done
+    }
+
+    /// Runs `work` with liveness probes off, so that a request waits for a silent server until its timeout. That is for
+    /// slow links, where the reply to a probe would queue behind a large request.
+    #[doc(hidden)]
+    pub fn patiently<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+        self.client.be_patient(true);
+        let done = work(self);
+        self.client.be_patient(false);
+        done
+    }
+
     /// The options that the store was opened with.
     #[must_use]
     pub fn options(&self) -> &StoreOptions {
         &self.options
     }
 
-    /// Whether one of the seeds may be a manager: not all have turned out to be nodes.
+    /// Whether one of the seed addresses may be a manager. It is false once all of them have turned out to be storage
+    /// nodes.
     #[doc(hidden)]
     pub fn has_manager(&self) -> bool {
         self.client.has_manager()
@@ -435,7 +464,7 @@ impl Store {
         Ok(self.done.pop_front())
     }
 
-    /// Whether a server has been reached, and each so far has had this capability of
+    /// Whether at least one server has been reached, and all servers so far have this capability bit of
     /// [`hello`](gtstore_protocol::wire::hello).
     #[doc(hidden)]
     pub fn servers_have(&self, capability: u64) -> bool {
@@ -448,7 +477,7 @@ impl Store {
         self.net.waker()
     }
 
-    /// Makes every wait fail while `flag` is set, as a signal handler does it. Calls in flight are not taken back.
+    /// Makes every wait fail while `flag` is set, for example by a signal handler. Calls in flight are not cancelled.
     #[doc(hidden)]
     pub fn interrupt_on(&mut self, flag: Arc<AtomicBool>) {
         self.interrupt = Some(flag);
@@ -465,7 +494,7 @@ impl Store {
         self.many_within(IN_FLIGHT, things, call_of, result_of)
     }
 
-    /// Does [`many`](Self::many) with another number of calls in flight.
+    /// Like [`many`](Self::many), with at most `calls_max` calls in flight.
     #[doc(hidden)]
     pub fn many_within<T, R>(
         &mut self,
@@ -478,7 +507,8 @@ impl Store {
         let mut waiting: BTreeMap<CallId, (usize, usize)> = BTreeMap::new();
         let mut bytes = 0;
         let mut things = things.into_iter().fuse();
-        // Outcomes of calls that the caller submitted before. In `done` they would keep the loop from blocking.
+        // This collects the outcomes of calls that the caller submitted before this batch. They must be taken out of
+        // `done`, because the event loop does not block while `done` has entries.
         let mut others = VecDeque::new();
         loop {
             if waiting.len() < calls_max
@@ -526,7 +556,8 @@ impl Store {
         let due = due.into_iter().chain(self.interrupt.as_ref().map(|_| INTERRUPT_POLL)).min();
         // Do not block if a call has already finished without being sent.
         self.hear(if self.done.is_empty() { due } else { Some(Duration::ZERO) })?;
-        // After a pause, deadlines have passed while replies wait in the sockets. Read the replies first.
+        // If this process was paused, deadlines have passed while the replies wait in the sockets. Read the replies
+        // first, so that their calls do not time out.
         while self.is_due() {
             self.hear(Some(Duration::ZERO))?;
             if !self.net.has_unread() {
@@ -539,8 +570,8 @@ impl Store {
         Ok(())
     }
 
-    /// Starts the submitted calls. After a renewal they wait until the earlier calls have ended, so that the
-    /// connections are replaced while they carry none.
+    /// Starts the submitted calls. After a certificate renewal they wait until the earlier calls have ended, so that
+    /// the connections can be replaced while they are idle.
     fn start_calls(&mut self) {
         if self.submitted.is_empty() {
             return;

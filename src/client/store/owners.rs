@@ -7,9 +7,10 @@ use crate::{Error, KeyspaceInfo, NodeId, SectorId, Target};
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Owners {
-    /// The key's sector.
+    /// The key's sector: the slice of the hash space that the key falls in.
     pub sector: SectorId,
-    /// The nodes with a whole copy of that sector, up or not, in order of preference. Empty until the cluster serves.
+    /// The nodes with a complete copy of the key's sector, up or not, in order of preference. It is empty while a new
+    /// cluster has too few members to assign owners.
     pub nodes: Vec<NodeId>,
 }
 

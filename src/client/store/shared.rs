@@ -33,9 +33,10 @@ struct Pool {
 
 #[derive(Debug)]
 struct Idle {
-    /// The last one is used first, so that few connections serve a light load.
+    /// The idle stores. The one returned last is reused first, so that few connections serve a light load.
     stores: Vec<Store>,
-    /// The highest stamp that any store has given or seen. Two writes of one millisecond could otherwise swap places.
+    /// The highest write timestamp that any store of the pool has issued or seen. Without it, two writes through
+    /// different stores in the same millisecond could be ordered wrongly.
     latest: Stamp,
 }
 
@@ -64,7 +65,8 @@ impl SharedStore {
         Store::open_with(options, credentials).map(Self::around)
     }
 
-    /// Lends `work` a store, for any of its methods. Calls that it submits and does not collect are given up.
+    /// Runs `work` with a store from the pool, so that it can use any method of [`Store`]. Calls that it submits and
+    /// does not collect are abandoned.
     ///
     /// # Errors
     /// The error of `work`, or that of [`Store::open`] if all stores are in use and no further one can be made.

@@ -1,4 +1,4 @@
-//! The methods of [`Store`] for strong keyspaces: conditional writes, counters and lifetimes.
+//! The methods of [`Store`] for strong keyspaces: conditional writes, counters and TTLs.
 
 use super::{Store, entry};
 use crate::{
@@ -13,7 +13,7 @@ impl Store {
     /// Short for [`create_keyspace`](Self::create_keyspace) with [`KeyspaceSettings::strong`].
     ///
     /// # Errors
-    /// As there. The durability cannot be [`Durability::Memory`].
+    /// As for [`create_keyspace`](Self::create_keyspace). The durability cannot be [`Durability::Memory`].
     pub fn create_strong_keyspace(&mut self, name: &str, n: u8, durability: Durability) -> Result<(), Error> {
         self.create_keyspace(name, KeyspaceSettings::strong(n, durability)).map(drop)
     }
@@ -47,7 +47,8 @@ impl Store {
         self.change(key, Condition::Absent, Action::Put(value.into_value()))
     }
 
-    /// Writes a value if the key has this [version](Entry::version). Returns the new one, or `None` if it has another.
+    /// Writes a value if the key has this [version](Entry::version). Returns the new version, or `None` if the key has
+    /// another version.
     ///
     /// # Errors
     /// As for [`execute`](Self::execute).
@@ -63,7 +64,7 @@ impl Store {
     /// Writes `new` if the key's value is `old`. Returns the new version, or `None` if the value differs or is missing.
     ///
     /// # Errors
-    /// As for [`execute`](Self::execute). The two values together must fit the limit of one.
+    /// As for [`execute`](Self::execute). `old` and `new` together must fit within the size limit of one value.
     pub fn compare_and_swap(
         &mut self,
         key: impl AsRef<[u8]>,
@@ -100,7 +101,7 @@ impl Store {
         Ok(applied(effect)?.number.unsigned_abs())
     }
 
-    /// The remaining lifetime of a value, or `None` if the key does not exist.
+    /// The remaining TTL of a value, or `None` if the key does not exist.
     ///
     /// # Errors
     /// As for [`get`](Self::get), and [`ErrorKind::Usage`] in an eventual keyspace.
@@ -110,7 +111,8 @@ impl Store {
         Ok((effect.status == Status::Applied).then(|| left.map_or(Lifetime::Unlimited, Lifetime::Left)))
     }
 
-    /// Ends a value after this time, counted from now. Its version stays. Returns whether the key exists.
+    /// Makes a value expire after this time, counted from now. Its version does not change. Returns whether the key
+    /// exists.
     ///
     /// # Errors
     /// As for [`execute`](Self::execute).
@@ -119,7 +121,7 @@ impl Store {
         Ok(self.change(key, Condition::Always, Action::Expire(ttl_ms))?.is_some())
     }
 
-    /// Removes a value's lifetime. Its version stays. Returns whether the key exists.
+    /// Removes a value's TTL. Its version does not change. Returns whether the key exists.
     ///
     /// # Errors
     /// As for [`execute`](Self::execute).

@@ -56,7 +56,8 @@ impl Store {
     /// Runs a closure that reads and writes keys, and commits its writes if nothing that it read has changed.
     /// Otherwise the closure is run again, so it should have no other effects.
     ///
-    /// A run may see values of different instants. Its result is then discarded, also if that is an error.
+    /// One attempt of the closure may see values from different instants. Its result is then discarded, even if it is
+    /// an error.
     ///
     /// ```no_run
     /// # fn main() -> Result<(), gtstore::client::Error> {
@@ -86,7 +87,7 @@ impl Store {
             if transaction == Transaction::new() || self.commit(transaction)?.succeeded {
                 return result;
             }
-            // A random pause, so that rivals do not meet again.
+            // Pause for a random time, so that competing transactions do not conflict again.
             let chance = random::id().unwrap_or_default() as u64;
             std::thread::sleep(Duration::from_micros(chance % (pause_ms * 1000)));
             pause_ms = longest_ms.min(2 * pause_ms);
@@ -95,7 +96,7 @@ impl Store {
         Err(Error::new(ErrorKind::Conflict, text).into())
     }
 
-    /// Runs a transaction up to its commit. It holds its keys, through every restart, until
+    /// Prepares a transaction: runs it without committing. It keeps its keys locked, even across restarts, until
     /// [`commit_prepared`](Self::commit_prepared) or [`abort_prepared`](Self::abort_prepared) is called with its id.
     ///
     /// # Errors
@@ -104,7 +105,7 @@ impl Store {
         self.transaction_call(TransactionCall::Prepare(transaction))?.results()
     }
 
-    /// Commits a prepared transaction. It may be repeated.
+    /// Commits a prepared transaction. The call is safe to repeat.
     ///
     /// # Errors
     /// [`ErrorKind::Conflict`] if it was aborted. [`ErrorKind::Refused`] if there is no such transaction, or it was
@@ -113,7 +114,7 @@ impl Store {
         self.transaction_call(TransactionCall::Commit(id)).map_err(Error::of_decision)?.confirms(true)
     }
 
-    /// Aborts a prepared transaction. It may be repeated.
+    /// Aborts a prepared transaction. The call is safe to repeat.
     ///
     /// # Errors
     /// As for [`commit_prepared`](Self::commit_prepared), with a conflict if it was committed.
@@ -135,7 +136,7 @@ impl Store {
     #[doc(hidden)]
     pub fn transaction_call(&mut self, call: TransactionCall) -> Result<TransactionReply, Error> {
         let call = call.call(&self.options.keyspace)?;
-        // Shares the encoded bytes, which are decoded only for an error's text.
+        // The clone shares the encoded bytes. They are decoded only if an error's text needs the keyspace names.
         let sent = if let Call::Put { value, .. } = &call { value.clone() } else { Bytes::new() };
         let decoded = || match TransactionCall::decode(sent) {
             Ok(TransactionCall::Run(transaction) | TransactionCall::Prepare(transaction)) => {
@@ -147,7 +148,7 @@ impl Store {
     }
 }
 
-/// The reads and writes of one run of [`Store::transact`]. Writes stay here until the closure has returned.
+/// The reads and writes of one attempt of [`Store::transact`]. Writes are buffered here until the closure has returned.
 #[derive(Debug)]
 pub struct Draft<'a> {
     store: &'a mut Store,
@@ -164,7 +165,8 @@ struct Known {
 }
 
 impl Draft<'_> {
-    /// Reads a key, as this run has read or written it before, or else from the cluster.
+    /// Reads a key. If this attempt has already read or written the key, returns that value; otherwise asks the
+    /// cluster.
     ///
     /// # Errors
     /// As for [`Store::get`].
@@ -192,7 +194,7 @@ impl Draft<'_> {
         self.write(key, None);
     }
 
-    /// Takes the keys of further calls from this strong keyspace. Each run begins in the store's.
+    /// Makes further calls use this strong keyspace. Each attempt begins in the store's keyspace.
     pub fn use_keyspace(&mut self, keyspace: &str) -> &mut Self {
         keyspace.clone_into(&mut self.keyspace);
         self

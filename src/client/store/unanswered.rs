@@ -1,7 +1,7 @@
-//! Finds out whether an attempt of a change has had no reply.
+//! Finds out whether any attempt at an administrative change was sent and never answered.
 //!
-//! The client repeats a change at the next manager. That one may refuse it because the first has made it, so a refusal
-//! alone does not show that nothing was done.
+//! The client retries a change at the next manager. That manager may refuse the change because the first one has
+//! already made it, so a refusal alone does not show that nothing was done.
 
 use super::Store;
 use crate::{Input, Output};

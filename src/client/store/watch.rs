@@ -6,7 +6,7 @@ use gtstore_net::sockets::{Net, NetEvent};
 use gtstore_net::watch_conn::WatchConn;
 use gtstore_net::{clock, random};
 use gtstore_protocol::client::Intent;
-use gtstore_protocol::client::watcher::{Input, Link, Output, WatchId, Watcher};
+use gtstore_protocol::client::watcher::{Input, Link, Manner, Output, WatchId, Watcher};
 use gtstore_protocol::limits::CLIENT_HOP_MS;
 use gtstore_protocol::limits::cli::INTERRUPT_POLL;
 use gtstore_protocol::limits::watch::WATCH_WAIT_MS;
@@ -25,7 +25,8 @@ use std::time::Duration;
 pub struct Watch {
     watches: Watches,
     events: VecDeque<WatchEvent>,
-    /// The position behind `events`, and the one behind those that have been returned.
+    /// Two positions from which the watch could resume. The first is after all buffered `events`, and the second is
+    /// after the events that the caller has already been given.
     positions: [Option<WatchPosition>; 2],
     is_listing: bool,
     has_failed: bool,
@@ -35,24 +36,25 @@ pub struct Watch {
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Watches {
-    /// It finds the nodes.
+    /// A store that is used only to find the addresses of nodes.
     store: Store,
     watcher: Watcher,
     net: Net,
     conn: WatchConn,
     last_id: WatchId,
     batches: VecDeque<(WatchId, Result<Batch, Error>)>,
-    /// A node has refused the login.
+    /// The error, if a node has refused the login.
     denial: Option<String>,
-    /// Until when a new connection's first batch is awaited, however short the caller's wait is. A handshake that
-    /// advanced by one step in each of some rare calls would time out again and again.
+    /// Until this time, the watch waits for a new connection's first batch even if the caller asked for a shorter wait.
+    /// Otherwise a caller that polls rarely and briefly would advance the handshake by only one step per call, and the
+    /// handshake would keep timing out.
     opening_until: Option<Instant>,
 }
 
 /// # Watching keys
 impl Store {
-    /// Reports the latest state of some keys of this store's keyspace whenever they change, at least once. States in
-    /// between may be skipped. It has its own connection, and goes on at another node if that fails.
+    /// Watches keys of this store's keyspace. Whenever one changes, its latest state is reported at least once;
+    /// intermediate states may be skipped. The watch has its own connection, and moves to another node if that fails.
     ///
     /// ```no_run
     /// use gtstore::client::{Store, WatchEvent, WatchFrom, Watched};
@@ -125,14 +127,16 @@ impl Watch {
         }
     }
 
-    /// Where a later watch can go on, and miss nothing that has not been returned yet. Between a reset and its sync
-    /// there is none, since only this process knows which keys have come: keep the one from before.
+    /// The position from which a later watch can resume without missing any event that has not been returned yet. It is
+    /// `None` between a `Reset` and its `Synced`, since only this process knows which keys have been listed: keep the
+    /// previous position then.
     #[must_use]
     pub fn position(&self) -> Option<&WatchPosition> {
         self.positions[1].as_ref()
     }
 
-    /// Why no events can come at the moment, if the watch is looking for a node.
+    /// The reason why events may be delayed at the moment: the watch is looking for a node, or its node is cut off from
+    /// the cluster. `None` if all is well.
     #[must_use]
     pub fn trouble(&self) -> Option<&str> {
         self.watches.trouble()
@@ -148,6 +152,14 @@ impl Iterator for Watch {
 }
 
 impl Watches {
+    /// Applies the options that a mirror needs, which is the process that keeps a standby copy of a keyspace. Call it
+    /// before the first watch begins.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn in_manner(self, manner: Manner) -> Self {
+        Self { watcher: self.watcher.in_manner(manner), ..self }
+    }
+
     /// Begins a watch in the store's keyspace.
     #[doc(hidden)]
     pub fn begin(&mut self, keys: Watched, from: WatchFrom) -> Result<WatchId, Error> {
@@ -161,7 +173,8 @@ impl Watches {
         Ok(self.last_id)
     }
 
-    /// The next batch of any watch, or `None` at `until`. That watch's next batch is asked for at once.
+    /// The next batch of any watch, or `None` if none arrives by `until`. That watch's following batch is requested at
+    /// once.
     #[doc(hidden)]
     pub fn next_batch(&mut self, until: Instant) -> Result<Option<(WatchId, Batch)>, Error> {
         while self.batches.is_empty() {
@@ -201,7 +214,8 @@ impl Watches {
             self.conn.renewal().into_iter().for_each(|closed| self.tell(closed));
         }
         events.into_iter().for_each(|event| self.hear(event));
-        // After a pause, deadlines have passed while replies wait in the socket.
+        // Tick only once the socket is drained: after a pause of the process, deadlines have passed although the
+        // replies are there.
         if !self.net.has_unread() {
             self.tell(Input::Tick);
         }
@@ -238,7 +252,8 @@ impl Watches {
         }
     }
 
-    /// The seeds that may be nodes come first: behind a port mapping, only they can be reached.
+    /// The addresses to try for a watch. Seeds that may be nodes come first: behind a port mapping, only they can be
+    /// reached.
     fn locate(&mut self) -> Vec<String> {
         let contacts = self.store.contact().map(|contacts| contacts.nodes).unwrap_or_default();
         let seeds = self.store.options.addrs.iter().filter(|addr| !self.store.client.is_manager(addr));

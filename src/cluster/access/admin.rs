@@ -29,14 +29,14 @@ pub enum AccessRequest {
     /// Who is logged in on this connection.
     WhoAmI,
     /// How this server guards its ports.
-    Posture,
-    /// Its posture, and what is wrong with its certificate.
+    SecurityStatus,
+    /// This server's security status, and what is wrong with its certificate.
     Report,
     /// Who reads or writes keys here without a login or without TLS.
     Clients,
-    /// Search this server's audit. Since level 10.
+    /// Search this server's audit log. Available from the cluster's feature level 10 on.
     Audit(Search),
-    /// Which list each node holds.
+    /// Which version of the access list each node holds.
     Standing,
     /// List the users.
     Users,
@@ -46,17 +46,19 @@ pub enum AccessRequest {
     Logins,
     /// Change the password with which this connection has logged in.
     OwnPassword(PasswordHash),
-    /// Change the list.
+    /// Change the access list.
     Change(Change),
     /// List or change the records about certificates.
     Certs(CertsRequest),
-    /// The managers, as this one sees them.
+    /// The group of managers, as the answering manager sees it.
     Managers,
-    /// Make the managers at these addresses the group. It is repeated until the reply shows them, and is settled.
+    /// Make the managers at these addresses the group. The client repeats this until the reply shows that group as
+    /// settled.
     SetManagers(Vec<String>),
 }
 
-/// An administrator's change of the list. Except for a drop or a revocation, a repeat is answered like the first time.
+/// An administrator's change of the access list. A repeated change gets the same answer as the first, unless it drops a
+/// user or revokes a token.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Change {
     /// Add a user.
@@ -68,19 +70,19 @@ pub enum Change {
     /// Add a token.
     AddToken {
         digest: Digest,
-        /// Its user's name.
+        /// The name of the token's user.
         user: String,
         note: String,
-        /// How long it lasts by the manager's clock; `None` if it never ends.
+        /// The token's TTL by the manager's clock; `None` if it never expires.
         lifetime_ms: Option<u64>,
     },
     /// Remove the token with this id.
     RevokeToken(String),
-    /// Close the cluster.
+    /// Make the cluster secure: clients need a login, and servers a certificate.
     Close {
         /// Clients may log in without TLS.
         allows_plain: bool,
-        /// Close it even if that locks nodes out.
+        /// Do so even if that locks nodes out.
         is_forced: bool,
     },
     /// Let plain and anonymous connections in again.
@@ -103,9 +105,9 @@ pub struct UserEdit {
 /// The reply to an [`AccessRequest`]. A variant with the name of a request answers that request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AccessReply {
-    /// To `WhoAmI`.
+    /// The reply to `WhoAmI`.
     You(CallerInfo),
-    Posture(Posture),
+    SecurityStatus(SecurityStatus),
     Report(Report),
     Clients(Vec<Unready>),
     Audit(Found),
@@ -117,14 +119,14 @@ pub enum AccessReply {
     Changed(Version),
     /// The request was not carried out.
     Refused(Refusal),
-    /// To `Certs`, once this version of the list, which has the records, is durable.
+    /// The reply to `Certs`. It is sent once `version` of the access list, which has the records, is durable.
     Certs {
         reply: CertsReply,
         version: Version,
     },
-    /// To [`CertsRequest::Reach`].
+    /// The reply to [`CertsRequest::Reach`].
     Reach(Reach),
-    /// Also to `SetManagers`.
+    /// The reply to `Managers` and to `SetManagers`.
     Managers(GroupView),
 }
 
@@ -138,69 +140,69 @@ pub struct Logins {
 /// How other machines reach the manager.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Reach {
-    /// They do not: it listens on loopback.
+    /// Other machines cannot reach the manager: it listens on loopback.
     Loopback,
-    /// It listens on all addresses, and has not been told its name.
+    /// The manager listens on all addresses, and has not been given its host name.
     Unnamed,
-    /// At this `HOST:PORT`.
+    /// The manager is reached at this `HOST:PORT`.
     At(String),
 }
 
 /// Why a request was not carried out.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Refusal {
-    /// It is wrong in every cluster.
+    /// The request would be wrong in every cluster.
     Invalid(String),
-    /// It names a user or token that does not exist.
+    /// The request names a user or token that does not exist.
     Missing(String),
-    /// It conflicts with the list or with the cluster's state.
+    /// The request conflicts with the access list or with the cluster's state.
     Conflict(String),
-    /// It can succeed if it is repeated in a moment.
+    /// The request can succeed if it is repeated in a moment.
     NotYet(String),
-    /// The server cannot do it.
+    /// The server cannot carry the request out.
     Failed(String),
 }
 
 /// Who has sent a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CallerInfo {
-    /// Its user; `None` for an anonymous client or a server.
+    /// The sender's user; `None` for an anonymous client or a server.
     pub user: Option<UserInfo>,
-    /// `password`, `token`, `certificate` or `nothing`.
+    /// How the sender has logged in: `password`, `token`, `certificate` or `nothing`.
     pub proved_by: String,
     pub is_encrypted: bool,
 }
 
 /// How one server guards its ports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Posture {
+pub struct SecurityStatus {
     pub mode: Mode,
-    /// It lets anonymous clients in beyond loopback, and `--open` does not say that this is meant.
+    /// The server lets anonymous clients in beyond loopback, and was not started with `--open`.
     pub is_exposed: bool,
-    /// It has served an anonymous client lately.
+    /// The server has served an anonymous client lately.
     pub saw_anonymous: bool,
-    /// It has served a client without TLS lately.
+    /// The server has served a client without TLS lately.
     pub saw_plain: bool,
-    /// When its certificate ends, if it has one.
+    /// When the server's certificate expires, if it has one.
     pub expiry: Option<Expiry>,
 }
 
-/// What a server reports for `health`. [`Posture`] cannot grow, since released programs read it.
+/// What a server reports for `health`. [`SecurityStatus`] cannot grow, since released programs read it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Report {
-    /// How it guards its ports.
-    pub posture: Posture,
-    /// The certificate in its chain that needs attention first.
+    /// How the server guards its ports.
+    pub security: SecurityStatus,
+    /// The certificate in the server's chain that needs attention first.
     pub concern: Option<Concern>,
-    /// Why its certificate is not replaced although it should be.
+    /// Why the renewal of the server's certificate is failing, if it is.
     pub renewal_failure: Option<String>,
-    /// The nodes that keep dialing it with a revoked certificate.
+    /// The nodes that keep dialing the server with a revoked certificate.
     pub revoked: Vec<NodeId>,
     /// The nodes that are named by their certificates. The manager adds those that are named by their hosts.
     pub names: Vec<NodeName>,
 }
 
-/// The manager's view of the list's distribution.
+/// The manager's view of which version of the access list each node holds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Standing {
     pub mode: Mode,
@@ -208,18 +210,18 @@ pub struct Standing {
     pub version: Version,
     /// The keyspaces whose reads and writes are audited.
     pub audited: Vec<String>,
-    /// Every member.
+    /// Every member, and the state of its connection to the manager.
     pub nodes: Vec<(NodeId, Link)>,
 }
 
 /// A node's connection to the manager.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Link {
-    /// It has none.
+    /// The node is not connected.
     Away,
-    /// It has shown no certificate, so it is not sent the list.
+    /// The node has shown no certificate, so it is not sent the access list.
     Plain,
-    /// It has shown a member's certificate. The version is that of the list on its disk.
+    /// The node has shown a member's certificate. The version is that of the access list on its disk.
     Certified(Option<Version>),
 }
 
@@ -227,9 +229,9 @@ pub enum Link {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UserInfo {
     pub name: String,
-    /// What it may do.
+    /// What the user may do.
     pub rights: Rights,
-    /// How much it may ask.
+    /// The user's rate limits.
     pub limits: Limits,
     pub has_password: bool,
 }
@@ -237,13 +239,13 @@ pub struct UserInfo {
 /// A token, without its digest.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TokenInfo {
-    /// Its public name.
+    /// The token's public name.
     pub id: String,
-    /// Its user's name.
+    /// The name of the token's user.
     pub user: String,
     pub note: String,
     pub created: WallMs,
-    /// When it ends; `None` if it never does.
+    /// When the token expires; `None` if it never does.
     pub expires: Option<WallMs>,
 }
 
@@ -254,8 +256,8 @@ type Keyspaces = List<KEYSPACES_MAX, Max<KEYSPACE_NAME_BYTES_MAX>>;
 
 enums! {
     AccessRequest, "access request" {
-        1 => WhoAmI, 2 => Posture, 3 => Standing, 4 => Users, 5 => Tokens, 6 => OwnPassword(hash), 7 => Change(change),
-        8 => Certs(request), 9 => Clients, 10 => Report, 11 => Logins, 12 => Managers,
+        1 => WhoAmI, 2 => SecurityStatus, 3 => Standing, 4 => Users, 5 => Tokens, 6 => OwnPassword(hash),
+        7 => Change(change), 8 => Certs(request), 9 => Clients, 10 => Report, 11 => Logins, 12 => Managers,
         13 => SetManagers(addrs: List<MANAGERS_MAX, Max<ADDR_BYTES_MAX>>), 14 => Audit(search),
     }
     Change, "access change" {
@@ -270,7 +272,7 @@ enums! {
     }
     AccessReply, "access reply" {
         1 => You(caller),
-        2 => Posture(posture),
+        2 => SecurityStatus(security),
         3 => Standing(standing),
         4 => Users(users: List<USERS_MAX>),
         5 => Tokens(tokens: List<TOKENS_MAX>),
@@ -300,21 +302,22 @@ structs! {
     }
     Logins { users: List<USERS_MAX>, tokens: List<TOKENS_MAX> }
     CallerInfo { user, proved_by: Name, is_encrypted }
-    Posture { mode, is_exposed, saw_anonymous, saw_plain, expiry }
-    Report { posture, concern, renewal_failure: Optional<Text>, revoked: List<MEMBERS_MAX>, names: List<MEMBERS_MAX> }
+    SecurityStatus { mode, is_exposed, saw_anonymous, saw_plain, expiry }
+    Report { security, concern, renewal_failure: Optional<Text>, revoked: List<MEMBERS_MAX>, names: List<MEMBERS_MAX> }
     Standing { mode, version, audited: Keyspaces, nodes: List<MEMBERS_MAX> }
     UserInfo { name: Name, rights, limits, has_password }
     TokenInfo { id: Name, user: Name, note: Note, created, expires: NoneIsZero }
 }
 
 impl AccessRequest {
-    /// Whether its answer needs the state of the manager's `--tls`. That is read from files, and `Reach` is polled.
+    /// Whether the answer needs the contents of the manager's `--tls` directory. Those are read from files, so `Reach`,
+    /// which clients poll, goes without them.
     #[must_use]
     pub fn needs_issuer(&self) -> bool {
         matches!(self, Self::Certs(request) if *request != CertsRequest::Reach)
     }
 
-    /// The message that carries it.
+    /// The client message that carries this request.
     #[must_use]
     pub fn message(&self) -> ClientRequest {
         v1::access_request(encode(self))
@@ -330,7 +333,7 @@ impl AccessRequest {
 }
 
 impl AccessReply {
-    /// The message that carries it.
+    /// The client message that carries this reply.
     #[must_use]
     pub fn message(&self) -> ClientReply {
         v1::access_reply(encode(self))
@@ -344,7 +347,7 @@ impl AccessReply {
 }
 
 impl Refusal {
-    /// Why, and what to do.
+    /// The reason for the refusal, and what the user can do.
     #[must_use]
     pub fn text(&self) -> &str {
         let (Self::Invalid(text)

@@ -1,6 +1,6 @@
 //! A request about access as it reaches a manager or a node, and the replies that both give alike.
 
-use super::admin::{AccessReply, AccessRequest, CallerInfo, Posture, Refusal, Report};
+use super::admin::{AccessReply, AccessRequest, CallerInfo, Refusal, Report, SecurityStatus};
 use super::caller::Requester;
 use super::certs::{Concern, Expiry, Issuer};
 use super::lately::Unready;
@@ -11,23 +11,24 @@ use gtstore_protocol::types::{ConnId, NodeId, RequestId};
 use gtstore_protocol::wire::codec::DecodeError;
 use std::sync::Arc;
 
-/// A request whose right the door has checked, and what the door knows about it.
+/// A request about access whose sender's right has been checked, with the server's facts that may be needed to answer
+/// it.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Asked {
     pub conn: ConnId,
     pub id: RequestId,
     pub request: Result<AccessRequest, DecodeError>,
-    /// `None` on a server without `--tls`.
+    /// Who has sent the request; `None` on a server without `--tls`.
     pub caller: Option<Requester>,
     /// The certificate that the client has shown.
     pub shown: Option<Arc<Certificate>>,
     /// Whether the server has lately served anonymous clients.
     pub saw_anonymous: bool,
-    /// Whether it has lately served clients without TLS.
+    /// Whether the server has lately served clients without TLS.
     pub saw_plain: bool,
-    /// Gathered only if they are asked for.
+    /// The clients without a login or without TLS. Empty unless the request asks for them.
     pub clients: Vec<Unready>,
-    /// Gathered only for a request about certificates.
+    /// The contents of the manager's `--tls` directory. Read only for a request about certificates.
     pub issuer: Option<Issuer>,
     pub expiry: Option<Expiry>,
     pub concern: Option<Concern>,
@@ -37,7 +38,7 @@ pub struct Asked {
 }
 
 impl Asked {
-    /// A request with nothing of what only the client's own server knows.
+    /// A request without the facts that only the server at which the client is connected knows.
     #[must_use]
     pub fn bare(conn: ConnId, id: RequestId, request: AccessRequest, caller: Option<Requester>) -> Self {
         Self {
@@ -58,7 +59,7 @@ impl Asked {
     }
 
     /// The reply, if this is a request that every server answers.
-    pub(crate) fn common(
+    pub fn common(
         &self,
         mode: Mode,
         is_exposed: bool,
@@ -66,18 +67,18 @@ impl Asked {
     ) -> Result<AccessReply, &AccessRequest> {
         let Self { saw_anonymous, saw_plain, expiry, .. } = *self;
         let caller = self.caller.as_ref();
-        let posture = Posture { mode, is_exposed, saw_anonymous, saw_plain, expiry };
+        let security = SecurityStatus { mode, is_exposed, saw_anonymous, saw_plain, expiry };
         match &self.request {
             Ok(AccessRequest::WhoAmI) => Ok(AccessReply::You(CallerInfo {
                 user: caller.and_then(|caller| caller.principal.user()).map(|user| user.as_ref().into()),
                 proved_by: caller.map_or("nothing", |caller| caller.proved_by).to_owned(),
                 is_encrypted: caller.is_some_and(|caller| caller.line.is_encrypted),
             })),
-            Ok(AccessRequest::Posture) => Ok(AccessReply::Posture(posture)),
+            Ok(AccessRequest::SecurityStatus) => Ok(AccessReply::SecurityStatus(security)),
             Ok(AccessRequest::Report) => {
                 let (concern, renewal_failure) = (self.concern.clone(), self.renewal_failure.clone());
                 Ok(AccessReply::Report(Report {
-                    posture,
+                    security,
                     concern,
                     renewal_failure,
                     revoked: self.revoked.clone(),

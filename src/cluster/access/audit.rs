@@ -15,7 +15,7 @@ pub use gtstore_protocol::wire::operator::Trail;
 /// One event for the audit.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Entry {
-    /// Where it is written.
+    /// The audit trail to which the entry is written.
     pub trail: Trail,
     pub action: &'static str,
     /// Who asked, if that is known.
@@ -23,7 +23,7 @@ pub struct Entry {
     pub from: Option<SocketAddr>,
     protocol: Option<&'static str>,
     pub detail: String,
-    /// The number of events that it stands for.
+    /// The number of events that this entry stands for.
     count: u64,
 }
 
@@ -90,7 +90,7 @@ impl Entry {
         Self { detail: clipped(text.to_string()), ..self }
     }
 
-    /// Its line, with the line feed. Every line has all fields; those that are not known are `null`.
+    /// The entry as a line of JSON, with the line feed. Every line has all fields; unknown ones are `null`.
     #[must_use]
     pub fn line(&self, time: WallMs) -> String {
         let fields: [(&str, Value); 7] = [
@@ -112,9 +112,10 @@ fn clipped(mut text: String) -> String {
     text
 }
 
-/// Thins out the refusals of one period. The first of a kind is written at once, and its repeats are counted.
+/// Limits the refusals that are written to the audit log in one period. The first of a kind is written at once, and its
+/// repeats are only counted.
 ///
-/// Each action has its own allowance, so that a flood of wrong passwords hides no refused member.
+/// Each action has its own allowance, so that a flood of wrong passwords cannot hide that a node was refused.
 #[derive(Debug, Default)]
 pub struct Repeats {
     actions: BTreeMap<&'static str, Seen>,
@@ -123,9 +124,9 @@ pub struct Repeats {
 /// The refusals of one action.
 #[derive(Debug, Default)]
 struct Seen {
-    /// By user, host and reason: the last repeat, with the count of all.
+    /// For each user, host and reason: the latest repeat, whose `count` is the number of repeats.
     kinds: BTreeMap<(Option<String>, Option<IpAddr>, String), Option<Entry>>,
-    /// Refusals of further kinds, beyond the allowance.
+    /// The number of refusals of further kinds, beyond the allowance.
     others: u64,
 }
 

@@ -1,4 +1,4 @@
-//! The one guard of all three protocols: a [`Caller`] is asked whether it meets a request's [`Need`]s.
+//! The rights check of all three protocols: a [`Caller`] is asked whether it meets a request's [`Need`]s.
 //!
 //! The answer depends on the access list alone, never on the keys that exist. A caller does not change: when the list
 //! does, [`Gate`](super::gate::Gate) makes a new one.
@@ -19,7 +19,7 @@ use std::fmt::{self, Display};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// How the user of a request is proved that another server has passed on.
+/// The value of `proved_by` for the user of a request that another server has relayed.
 const RELAYED: &str = "relay";
 
 /// Who is at the other end of a connection.
@@ -54,14 +54,14 @@ pub enum Refusal {
     Lacks { user: String, need: String },
 }
 
-/// Where all callers of a server report to.
+/// The state that all callers of a server share: the audit's sink, and notes about insecure clients.
 #[derive(Debug)]
 pub(super) struct Reports {
     pub(super) audit: fn(Entry),
-    /// A request was served without a login, and one without TLS, since these were last cleared.
+    /// Whether a request was served without a login since this was last cleared. `has_plain` is for one without TLS.
     pub(super) has_anonymous: AtomicBool,
     pub(super) has_plain: AtomicBool,
-    /// Who has read or written keys in one of these ways since then.
+    /// The clients that have read or written keys without a login or without TLS since this was last cleared.
     pub(super) sources: Mutex<BTreeSet<Source>>,
 }
 
@@ -74,9 +74,9 @@ impl Reports {
 /// How a client is connected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Line {
-    /// Its address.
+    /// The client's address.
     pub peer: SocketAddr,
-    /// `native`, `http` or `redis`.
+    /// The client's protocol: `native`, `http` or `redis`.
     pub protocol: &'static str,
     pub is_encrypted: bool,
 }
@@ -87,12 +87,12 @@ pub struct Caller {
     pub(super) proved_by: &'static str,
     pub(super) line: Line,
     pub(super) list: Arc<AccessList>,
-    /// Shared by all connections of a user that has limits.
+    /// The rate limiter, if the user has limits. All connections of the user share it.
     pub(super) meter: Option<Arc<Mutex<Meter>>>,
     pub(super) reports: Arc<Reports>,
-    /// It has read or written keys without a login or without TLS.
+    /// Whether this caller has read or written keys without a login or without TLS.
     pub(super) has_used_keys: AtomicBool,
-    /// One of its polls for the names of keys has been noted.
+    /// Whether one of this caller's polls for the names of keys has been audited.
     pub(super) has_observed: AtomicBool,
 }
 
@@ -100,7 +100,7 @@ pub struct Caller {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Requester {
     pub principal: Principal,
-    /// `password`, `token`, `certificate` or `nothing`.
+    /// How the sender has logged in: `password`, `token`, `certificate` or `nothing`.
     pub proved_by: &'static str,
     pub line: Line,
 }
@@ -124,9 +124,9 @@ impl Caller {
         self.check(needs).inspect_err(|refusal| self.audit(Entry::refused(action, refusal)))
     }
 
-    /// Decides on a poll whose answer may name any key. Only the first is noted, as the start of a MONITOR is, or an
-    /// open page would push the other lines out of the audit.
-    pub(super) fn permit_observing(&self, action: &'static str) -> Result<(), Refusal> {
+    /// Decides on a poll whose answer may name any key. Only the first poll is audited, like the start of a MONITOR.
+    /// Otherwise an open web console would push the other lines out of the audit.
+    pub fn permit_observing(&self, action: &'static str) -> Result<(), Refusal> {
         let needs = [Need::Read(Keys::All)];
         self.require(action, &needs)?;
         if !self.has_observed.swap(true, Ordering::Relaxed) {
@@ -149,7 +149,7 @@ impl Caller {
         })
     }
 
-    /// Whether it meets a need.
+    /// Whether this caller meets a need.
     #[must_use]
     pub fn meets(&self, need: Need<'_>) -> bool {
         match &self.principal {
@@ -160,7 +160,8 @@ impl Caller {
         }
     }
 
-    /// Notes that a permitted request begins.
+    /// Notes that a permitted request begins: records a client without login or TLS, and audits keys of audited
+    /// keyspaces.
     pub fn note(&self, action: &'static str, needs: &[Need<'_>]) {
         if (!self.line.is_encrypted || self.is_anonymous()) && needs != [Need::Nothing] {
             let Reports { has_anonymous, has_plain, .. } = &*self.reports;
@@ -193,13 +194,14 @@ impl Caller {
         }
     }
 
-    /// Takes over what is known of the same connection's caller under an earlier list.
+    /// Carries over from `earlier`, the same connection's caller under the previous access list, whether it has used
+    /// keys without a login or without TLS.
     #[must_use]
     pub fn after(self, earlier: &Self) -> Self {
         Self { has_used_keys: earlier.has_used_keys.load(Ordering::Relaxed).into(), ..self }
     }
 
-    /// The same caller, for work that has been counted against its limits already.
+    /// A copy of this caller without rate limits, for work that has been counted against them already.
     #[must_use]
     pub fn unmetered(&self) -> Self {
         Self {
@@ -213,8 +215,8 @@ impl Caller {
         }
     }
 
-    /// The caller for a request that a server passes on. The user's rights only narrow the server's, and the audit
-    /// names the server.
+    /// The caller for a request that another server relays for `user`. The user's rights can only narrow the server's,
+    /// and the audit log names the server.
     ///
     /// # Errors
     /// This caller has fewer rights than a server, or the user is not in its access list.
@@ -232,79 +234,79 @@ impl Caller {
         }
     }
 
-    /// Whether a server acts for its user.
+    /// Whether a server has relayed the request on behalf of the user.
     #[must_use]
     pub fn is_relayed(&self) -> bool {
         self.proved_by == RELAYED
     }
 
-    /// Audits a change of the cluster that it has asked for, and was allowed.
+    /// Audits a change of the cluster that this caller has asked for, and was allowed.
     pub fn changed_cluster(&self, action: &'static str, detail: impl Display) {
         self.audit(Entry::changed_cluster(action).detail(detail));
     }
 
-    /// Audits an entry under its name and address.
+    /// Audits an entry under this caller's name and address.
     pub fn audit(&self, entry: Entry) {
         let principal = if self.is_relayed() { &Principal::Member } else { &self.principal };
         (self.reports.audit)(principal.attribute(self.line, entry));
     }
 
-    /// What the manager and the node need to know of it to answer a request about access.
+    /// What the manager and the node need to know about this caller to answer a request about access.
     #[must_use]
     pub fn requester(&self) -> Requester {
         Requester { principal: self.principal.clone(), proved_by: self.proved_by, line: self.line }
     }
 
-    /// When it may ask again, if it is over its limits.
+    /// When this caller may send its next request, if it is over its rate limits.
     #[must_use]
     pub fn wait(&self, now: Instant) -> Option<Instant> {
         self.meter()?.wait(now)
     }
 
-    /// Counts requests and bytes against its limits.
+    /// Counts requests and bytes against this caller's rate limits.
     pub fn charge(&self, now: Instant, requests: usize, bytes: usize) {
         if let (Some(mut meter), Some(user)) = (self.meter(), self.user()) {
             meter.charge(now, user.limits, requests, bytes);
         }
     }
 
-    /// Who it is.
+    /// Who this caller is.
     #[must_use]
     pub fn principal(&self) -> &Principal {
         &self.principal
     }
 
-    /// Whether it is let in without a login.
+    /// Whether this caller is let in without a login.
     #[must_use]
     pub fn is_anonymous(&self) -> bool {
         matches!(self.principal, Principal::Anonymous)
     }
 
-    /// Its user, if it is one.
+    /// The user, if this caller is one.
     #[must_use]
     pub fn user(&self) -> Option<&Arc<User>> {
         self.principal.user()
     }
 
-    /// Why it is a stranger, if it is one.
+    /// Why this caller is not logged in, if it is a `Stranger`.
     #[must_use]
     pub fn refusal(&self) -> Option<&Refusal> {
         if let Principal::Stranger(why) = &self.principal { Some(why) } else { None }
     }
 
-    /// Its user's name, or a word in brackets, which no user's name can be.
+    /// The user's name, or a word in brackets, which no user's name can be.
     #[must_use]
     pub fn name(&self) -> &str {
         self.principal.name()
     }
 
-    /// How it is connected.
+    /// How this caller is connected.
     #[must_use]
     pub fn line(&self) -> Line {
         self.line
     }
 
-    /// The access list that it was made from.
+    /// The access list from which this caller was made.
     #[must_use]
     pub fn list(&self) -> &AccessList {
         &self.list
@@ -321,12 +323,12 @@ impl Caller {
 }
 
 impl Principal {
-    pub(crate) fn user(&self) -> Option<&Arc<User>> {
+    pub fn user(&self) -> Option<&Arc<User>> {
         if let Self::User(user) = self { Some(user) } else { None }
     }
 
-    /// Puts its name and address on an entry. A stranger has no name.
-    pub(crate) fn attribute(&self, line: Line, entry: Entry) -> Entry {
+    /// Puts this principal's name and the client's address on an audit entry. A `Stranger` has no name.
+    pub fn attribute(&self, line: Line, entry: Entry) -> Entry {
         let entry = entry.from(line.peer).protocol(line.protocol);
         if matches!(self, Self::Stranger(_)) { entry } else { entry.user(self.name()) }
     }
@@ -341,7 +343,8 @@ impl Principal {
 }
 
 impl Refusal {
-    /// For a connection in a server's role without a member's certificate. No password or token can replace that.
+    /// The refusal of a connection that claims to be a server's and has no member's certificate. No password or token
+    /// can replace that certificate.
     pub const NO_MEMBER: Self = Self::Certificate(
         "only a member's certificate lets a server in; start it with --tls, and see `gtstore certs`",
     );
@@ -369,7 +372,7 @@ impl Display for Refusal {
     }
 }
 
-/// Without the access list.
+/// Leaves out the access list, which is large and holds hashes.
 impl fmt::Debug for Caller {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Caller").field("name", &self.name()).field("line", &self.line).finish_non_exhaustive()

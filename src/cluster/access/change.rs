@@ -1,4 +1,4 @@
-//! The rules by which an administrator's [`Change`] is applied to the list, and its words for the audit.
+//! The rules by which an administrator's [`Change`] is applied to the access list, and its description for the audit.
 
 use super::admin::{Change, Link, Refusal, UserEdit};
 use super::hashes::Digest;
@@ -13,7 +13,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 impl Change {
-    /// Applies it for the user `by`, whose right the caller has checked. `nodes` are the cluster's members.
+    /// Applies this change for the user `by`, whose right the caller has checked. `nodes` are the cluster's members.
     ///
     /// # Errors
     /// It breaks a rule. `list` may then be half changed, and must be discarded.
@@ -81,7 +81,7 @@ impl Change {
         check_admin(list, by)
     }
 
-    /// The command's name and what it has changed, for the audit.
+    /// The name of the command that makes this change, and what it changes, for the audit.
     #[must_use]
     pub fn words(&self) -> (&'static str, String) {
         match self {
@@ -105,7 +105,7 @@ impl Change {
 }
 
 impl UserEdit {
-    /// Replaces the parts of a user that it names.
+    /// Replaces the parts of `user` that this edit sets.
     pub fn apply(&self, user: &mut User) {
         fn replace<T: Clone>(part: &mut T, new: Option<&T>) {
             if let Some(new) = new {
@@ -198,7 +198,7 @@ fn add_token(list: &mut AccessList, token: Token) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Checks that an administrator stays one, and that [`ADMIN`] does: the authority's key is then always a way back in.
+/// Checks that `by` stays an administrator, and that [`ADMIN`] does: the CA's key is then always a way back in.
 fn check_admin(list: &AccessList, by: &User) -> Result<(), Refusal> {
     if !list.user(ADMIN).is_some_and(|user| user.rights.has(Role::Admin)) {
         return Err(Refusal::Conflict(format!(
@@ -211,9 +211,9 @@ fn check_admin(list: &AccessList, by: &User) -> Result<(), Refusal> {
     Err(Refusal::Conflict("an administrator cannot drop or demote itself; log in as another one".to_owned()))
 }
 
-/// Checks that closing locks no member out.
+/// Checks that every member is connected with a certificate, so that switching to the secure mode locks none out.
 fn check_certified(nodes: &[(NodeId, Link)]) -> Result<(), Refusal> {
-    /// More would not fit the text of a refusal.
+    /// The most nodes that the refusal names. More would not fit into its text.
     const NAMED_MAX: usize = 8;
     let trouble = |(node, link): &(NodeId, Link)| match link {
         Link::Away => Some(format!("node {node} is not connected")),

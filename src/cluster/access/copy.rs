@@ -1,4 +1,4 @@
-//! A node's copy of the list: it takes newer lists from the manager, has them stored, and confirms them.
+//! A node's copy of the access list: it takes newer lists from the manager, has them stored, and confirms them.
 //!
 //! A list is in force as soon as it arrives, so that a full disk cannot keep a dropped user in. It is confirmed once it
 //! is durable. Only a manager that has shown a member's certificate is listened to.
@@ -16,13 +16,14 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct NodeCopy {
     planted: Planted,
-    pub(crate) exposure: Exposure,
+    pub exposure: Exposure,
     /// The latest connection to the manager, if the manager has shown a member's certificate on it.
-    pub(crate) link: Option<ConnId>,
+    pub link: Option<ConnId>,
     current: Arc<AccessList>,
     stored: Arc<AccessList>,
     disk: Disk,
-    /// The cluster of the last link. The handshake has checked it against the node's own, if it has one.
+    /// The cluster id from the latest connection to the manager. The handshake has checked it against the node's own
+    /// id, if the node has one.
     cluster_id: ClusterId,
 }
 
@@ -37,7 +38,7 @@ impl NodeCopy {
     /// Starts with the list that the data directory has. This comes before the node is opened, which may take long.
     ///
     /// # Errors
-    /// The cluster is closed, and the node has no `--tls`.
+    /// The cluster is in the secure mode, and the node has no `--tls`.
     pub fn open(
         stored: Option<AccessList>,
         has_tls: bool,
@@ -52,13 +53,13 @@ impl NodeCopy {
         Ok(Self { exposure, planted, ..Self::new(list) })
     }
 
-    pub(crate) fn new(list: AccessList) -> Self {
+    pub fn new(list: AccessList) -> Self {
         let (cluster_id, current) = (list.cluster_id, Arc::new(list));
         let (planted, exposure, stored) = (Planted::NONE, Exposure::default(), Arc::clone(&current));
         Self { planted, exposure, link: None, current, stored, disk: Disk::Idle, cluster_id }
     }
 
-    pub(crate) fn handle(&mut self, now: Instant, input: NodeInput) -> Vec<Output> {
+    pub fn handle(&mut self, now: Instant, input: NodeInput) -> Vec<Output> {
         let (before, mut out) = (Arc::clone(&self.current), Vec::new());
         match input {
             NodeInput::Linked { conn, cluster_id, proof } => {
@@ -96,7 +97,7 @@ impl NodeCopy {
     }
 
     /// Begins to store the list in force, unless it is durable, or a write runs or has just failed.
-    pub(crate) fn store_when_due(&mut self, now: Instant) -> Option<Output> {
+    pub fn store_when_due(&mut self, now: Instant) -> Option<Output> {
         if self.deadline().is_some_and(|due| due <= now) {
             self.disk = Disk::Idle;
         }
@@ -113,7 +114,7 @@ impl NodeCopy {
     }
 
     /// When a failed write is repeated.
-    pub(crate) fn deadline(&self) -> Option<Instant> {
+    pub fn deadline(&self) -> Option<Instant> {
         if let Disk::Failed { retry_at } = self.disk { Some(retry_at) } else { None }
     }
 
@@ -124,7 +125,8 @@ impl NodeCopy {
         Some(Output::Manager { conn: self.link?, message })
     }
 
-    /// A node that never finished joining may hold a list of another cluster, which does not count.
+    /// The version of `list`, or `None` if it is of another cluster. A node that never finished joining may hold such a
+    /// list.
     fn version_of(&self, list: &AccessList) -> Option<Version> {
         (list.cluster_id == self.cluster_id).then_some(list.version)
     }

@@ -1,4 +1,5 @@
-//! Whether a server lets anybody in beyond loopback. `--open` says that this is meant.
+//! Detects that a server accepts clients without a login on an address other than loopback. With `--open` the operator
+//! declares that this is intended.
 
 use super::list::{AccessList, Mode};
 use core::net::SocketAddr;
@@ -15,13 +16,14 @@ impl Exposure {
         Self(bound.into_iter().find(|addr| !is_meant && !addr.ip().to_canonical().is_loopback()))
     }
 
-    /// Whether it deserves a warning in this mode.
-    pub(crate) fn is_exposed(self, mode: Mode) -> bool {
+    /// Whether the server's exposure deserves a warning in this mode.
+    pub fn is_exposed(self, mode: Mode) -> bool {
         self.0.is_some() && !mode.is_closed()
     }
 
-    /// Logs a change of the mode. Returns whether the two lists differ.
-    pub(crate) fn note_change(self, before: &Arc<AccessList>, after: &Arc<AccessList>) -> bool {
+    /// Logs a change of the security mode between two access lists. Returns whether `after` is another list than
+    /// `before`.
+    pub fn note_change(self, before: &Arc<AccessList>, after: &Arc<AccessList>) -> bool {
         if after.mode != before.mode || before.is_awaited() && !after.is_awaited() {
             log::info!("the security mode is {}", after.mode);
             self.warn(after.mode);
@@ -29,7 +31,7 @@ impl Exposure {
         !Arc::ptr_eq(before, after)
     }
 
-    pub(crate) fn warn(self, mode: Mode) {
+    pub fn warn(self, mode: Mode) {
         let Some(addr) = self.0.filter(|_| self.is_exposed(mode)) else { return };
         let remedy =
             if mode == Mode::Mixed { "run `gtstore security close`" } else { "see `gtstore help security`" };

@@ -1,4 +1,5 @@
-//! The list as a file, and which list a server starts with. In doubt, a server stays closed.
+//! The file that stores the access list, and the rules for which list a server starts with. In doubt, a server requires
+//! logins.
 //!
 //! ```text
 //! "GTSACC01" | the list, as on the wire | CRC-32C of both
@@ -14,18 +15,18 @@ const MAGIC: &[u8] = b"GTSACC01";
 /// What a manager finds at its start.
 #[derive(Clone, Copy, Debug)]
 pub struct Start {
-    /// The cluster of its table.
+    /// The cluster of the manager's table.
     pub cluster_id: ClusterId,
     /// Whether any node has ever joined.
     pub has_members: bool,
-    /// Whether it runs with `--tls`.
+    /// Whether the manager runs with `--tls`.
     pub has_tls: bool,
-    /// A random number for this start.
+    /// A random number that identifies this start as the author of access lists.
     pub author: u64,
 }
 
 impl AccessList {
-    /// The contents of its file.
+    /// The access list as the contents of the file `access`.
     #[must_use]
     pub fn to_file(&self) -> Vec<u8> {
         let mut bytes = [MAGIC, &encode(self)].concat();
@@ -36,7 +37,7 @@ impl AccessList {
     /// Reads the contents of a file.
     ///
     /// # Errors
-    /// What is wrong with them.
+    /// A description of why the bytes are not a valid access list.
     pub fn from_file(bytes: &[u8]) -> Result<Self, String> {
         let (summed, sum) = bytes.split_last_chunk().ok_or("it is too short")?;
         if crc32c::crc32c(summed) != u32::from_le_bytes(*sum) {
@@ -49,7 +50,7 @@ impl AccessList {
     /// The list that a node starts with, given the one in its directory.
     ///
     /// # Errors
-    /// The cluster is closed, and the node has no `--tls`.
+    /// The cluster is in the secure mode, and the node has no `--tls`.
     pub fn for_node(stored: Option<Self>, has_tls: bool) -> Result<Self, String> {
         match stored.filter(|list| list.mode != Mode::Open) {
             Some(list) if has_tls => Ok(list),
@@ -65,11 +66,12 @@ impl AccessList {
 
     /// The list that a manager starts with, given the one in its directory.
     ///
-    /// A manager without `--tls` notes in its directory that the cluster is open. Only that note leads to the mixed
-    /// mode. A table without any list may have been copied from a node of a closed cluster, so the list is awaited.
+    /// A manager without `--tls` records in its directory that the cluster is open. Only that record leads to the mixed
+    /// mode when `--tls` is added. A table without any access list may have been copied from a node of a secure
+    /// cluster, so the manager then waits for a node to supply the list.
     ///
     /// # Errors
-    /// The cluster is closed and the manager has no `--tls`, or the list is another cluster's.
+    /// The cluster is in the secure mode and the manager has no `--tls`, or the list is another cluster's.
     pub fn for_manager(stored: Option<Self>, start: Start) -> Result<Self, String> {
         let Start { cluster_id, has_members, has_tls, author } = start;
         let was_open =

@@ -1,7 +1,7 @@
-//! Turns what a connection has shown into a [`Caller`], by the current access list.
+//! Turns a connection's credentials into a [`Caller`], according to the current access list.
 //!
-//! A session keeps its [`Evidence`], and is judged again whenever the list changes or its time ends. So there is one
-//! rule for getting in and for staying.
+//! A session keeps its [`Evidence`], and is checked again whenever the access list changes or its login expires. So one
+//! rule decides both who gets in and who may stay.
 
 use super::audit::Entry;
 use super::caller::{Caller, Line, Principal, Refusal, Reports};
@@ -21,29 +21,30 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
-/// What a connection has shown.
+/// The credentials that a connection has presented.
 #[derive(Clone, Debug)]
 pub struct Evidence {
-    /// How it is connected.
+    /// How the client is connected.
     pub line: Line,
-    /// The certificate that TLS has verified, at the manager except for its dates.
+    /// The certificate that TLS has verified. At the manager, TLS does not check its dates.
     pub certificate: Option<Arc<Certificate>>,
-    /// How that was outside its dates when it was shown. Later steps of the clock do not change this.
+    /// Whether the certificate had expired or was not valid yet when it was shown. Later steps of the clock do not
+    /// change this.
     pub lapse: Option<Lapse>,
-    /// Its login. It takes the place of the certificate's name.
+    /// The client's login. If there is one, it decides the user instead of the certificate's name.
     pub login: Shown,
 }
 
 /// A login, without its secret.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Shown {
-    /// None was given.
+    /// No login was given.
     Nothing,
     /// The digest of a token.
     Token(Digest),
     /// A password that has matched this hash, of the user with this id.
     Password { user: u128, hash: PasswordHash },
-    /// One that was refused.
+    /// A login that was refused.
     Refused(Refusal),
 }
 
@@ -51,12 +52,12 @@ pub enum Shown {
 #[derive(Debug)]
 pub struct Gate {
     list: Arc<AccessList>,
-    /// By the id of each user that has limits.
+    /// The rate limiter of each user that has limits, by the user's id.
     meters: BTreeMap<u128, Arc<Mutex<Meter>>>,
     reports: Arc<Reports>,
-    /// When a request was last served without a login, and without TLS.
+    /// When a request was last served without a login, and when one was last served without TLS.
     lately: (Option<Instant>, Option<Instant>),
-    /// Who has read or written keys in one of these ways.
+    /// The clients that have read or written keys without a login or without TLS.
     sources: Lately,
 }
 
@@ -64,7 +65,7 @@ pub struct Gate {
 /// password's, so a secret in the form of a token is one, whatever the name.
 #[must_use]
 pub fn login_of(user: &[u8], secret: &[u8]) -> Login {
-    // Anything longer is wrong, and stays so when it is cut behind the limit.
+    // Anything longer than `max` is wrong, and stays wrong when it is cut one byte past the limit.
     let text = |bytes: &[u8], max: usize| {
         let bytes = bytes.get(..=max).unwrap_or(bytes);
         // Some HTTP clients, such as Python's requests, send ISO 8859-1.
@@ -96,7 +97,7 @@ impl Gate {
         }
     }
 
-    /// Takes a new list. A user whose limits have changed starts without debt.
+    /// Switches to a new access list. A user whose rate limits have changed gets a fresh rate limiter.
     pub fn set_list(&mut self, list: Arc<AccessList>) {
         let limited = list.users.iter().filter(|user| user.limits != Limits::default());
         let meters = limited.map(|user| {
@@ -140,7 +141,8 @@ impl Gate {
         &self.list
     }
 
-    /// The caller that the evidence proves now, and when that proof ends.
+    /// Authenticates a connection's credentials against the current access list. Returns the caller, and when the
+    /// credentials expire.
     #[must_use]
     pub fn judge(&self, evidence: &Evidence, wall: WallMs) -> (Caller, Option<WallMs>) {
         let (principal, ends) =
@@ -243,7 +245,7 @@ fn lapsed(certificate: &Certificate, lapse: Lapse) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::{ADMIN, Keys, Mode, Need, Role};
+    use crate::{ADMIN, Keys, Mode, Need, Role};
     use gtstore_protocol::certificate::{Fingerprint, Signer};
     use gtstore_protocol::types::ClusterId;
 
@@ -275,7 +277,7 @@ mod tests {
         Evidence { line, certificate: certificate.map(Arc::new), lapse: None, login }
     }
 
-    /// Whether it may write everything, and whether it may manage users.
+    /// Whether the caller with this evidence may write all keys, and whether it may manage users.
     fn may(gate: &Gate, evidence: &Evidence, wall: WallMs) -> (bool, bool) {
         let (caller, _) = gate.judge(evidence, wall);
         (caller.meets(Need::Write(Keys::All)), caller.meets(Need::Role(Role::Admin)))

@@ -1,6 +1,6 @@
 //! What is stored in place of a secret: a slow salted hash of a password, and a digest of a random secret.
 
-use crate::limits::PASSWORD_COST_MAX;
+use crate::limits::{PASSWORD_MEMORY_KIB_MAX, PASSWORD_PASSES_MAX};
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 use gtstore_protocol::limits::access::PASSWORD_COST;
 use gtstore_protocol::secret::Secret;
@@ -104,7 +104,8 @@ impl PasswordHash {
         Some(Self { cost, salt, digest: Digest(digest) })
     }
 
-    /// Whether it costs as much as [`NOBODY`](Self::NOBODY), so that a login's time does not reveal its user.
+    /// Whether this hash costs as much as [`NOBODY`](Self::NOBODY), so that the time of a login does not reveal whether
+    /// its user exists.
     #[must_use]
     pub fn has_usual_cost(&self) -> bool {
         self.cost == PASSWORD_COST
@@ -117,7 +118,7 @@ impl PasswordHash {
     }
 }
 
-/// The form of a hash's cost, which clients choose and servers pay.
+/// The encoding of a hash's cost. Decoding bounds the cost, since clients choose it and servers pay it.
 struct Cost;
 
 impl Field<Cost> for (u32, u32) {
@@ -130,8 +131,8 @@ impl Field<Cost> for (u32, u32) {
 
     fn read(reader: &mut Reader, name: &'static str) -> Result<Self, DecodeError> {
         let (memory_kib, passes) = (reader.u32()?, reader.u32()?);
-        let fits = (Params::MIN_M_COST..=PASSWORD_COST_MAX.0).contains(&memory_kib)
-            && (1..=PASSWORD_COST_MAX.1).contains(&passes);
+        let fits = (Params::MIN_M_COST..=PASSWORD_MEMORY_KIB_MAX).contains(&memory_kib)
+            && (1..=PASSWORD_PASSES_MAX).contains(&passes);
         if fits { Ok((memory_kib, passes)) } else { Err(DecodeError::Invalid(name)) }
     }
 }

@@ -1,4 +1,5 @@
-//! The inputs about access of each server, and the outputs, which a shell carries out alike for both.
+//! The access-control inputs of the manager and of a node, and their outputs, which both servers carry out in the same
+//! way.
 
 use super::asked::Asked;
 use super::audit::Entry;
@@ -11,12 +12,12 @@ use gtstore_protocol::types::{ClusterId, ConnId, RequestId, WallMs};
 use gtstore_protocol::wire::certs::{Application, Applying};
 use std::sync::Arc;
 
-/// An event about the manager's list.
+/// An event about the manager's access list.
 #[derive(Clone, PartialEq, Debug)]
 pub enum ManagerInput {
     /// A node has connected.
     Member { conn: ConnId, proof: Proof },
-    /// A node's message about its copy.
+    /// A node's message about its copy of the access list.
     Node { conn: ConnId, message: ToManager },
     /// A client's request. It is answered like any other.
     Asked(Box<Asked>),
@@ -28,24 +29,24 @@ pub enum ManagerInput {
     Stored(Result<(), String>),
 }
 
-/// An event about a node's copy.
+/// An event about a node's copy of the access list.
 #[derive(Clone, PartialEq, Debug)]
 pub enum NodeInput {
     /// The link to the manager has come up. `proof` is `None` if it has closed since.
     Linked { conn: ConnId, cluster_id: ClusterId, proof: Option<Proof> },
-    /// A message for which [`Node::takes_access`](crate::node::Node::takes_access) holds.
+    /// A message for which `Node::takes_access` holds.
     Manager { conn: ConnId, message: ToNode },
     /// The outcome of [`Output::Store`].
     Stored(Result<(), String>),
 }
 
-/// An effect of a server's list. A connection that has closed is not an error.
+/// An action that a server must carry out for its access list. It is not an error if the named connection has closed.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Output {
-    /// Replace the list's file durably. One such write is outstanding at most. Unlike the table's it may fail: the
-    /// manager then tells the administrator of its full disk, and a node tries again.
+    /// Replace the list's file durably. At most one such write is outstanding. Unlike a write of the table it may fail:
+    /// the manager then reports its full disk to the administrator, and a node tries again.
     Store(Arc<AccessList>),
-    /// Another list is in force: judge all sessions again.
+    /// Another access list is in force, so all sessions must be checked again.
     InForce,
     /// Send this to the manager.
     Manager { conn: ConnId, message: ToManager },

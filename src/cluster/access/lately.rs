@@ -1,4 +1,5 @@
-//! The clients that closing the cluster would cut off: those that read or write keys without a login, or without TLS.
+//! Tracks the clients that switching to the secure mode would cut off: those that read or write keys without a login,
+//! or without TLS.
 
 use crate::limits::CLIENTS_LISTED_MAX;
 use core::net::IpAddr;
@@ -20,28 +21,28 @@ pub struct Source {
 /// A client without a login or without TLS, as a server reports it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Unready {
-    /// Its IP address.
+    /// The client's IP address.
     pub host: String,
-    /// `native`, `http` or `redis`.
+    /// The client's protocol: `native`, `http` or `redis`.
     pub protocol: String,
-    /// It has no login.
+    /// The client has no login.
     pub is_anonymous: bool,
-    /// It has no TLS.
+    /// The client does not use TLS.
     pub is_plain: bool,
-    /// The time since it last read or wrote a key, in milliseconds; at most [`CLIENT_SEEN_LATELY_MS`].
+    /// The time since the client last read or wrote a key, in milliseconds; at most [`CLIENT_SEEN_LATELY_MS`].
     pub idle_ms: u64,
-    /// A connection on which it has done so is still open.
+    /// A connection on which the client has read or written a key is still open.
     pub is_connected: bool,
 }
 
-/// Bytes of an IP address as text.
+/// The encoding of a short text: long enough for an IP address.
 type Word = Max<64>;
 
 structs! {
     Unready { host: Word, protocol: Word, is_anonymous, is_plain, idle_ms, is_connected }
 }
 
-/// When each source last read or wrote a key.
+/// When each client (by host and protocol) without a login or without TLS last read or wrote a key.
 #[derive(Debug, Default)]
 pub(super) struct Lately(BTreeMap<Source, Instant>);
 
@@ -52,7 +53,8 @@ impl Source {
 }
 
 impl Lately {
-    /// Notes a source. If there are too many, the one that has been idle for longest is forgotten.
+    /// Records that a client has used a key. If too many clients are recorded, the one that has been idle for longest
+    /// is forgotten.
     pub(super) fn note(&mut self, source: Source, now: Instant) {
         self.0.insert(source, now);
         if self.0.len() > CLIENTS_LISTED_MAX
@@ -62,7 +64,8 @@ impl Lately {
         }
     }
 
-    /// The sources that were seen lately or are `connected`, those first.
+    /// The clients without a login or without TLS that were seen lately or are `connected`. The connected ones come
+    /// first.
     pub(super) fn list(&self, connected: impl Iterator<Item = Source>, now: Instant) -> Vec<Unready> {
         let idle_ms = |at: &Instant| (now.micros_since(*at) / 1000).min(CLIENT_SEEN_LATELY_MS);
         let mut all: BTreeMap<Source, (u64, bool)> =

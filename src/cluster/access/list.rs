@@ -37,9 +37,10 @@ pub enum Mode {
 /// Orders the lists of one cluster. The later one has the higher version.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Version {
-    /// Changes of the mode so far. It ranks first, so that no list from before a closing can undo it.
+    /// The number of changes of the mode so far. It ranks first, so that no list from before `security close` can undo
+    /// that.
     pub era: u32,
-    /// Changes so far.
+    /// The number of changes of the list so far.
     pub number: u64,
     /// Random for each start of the manager. It tells apart the lists of a manager that was restored from a backup.
     pub author: u64,
@@ -48,7 +49,7 @@ pub struct Version {
 /// Who may get in, and with which rights.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AccessList {
-    /// Its cluster; 0 in the lists that stand in for none.
+    /// The list's cluster; 0 in the placeholders `open` and `awaited`.
     pub cluster_id: ClusterId,
     pub version: Version,
     /// Whom servers let in.
@@ -78,7 +79,7 @@ enums! {
 }
 
 impl Mode {
-    /// Closed, and only over TLS.
+    /// The secure mode in which logins need TLS.
     pub const CLOSED: Self = Self::Closed { allows_plain: false };
 
     /// Whether every client must log in, and every server show a certificate.
@@ -93,7 +94,7 @@ impl Mode {
         self != Self::CLOSED
     }
 
-    /// Its name in output.
+    /// The mode's name in output.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -141,7 +142,8 @@ impl AccessList {
         Self { cluster_id, version, mode, users, ..Self::awaited() }
     }
 
-    /// Whether it stands in for a list that is still to come. A refusal should then ask the client to try again.
+    /// Whether this is the placeholder for a list that is still to come. A refusal should then ask the client to try
+    /// again.
     #[must_use]
     pub fn is_awaited(&self) -> bool {
         self.cluster_id == ClusterId(0) && self.mode != Mode::Open

@@ -1,8 +1,8 @@
 //! A user's requests and bytes at one server, measured against its limits.
 //!
 //! Each limit is a clock that runs ahead by what the user has spent (the generic cell rate algorithm). A request is
-//! admitted while both clocks are less than a second ahead. It is charged afterwards, so one larger than a second's
-//! allowance still passes, and the next ones wait for it.
+//! admitted while both clocks are less than a second ahead. It is charged afterwards, so a request larger than a
+//! second's allowance still passes, and delays the next ones.
 
 use super::rights::Limits;
 use crate::limits::LIMIT_BURST_MS;

@@ -15,9 +15,9 @@ use gtstore_protocol::wire::layout::structs;
 /// A node and its name.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NodeName {
-    /// Its number.
+    /// The node's id.
     pub node: NodeId,
-    /// Two nodes may have the same, as a lost one and its successor do.
+    /// Two nodes may have the same name, as a lost node and its successor do.
     pub name: String,
     /// The holder of the certificate that has this name; `None` if it is the name of a host.
     pub holder: Option<Holder>,

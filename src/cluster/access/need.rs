@@ -1,4 +1,5 @@
-//! What a request needs of its caller. The three protocols translate their requests into these, and the guard answers.
+//! What a request needs of its caller. The three protocols translate their requests into needs, which a `Caller`
+//! checks.
 
 use super::rights::Role;
 use gtstore_protocol::ring::Keyspace;
@@ -8,7 +9,7 @@ use std::fmt;
 /// One thing that a request needs. A request may have several.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Need<'a> {
-    /// It is answered before a login.
+    /// The request is answered without a login.
     Nothing,
     /// Any login.
     Login,
@@ -32,7 +33,7 @@ pub enum Keys<'a> {
 }
 
 impl<'a> Keys<'a> {
-    /// Their keyspace's name; `*` for all, which only a pattern for every keyspace covers.
+    /// The name of these keys' keyspace; `*` for `All`, which only a pattern for every keyspace covers.
     #[must_use]
     pub fn keyspace(self) -> &'a str {
         match self {
@@ -43,7 +44,7 @@ impl<'a> Keys<'a> {
     }
 }
 
-/// As the pattern that would grant them.
+/// Formats the keys as the pattern that would grant them.
 impl fmt::Display for Keys<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const SHOWN_BYTES_MAX: usize = gtstore_protocol::limits::KEY_BYTES_MAX;
@@ -57,7 +58,7 @@ impl fmt::Display for Keys<'_> {
     }
 }
 
-/// In the words of `gtstore user add`.
+/// Formats the need in the words of `gtstore user add`.
 impl fmt::Display for Need<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,12 +1,13 @@
-//! The manager's registry: it changes the list, has it stored, pushes it to the nodes, and recovers it from them.
+//! The manager's registry: it changes the access list, has it stored, pushes it to the nodes, and recovers it from
+//! them.
 //!
 //! 1. A change is made to the latest list, and waits.
 //! 2. The list is stored. Changes made meanwhile share the next write.
 //! 3. Only then is it in force, pushed and acknowledged: a manager that forgot a version would reuse its number.
 //!
-//! The manager's directory may be new or an old backup. So after a start it takes a newer list from a node, until every
-//! member has shown that it has none, or for ten minutes after the first has. From then on no node can change the list,
-//! not even with a stolen certificate.
+//! The manager's directory may be new or an old backup. So after a start the manager takes a newer list from a node.
+//! That ends once every member has shown that it has no newer one, or ten minutes after the first member has. From then
+//! on no node can change the list, not even with a stolen certificate.
 
 use super::admin::{Link, Refusal, Standing};
 use super::file::Start;
@@ -57,11 +58,12 @@ pub enum Output<W> {
     Done(W, Result<Version, Refusal>),
     /// The newer list of the node at this address replaces the manager's.
     Recovered(SocketAddr, Version),
-    /// The node at this address has a newer list, which comes too late to be taken. It ignores the manager's.
+    /// The node at this address has a newer access list, but the time in which the manager adopts one is over. That
+    /// node ignores the manager's list.
     Diverged(SocketAddr),
 }
 
-/// The manager's list, and who holds it.
+/// The manager's access list, and which version of it each node holds.
 #[derive(Debug)]
 pub struct Registry<W> {
     planted: Planted,
@@ -75,7 +77,7 @@ pub struct Registry<W> {
     origin: Start,
     members: BTreeSet<NodeId>,
     links: BTreeMap<ConnId, NodeLink>,
-    /// Present after a start, while a node's newer list is taken.
+    /// Present after a start, for as long as the manager accepts a newer list from a node.
     recovery: Option<Recovery>,
 }
 
@@ -85,7 +87,7 @@ struct Recovery {
     until: Instant,
     /// The members that have shown that they have no newer list.
     heard: BTreeSet<NodeId>,
-    /// When it ends although members are missing; none until one is heard.
+    /// When the recovery ends even if members are missing; `None` until the first member is heard.
     ends: Option<Instant>,
 }
 
@@ -93,7 +95,7 @@ struct Recovery {
 struct NodeLink {
     proof: Proof,
     node: Option<NodeId>,
-    /// `None` until the node has said what it holds.
+    /// The node's versions of the list; `None` until it has reported them.
     holds: Option<Holds>,
 }
 
@@ -114,7 +116,7 @@ impl<W> Registry<W> {
         members: BTreeSet<NodeId>,
         planted: Planted,
     ) -> Self {
-        // Even without members: the table may be from a backup too.
+        // Recover even if the table has no members: it may be from a backup too.
         let recovery =
             Some(Recovery { until: now.after_ms(ACCESS_ROLL_CALL_MS), heard: BTreeSet::new(), ends: None });
         let stored = Arc::new(list);
@@ -171,13 +173,13 @@ impl<W> Registry<W> {
         Ok(())
     }
 
-    /// Ends the time in which a node's newer list is taken.
-    pub(crate) fn take_no_list(&mut self) {
+    /// Ends the period after a start in which the manager adopts a newer access list from a node.
+    pub fn take_no_list(&mut self) {
         self.recovery = None;
     }
 
-    /// Checks that the list is not known only from the manager's own disk. Changes that no administrator has asked for
-    /// wait for that: they would let a list from a backup outrank the nodes' newer one.
+    /// Checks that some member has confirmed having no newer list than the manager's. Changes that no administrator has
+    /// asked for wait for that, because they would let a list from a backup outrank the nodes' newer one.
     ///
     /// # Errors
     /// No member has shown yet that it has no newer list.
@@ -202,8 +204,8 @@ impl<W> Registry<W> {
         &self.stored
     }
 
-    /// What a connected node has shown.
-    pub(crate) fn proof(&self, conn: ConnId) -> Option<&Proof> {
+    /// The address and the certificate, if any, of the node on this connection.
+    pub fn proof(&self, conn: ConnId) -> Option<&Proof> {
         self.links.get(&conn).map(|link| &link.proof)
     }
 
@@ -221,7 +223,7 @@ impl<W> Registry<W> {
     }
 
     /// Whether the list may be changed now.
-    pub(crate) fn check_ready(&self, now: Instant) -> Result<(), Refusal> {
+    pub fn check_ready(&self, now: Instant) -> Result<(), Refusal> {
         if self.latest.mode == Mode::Open {
             return Err(Refusal::Conflict(NO_USERS.to_owned()));
         }
@@ -297,7 +299,7 @@ impl<W> Registry<W> {
         out.extend(self.waiting.drain(..).map(|(_, waiter)| Output::Done(waiter, Err(refusal.clone()))));
     }
 
-    /// Does whatever the state calls for: stores, pushes and answers.
+    /// Runs after every event: stores the latest list, sends the durable one to nodes, and answers finished changes.
     fn work(&mut self, now: Instant, out: &mut Vec<Output<W>>) {
         if self.storing.is_none() && !Arc::ptr_eq(&self.latest, &self.stored) {
             self.storing = Some(Arc::clone(&self.latest));
@@ -319,7 +321,8 @@ impl<W> Registry<W> {
         out.extend(done.map(|(awaited, waiter)| Output::Done(waiter, Ok(awaited))));
     }
 
-    /// The roll call is waited out in any case, since an old table lacks the members that have joined since.
+    /// Ends the period in which a node's newer access list is adopted, if it is over. The initial wait for members
+    /// always runs its full time, since an old table lacks the members that have joined since.
     fn end_recovery(&mut self, now: Instant) {
         self.recovery.take_if(|Recovery { until, heard, ends }| {
             ends.is_some_and(|ends| now >= ends || (now >= *until && self.members.is_subset(heard)))

@@ -45,23 +45,23 @@ pub enum Role {
     Transactions,
     /// Inject faults.
     Faults,
-    /// Take backups, and thereby read every key.
+    /// Take backups, and thereby read every key and the hashes of passwords and tokens.
     Backup,
-    /// Run Lua scripts on the keys that it has rights to.
+    /// Run Lua scripts on the keys to which the user has rights.
     Scripts,
 }
 
 /// All rights of a user. The right to write does not include the right to read.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Rights {
-    /// The keys that it may read and list.
+    /// The keys that the user may read and list.
     pub read: Vec<Pattern>,
-    /// The keys that it may write and delete.
+    /// The keys that the user may write and delete.
     pub write: Vec<Pattern>,
     pub roles: Vec<Role>,
 }
 
-/// How much a user may ask of each node. `None` is no limit.
+/// A user's rate limits at each node. `None` is no limit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Limits {
     pub requests_per_s: Option<u32>,
@@ -79,7 +79,7 @@ enums! {
 }
 
 impl Pattern {
-    /// Whether it covers a key. An empty `keyspace` is `default`.
+    /// Whether this pattern covers a key. An empty `keyspace` is `default`.
     #[must_use]
     pub fn covers(&self, keyspace: &str, key: &[u8]) -> bool {
         let keyspace = if keyspace.is_empty() { "default" } else { keyspace };
@@ -87,13 +87,13 @@ impl Pattern {
             && if self.is_prefix { key.starts_with(&self.key) } else { key == self.key }
     }
 
-    /// Whether it covers every key that begins with `prefix`.
+    /// Whether this pattern covers every key that begins with `prefix`.
     #[must_use]
     pub fn covers_prefix(&self, keyspace: &str, prefix: &[u8]) -> bool {
         self.is_prefix && self.covers(keyspace, prefix)
     }
 
-    /// Its keyspace's name; `None` for every keyspace.
+    /// The name of the pattern's keyspace; `None` for every keyspace.
     #[must_use]
     pub fn keyspace(&self) -> Option<&str> {
         self.keyspace.as_deref()
@@ -154,7 +154,7 @@ impl Role {
         Self::Scripts,
     ];
 
-    /// Its name on the command line.
+    /// The role's name on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -192,7 +192,7 @@ impl Rights {
         Self { roles: vec![Role::Admin], ..Self::default() }
     }
 
-    /// Whether they meet a need of a user who has logged in.
+    /// Whether these rights meet a need of a user who has logged in.
     #[must_use]
     pub fn meet(&self, need: Need<'_>) -> bool {
         let (patterns, keys) = match need {
@@ -209,7 +209,14 @@ impl Rights {
         self.has(Role::Admin) || patterns.iter().any(covers)
     }
 
-    /// Whether it has a role, or that of the administrator.
+    /// Whether these rights allow writing some key of a keyspace.
+    #[must_use]
+    pub fn may_write_in(&self, keyspace: &str) -> bool {
+        let is_there = |pattern: &Pattern| pattern.keyspace().is_none_or(|own| own == keyspace);
+        self.has(Role::Admin) || self.write.iter().any(is_there)
+    }
+
+    /// Whether these rights include a role. The administrator's role includes all others.
     #[must_use]
     pub fn has(&self, role: Role) -> bool {
         self.roles.iter().any(|&own| own == role || own == Role::Admin)

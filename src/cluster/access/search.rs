@@ -1,4 +1,4 @@
-//! A search for the newest lines of one server's audit, and its result. The server's shell reads the files.
+//! A search for the newest lines of one server's audit, and its result. The server crate reads the files.
 
 use super::audit::Trail;
 use bytes::Bytes;
@@ -20,7 +20,7 @@ pub struct Search {
     /// Lines before this time.
     pub before: String,
     pub user: String,
-    /// Anywhere in the line.
+    /// Lines that contain this text anywhere.
     pub text: String,
 }
 

@@ -7,7 +7,8 @@
 //!   | <- Fetch ---------------------- |   if the node's is newer: the manager has lost its disk
 //!   | -- List ----------------------> |
 //! ```
-//! They pass only between two members' certificates. Nothing is repeated, since a lost message ends the connection.
+//! These messages pass only if both sides have shown a member's certificate. Nothing is repeated, since a lost message
+//! ends the connection.
 
 use super::list::{AccessList, Version};
 use gtstore_protocol::wire::layout::messages;
@@ -16,11 +17,11 @@ use std::sync::Arc;
 /// From a node to the manager.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ToManager {
-    /// The node's lists of the manager's cluster.
+    /// The versions of the node's access lists. A list of another cluster than the manager's counts as `None`.
     Holds {
-        /// The one in force.
+        /// The version of the list in force.
         current: Option<Version>,
-        /// The one on its disk.
+        /// The version of the list on the node's disk.
         stored: Option<Version>,
     },
     /// The reply to `Fetch`.
@@ -32,7 +33,7 @@ pub enum ToManager {
 pub enum ToNode {
     /// The list, durable at the manager.
     List(Arc<AccessList>),
-    /// Send your list.
+    /// Asks the node to send its list.
     Fetch,
 }
 

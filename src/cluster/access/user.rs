@@ -19,13 +19,13 @@ const TOKEN_PREFIX: &str = "gts_";
 pub struct User {
     /// Random, so that it differs from that of a dropped user of the same name.
     pub id: u128,
-    /// Its name, which is also the common name of its certificates.
+    /// The user's name, which is also the common name of its certificates.
     pub name: String,
-    /// What it may do.
+    /// What the user may do.
     pub rights: Rights,
-    /// How much it may ask.
+    /// The user's rate limits.
     pub limits: Limits,
-    /// `None` if it logs in only with tokens or certificates.
+    /// The hash of the password; `None` if the user logs in only with tokens or certificates.
     pub password: Option<PasswordHash>,
 }
 
@@ -33,12 +33,12 @@ pub struct User {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Token {
     pub digest: Digest,
-    /// The name of the user whose rights it has. Dropping the user removes the token.
+    /// The name of the user whose rights the token has. Dropping the user removes the token.
     pub user: String,
-    /// What it is for.
+    /// A note on what the token is for.
     pub note: String,
     pub created: WallMs,
-    /// When it ends; `None` if it never does.
+    /// When the token expires; `None` if it never does.
     pub expires: Option<WallMs>,
 }
 
@@ -84,7 +84,7 @@ impl Token {
         secret.expose().strip_prefix(TOKEN_PREFIX).is_some_and(|digits| digits.len() == 64)
     }
 
-    /// Whether it has not ended yet.
+    /// Whether the token has not expired yet.
     #[must_use]
     pub fn is_valid(&self, wall: WallMs) -> bool {
         self.expires.is_none_or(|expires| wall < expires)

@@ -30,7 +30,8 @@ impl Manager {
         }
     }
 
-    /// The latest time at which the manager knows who is away, after a start or a stall.
+    /// The time from which the manager knows which members are down. After a start or a stall, they first get time to
+    /// report.
     pub(super) fn known_at(&self) -> Instant {
         self.awake_since.unwrap_or_default().after_ms(2 * REPORT_STALE_MS)
     }
@@ -40,7 +41,7 @@ impl Manager {
         now < self.known_at() && self.table.eligible().any(|(node, _)| !self.members.is_up(node, now))
     }
 
-    /// Whether a member is known to be away.
+    /// Whether a member is known to be down or unreachable, which means that it has stopped reporting.
     pub(super) fn is_away(&self, node: NodeId, now: Instant) -> bool {
         now >= self.known_at() && !self.members.is_up(node, now)
     }
@@ -77,7 +78,7 @@ impl Manager {
     }
 
     /// Checks that `next` takes no sector from a node on the minority side of a partition. That node would hold the
-    /// move back (`node::handover`), and with it all later plans.
+    /// move back (see the node's module `handover`), which would block all later rebalancing.
     pub(super) fn check_sides(&self, now: Instant, before: &Table, next: &Table) -> Result<(), ChangeError> {
         let slots = next.sectors.iter().flat_map(|sector| &sector.slots);
         let old_owners: BTreeSet<NodeId> =
@@ -93,7 +94,8 @@ impl Manager {
     }
 
     /// Whether new members must wait for an owner that is away, because the owners that are up are too few for all
-    /// copies. If it is dead they take its place, and sectors that they had taken from the others would move back.
+    /// copies. If that owner is dead, the new members take its place, and sectors that they had taken from the other
+    /// owners would have to move back.
     pub(super) fn is_successor_awaited(&self, now: Instant, table: &Table) -> bool {
         let (owners, away) = (table.owners(), self.away(now, table));
         let stays = |node: &NodeId| table.members.get(node).is_some_and(|member| member.may_own());
@@ -104,7 +106,8 @@ impl Manager {
                 .any(|(node, member)| member.state == MemberState::Joining && !owners.contains(&node))
     }
 
-    /// Runs `plan` without the members that are away, and returns the successor of `before` and the members left out.
+    /// Runs `plan` without the members that are down. Returns the table that follows `before`, and the members that
+    /// were left out.
     ///
     /// Plans with all members instead if there is no valid plan without them, or if half are away: then it is more
     /// likely the manager that is cut off.

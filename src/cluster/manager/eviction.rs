@@ -12,7 +12,7 @@
 
 use super::Manager;
 use super::absence::may_hold_sectors;
-use crate::limits::REPORT_MS;
+use gtstore_protocol::limits::members::REPORT_MS;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::change::give_up;
 use gtstore_protocol::ring::{Durability, MemberState, Table};
@@ -37,7 +37,7 @@ pub(super) struct Silences {
     counted_at: Instant,
     /// No member is evicted before this time.
     not_before: Instant,
-    /// The members of which the log has said that they are kept for their single copies.
+    /// The members that are not evicted because they hold the only copy of some keys. Each has been logged once.
     spared: BTreeSet<NodeId>,
 }
 
@@ -118,8 +118,8 @@ impl Manager {
         self.plan_soon(now.mono);
     }
 
-    /// A keyspace whose only copy of some sector is on `node`, and must not be dropped. One in memory is lost with
-    /// every restart, and does not count.
+    /// The name of a keyspace whose only copy of some sector is on `node`, and must not be dropped. A keyspace in
+    /// memory does not count, since it is lost with every restart anyway.
     fn single_copies_of<'a>(&self, table: &'a Table, node: NodeId) -> Option<&'a str> {
         let is_first = || table.sectors.iter().any(|sector| sector.holders(1).any(|holder| holder == node));
         let mut keyspaces = table.keyspaces.values().filter(|keyspace| !keyspace.is_draining());
@@ -127,8 +127,8 @@ impl Manager {
         single.filter(|_| !self.evicts_single_copies && is_first()).map(|keyspace| keyspace.name.as_str())
     }
 
-    /// The members that are due and have other copies, the longest silent first. During a rebuild only members that
-    /// may block it qualify, since any other may hold the last copy of some write.
+    /// The members that have been silent for long enough and whose sectors have other copies, the longest silent first.
+    /// During a rebuild only members that may block it qualify, since any other may hold the last copy of some write.
     fn evictable(&self, now: Instant, table: &Table) -> Vec<NodeId> {
         let Some(most_heard) = self.most_heard(now, table) else { return Vec::new() };
         let is_up = |node| self.members.is_up(node, now);

@@ -1,116 +1,93 @@
-//! Replaces a strong keyspace by an empty one, for FLUSHDB (`docs/design/redis.md`, "Flushing").
+//! Replaces a sealed keyspace by an empty one, for FLUSHDB (`docs/design/redis.md`, "Flushing").
 //!
 //! ```text
-//! wished --the next table--> replaced --all members have that table-----------------------------> answered
-//!    '--too late, or no id--> declined  '--a majority of each sector has it--> their grace ends --^
+//! ordered --the next table--> replaced --enough nodes have that table--> answered
+//!    '--its seal has been lifted--> declined
 //! ```
-//! The answer promises that no later request succeeds in the old keyspace. A member without the table would try, and
-//! needs the vote of an owner that has it. Those refuse once their grace has ended.
+//! A [seal](super::seals) in the table has stopped the keyspace's writes before. The answer also promises that no later
+//! read finds the old keys.
 
 use super::Manager;
 use super::io::Output;
-use super::keyspaces::KeyspaceWish;
-use crate::limits::{FLUSH_GRACE_MS, FLUSH_WAIT_MS, WISHES_MAX};
-use crate::register::Majority;
+use super::keyspaces::KeyspaceChange;
+use super::seals::{Fence, Fencing};
+use crate::limits::QUEUED_CHANGES_MAX;
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
-use gtstore_protocol::types::{ConnId, Epoch, Instant, KeyspaceId, NodeId, Now, SectorId, WallMs};
+use gtstore_protocol::types::{ConnId, Epoch, Instant, KeyspaceId};
 use gtstore_protocol::wire::manager::ManagerToNode;
 
-/// A node's request.
+/// A node's request to replace a keyspace by an empty one.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Wanted {
-    conn: ConnId,
-    keyspace: KeyspaceId,
-    /// This manager's clock at some time before the node asked.
-    seen: WallMs,
+pub(super) struct Order {
+    pub(super) conn: ConnId,
+    pub(super) keyspace: KeyspaceId,
+    pub(super) seal: Epoch,
 }
 
-/// A request whose keyspace has been replaced, and whose reply waits for the members.
-#[derive(Clone, Copy, Debug)]
+/// A flush that has been entered in the table, and whose reply waits until enough nodes have that table.
+#[derive(Debug)]
 pub(super) struct Flush {
-    wanted: Wanted,
-    /// The keyspace's copies, and the table that has replaced it.
-    n: u8,
-    epoch: Epoch,
-    /// When the grace of a majority of each sector is over, once they have that table.
-    pub(super) safe_at: Option<Instant>,
-    /// The node has given up by then.
-    until: Instant,
+    conn: ConnId,
+    pub(super) fence: Fence,
 }
 
-impl Wanted {
-    fn reply(self, is_replaced: bool) -> Output {
-        Output::Node {
-            conn: self.conn,
-            message: ManagerToNode::Flushed { keyspace: self.keyspace, is_replaced },
-        }
-    }
+/// The reply to a node's request to replace a keyspace by an empty one.
+pub(super) fn flushed(conn: ConnId, keyspace: KeyspaceId, is_replaced: bool) -> Output {
+    Output::Node { conn, message: ManagerToNode::Flushed { keyspace, is_replaced } }
 }
 
 impl Manager {
-    /// Queues a member's request, or declines it.
-    pub(super) fn note_flush(
-        &mut self,
-        now: Instant,
-        conn: ConnId,
-        (keyspace, seen): (KeyspaceId, WallMs),
-        out: &mut Vec<Output>,
-    ) {
-        let wanted = Wanted { conn, keyspace, seen };
-        if self.members.on_connection(conn).is_some() && self.refuses_wishes(now).is_none() {
-            self.wishes.keyspaces.push(KeyspaceWish::Flush(wanted));
+    /// Queues a member's request to replace a keyspace by an empty one, or declines it.
+    pub(super) fn note_flush(&mut self, now: Instant, order: Order, out: &mut Vec<Output>) {
+        if self.members.on_connection(order.conn).is_some() && self.refuses_changes(now).is_none() {
+            self.queued.keyspaces.push(KeyspaceChange::Flush(order));
         } else {
-            out.push(wanted.reply(false));
+            out.push(flushed(order.conn, order.keyspace, false));
         }
     }
 
-    /// Replaces the keyspace in the next table. Returns the reply if it is declined.
-    pub(super) fn grant_flush(&mut self, now: Now, wanted: Wanted, next: &mut Table) -> Option<Output> {
-        // Its client may have been told "unknown", and have written since.
-        let is_late = now.wall.0.checked_sub(wanted.seen.0).is_none_or(|age_ms| age_ms >= FLUSH_WAIT_MS);
-        if is_late || self.is_group_short || self.flushes.len() >= WISHES_MAX {
-            return Some(wanted.reply(false));
+    /// Replaces the keyspace by an empty one in the next table. Returns the reply if the request is declined.
+    pub(super) fn grant_flush(&mut self, now: Instant, order: Order, next: &mut Table) -> Option<Output> {
+        let Order { conn, keyspace, seal } = order;
+        if self.flushes.len() >= QUEUED_CHANGES_MAX {
+            return Some(flushed(conn, keyspace, false));
         }
-        let earlier = self.flushes.iter().find(|it| it.wanted.keyspace == wanted.keyspace);
-        let replaced = earlier.map(|it| (it.n, it.epoch)).or_else(|| {
-            let id = next.replace_keyspace(wanted.keyspace)?;
-            let keyspace = next.keyspaces.get(&id)?;
-            log::info!(
-                "keyspace {}, {:?}, is flushed: {} takes its place",
-                wanted.keyspace.0,
-                keyspace.name,
-                id.0
-            );
-            Some((keyspace.settings.n, next.epoch))
-        });
-        let Some((n, epoch)) = replaced else { return Some(wanted.reply(false)) };
-        self.flushes.push(Flush { wanted, n, epoch, safe_at: None, until: now.mono.after_ms(FLUSH_WAIT_MS) });
+        // If the seal has been lifted, the keyspace has taken writes again, perhaps after the client was told that the
+        // flush's outcome is unknown. Those writes must not be flushed.
+        let stands = next.seal_of(keyspace) == Some(seal) || self.planted.is(Mutant::FlushWithoutSeal);
+        if stands && let Some(successor) = next.replace_keyspace(keyspace) {
+            let name = next.keyspaces.get(&successor).map_or("", |entry| &entry.name);
+            log::info!("keyspace {}, {name:?}, is flushed: {} takes its place", keyspace.0, successor.0);
+        }
+        // Another node may have flushed the keyspace first.
+        match next.revisions.get(&keyspace).filter(|_| is_gone(next, keyspace)) {
+            Some(revision) => {
+                self.flushes.push(Flush { conn, fence: Fence::new(keyspace, revision.epoch, now) });
+            }
+            None => return Some(flushed(conn, keyspace, false)),
+        }
         None
     }
 
-    /// Answers the flushes that have become safe, and those whose table was dropped.
+    /// Answers the flushes that have taken effect, and those whose table was dropped. If too few nodes get the table,
+    /// there is no answer, and the node reports an unknown outcome.
     pub(super) fn answer_flushes(&mut self, now: Instant, out: &mut Vec<Output>) {
-        let (table, members, planted) = (&self.table, &self.members, self.planted);
-        self.flushes.retain_mut(|flush| {
-            let Flush { wanted, n, epoch, .. } = *flush;
-            if !table.is_draining(wanted.keyspace) && !table.is_deleted(wanted.keyspace) {
-                out.push(wanted.reply(false));
+        let mut flushes = std::mem::take(&mut self.flushes);
+        flushes.retain_mut(|Flush { conn, fence }| {
+            if !is_gone(&self.table, fence.keyspace) {
+                out.push(flushed(*conn, fence.keyspace, false));
                 return false;
             }
-            let knows = |node: NodeId| members.seen(node).is_some_and(|seen| seen.vitals.epoch >= epoch);
-            let is_covered = |sector| {
-                let majority =
-                    Majority::new(table.slots(SectorId(sector), n), |it| table.is_lost(it), planted);
-                majority.decides(majority.select(knows), 0)
-            };
-            if flush.safe_at.is_none() && (0..=u16::MAX).take(table.sectors.len()).all(is_covered) {
-                // The margin is for clocks that run at other rates.
-                flush.safe_at = Some(now.after_ms(FLUSH_GRACE_MS + FLUSH_GRACE_MS / 4));
-            }
-            let is_safe = flush.safe_at.is_some_and(|at| at <= now)
-                || table.present().all(|(node, _)| knows(node) || table.is_lost(node));
-            out.extend(is_safe.then(|| wanted.reply(true)));
-            !is_safe && now < flush.until
+            let fencing = self.advance_fence(fence, now);
+            out.extend((fencing == Fencing::Closed).then(|| flushed(*conn, fence.keyspace, true)));
+            fencing == Fencing::Open
         });
+        self.flushes = flushes;
     }
+}
+
+/// Whether a table has deleted or replaced a keyspace.
+pub(super) fn is_gone(table: &Table, keyspace: KeyspaceId) -> bool {
+    table.is_draining(keyspace) || table.is_deleted(keyspace)
 }

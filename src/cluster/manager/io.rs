@@ -1,6 +1,6 @@
 //! The manager's inputs and outputs. Each `request` is the id that the client has chosen.
 
-use crate::access;
+use gtstore_access as access;
 use gtstore_engine::{DiskEvent, DiskRequest};
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ConnId, RequestId};
@@ -18,7 +18,7 @@ pub enum Input {
     Gone { conn: ConnId },
     /// An event about the access list.
     Access(access::ManagerInput),
-    /// An event about the level.
+    /// An event about a rolling upgrade of the cluster's feature level.
     Upgrade(UpgradeInput),
     /// An event from the disk.
     Disk(DiskEvent),
@@ -28,12 +28,12 @@ pub enum Input {
     Stop,
 }
 
-/// An event about the level.
+/// An event about a rolling upgrade of the cluster's feature level.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum UpgradeInput {
-    /// A node has opened its member connection, with this newest level in its Hello.
+    /// A node has connected, and its handshake says that this is the newest feature level that it supports.
     Speaks { conn: ConnId, level: Level },
-    /// An operator asks for this level.
+    /// An operator asks to finish the upgrade by raising the cluster to this feature level.
     Finish { conn: ConnId, request: RequestId, level: Level },
 }
 

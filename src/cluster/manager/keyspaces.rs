@@ -3,11 +3,12 @@
 //! `ring::keyspaces` has the rules. A reply waits until the nodes have the new table, so that the client's next request
 //! finds the change on any of them.
 
-use super::flush::Wanted;
+use super::flush::Order;
 use super::io::Output;
-use super::{Asker, Manager, TOO_LATE};
-use crate::limits::WISHES_MAX;
-use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings, Table};
+use super::seals::Requester;
+use super::{Manager, ReplyAddress, TOO_LATE};
+use crate::limits::QUEUED_CHANGES_MAX;
+use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings, LostCopies, Table};
 use gtstore_protocol::types::{ConnId, Epoch, Instant, KeyspaceId, Now};
 use gtstore_protocol::wire::client::ClientReply;
 
@@ -16,75 +17,85 @@ pub(super) const KEYSPACE_WAIT_MS: u64 = 1000;
 
 /// A change of the keyspaces that is queued for the next table.
 #[derive(Debug)]
-pub(super) enum KeyspaceWish {
-    Create(Asker, String, KeyspaceSettings),
-    Edit(Asker, KeyspaceId, Edit),
+pub(super) enum KeyspaceChange {
+    Create(ReplyAddress, String, KeyspaceSettings),
+    Edit(ReplyAddress, KeyspaceId, Edit),
     EndDraining(KeyspaceId),
-    /// A node needs it for a Redis database.
+    /// Creates the keyspace of a Redis database, which a node needs.
     Provide(String, Durability),
-    Flush(Wanted),
+    /// Seals the keyspace, if it still has this name.
+    Seal(Requester, KeyspaceId, String),
+    Flush(Order),
+    /// A leader has found that some shards of this keyspace have lost their majority.
+    Loss(KeyspaceId, LostCopies),
 }
 
 /// A granted request whose reply waits until the nodes know about it.
 #[derive(Debug)]
 pub(super) struct Granted {
-    pub(super) asker: Asker,
+    pub(super) reply_to: ReplyAddress,
     keyspace: KeyspaceId,
     pub(super) epoch: Epoch,
     pub(super) until: Instant,
 }
 
-impl KeyspaceWish {
-    pub(super) fn asker(&self) -> Option<Asker> {
+impl KeyspaceChange {
+    /// The connection whose closing drops this change from the queue, if any.
+    pub(super) fn conn(&self) -> Option<ConnId> {
         match self {
-            Self::Create(asker, ..) | Self::Edit(asker, ..) => Some(*asker),
-            Self::EndDraining(_) | Self::Provide(..) | Self::Flush(_) => None,
+            Self::Create(reply_to, ..)
+            | Self::Edit(reply_to, ..)
+            | Self::Seal(Requester::Client(reply_to), ..) => Some(reply_to.conn),
+            Self::Seal(Requester::Node(conn), ..) => Some(*conn),
+            Self::EndDraining(_) | Self::Provide(..) | Self::Flush(_) | Self::Loss(..) => None,
         }
     }
 }
 
 impl Granted {
-    fn new(asker: Asker, keyspace: KeyspaceId, epoch: Epoch, now: Instant) -> Self {
-        Self { asker, keyspace, epoch, until: now.after_ms(KEYSPACE_WAIT_MS) }
+    fn new(reply_to: ReplyAddress, keyspace: KeyspaceId, epoch: Epoch, now: Instant) -> Self {
+        Self { reply_to, keyspace, epoch, until: now.after_ms(KEYSPACE_WAIT_MS) }
     }
 }
 
 impl Manager {
-    /// Queues a client's wish. Returns the reply if it is refused at once.
-    pub(super) fn queue_keyspace(&mut self, now: Instant, wish: KeyspaceWish) -> Option<ClientReply> {
-        if let KeyspaceWish::Create(asker, name, settings) = &wish
+    /// Queues a client's change of a keyspace. Returns the reply if it is refused at once.
+    pub(super) fn queue_keyspace(&mut self, now: Instant, change: KeyspaceChange) -> Option<ClientReply> {
+        if let KeyspaceChange::Create(reply_to, name, settings) = &change
             && self.storing.is_none()
-            && self.granted.len() < WISHES_MAX
+            && self.granted.len() < QUEUED_CHANGES_MAX
             && let Some((keyspace, entry)) = self.table.keyspace(name)
             && entry.name == *name
             && (entry.settings, keyspace.is_strong()) == settings.resolved()
         {
-            // Scripts repeat the creation at every start, perhaps of the whole cluster. It needs no new table.
-            self.granted.push(Granted::new(*asker, keyspace, self.table.epoch, now));
+            // The keyspace exists with these settings, so no new table is needed. Deployment scripts repeat the
+            // creation at every start, perhaps while the whole cluster is still starting.
+            self.granted.push(Granted::new(*reply_to, keyspace, self.table.epoch, now));
             return None;
         }
-        let refusal = self.refuses_wishes(now);
-        self.wishes.keyspaces.extend(refusal.is_none().then_some(wish));
+        let refusal = self.refuses_changes(now);
+        self.queued.keyspaces.extend(refusal.is_none().then_some(change));
         refusal
     }
 
     /// A member needs the keyspace of a Redis database. Of several that ask at once, the first decides the durability.
     pub(super) fn note_wanted(&mut self, now: Instant, conn: ConnId, name: String, durability: Durability) {
-        let is_queued = |wish: &KeyspaceWish| matches!(wish, KeyspaceWish::Provide(same, _) if *same == name);
+        let is_queued =
+            |change: &KeyspaceChange| matches!(change, KeyspaceChange::Provide(same, _) if *same == name);
         if self.members.on_connection(conn).is_some()
             && self.table.keyspace(&name).is_none()
-            && self.refuses_wishes(now).is_none()
-            && !self.wishes.keyspaces.iter().any(is_queued)
+            && self.refuses_changes(now).is_none()
+            && !self.queued.keyspaces.iter().any(is_queued)
         {
-            self.wishes.keyspaces.push(KeyspaceWish::Provide(name, durability));
+            self.queued.keyspaces.push(KeyspaceChange::Provide(name, durability));
         }
     }
 
     /// Makes the queued changes in the next table.
-    pub(super) fn grant_keyspaces(&mut self, now: Now, next: &mut Table, tell: &mut Vec<Output>) {
-        for wish in std::mem::take(&mut self.wishes.keyspaces) {
-            let (asker, done) = match wish {
-                KeyspaceWish::EndDraining(id) => {
+    pub(super) fn grant_keyspaces(&mut self, now: Now, next: &mut Table, replies: &mut Vec<Output>) {
+        for change in std::mem::take(&mut self.queued.keyspaces) {
+            let (reply_to, done) = match change {
+                KeyspaceChange::EndDraining(id) => {
                     log::info!(
                         "no transaction needs the deleted keyspace {} any more: its data is dropped",
                         id.0
@@ -92,30 +103,40 @@ impl Manager {
                     next.end_draining(id);
                     continue;
                 }
-                KeyspaceWish::Provide(name, durability) => {
+                KeyspaceChange::Provide(name, durability) => {
                     provide(next, &name, durability);
                     continue;
                 }
-                KeyspaceWish::Flush(wanted) => {
-                    tell.extend(self.grant_flush(now, wanted, next));
+                KeyspaceChange::Loss(id, copies) => {
+                    self.grant_loss(id, &copies, next);
                     continue;
                 }
-                KeyspaceWish::Create(asker, ..) | KeyspaceWish::Edit(asker, ..)
-                    if asker.has_given_up(now.mono) =>
+                KeyspaceChange::Flush(order) => {
+                    replies.extend(self.grant_flush(now.mono, order, next));
+                    continue;
+                }
+                KeyspaceChange::Create(reply_to, ..)
+                | KeyspaceChange::Edit(reply_to, ..)
+                | KeyspaceChange::Seal(Requester::Client(reply_to), ..)
+                    if reply_to.has_given_up(now.mono) =>
                 {
-                    (asker, Err(TOO_LATE.to_owned()))
+                    (reply_to, Err(TOO_LATE.to_owned()))
                 }
-                KeyspaceWish::Create(asker, name, settings) => {
-                    (asker, next.create_keyspace(&name, settings).map_err(|error| error.to_string()))
+                KeyspaceChange::Seal(requester, id, name) => {
+                    replies.extend(self.grant_seal(now.mono, requester, id, name, next));
+                    continue;
                 }
-                KeyspaceWish::Edit(asker, id, edit) => {
+                KeyspaceChange::Create(reply_to, name, settings) => {
+                    (reply_to, next.create_keyspace(&name, settings).map_err(|error| error.to_string()))
+                }
+                KeyspaceChange::Edit(reply_to, id, edit) => {
                     let allowed = self.check_all_up_for(now.mono, next, id, &edit);
-                    (asker, allowed.and_then(|()| edit_logged(next, id, &edit)))
+                    (reply_to, allowed.and_then(|()| edit_logged(next, id, &edit)))
                 }
             };
             match done {
-                Ok(keyspace) => self.granted.push(Granted::new(asker, keyspace, next.epoch, now.mono)),
-                Err(text) => tell.push(asker.reply(ClientReply::Error(text))),
+                Ok(keyspace) => self.granted.push(Granted::new(reply_to, keyspace, next.epoch, now.mono)),
+                Err(text) => replies.push(reply_to.reply(ClientReply::Error(text))),
             }
         }
     }
@@ -127,13 +148,13 @@ impl Manager {
             wait.epoch <= durable && (known.is_none_or(|epoch| epoch >= wait.epoch) || wait.until <= now.mono)
         };
         let done = self.granted.extract_if(.., is_done);
-        out.extend(done.map(|wait| wait.asker.reply(ClientReply::KeyspaceCreated(wait.keyspace))));
+        out.extend(done.map(|wait| wait.reply_to.reply(ClientReply::KeyspaceCreated(wait.keyspace))));
     }
 
     /// A node has found no open transaction in its copies of these keyspaces, under the table of `epoch`.
     ///
-    /// An owner that is away may hold the only copy of a verdict that is yet to be carried out, so it is waited for.
-    /// That cannot matter if there is no other strong keyspace, whose keys the verdict could name.
+    /// An owner that is down may hold the only copy of a transaction's commit decision that is yet to be applied, so it
+    /// is waited for. That is unnecessary if there is no other strong keyspace, whose keys the transaction could write.
     pub(super) fn note_drained(
         &mut self,
         now: Instant,
@@ -152,11 +173,11 @@ impl Manager {
         for &id in keyspaces.iter().filter(|&&id| table.is_draining(id)) {
             self.drained.insert((id, node), epoch);
             let is_queued =
-                |wish: &KeyspaceWish| matches!(wish, KeyspaceWish::EndDraining(same) if *same == id);
+                |change: &KeyspaceChange| matches!(change, KeyspaceChange::EndDraining(same) if *same == id);
             if awaited.iter().all(|&owner| self.drained.contains_key(&(id, owner)))
-                && !self.wishes.keyspaces.iter().any(is_queued)
+                && !self.queued.keyspaces.iter().any(is_queued)
             {
-                self.wishes.keyspaces.push(KeyspaceWish::EndDraining(id));
+                self.queued.keyspaces.push(KeyspaceChange::EndDraining(id));
             }
         }
     }
@@ -173,8 +194,14 @@ fn edit_logged(table: &mut Table, id: KeyspaceId, edit: &Edit) -> Result<Keyspac
     let name = table.keyspaces.get(&id).map(|keyspace| keyspace.name.clone()).unwrap_or_default();
     table.edit_keyspace(id, edit).map_err(|error| error.to_string())?;
     match edit {
-        Edit::Delete => log::info!("keyspace {}, {name:?}, is deleted", id.0),
-        Edit::Rename(new) => log::info!("keyspace {}, {name:?}, is renamed to {new:?}", id.0),
+        Edit::Seal(_) => {}
+        Edit::AcceptLoss(seen) => {
+            log::warn!("the losses of keyspace {}, {name:?}, up to epoch {seen} are accepted", id.0);
+        }
+        Edit::Delete | Edit::DeleteSealed { .. } => log::info!("keyspace {}, {name:?}, is deleted", id.0),
+        Edit::Rename(new) | Edit::RenameSealed { name: new, .. } => {
+            log::info!("keyspace {}, {name:?}, is renamed to {new:?}", id.0);
+        }
         Edit::Limit(limits) => log::info!("keyspace {}, {name:?}, now has {limits}", id.0),
         Edit::Resize(_) if let Some(n) = table.next_n(id) => {
             log::info!("keyspace {}, {name:?}, is changing to n {n}", id.0);

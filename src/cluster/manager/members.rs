@@ -1,10 +1,12 @@
 //! The manager's view of nodes: their connections, their latest reports, and the rules for joining.
 
 use super::Manager;
+use super::flush;
 use super::io::Output;
-use crate::limits::{MESH_MEMBERS_MAX, REPORT_STALE_MS};
+use crate::limits::REPORT_STALE_MS;
 use bytes::Bytes;
 use gtstore_protocol::limits::MEMBERS_MAX;
+use gtstore_protocol::limits::members::MESH_MEMBERS_MAX;
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::{Level, Member, MemberState, Table, check_descent};
 use gtstore_protocol::types::{ConnId, DiskUuid, Epoch, Incarnation, Instant, NodeId, Now};
@@ -12,10 +14,10 @@ use gtstore_protocol::wire::manager::{DiskSpace, Join, ManagerToNode, NodeToMana
 use gtstore_protocol::wire::{Vitals, decode_table};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Time after which a node's report shows whether a peer has fallen silent, in milliseconds: the failure detector's
-/// verdict, and a report.
+/// Time after which a node's report shows whether a peer has fallen silent, in milliseconds. It allows for the failure
+/// detector's verdict and for one report interval.
 const VERDICT_MS: u64 = 4000;
-/// The same in a large cluster, where most nodes first have to hear a rumour.
+/// [`VERDICT_MS`] for a large cluster, where most nodes learn of a failure only by gossip.
 const DISTANT_VERDICT_MS: u64 = 6000;
 
 /// Member connections and the latest report from each.
@@ -31,7 +33,7 @@ pub(super) struct Members {
 pub(super) struct Seen {
     conn: Option<ConnId>,
     /// The epoch that the node joined with, or that was last sent on this connection.
-    told: Epoch,
+    sent_epoch: Epoch,
     joined: Instant,
     heard: Instant,
     /// Whether the node has sent a report since it joined.
@@ -54,11 +56,12 @@ impl Members {
     }
 
     /// Records that a member is sent the table of `epoch`. Returns the epoch it had before.
-    pub(super) fn note_told(&mut self, conn: ConnId, epoch: Epoch) -> Option<Epoch> {
-        Some(std::mem::replace(&mut self.seen_on(conn)?.told, epoch))
+    pub(super) fn note_sent(&mut self, conn: ConnId, epoch: Epoch) -> Option<Epoch> {
+        Some(std::mem::replace(&mut self.seen_on(conn)?.sent_epoch, epoch))
     }
 
-    /// Makes room in the next table. A node that is still connected has yet to read that it has left.
+    /// Drops former members from the next table, to make room. A node that is still connected is kept, since it has yet
+    /// to learn that it has left.
     fn forget_former(&mut self, table: &Table, next: &mut Table) {
         next.forget_former(|node| self.connection(node).is_some() || !table.is_former(node));
         self.seen.retain(|&node, _| !next.has_forgotten(node));
@@ -123,6 +126,20 @@ impl Members {
         self.is_up(node, now) && self.may_hear(node, other) && self.seen.get(&node).is_some_and(is_later)
     }
 
+    /// Checks that a connection that is assigned to a node is that node's current one.
+    pub(super) fn check_connections(&self) -> Result<(), String> {
+        for (&conn, node) in &self.by_conn {
+            // A connected node has no entry if an adopted table has forgotten it.
+            if self.seen.get(node).is_some_and(|seen| seen.conn != Some(conn)) {
+                return Err(format!(
+                    "connection {} is assigned to node {node}, which does not use it",
+                    conn.0
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// The lowest epoch that a connected node has durably; none if no node is connected.
     pub(super) fn lowest_epoch(&self, now: Instant) -> Option<Epoch> {
         let up = self.seen.iter().filter(|entry| self.is_up(*entry.0, now));
@@ -134,7 +151,7 @@ impl Manager {
     pub(super) fn on_node(&mut self, now: Now, conn: ConnId, message: NodeToManager, out: &mut Vec<Output>) {
         match message {
             NodeToManager::Join(join) => {
-                self.wishes.joins.retain(|waiting| waiting.0 != conn);
+                self.queued.joins.retain(|waiting| waiting.0 != conn);
                 if let Some(join) = self.defer_rival(now.mono, conn, join) {
                     self.queue_join(now.mono, conn, join, out);
                 }
@@ -160,10 +177,11 @@ impl Manager {
             NodeToManager::Resizing { since, is_done } => self.note_resizing(now.mono, conn, since, is_done),
             NodeToManager::Leave => self.note_leave(conn),
             NodeToManager::Here { rival } => self.note_here(conn, rival),
-            // Send the durable table only. One that is being stored follows later, in full if necessary.
+            // Send only a table that is durable. A table that is still being stored is sent later, in full if
+            // necessary.
             NodeToManager::WantTable => {
                 let (epoch, bytes) = self.durable.clone();
-                self.members.note_told(conn, epoch);
+                self.members.note_sent(conn, epoch);
                 out.push(Output::Node { conn, message: ManagerToNode::Table(bytes) });
             }
             NodeToManager::AskTime(asked) => {
@@ -175,9 +193,12 @@ impl Manager {
             NodeToManager::WantKeyspace { name, durability } => {
                 self.note_wanted(now.mono, conn, name, durability);
             }
-            NodeToManager::WantFlush { keyspace, seen } => {
-                self.note_flush(now.mono, conn, (keyspace, seen), out);
+            NodeToManager::WantFlush { keyspace, .. } => out.push(flush::flushed(conn, keyspace, false)),
+            NodeToManager::WantSeal { keyspace, name } => self.note_seal(now.mono, conn, keyspace, name, out),
+            NodeToManager::Flush { keyspace, seal } => {
+                self.note_flush(now.mono, flush::Order { conn, keyspace, seal }, out);
             }
+            NodeToManager::Lost { keyspace, copies } => self.note_lost(now.mono, conn, keyspace, copies),
             NodeToManager::HandedOver => self.note_handed_over(conn),
             NodeToManager::Table(bytes) => self.adopt(now, bytes, out),
         }
@@ -198,7 +219,7 @@ impl Manager {
             self.behind = Some((conn, join.epoch));
             out.push(Output::Node { conn, message: ManagerToNode::OfferTable });
         }
-        self.wishes.joins.push((conn, join));
+        self.queued.joins.push((conn, join));
     }
 
     /// Adopts a member's newer table, which exists if this manager was restored from an old copy.
@@ -234,7 +255,7 @@ impl Manager {
     }
 
     pub(super) fn gone(&mut self, conn: ConnId) {
-        self.wishes.forget(conn);
+        self.queued.forget(conn);
         self.spoken.remove(&conn);
         self.rivals.retain(|rival| rival.conn != conn);
         if let Some(node) = self.members.by_conn.remove(&conn)
@@ -251,9 +272,14 @@ impl Manager {
     }
 
     /// Admits or rejects the queued joins. Returns the connections of the admitted nodes.
-    pub(super) fn grant_joins(&mut self, now: Now, next: &mut Table, tell: &mut Vec<Output>) -> Vec<ConnId> {
+    pub(super) fn grant_joins(
+        &mut self,
+        now: Now,
+        next: &mut Table,
+        replies: &mut Vec<Output>,
+    ) -> Vec<ConnId> {
         let mut joined = Vec::new();
-        for (conn, join) in std::mem::take(&mut self.wishes.joins) {
+        for (conn, join) in std::mem::take(&mut self.queued.joins) {
             let new = next.next_node;
             if join.node == NodeId(0) && next.members.values().all(|it| it.disk_uuid != join.disk_uuid) {
                 self.members.forget_former(&self.table, next);
@@ -268,14 +294,14 @@ impl Manager {
                         None => next.client_addrs.remove(&node),
                     };
                     self.warn_of_shared_address(now.mono, next, node);
-                    tell.extend(self.meet(now, conn, node, &join));
+                    replies.extend(self.meet(now, conn, node, &join));
                     let cluster_id = next.cluster_id;
-                    tell.push(Output::Node { conn, message: ManagerToNode::Joined { node, cluster_id } });
+                    replies.push(Output::Node { conn, message: ManagerToNode::Joined { node, cluster_id } });
                     joined.push(conn);
                 }
                 Err(text) => {
                     log::warn!("a node at {} may not join: {text}", join.addr);
-                    tell.push(Output::Node { conn, message: ManagerToNode::Rejected { text } });
+                    replies.push(Output::Node { conn, message: ManagerToNode::Rejected { text } });
                 }
             }
         }
@@ -306,7 +332,7 @@ impl Manager {
         self.members.by_disk.insert(join.disk_uuid, node);
         let seen = Seen {
             conn: Some(conn),
-            told: join.epoch,
+            sent_epoch: join.epoch,
             joined: now.mono,
             heard: now.mono,
             has_reported: false,

@@ -10,7 +10,7 @@
 //! cancelled move may have been dropped since.
 
 use super::io::Output;
-use super::{Asker, Manager, TOO_LATE};
+use super::{Manager, ReplyAddress, TOO_LATE};
 use crate::limits::{ARRIVALS_GAP_MS, EPOCH_GAP_MS, PLAN_SETTLE_MS};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::change::{enact, stage};
@@ -76,7 +76,8 @@ impl Manager {
         }
     }
 
-    /// Forgets what a node has reported as arrived, if it is on the minority side. It has taken writes since.
+    /// Forgets the finished transfers that a node has reported, if it is on the minority side of a partition. It may
+    /// have taken writes since, which the receivers lack.
     pub(super) fn void_arrivals_in_minority(&mut self, source: NodeId) {
         if !self.arrivals.from.is_empty() && self.is_in_minority(source) {
             self.arrivals
@@ -96,7 +97,8 @@ impl Manager {
         self.arrivals.due = Some(self.epoch_at.after_ms(gap_ms));
     }
 
-    /// Whether all of a slot's sources have reported arrival. Always true for a settled slot.
+    /// Whether all nodes that send a moving replica have reported that its transfer is complete. Always true for a
+    /// replica that is not moving.
     fn has_arrived(&self, table: &Table, sector: SectorId, slot: Slot) -> bool {
         let Slot::Moving { new: to, since, .. } = slot else { return true };
         let come = self.arrivals.from.get(&self.bound(Arrived { sector, to, since }));
@@ -111,19 +113,19 @@ impl Manager {
     pub(super) fn note_handed_over(&mut self, conn: ConnId) {
         let Some(node) = self.members.on_connection(conn) else { return };
         if self.table.members.get(&node).is_some_and(|member| member.state == MemberState::Leaving) {
-            self.wishes.handed_over.insert(node);
+            self.queued.handed_over.insert(node);
         }
     }
 
     pub(super) fn note_leave(&mut self, conn: ConnId) {
         if let Some(node) = self.members.on_connection(conn) {
-            self.wishes.leaves.insert(node, conn);
+            self.queued.leaves.insert(node, conn);
         }
     }
 
     /// Marks members that asked to leave as leaving, unless too few would remain or the others have no room.
-    pub(super) fn grant_leaves(&mut self, now: Now, next: &mut Table, tell: &mut Vec<Output>) {
-        for (node, conn) in std::mem::take(&mut self.wishes.leaves) {
+    pub(super) fn grant_leaves(&mut self, now: Now, next: &mut Table, replies: &mut Vec<Output>) {
+        for (node, conn) in std::mem::take(&mut self.queued.leaves) {
             let state = next.members.get(&node).map(|member| member.state);
             match state {
                 Some(MemberState::Normal | MemberState::Joining) => {}
@@ -141,16 +143,17 @@ impl Manager {
                 member.state == MemberState::Leaving && self.members.is_up(id, now.mono)
             };
             if left < needed && next.present().any(hands_over) {
-                // A refused node stops, and the leaving ones need it. It asks again with every report.
+                // Do not refuse yet: a refused node stops, and the nodes that are leaving need it to take their data.
+                // It asks again with every report.
                 log::debug!("node {node} cannot leave, and waits for those that are leaving");
             } else if left < needed {
                 let text = ChangeError::TooFew { left, needed }.to_string();
-                tell.push(Output::Node { conn, message: ManagerToNode::CannotLeave { text } });
+                replies.push(Output::Node { conn, message: ManagerToNode::CannotLeave { text } });
             } else if let Err(error) = self.check_up(now.mono, others(), next.n) {
                 // The node asks again with every report, and keeps serving until the others return.
                 log::debug!("node {node} is to leave, and waits: {error}");
             } else if let Err(error) = self.let_leave(now.mono, node, next) {
-                tell.push(Output::Node {
+                replies.push(Output::Node {
                     conn,
                     message: ManagerToNode::CannotLeave { text: error.to_string() },
                 });
@@ -168,7 +171,7 @@ impl Manager {
         Ok(())
     }
 
-    /// Settles the moving slots whose data has arrived, and those that have no source left.
+    /// Completes the moves whose data has arrived, and those that have no source left.
     pub(super) fn settle_arrived(&mut self, next: &mut Table) {
         self.arrivals.due = None;
         let mut settled = Vec::new();
@@ -190,11 +193,15 @@ impl Manager {
     }
 
     /// Runs the queued operator commands. Replies are built later, when the resulting table is known.
-    pub(super) fn carry_out(&mut self, now: Now, next: &mut Table) -> Vec<(Asker, Result<(), ChangeError>)> {
-        let commands = std::mem::take(&mut self.wishes.commands);
-        let carry_out = |(asker, command): (Asker, _)| match asker.has_given_up(now.mono) {
-            true => (asker, Err(ChangeError::Other(TOO_LATE.to_owned()))),
-            false => (asker, self.command(now, command, next)),
+    pub(super) fn carry_out(
+        &mut self,
+        now: Now,
+        next: &mut Table,
+    ) -> Vec<(ReplyAddress, Result<(), ChangeError>)> {
+        let commands = std::mem::take(&mut self.queued.commands);
+        let carry_out = |(reply_to, command): (ReplyAddress, _)| match reply_to.has_given_up(now.mono) {
+            true => (reply_to, Err(ChangeError::Other(TOO_LATE.to_owned()))),
+            false => (reply_to, self.command(now, command, next)),
         };
         commands.into_iter().map(carry_out).collect()
     }
@@ -216,7 +223,8 @@ impl Manager {
                 if epoch != self.table.epoch {
                     return Err(ChangeError::MovedOn { epoch: self.table.epoch.0 });
                 }
-                // The operator has not reviewed earlier changes in this same batch either.
+                // Also refuse if earlier commands for this same table have changed the plan, since the operator has not
+                // reviewed that either.
                 if (&next.staged, &next.members) != (&self.table.staged, &self.table.members) {
                     return Err(ChangeError::MovedOn { epoch: next.epoch.0 });
                 }
@@ -353,7 +361,7 @@ impl Manager {
 
     /// Completes state transitions: joining to normal, leaving to left, and lost to removed.
     pub(super) fn retire(&mut self, next: &mut Table) {
-        let handed_over = std::mem::take(&mut self.wishes.handed_over);
+        let handed_over = std::mem::take(&mut self.queued.handed_over);
         let owners = next.owners();
         let is_at_rest = next.is_serving() && !next.is_moving() && self.plan_at.is_none();
         for (node, member) in &mut next.members {
@@ -406,7 +414,8 @@ pub(super) fn small(count: usize) -> u16 {
     u16::try_from(count).unwrap_or(u16::MAX)
 }
 
-/// Whether explicit moves have left a copy with a member that must give it up. The planner passes over moving sectors.
+/// Whether an operator's explicit moves have left a copy with a member that must give it up. That happens because the
+/// planner skips sectors that are already moving.
 fn holds_up_handover(staged: &[Change], enacted: &Table) -> bool {
     let must_go = |node| enacted.members.get(&node).is_some_and(|member| !member.may_own());
     let is_left_behind = |slot: &Slot| matches!(*slot, Slot::Settled(node) if must_go(node));
@@ -415,7 +424,7 @@ fn holds_up_handover(staged: &[Change], enacted: &Table) -> bool {
         && moving.flat_map(|sector| &sector.slots).any(is_left_behind)
 }
 
-/// The slot that waits for this arrival.
+/// The moving replica that a report of a finished transfer refers to; `None` if that move is no longer in the table.
 fn slot_of<'a>(table: &'a Table, copy: &Arrived) -> Option<&'a Slot> {
     let is_its = |slot: &&_| matches!(**slot, Slot::Moving { new, since, .. } if new == copy.to && since == copy.since);
     table.sector(copy.sector).slots.iter().find(is_its)

@@ -22,7 +22,7 @@ impl Manager {
         let obstacle = obstacle.map(ToString::to_string).unwrap_or_default();
         let after = enacted.map_or_else(|_| table.clone(), |(next, _)| next);
         let later = rebuilt_later(&after);
-        // A keyspace with fewer copies uses the first slots.
+        // A keyspace with fewer copies uses the first slots of each sector.
         let least = after.keyspaces.values().map(|keyspace| usize::from(keyspace.settings.n)).min();
         let is_orphan = |sector: &&Sector| {
             let mut holders = sector.holders(least.unwrap_or(1));
@@ -82,8 +82,8 @@ impl Manager {
     }
 }
 
-/// The follow-up plan for copies of evicted nodes that the table's current moves do not cover; `None` if there are
-/// no such copies.
+/// A second rebalancing for those copies of evicted nodes that the table's current moves do not rebuild; `None` if
+/// there are no such copies.
 fn rebuilt_later(table: &Table) -> Option<Table> {
     let is_left = |slot: &Slot| matches!(*slot, Slot::Settled(node) if table.is_lost(node));
     if !table.sectors.iter().flat_map(|sector| &sector.slots).any(is_left) {

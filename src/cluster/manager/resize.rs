@@ -1,7 +1,8 @@
 //! Lets a change of the number of copies begin, and ends it when every owner is done (`docs/design/copies.md`).
 //!
-//! `ring::resize` has the rules for the table. A node's report holds only on its connection and until its next one,
-//! since a node that has restarted may have lost data. So a new manager needs to know nothing of an earlier one's.
+//! `ring::resize` has the rules for the table. A node's report that it is done counts only while that connection lasts,
+//! and until its next report, since a node that has restarted may have lost data. So a new manager needs no state from
+//! an earlier one.
 
 use super::Manager;
 use gtstore_protocol::mutant::Mutant;
@@ -9,11 +10,13 @@ use gtstore_protocol::ring::{Edit, Table};
 use gtstore_protocol::types::{ConnId, Epoch, Instant, KeyspaceId, NodeId};
 use std::collections::BTreeMap;
 
-/// The nodes that are done with a change: its epoch, and the connection on which they said so.
+/// The nodes that have finished a change of the number of copies, each with the change's epoch and the connection on
+/// which it reported that.
 pub(super) type Resized = BTreeMap<NodeId, (Epoch, ConnId)>;
 
 impl Manager {
-    /// Refuses an edit that begins a change while a member is away. Requests might need it, and the change would.
+    /// Refuses an edit that begins a change of the number of copies while a member is away. The change could not finish
+    /// without that member, and requests might need it too.
     pub(super) fn check_all_up_for(
         &self,
         now: Instant,
@@ -59,7 +62,8 @@ impl Manager {
         }
     }
 
-    /// Ends the change if all owners are done, and drops the slots that no keyspace needs any more.
+    /// Ends a change of the number of copies if all owners are done, and drops the replica slots that no keyspace needs
+    /// any more.
     pub(super) fn end_resize(&mut self, now: Instant, next: &mut Table) {
         if self.is_resized(now, next) {
             next.finish_resize();
@@ -71,7 +75,7 @@ impl Manager {
             log::info!("the change of keyspace {} from n {} to n {} {end}", id.0, before.now, before.next);
         }
         if next.drop_unused_slots() {
-            // The remaining slots need not span the zones, nor follow the weights.
+            // The remaining replicas may no longer be spread over the zones or match the nodes' weights, so rebalance.
             self.plan_soon(now);
         }
     }

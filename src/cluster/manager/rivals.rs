@@ -14,7 +14,7 @@
 //! silence counts from `Contested` on: before that the manager may have been stalled, or too busy to take its
 //! reports.
 //!
-//! A node that comes with the address of another member is a rival of that member in the same way. It may be the
+//! A node that joins with the address of another member is a rival of that member in the same way. It may be the
 //! successor of a node that has lost its disk, or have a copy of that node's configuration.
 
 use super::Manager;
@@ -34,7 +34,7 @@ pub(super) struct Rival {
     is_refuted: bool,
 }
 
-/// The decision about a rival.
+/// The decision about a joining process that claims the directory or address of another (the first) process.
 enum Verdict {
     /// The first process has not been admitted yet, or may be about to connect.
     Waits,
@@ -53,7 +53,7 @@ impl Manager {
             *first != conn && waiting.incarnation != join.incarnation && waiting.disk_uuid == join.disk_uuid
         };
         let is_contested = self.first_of(conn, &join).is_some()
-            || self.wishes.joins.iter().any(is_first)
+            || self.queued.joins.iter().any(is_first)
             || self.is_address_unsettled(now, &join);
         if !is_contested {
             return Some(join);
@@ -62,7 +62,7 @@ impl Manager {
         None
     }
 
-    /// The connected node whose data directory or address a join claims.
+    /// The connected node whose data directory or address a joining process claims.
     fn first_of(&self, conn: ConnId, join: &Join) -> Option<NodeId> {
         let is_connected = |&node: &NodeId| self.members.connection(node).is_some();
         self.members.rival(conn, join).or_else(|| self.others_at(join).find(is_connected))
@@ -79,7 +79,7 @@ impl Manager {
     fn is_address_unsettled(&self, now: Instant, join: &Join) -> bool {
         let is_other =
             |(_, other): &(ConnId, Join)| other.addr == join.addr && other.disk_uuid != join.disk_uuid;
-        self.wishes.joins.iter().any(is_other) || (now < self.known_at() && self.awaits_member_at(join))
+        self.queued.joins.iter().any(is_other) || (now < self.known_at() && self.awaits_member_at(join))
     }
 
     fn awaits_member_at(&self, join: &Join) -> bool {
@@ -94,7 +94,8 @@ impl Manager {
         self.rivals.iter_mut().filter(is_it).for_each(|rival| rival.is_refuted = true);
     }
 
-    /// Admits rivals whose first process is gone, and rejects those whose first process has replied.
+    /// Decides the deferred joins. A process that claims another's directory or address is admitted if the other is
+    /// gone, and rejected if the other has replied.
     pub(super) fn settle_rivals(&mut self, now: Instant, out: &mut Vec<Output>) {
         for mut rival in std::mem::take(&mut self.rivals) {
             match self.judge(now, &rival) {
@@ -108,7 +109,8 @@ impl Manager {
                     }
                     self.rivals.push(rival);
                 }
-                // Any further processes with this directory or address are now rivals of this one.
+                // Any further processes that claim this directory or address now compete with the one that is admitted
+                // here.
                 Verdict::LetIn => self.queue_join(now, rival.conn, rival.join, out),
                 Verdict::TurnedAway(node) if self.members.rival(rival.conn, &rival.join).is_none() => {
                     let text = format!(
@@ -135,7 +137,7 @@ impl Manager {
     }
 
     fn judge(&self, now: Instant, rival: &Rival) -> Verdict {
-        let is_queued = self.wishes.joins.iter().any(|(_, first)| first.disk_uuid == rival.join.disk_uuid);
+        let is_queued = self.queued.joins.iter().any(|(_, first)| first.disk_uuid == rival.join.disk_uuid);
         if is_queued || self.is_address_unsettled(now, &rival.join) {
             return Verdict::Waits;
         }

@@ -8,8 +8,9 @@
 //!         --some have connected, and the others have had time----------> makes tables: the others may be dead
 //!         --none has connected within MEMBERS_AWAITED_MS---------------> makes tables
 //! ```
-//! The access list has a roll call of its own, in its `Registry`. That one waits for every member with a certificate,
-//! since a single node may hold the last list. Waiting for all here would let one dead node hold up every table.
+//! The access list has a roll call of its own, in its `Registry`, which waits for every member with a certificate,
+//! since a single node may hold the last list. Waiting for all members here would let one dead node hold up every
+//! table.
 
 use super::Manager;
 use crate::limits::{MEMBERS_AWAITED_MS, REPORT_STALE_MS};
@@ -60,7 +61,7 @@ impl RollCall {
 }
 
 impl Manager {
-    /// When tables may be made, if no more members come.
+    /// When the restarted manager may begin to make new tables, if no further members connect.
     pub(super) fn begins_at(&self) -> Instant {
         match &self.roll_call {
             None => Instant::default(),

@@ -1,11 +1,13 @@
 //! Client requests to the manager: contact nodes, the table, status, cluster commands and keyspaces.
 
 use super::io::Output;
-use super::keyspaces::KeyspaceWish;
+use super::keyspaces::KeyspaceChange;
 use super::membership::small;
 use super::roll_call::TOO_EARLY;
-use super::{Asker, Manager};
-use crate::limits::WISHES_MAX;
+use super::seals::Requester;
+use super::{Manager, ReplyAddress};
+use crate::limits::QUEUED_CHANGES_MAX;
+use gtstore_protocol::ring::Edit;
 use gtstore_protocol::types::{Health, Incarnation, Instant, KeyspaceId, NodeId, Now};
 use gtstore_protocol::wire::client::{
     ClientReply, ClientRequest, ClusterCommand, ClusterStatus, ContactInfo, DataReply, NodeStatus, Reason,
@@ -20,17 +22,20 @@ impl Manager {
     pub(super) fn on_client(
         &mut self,
         now: Now,
-        asker: Asker,
+        reply_to: ReplyAddress,
         message: ClientRequest,
         out: &mut Vec<Output>,
     ) {
         let mut queue =
-            |wish| out.extend(self.queue_keyspace(now.mono, wish).map(|refusal| asker.reply(refusal)));
+            |change| out.extend(self.queue_keyspace(now.mono, change).map(|refusal| reply_to.reply(refusal)));
         let message = match Request::at_manager(&message) {
             Request::CreateKeyspace(name, settings) => {
-                return queue(KeyspaceWish::Create(asker, name.to_owned(), settings));
+                return queue(KeyspaceChange::Create(reply_to, name.to_owned(), settings));
             }
-            Request::EditKeyspace(id, edit) => return queue(KeyspaceWish::Edit(asker, id, edit)),
+            Request::EditKeyspace(id, Edit::Seal(name)) => {
+                return queue(KeyspaceChange::Seal(Requester::Client(reply_to), id, name));
+            }
+            Request::EditKeyspace(id, edit) => return queue(KeyspaceChange::Edit(reply_to, id, edit)),
             Request::Data(..) => ClientReply::Data(DataReply::refused(Reason::NotOnDataPath)),
             Request::Contact => self.contact(now),
             // Publish only a durable table: the previous one while the next is being stored.
@@ -43,9 +48,9 @@ impl Manager {
             Request::Cluster(ClusterCommand::Plan) if self.storing.is_none() => {
                 ClientReply::Plan(self.plan_from(now.mono, &self.table))
             }
-            Request::Cluster(command) => match self.refuses_wishes(now.mono) {
+            Request::Cluster(command) => match self.refuses_changes(now.mono) {
                 Some(refusal) => refusal,
-                None => return self.wishes.commands.push((asker, command.clone())),
+                None => return self.queued.commands.push((reply_to, command.clone())),
             },
             Request::Process | Request::HttpAddr | Request::Access(_) => {
                 ClientReply::Error("this manager runs outside a server process".to_owned())
@@ -65,21 +70,22 @@ impl Manager {
                 ClientReply::Error("the manager holds no keys; ask a storage node".to_owned())
             }
         };
-        out.push(asker.reply(message));
+        out.push(reply_to.reply(message));
     }
 
-    /// The reply to a client's change that cannot be queued now.
-    pub(super) fn refuses_wishes(&self, now: Instant) -> Option<ClientReply> {
-        if self.wishes.is_full() {
+    /// The refusal of a client's change, if none can be queued now.
+    pub(super) fn refuses_changes(&self, now: Instant) -> Option<ClientReply> {
+        if self.queued.is_full() {
             let text = format!(
-                "{WISHES_MAX} requests wait for the manager's disk, the most there can be; see `gtstore health`"
+                "{QUEUED_CHANGES_MAX} requests wait for the manager's disk, the most there can be; see `gtstore health`"
             );
             return Some(ClientReply::Error(text));
         }
         self.is_too_early(now).then(|| ClientReply::Error(TOO_EARLY.to_owned()))
     }
 
-    /// Round robin over the nodes that are up, or over all members if none is known to be up.
+    /// The storage nodes for a client to contact. The list rotates over the nodes that are up, or over all members if
+    /// none is known to be up.
     fn contact(&mut self, now: Now) -> ClientReply {
         let members: Vec<(NodeId, String)> =
             self.table.present().map(|(id, member)| (id, member.addr.clone())).collect();
@@ -95,7 +101,7 @@ impl Manager {
         ClientReply::Contact(ContactInfo { client_number: self.contacts, stamp, nodes })
     }
 
-    /// A node that only its peers hear is cut off, not down.
+    /// A node's health. A node that its peers hear but the manager does not is shown as cut off, not as down.
     fn health_of(&self, node: NodeId, now: Instant) -> Health {
         if self.members.is_up(node, now) {
             Health::Up

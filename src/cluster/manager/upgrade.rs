@@ -1,7 +1,8 @@
-//! Finishing an upgrade: raises the table's level when an operator asks, if every member is connected and speaks it.
+//! Finishes a rolling upgrade: raises the cluster's feature level when an operator asks, if every member is connected
+//! and supports that level.
 
 use super::io::{Output, UpgradeInput};
-use super::{Asker, Manager, TOO_LATE};
+use super::{Manager, ReplyAddress, TOO_LATE};
 use bytes::Bytes;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Level, Table};
@@ -14,21 +15,22 @@ impl Manager {
         match input {
             UpgradeInput::Speaks { conn, level } => drop(self.spoken.insert(conn, level)),
             UpgradeInput::Finish { conn, request, level } => {
-                let asker = Asker { conn, request, since: now };
-                match self.refuses_wishes(now) {
-                    Some(refusal) => out.push(asker.reply(refusal)),
-                    None => self.wishes.levels.push((asker, level)),
+                let reply_to = ReplyAddress { conn, request, since: now };
+                match self.refuses_changes(now) {
+                    Some(refusal) => out.push(reply_to.reply(refusal)),
+                    None => self.queued.levels.push((reply_to, level)),
                 }
             }
         }
     }
 
-    /// Decides the queued requests. It comes last in a table, so that it sees the members that join with it.
-    pub(super) fn grant_levels(&mut self, now: Instant, next: &mut Table, tell: &mut Vec<Output>) {
-        for (asker, level) in std::mem::take(&mut self.wishes.levels) {
-            tell.push(asker.reply(if level <= self.table.level {
+    /// Decides the queued requests to raise the level. This is the last step in making a table, so that it sees the
+    /// members that join in the same table.
+    pub(super) fn grant_levels(&mut self, now: Instant, next: &mut Table, replies: &mut Vec<Output>) {
+        for (reply_to, level) in std::mem::take(&mut self.queued.levels) {
+            replies.push(reply_to.reply(if level <= self.table.level {
                 ClientReply::TableIsCurrent(self.table.epoch)
-            } else if asker.has_given_up(now) {
+            } else if reply_to.has_given_up(now) {
                 ClientReply::Error(TOO_LATE.to_owned())
             } else if let Some(obstacle) = self.obstacle_to(level, now, next) {
                 ClientReply::Error(format!("the upgrade cannot be finished: {obstacle}; nothing was changed"))
@@ -39,13 +41,15 @@ impl Manager {
         }
     }
 
-    /// Planted bug: the table at the level of a member's link, if that is above the cluster's.
+    /// A bug that the simulator injects: encodes the table at the newest feature level that a member supports, if that
+    /// is above the cluster's.
     pub(super) fn table_by_link(&self, conn: ConnId) -> Option<Bytes> {
         let &level = self.spoken.get(&conn).filter(|_| self.planted.is(Mutant::LevelByLink))?;
         (level > self.table.level).then(|| encode_table(&Table { level, ..self.table.clone() }))
     }
 
-    /// The sectors' new epoch ends all terms, and makes an owner fetch this table before it takes part again.
+    /// Raises the cluster's feature level. Giving every sector a new epoch ends all leaders' terms, and makes an owner
+    /// fetch this table before it takes part again.
     fn raise(&self, level: Level, next: &mut Table) {
         log::info!("finishing the upgrade from level {} to level {level}", self.table.level);
         next.level = next.level.max(level);
@@ -67,7 +71,7 @@ impl Manager {
         })
     }
 
-    /// The newest level of a member that is up. One that is away may return with any program.
+    /// The newest level that a member supports, if it is up. A member that is away may return with any release.
     fn spoken_by(&self, node: NodeId, now: Instant) -> Option<Level> {
         let conn = self.members.connection(node).filter(|_| self.members.is_up(node, now))?;
         self.spoken.get(&conn).copied()

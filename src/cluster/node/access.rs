@@ -1,10 +1,10 @@
-//! What the shell asks a node about access.
+//! The node's answers to the server's questions about access.
 
 use super::Node;
-use crate::access::admin::{AccessReply, Refusal};
-use crate::access::copy::NodeCopy;
-use crate::access::sync::ToNode;
-use crate::access::{AccessList, Asked};
+use gtstore_access::admin::{AccessReply, Refusal};
+use gtstore_access::copy::NodeCopy;
+use gtstore_access::sync::ToNode;
+use gtstore_access::{AccessList, Asked};
 use gtstore_protocol::types::ConnId;
 use gtstore_protocol::wire::client::ClientReply;
 use std::sync::Arc;
@@ -22,13 +22,13 @@ impl Node {
         self.access.list()
     }
 
-    /// Whether anybody beyond loopback gets in, and that is not known to be meant.
+    /// Whether clients beyond loopback get in without a login, and the operator is not known to intend that.
     #[must_use]
     pub fn is_exposed(&self) -> bool {
         self.access.exposure.is_exposed(self.access_list().mode)
     }
 
-    /// Whether a message of this kind is about the list, and comes from a manager with a member's certificate.
+    /// Whether a message of this kind is about the access list, and comes from a manager with a member's certificate.
     #[must_use]
     pub fn takes_access(&self, conn: ConnId, kind: u8) -> bool {
         self.access.link == Some(conn) && ToNode::rows_of(kind) > 0

@@ -1,10 +1,10 @@
-//! What the node adds to reports of activity: its sieve, its backups, sizes, and the writes of a prepared transaction.
+//! What the node adds to reports of activity: its sampler, its backups, sizes, and the writes of a prepared
+//! transaction.
 //!
 //! Nothing here waits for the disk, or changes what the node does.
 
 use super::io::Input;
-use super::{Node, Sieve};
-use crate::register::Register;
+use super::{Node, Sampler};
 use bytes::Bytes;
 use gtstore_engine::Kind;
 use gtstore_protocol::limits::activity::{PREVIEW_BYTES_MAX, ROWS_MAX};
@@ -12,27 +12,30 @@ use gtstore_protocol::types::{KeyspaceId, Shard, WallMs};
 use gtstore_protocol::wire::activity::{Awaited, HeldWrite, KeyName, RunningBackup, Told};
 use gtstore_protocol::wire::client::{Action, TransactionId};
 use gtstore_protocol::wire::peer::{Address, Envelope, PartOp};
+use gtstore_values::register::Register;
 
 impl Node {
     #[inline]
-    pub fn sieve(&mut self) -> &mut Sieve {
-        &mut self.env.traffic.sieve
+    pub fn sampler(&mut self) -> &mut Sampler {
+        &mut self.env.traffic.sampler
     }
 
-    /// What has ended the longest wait among the Redis port's requests that were answered in this millisecond.
+    /// The event that the slowest Redis request answered in this millisecond waited for last, such as a peer or the
+    /// disk.
     #[must_use]
     pub fn awaited_by_redis(&self, now: WallMs) -> Awaited {
         let (at, _, awaited) = self.env.traffic.local_wait;
         if at == now { awaited } else { Awaited::Unknown }
     }
 
-    /// The age of the last whole backup in milliseconds, and those that are running.
+    /// The age of the last complete backup in milliseconds, and the backups that are running.
     #[must_use]
     pub fn backups(&self) -> (Option<u64>, Vec<RunningBackup>) {
         (self.upkeep.backups.age_ms(&self.env), self.upkeep.backups.running(&self.env))
     }
 
-    /// A shard's keys from a tag on, each with its tag and the bytes of its values, if it has any.
+    /// A shard's keys in index order from the hash `tag` on. Each comes with its hash, and the bytes of its live values
+    /// if it has any.
     pub fn sizes_from(&self, shard: Shard, tag: u32) -> impl Iterator<Item = (u32, &[u8], Option<u64>)> {
         self.engine().walk_from(shard, tag).map(move |(tag, key, outline)| {
             let live =
@@ -69,7 +72,7 @@ impl Node {
         Told::Writes { succeeded, known, writes }
     }
 
-    /// Answers that follow from this input have waited for it.
+    /// Records the kind of this input, as what the requests that it completes have waited for.
     #[inline]
     pub(super) fn note_awaited(&mut self, input: &Input) {
         self.env.traffic.awaited = match *input {

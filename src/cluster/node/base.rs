@@ -1,18 +1,20 @@
-//! What every room of the node may use: the time, the options, the table, rows, and the list of outputs.
+//! The state that every part of the node may use: the time, the options, the table, pending rows, and the outputs.
 
 use super::disk_wait::{DiskWait, DiskWaits};
 use super::io::{Lane, Output};
+use super::losses::Losses;
 use super::options::Options;
 use super::pending::{Owner, Pending, RowId, Wait};
+use super::seals::Seals;
 use super::view::{Renames, View};
 use crate::limits::{REPAIR_STEP_MS_MAX, REQUESTS_BEFORE_REPAIR, UNOWED_ROWS_MAX};
-use crate::values::events::{Classes, Event};
 use gtstore_protocol::limits::PENDING_ROWS_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId, Now, RequestId};
 use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, TimeLeft};
+use gtstore_values::events::{Classes, Event};
 
-/// The request id of messages whose reply needs no row.
+/// The request id of messages that have no entry in the table of pending requests. Their replies are handled by kind.
 pub const NO_ROW: RequestId = RequestId(0);
 
 #[derive(Debug)]
@@ -24,22 +26,24 @@ pub struct Base {
     pub options: Options,
     pub view: View,
     pub renames: Renames,
+    pub seals: Seals,
+    pub losses: Losses,
     pub pending: Pending,
     pub disk_waits: DiskWaits,
     /// The node finishes the requests in flight, and begins nothing new.
     pub is_stopping: bool,
-    /// From when on the table counts as current: the manager has sent its own, or has had time to.
+    /// From this time on the table counts as current: the manager has sent its own, or has had time to.
     pub table_checked_at: Instant,
-    /// Until then a backup holds all strong requests, so that the copies become equal.
+    /// Until this time a backup holds all strong requests back, so that the copies become equal.
     pub held_until: Instant,
-    /// The keyspace notifications that are sent, and the events for them that this turn has committed.
+    /// The classes of keyspace notifications that are enabled. `events` has those that this turn has committed.
     pub classes: Classes,
     pub events: Vec<(KeyspaceId, Key, Event)>,
 }
 
 /// Where the reply to a request goes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Asker {
+pub struct Requester {
     pub conn: ConnId,
     pub request: RequestId,
 }
@@ -52,11 +56,13 @@ impl Base {
         Self {
             classes: options.classes,
             events: Vec::new(),
+            losses: Losses::default(),
             now,
             out,
             options,
             view,
             renames,
+            seals: Seals::default(),
             pending,
             disk_waits,
             is_stopping: false,
@@ -65,22 +71,22 @@ impl Base {
         }
     }
 
-    /// Sends a request whose reply goes to a row.
+    /// Sends a request to a peer. The reply is passed to the pending work that `row` names.
     pub fn send(&mut self, to: NodeId, lane: Lane, row: RowId, message: PeerRequest) {
         self.out.push(Output::Peer { to, lane, request: row.into(), message, may_wait: false });
     }
 
-    /// Sends a request that no row waits for.
+    /// Sends a request to a peer without a pending row. Any reply is handled by its kind alone.
     pub fn notify(&mut self, to: NodeId, lane: Lane, message: PeerRequest) {
         self.out.push(Output::Peer { to, lane, request: NO_ROW, message, may_wait: false });
     }
 
     /// Replies to a peer.
-    pub fn reply(&mut self, to: Asker, message: impl Into<PeerReply>) {
+    pub fn reply(&mut self, to: Requester, message: impl Into<PeerReply>) {
         self.out.push(Output::PeerReply { conn: to.conn, request: to.request, message: message.into() });
     }
 
-    /// Gives a wait for the disk its row.
+    /// Registers a wait for values from the disk in the table of pending work, and returns its entry there.
     pub fn wait_for_disk(&mut self, wait: DiskWait) -> RowId {
         let id = self.pending.begin(Owner::Disk);
         self.pending.wait(id, Wait { owed_bytes: wait.is_owed.then_some(0), ..Wait::until(wait.deadline) });
@@ -99,8 +105,8 @@ impl Base {
         self.pending.owed() > REQUESTS_BEFORE_REPAIR && self.now.mono < last.after_ms(REPAIR_STEP_MS_MAX)
     }
 
-    /// Whether a keyspace may have lost its name while this node was down. No peer would contradict an answer from
-    /// this node's copy alone.
+    /// Whether a keyspace may have been renamed or deleted while this node was down. If so, the node must not answer
+    /// from its copy alone, since no peer would correct it.
     pub fn doubts_name_of(&self, keyspace: KeyspaceId) -> bool {
         keyspace != KeyspaceId(0) && self.now.mono < self.table_checked_at
     }

@@ -13,7 +13,7 @@ use gtstore_protocol::types::Instant;
 use gtstore_protocol::wire::client::Rejection;
 use std::collections::BTreeMap;
 
-/// All waits, by their rows.
+/// All waits for the disk, by their entries in the table of pending work.
 #[derive(Debug, Default)]
 pub struct DiskWaits {
     waits: BTreeMap<RowId, DiskWait>,
@@ -25,10 +25,11 @@ pub struct DiskWaits {
 pub struct DiskWait {
     /// Receives the outcome.
     pub waiter: Owner,
-    /// The row that the outcome is addressed to; by default the wait's own.
+    /// The pending request that is notified of the outcome; by default the wait's own entry in the pending table.
     pub row: Option<RowId>,
     pub deadline: Instant,
-    /// A client waits, and no other row counts for it.
+    /// Whether the wait counts as a request that a client awaits. False if that request is already counted by its own
+    /// entry in the pending table.
     pub is_owed: bool,
     loaded: Loaded,
     reads: Vec<ReadId>,
@@ -37,18 +38,18 @@ pub struct DiskWait {
 }
 
 impl DiskWait {
-    /// `loaded` has the values that earlier waits of the same step have read.
+    /// A wait for the `wanted` values. `loaded` has the values that earlier waits of the same step have read.
     pub fn new(waiter: Owner, loaded: &Loaded, wanted: &[Wanted], deadline: Instant) -> Self {
         let reads = wanted.iter().map(|wanted| wanted.read).collect();
         Self { waiter, row: None, deadline, is_owed: false, loaded: loaded.clone(), reads, refused: None }
     }
 
-    /// Addresses the outcome to a row that the waiter has already.
+    /// Has the outcome sent to a pending request that the waiter already has.
     pub fn for_row(self, row: RowId) -> Self {
         Self { row: Some(row), ..self }
     }
 
-    /// Counts the wait among the rows that a client waits for.
+    /// Counts the wait as a request that a client waits for.
     pub fn owed(self) -> Self {
         Self { is_owed: true, ..self }
     }
@@ -92,7 +93,7 @@ impl DiskWaits {
             Err(ReadFault::Busy) => wait.refused = Some(Rejection::Overloaded),
             // Retrying this disk is no use; another owner's may work.
             Err(ReadFault::Failed) => wait.refused = Some(Rejection::NoQuorum),
-            // The engine has noted it, and will not ask for the value again.
+            // The engine has noted the damage, and will not ask for the value again.
             Err(ReadFault::Missing | ReadFault::Damaged) => {}
         }
         wait.reads.is_empty().then_some(id)

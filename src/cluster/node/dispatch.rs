@@ -1,6 +1,7 @@
-//! Passes each input to the room that handles it. Every kind of message that a node receives has its arm here.
+//! Passes each input to the part of the node that handles it. Every kind of message that a node receives has its arm
+//! here.
 
-use super::base::Asker;
+use super::base::Requester;
 use super::env::Env;
 use super::feed::Asked;
 use super::io::{Input, Lane, Output};
@@ -35,16 +36,16 @@ impl Node {
             Input::Opened { .. } if env.is_planted(Mutant::FirstIsFresh) => {}
             Input::Opened { conn, sent_us } => env.traffic.freshness.opened(conn, now, sent_us),
             Input::Requests(frames) => self.on_requests(&frames),
-            Input::Client { conn, request, message } => self.on_client(Asker { conn, request }, message),
+            Input::Client { conn, request, message } => self.on_client(Requester { conn, request }, message),
             Input::Backup { conn, request, message } => {
-                self.upkeep.backups.on_request(Asker { conn, request }, message, env);
+                self.upkeep.backups.on_request(Requester { conn, request }, message, env);
                 self.requests.strong.resume(env);
             }
             Input::Local(request) => self.on_local(request),
             Input::Peer { conn, from, request, message } => {
-                let asker = Asker { conn, request };
-                if let Err(refusal) = self.on_peer(asker, from, message) {
-                    self.env.base.reply(asker, refusal);
+                let requester = Requester { conn, request };
+                if let Err(refusal) = self.on_peer(requester, from, message) {
+                    self.env.base.reply(requester, refusal);
                 }
             }
             Input::PeerReply { from, request, message } => self.on_peer_reply(from, request.into(), message),
@@ -76,11 +77,11 @@ impl Node {
         }
     }
 
-    fn on_client(&mut self, asker: Asker, message: ClientRequest) {
+    fn on_client(&mut self, requester: Requester, message: ClientRequest) {
         let error = |text: &str| ClientReply::Error(text.to_owned());
         let message = match Request::at_node(&message) {
             Request::Data(time_left, request) => {
-                let (to, deadline) = self.admit(asker, time_left);
+                let (to, deadline) = self.admit(requester, time_left);
                 return self.requests.check_and_begin(to, request, deadline, &Loaded::new(), &mut self.env);
             }
             Request::Contact => self.contact(),
@@ -112,7 +113,7 @@ impl Node {
                 error("keyspaces are made by the manager; this is a storage node")
             }
         };
-        self.env.base.out.push(Output::Reply { conn: asker.conn, request: asker.request, message });
+        self.env.base.out.push(Output::Reply { conn: requester.conn, request: requester.request, message });
     }
 
     fn on_local(&mut self, request: LocalRequest) {
@@ -126,19 +127,19 @@ impl Node {
                 self.tell_manager(NodeToManager::WantKeyspace { name, durability });
             }
             LocalRequest::Keyspace(..) => {}
-            LocalRequest::Flush(id, keyspace) => self.begin_flush(id, keyspace),
+            LocalRequest::Flush { request, keyspace, name } => self.begin_flush(request, keyspace, name),
         }
     }
 
-    fn on_peer(&mut self, asker: Asker, from: NodeId, message: PeerRequest) -> Result<(), Refusal> {
-        if let PeerRequest::Confirm(questions) = &message
-            && self.env.sealed_in(questions.keyspace).is_some()
+    fn on_peer(&mut self, requester: Requester, from: NodeId, message: PeerRequest) -> Result<(), Refusal> {
+        if matches!(&message, PeerRequest::Confirm(questions) if self.env.deleted_in(questions.keyspace).is_some())
+            || matches!(&message, PeerRequest::Store { records, .. } if self.env.is_batch_sealed(records))
         {
             return Err(Refusal::Stale(self.env.base.view.epoch()));
         }
         let now = self.env.now();
         let Env { base, replica, peers, traffic } = &mut self.env;
-        let mut deadline_of = |time_left| traffic.freshness.deadline(asker.conn, now, time_left);
+        let mut deadline_of = |time_left| traffic.freshness.deadline(requester.conn, now, time_left);
         match message {
             PeerRequest::Forward {
                 time_left,
@@ -151,7 +152,7 @@ impl Node {
             } => {
                 let deadline =
                     deadline_of(TimeLeft { ttl_ms: begin_ms, ..time_left }).and(deadline_of(time_left));
-                let (to, deadline) = (ReplyTo::Forwarder(asker), deadline.ok_or(Rejection::Expired));
+                let (to, deadline) = (ReplyTo::Forwarder(requester), deadline.ok_or(Rejection::Expired));
                 let meant = (keyspace, only_recalls);
                 if keyspace.is_strong() {
                     self.requests.strong.note_forwarder(from);
@@ -166,18 +167,21 @@ impl Node {
             }
             PeerRequest::Store { time_left, fence, owed_to, records } => {
                 match (owed_to, deadline_of(time_left)) {
-                    // An owner stores however late: the coordinator keeps no debt, and anti-entropy costs far more.
+                    // An owner stores even after the deadline: the coordinator keeps no hint for it, and anti-entropy
+                    // costs far more.
                     (None, _) => {
-                        for (row, name) in replica.store(asker, fence, &records, base)? {
+                        for (row, name) in replica.store(requester, fence, &records, base)? {
                             self.requests.note_other_attempt(row, name, &mut self.env);
                         }
                     }
-                    (Some(owed_to), Some(_)) => replica.store_hints(asker, fence, &records, owed_to, base)?,
+                    (Some(owed_to), Some(_)) => {
+                        replica.store_hints(requester, fence, &records, owed_to, base)?;
+                    }
                     (Some(_), None) => log::debug!("a hint from node {from} came after its deadline"),
                 }
             }
             PeerRequest::Confirm(questions) => {
-                base.reply(asker, replica.confirm(&questions, |_, _| true, base)?);
+                base.reply(requester, replica.confirm(&questions, |_, _| true, base)?);
             }
             PeerRequest::ConfirmChosen { epoch, questions } => {
                 if base.view.is_revised_since(questions.keyspace, epoch) {
@@ -189,12 +193,12 @@ impl Node {
                     |key, found| strong.is_chosen(key, found, replica, base),
                     base,
                 )?;
-                base.reply(asker, reply);
+                base.reply(requester, reply);
             }
             PeerRequest::Read { time_left, place, key, digest, kept, fence, enforced } => {
                 match deadline_of(time_left) {
                     Some(deadline) => {
-                        let (from, of_hints) = (asker, kept);
+                        let (from, of_hints) = (requester, kept);
                         let read = PeerRead { from, place, key, digest, of_hints, fence, enforced, deadline };
                         replica.read(read, &Loaded::new(), base);
                     }
@@ -202,43 +206,43 @@ impl Node {
                 }
             }
             PeerRequest::Transfer { role, place, fence, entries } => {
-                replica.store_bulk(asker, (place, fence), &entries, role, base)?;
+                replica.store_bulk(requester, (place, fence), &entries, role, base)?;
             }
             PeerRequest::Propose(proposals) => {
                 if proposals.iter().any(|proposal| self.env.is_outdated(from, proposal)) {
                     let refusal = Vote::Refused(Refusal::Stale(self.env.base.view.epoch()));
-                    self.env.base.reply(asker, PeerReply::Voted(vec![refusal.into(); proposals.len()]));
+                    self.env.base.reply(requester, PeerReply::Voted(vec![refusal.into(); proposals.len()]));
                 } else {
-                    self.env.replica.vote_all(asker, &proposals, &mut self.env.base);
+                    self.env.replica.vote_all(requester, &proposals, &mut self.env.base);
                 }
             }
             PeerRequest::Frames { keyspace, sectors, known } => {
-                base.reply(asker, replica.frames.page(keyspace, &sectors, &known));
+                base.reply(requester, replica.frames.page(keyspace, &sectors, &known));
             }
             PeerRequest::Tend { shard, stale } => {
                 self.requests.strong.tend(from, shard, &stale, &mut self.env);
             }
             PeerRequest::Forget { shard, floor, dead } => replica.forget_dead(shard, floor, &dead, base),
-            PeerRequest::Steps(steps) => self.requests.on_steps(asker.conn, steps, &mut self.env),
+            PeerRequest::Steps(steps) => self.requests.on_steps(requester.conn, steps, &mut self.env),
             PeerRequest::Wait(notes) => {
-                self.requests.strong.on_wait_notes((from, Some(asker.conn)), notes, &mut self.env);
+                self.requests.strong.on_wait_notes(from, Some(requester.conn), notes, &mut self.env);
             }
             PeerRequest::Scan { epoch, scan, with_dead } => {
                 let page = self.requests.lister.list(epoch, scan, with_dead, &self.env)?;
-                self.env.base.reply(asker, PeerReply::Scanned(page));
+                self.env.base.reply(requester, PeerReply::Scanned(page));
             }
-            PeerRequest::ConfirmArrival(places) => replica.confirm_arrival(asker, &places, base)?,
+            PeerRequest::ConfirmArrival(places) => replica.confirm_arrival(requester, &places, base)?,
             PeerRequest::OfferCopies { roots, enforced } => {
-                replica.answer_offer(asker, &roots, enforced, base)?;
+                replica.answer_offer(requester, &roots, enforced, base)?;
             }
             PeerRequest::AskTime(asked) => {
-                base.reply(asker, ClusterReply::Time { asked, wall: base.now.wall });
+                base.reply(requester, ClusterReply::Time { asked, wall: base.now.wall });
             }
-            PeerRequest::AskClusterTime(asked) => self.relay_time(asker, asked),
-            PeerRequest::Doubt { place } => replica.inherit_doubt(asker, from, place, base)?,
+            PeerRequest::AskClusterTime(asked) => self.relay_time(requester, asked),
+            PeerRequest::Doubt { place } => replica.inherit_doubt(requester, from, place, base)?,
             PeerRequest::Agree(places) => {
                 let reply = replica.confirm_candidates(from, &places, base);
-                base.reply(asker, reply);
+                base.reply(requester, reply);
             }
             PeerRequest::Reap { fence, places } => {
                 replica.reap_candidates(fence, &places, base);
@@ -248,41 +252,41 @@ impl Node {
                 let is_vetoed = request.excluded.iter().any(|&node| peers.is_up(node, Lane::Foreground));
                 let (reply, ticket) = replica.raise_fence(&request, is_vetoed, base);
                 let reply = ReapReply::FenceRaised(reply);
-                replica.reply_when_durable(asker, reply.into(), (ticket, Durability::Sync), base);
+                replica.reply_when_durable(requester, reply.into(), (ticket, Durability::Sync), base);
             }
             PeerRequest::AskSums(keyspaces) => {
-                self.env.base.reply(asker, CompareReply::Sums(shared_sums(from, &keyspaces, &self.env)));
+                self.env.base.reply(requester, CompareReply::Sums(shared_sums(from, &keyspaces, &self.env)));
             }
             PeerRequest::Compare { places, enforced } => {
-                self.env.base.reply(asker, compare_roots(&places, enforced, &self.env));
+                self.env.base.reply(requester, compare_roots(&places, enforced, &self.env));
             }
             PeerRequest::List { place, leaves, listed } => {
-                self.env.base.reply(asker, compare_lists(place, &leaves, &listed, &self.env)?);
+                self.env.base.reply(requester, compare_lists(place, &leaves, &listed, &self.env)?);
             }
             PeerRequest::Fetch { place, keys } => {
-                self.upkeep.fetches.serve(asker, place, &keys, &Loaded::new(), &mut self.env);
+                self.upkeep.fetches.serve(requester, place, &keys, &Loaded::new(), &mut self.env);
             }
-            PeerRequest::Introduce { lives } => self.on_introduce(asker, from, &lives),
-            PeerRequest::Probe { epoch } => self.on_probe(asker, from, epoch),
+            PeerRequest::Introduce { lives } => self.on_introduce(requester, from, &lives),
+            PeerRequest::Probe { epoch } => self.on_probe(requester, from, epoch),
             PeerRequest::AskAfter { node } => {
-                base.reply(asker, ClusterReply::Heard { node, ms_ago: peers.heard_ms_ago(node, now) });
+                base.reply(requester, ClusterReply::Heard { node, ms_ago: peers.heard_ms_ago(node, now) });
                 peers.watch(node, now, base);
             }
             PeerRequest::Down { nodes, hops } => peers.hear_of_deaths(nodes, hops, base),
-            PeerRequest::Gossip { rumors } => self.on_gossip(asker, &rumors),
-            PeerRequest::Post(post) => self.channels.on_post(asker, from, *post, &mut self.env),
+            PeerRequest::Gossip { rumors } => self.on_gossip(requester, &rumors),
+            PeerRequest::Post(post) => self.channels.on_post(requester, from, *post, &mut self.env),
             PeerRequest::AskRedisAddr => {
-                base.reply(asker, ClusterReply::RedisAddr(base.options.redis_addr.clone()));
+                base.reply(requester, ClusterReply::RedisAddr(base.options.redis_addr.clone()));
             }
             PeerRequest::Poll { ticket, poll } => {
-                self.feed.serve(Asked { peer: Some(asker), ticket, poll }, &mut self.env);
+                self.feed.serve(Asked { peer: Some(requester), ticket, poll }, &mut self.env);
             }
             PeerRequest::Usage { keyspace, share, read } => {
                 traffic.usage.note_share(keyspace, from, share);
                 read.into_iter().for_each(|(sector, tag)| replica.engine.touch((keyspace, sector), tag));
             }
-            PeerRequest::FetchTable => self.send_table(asker, None),
-            PeerRequest::FetchChanges { since } => self.send_table(asker, Some(since)),
+            PeerRequest::FetchTable => self.send_table(requester, None),
+            PeerRequest::FetchChanges { since } => self.send_table(requester, Some(since)),
             PeerRequest::PushTable(bytes) => self.on_table(&bytes),
             PeerRequest::PushChanges(changes) => self.on_peer_changes(from, &changes),
         }
@@ -338,7 +342,8 @@ impl Node {
         }
     }
 
-    /// Removes the cause of a refusal, if it is a table or a fence that one side lacks.
+    /// Reacts to a peer's refusal. If one side has an outdated table or reaping fence, this begins the exchange that
+    /// updates it.
     fn learn_from(&mut self, peer: NodeId, refusal: Refusal) {
         match refusal {
             // The reply brings the peer's heartbeat, and its table if that is newer.
@@ -424,7 +429,8 @@ impl Node {
         }
     }
 
-    /// No more replies will come from a peer on this lane.
+    /// Informs all pending requests, the watches' feed and pub/sub that no more replies will come from a peer on this
+    /// lane.
     pub(super) fn lose(&mut self, peer: NodeId, lane: Lane) {
         if lane == Lane::Foreground {
             self.feed.lose(peer);
@@ -437,14 +443,15 @@ impl Node {
         self.requests.strong.on_peer_lost(&self.env);
     }
 
-    /// Passes an event to every row.
+    /// Passes an event to every entry of the table of pending work.
     pub(super) fn route_to_all(&mut self, event: impl Fn() -> Event) {
         for id in self.env.base.pending.ids() {
             self.route(id, event());
         }
     }
 
-    /// Passes an event to its row's owner. A row that has ended has none, so a late reply changes nothing.
+    /// Passes an event to the part of the node that owns this entry of the pending table. An entry that has ended has
+    /// no owner, so a late reply changes nothing.
     fn route(&mut self, id: RowId, event: Event) {
         if let Some(owner) = self.env.base.pending.owner(id) {
             self.deliver(owner, id, event);
@@ -474,7 +481,8 @@ impl Node {
     }
 }
 
-/// Whether drafts may stay open during an input. It must change neither the table nor the links, and confirm no fence.
+/// Whether the open batches of requests may stay open during an input. Such an input must change neither the table nor
+/// the links, and confirm no fence.
 fn is_request_traffic(input: &Input) -> bool {
     use {PeerReply as Reply, PeerRequest as Request};
     matches!(

@@ -1,29 +1,30 @@
 //! Finds out when a deleted strong keyspace holds no open transaction any more, for the manager to drop it.
 //!
-//! A transaction's record lives in one of its keyspaces, and decides about its locks in the others. Dropped too early,
-//! it would leave a commit half applied. A leader with the draining table stores no new verdict, so once every owner
-//! has found none that is open, there never is one again.
+//! A transaction's record lives in one of its keyspaces, and decides about its locks in the others. If that keyspace
+//! were dropped too early, a commit could stay half applied. A leader whose table shows the keyspace as draining stores
+//! no new verdict. So once every owner has found no open verdict, there never is one again.
 
 use super::Node;
 use crate::limits::{DELETED_LOOK_MS, DRAINED_KEYS_PER_TURN};
-use crate::register::{is_pinned, is_reserved};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Epoch, Instant, Key, KeyspaceId, SectorId, Shard};
 use gtstore_protocol::wire::manager::NodeToManager;
+use gtstore_values::register::{is_pinned, is_reserved};
 
-/// The search under one table. It begins again with the next, which may bring other shards.
+/// The search for open transactions under one table. It restarts with the next table, which may bring other shards.
 #[derive(Debug, Default)]
 pub(super) struct Drain {
     epoch: Epoch,
     /// When the search goes on; none if it has nothing left to do.
     pub(super) look_at: Option<Instant>,
-    /// The shard and the key behind which the present pass goes on.
+    /// The shard, and the key in it, after which the current pass continues.
     cursor: (Shard, Option<Key>),
     drained: Vec<KeyspaceId>,
 }
 
 impl Node {
-    /// Searches a slice of keys, if it is time. The table must be durable: under an older one, verdicts are stored.
+    /// Searches the next slice of keys, if that is due. The table must be durable, since after a restart under an older
+    /// table this node would store verdicts again.
     pub(super) fn drain(&mut self) {
         let (env, drain, now) = (&self.env, &mut self.drain, self.env.now());
         let Some(table) = env.base.view.durable_table() else {

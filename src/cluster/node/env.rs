@@ -1,12 +1,11 @@
-//! The environment of requests, the feed and background work: everything of the node but these three rooms, which
-//! therefore cannot touch each other.
+//! The environment of requests, the feed and background work. It has all of the node's state except that of these three
+//! parts, which therefore cannot touch each other.
 
 use super::base::Base;
 use super::io::Lane;
 use super::peers::Peers;
 use super::replica::Replica;
 use super::traffic::Traffic;
-use crate::register::ClusterTime;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{
@@ -14,6 +13,7 @@ use gtstore_protocol::types::{
 };
 use gtstore_protocol::wire::client::Rejection;
 use gtstore_protocol::wire::peer::PeerRequest;
+use gtstore_values::register::ClusterTime;
 use std::sync::Arc;
 
 #[derive(Debug)]
@@ -28,13 +28,13 @@ pub struct Env {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fitness {
     Sound,
-    /// It has damage, or little room.
+    /// The node has damaged copies, or little disk space.
     Impaired,
     Unfit,
 }
 
 impl Env {
-    /// Names this node's incarnations to a peer, which makes the links to it usable.
+    /// Sends a peer the list of this node's incarnations, which makes the links to the peer usable.
     ///
     /// A process at another address than the table's waits until the manager has admitted it there. It may be a clone:
     /// peers would record its incarnation, and then tell the original that its directory was restored.
@@ -93,12 +93,13 @@ impl Env {
         self.peers.health(node) == Health::Down && self.peers.silent_ms(node, self.now()).is_some_and(is_long)
     }
 
-    /// Whether a peer's hints are left to anti-entropy. They would hold their shards' reaping up, and fill their cap.
+    /// Whether no hints are kept for a peer, which anti-entropy then repairs. Hints for an excluded peer would hold up
+    /// the reaping of their shards, and fill their cap.
     pub fn spares_hints(&self, node: NodeId) -> bool {
         self.excludes(node) && !self.is_planted(Mutant::HintExcluded)
     }
 
-    /// Time since a node was last heard.
+    /// Milliseconds since a node was last heard; 0 for this node, and the maximum for one without a link.
     pub fn silence_ms(&self, node: NodeId) -> u32 {
         if node == self.me() { 0 } else { self.peers.heard_ms_ago(node, self.now()).unwrap_or(u32::MAX) }
     }
@@ -118,8 +119,9 @@ impl Env {
         node == self.me() || self.peers.is_responsive(node, self.now())
     }
 
-    /// The owner that should lead a strong shard: the first that is well, with room and no damage. One that only other
-    /// nodes hear keeps its place. Nodes that disagree about this take terms from each other, which is slow but safe.
+    /// The owner that should lead a strong shard: the first that is well, with disk space and no damage. An owner that
+    /// only other nodes hear keeps its place. Nodes that disagree about this take terms from each other, which is slow
+    /// but safe.
     pub fn leader_of(&self, shard: Shard) -> Option<NodeId> {
         self.first_serving(shard, None)
     }
@@ -141,7 +143,7 @@ impl Env {
         best
     }
 
-    /// How well a node could lead; with a time, also by whether it answers probes then.
+    /// How well a node could lead. With `responsive_at`, a node that is not answering probes at that time is unfit.
     pub fn fitness(&self, node: NodeId, responsive_at: Option<Instant>) -> Fitness {
         let state = match node == self.me() {
             true => Some((self.replica.room(), self.replica.engine.quarantined().next().is_some())),
@@ -174,13 +176,13 @@ impl Env {
             && !self.is_planted(Mutant::RetryAcrossRename)
     }
 
-    /// A client has used a key, which keeps it from being evicted for a while.
+    /// Notes that a client has used a key, which keeps the key from being evicted for a while.
     #[inline]
     pub fn note_use(&mut self, shard: Shard, key: &[u8]) {
         self.traffic.usage.note_read(shard, key, self.base.view.me(), &mut self.replica.engine);
     }
 
-    /// The cluster's time, or else this node's. For ages, on which no promise rests.
+    /// The cluster's time, or else this node's. Use it only for ages on which no guarantee depends.
     pub fn cluster_now(&self) -> WallMs {
         self.cluster_time().map_or(self.base.now.wall, |time| time.latest)
     }

@@ -15,13 +15,13 @@ use std::collections::BTreeSet;
 pub(super) struct Faults {
     is_allowed: bool,
     dropped: BTreeSet<NodeId>,
-    /// The peer on each accepted link, because a reply names only its connection.
-    askers: Lookup<ConnId, NodeId>,
+    /// The peer on each accepted link. Needed because a reply names only its connection.
+    requesters: Lookup<ConnId, NodeId>,
 }
 
 impl Faults {
     pub(super) fn new(is_allowed: bool) -> Self {
-        Self { is_allowed, dropped: BTreeSet::new(), askers: Lookup::new(CONNECTIONS_MAX) }
+        Self { is_allowed, dropped: BTreeSet::new(), requesters: Lookup::new(CONNECTIONS_MAX) }
     }
 
     /// Whether an input may reach the node.
@@ -31,7 +31,7 @@ impl Faults {
         }
         match input {
             Input::Peer { conn, from, .. } => {
-                self.askers.insert(*conn, *from);
+                self.requesters.insert(*conn, *from);
                 !self.dropped.contains(from)
             }
             Input::PeerReply { from, .. } => !self.dropped.contains(from),
@@ -66,8 +66,9 @@ impl Faults {
 
     /// Removes the dropped peers from an output with several receivers. Returns whether no receiver is left.
     fn is_withheld(&self, output: &mut Output) -> bool {
-        let is_dropped =
-            |conn: &ConnId| self.askers.get(conn).is_some_and(|asker| self.dropped.contains(asker));
+        let is_dropped = |conn: &ConnId| {
+            self.requesters.get(conn).is_some_and(|requester| self.dropped.contains(requester))
+        };
         match output {
             Output::Peer { to, .. } => self.dropped.contains(to),
             Output::PeerReply { conn, .. } => is_dropped(conn),

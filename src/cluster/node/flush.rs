@@ -1,96 +1,119 @@
-//! A node's two parts in a flush that replaces a keyspace (`docs/design/redis.md`, "Flushing"): it asks the manager for
-//! its Redis port, and it stops voting for leaders that have missed the replacement.
+//! Has the manager replace a keyspace, for this node's Redis port (`docs/design/redis.md`, "Flushing").
+//!
+//! ```text
+//! sealing --the manager confirms the seal--> ordered --it confirms the replacement--> replaced
+//!    '--it refuses, or is silent--> declined <--it refuses--'  '--it is silent--> unknown
+//! ```
+//! The order is sent only while a client waits for it. So the seal is in effect before any reply that leaves the
+//! outcome open, and a late replacement cannot drop a write that began after that reply.
 
 use super::Node;
-use super::env::Env;
 use super::io::Output;
-use crate::limits::{FLUSH_HEARD_MS, FLUSH_WAIT_MS};
-use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::types::{Epoch, Instant, KeyspaceId, NodeId, RequestId, WallMs};
+use crate::limits::FLUSH_HEARD_MS;
+use gtstore_protocol::limits::members::FENCE_WAIT_MS;
+use gtstore_protocol::ring::Level;
+use gtstore_protocol::types::{Epoch, Instant, KeyspaceId, RequestId};
 use gtstore_protocol::wire::local::Flushed;
 use gtstore_protocol::wire::manager::NodeToManager;
-use gtstore_protocol::wire::peer::{Motion, Proposal};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 /// The flushes that wait for the manager.
 #[derive(Debug, Default)]
 pub(super) struct Flushes {
-    /// Each with its deadline, in their order.
-    asked: Vec<(RequestId, KeyspaceId, Instant)>,
-    /// The keyspaces whose request may yet be carried out: until its reply, or the next join, which brings the table.
-    pub(super) in_doubt: BTreeSet<KeyspaceId>,
-    /// The manager's latest time, and when it was asked for.
-    pub(super) manager_time: Option<(WallMs, Instant)>,
+    waiting: BTreeMap<KeyspaceId, Flush>,
+    /// When this node sent the latest request for the time that the manager has answered.
+    pub(super) manager_heard_at: Option<Instant>,
+}
+
+/// The flush requests for one keyspace. The manager is asked once for all of them: first to block writes to the
+/// keyspace (the seal), and then to replace it.
+#[derive(Debug)]
+struct Flush {
+    /// The request that has begun the flush.
+    request: RequestId,
+    /// The requests that came later. The keyspace may have been replaced before them, also by another node's order, and
+    /// been written to since. So the replacement does not answer them.
+    later: Vec<RequestId>,
+    stage: Stage,
+    /// When the wait for this stage's reply ends.
+    until: Instant,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Stage {
+    Sealing,
+    Ordered,
 }
 
 impl Flushes {
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.asked.first().map(|&(.., until)| until)
+        self.waiting.values().map(|flush| flush.until).min()
+    }
+
+    fn stage(&self, keyspace: KeyspaceId) -> Option<Stage> {
+        self.waiting.get(&keyspace).map(|flush| flush.stage)
     }
 }
 
 impl Node {
-    /// Asks the manager, unless that is silent. A request that has been sent cannot be taken back.
-    pub(super) fn begin_flush(&mut self, request: RequestId, keyspace: KeyspaceId) {
-        let now = self.env.now();
-        let heard = self.flushes.manager_time.filter(|(_, at)| now < at.after_ms(FLUSH_HEARD_MS));
-        if self.flushes.asked.iter().all(|asked| asked.1 != keyspace) {
-            // Deleting the keys instead would end in an OK, and the earlier request could drop what is written next.
-            if self.flushes.in_doubt.contains(&keyspace) {
-                return self.env.base.out.push(Output::Flushed { request, outcome: Flushed::Unknown });
-            }
-            let Some((seen, _)) = heard.filter(|_| self.is_manager_up) else {
-                return self.env.base.out.push(Output::Flushed { request, outcome: Flushed::Declined });
-            };
-            self.tell_manager(NodeToManager::WantFlush { keyspace, seen });
-            self.flushes.in_doubt.insert(keyspace);
+    /// Begins a flush by asking the manager to block writes to the keyspace. Declines if the manager is silent, or the
+    /// cluster's feature level is too old.
+    pub(super) fn begin_flush(&mut self, request: RequestId, keyspace: KeyspaceId, name: String) {
+        if let Some(flush) = self.flushes.waiting.get_mut(&keyspace) {
+            return flush.later.push(request);
         }
-        self.flushes.asked.push((request, keyspace, now.after_ms(FLUSH_WAIT_MS)));
+        let now = self.env.now();
+        let is_heard = self.flushes.manager_heard_at.is_some_and(|at| now < at.after_ms(FLUSH_HEARD_MS));
+        if !is_heard || !self.is_manager_up || self.env.base.view.level() < Level::ELEVEN {
+            return self.env.base.out.push(Output::Flushed { request, outcome: Flushed::Declined });
+        }
+        self.tell_manager(NodeToManager::WantSeal { keyspace, name });
+        let flush =
+            Flush { request, later: Vec::new(), stage: Stage::Sealing, until: now.after_ms(FENCE_WAIT_MS) };
+        self.flushes.waiting.insert(keyspace, flush);
     }
 
-    /// Takes the manager's reply.
+    /// Handles the manager's reply to the request to block writes, and then asks it to replace the keyspace. If that
+    /// second request never comes, the manager allows writes again by itself.
+    pub(super) fn on_sealed(&mut self, keyspace: KeyspaceId, seal: Option<Epoch>) {
+        let until = self.env.now().after_ms(FENCE_WAIT_MS);
+        let sealing = self.flushes.waiting.get_mut(&keyspace).filter(|flush| flush.stage == Stage::Sealing);
+        match (sealing, seal) {
+            (Some(flush), Some(seal)) => {
+                (flush.stage, flush.until) = (Stage::Ordered, until);
+                self.tell_manager(NodeToManager::Flush { keyspace, seal });
+            }
+            (Some(_), None) => self.end_flush(keyspace, Flushed::Declined),
+            (None, _) => {}
+        }
+    }
+
+    /// Handles the manager's reply to the request to replace a keyspace with an empty one.
     pub(super) fn on_flushed(&mut self, keyspace: KeyspaceId, is_replaced: bool) {
-        self.flushes.in_doubt.remove(&keyspace);
-        self.end_flushes(if is_replaced { Flushed::Replaced } else { Flushed::Declined }, |id, _| {
-            id == keyspace
-        });
+        if self.flushes.stage(keyspace) == Some(Stage::Ordered) {
+            self.end_flush(keyspace, if is_replaced { Flushed::Replaced } else { Flushed::Declined });
+        }
     }
 
-    /// Ends the flushes for which no reply will come in time. A late one must not be taken for that to a later request,
-    /// so the manager counts as silent until it tells the time again.
+    /// Ends the flushes for which no reply will come in time.
     pub(super) fn expire_flushes(&mut self) {
         let (now, is_manager_up) = (self.env.now(), self.is_manager_up);
-        if !is_manager_up || self.flushes.deadline().is_some_and(|until| until <= now) {
-            self.flushes.manager_time = None;
-            self.end_flushes(Flushed::Unknown, |_, until| !is_manager_up || until <= now);
+        let is_over = |flush: &Flush| !is_manager_up || flush.until <= now;
+        while let Some((&keyspace, flush)) = self.flushes.waiting.iter().find(|(_, flush)| is_over(flush)) {
+            let outcome = match flush.stage {
+                Stage::Sealing => Flushed::Declined,
+                Stage::Ordered => Flushed::Unknown,
+            };
+            self.end_flush(keyspace, outcome);
         }
     }
 
-    fn end_flushes(&mut self, outcome: Flushed, is_meant: impl Fn(KeyspaceId, Instant) -> bool) {
-        let ended = self.flushes.asked.extract_if(.., |&mut (_, keyspace, until)| is_meant(keyspace, until));
-        self.env.base.out.extend(ended.map(|(request, ..)| Output::Flushed { request, outcome }));
-    }
-}
-
-impl Env {
-    /// The epoch in which a strong keyspace was deleted, once this node's grace for it has ended.
-    #[inline]
-    pub(super) fn sealed_in(&self, keyspace: KeyspaceId) -> Option<Epoch> {
-        let table = self.table().filter(|table| table.is_draining(keyspace))?;
-        let is_sealed =
-            self.base.renames.is_past_grace(keyspace, self.now()) && !self.is_planted(Mutant::VoteAfterFlush);
-        table.revisions.get(&keyspace).map(|revision| revision.epoch).filter(|_| is_sealed)
-    }
-
-    /// Whether a peer's proposal may serve a client in a keyspace that has been deleted.
-    #[inline]
-    pub(super) fn is_outdated(&self, from: NodeId, proposal: &Proposal) -> bool {
-        self.sealed_in(proposal.keyspace).is_some_and(|deleted_in| match &proposal.motion {
-            Motion::Accept(frame) | Motion::Hold(frame) => frame.epoch < deleted_in,
-            // A leader that has learned of it since has dropped its reads.
-            Motion::Confirm => self.peers.heartbeat(from).vitals.epoch < deleted_in,
-            Motion::Elect(_) | Motion::Compare { .. } | Motion::Tell(_) | Motion::Checkpoint { .. } => false,
-            Motion::Adopt(_) | Motion::Learn(_) | Motion::Merge(_) | Motion::Release(_) => false,
-        })
+    fn end_flush(&mut self, keyspace: KeyspaceId, outcome: Flushed) {
+        let Some(Flush { request, later, .. }) = self.flushes.waiting.remove(&keyspace) else { return };
+        let out = &mut self.env.base.out;
+        out.push(Output::Flushed { request, outcome });
+        // The port deletes the keys of a declined flush one by one.
+        let outcome = if outcome == Flushed::Replaced { Flushed::Declined } else { outcome };
+        out.extend(later.into_iter().map(|request| Output::Flushed { request, outcome }));
     }
 }

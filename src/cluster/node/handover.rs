@@ -1,8 +1,9 @@
 //! Decides which of the streamed sectors this node may give up, and reports those to the manager.
 //!
-//! A write may exist only on its coordinator and on the node that it has streamed to. If the others reap without the
-//! two, the coordinator keeps that write and the receiver drops it (`replica::excluded`). So the coordinator must stay
-//! an owner while it is on the minority side of a partition, and afterwards until it has compared its outdated copy.
+//! A write may exist only on its coordinator and on the node to which the coordinator has streamed the sector. If the
+//! other nodes reap without these two, the coordinator keeps that write and the receiver drops it
+//! (`replica::excluded`). So the coordinator must stay an owner while it is on the minority side of a partition, and
+//! afterwards until it has compared its outdated copy.
 
 use super::Node;
 use super::io::Lane;
@@ -13,18 +14,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
 pub(super) struct Handover {
-    /// The complete streams of this node's own slots, and when each was first found complete.
+    /// The replicas that this node has completely streamed to their new owners, and when each was first found complete.
     complete: BTreeMap<Arrived, Instant>,
-    /// Whether the log has said that they are held back.
+    /// Whether the reports of complete streams are being held back, which has then been logged.
     is_held_back: bool,
 }
 
 impl Node {
-    /// Tells the manager which streams are complete, and safe to settle.
+    /// Tells the manager which sectors are completely streamed, and can safely be handed to their new owners.
     pub(super) fn report_arrivals(&mut self) {
         let Some(table) = self.table().cloned() else { return };
         let (me, now) = (self.env.me(), self.env.now());
-        // A source of a rebuild stays an owner, so nothing holds that back.
+        // A node that streams a copy to replace an evicted owner's stays an owner itself, so those reports are never
+        // held back.
         let is_own = |&Arrived { sector, to, since }: &Arrived| {
             table.sector(sector).slots.contains(&Slot::Moving { old: me, new: to, since })
         };
@@ -34,7 +36,7 @@ impl Node {
         self.handover.complete =
             own.iter().map(|&slot| (slot, known.get(&slot).copied().unwrap_or(now))).collect();
         if own.iter().any(|slot| !known.contains_key(slot)) {
-            // Their replies allow the next report.
+            // A stream may be reported only once most members have replied after its end, so probe them now.
             self.env.peers.linked().collect::<Vec<_>>().into_iter().for_each(|peer| self.probe(peer));
             self.env.peers.survey_and_stay(now);
         }
@@ -56,11 +58,11 @@ impl Node {
         }
     }
 
-    /// Tells the manager whether a change of the number of copies may end, as far as this node goes.
+    /// Tells the manager whether this node is ready for a change of the number of copies to end.
     pub(super) fn report_resize(&mut self) {
         let (view, replica) = (&self.env.base.view, &self.env.replica);
         let Some(table) = view.durable_table().filter(|table| table.is_resizing()) else { return };
-        // Such a copy is healed by the other owners, so none of them may go yet.
+        // A damaged or learning copy is healed from the other owners, so none of their copies may be dropped yet.
         let needs_others = replica.unhealed().chain(replica.voter.learning.iter().copied()).any(|shard| {
             let copies = table.copies_of(shard.0);
             copies.next < copies.now && view.owns(shard)

@@ -4,7 +4,7 @@
 //! then its requests are begun in order.
 
 use super::Node;
-use super::base::Asker;
+use super::base::Requester;
 use super::io::Output;
 use super::replica::WriteName;
 use super::requests::{Checked, ReplyTo};
@@ -28,7 +28,11 @@ impl Node {
                 match RequestRef::read(body) {
                     _ if rejected == Some(conn) => {}
                     Ok((time_left, request)) => {
-                        let admitted = self.admit(Asker { conn, request: id }, time_left);
+                        let requester = Requester { conn, request: id };
+                        let admitted = match request.is_mirrored() {
+                            true => self.admit_mirrored(requester, time_left),
+                            false => self.admit(requester, time_left),
+                        };
                         self.take_in(admitted, request, &mut group);
                     }
                     Err(error) => {
@@ -45,7 +49,8 @@ impl Node {
     pub(super) fn on_local_requests(&mut self, requests: &[(RequestId, DataRequest)]) {
         let (mut group, now) = (Group::with_capacity(PREFETCHED_KEYS.min(requests.len())), self.env.now());
         for (id, request) in requests {
-            let to = ReplyTo::Client { asker: Asker { conn: local::CONN, request: *id }, asked_at: now };
+            let to =
+                ReplyTo::Client { requester: Requester { conn: local::CONN, request: *id }, asked_at: now };
             self.take_in((to, Ok(now.after_ms(REQUEST_TTL_MS.into()))), request.borrowed(), &mut group);
         }
         self.begin_group(&mut group);
@@ -55,16 +60,29 @@ impl Node {
     #[inline]
     pub(super) fn admit(
         &mut self,
-        asker: Asker,
+        requester: Requester,
         time_left: TimeLeft,
     ) -> (ReplyTo, Result<Instant, Rejection>) {
         let (now, traffic) = (self.env.now(), &mut self.env.traffic);
-        let arrival = traffic.freshness.arrival(asker.conn, now, time_left);
+        let arrival = traffic.freshness.arrival(requester.conn, now, time_left);
         let deadline = match traffic.admission.refuses(arrival) {
             true => Err(Rejection::Overloaded),
             false => arrival.deadline.ok_or(Rejection::Expired),
         };
-        (ReplyTo::Client { asker, asked_at: now }, deadline)
+        (ReplyTo::Client { requester, asked_at: now }, deadline)
+    }
+
+    /// Like [`admit`](Self::admit), but never refuses a mirror's request as overload. The time that a value takes on a
+    /// narrow link is no sign of overload, and a mirror sends less by itself when its replies are slow.
+    #[cold]
+    fn admit_mirrored(
+        &mut self,
+        requester: Requester,
+        time_left: TimeLeft,
+    ) -> (ReplyTo, Result<Instant, Rejection>) {
+        let now = self.env.now();
+        let arrival = self.env.traffic.freshness.arrival(requester.conn, now, time_left);
+        (ReplyTo::Client { requester, asked_at: now }, arrival.deadline.ok_or(Rejection::Expired))
     }
 
     /// Checks a request and adds it to the group, which is begun when it is full.
@@ -79,7 +97,7 @@ impl Node {
             self.begin_group(group);
             return self.requests.begin_transaction(to, &request, deadline, &mut self.env);
         }
-        let is_local = matches!(to, ReplyTo::Client { asker, .. } if asker.conn == local::CONN);
+        let is_local = matches!(to, ReplyTo::Client { requester, .. } if requester.conn == local::CONN);
         match deadline.and_then(|deadline| Checked::new(&request, is_local, deadline, &self.env)) {
             Ok(checked) => group.push((to, request, checked)),
             Err(reason) => to.refuse(reason, &mut self.env),

@@ -1,6 +1,5 @@
 //! The inputs and outputs of a storage node. Each `request` is the id that the sender of the request has chosen.
 
-use crate::access;
 use bytes::Bytes;
 use gtstore_engine::{DiskEvent, DiskRequest, ReadDone, ReadRequest};
 use gtstore_protocol::types::{ConnId, Dot, Key, NodeId, RequestId, Shard};
@@ -15,7 +14,7 @@ use gtstore_protocol::wire::manager::{ManagerToNode, NodeToManager};
 use gtstore_protocol::wire::peer::{FORWARDED, Names, PeerReply, PeerRequest};
 use std::ops::Range;
 
-/// An event that the shell passes to a storage node.
+/// An event that the server, or the simulator, passes to a storage node.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Input {
     /// A client or peer has opened a connection for its requests. Its Hello was sent at `sent_us`, in
@@ -44,7 +43,7 @@ pub enum Input {
     /// A message from the manager.
     Manager(ManagerToNode),
     /// An event about the access list.
-    Access(access::NodeInput),
+    Access(gtstore_access::NodeInput),
     /// Progress of disk writes, or a change in free space.
     Disk(DiskEvent),
     /// A disk read has finished or failed.
@@ -58,7 +57,7 @@ pub enum Input {
     Stop,
 }
 
-/// An effect that a storage node requests. The shell carries them out in order.
+/// An effect that a storage node requests. Effects are carried out in order.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Output {
     /// Reply to a client. A closed connection is not an error.
@@ -73,7 +72,7 @@ pub enum Output {
     Flushed { request: RequestId, outcome: Flushed },
     /// Reply to a [`LocalRequest::Poll`].
     Names { request: RequestId, names: Names },
-    /// Tell the Redis port of pub/sub.
+    /// Pass these pub/sub events to the Redis port.
     Channels(Vec<ChannelEvent>),
     /// Reply to a [`LocalRequest::Wait`]: these waiters are to try their commands, in this order.
     Woken(Vec<u64>),
@@ -83,8 +82,8 @@ pub enum Output {
     Close(ConnId),
     /// Reply to a peer on the link that it dialed.
     PeerReply { conn: ConnId, request: RequestId, message: PeerReply },
-    /// Send a request to a peer, on an open link that this node dialed. One that `may_wait` can stay there for a few
-    /// milliseconds, to leave with later ones.
+    /// Send a request to a peer, on an open link that this node dialed. With `may_wait` it can stay in the send buffer
+    /// for a few milliseconds, to leave together with later requests.
     Peer { to: NodeId, lane: Lane, request: RequestId, message: PeerRequest, may_wait: bool },
     /// Keep a link to this peer open, and redial when it breaks. A later `Connect` replaces the address. Brief links
     /// come and go all the time, which is not worth a line in the log.
@@ -96,7 +95,7 @@ pub enum Output {
     /// The manager does not answer. If there are others, close the connection and dial the next.
     ManagerIsSilent,
     /// An effect of the access list.
-    Access(access::Output),
+    Access(gtstore_access::Output),
     /// A key was reaped or its context trimmed. It had `context`, and the siblings in `left` remain. The simulator
     /// needs this to account for acknowledged writes.
     Reaped { at: Shard, key: Key, context: VersionVector, left: Vec<Dot> },
@@ -119,7 +118,7 @@ pub enum Output {
 /// The replies to a batch, encoded. The body of each is `by` followed by its part of `results`.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Answers {
-    /// The provenance, which all replies share.
+    /// The encoded provenance, which all replies of the batch share.
     pub by: Bytes,
     pub results: Bytes,
     /// The receivers: clients, and peers that forwarded a request.
@@ -132,7 +131,7 @@ pub struct Answer {
     pub conn: ConnId,
     pub request: RequestId,
     pub kind: u8,
-    /// Its part of the results.
+    /// This reply's range in `Answers::results`.
     pub result: Range<usize>,
 }
 

@@ -3,11 +3,12 @@
 //! Both are sampled with each report to the manager. They go into the node's report on itself, and decide nothing.
 
 use super::Node;
-use crate::limits::REPORT_MS;
 use gtstore_engine::Ticket;
+use gtstore_protocol::limits::members::REPORT_MS;
 use gtstore_protocol::types::{Instant, Room};
 
-/// A write that is unsynced for this long is a stall, in milliseconds. One that awaits no sync gets it within a second.
+/// A write that is unsynced for this long is a stall, in milliseconds. Even a write that needs no sync gets one within
+/// a second.
 const DISK_STALL_MS: u64 = 5000;
 /// Most time that one sample adds, in milliseconds. A longer gap means that the process was paused.
 const STEP_MS_MAX: u64 = 2 * REPORT_MS;
@@ -15,14 +16,14 @@ const STEP_MS_MAX: u64 = 2 * REPORT_MS;
 #[derive(Debug, Default)]
 pub(super) struct Lasting {
     sampled_at: Instant,
-    /// The oldest request that is not synced, and for how long it has been the oldest.
+    /// The oldest disk request that is not synced. `unsynced_ms` is how long it has been the oldest.
     unsynced: Option<Ticket>,
     unsynced_ms: u64,
     pub(super) backlog_ms: u64,
 }
 
 impl Lasting {
-    /// For how long the disk has been stalled; 0 if it is not.
+    /// For how many milliseconds the disk has been stalled; 0 if it is not.
     pub(super) fn disk_stall_ms(&self) -> u64 {
         if self.unsynced_ms >= DISK_STALL_MS { self.unsynced_ms } else { 0 }
     }

@@ -16,9 +16,9 @@ use gtstore_protocol::wire::manager::NodeToManager;
 pub(super) enum Departure {
     #[default]
     None,
-    /// It was told to stop and must leave first. It asks the manager with each report.
+    /// The node was told to stop and must leave first. It asks the manager with each report.
     Wanted,
-    /// It has left, and has announced that.
+    /// The node has left, and has announced that.
     Over,
 }
 
@@ -69,7 +69,8 @@ impl Node {
         }
     }
 
-    /// Ends the process. That is no error if it has left, and then met a restarted manager or a successor.
+    /// Ends the process because the manager has rejected it. That is no error if the node has left, and then met a
+    /// restarted manager or a successor.
     pub(super) fn on_rejected(&mut self, text: &str) {
         match self.departure {
             Departure::Over => self.env.base.is_stopping = true,

@@ -6,13 +6,14 @@
 //! one that was started with an old copy of its directory.
 
 use super::Node;
-use super::base::Asker;
+use super::base::Requester;
 use super::env::Env;
 use super::io::{Lane, Output};
 use super::pending::Event;
-use crate::limits::{REPORT_MS, REPORTS_UNANSWERED_MAX};
+use crate::limits::REPORTS_UNANSWERED_MAX;
 use bytes::Bytes;
 use gtstore_engine::FileName;
+use gtstore_protocol::limits::members::REPORT_MS;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Changes, Fault, Member, Table, check_descent};
 use gtstore_protocol::types::{ClusterId, Epoch, Health, NodeId};
@@ -46,18 +47,16 @@ impl Node {
     pub(super) fn on_manager(&mut self, message: ManagerToNode) {
         self.reports_unanswered = 0;
         match message {
-            ManagerToNode::Joined { node, cluster_id } => {
-                self.flushes.in_doubt.clear();
-                self.on_joined(node, cluster_id);
-            }
+            ManagerToNode::Joined { node, cluster_id } => self.on_joined(node, cluster_id),
             ManagerToNode::Rejected { text } => self.on_rejected(&text),
             ManagerToNode::Contested { rival } => self.tell_manager(NodeToManager::Here { rival }),
-            // Another process is this node. If it may be using this very directory, that must be left alone.
+            // Another process runs as this node. It may be using this very directory, which must then be left alone.
             ManagerToNode::Taken { first, life } if self.env.replica.identity.has_lived(life) => {
                 self.fail(in_use(&first, self.env.me()));
             }
             ManagerToNode::Taken { first, .. } => self.env.base.out.push(Output::Taken(first)),
-            // That manager learns from our table who has replaced it, and sends this node away.
+            // The manager that sent this table has been replaced. It learns of its successors from our table, and sends
+            // this node away.
             ManagerToNode::Table(bytes)
                 if decode_table(bytes.clone()).is_ok_and(|it| self.names_replaced_managers(&it)) =>
             {
@@ -72,9 +71,10 @@ impl Node {
                 false => self.tell_manager(NodeToManager::WantTable),
             },
             ManagerToNode::CannotLeave { text } => self.on_leave_refused(&text),
+            ManagerToNode::Sealed { keyspace, seal } => self.on_sealed(keyspace, seal),
             ManagerToNode::Flushed { keyspace, is_replaced } => self.on_flushed(keyspace, is_replaced),
             ManagerToNode::Time { asked, wall } => {
-                self.flushes.manager_time = Some((wall, asked));
+                self.flushes.manager_heard_at = Some(asked);
                 self.env.peers.clocks.note(NodeId(0), asked, wall, self.env.base.now.mono);
             }
             ManagerToNode::OfferTable => self.offer_table(),
@@ -127,7 +127,7 @@ impl Node {
     }
 
     /// Sends a peer the changes since an epoch if they are known, and otherwise the whole table.
-    pub(super) fn send_table(&mut self, to: Asker, since: Option<Epoch>) {
+    pub(super) fn send_table(&mut self, to: Requester, since: Option<Epoch>) {
         let Some(ours) = self.env.base.view.adopted() else { return };
         let changes = since.and_then(|since| ours.changes(since));
         let reply = changes.map_or_else(|| ClusterReply::Table(ours.bytes.clone()), ClusterReply::Changes);
@@ -151,10 +151,12 @@ impl Node {
         self.report_arrivals();
         self.report_resize();
         self.report_drained();
+        self.report_losses();
         self.report_departure();
     }
 
-    /// Asks a manager that may have a successor for a sign of life. The connection to a paused process never breaks.
+    /// Asks the manager for a sign of life, if it belongs to a group and so may have been replaced. The connection to a
+    /// paused process never breaks.
     fn watch_manager(&mut self) {
         if !self.is_manager_up || self.table().is_some_and(|table| table.managers.addrs.is_empty()) {
             return;
@@ -208,7 +210,8 @@ impl Node {
         self.report_space();
     }
 
-    /// Checks that a later table has all that ours has. Every node would drop the data of anything that it lacks.
+    /// Checks that a later table has all members and keyspaces that ours has. Every node would drop the data of
+    /// anything that the later table lacks.
     fn check_descent(&self, table: &Table) -> Result<(), Fault> {
         let Some(ours) = self.table() else { return Ok(()) };
         check_descent(ours, table)?;
@@ -257,9 +260,11 @@ impl Node {
         let ticket = replica.replace_file(FileName::Table, bytes.clone(), base);
         peers.follow(&table, base.view.me(), base.now.mono, &mut base.out);
         base.renames.follow(base.view.table().map(AsRef::as_ref), &table, base.now.mono);
+        base.seals.follow(base.view.table().map(AsRef::as_ref), &table, base.now.mono);
         base.view.adopt(table, bytes, ticket);
         replica.assess(&base.view);
-        // Links in use need it, too: their peers may have met a clone while it had this node's place in the table.
+        // After a change of address, introduce this node again on links that are in use: their peers may have met a
+        // clone while the table had the clone's address.
         let is_open = |peer| peers.is_unmet(peer) || peers.is_linked(peer);
         let waiting: Vec<NodeId> = peers.all().filter(|&peer| had_moved && is_open(peer)).collect();
         waiting.into_iter().for_each(|peer| self.env.introduce(peer));

@@ -1,17 +1,17 @@
 //! The settings that a storage node is started with.
 
-use crate::values::events::Classes;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::types::Instant;
+use gtstore_values::events::Classes;
 
 /// How a node is started.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Where peers reach it, `HOST:PORT`.
+    /// Where peers reach the node, as `HOST:PORT`.
     pub addr: String,
-    /// Where clients reach it, if not at `addr`.
+    /// Where clients reach the node, if not at `addr`.
     pub client_addr: Option<String>,
-    /// Where Redis clients reach it, if it has a Redis port.
+    /// Where Redis clients reach the node, if it has a Redis port.
     pub redis_addr: Option<String>,
     /// Failure domain; empty if none was given.
     pub zone: String,
@@ -19,11 +19,13 @@ pub struct Options {
     pub weight: u16,
     /// Bytes of values kept in memory.
     pub cache_bytes: usize,
-    /// The size of the pages of large collections. Only tests choose another than [`crate::limits::PAGE_BYTES`].
+    /// The size of the pages of large collections. Only tests choose another than
+    /// [`gtstore_values::limits::PAGE_BYTES`].
     pub page_bytes: usize,
-    /// It runs Lua scripts.
+    /// Whether the node runs Lua scripts.
     pub runs_scripts: bool,
-    /// Ends a script whose steps take far longer than they should. Without it, only the steps count.
+    /// Reads the thread's CPU time, to end a script whose steps take far longer than they should. Without this clock
+    /// only the steps count, and a script takes no time.
     pub script_clock: Option<fn() -> Instant>,
     /// The keyspace notifications that are sent until a client sets others.
     pub classes: Classes,
@@ -31,7 +33,7 @@ pub struct Options {
     pub manual: bool,
     /// When told to stop, the node first leaves the cluster.
     pub leave_on_stop: bool,
-    /// Cap on the rate at which moving sectors are sent; 0 for no cap but the clients' latency.
+    /// Cap on the rate at which moving sectors are sent. With 0, only the clients' latency limits it.
     pub transfer_bytes_per_second: u64,
     /// Size at which a log segment is sealed and the next one begun.
     pub segment_bytes: u64,
@@ -45,7 +47,7 @@ pub struct Options {
     pub reap_after_ms: u64,
     /// Least time between two removals of shards that have moved to other nodes.
     pub drop_every_ms: u64,
-    /// Clients may have messages from and to peers dropped, for demonstrations.
+    /// Whether clients may tell the node to drop messages from and to peers, for demonstrations.
     pub allow_fault_injection: bool,
     /// Garbage in the log that is not compacted while the disk has room.
     pub garbage_bytes: u64,

@@ -53,7 +53,7 @@ pub enum Task {
     Reap,
 }
 
-/// What can happen to a row.
+/// What can happen to a request or other work in the pending table.
 #[derive(Debug)]
 pub enum Event {
     /// A peer replied to a message with the row's id.
@@ -62,24 +62,25 @@ pub enum Event {
     Lost(NodeId, Lane),
     /// The row's local write is durable.
     Durable,
-    /// The values that it needs were read from the disk, or could not be.
+    /// The values that the row needs were read from the disk, or could not be.
     Loaded(Result<Loaded, Rejection>),
     /// A newer table was adopted. Sent to every row.
     TableChanged,
-    /// Its timer fired.
+    /// The row's timer has fired.
     Due,
 }
 
 /// What the table knows of a row between two events.
 #[derive(Clone, Copy, Debug)]
 pub struct Wait {
-    /// When its timer fires.
+    /// When the row's timer fires.
     pub until: Instant,
-    /// While a client awaits the answer: the bytes to be stored before that.
+    /// Set while a client awaits the answer: the bytes that must be stored before the answer.
     pub owed_bytes: Option<usize>,
-    /// If it runs a quorum: the fence under which it read the objects that it holds.
+    /// Set if the request runs a quorum: the reaping fence under which it read the objects that it holds. No tombstone
+    /// is reaped under a later fence until it has ended.
     pub fence: Option<Fence>,
-    /// The requests in it. Caps count these, so a batch counts as much as its members would alone.
+    /// The number of requests in the row. Caps count these, so a batch counts as much as its requests would alone.
     pub requests: usize,
 }
 
@@ -88,13 +89,13 @@ pub struct Pending {
     slots: Vec<Slot>,
     free: Vec<u32>,
     timers: BTreeSet<(Instant, RowId)>,
-    /// Caps on the requests that a client waits for, and on all others.
+    /// The cap on the requests that a client waits for. `others_max` caps all other requests.
     owed_max: usize,
     others_max: usize,
     owed: usize,
     others: usize,
     owed_bytes: usize,
-    /// Rows that deliver hints.
+    /// The number of rows that deliver hints.
     deliveries: usize,
     /// A planted bug: ids are used again.
     reuse_ids: bool,
@@ -132,7 +133,7 @@ impl From<RequestId> for RowId {
 }
 
 impl Wait {
-    /// For a row that only has a timer.
+    /// The state of a row that only has a timer.
     pub fn until(until: Instant) -> Self {
         Self { until, owed_bytes: None, fence: None, requests: 1 }
     }
@@ -228,7 +229,7 @@ impl Pending {
         self.owed
     }
 
-    /// The bytes that those requests must store before they answer.
+    /// The bytes that the requests which clients wait for must store before they answer.
     pub fn owed_bytes(&self) -> usize {
         self.owed_bytes
     }
@@ -238,7 +239,7 @@ impl Pending {
         self.deliveries > 0
     }
 
-    /// Whether the requests that no client waits for take half of their room.
+    /// Whether the requests that no client waits for have reached half of their cap.
     pub fn is_crowded(&self) -> bool {
         self.others >= self.others_max / 2
     }

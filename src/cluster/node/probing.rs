@@ -1,4 +1,4 @@
-//! Keeps in touch with the other nodes, and tells the rooms when a peer has gone or come back.
+//! Keeps in touch with the other nodes, and informs the rest of the node when a peer has gone or come back.
 //!
 //! ```text
 //! a link opens --Introduce--> both sides name their incarnations --> the link is used
@@ -9,12 +9,12 @@
 //! The state and the rules are in [`peers`](super::peers).
 
 use super::Node;
-use super::base::Asker;
+use super::base::Requester;
 use super::env::Env;
 use super::io::{Lane, Output};
 use super::peers::{Next, RedisPort};
-use crate::limits::STALL_MS;
 use gtstore_engine::FileName;
+use gtstore_protocol::limits::members::STALL_MS;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Epoch, Health, Lived, NodeId};
 use gtstore_protocol::wire::peer::{ClusterReply, Heartbeat, Introduction, PeerRequest};
@@ -66,7 +66,7 @@ impl Node {
         }
     }
 
-    /// A peer has replied to something.
+    /// Records that a peer has replied to any request, and resumes work for it if it had been silent.
     pub(super) fn hear(&mut self, peer: NodeId) {
         let (now, before) = (self.env.now(), self.env.peers.health(peer));
         if self.env.peers.hear(peer, now) && before > Health::Suspected {
@@ -80,23 +80,24 @@ impl Node {
 
     /// A peer names its incarnations on a link that it dialed. A second process with its id gets no reply while the
     /// first one replies, and so cannot use the link. Neither does a process that has been replaced.
-    pub(super) fn on_introduce(&mut self, asker: Asker, peer: NodeId, named: &[Lived]) {
+    pub(super) fn on_introduce(&mut self, requester: Requester, peer: NodeId, named: &[Lived]) {
         let Env { base, replica, peers, .. } = &mut self.env;
         let life = named.first().map(|present| present.life).unwrap_or_default();
         if peers.callers.is_replaced(peer, life) {
-            // It may have its place back. A probe tells, and is answered even if the peer refuses this node too.
+            // That process may have its place back. A probe finds out, and is answered even if the peer refuses this
+            // node too.
             if peers.is_unmet(peer) || peers.has_link(peer, Lane::Foreground) {
                 base.notify(peer, Lane::Foreground, PeerRequest::Probe { epoch: base.view.epoch() });
             }
         } else if !peers.is_rival(peer, named) {
-            peers.callers.note(peer, asker.conn, life, &mut base.out);
+            peers.callers.note(peer, requester.conn, life, &mut base.out);
             let missed = peers.find_missed(peer, named, base.options.planted);
             let common = peers.incarnations.latest_common(peer, named);
             let (reaped, epoch) = (replica.reaped_stamp(), base.view.epoch());
             let (lives, is_sound) = (replica.incarnations_for(peer), replica.is_sound_for(peer, &base.view));
             let notify = self.channels.notify();
             base.reply(
-                asker,
+                requester,
                 ClusterReply::Introduced(Introduction {
                     lives,
                     missed,
@@ -116,7 +117,8 @@ impl Node {
         }
     }
 
-    /// Returns whether a peer without a link has a new incarnation. It has then forgotten this node's subscribers.
+    /// Returns whether a peer has restarted while no link to it was open. It has then forgotten this node's
+    /// subscribers.
     fn notice_restart(&mut self, peer: NodeId, named: &[Lived]) -> bool {
         let is_new = named.first().is_some_and(|present| self.env.peers.note_life(peer, present.life));
         if is_new {
@@ -148,7 +150,7 @@ impl Node {
         }
         if is_current && named.first().is_some_and(|present| env.peers.open(peer, present.life, env.now())) {
             if !env.peers.is_asked_the_time(peer) {
-                // It measures the round trip.
+                // Asking for the time measures the round trip.
                 env.base.notify(peer, Lane::Foreground, PeerRequest::AskTime(env.now()));
             } else if env.base.view.has_strong() {
                 env.peers.clocks.ask_now();
@@ -157,7 +159,7 @@ impl Node {
             if let Some(held) = env.peers.end_opening(peer) {
                 env.base.out.extend(held);
                 if env.peers.redis_port(peer) != &RedisPort::Unknown {
-                    // It may have restarted with another.
+                    // The peer may have restarted with another Redis address.
                     env.base.notify(peer, Lane::Foreground, PeerRequest::AskRedisAddr);
                 }
             }
@@ -169,18 +171,18 @@ impl Node {
         }
     }
 
-    pub(super) fn on_probe(&mut self, asker: Asker, peer: NodeId, epoch: Epoch) {
+    pub(super) fn on_probe(&mut self, requester: Requester, peer: NodeId, epoch: Epoch) {
         self.env.peers.compare_epoch(peer, epoch, &mut self.env.base);
-        self.env.base.reply(asker, ClusterReply::Alive(self.heartbeat()));
+        self.env.base.reply(requester, ClusterReply::Alive(self.heartbeat()));
     }
 
-    pub(super) fn on_gossip(&mut self, asker: Asker, rumors: &[(NodeId, Heartbeat)]) {
+    pub(super) fn on_gossip(&mut self, requester: Requester, rumors: &[(NodeId, Heartbeat)]) {
         self.hear_rumors(rumors);
         let rumors = self.env.peers.rumors(self.env.replica.identity.actor(), self.heartbeat());
-        self.env.base.reply(asker, ClusterReply::Gossip { rumors });
+        self.env.base.reply(requester, ClusterReply::Gossip { rumors });
     }
 
-    /// Takes the heartbeats that a peer passes on. This node's own may show that it was restored.
+    /// Takes the heartbeats that a peer passes on. This node's own heartbeat among them may show that it was restored.
     pub(super) fn hear_rumors(&mut self, rumors: &[(NodeId, Heartbeat)]) {
         let Env { base, replica, peers, .. } = &mut self.env;
         if let Some((_, own)) = rumors.iter().find(|rumor| rumor.0 == base.view.me()) {
@@ -190,7 +192,7 @@ impl Node {
                 base.out.push(Output::Fatal(text.to_owned()));
             }
             if own.starts > replica.identity.starts {
-                // It is from an incarnation that this directory has lost. New heartbeats must rank above it.
+                // The heartbeat is from an incarnation that this directory has lost. New heartbeats must rank above it.
                 replica.identity.starts = own.starts.saturating_add(1);
             }
         }
@@ -198,7 +200,8 @@ impl Node {
         rumors.iter().for_each(|(_, heartbeat)| self.learn_fence(heartbeat));
     }
 
-    /// A heartbeat may show that this node has missed a round. The table comes first: it may no longer be a member.
+    /// Learns from a heartbeat whether this node has missed a fence round. If the peer has a newer table, that must be
+    /// adopted first, since this node may no longer be a member.
     pub(super) fn learn_fence(&mut self, heartbeat: &Heartbeat) {
         if heartbeat.vitals.epoch <= self.env.base.view.epoch() {
             self.upkeep.learn_fence(heartbeat.enforced, heartbeat.reaped, &mut self.env);

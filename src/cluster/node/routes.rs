@@ -13,10 +13,10 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Route {
     pub conf_epoch: Epoch,
-    /// Numbers the set of slots, within one table.
+    /// A number for the sector's set of slots. Within one table, sectors with the same owners have the same number.
     pub owners: u32,
-    /// Strong keys can change together in one frame if their sectors have the same group. That is the first sector
-    /// with these owners, or this one while it moves.
+    /// Strong keys can change together in one proposal if their sectors have the same group. A group is named by the
+    /// first sector with these owners. A moving sector is a group by itself.
     pub group: SectorId,
     /// This node stores the sector. Both nodes of a moving slot do.
     pub is_owner: bool,
@@ -27,11 +27,11 @@ pub struct Route {
 /// The routes of one table. Each part is computed when it is first needed.
 #[derive(Debug, Default)]
 pub struct Routes {
-    /// By present and next number of copies, then by sector.
+    /// The routes, indexed by the present and the next number of copies, then by sector.
     routes: [[OnceCell<Vec<Route>>; REPLICAS_MAX + 1]; REPLICAS_MAX + 1],
     /// By number of copies, then by sector: the holders in the order in which they lead the first strong keyspace.
     leaders: [OnceCell<Vec<Vec<NodeId>>>; REPLICAS_MAX + 1],
-    /// By sector.
+    /// The fallbacks, indexed by sector.
     fallbacks: OnceCell<Vec<OnceCell<Vec<NodeId>>>>,
 }
 
@@ -44,7 +44,7 @@ impl Routes {
         routes.get(usize::from(sector.0)).copied()
     }
 
-    /// Gives what `Sector::leaders` does, without sorting for each request.
+    /// The same nodes as `Sector::leaders` gives, without sorting for each request.
     #[inline]
     pub fn leaders(
         &self,
@@ -95,7 +95,7 @@ fn routes_of(table: &Table, me: NodeId, copies: Copies) -> Vec<Route> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::{settled, table};
+    use crate::tests::{settled, table};
 
     #[test]
     fn nodes_and_clients_agree_on_the_leaders() {

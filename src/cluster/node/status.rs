@@ -7,7 +7,6 @@ use super::replica::{FIRST_SHELF, Owed};
 use super::view::Shared;
 use super::{DiskFigures, Node, StrongCounts};
 use crate::limits::{DUMP_BYTES_MAX, DUMP_KEY_BUFFER_BYTES, DUMP_LOOKED_MAX};
-use crate::register;
 use bytes::BytesMut;
 use gtstore_engine::{FIRST_UNCOUNTED, Kind, Outline};
 use gtstore_protocol::limits::DUMP_ENTRIES_MAX;
@@ -18,30 +17,31 @@ use gtstore_protocol::types::{
     Epoch, Health, Incarnation, Key, KeyspaceId, Lived, NodeId, SectorId, Shard, WallMs,
 };
 use gtstore_protocol::wire::client::{
-    ClientReply, ClusterStatus, ContactInfo, DumpEntry, Figures, HintStatus, NodeStatus, cursor,
+    ClientReply, ClusterStatus, ContactInfo, DumpEntry, Figures, HintStatus, NodeStatus, Rejection, cursor,
 };
 use gtstore_protocol::wire::peer::Heartbeat;
 use gtstore_protocol::wire::peer::{Entry, Envelope};
 use gtstore_protocol::wire::{Backlog, Condition, KeyspaceUse, SelfReport, StorageUse, Vitals, client_table};
+use gtstore_values::register;
 
 const _: () = assert!(FIRST_SHELF.0.0 == FIRST_UNCOUNTED.0, "the engine must not count hints as keys");
 
 /// What `/metrics` reports of a node beyond what the client protocol carries.
 #[derive(Clone, Debug)]
 pub struct NodeMetrics {
-    /// Its work on strong keyspaces.
+    /// The node's work on strong keyspaces.
     pub strong: StrongCounts,
-    /// Its disk space.
+    /// The node's disk space.
     pub disk: DiskFigures,
-    /// Clients' requests that it has refused as overload since it started.
+    /// The clients' requests that the node has refused as overload since it started.
     pub refused: u64,
-    /// The age of the last backup that it took part in, in milliseconds.
+    /// The age of the last backup that the node took part in, in milliseconds.
     pub backup_age_ms: Option<u64>,
-    /// The bytes of its log.
+    /// The bytes of the node's log.
     pub log_bytes: u64,
-    /// Its copies of each keyspace, by name.
+    /// The size of the node's copies of each keyspace, by name.
     pub keyspaces: Vec<(String, KeyspaceUse)>,
-    /// The keyspaces with a bound.
+    /// The usage of each keyspace that has a cap on its size in bytes.
     pub bounds: Vec<BoundMetrics>,
 }
 
@@ -50,9 +50,9 @@ pub struct NodeMetrics {
 pub struct BoundMetrics {
     /// The keyspace's name.
     pub keyspace: String,
-    /// Its bound.
+    /// The keyspace's bound.
     pub bytes_max: u64,
-    /// What counts toward that, in the whole cluster.
+    /// The bytes that count toward the bound, in the whole cluster.
     pub bytes: u64,
     /// The keys that this node has evicted.
     pub evicted: u64,
@@ -110,7 +110,8 @@ impl Node {
         }
     }
 
-    /// The disk, and the sums over each keyspace's shards. Those that are arriving or have moved away do not count.
+    /// The disk's space, and the sums over each keyspace's shards. Shards that are arriving or have moved away do not
+    /// count.
     pub(super) fn storage_use(&self) -> StorageUse {
         let (me, DiskFigures { free, size, .. }) = (self.env.me(), self.env.replica.disk_figures());
         let sectors =
@@ -138,13 +139,13 @@ impl Node {
         }
     }
 
-    /// Of a keyspace with a bound: the bytes that count toward it, and the keys that all nodes have evicted.
+    /// For a keyspace with a bound: the bytes that count toward it, and the number of keys that all nodes have evicted.
     #[must_use]
     pub fn usage(&self, keyspace: KeyspaceId) -> Option<(u64, u64)> {
         self.env.traffic.usage.gauges.get(&keyspace).map(|gauge| (gauge.used, gauge.evicted()))
     }
 
-    /// The peers that it has timed, each with its round trip in microseconds.
+    /// The peers that this node has timed, each with its round trip in microseconds.
     #[must_use]
     pub fn round_trips_us(&self) -> Vec<(NodeId, u32)> {
         self.env.peers.round_trips_us()
@@ -156,7 +157,7 @@ impl Node {
         self.env.leader_of(shard)
     }
 
-    /// The group of a sector, for a keyspace with `n` copies. One batch can change any keys of one group.
+    /// The group of a sector, for a keyspace with these copies. One batch can change any keys of one group.
     #[inline]
     #[must_use]
     pub fn group_of(&self, sector: SectorId, copies: Copies) -> SectorId {
@@ -181,7 +182,7 @@ impl Node {
         self.env.base.options.script_clock
     }
 
-    /// Whether it has this planted bug, which may be one of its ports.
+    /// Whether the node has this planted bug, which may be a bug of its ports.
     #[inline]
     #[must_use]
     pub fn is_planted(&self, mutant: Mutant) -> bool {
@@ -228,7 +229,8 @@ impl Node {
 
     pub(super) fn self_report(&self) -> SelfReport {
         let Env { base, replica, peers, .. } = &self.env;
-        // These learners wait for a move, a repair or an owner, and not for this node's start.
+        // Whether a shard in which this node may not vote yet waits for a move, a repair or an owner, and not for this
+        // node's start.
         let is_held_up = |shard: Shard| {
             let is_down =
                 |shared: Shared| shared.others.iter().any(|&owner| peers.health(owner) == Health::Down);
@@ -369,6 +371,12 @@ impl Node {
         if self.env.base.doubts_name_of(id) {
             return ClientReply::Error("this node has only just started; try again".to_owned());
         }
+        if self.env.refuses_any(id) {
+            return ClientReply::Error(format!(
+                "keyspace {keyspace:?} cannot be listed: {}",
+                Rejection::MajorityLost
+            ));
+        }
         let (from, from_tag, from_key) = after.map(cursor::position).unwrap_or_default();
         let places = self.engine().places((id, from)).take_while(|place| place.0 == id);
         let mut entries: Vec<DumpEntry> = Vec::new();
@@ -424,7 +432,8 @@ fn position_of(sector: SectorId, key: &[u8]) -> (SectorId, u32, &[u8]) {
     (sector, tag_of(key), key)
 }
 
-/// A value in a held frame, which may be acknowledged. A delete there hides nothing, because it may never be chosen.
+/// The dump entry for a value in a held frame, which may have been acknowledged. A delete in a held frame hides
+/// nothing, because it may never be chosen.
 fn held_entry(Entry { sector, ballot, key, envelope }: Entry<'_>) -> Option<DumpEntry> {
     let Envelope { stamp, bytes, .. } = envelope.filter(|envelope| !envelope.is_tombstone())?;
     let length = Envelope::value_bytes(stamp, bytes.len() as u32);

@@ -1,7 +1,8 @@
-//! Asks other servers for the time, and answers them. [`peers`](super::peers) says whom, and keeps the readings.
+//! Asks other servers for the time, and answers their requests for it. [`peers`](super::peers) chooses whom to ask, and
+//! keeps the readings.
 
 use super::Node;
-use super::base::Asker;
+use super::base::Requester;
 use super::env::Env;
 use super::io::{Lane, Output};
 use super::peers::Source;
@@ -37,9 +38,9 @@ impl Node {
         base.out.extend(self.is_manager_up.then_some(Output::Manager(NodeToManager::AskTime(now))));
     }
 
-    pub(super) fn relay_time(&mut self, asker: Asker, asked: Instant) {
+    pub(super) fn relay_time(&mut self, requester: Requester, asked: Instant) {
         let Env { base, peers, .. } = &mut self.env;
         let bounds = peers.clocks.time(base.now).map(|time| (time.earliest, time.latest));
-        base.reply(asker, ClusterReply::ClusterTime { asked, bounds });
+        base.reply(requester, ClusterReply::ClusterTime { asked, bounds });
     }
 }

@@ -29,7 +29,7 @@ pub(super) struct Field {
 pub(super) type FieldChange = (Bytes, Option<Field>);
 
 impl Field {
-    /// The value is empty if the bytes are damaged.
+    /// Decodes a stored field. Its value is empty if the bytes are damaged.
     pub(super) fn decode(bytes: &Bytes) -> Self {
         Self { value: bytes.slice(TIME_BYTES.min(bytes.len())..), expiry_ms: time_of(bytes) }
     }
@@ -43,7 +43,7 @@ impl Field {
     }
 }
 
-/// They sort as the times do.
+/// Encodes a time in big-endian order, so that the bytes sort as the times do.
 pub(super) fn time_bytes(ms: u64) -> [u8; TIME_BYTES] {
     let [_, _, bytes @ ..] = ms.min(u64::MAX >> 16).to_be_bytes();
     bytes
@@ -58,23 +58,24 @@ fn number(bytes: &[u8]) -> Option<u64> {
     Some(bytes.iter().fold(0, |number, &byte| number << 8 | u64::from(byte))).filter(|&number| number > 0)
 }
 
-/// Whether a key's value has this form.
+/// Whether a key's value is a hash in which some field has an expiry.
 #[inline]
 pub(crate) fn is_expiring(kind: Kind, value: &[u8]) -> bool {
     kind == Kind::Hash && value.len() > HEADER_BYTES && value[0] == FORMAT
 }
 
-/// The flat collection or the head in a key's value.
+/// The collection inside a key's value, without the header that a hash with expiring fields has.
 pub(super) fn inner(kind: Kind, value: &[u8]) -> &[u8] {
     if is_expiring(kind, value) { &value[HEADER_BYTES..] } else { value }
 }
 
-/// The value for a flat hash or a head. The key's own expiry is entered by [`for_register`].
+/// Prepends the header of a hash with expiring fields to an encoded hash. The key's own expiry is filled in later, by
+/// [`for_register`].
 pub(super) fn wrap(last_ms: Option<u64>, inner: &[u8]) -> Bytes {
     [&[FORMAT][..], &last_ms.unwrap_or(0).to_be_bytes(), &[0; size_of::<u64>()], inner].concat().into()
 }
 
-/// When the last field of a key's value expires, if it is a hash in which all do.
+/// When the last field of a hash expires; `None` unless all its fields have an expiry.
 #[inline]
 pub(super) fn last_ms(kind: Kind, value: &[u8]) -> Option<u64> {
     if is_expiring(kind, value) { number(&value[1..OWN_AT]) } else { None }
@@ -89,7 +90,8 @@ pub(crate) fn own_expiry_ms(kind: Kind, value: &[u8], register_ms: Option<u64>) 
     }
 }
 
-/// A key's value with the expiry that its register must have.
+/// Prepares a key's value for storage. If all fields of a hash expire, the key's own expiry moves into the header, and
+/// the stored expiry becomes the earlier of it and the last field's.
 #[inline]
 pub(crate) fn for_register(stored: Stored) -> Stored {
     let Some(last_ms) = last_ms(stored.kind, &stored.bytes) else { return stored };

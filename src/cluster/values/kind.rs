@@ -14,7 +14,7 @@ pub enum Kind {
     Set = 3,
     /// Distinct members with scores.
     SortedSet = 4,
-    /// Entries in the order of their ids, with groups of consumers. It may be empty.
+    /// Entries in the order of their ids, with consumer groups. Unlike the other collections, a stream may be empty.
     Stream = 5,
 }
 

@@ -1,11 +1,12 @@
-//! The rights that a command needs. A session asks for its clients' commands, and a script for those that it calls.
+//! The rights that a Redis command needs. A session checks them for its client's commands, and a script checks them for
+//! the commands that it calls.
 
 use super::call::{Access, Call};
 use super::commands::glob;
 use super::commands::scan::Scan;
 use super::table::{Class, Database, Flags, Own, PubSub, Right};
-use crate::access::{CHANNELS, Keys, Need};
 use bytes::Bytes;
+use gtstore_access::{CHANNELS, Keys, Need};
 use gtstore_protocol::wire::peer::Topic;
 use smallvec::{SmallVec, smallvec};
 
@@ -16,7 +17,7 @@ pub const DATABASE_NAMES: [&str; 16] = [
 ];
 
 impl Call {
-    /// Passes what it needs in a keyspace to `decide`.
+    /// Calls `decide` with the rights that the command needs in a keyspace.
     pub fn with_needs<T>(&self, keyspace: &str, decide: impl FnOnce(&[Need<'_>]) -> T) -> T {
         let named = || self.keys().map(|key| Keys::One(keyspace, key));
         let pattern: Bytes;
@@ -79,7 +80,7 @@ impl Call {
         pattern.unwrap_or_default()
     }
 
-    /// What the keys begin with that SORT reads by its patterns.
+    /// The prefixes of the keys that SORT reads through its patterns.
     fn reached_prefixes(&self) -> impl Iterator<Item = &[u8]> {
         let has_pattern =
             |word: &Bytes| word.eq_ignore_ascii_case(b"by") || word.eq_ignore_ascii_case(b"get");

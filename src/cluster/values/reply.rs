@@ -8,15 +8,15 @@ use std::borrow::Cow;
 pub enum Reply {
     /// `+OK`: one line.
     Status(&'static str),
-    /// Such a line from a script. It has no line end.
+    /// A status line that a script has made. It contains no line end.
     Line(String),
     /// `-ERR ...`: one line that begins with the error's word. Made by [`Reply::error`].
     Error(ErrorReply),
-    /// `:1`.
+    /// An integer, such as `:1`.
     Integer(i64),
     /// `:1` in RESP2, `#t` in RESP3.
     Boolean(bool),
-    /// `$3 abc`.
+    /// A bulk string, such as `$3 abc`.
     Bulk(Bytes),
     /// Text for people, such as INFO's: a bulk string in RESP2, `=... txt:` in RESP3.
     Text(String),
@@ -26,7 +26,7 @@ pub enum Reply {
     Nil,
     /// No array: `*-1` in RESP2, `_` in RESP3.
     NilArray,
-    /// `*2 ...`.
+    /// An array, such as `*2 ...`.
     Array(Vec<Reply>),
     /// An array in RESP2, `~2 ...` in RESP3.
     Set(Vec<Reply>),
@@ -51,22 +51,22 @@ pub struct ErrorReply {
 /// What became of a command that was answered with an error.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fate {
-    /// It has had no effect, and a repeat would fail too.
+    /// The command has had no effect, and a retry would fail too.
     Refused,
-    /// It has had no effect, and a repeat may succeed: `TRYAGAIN` and `CLUSTERDOWN`.
+    /// The command has had no effect, and a retry may succeed: `TRYAGAIN` and `CLUSTERDOWN`.
     Transient,
-    /// It may have been applied: `ERR outcome unknown`.
+    /// The command may have been applied: `ERR outcome unknown`.
     Unknown,
 }
 
 impl Reply {
     /// `+OK`.
     pub const OK: Self = Self::Status("OK");
-    /// For options that a command does not have, or that exclude each other.
+    /// The error for options that a command does not have, or that exclude each other.
     pub const SYNTAX: Self = Self::fixed_error("ERR syntax error");
-    /// For an argument or a value that is no 64-bit integer.
+    /// The error for an argument or a value that is no 64-bit integer.
     pub const NOT_AN_INTEGER: Self = Self::fixed_error("ERR value is not an integer or out of range");
-    /// For a command on a key of another kind.
+    /// The error for a command on a key of another kind.
     pub const WRONG_TYPE: Self =
         Self::fixed_error("WRONGTYPE Operation against a key holding the wrong kind of value");
 
@@ -119,7 +119,7 @@ impl Reply {
         Self::Array(items.into_iter().map(Self::Bulk).collect())
     }
 
-    /// Bytes that the reply takes in memory if it shares none. It takes fewer on the wire.
+    /// The bytes that the reply takes in memory if it shares no buffer. It takes fewer on the wire.
     #[must_use]
     pub fn weight(&self) -> usize {
         let content = match self {

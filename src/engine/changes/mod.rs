@@ -1,7 +1,7 @@
 //! Which keys have changed, for watches (`docs/design/watch.md`).
 //!
-//! The `ring` has the latest names of the keyspaces that are followed. Older changes are found by the log positions in
-//! the index, unless their last trace is gone.
+//! The `ring` holds the most recently changed keys of the watched keyspaces. Older changes are found through the log
+//! positions in the index, unless compaction or a dropped shard has removed their last trace.
 
 mod ring;
 
@@ -17,22 +17,23 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     ring: Ring,
-    /// The ring has all changes of each of these keyspaces from that number on.
+    /// The watched keyspaces, each with the sequence number from which the ring has recorded all of its changes.
     followed: BTreeMap<KeyspaceId, u64>,
     is_muted: bool,
-    /// Changes below these log positions may have left no trace: in one keyspace, and in any before this start.
+    /// `untraced` has, per keyspace, the log position below which changes may have left no trace in the index.
+    /// `untraced_at_start` is such a position for all keyspaces, computed at startup.
     untraced: BTreeMap<KeyspaceId, u64>,
     untraced_at_start: u64,
 }
 
 impl Engine {
-    /// From now on the ring gets the names of a keyspace's changed keys.
+    /// Starts recording a keyspace's changed keys in the ring.
     pub fn follow(&mut self, keyspace: KeyspaceId) {
         let Changes { ring, followed, .. } = &mut self.changes;
         followed.entry(keyspace).or_insert_with(|| ring.skip());
     }
 
-    /// Ends [`follow`](Self::follow).
+    /// Stops recording a keyspace's changed keys. The ring is freed when no keyspace is watched any more.
     pub fn unfollow(&mut self, keyspace: KeyspaceId) {
         self.changes.followed.remove(&keyspace);
         if self.changes.followed.is_empty() {
@@ -40,25 +41,26 @@ impl Engine {
         }
     }
 
-    /// While muted, changes are not named. That is for copies of what other nodes have named.
+    /// Suspends or resumes the recording of changed keys. It is suspended while a moved shard is copied in, because the
+    /// old owners have already reported those changes to watchers.
     pub fn mute_changes(&mut self, is_muted: bool) {
         self.changes.is_muted = is_muted;
     }
 
-    /// The number that the next name gets.
+    /// The sequence number that the next changed key gets in the ring.
     #[must_use]
     pub fn next_name(&self) -> u64 {
         self.changes.ring.end
     }
 
-    /// Whether the ring has every change of a keyspace from this number on.
+    /// Whether the ring still holds every change of a keyspace from sequence number `number` on.
     #[must_use]
     pub fn has_names(&self, keyspace: KeyspaceId, number: u64) -> bool {
         let Changes { ring, followed, .. } = &self.changes;
         followed.get(&keyspace).is_some_and(|&first| (first.max(ring.floor)..=ring.end).contains(&number))
     }
 
-    /// The names in the ring from this number on, of all keyspaces.
+    /// The changed keys of all keyspaces in the ring, from sequence number `number` on.
     pub fn names_since(&self, number: u64) -> impl Iterator<Item = Name<'_>> {
         self.changes.ring.since(number)
     }
@@ -71,7 +73,7 @@ impl Engine {
         log >= *untraced_at_start && untraced.get(&keyspace).is_none_or(|&below| log >= below)
     }
 
-    /// A shard's keys after this one, each with the log position of its latest value.
+    /// A shard's keys after the key `after`, each with the log position of its latest value.
     pub fn stored_keys(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = (Key, u64)> {
         let latest = |outline: &Outline| {
             let locations = outline.siblings().iter().map(|sibling| sibling.content.location);
@@ -80,13 +82,14 @@ impl Engine {
         self.walk(shard, after).map(move |(key, outline)| (key, latest(&outline)))
     }
 
-    /// Likewise the keys whose latest record has no value, among them the forgotten ones.
+    /// A shard's keys after the key `after` whose latest record has no value, each with that record's log position.
+    /// Keys that were removed for good are included.
     pub fn valueless_keys(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = (Key, u64)> {
         let records = self.valueless.after(shard, after.map(AsRef::as_ref));
         records.map(|(key, location)| (Key::copy_from_slice(key), location.position))
     }
 
-    /// Names a key that is about to change, before its record is appended.
+    /// Records a changed key in the ring if its keyspace is watched. Call this before its log record is appended.
     #[inline]
     pub(crate) fn name_change(&mut self, (keyspace, _): Shard, key: &[u8]) {
         let changes = &mut self.changes;
@@ -95,14 +98,16 @@ impl Engine {
         }
     }
 
-    /// The record of a forgotten key at this log position is dropped.
+    /// Notes that compaction has dropped the record at `position`, which said that a key was removed. A watch cannot
+    /// resume from before it.
     pub(crate) fn lose_forgotten(&mut self, (keyspace, _): Shard, position: u64) {
         if !self.settings.planted.is(Mutant::ResumePastForgotten) {
             self.lose_traces(keyspace, position + 1);
         }
     }
 
-    /// A shard is dropped at this log position. If it `is_lost`, its keys change without being named.
+    /// Notes that a shard was dropped at log position `position`, so a watch cannot resume from before it. If the shard
+    /// `is_lost` to damage, its keys changed without entering the ring, so positions in the ring become invalid too.
     pub(crate) fn lose_shard(&mut self, (keyspace, _): Shard, position: u64, is_lost: bool) {
         if !self.settings.planted.is(Mutant::ResumePastDrop) {
             self.lose_traces(keyspace, position + 1);
@@ -117,7 +122,8 @@ impl Engine {
         *known = below.max(*known);
     }
 
-    /// Works out what earlier processes may have lost track of: the log is whole only behind its last hole.
+    /// Computes at startup the log position from which all changes can still be traced. That is the end of the last
+    /// removed or damaged segment, or of a keyspace's last dropped shard.
     pub(crate) fn find_untraced(&mut self) {
         let (mut whole_from, mut end) = (0, 0);
         for (start, segment) in self.segments.before(u64::MAX) {

@@ -1,4 +1,4 @@
-//! The names of the latest changed keys, numbered in their order. The oldest make room.
+//! A ring buffer of the most recently changed keys, with consecutive sequence numbers. The oldest are overwritten.
 
 use crate::limits::{RING_CHUNK_BYTES, RING_CHUNKS_MAX};
 use gtstore_protocol::types::KeyspaceId;
@@ -7,19 +7,19 @@ use std::collections::VecDeque;
 #[derive(Debug, Default)]
 pub(super) struct Ring {
     chunks: VecDeque<Chunk>,
-    /// The names below this number are gone.
+    /// Entries with a sequence number below this one have been discarded.
     pub(super) floor: u64,
-    /// The number of the next name.
+    /// The sequence number of the next entry.
     pub(super) end: u64,
 }
 
-/// Names with consecutive numbers.
+/// A block of changed keys with consecutive sequence numbers, starting at `first`.
 #[derive(Debug, Default)]
 struct Chunk {
     first: u64,
-    /// The end of the log before its first change.
+    /// The log position at which the log ended before the chunk's first change.
     log: u64,
-    /// Each name's keyspace, and where it ends in `bytes`.
+    /// Each key's keyspace, and the offset in `bytes` at which the key ends.
     entries: Vec<(KeyspaceId, u16)>,
     bytes: Vec<u8>,
 }
@@ -27,11 +27,11 @@ struct Chunk {
 /// A changed key.
 #[derive(Clone, Copy, Debug)]
 pub struct Name<'a> {
-    /// Its number in the ring.
+    /// The sequence number of this change in the ring.
     pub number: u64,
-    /// The records of this change and of all later ones lie at or behind this log position.
+    /// The records of this change and of all later ones lie at or after this log position.
     pub log: u64,
-    /// Its keyspace.
+    /// The key's keyspace.
     pub keyspace: KeyspaceId,
     /// The key.
     pub key: &'a [u8],
@@ -57,18 +57,19 @@ impl Ring {
         self.chunks.push_back(Chunk { first: self.end, log, entries, bytes });
     }
 
-    /// Leaves a number out, and returns the next. No earlier bookmark has that one.
+    /// Skips one sequence number and returns the next. The result is higher than every watch position handed out so
+    /// far.
     pub(super) fn skip(&mut self) -> u64 {
         self.end += 1;
         self.end
     }
 
-    /// Frees all names.
+    /// Discards all entries and frees their memory.
     pub(super) fn clear(&mut self) {
         (self.chunks, self.floor) = (VecDeque::new(), self.end);
     }
 
-    /// The names from this number on.
+    /// The changed keys from sequence number `number` on.
     pub(super) fn since(&self, number: u64) -> impl Iterator<Item = Name<'_>> {
         let first = self.chunks.partition_point(|chunk| chunk.end() <= number);
         self.chunks.range(first..).flat_map(move |chunk| {

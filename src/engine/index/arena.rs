@@ -106,7 +106,7 @@ impl Arena {
         page.bytes.get(start..start + page.size as usize).unwrap_or_default()
     }
 
-    /// As [`get`](Self::get), to be changed in place.
+    /// Like [`get`](Self::get), but returns the bytes mutably.
     pub fn get_mut(&mut self, handle: Handle) -> &mut [u8] {
         let (page, start) = parts(handle);
         let Some(page) = self.pages.get_mut(page) else { return &mut [] };

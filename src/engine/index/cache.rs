@@ -28,7 +28,7 @@ use gtstore_protocol::limits::PREFETCHED_KEYS;
 use std::collections::BTreeMap;
 use std::mem;
 
-/// The position of a value that is stored nowhere else.
+/// The log position given for a memory-only value, which has no log record and so is never evicted.
 pub const PINNED: u64 = u64::MAX;
 
 /// Bytes of a chunk, in a cache of 4 MiB or more.
@@ -48,7 +48,7 @@ const TOUCHED: u16 = 1 << 15;
 
 /// The holders of cache slots, identified by the handle passed to [`Cache::insert`].
 pub trait Owners {
-    /// The first [`PREFETCHED_KEYS`] of these are asked next.
+    /// Prefetches the first [`PREFETCHED_KEYS`] of these owners, which eviction is about to check.
     fn prefetch(&self, _owners: impl Iterator<Item = Handle>) {}
     /// Whether `owner` still holds `slot`.
     fn hold(&self, owner: Handle, slot: CacheSlot) -> bool;
@@ -56,12 +56,12 @@ pub trait Owners {
     fn change(&mut self, owner: Handle, old: CacheSlot, new: Option<CacheSlot>);
 }
 
-/// Bytes used by pinned values. They are never evicted to make space.
+/// The bytes used by the values of memory-only keyspaces, which are never evicted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Pinned {
-    /// Values that share arena pages.
+    /// The bytes of small values, which share arena pages.
     pub small: u64,
-    /// Values with their own allocation.
+    /// The bytes of large values, which have their own allocations.
     pub large: u64,
 }
 
@@ -99,12 +99,12 @@ pub struct Cache {
     /// The buffer of the small-value chunk freed last. It is reused because it may still be in the processor's
     /// cache.
     spare: Option<Vec<u8>>,
-    /// Bytes of all chunks in the queue, and of the values in them that were not removed.
+    /// `bytes` is the size of all chunks in the eviction queue. `live_bytes` counts only values that were not removed.
     bytes: usize,
     live_bytes: usize,
-    /// Small pinned values, each prefixed with its length.
+    /// The small values of memory-only keyspaces, each prefixed with its length.
     pinned: Arena,
-    /// Bytes of large pinned values.
+    /// The bytes of the large values of memory-only keyspaces.
     pinned_large_bytes: usize,
 }
 
@@ -121,9 +121,9 @@ struct Chunk {
 enum Held {
     /// Values, each after its header. `live` counts those not yet removed.
     Small { bytes: Vec<u8>, live: usize },
-    /// One value.
+    /// A single large value, which has the chunk to itself.
     Large { owner: Handle, value: Bytes, touched: bool },
-    /// One value that is not in the queue.
+    /// A single large value of a memory-only keyspace. Its chunk is not in the eviction queue.
     Pinned(Bytes),
 }
 
@@ -171,9 +171,12 @@ impl Cache {
         added.map(|number| slot_of(number, 0))
     }
 
-    /// Writes a value over one of the same length, and so spares fresh memory. It counts as read, because its chunk may
-    /// be old. Returns false, and changes nothing, if the old value is large or pinned, or the cache is half full:
-    /// eviction skips chunks with unwritten values, and must find others.
+    /// Overwrites a cached value in place with one of the same length, which avoids touching fresh memory. The new
+    /// value is marked as read, because its chunk may be close to eviction.
+    ///
+    /// Returns false, and changes nothing, if the old value is large or pinned, or if the cache is more than half full.
+    /// Eviction skips chunks whose values are not on disk yet, so a full cache must not have such values in every
+    /// chunk.
     #[inline]
     pub fn overwrite(&mut self, slot: CacheSlot, owner: Handle, value: &[u8], position: u64) -> bool {
         if self.bytes > self.bytes_max / 2 {
@@ -228,7 +231,7 @@ impl Cache {
         }
     }
 
-    /// The memory of a small value with its header, for prefetching. Does not touch it.
+    /// The memory of a small value and its header, for prefetching. The value is not marked as read.
     #[must_use]
     #[inline]
     pub fn memory_of(&self, slot: CacheSlot, value_bytes: usize) -> Option<&[u8]> {
@@ -298,7 +301,7 @@ impl Cache {
         }
         let Some((_, &number)) = self.queue.first_key_value() else { return false };
         let number = number as usize;
-        // If the cache is mostly removed values, all live ones fit and are kept.
+        // If the values that were not removed fill at most half of the cache, all of them are kept.
         let roomy = self.live_bytes <= self.bytes_max / 2;
         let Some(chunk) = self.chunks.get_mut(number).and_then(Option::as_mut) else { return false };
         if chunk.newest >= written {
@@ -327,9 +330,9 @@ impl Cache {
         self.bytes > self.bytes_max
     }
 
-    /// Does one turn's share of [`evict`](Self::evict), at most `chunks` times. After a backup or a move every value
-    /// has been read, so the whole cache is copied before it shrinks. That is spread over many turns, while the cache
-    /// is less than a quarter over its capacity.
+    /// Does one turn's share of eviction: calls [`evict`](Self::evict) at most `chunks` times. After a backup or a
+    /// shard move every value is marked as read, so the whole cache is copied once before it shrinks. That copying is
+    /// spread over many turns, as long as the cache is less than a quarter over its capacity.
     pub fn evict_slice(&mut self, written: u64, chunks: usize, owners: &mut impl Owners) {
         let mut copied = 0;
         for _ in 0..chunks {
@@ -355,13 +358,13 @@ impl Cache {
         self.bytes + spare + self.chunks.capacity() * size_of::<Option<Chunk>>()
     }
 
-    /// Bytes taken by pinned values.
+    /// The bytes taken by the values of memory-only keyspaces.
     #[must_use]
     pub fn pinned_bytes(&self) -> usize {
         self.pinned.bytes() + self.pinned_large_bytes
     }
 
-    /// Bytes used by pinned values, split into small and large.
+    /// The bytes used by the values of memory-only keyspaces, split into small and large.
     #[must_use]
     pub fn pinned(&self) -> Pinned {
         Pinned { small: self.pinned.bytes() as u64, large: self.pinned_large_bytes as u64 }
@@ -439,7 +442,7 @@ impl Cache {
         }
     }
 
-    /// A new chunk at the queue's end.
+    /// Adds a chunk at the end of the eviction queue, and returns its number.
     fn add_chunk(&mut self, held: Held, newest: u64) -> Option<u32> {
         let turn = self.next_turn;
         let number = self.place_chunk(Chunk { turn, newest, held })?;
@@ -474,7 +477,7 @@ impl Cache {
         Some(chunk)
     }
 
-    /// Puts a chunk at the queue's end as it is.
+    /// Moves a chunk to the end of the eviction queue without changing its contents.
     fn requeue(&mut self, number: usize) {
         let Some(chunk) = self.chunks.get_mut(number).and_then(Option::as_mut) else { return };
         self.queue.remove(&chunk.turn);
@@ -606,7 +609,8 @@ mod tests {
             match new {
                 Some(slot) => (entry.slot, entry.read) = (slot, false),
                 None => {
-                    // The owner is not notified when a large value is requeued.
+                    // Only a small value that was read must survive eviction. A large one uses up its second chance by
+                    // being requeued, which this model is not told about.
                     let spared = entry.read && entry.value.len() < 512;
                     assert!(entry.position < self.written && !spared, "{entry:?} at {}", self.written);
                     self.held.remove(&owner);
@@ -731,7 +735,7 @@ mod tests {
         let still: Vec<Handle> = (0..1000).map(|_| model.insert(100, false)).collect();
         for number in 0..50_000 {
             let owner = model.insert(100, false);
-            // A few stay, or the chunks would be freed without being evicted.
+            // Keep a few values, or the chunks would be freed without being evicted.
             if number % 20 != 0 {
                 model.remove(owner);
             }

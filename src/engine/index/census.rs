@@ -1,7 +1,7 @@
-//! Counts the keys that can be read, and those that are deleted or expired, without looking at them.
+//! Counts live keys and dead (deleted or expired) keys incrementally, without scanning the index.
 //!
-//! Keys that expire are counted by the second in which they do. A cursor follows the wall clock through those seconds,
-//! in both directions, so a key is counted as dead at most a second after its expiry.
+//! Keys with a TTL are counted by the second in which they expire. A cursor follows the wall clock through those
+//! seconds, in both directions, so a key is counted as dead at most a second after its expiry.
 
 use super::outline::{Kind, Stored};
 use crate::limits::SWEEP_KEYS_PER_TURN;
@@ -12,10 +12,10 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Bound::{Excluded, Included};
 
-/// Keyspace numbers from here on hold hints, which are no keys of this node.
+/// Keyspace ids from this one on hold hints. Hints belong to other nodes, so they are not counted as keys.
 pub const FIRST_UNCOUNTED: KeyspaceId = KeyspaceId(0x4000);
 
-/// The second from which a key cannot be read.
+/// The Unix time, in seconds, from which a key can no longer be read.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Expiry(u32);
 
@@ -46,8 +46,8 @@ impl Expiry {
 }
 
 impl Census {
-    /// A key has changed. `None` stands for a key that is not stored. The store's own registers, such as the pages of
-    /// collections, are no keys of clients, and count only once they wait to be reaped.
+    /// Updates the counts for a changed key. `None` stands for a key that is not stored. Internal keys, such as the
+    /// pages of collections, are invisible to clients, so they are counted only as dead keys once they are deleted.
     #[inline(always)]
     pub(super) fn note(
         &mut self,
@@ -88,7 +88,7 @@ impl Census {
         }
     }
 
-    /// The keys that can be read, and those that are deleted or expired.
+    /// The number of live keys, and the number of deleted or expired keys.
     pub(super) fn counts(&self) -> (u64, u64) {
         (self.live, self.dead)
     }

@@ -24,32 +24,35 @@ use crate::{CacheSlot, Kind, Location, Outline, Stored};
 use gtstore_protocol::types::{Actor, Dot, Stamp, WallMs};
 use gtstore_protocol::version::{Few, Parts, Sibling, VersionVector};
 
-/// The context is the one sibling's dot; the head carries the sibling's flags.
+/// A flag: the entry has one sibling, and its version vector is just that sibling's dot. The entry's first byte then
+/// carries the sibling's flags.
 const SOLE: u8 = 1;
-/// The dot equals its actor's entry in the context.
+/// A flag: the sibling's dot equals its actor's entry in the version vector, so only that entry's index is stored.
 const CURRENT: u8 = 1 << 1;
 const TOMBSTONE: u8 = 1 << 2;
 const DAMAGED: u8 = 1 << 3;
 const EXPIRES: u8 = 1 << 4;
 /// The sibling has a log location.
 const LOGGED: u8 = 1 << 5;
-/// Only in the head, and never in a new entry: see [`recency`](super::recency).
+/// Marks a key that was not used recently; see [`recency`](super::recency). Only an entry's head byte has this flag,
+/// and a newly encoded entry never does.
 const IDLE: u8 = 1 << 6;
 
 const SLOT_BYTES: usize = 6;
 const VARINT_BYTES_MAX: usize = 10;
-/// The head, the key's length and the two counts.
+/// The most bytes that an entry's head byte, key length, sibling count and context length take together.
 const FRAME_BYTES_MAX: usize = 1 + 3 * VARINT_BYTES_MAX;
 const DOT_BYTES_MAX: usize = 2 * VARINT_BYTES_MAX;
-/// Flags, slot, stamp, dot and four optional numbers.
+/// The most bytes of one encoded sibling: flags, slot, stamp, dot and four optional numbers.
 const SIBLING_BYTES_MAX: usize = 1 + SLOT_BYTES + 8 + DOT_BYTES_MAX + 4 * VARINT_BYTES_MAX;
-/// Rows and columns of the cache of recently used actors.
+/// The number of rows and of columns in the cache of recently used actors.
 const LAST: usize = 32;
 const NO_SLOT: u64 = (1 << 48) - 1;
 
 type Numbered = (Actor, u32);
 
-/// Maps actors to small numbers, one table per engine. Actors are never removed; each node start adds one.
+/// Maps actors (a node id with its incarnation) to small numbers, one table per engine. Actors are never removed; each
+/// start of a node adds one.
 #[derive(Debug, Default)]
 pub struct Actors {
     by_number: Vec<Actor>,
@@ -151,7 +154,7 @@ pub fn set_slot(entry: &mut [u8], slot_at: usize, slot: Option<CacheSlot>) -> bo
     place.map(|place| place.copy_from_slice(&slot_bytes(slot))).is_some()
 }
 
-/// Sets or clears an entry's mark that it was not used lately.
+/// Sets or clears the flag that marks an entry as not recently used.
 pub fn set_idle(entry: &mut [u8], is_idle: bool) {
     if let Some(head) = entry.first_mut() {
         *head = if is_idle { *head | IDLE } else { *head & !IDLE };
@@ -163,7 +166,7 @@ pub fn set_idle(entry: &mut [u8], is_idle: bool) {
 pub struct Entry<'a> {
     head: u8,
     key: &'a [u8],
-    /// Positioned after the key.
+    /// A reader of the entry's remaining fields, positioned after the key.
     rest: Reader<'a>,
 }
 
@@ -184,7 +187,7 @@ impl<'a> Entry<'a> {
         self.key
     }
 
-    /// See [`set_idle`].
+    /// Whether the entry is marked as not recently used; see [`set_idle`].
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.head & IDLE != 0
@@ -347,7 +350,7 @@ impl<'a> Reader<'a> {
     #[inline(always)]
     fn number(&mut self) -> Option<u64> {
         let first = self.byte()?;
-        // Most are small.
+        // Most numbers fit in one byte.
         if first & 0x80 == 0 {
             return Some(first.into());
         }
@@ -363,7 +366,7 @@ impl<'a> Reader<'a> {
         None
     }
 
-    /// A number with its length in front.
+    /// Reads a number whose length in bytes is stored in the low three bits of its first byte.
     #[inline(always)]
     fn long(&mut self) -> Option<u64> {
         let length = usize::from(self.bytes.get(self.at)? & 7);
@@ -371,7 +374,7 @@ impl<'a> Reader<'a> {
             return self.byte().and_then(|_| self.fixed::<8>());
         }
         self.at += length;
-        // The load ends with the number, because the entry may end there too.
+        // Load the eight bytes that end with the number. Loading forwards could run past the end of the entry.
         let word = self.bytes.get(..self.at)?.last_chunk()?;
         Some(u64::from_le_bytes(*word) >> (67 - 8 * length))
     }

@@ -40,7 +40,7 @@ pub struct HashedKey<'a> {
     pub shard: Shard,
     /// The key.
     pub bytes: &'a [u8],
-    /// Its XXH3-64.
+    /// The XXH3-64 hash of the key.
     pub hash: u64,
 }
 
@@ -52,7 +52,7 @@ impl<'a> HashedKey<'a> {
         Self { shard, bytes, hash: XxHash3_64::oneshot(bytes) }
     }
 
-    /// See [`tag_of`].
+    /// The high 32 bits of the key's hash, by which a shard's keys are ordered. See [`tag_of`].
     fn tag(self) -> u32 {
         tag_in(self.hash)
     }
@@ -63,7 +63,7 @@ impl<'a> HashedKey<'a> {
 pub(super) struct Spot {
     shard: Shard,
     tag: u32,
-    /// The slot in the shelf: `Ok` if the key was found, otherwise the insertion point.
+    /// The slot in the shard's hash table: `Ok` if the key was found, otherwise the insertion point.
     at: Result<usize, usize>,
     handle: Option<Handle>,
 }
@@ -77,7 +77,7 @@ impl Spot {
 /// The index of a node.
 #[derive(Debug)]
 pub(super) struct Index {
-    /// By keyspace, then sector.
+    /// Each shard's hash table, by keyspace and then by sector number.
     shelves: BTreeMap<KeyspaceId, Vec<Shelf>>,
     arena: Arena,
     actors: Actors,
@@ -87,7 +87,7 @@ pub(super) struct Index {
     keys: u64,
     bytes: u64,
     census: Census,
-    /// Dropped shelves whose entries are not freed yet.
+    /// The hash tables of dropped shards whose entries are not freed yet.
     dropped: Vec<(KeyspaceId, Shelf)>,
     /// Set once the arena had no space for an entry.
     is_full: bool,
@@ -129,7 +129,7 @@ impl Index {
         Spot { shard, tag, at, handle: at.ok().and_then(|at| shelf.handle_at(at)) }
     }
 
-    /// The outline of the key at `spot`, if it is stored.
+    /// The versions and value locations of the key at `spot`, if it is stored.
     #[inline(always)]
     pub(super) fn outline_at(&self, spot: Spot) -> Option<Outline> {
         Some(Entry::new(self.arena.get(spot.handle?)).outline(&self.actors))
@@ -185,7 +185,7 @@ impl Index {
         shelf.weight.note((spot.shard.0, key), before.map(Outline::siblings).unwrap_or_default(), after.1);
     }
 
-    /// A key's outline.
+    /// A key's versions and the locations of its values, if it is stored.
     pub(super) fn outline(&self, shard: Shard, key: &[u8]) -> Option<Outline> {
         self.outline_at(self.seek(shard, key))
     }
@@ -268,7 +268,7 @@ impl Index {
         self.cache.evict_slice(written, chunks, &mut self.arena);
     }
 
-    /// The keys of a shard after `after`, with their outlines, in shelf order.
+    /// The keys of a shard after `after`, in the order of their hashes, each with its versions and value locations.
     pub(super) fn walk(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = (Key, Outline)> {
         self.entries(shard, after)
             .map(|entry| (Key::copy_from_slice(entry.key()), entry.outline(&self.actors)))
@@ -279,12 +279,12 @@ impl Index {
         self.entries(shard, after).map(|entry| entry.key())
     }
 
-    /// Like [`names`](Self::names), after a tag and a key.
+    /// Like [`names`](Self::names), but starts after the position given as a hash tag and a key.
     pub(super) fn names_after(&self, shard: Shard, after: (u32, &[u8])) -> impl Iterator<Item = &[u8]> {
         self.entries_after(shard, after).map(|entry| entry.key())
     }
 
-    /// The keys of a shard from a tag on, in shelf order.
+    /// The keys of a shard whose hash tag is at least `tag`, in index order, each with its tag and outline.
     pub(super) fn walk_from(&self, shard: Shard, tag: u32) -> impl Iterator<Item = (u32, &[u8], Outline)> {
         let handles = self.shelf(shard).map(|shelf| self.read_ahead(shelf.after(tag, |_| Ordering::Greater)));
         let handles = handles.into_iter().flatten();
@@ -294,7 +294,8 @@ impl Index {
         })
     }
 
-    /// The keys of a shard from `first` on, in shelf order, as they were at a pin's mark. A later key has no outline.
+    /// The keys of a shard from `first` on, in index order, as they were when the snapshot `pin` was taken. A key that
+    /// was created later is listed without its versions. Without a snapshot, the keys are returned as they are now.
     pub(super) fn walk_pinned<'a>(
         &'a self,
         pin: Option<&'a Pin>,
@@ -334,7 +335,7 @@ impl Index {
         handles.map(|(_, handle)| Entry::new(arena.get(handle)))
     }
 
-    /// How many keys of a keyspace's sector there are, deleted ones counted.
+    /// The number of keys in a shard, including tombstones.
     pub(super) fn count(&self, shard: Shard) -> u64 {
         self.shelf(shard).map_or(0, |shelf| shelf.len() as u64)
     }
@@ -352,7 +353,7 @@ impl Index {
     /// The keys of one leaf, each with its object's hash.
     pub(super) fn leaf(&self, shard: Shard, leaf: u8) -> impl Iterator<Item = (Key, u64)> {
         let from_first = self.shelf(shard).into_iter().flat_map(move |shelf| {
-            // Before every key of that tag.
+            // Start before the first key with the leaf's lowest tag.
             shelf.after(first_tag(leaf), |_| Ordering::Greater)
         });
         let of_leaf = from_first.take_while(move |&(tag, _)| leaf_of(tag) == usize::from(leaf));
@@ -380,8 +381,8 @@ impl Index {
         }
     }
 
-    /// Removes the keys whose records all lie before log position `below`. For an object without siblings, such as
-    /// a debt hint, `said_at` gives its record. For recovery only, when no value is cached.
+    /// Removes the keys whose records all lie before log position `below`. For an object without siblings, such as a
+    /// hint that names only a key, `said_at` gives its record. For recovery only, when no value is cached.
     pub(super) fn drop_older(
         &mut self,
         shard: Shard,
@@ -432,22 +433,22 @@ impl Index {
         }
     }
 
-    /// The keyspaces that have shelves, even empty ones.
+    /// The keyspaces that have hash tables in the index, even empty ones.
     pub(super) fn keyspaces(&self) -> impl Iterator<Item = KeyspaceId> {
         self.shelves.keys().copied()
     }
 
-    /// Frees the shelves of a keyspace, which must all be empty.
+    /// Frees the hash tables of a keyspace's shards, which must all be empty.
     pub(super) fn remove_keyspace(&mut self, keyspace: KeyspaceId) {
         self.shelves.remove(&keyspace);
     }
 
-    /// Whether there are entries of dropped shelves.
+    /// Whether entries of dropped shards still wait to be freed.
     pub(super) fn is_dropping(&self) -> bool {
         !self.dropped.is_empty()
     }
 
-    /// Frees at most `keys_max` entries of dropped shelves, passing each outline to `show`.
+    /// Frees at most `keys_max` entries of dropped shards, passing each outline to `show`.
     pub(super) fn clear_dropped(&mut self, keys_max: usize, mut show: impl FnMut(&Outline)) {
         for _ in 0..keys_max {
             let Some((keyspace, shelf)) = self.dropped.last_mut() else { return };
@@ -463,7 +464,7 @@ impl Index {
         }
     }
 
-    /// Keys with at least one value, and bytes of keys and values.
+    /// The number of keys with at least one value, and the total bytes of keys and values.
     pub(super) fn size(&self) -> (u64, u64) {
         (self.keys, self.bytes)
     }
@@ -473,12 +474,12 @@ impl Index {
         self.census.follow(now);
     }
 
-    /// The keys that can be read, and those that are deleted or expired. Hints are in neither.
+    /// The number of live keys, and the number of deleted or expired keys. Hints are not counted.
     pub(super) fn key_counts(&self) -> (u64, u64) {
         self.census.counts()
     }
 
-    /// Bytes of memory used by shelves, entries and values.
+    /// The bytes of memory used by the shards' hash tables, the entries and the cached values.
     pub(super) fn memory_bytes(&self) -> usize {
         let dropped = self.dropped.iter().map(|(_, shelf)| shelf);
         let shelves: usize = self.shelves.values().flatten().chain(dropped).map(Shelf::bytes).sum();
@@ -496,7 +497,8 @@ impl Index {
     }
 }
 
-/// Entries own the cached values. The remains of a removed entry decode to no slot.
+/// The owner of a cached value is its index entry. What is left of a removed entry decodes to no cache slot, so
+/// eviction sees that the value is no longer needed.
 impl Owners for Arena {
     fn prefetch(&self, owners: impl Iterator<Item = Handle>) {
         prefetch::entries(self, owners);

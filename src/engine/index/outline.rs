@@ -11,11 +11,12 @@ pub type Outline = Object<Stored>;
 pub struct Stored {
     /// Value or tombstone.
     pub kind: Kind,
-    /// The log record that carries it; `None` in a memory-only keyspace, or if the record is lost.
+    /// The log record that holds the content; `None` in a memory-only keyspace, or if the record is lost.
     pub location: Option<Location>,
     /// The value's cache slot, if it is cached.
     pub slot: Option<CacheSlot>,
-    /// The value is unreadable or was emptied too early. It is not served, and a peer's copy will replace it.
+    /// The value is unreadable, or was dropped as expired too early. It is not served, and a peer's copy will replace
+    /// it.
     pub damaged: bool,
 }
 
@@ -55,7 +56,7 @@ impl Kind {
         if expiry.is_some() { Kind::Emptied } else { Kind::Tombstone }
     }
 
-    /// Bytes of the value; none for a tombstone.
+    /// The length of the value in bytes; 0 for a tombstone, or for an expired value whose bytes were dropped.
     #[must_use]
     pub fn value_bytes(self) -> usize {
         match self {
@@ -67,10 +68,10 @@ impl Kind {
 
 /// What the index knows of a sibling without its value.
 pub trait StoredSibling {
-    /// Whether it is a tombstone or has expired at wall time `now`.
+    /// Whether the sibling is a tombstone or has expired at wall time `now`.
     fn is_over(&self, now: WallMs) -> bool;
 
-    /// Whether it should have a value at wall time `now` that this node cannot serve.
+    /// Whether the sibling should have a value at wall time `now`, but this node cannot serve that value.
     fn is_lost(&self, now: WallMs) -> bool;
 }
 
@@ -93,9 +94,9 @@ impl StoredSibling for Sibling<Stored> {
 /// The position and length of a log record.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Location {
-    /// Log position of its first byte.
+    /// The log position of the record's first byte.
     pub position: u64,
-    /// Its whole length, header included.
+    /// The record's length in bytes, including its header.
     pub bytes: u32,
 }
 

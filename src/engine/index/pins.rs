@@ -1,24 +1,25 @@
-//! What the index keeps for backups: the entries of strong keys as they were at a log position, the *mark*.
+//! Copy-on-write snapshots of the index, for backups. A *pin* keeps the entries of strong keys as they were at one log
+//! position, its *mark*.
 //!
-//! Values stay in the log, so only the index is copied, one entry at its first change. A pin therefore has at most one
-//! entry for each key that existed at its mark.
+//! Values stay in the log, so only index entries are copied, each when it first changes. A pin therefore has at most
+//! one entry for each key that existed at its mark.
 
 use super::outline::{Outline, Stored};
 use gtstore_protocol::types::{Key, Shard};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Names a pin.
+/// The id of a pin, which is a snapshot of the index for one backup.
 pub type PinId = u128;
 
-/// Entries by their tags and keys, which is the order of a shelf.
+/// A shard's saved entries, keyed by hash tag and key so that they are in the same order as in the index.
 pub(super) type Saved = BTreeMap<(u32, Key), Outline>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Pins {
     open: BTreeMap<PinId, Pin>,
-    /// Entries of pins that have ended, which are freed a few at a time.
+    /// The saved index entries of snapshots that have ended, which are freed a few at a time.
     ended: Vec<Saved>,
-    /// The planted bug.
+    /// A bug that the simulator can plant: old entries are not saved.
     pub(crate) saves_nothing: bool,
 }
 
@@ -26,12 +27,12 @@ pub(crate) struct Pins {
 pub(crate) struct Pin {
     pub(crate) mark: u64,
     pub(super) saved: BTreeMap<Shard, Saved>,
-    /// Shards that have been dropped since the mark.
+    /// The shards that have been dropped since the snapshot was taken.
     pub(crate) lost: BTreeSet<Shard>,
 }
 
 impl Pin {
-    /// Whether an entry of the index was written before the mark.
+    /// Whether an entry of the index was written before the snapshot was taken.
     pub(super) fn predates(&self, outline: &Outline) -> bool {
         let mut locations = outline.siblings().iter().filter_map(|sibling| sibling.content.location);
         locations.all(|location| location.position < self.mark)
@@ -39,7 +40,7 @@ impl Pin {
 }
 
 impl Pins {
-    /// Pins the strong shards, unless this pin exists.
+    /// Takes a snapshot of all strong shards at log position `mark`, unless one with this id exists.
     pub(crate) fn begin(&mut self, id: PinId, mark: u64) {
         self.open.entry(id).or_insert_with(|| Pin { mark, ..Pin::default() });
     }
@@ -54,7 +55,7 @@ impl Pins {
         }
     }
 
-    /// Call before a key's entry changes or goes.
+    /// Saves a key's old entry in every open snapshot that needs it. Call this before the entry is changed or removed.
     #[inline]
     pub(super) fn save(&mut self, (shard, tag, key): (Shard, u32, &[u8]), before: Option<&Outline>) {
         if !self.open.is_empty()
@@ -70,7 +71,7 @@ impl Pins {
         }
     }
 
-    /// Frees up to `entries_max` entries of pins that have ended.
+    /// Frees up to `entries_max` saved entries of snapshots that have ended.
     pub(crate) fn free_ended(&mut self, entries_max: usize) {
         for _ in 0..entries_max {
             let Some(saved) = self.ended.last_mut() else { return };
@@ -98,7 +99,7 @@ impl Pins {
             return;
         }
         for pin in self.open.values_mut().filter(|pin| pin.predates(before)) {
-            // The cache slot goes with the entry.
+            // The cache slot is freed or reused when the key changes, so the saved copy must not point to it.
             let uncached = || before.map(|sibling| Stored { slot: None, ..sibling.content });
             pin.saved
                 .entry(shard)

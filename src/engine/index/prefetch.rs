@@ -1,8 +1,8 @@
 //! Loads the memory that a group of keys will need into the processor's cache.
 //!
-//! With many keys, a lookup is a chain of cache misses: shelf, slot, entry, value. One by one, requests wait for each
-//! miss in turn. Here each step is taken for all keys before the next step. These loads are independent, so the
-//! processor overlaps them. Prefetching changes no state and is optional.
+//! With many keys, a lookup is a chain of cache misses: the shard's hash table, its slot, the entry, the value. One by
+//! one, requests wait for each miss in turn. Here each step is taken for all keys before the next step. These loads are
+//! independent, so the processor overlaps them. Prefetching changes no state and is optional.
 
 use super::arena::{Arena, Handle};
 use super::entry::Entry;
@@ -14,7 +14,7 @@ use std::hint::black_box;
 /// What to prefetch in addition to a key's index entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Prefetch {
-    /// Nothing.
+    /// Only the index entry.
     Outline,
     /// The cached value, for a read.
     Value,
@@ -54,8 +54,8 @@ impl Index {
         black_box(seen);
     }
 
-    /// Passes on the slots of a walk, and prefetches their entries, which lie all over the arena. It begins with the
-    /// second, since many callers want only one.
+    /// Yields the slots of an index scan unchanged, and prefetches their entries, which are scattered over the arena.
+    /// Prefetching begins at the second slot, because many callers want only one.
     pub(super) fn read_ahead(
         &self,
         mut slots: impl Iterator<Item = (u32, Handle)> + Clone,
@@ -78,7 +78,7 @@ pub(super) fn entries(arena: &Arena, handles: impl Iterator<Item = Handle>) {
     touch(entries.iter());
 }
 
-/// Loads the first, middle and last byte of each slice, which is all of one that has up to 128 bytes.
+/// Loads the first, middle and last byte of each slice. That covers every cache line of a slice of up to 128 bytes.
 #[inline(always)]
 fn touch<'a>(slices: impl Iterator<Item = &'a &'a [u8]>) {
     let used = slices.filter(|bytes| !bytes.is_empty());

@@ -1,7 +1,9 @@
-//! What an eviction needs of the index: the [weights](mod@super::weight) of shards, and the keys not used lately.
+//! Index support for evicting keys from a bounded keyspace: the [sizes](mod@super::weight) of shards, and which keys
+//! were not used recently.
 //!
-//! A pass marks entries as *idle*, by one bit. A write replaces the entry and so clears the bit at no cost, and a read
-//! clears it through [`Engine::touch`]. The bits are not stored, so after a start no key is idle.
+//! This is the CLOCK algorithm. A pass over a shard sets each entry's *idle* bit. A write replaces the entry and so
+//! clears the bit at no cost, and a read clears it through [`Engine::touch`]. The bits are not stored on disk, so no
+//! key is idle after a restart.
 
 use super::entry::{self, Entry};
 use super::outline::Outline;
@@ -12,37 +14,38 @@ use crate::Engine;
 use gtstore_protocol::types::{KeyspaceId, SectorId, Shard};
 use std::cmp::Ordering;
 
-/// A client's key that has a value, and has not been used since the pass before.
+/// A candidate for eviction: a client's key that has a value and has not been used since the previous pass.
 #[derive(Debug)]
 pub struct IdleKey<'a> {
     /// The key.
     pub key: &'a [u8],
-    /// Its versions.
+    /// The key's versions, without their values.
     pub outline: Outline,
-    /// What it counts toward its keyspace's bound, without any pages.
+    /// The bytes that the key counts toward its keyspace's size limit, not including the pages of a collection.
     pub bytes: u64,
 }
 
 impl Engine {
-    /// What a shard counts toward its keyspace's bound.
+    /// The keys and bytes that a shard counts toward its keyspace's size limit.
     #[must_use]
     pub fn weight(&self, shard: Shard) -> Weight {
         self.index.shelf(shard).map(|shelf| shelf.weight).unwrap_or_default()
     }
 
-    /// The bytes that these shards count together.
+    /// The total bytes that these sectors of a keyspace count toward its size limit.
     #[must_use]
     pub fn weigh(&self, keyspace: KeyspaceId, sectors: &[SectorId]) -> u64 {
         let shelves = self.index.shelves.get(&keyspace).map_or(&[][..], Vec::as_slice);
         sectors.iter().filter_map(|sector| shelves.get(usize::from(sector.0))).map(|it| it.weight.bytes).sum()
     }
 
-    /// Whether a key of a shard with pages has lost its value since the last call.
+    /// Whether a shard may have orphaned collection pages, because one of its keys has lost its value since the last
+    /// call. Clears the flag.
     pub fn take_bereft(&mut self, shard: Shard) -> bool {
         self.index.shelf_if_any(shard).is_some_and(|shelf| std::mem::take(&mut shelf.weight.is_bereft))
     }
 
-    /// The keys of a shard with this [tag](gtstore_protocol::ring::tag_of) have been read.
+    /// Marks a shard's keys with this [tag](gtstore_protocol::ring::tag_of) as recently used. Call this after a read.
     pub fn touch(&mut self, shard: Shard, tag: u32) {
         let Index { shelves, arena, .. } = &mut self.index;
         let Some(shelf) = shelves.get(&shard.0).and_then(|all| all.get(usize::from(shard.1.0))) else {
@@ -53,14 +56,15 @@ impl Engine {
         }
     }
 
-    /// Whether a key has been neither read nor written since a pass came by.
+    /// Whether a key has been neither read nor written since the last eviction pass marked it.
     #[must_use]
     pub fn is_idle(&self, key: HashedKey<'_>) -> bool {
         self.index.seek_hashed(key).handle.is_some_and(|it| Entry::new(self.index.arena.get(it)).is_idle())
     }
 
-    /// Marks a shard's keys from a tag on as idle, and shows those that were. It stops when `looks` are spent, or
-    /// `show` returns false. Returns the tag at which to go on; none at the end of the shard.
+    /// Runs an eviction pass over a shard from the tag `from` on: marks keys as idle, and calls `show` for those that
+    /// were idle already. It stops after `looks` keys, counting `looks` down, or when `show` returns false. Returns the
+    /// tag at which to resume, or `None` at the end of the shard.
     pub fn pass(
         &mut self,
         (shard, from): (Shard, u32),
@@ -72,7 +76,7 @@ impl Engine {
         for (tag, handle) in
             shelves.get(&shard.0)?.get(usize::from(shard.1.0))?.after(from, |_| Ordering::Greater)
         {
-            // A tag cannot name the place between two keys that share it.
+            // Stop only between different tags, because the pass resumes from a tag.
             if last.replace(tag) != Some(tag) && (*looks == 0 || !goes_on) {
                 return Some(tag);
             }

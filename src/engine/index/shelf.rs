@@ -5,7 +5,7 @@
 //! probing, and the table can also be iterated in order. The order is the same on every machine. The tag's high
 //! bits select the hash tree leaf, so each leaf is a contiguous range.
 //!
-//! A shelf stores no keys: the caller supplies the comparison.
+//! This table (a *shelf*) stores no keys: the caller supplies the comparison.
 
 use super::arena::Handle;
 use super::tree::Tree;
@@ -14,7 +14,7 @@ use std::cmp::Ordering;
 
 /// An empty slot. No handle is `u32::MAX`, so no used slot has this value.
 const EMPTY: u64 = u64::MAX;
-/// Homes of the smallest table.
+/// The number of home slots in the smallest table.
 const HOMES_MIN: usize = 4;
 /// A table does not shrink if a key would then lie this far from its home. Evenly spread keys never do.
 const DISTANCE_MAX: usize = 256;
@@ -26,17 +26,17 @@ pub struct Shelf {
     slots: Vec<u64>,
     homes: usize,
     len: usize,
-    /// The length at which it was last too crowded to shrink; 0 if it has been rebuilt since.
+    /// The number of keys when shrinking last failed because they were too clustered; 0 after a rebuild.
     crowded_at: usize,
     /// The shard's hash tree. The caller updates it along with the keys.
     pub(crate) tree: Tree,
-    /// Likewise its bytes.
+    /// The shard's key and byte counts. The caller updates them along with the keys.
     pub(super) weight: Weight,
 }
 
 impl Shelf {
-    /// Returns the key's slot, or `Err` with its insertion point; valid until the shelf changes. `order` compares
-    /// the key stored under a handle with the key being searched.
+    /// Returns the key's slot, or `Err` with its insertion point; valid until the table changes. `order` compares the
+    /// key stored under a handle with the key being searched.
     pub fn seek(&self, tag: u32, mut order: impl FnMut(Handle) -> Ordering) -> Result<usize, usize> {
         let home = self.home(tag);
         let mut at = home;
@@ -61,7 +61,7 @@ impl Shelf {
     #[must_use]
     pub fn prefetch(&self, tag: u32, with_leaf: bool) -> u64 {
         let leaf = if with_leaf { self.tree.leaf(tag) } else { 0 };
-        // A key lies a few slots behind its home, so often in the next cache line.
+        // A key usually lies a few slots after its home slot, which is often in the next cache line.
         let slot = |behind| self.slots.get(self.home(tag) + behind).copied().unwrap_or(0);
         slot(0) ^ slot(4) ^ leaf
     }
@@ -113,7 +113,8 @@ impl Shelf {
         true
     }
 
-    /// Removes the last key's handle. For dropped shelves only: the hash tree is not updated.
+    /// Removes the last key's handle. Use this only for the table of a dropped shard, since the hash tree is not
+    /// updated.
     pub fn pop(&mut self) -> Option<Handle> {
         while let Some(slot) = self.slots.pop() {
             if slot != EMPTY {
@@ -145,13 +146,13 @@ impl Shelf {
         self.len
     }
 
-    /// Whether the shelf has no keys.
+    /// Whether the table has no keys.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Bytes of its table.
+    /// The memory that the hash table uses, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.slots.capacity() * size_of::<u64>()
@@ -161,8 +162,8 @@ impl Shelf {
         home_among(self.homes, tag)
     }
 
-    /// The last slot with a lower tag, in the run that has one at `from`. Keys that arrive in order, as those of a move
-    /// do, form one long run until the last has come.
+    /// Finds by binary search the last slot whose tag is below `tag`. The slot at `from` must have such a tag. This
+    /// matters when keys arrive in tag order, as in a shard move: they form one long probe run until all have arrived.
     #[cold]
     fn last_below(&self, tag: u32, from: usize) -> usize {
         from + self.slots.get(from + 1..).unwrap_or_default().partition_point(|&slot| tag_in(slot) < tag)
@@ -194,8 +195,8 @@ impl Shelf {
         }
     }
 
-    /// Keys that are removed in order leave the rest at one end. In a smaller table those would form one long run,
-    /// which each search and each removal would have to pass.
+    /// Shrinks the table, unless its keys are clustered. Removing keys in tag order leaves the rest at one end. In a
+    /// smaller table they would form one long probe run, which would slow down every search and removal.
     fn shrink(&mut self) {
         let (homes, mut next) = ((self.len * 3 / 2).max(HOMES_MIN), 0);
         let is_spread = self.iter().all(|(tag, _)| {

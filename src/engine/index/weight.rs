@@ -1,28 +1,28 @@
-//! What the keys of one shard count toward the bound of their keyspace (`docs/design/bounds.md`).
+//! Counts the keys and bytes of one shard toward the size limit of its keyspace (`docs/design/bounds.md`).
 //!
-//! A key counts with its values. Tombstones do not, nor do the receipts of a strong key. A value that has expired
-//! counts until it is removed, so that no clock changes the sum.
+//! A key counts with the bytes of its name and its values. Tombstones do not count, nor do the results that a strong
+//! key keeps for retries. An expired value counts until it is removed, so the sums do not depend on any clock.
 
 use super::outline::{Kind, Stored};
 use gtstore_protocol::types::{KeyspaceId, WallMs};
 use gtstore_protocol::version::Sibling;
 use gtstore_protocol::wire::peer::{Address, Envelope};
 
-/// The sums of one shard.
+/// The key and byte counts of one shard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Weight {
-    /// The clients' keys that have a value.
+    /// The number of client keys that have a value.
     pub keys: u64,
-    /// Of all keys and values.
+    /// The total bytes of keys and values.
     pub bytes: u64,
-    /// The part of those that is in the pages of collections.
+    /// The part of `bytes` that is in the pages of collections.
     pub page_bytes: u64,
-    /// A key has lost its value beside pages, which may have been its own.
+    /// Set when a key loses its value while the shard has collection pages. Those pages may now be orphans.
     pub(super) is_bereft: bool,
 }
 
 impl Weight {
-    /// A key's siblings have changed.
+    /// Updates the counts after a key's siblings have changed from `before` to `after`.
     #[inline(always)]
     pub(super) fn note(
         &mut self,
@@ -44,7 +44,7 @@ impl Weight {
     }
 }
 
-/// What one key counts; 0 if it has no value.
+/// The bytes that one key counts toward the size limit; 0 if it has no value.
 #[inline(always)]
 pub(super) fn bytes_of((keyspace, key): (KeyspaceId, &[u8]), siblings: &[Sibling<Stored>]) -> u64 {
     let length = |sibling: &Sibling<Stored>| match sibling.content.kind {
@@ -62,7 +62,8 @@ pub(super) fn bytes_of((keyspace, key): (KeyspaceId, &[u8]), siblings: &[Sibling
         .map_or(0, |sum| sum + key.len() as u64)
 }
 
-/// Of the store's own registers, only pages have a value.
+/// Whether a key is a page of a collection. Checking for an internal key is enough, because no other internal key has a
+/// value.
 #[inline(always)]
 pub(super) fn is_page((keyspace, key): (KeyspaceId, &[u8])) -> bool {
     keyspace.is_strong() && key.starts_with(Address::PREFIX)

@@ -23,17 +23,17 @@ pub use values::values;
 /// The result of checking a data directory.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Report {
-    /// Segments of the log.
+    /// The number of log segments.
     pub segments: u64,
-    /// Sealed segments with a good index file.
+    /// The number of sealed segments with a valid index file.
     pub indexed: u64,
-    /// Good records.
+    /// The number of valid records.
     pub records: u64,
     /// Bytes of the segments' files.
     pub bytes: u64,
     /// Bytes of the records that are still needed; the rest is for compaction to free.
     pub live_bytes: u64,
-    /// Keys with a value, by keyspace and sector. (Some may have expired.)
+    /// The number of keys with a value, by keyspace and sector. Expired values are included.
     pub keys: BTreeMap<(KeyspaceId, SectorId), u64>,
     /// Bytes of a torn tail, which recovery truncates. None were acknowledged as synced.
     pub torn_bytes: u64,
@@ -102,7 +102,7 @@ pub fn check(storage: &mut impl Storage) -> Result<Report, RecoveryError> {
 
 const BAD_INDEX: &str = "it is damaged, and will be written anew";
 
-/// The index file of a segment, if there is one; `None` inside if it is damaged.
+/// Reads a segment's index file. Returns `None` if there is no such file, and `Some(None)` if it is damaged.
 fn read_index(storage: &mut impl Storage, segment: (u64, u64)) -> io::Result<Option<Option<IndexFile>>> {
     if storage.read_at(FileName::SegmentIndex(segment.0), 0, 1)?.is_none() {
         return Ok(None);
@@ -165,11 +165,13 @@ struct Census {
     keys: BTreeMap<((KeyspaceId, SectorId), Key), Held>,
     /// Each shard's latest state record.
     shelves: BTreeMap<(KeyspaceId, SectorId), (Location, ShelfRecord)>,
-    /// Handled damage by start position: its end, and the location of its `Settled` record.
+    /// The damaged ranges that have been handled, by start position. Each has its end, and the location of the record
+    /// that marks it as handled.
     settled: BTreeMap<u64, (u64, Location)>,
 }
 
-/// A key's last record, and its siblings: dot, record with the content, whether that is a value.
+/// A key's last record and its siblings. Each sibling has its dot, the record that holds its content, and whether that
+/// content is a value.
 struct Held {
     last: Location,
     siblings: Vec<(Dot, Location, bool)>,
@@ -234,7 +236,7 @@ impl Census {
     }
 }
 
-/// A storage that reads and does not write.
+/// A wrapper that passes reads to the storage and silently discards writes.
 struct DryRun<'a, S>(&'a mut S);
 
 impl<S: Storage> Storage for DryRun<'_, S> {

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Calls `each` for every value that a read of this replica would return. Values dropped from quarantined shards
 /// are included, because no other owner may have them.
 ///
-/// The log is read twice, so that only outlines are kept in memory.
+/// The log is read twice, so that only keys and versions are kept in memory, and not the values.
 ///
 /// # Errors
 /// As for [`recover`](crate::recover).
@@ -60,7 +60,8 @@ impl Latest {
                 *object = Object::from_parts(context, stayed.chain(came).collect::<Vec<_>>());
             }
             OutlineRecord::Shelf(shelf) if shelf.keyspace == wanted => {
-                // Ignore drops caused by damage: that is the data to rescue. Other drops still apply.
+                // Ignore it if a shard was dropped because of damage, since its records are the data to rescue. Other
+                // drops of a shard still apply.
                 if !shelf.needs_rebuild {
                     self.void_below.insert(shelf.sector, shelf.dropped_below);
                 }

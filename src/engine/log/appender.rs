@@ -1,4 +1,5 @@
-//! The end of the log: this turn's batch, log positions, tickets and the disk's progress.
+//! Buffers the records appended in one iteration (turn) of the event loop, assigns their log positions, and tracks
+//! which disk requests are written and synced.
 
 use super::record::{Record, write_record};
 use crate::limits::WAITING_BYTES_MAX;
@@ -14,18 +15,18 @@ use std::collections::VecDeque;
 #[derive(Debug)]
 pub(crate) struct Appender {
     batch: Writer,
-    /// The previous batch. Once the disk is done with it, its buffer serves again: fresh memory costs page faults.
+    /// The previous batch. Its buffer is reused once the disk is done with it, because fresh memory costs page faults.
     previous: Bytes,
     /// Whether something in the batch waits to be synced.
     batch_sync: bool,
-    /// Log position of the batch's first byte, and of the next record.
+    /// `batch_position` is the log position of the batch's first byte, and `next_position` that of the next record.
     batch_position: u64,
     next_position: u64,
     /// The open segment's start, and the settings that decide when it is sealed.
     segment: u64,
     segment_bytes: u64,
     segment_salt: u64,
-    /// The next batch begins another segment, however short this one is.
+    /// Whether the next batch must begin a new segment, even if the open one is not full.
     is_sealed: bool,
     /// The number of the next disk request.
     next_ticket: Ticket,
@@ -34,12 +35,12 @@ pub(crate) struct Appender {
     unsynced: VecDeque<(Ticket, u64)>,
     written: Ticket,
     synced: Ticket,
-    /// The first request of a segment that no manifest names yet.
+    /// The first disk request of the oldest new segment that no manifest covers yet.
     unnamed: Option<Ticket>,
     /// Pairs of a new segment's first request and the manifest request that covers the segment. Nothing from the
     /// first on counts as written until the second completes, because losing the file would be undetectable.
     naming: VecDeque<(Ticket, Ticket)>,
-    /// Log positions up to which everything is known to be written, and synced.
+    /// The log positions up to which everything is known to be written (`written_position`) and synced (`watermark`).
     written_position: u64,
     watermark: u64,
 }
@@ -171,7 +172,7 @@ impl Appender {
         Some(DiskRequest::Append { ticket, segment, position, bytes, sync })
     }
 
-    /// A request to replace the manifest by one that names every segment begun so far.
+    /// A request to write `manifest`, which must cover every segment begun so far.
     pub(crate) fn name_segments(&mut self, manifest: Bytes) -> DiskRequest {
         let request = self.replace(FileName::Manifest, manifest);
         let named = self.unnamed.take().map(|first| (first, self.last_request()));
@@ -225,7 +226,8 @@ impl Appender {
         }
     }
 
-    /// Lowers `ticket` to just before the first segment that still waits for its manifest.
+    /// Limits the disk's reported progress. If a new segment is not covered by a manifest yet, returns the ticket just
+    /// before that segment's first write, and otherwise `ticket`.
     fn named(&mut self, ticket: Ticket) -> Ticket {
         while self.naming.pop_front_if(|(_, manifest)| *manifest <= ticket).is_some() {}
         match self.naming.front() {

@@ -1,12 +1,12 @@
 //! Which parts of a segment still have live records, so that compaction reads only those.
 //!
-//! When keys are overwritten often, a few records are all that is left of a segment. Reading and looking up the rest
-//! would cost a third as much as writing it did. A record counts for the block in which it begins.
+//! When keys are overwritten often, only a few records of a segment stay live. Reading all the others and looking them
+//! up in the index would cost a third as much as writing them did. A record belongs to the block in which it begins.
 
 /// The live records of one segment, by block. Offsets count from the segment's start.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Blocks {
-    /// A block has 2 to this power bytes.
+    /// The base-2 logarithm of the block size in bytes.
     shift: u32,
     blocks: Vec<Block>,
 }
@@ -14,12 +14,12 @@ pub(crate) struct Blocks {
 #[derive(Clone, Copy, Debug, Default)]
 struct Block {
     live_records: u16,
-    /// Where a record begins, within the block. No live one begins earlier.
+    /// The offset of a record boundary within the block. No live record of the block begins before it.
     first: u16,
 }
 
 impl Blocks {
-    /// About four thousand blocks for a segment of the usual size, each of 256 bytes to 16 KiB.
+    /// Picks a block size of 256 bytes to 16 KiB, so that a full segment has about four thousand blocks.
     pub(crate) fn new(segment_bytes: u64) -> Self {
         Self { shift: (segment_bytes >> 12).clamp(256, 16 << 10).ilog2(), blocks: Vec::new() }
     }
@@ -47,7 +47,8 @@ impl Blocks {
         self.blocks.get((offset >> self.shift) as usize).is_some_and(|block| block.live_records > 0)
     }
 
-    /// Where a scan goes on that has reached the record at `offset`; none if no live record follows.
+    /// The offset at which a scan that has reached `offset` should continue, skipping blocks without live records.
+    /// `None` if no live record follows.
     pub(crate) fn next_live(&self, offset: u64) -> Option<u64> {
         let mut rest = self.blocks.iter().enumerate().skip((offset >> self.shift) as usize);
         let (at, block) = rest.find(|(_, block)| block.live_records > 0)?;

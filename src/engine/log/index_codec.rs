@@ -1,4 +1,4 @@
-//! The compact encoding of record outlines in index files.
+//! The compact encoding of *outlines*, which are log records without their values, in index files.
 //!
 //! ```text
 //! outline  | record's length | kind u8 | ...
@@ -17,6 +17,7 @@ use super::record::{BadStretch, OutlineRecord, RecordOutline, ShelfRecord, Votes
 use crate::index::outline::{Kind, Location};
 use crate::limits::STORED_KEY_BYTES_MAX;
 use bytes::Bytes;
+use gtstore_protocol::leb128;
 use gtstore_protocol::limits::{ACTORS_MAX, SIBLINGS_DECODED_MAX};
 use gtstore_protocol::types::{
     Actor, Ballot, Dot, Incarnation, KeyspaceId, NodeId, SectorId, Stamp, Term, WallMs,
@@ -32,50 +33,50 @@ const HAS_EXPIRY: u8 = 2;
 
 /// Appends an outline.
 pub(crate) fn encode(out: &mut Vec<u8>, outline: &RecordOutline) {
-    varint(out, u64::from(outline.location.bytes));
+    leb128::write(out, u64::from(outline.location.bytes));
     match &outline.record {
         OutlineRecord::Merge { keyspace, sector, key, context, kept, added } => {
             out.push(MERGE);
-            varint(out, u64::from(keyspace.0));
-            varint(out, u64::from(sector.0));
-            varint(out, key.len() as u64);
+            leb128::write(out, u64::from(keyspace.0));
+            leb128::write(out, u64::from(sector.0));
+            leb128::write(out, key.len() as u64);
             out.extend_from_slice(key);
-            varint(out, context.entries().len() as u64);
+            leb128::write(out, context.entries().len() as u64);
             context.entries().iter().for_each(|&(actor, seq)| encode_dot(out, Dot { actor, seq }));
-            varint(out, kept.len() as u64);
+            leb128::write(out, kept.len() as u64);
             kept.iter().for_each(|&dot| encode_dot(out, dot));
-            varint(out, added.len() as u64);
+            leb128::write(out, added.len() as u64);
             added.iter().for_each(|sibling| encode_added(out, sibling));
         }
         OutlineRecord::Batch { watermark } => {
             out.push(BATCH);
-            varint(out, *watermark);
+            leb128::write(out, *watermark);
         }
         OutlineRecord::Shelf(shelf) => {
             out.push(SHELF);
-            varint(out, u64::from(shelf.keyspace.0));
-            varint(out, u64::from(shelf.sector.0));
-            varint(out, shelf.fence);
-            varint(out, shelf.dropped_below);
+            leb128::write(out, u64::from(shelf.keyspace.0));
+            leb128::write(out, u64::from(shelf.sector.0));
+            leb128::write(out, shelf.fence);
+            leb128::write(out, shelf.dropped_below);
             out.push(u8::from(shelf.needs_rebuild));
             if shelf.keyspace.is_strong() {
                 let Votes { promised, floor, reaped, is_learner } = shelf.votes;
-                [promised.0, floor.0, reaped.0].into_iter().for_each(|number| varint(out, number));
+                [promised.0, floor.0, reaped.0].into_iter().for_each(|number| leb128::write(out, number));
                 out.push(u8::from(is_learner));
             }
         }
         OutlineRecord::Settled(stretch) => {
             out.push(SETTLED);
-            varint(out, stretch.position);
-            varint(out, stretch.end);
+            leb128::write(out, stretch.position);
+            leb128::write(out, stretch.end);
         }
     }
 }
 
 fn encode_dot(out: &mut Vec<u8>, dot: Dot) {
-    varint(out, u64::from(dot.actor.node.0));
-    varint(out, u64::from(dot.actor.incarnation.0));
-    varint(out, dot.seq);
+    leb128::write(out, u64::from(dot.actor.node.0));
+    leb128::write(out, u64::from(dot.actor.incarnation.0));
+    leb128::write(out, dot.seq);
 }
 
 fn encode_added(out: &mut Vec<u8>, sibling: &Sibling<Kind>) {
@@ -91,17 +92,9 @@ fn encode_added(out: &mut Vec<u8>, sibling: &Sibling<Kind>) {
         out.extend_from_slice(&at.0.to_le_bytes());
     }
     match sibling.content {
-        Kind::Value(bytes) => varint(out, u64::from(bytes)),
+        Kind::Value(bytes) => leb128::write(out, u64::from(bytes)),
         Kind::Tombstone | Kind::Emptied => {}
     }
-}
-
-fn varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push((value & 0x7f) as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push((value & 0x7f) as u8);
 }
 
 /// Reads outlines one after the other, using the same allocations for each.
@@ -122,7 +115,7 @@ struct Lists {
 }
 
 impl Outlines {
-    /// Reads `bytes`, whose first record is at a log position.
+    /// A reader of the outlines in `bytes`. The first one describes the record at log position `position`.
     pub(crate) fn new(bytes: Bytes, position: u64) -> Self {
         Self { bytes, at: 0, position, spare: Vec::new() }
     }
@@ -226,23 +219,9 @@ impl Fields<'_> {
 
     #[inline]
     fn varint(&mut self) -> Option<u64> {
-        let first = self.u8()?;
-        if first < 0x80 {
-            return Some(u64::from(first));
-        }
-        let mut value = u64::from(first & 0x7f);
-        for shift in (7..70).step_by(7) {
-            let byte = self.u8()?;
-            let bits = u64::from(byte & 0x7f);
-            if shift == 63 && bits > 1 {
-                return None;
-            }
-            value |= bits << shift;
-            if byte < 0x80 {
-                return Some(value);
-            }
-        }
-        None
+        let (number, rest) = leb128::split(self.bytes.get(self.at..)?)?;
+        self.at = self.bytes.len() - rest.len();
+        Some(number)
     }
 
     fn small(&mut self) -> Option<u32> {

@@ -21,8 +21,8 @@ use std::io;
 
 const MAGIC: [u8; 8] = *b"GTSTIDX\0";
 const HEADER_BYTES: usize = 48;
-/// Upper bound on an outline's size as a multiple of its record's: an eight-byte number can become a ten-byte
-/// varint.
+/// An upper bound on the size of a record's entry in an index file, as a multiple of the record's own size. An
+/// eight-byte number can become a ten-byte varint.
 const BODY_TIMES_MAX: u64 = 2;
 
 /// Why an index file could not be written.
@@ -103,8 +103,8 @@ pub(crate) fn encode_segment(
     }
 }
 
-/// Writes the file atomically. On failure it removes the draft, which on a full disk would take the last free bytes
-/// from the log.
+/// Writes the file atomically. On failure it removes the temporary file, which on a full disk would take the last free
+/// bytes from the log.
 fn install(storage: &mut impl Storage, file: FileName, header: &[u8], body: &[u8]) -> io::Result<()> {
     storage.remove(file.draft())?;
     let outcome = write(storage, file, header, body);
@@ -154,7 +154,8 @@ pub fn read(
     Ok((is_good || planted.is(Mutant::TrustIndexFile)).then_some(IndexFile { start, end, count, body }))
 }
 
-/// Count, length and checksum of the body. The length is no more than the segment could need.
+/// Verifies an index file's header, and returns the record count, the body's length and the body's checksum. A length
+/// that is implausibly large for the segment is rejected.
 fn read_header(bytes: &[u8], (start, end): (u64, u64)) -> Option<(u32, u64, u32)> {
     let (mut fields, mut sum) = bytes.split_at_checked(HEADER_BYTES - 4)?;
     let is_whole = sum.try_get_u32_le().ok()? == crc32c::crc32c(fields) && fields.starts_with(&MAGIC);

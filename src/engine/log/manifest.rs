@@ -11,7 +11,7 @@
 //! `durable` then points into that segment, so recovery can tell a lost segment from one that was never written,
 //! although neither is listed.
 //!
-//! The version stands for the cluster's level. It makes a program of an older level refuse the directory.
+//! The format version encodes the cluster's level (its feature version), so an older release refuses the directory.
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
@@ -23,9 +23,10 @@ use std::io;
 /// Most segments a manifest lists: at the default segment size, 64 TiB of log.
 pub const MANIFEST_SEGMENTS_MAX: usize = 1 << 20;
 const MAGIC: [u8; 8] = *b"GTSTMAN\0";
-/// The versions of levels 9 and 10. Their fields are the same.
+/// The manifest's format versions for cluster levels 9, 10 and 11. All three have the same fields.
 const VERSION_1: u32 = 1;
 const VERSION_2: u32 = 2;
+const VERSION_3: u32 = 3;
 const HEAD_BYTES: usize = 32;
 const ENTRY_BYTES: usize = 16;
 const SUM_BYTES: usize = 4;
@@ -37,10 +38,10 @@ pub struct Manifest {
     pub sealed: Vec<(u64, u64)>,
     /// Segments at or after this log position are not listed.
     pub high_water: u64,
-    /// Everything before this log position is known to have been durable. The high water implies that too, so 0
-    /// adds no information.
+    /// Everything before this log position is known to have been durable. The log below `high_water` is durable too, so
+    /// 0 here adds no information.
     pub durable: u64,
-    /// The level that a program must speak to use the directory.
+    /// The cluster level that a release must support to use the directory.
     pub level: Level,
 }
 
@@ -59,7 +60,11 @@ impl Manifest {
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         out.put_slice(&MAGIC);
-        out.put_u32_le(if self.level < Level::TEN { VERSION_1 } else { VERSION_2 });
+        out.put_u32_le(match self.level {
+            level if level < Level::TEN => VERSION_1,
+            Level::TEN => VERSION_2,
+            _ => VERSION_3,
+        });
         out.put_u32_le(u32::try_from(self.sealed.len()).unwrap_or(u32::MAX));
         out.put_u64_le(self.high_water);
         out.put_u64_le(self.durable);
@@ -88,6 +93,7 @@ impl Manifest {
         let level = match fields.get_u32_le() {
             VERSION_1 => Level::OLDEST,
             VERSION_2 => Level::TEN,
+            VERSION_3 => Level::ELEVEN,
             other => return Err(ManifestError::Version(other)),
         };
         let count = fields.get_u32_le();
@@ -110,8 +116,8 @@ impl Manifest {
         Ok(Self { sealed, high_water, durable, level })
     }
 
-    /// Durably raises the level of a directory's manifest, and changes nothing else in it. A manifest that is missing
-    /// or damaged stays so, because recovery must find that again until it is handled.
+    /// Durably raises the level in a directory's manifest, and changes nothing else. A missing or damaged manifest is
+    /// left as it is, because every recovery must detect that damage until it is handled.
     pub(crate) fn raise(storage: &mut impl Storage, level: Level) -> io::Result<()> {
         match Self::read(storage)? {
             Some(Ok(found)) if found.level < level => {
@@ -124,7 +130,7 @@ impl Manifest {
     /// Reads the manifest of a data directory; `None` if it has none.
     ///
     /// # Errors
-    /// The outer error is the disk's, the inner one the file's.
+    /// The outer error is an I/O error. The inner one means that the file is corrupt or of an unknown version.
     pub fn read(storage: &mut impl Storage) -> io::Result<Option<Result<Self, ManifestError>>> {
         let most = HEAD_BYTES + MANIFEST_SEGMENTS_MAX * ENTRY_BYTES + SUM_BYTES;
         let Some(mut head) = storage.read_at(FileName::Manifest, 0, HEAD_BYTES)? else { return Ok(None) };
@@ -155,7 +161,7 @@ mod tests {
 
     #[test]
     fn what_is_written_is_read_back() {
-        for manifest in [Manifest::default(), manifest()] {
+        for manifest in [Manifest::default(), manifest(), Manifest { level: Level::ELEVEN, ..manifest() }] {
             assert_eq!(Manifest::decode(&manifest.encode()), Ok(manifest.clone()));
             let mut disk = SimDisk::default();
             assert_eq!(Manifest::read(&mut disk).unwrap(), None);

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 pub(crate) struct Reads {
     last: u64,
     under_way: BTreeMap<ReadId, Purpose>,
-    /// The number of reads per segment.
+    /// The number of reads in flight, by segment. A segment is not removed while it has any.
     touching: BTreeMap<u64, u32>,
     indexing: bool,
     wanted: Vec<ReadRequest>,
@@ -21,9 +21,9 @@ pub(crate) struct Reads {
 pub(crate) enum Purpose {
     /// A request is waiting for a value.
     Value { segment: u64, location: Location, shard: Shard, key: Key, dot: Dot },
-    /// Compaction rewrites the stretch's live records.
+    /// Compaction rewrites the live records in this byte range of a segment.
     Compact(Stretch),
-    /// The scrub verifies the stretch.
+    /// The background scrub verifies the checksums in this byte range of a segment.
     Scrub(Stretch),
     /// Salvage rewrites one live record of a damaged segment.
     Salvage { stretch: Stretch, shard: Shard, key: Key },
@@ -52,7 +52,7 @@ impl Reads {
         id
     }
 
-    /// Reads a value back.
+    /// Queues a disk read for the value of one sibling, and returns the read's id.
     pub(crate) fn value(&mut self, segment: u64, location: Location, of: (Shard, Key, Dot)) -> ReadId {
         let (shard, key, dot) = of;
         let id = self.next(|_| Purpose::Value { segment, location, shard, key, dot });

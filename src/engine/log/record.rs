@@ -51,7 +51,7 @@ const MAGIC: [u8; 8] = *b"GTSTLOG\0";
 const BATCH: u8 = 2;
 const SHELF: u8 = 3;
 const SETTLED: u8 = 4;
-/// Bit of a shelf record's flags.
+/// The flag in a shard's state record which says that the shard must be rebuilt from its other owners.
 const NEEDS_REBUILD: u8 = 1;
 
 /// One entry of the log.
@@ -59,7 +59,7 @@ const NEEDS_REBUILD: u8 = 1;
 pub enum Record {
     /// The new state of a key's object.
     Merge(MergeRecord),
-    /// A batch begins.
+    /// The start of a batch of records that are written together.
     Batch {
         /// Log position up to which everything was known to be synced.
         watermark: u64,
@@ -73,9 +73,9 @@ pub enum Record {
 /// A damaged range of the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BadStretch {
-    /// Log position of its first byte.
+    /// The log position of the first damaged byte.
     pub position: u64,
-    /// Log position after it.
+    /// The log position just after the damaged range.
     pub end: u64,
 }
 
@@ -86,26 +86,27 @@ pub struct ShelfRecord {
     pub keyspace: KeyspaceId,
     /// The sector.
     pub sector: SectorId,
-    /// The first table epoch whose writes the shard accepts.
+    /// A field of the log format that the engine stores, but neither sets nor acts on.
     pub fence: u64,
     /// The shard's merge records before this log position are void.
     pub dropped_below: u64,
     /// The shard lost data and is not served until it is rebuilt from peers.
     pub needs_rebuild: bool,
-    /// Logged only for strong keyspaces.
+    /// The shard's consensus state, which is logged only for strong keyspaces.
     pub votes: Votes,
 }
 
-/// What an owner has agreed to for a whole strong shard.
+/// The consensus state that a replica has durably accepted for a whole strong shard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Votes {
-    /// Proposals of earlier terms are refused.
+    /// The highest term that this replica has promised. Proposals of earlier terms are refused.
     pub promised: Term,
-    /// The ballot of the last checkpoint. Every key counts as accepted under it at least, also one that is absent.
+    /// The ballot of the last checkpoint, a proposal by which the owners accept all keys of the shard as they are.
+    /// Every key, even an absent one, counts as accepted under at least this ballot.
     pub floor: Ballot,
-    /// An upper bound on the stamps of the keys that checkpoints have removed.
+    /// An upper bound on the stamps of the deleted and expired keys that have been removed from the shard for good.
     pub reaped: Stamp,
-    /// The owner may have lost votes, and does not count toward a majority.
+    /// Whether this replica may have lost its votes. It then does not count toward a majority.
     pub is_learner: bool,
 }
 
@@ -142,12 +143,12 @@ pub enum OutlineRecord {
     },
     /// The new state of a shard.
     Shelf(ShelfRecord),
-    /// A batch begins.
+    /// The start of a batch of records that are written together.
     Batch {
         /// Log position up to which everything was known to be synced.
         watermark: u64,
     },
-    /// Damage to unknown shards was handled.
+    /// Damage to unknown shards was handled: every shard that it could affect was dropped.
     Settled(BadStretch),
 }
 

@@ -2,8 +2,8 @@
 //!
 //! Memory is bounded: a piece of the file at a time, or one record where that is larger.
 //!
-//! An unreadable block in a sealed segment counts as damage. In the tail it is an error: it would look like a torn
-//! tail, and acknowledged records after it would be truncated.
+//! An unreadable block in a sealed segment counts as damage. In the newest segments, which no manifest lists yet, it is
+//! an error: it would look like a torn write, and acknowledged records after it would be truncated.
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
@@ -37,22 +37,22 @@ pub enum Found {
 /// A damaged stretch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Bad {
-    /// Log position of its first byte.
+    /// The log position of the first damaged byte.
     pub(crate) position: u64,
-    /// Log position after it: the next record, or the end of the file.
+    /// The log position just after the damage: the next record, or the end of the file.
     pub(crate) end: u64,
-    /// Damage that lost data.
+    /// Which data the damage has destroyed.
     pub(crate) lost: Lost,
-    /// What is wrong.
+    /// A description of the damage, for log messages.
     pub(crate) what: &'static str,
 }
 
-/// What a damaged stretch held.
+/// Which data a damaged range of the log held.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Lost {
     /// One record of this shard.
     Of((KeyspaceId, SectorId)),
-    /// A batch's mark: no data.
+    /// Only the marker at the start of a batch of records. It holds no data, so none is lost.
     Mark,
     /// Records of unknown shards.
     Unknown,
@@ -80,7 +80,8 @@ pub(crate) fn records_in(
                 each(position, record);
                 offset += length;
             }
-            // A file must not end before its segment does.
+            // A record may be cut off by the end of the requested range. If the read came back short instead, the file
+            // ends before its segment does, which is damage.
             Err(RecordError::Truncated) if bytes.len() as u64 >= u64::from(stretch.length) => {
                 return Ok(position);
             }
@@ -102,7 +103,7 @@ pub struct Scan {
     limit: u64,
     /// Whether unreadable blocks count as damage instead of an error.
     is_sealed: bool,
-    /// Bytes of the file, the first of them at this log position.
+    /// The part of the file that was read last, with the log position of its first byte.
     buffer: (u64, Bytes),
     /// Whether the buffer reaches the end of the file or `limit`.
     is_last_piece: bool,
@@ -120,7 +121,7 @@ impl Scan {
         Self { is_sealed: false, ..Self::sealed(file, start, u64::MAX) }
     }
 
-    /// Starts at a log position.
+    /// Makes the scan start at `position` instead of at the beginning of the segment.
     pub(crate) fn from(mut self, position: u64) -> Self {
         self.next = position;
         self.buffer = (position, Bytes::new());

@@ -11,7 +11,7 @@ use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::Instant;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Sealed segments below this share of the usual size are small: restarts leave them behind.
+/// A sealed segment counts as small if it is below the usual size divided by this number. Restarts leave such segments.
 const SMALL_SHARE: u64 = 8;
 /// The number of segments, including the open one, that may lack an index file. When few keys are overwritten
 /// repeatedly, a segment then becomes garbage before it is indexed (see
@@ -19,14 +19,15 @@ const SMALL_SHARE: u64 = 8;
 const UNINDEXED_MAX: usize = 5;
 /// The number of small segments tolerated before they are compacted.
 const SMALL_MAX: usize = 8;
-/// A segment with less than this share of live bytes is compacted at once. That takes few reads, and spares its index
-/// file.
+/// A segment whose live bytes are at most its size divided by this number is compacted at once. That takes few reads,
+/// and saves writing its index file.
 const REMNANT_SHARE: u64 = 4096;
 
 /// All segments of a log.
 #[derive(Debug, Default)]
 pub(crate) struct Segments {
-    /// Sorted by the log position of the first byte. Every write searches it, and it seldom changes.
+    /// The segments, sorted by their starting log position. A vector, because every write searches it and it seldom
+    /// changes.
     by_start: Vec<(u64, Segment)>,
     /// Segments whose index file neither exists nor is being built.
     unindexed: BTreeSet<u64>,
@@ -38,18 +39,18 @@ pub(crate) struct Segments {
     bytes: u64,
     /// The latest manifest lists all segments below this log position.
     high_water: u64,
-    /// The level in the next manifest.
+    /// The cluster level to write in the next manifest.
     pub(crate) level: Level,
     /// Segments that start below this log position are neither compacted nor removed.
     kept_below: u64,
-    /// No damaged segment is waiting for salvage.
+    /// Whether no damaged segment waits to have its readable records copied out. This saves searching for one.
     is_salvaged: bool,
 }
 
 /// One segment.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Segment {
-    /// Log position after its last byte.
+    /// The log position just after the segment's last byte.
     pub(crate) end: u64,
     /// Bytes of records that the index still needs.
     pub(crate) live: u64,
@@ -59,7 +60,7 @@ pub(crate) struct Segment {
     expiring: BTreeMap<u64, u64>,
     /// Part of the segment is unreadable. It is not compacted, and is kept while it has live records.
     pub(crate) damaged: bool,
-    /// Its readable live records have been rewritten.
+    /// Whether salvage has rewritten the readable live records of this damaged segment.
     pub(crate) is_salvaged: bool,
 }
 
@@ -175,7 +176,7 @@ impl Segments {
         self.search(start).ok().map(|at| &self.by_start[at].1)
     }
 
-    /// The segment that begins at a position, to change.
+    /// The segment that begins at log position `start`, mutably.
     pub(crate) fn get_mut(&mut self, start: u64) -> Option<&mut Segment> {
         self.search(start).ok().map(|at| &mut self.by_start[at].1)
     }
@@ -206,7 +207,8 @@ impl Segments {
         }
     }
 
-    /// Where a scan of a segment goes on that has reached the record at `position`; none if no live record follows.
+    /// The log position at which a scan of segment `start` should continue from `position`, skipping blocks without
+    /// live records. `None` if no live record follows.
     pub(crate) fn next_live(&self, start: u64, position: u64) -> Option<u64> {
         let segment = self.get(start).filter(|segment| position < segment.end)?;
         Some(start + segment.blocks.next_live(position - start)?)
@@ -258,7 +260,8 @@ impl Segments {
         Manifest { sealed, high_water: self.high_water.max(last).max(open), durable, level: self.level }
     }
 
-    /// Records the high water of a manifest that was written or found at startup.
+    /// Records that a manifest, written now or found at startup, lists all segments below the log position
+    /// `high_water`.
     pub(crate) fn note_manifest(&mut self, high_water: u64) {
         self.high_water = self.high_water.max(high_water);
     }
@@ -292,7 +295,7 @@ impl Segments {
         self.get_mut(start).is_some_and(|found| !std::mem::replace(&mut found.damaged, true))
     }
 
-    /// Schedules all damaged segments for another salvage pass.
+    /// Schedules another attempt to copy the readable live records out of all damaged segments.
     pub(crate) fn salvage_again(&mut self) {
         self.is_salvaged = false;
         self.by_start.iter_mut().for_each(|(_, segment)| segment.is_salvaged = false);

@@ -1,13 +1,15 @@
-//! Tells whether a segment's records are dying fast, so that copying them now would be in vain.
+//! Detects that a segment's records are quickly becoming garbage, so that compacting it now would be wasted work.
 //!
-//! The records of forgotten keys can be dropped only from the oldest segment. If keys are short-lived, that segment
-//! also holds the next ones to go.
+//! The records that mark keys as removed for good can be dropped only from the oldest segment. If keys are short-lived,
+//! the live records of that segment are also the next to become garbage.
 
 use gtstore_protocol::types::Instant;
 
-/// Each time a segment has lost this share of a segment's size, it counts as shrinking for [`PATIENCE_MS`].
+/// A segment counts as shrinking for [`PATIENCE_MS`] each time its live bytes fall by the segment size divided by this
+/// number.
 const SHRINK_SHARE: u64 = 64;
-/// A few rounds of reaping.
+/// How long a segment counts as shrinking after it has lost live bytes, in milliseconds. This spans a few rounds of
+/// tombstone removal.
 const PATIENCE_MS: u64 = 3000;
 
 #[derive(Clone, Debug, Default)]
@@ -18,7 +20,7 @@ pub(super) struct Shrinking {
 }
 
 impl Shrinking {
-    /// Takes a look at the segment's live bytes.
+    /// Samples the segment's live bytes, and notes whether they have fallen enough to count as shrinking.
     pub(super) fn note(&mut self, live: u64, segment_bytes: u64, now: Instant) {
         if live + segment_bytes / SHRINK_SHARE < self.live {
             (self.live, self.until) = (live, now.after_ms(PATIENCE_MS));

@@ -1,8 +1,8 @@
 //! Live merge records that carry no sibling.
 //!
-//! Such a record says that a key was forgotten, restates a key whose contents are in other records, or is a debt
-//! hint. No sibling in the index points to it, so its location is tracked here. It is live until the key has a
-//! later record.
+//! Such a record says that a key was forgotten (removed without a tombstone), restates a key whose contents are in
+//! other records, or is a hint that names only a key. No sibling in the index points to it, so its location is tracked
+//! here. It is live until the key has a later record.
 //!
 //! A stored key has at most one, which goes away with the key. Those of forgotten keys accumulate: each is needed
 //! while an older record of its key may be in the log. They are counted, and too many of them trigger compaction.
@@ -15,17 +15,17 @@ use smallvec::SmallVec;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-/// A short key lies in the node of the map, so comparing it costs no further cache miss.
+/// A key that is stored inside the map's node if it is short, so that comparing it costs no extra cache miss.
 type InlineKey = SmallVec<[u8; 24]>;
 
 /// The keys whose latest record carries no sibling, with that record's location.
 #[derive(Debug, Default)]
 pub(crate) struct ValuelessRecords {
     by_key: BTreeMap<Shard, BTreeMap<InlineKey, ValuelessRecord>>,
-    /// The number of records that mark a key as forgotten, and their size.
+    /// The number of records that mark a key as removed for good (forgotten), and their bytes.
     forgotten: u64,
     forgotten_bytes: u64,
-    /// Those of dropped shards, which count as live until they are freed, a few at a time.
+    /// The records of dropped shards. They count as live until they are freed, a few per turn.
     dropped: Vec<BTreeMap<InlineKey, ValuelessRecord>>,
 }
 
@@ -106,7 +106,7 @@ impl ValuelessRecords {
         self.by_key.get(&shard)?.get(key).map(|said| said.location)
     }
 
-    /// A shard's keys after this one, with their record locations.
+    /// A shard's tracked keys after the key `after`, with their record locations.
     pub(crate) fn after(
         &self,
         shard: Shard,
@@ -117,7 +117,7 @@ impl ValuelessRecords {
         keys.into_iter().flatten().map(|(key, said)| (&key[..], said.location))
     }
 
-    /// The shards that have such records.
+    /// The shards that have valueless records.
     pub(crate) fn shards(&self) -> impl Iterator<Item = Shard> {
         self.by_key.keys().copied()
     }
@@ -127,7 +127,8 @@ impl ValuelessRecords {
         self.iter_after(Shard::default(), None)
     }
 
-    /// Those after a key of one shard, or from its first key on, and those of all later shards.
+    /// The tracked keys of shard `first` after the key `after` (all of them if that is `None`), followed by the tracked
+    /// keys of all later shards.
     pub(crate) fn iter_after(
         &self,
         first: Shard,
@@ -139,8 +140,9 @@ impl ValuelessRecords {
         })
     }
 
-    /// Whether there are too many records of forgotten keys for a node that stores `keys` keys, with
-    /// `times` as a factor on the share that each key allows. Few are too many if they take over `garbage_bytes`.
+    /// Whether the records that mark keys as removed for good call for compaction. Their number must exceed `times` the
+    /// allowance for a node that stores `keys` keys. They must also be either very many, or larger than `garbage_bytes`
+    /// in total.
     pub(crate) fn are_too_many(&self, keys: u64, times: u64, garbage_bytes: u64) -> bool {
         self.forgotten > keys * times / KEYS_PER_FORGOTTEN
             && (self.forgotten > FORGOTTEN_MAX
@@ -149,7 +151,7 @@ impl ValuelessRecords {
 }
 
 impl Engine {
-    /// Counts a key's new valueless record as live. `left` is the key's outline after it.
+    /// Counts a key's new record without a value as live. `left` is the key's index entry after that record.
     pub(crate) fn note_valueless(&mut self, shard: Shard, key: &[u8], location: Location, left: &Outline) {
         self.segments.add_live(location, None);
         if let Some(old) = self.valueless.insert(shard, key, location, left.is_nothing()) {

@@ -24,7 +24,7 @@ pub(super) fn overwriting_sibling<'a, 'v>(
 }
 
 impl Engine {
-    /// Replaces what was found with the sibling that [`overwriting_sibling`] returned.
+    /// Replaces the stored object in `found` with the sibling that [`overwriting_sibling`] returned.
     pub(super) fn overwrite(
         &mut self,
         (shard, key): (Shard, &[u8]),
@@ -55,7 +55,7 @@ impl Engine {
                         iter::once(sibling.clone()),
                     ),
                 });
-            self.book(&appended);
+            self.note_appended(&appended);
             self.segments.add_live(appended.location, last_hour(sibling.expiry, content.kind));
             content.location = Some(appended.location);
         }

@@ -1,4 +1,5 @@
-//! The same merges, in any order, through an engine that takes the fast path and one that never does.
+//! Applies the same merges, in any order, to an engine that takes the fast path and to one that never does, and
+//! compares them.
 
 use super::*;
 use crate::testing::SimDisk;
@@ -29,8 +30,8 @@ fn sibling() -> impl Strategy<Value = Sibling> {
 /// Each step is a key, its siblings, and whether the first sibling's writer had read the key.
 ///
 /// The fast path may reuse the cache slot of a value of equal length, after which the two engines would evict different
-/// values. So either the cache is small, such steps are left out and slots are compared, or it is large and only the
-/// values are.
+/// values. So there are two modes. With a small cache, such steps are left out and the slots are compared. With a large
+/// cache (`reuses_slots`), only the values are compared.
 fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability, reuses_slots: bool) {
     let cache_bytes = if reuses_slots { 1 << 20 } else { 0 };
     let settings = EngineSettings { cache_bytes, ..crate::tests::settings() };
@@ -46,7 +47,8 @@ fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability, reuses_
             sibling.dot.seq += seen.seq_of(sibling.dot.actor);
             object.put(Replaces::All, &seen, sibling);
         } else {
-            // The first dot is only in the context, which also gives objects without siblings.
+            // The first sibling only contributes its dot to the version vector. This also generates objects without any
+            // sibling.
             object = Object::from_parts(siblings.remove(0).dot.into(), siblings);
         }
         if let (Some([old]), [new]) = (before.as_ref().map(Outline::siblings), object.siblings())
@@ -59,7 +61,7 @@ fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability, reuses_
         let place = Place { keyspace: SHARD.0, sector: SHARD.1, conf_epoch: Epoch(1) };
         let (records, hashed) = (Records::one(place, None, &key, &object), HashedKey::new(SHARD, &key));
         let body = records.iter().next().unwrap().unwrap().body;
-        // Half of the keys come as a coordinator's bytes.
+        // Half of the keys are merged together with their encoded record, as when a coordinator has sent it.
         let encoded = Some(body).filter(|_| key[0] % 2 == 0);
         let merged =
             fast.merge_found((hashed, &fast.find(hashed)), &body.object().unwrap(), encoded, durability);

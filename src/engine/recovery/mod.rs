@@ -36,15 +36,16 @@ use std::io;
 /// Log data that was durable and is now corrupt or missing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Damage {
-    /// The segment it is in, by its start.
+    /// The damaged segment, identified by its starting log position.
     pub segment: u64,
-    /// Log position of the damaged range. For a known shard, that of its last damaged range in the segment.
+    /// The log position at which the damage starts. If one shard has several damaged ranges in the segment, the last
+    /// one's.
     pub position: u64,
-    /// Log position after the range, and after all others of this segment and shard.
+    /// The log position just after the damage, and after all other damage to the same shard in this segment.
     pub end: u64,
     /// The shard that lost records; `None` if it could be any.
     pub place: Option<(KeyspaceId, SectorId)>,
-    /// What is wrong.
+    /// A description of the damage, for log messages.
     pub what: &'static str,
 }
 
@@ -65,7 +66,7 @@ pub struct Recovered {
     pub cut_bytes: u64,
     /// The disk had no space for a new manifest, so the engine must write it. The old one gives the same result.
     pub owes_manifest: bool,
-    /// The level in the manifest.
+    /// The cluster level found in the manifest.
     pub level: Level,
     /// All damage, handled or not, by segment and by shard where known. The engine must not write a manifest until
     /// its handling is durable: the current manifest makes recovery find the same damage again.
@@ -81,7 +82,7 @@ pub enum RecoveryError {
     Version {
         /// The file.
         file: FileName,
-        /// Its version.
+        /// The file's format version.
         version: u32,
     },
     /// A record has valid checksums but cannot be decoded: another version wrote it, or the writer had a bug.
@@ -93,7 +94,7 @@ pub enum RecoveryError {
     },
     /// A segment begins within the one before it: files of two logs are mixed.
     Overlap {
-        /// The later one.
+        /// The later of the two overlapping segments.
         file: FileName,
     },
 }
@@ -179,11 +180,11 @@ pub(super) fn survey(
     })
 }
 
-/// A record as it was found.
+/// What recovery passes to its caller for replay.
 enum Replayed<'a> {
-    /// In its segment.
+    /// A whole record read from a segment, with the segment's start and the record's location.
     Whole(u64, Location, Record),
-    /// In an index file, with those after it.
+    /// A group of consecutive records read from an index file, without their values.
     Outlines(&'a [RecordOutline]),
 }
 
@@ -229,7 +230,7 @@ fn run(
     recovery.finish(&manifest, &now, is_lost)
 }
 
-/// The files that are there.
+/// The files that recovery found in the data directory.
 struct Present {
     segments: BTreeSet<u64>,
     indexes: BTreeSet<u64>,
@@ -248,12 +249,12 @@ struct Recovery<'a, S, F> {
     damage: BTreeMap<DamageKey, Damage>,
     /// Everything before this log position was durable, as far as is known.
     durable: u64,
-    /// Whether the rest of the log has been searched for watermarks.
+    /// Whether the rest of the log has been searched for batch records, which say how far the log had been synced.
     knows_all: bool,
 }
 
 impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
-    /// Lists the files that matter and removes the drafts.
+    /// Lists the files that recovery needs, and removes temporary files left by a crash.
     fn present(&mut self) -> io::Result<Present> {
         let mut present = Present { segments: BTreeSet::new(), indexes: BTreeSet::new(), has_table: false };
         for file in self.storage.list()? {
@@ -281,8 +282,8 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         Ok(present)
     }
 
-    /// The manifest, and whether it is lost. It is written before the first segment is, and before the
-    /// first table: only a directory without either has none.
+    /// Reads the manifest, and also returns whether it is lost. A manifest is written before the first segment and the
+    /// first table, so it may be missing only if the directory has neither.
     fn manifest(&mut self, present: &Present) -> Result<(Manifest, bool), RecoveryError> {
         let what = match Manifest::read(self.storage)? {
             Some(Ok(manifest)) => return Ok((manifest, false)),

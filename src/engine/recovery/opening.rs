@@ -1,4 +1,4 @@
-//! Opens an engine: replays the log's outlines to rebuild the index.
+//! Opens an engine: replays the log's records, without their values, to rebuild the index.
 //!
 //! Runs once at startup. Shards that have lost records go into [`quarantine`](super::quarantine).
 
@@ -74,7 +74,7 @@ impl Engine {
         Ok((engine, found))
     }
 
-    /// Applies one record's outline to the index.
+    /// Applies one log record, given without its values, to the index.
     fn replay(&mut self, told: &RecordOutline) {
         match &told.record {
             OutlineRecord::Merge { keyspace, sector, key, context, kept, added } => {
@@ -88,7 +88,7 @@ impl Engine {
                 let spot = self.index.seek(shard, key);
                 let before = self.index.outline_at(spot);
                 if let ([], [sibling]) = (&kept[..], &added[..]) {
-                    // Nearly every record.
+                    // The fast path, which nearly every record takes: one new sibling replaces the whole object.
                     let sibling = stored_at(sibling, told.location);
                     let mut context = context.clone();
                     context.add(sibling.dot);
@@ -119,7 +119,8 @@ impl Engine {
             }
             OutlineRecord::Shelf(record) => {
                 let shard = (record.keyspace, record.sector);
-                // A strong shard repeats its last drop with every vote.
+                // A strong shard's state record is written again with every change of its consensus state, and repeats
+                // `dropped_below`. So drop keys only if that position has risen.
                 if record.dropped_below
                     > self.shelf_records.get(&shard).map_or(0, |known| known.0.dropped_below)
                 {

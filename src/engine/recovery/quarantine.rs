@@ -33,7 +33,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct Quarantine {
     /// Damage found by recovery that has not been handled yet.
     unsettled: Vec<Damage>,
-    /// Handled damage to unknown shards, by start position: its end, and the location of its `Settled` record.
+    /// The damaged ranges of unknown shards that have been handled, by start position. Each has its end, and the
+    /// location of the record that marks it as handled.
     settled: BTreeMap<u64, (u64, Location)>,
     places: BTreeSet<Shard>,
     /// Rebuilt shards, each with the ticket whose sync ends its quarantine.
@@ -51,12 +52,12 @@ impl Quarantine {
         }
     }
 
-    /// Replays a `Settled` record.
+    /// Replays a record that marks a damaged range of the log as handled.
     pub(crate) fn replay_settled(&mut self, stretch: BadStretch, location: Location) {
         self.settled.insert(stretch.position, (stretch.end, location));
     }
 
-    /// Visits the location of every `Settled` record.
+    /// Visits the location of every record that marks a damaged range as handled.
     pub(crate) fn each_settled(&self, each: impl FnMut(Location)) {
         self.settled.values().map(|entry| entry.1).for_each(each);
     }
@@ -168,7 +169,7 @@ impl Engine {
         }
     }
 
-    /// Rewrites the `Settled` record at `position` if it is still live.
+    /// Rewrites, for compaction, the record at `position` that marks a damaged range as handled, if it is still live.
     pub(crate) fn rewrite_settled(&mut self, position: u64, stretch: BadStretch) {
         let said = self.quarantine.settled.get(&stretch.position);
         if said.is_some_and(|(_, location)| location.position == position) {

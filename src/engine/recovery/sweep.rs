@@ -1,5 +1,5 @@
-//! The crash sweep of the log: power is lost after every step of a run, and what is recovered is
-//! compared with what was promised by then.
+//! An exhaustive crash test of the log. Power is lost after every disk operation of a random workload, and the
+//! recovered records are compared with those that had been acknowledged by then.
 //!
 //! A run appends, syncs, seals, writes manifests and index files, and compacts segments. Occasionally the process
 //! crashes, with or without a failed sync.
@@ -12,7 +12,7 @@ use crate::{DiskRequest, inspect};
 
 const SEGMENT_BYTES: u64 = 500;
 
-/// A run and its promises.
+/// A random workload on a log, and the records that recovery must and must not return.
 struct Run {
     log: Log,
     rng: Rng,
@@ -175,7 +175,8 @@ impl Run {
     }
 }
 
-/// Crashes a run after every step. Returns how many crashes that were.
+/// Runs a random workload, and checks recovery from a power loss after each of its disk operations. Returns the number
+/// of crashes checked.
 fn sweep(seed: u64, planted: Planted) -> Result<u64, String> {
     let failed = |error: RecoveryError| format!("seed {seed}: {error}");
     let mut run = Run::new(seed, planted).map_err(failed)?;

@@ -10,9 +10,9 @@ use std::io;
 
 /// How a segment of the tail ended.
 enum TailEnd {
-    /// It ends with a valid record, or with damage that is left in place.
+    /// The segment ends with a valid record, or with damage that is left in place.
     Whole,
-    /// The log ends in it: what follows was never durable.
+    /// The log ends in this segment. The bytes after that point were never durable.
     Torn,
 }
 
@@ -20,12 +20,12 @@ enum TailEnd {
 struct Kept {
     start: u64,
     end: u64,
-    /// Whether it is undamaged.
+    /// Whether the segment is undamaged.
     is_good: bool,
 }
 
 impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
-    /// Recovers the segments `starts`, which begin at the high water. Adds to `listed` the segments for the next
+    /// Recovers the segments `starts`, which the manifest does not list yet. Adds to `listed` the segments for the next
     /// manifest.
     pub(super) fn tail(
         &mut self,
@@ -65,7 +65,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
     fn settle(&mut self, end: u64, mut kept: Vec<Kept>, segment_bytes: u64, listed: &mut Vec<(u64, u64)>) {
         let next = if self.durable == u64::MAX { end } else { end.max(self.durable) };
         if next > end {
-            // More may be lost than is known to have been durable.
+            // The log ends before a position that is known to have been durable. Even more than that may be lost.
             let (segment, what) = match kept.last() {
                 Some(last) => (last.start, "the log ends before what was once durable"),
                 None => (end, "the newest segment is missing or empty"),
@@ -192,7 +192,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         }
     }
 
-    /// Copies a segment to its draft and syncs that.
+    /// Copies a segment to a temporary file, and syncs the copy.
     fn copy(&mut self, start: u64) -> io::Result<FileName> {
         let (file, draft) = (FileName::Segment(start), FileName::SegmentDraft(start));
         self.storage.append(draft, &segment_header(start))?;
@@ -209,8 +209,8 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         Ok(draft)
     }
 
-    /// Whether bad bytes at `position` were never known to be durable. If necessary, searches the rest of the
-    /// current segment and the `later` ones for a higher watermark.
+    /// Whether bad bytes at `position` were never known to be durable. If necessary, searches the rest of the current
+    /// segment and the `later` ones for a batch record that says they had been synced.
     fn is_torn(
         &mut self,
         position: u64,
@@ -239,7 +239,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
     }
 }
 
-/// The highest watermark in the rest of a scan; 0 if there is none.
+/// The highest log position that any batch record in the rest of a scan reports as synced; 0 if there is none.
 fn highest_watermark(storage: &mut impl Storage, mut scan: Scan) -> io::Result<u64> {
     let mut highest = 0;
     loop {

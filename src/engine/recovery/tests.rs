@@ -95,7 +95,7 @@ fn a_torn_tail_is_cut_with_all_that_follows_it() {
     for _ in 0..12 {
         log.put(80);
     }
-    // Nothing of these was synced; the fourth is torn, and segments after its own are there.
+    // None of these records was synced. Tear the fourth, while the segments after its own survive.
     flip(&mut log, 4, 30);
     let (found, told) = plain(&mut log.disk.clone());
     assert_eq!((told, found.damage), (all(3), vec![]));
@@ -117,7 +117,7 @@ fn what_was_cut_never_comes_back_behind_what_takes_its_place() {
     flip(&mut log, 4, 30);
     let (mut next, _) = Log::open(log.disk, 1 << 20, Planted::NONE).unwrap();
     assert_eq!(Log::seqs(&next.told), all(3));
-    // The same length as the torn record, so that the fifth would line up after it.
+    // The new record has the same length as the torn one, so that the old fifth record would line up after it.
     next.seq = 5;
     let request = next.batch_of(vec![crate::log::testing::merge(6, 47)]);
     next.writer.write(&mut next.disk, &request).unwrap();

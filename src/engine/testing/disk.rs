@@ -23,7 +23,7 @@ pub struct SimDisk {
     durable_directory: BTreeMap<FileName, usize>,
     /// Changes of the directory that are not synced.
     changes: Vec<Change>,
-    /// Capacity in bytes; `None` for unlimited.
+    /// The disk's capacity in bytes; `None` for unlimited.
     capacity: Option<u64>,
     /// Bytes preallocated at a time for a segment.
     room: usize,
@@ -428,7 +428,7 @@ impl Inode {
         // Keep the oldest saved values: after a failed sync they are still the ones on disk.
         self.old.range_mut(range.clone()).for_each(|(_, (_, stays))| *stays = false);
         for (at, (&old, &new)) in (range.start..synced).zip(held.iter().zip(bytes)) {
-            // Of unchanged bytes one for each page is saved, which marks the page as dirty.
+            // Save the changed bytes, and one unchanged byte per page to mark the page as dirty.
             if old != new || at == range.start || at % PAGE_BYTES == 0 {
                 self.old.entry(at).or_insert((old, false));
             }

@@ -1,4 +1,4 @@
-//! A disk in memory and seeded chance, for tests and the simulator.
+//! An in-memory disk and a seeded random number generator, for tests and the simulator.
 
 mod disk;
 mod rng;

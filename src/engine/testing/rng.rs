@@ -1,25 +1,21 @@
 //! The simulator's source of randomness: one seed, one run.
 
-/// SplitMix64 (Steele, Lea and Flood, 2014): small, fast, and the same everywhere.
+use gtstore_protocol::splitmix::{GAMMA, SplitMix};
+
+/// Random choices that are the same on every machine.
 #[derive(Clone, Debug, Default)]
-pub struct Rng {
-    state: u64,
-}
+pub struct Rng(SplitMix);
 
 impl Rng {
     /// Each seed gives a different sequence.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        Self { state: seed ^ 0x9e37_79b9_7f4a_7c15 }
+        Self(SplitMix(seed ^ GAMMA))
     }
 
     /// A uniformly random `u64`.
     pub fn any(&mut self) -> u64 {
-        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.state;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
+        self.0.draw()
     }
 
     /// A uniformly random `u128`.
@@ -48,7 +44,7 @@ impl Rng {
         ((self.any() >> 11) + 1) as f64 / (1u64 << 53) as f64
     }
 
-    /// True once in `times`.
+    /// Returns true with a probability of 1 in `times`; never if `times` is 0.
     pub fn once_in(&mut self, times: u64) -> bool {
         times > 0 && self.below(times) == 0
     }

@@ -14,7 +14,7 @@ use gtstore_protocol::types::{
 };
 use gtstore_protocol::version::{Content, Few, Object, Replaces, Sibling, VersionVector};
 
-/// An engine and its disk, turn by turn.
+/// An engine and its simulated disk, which a test drives one turn at a time.
 struct Bench {
     engine: Engine,
     disk: SimDisk,
@@ -23,7 +23,7 @@ struct Bench {
     wall: WallMs,
     /// If set, scans fail and are counted here.
     failed: Option<u32>,
-    /// Stretches that compaction has asked for.
+    /// The number of log scans that compaction has requested.
     scans: usize,
 }
 
@@ -219,7 +219,7 @@ fn the_scrub_returns_to_old_segments_however_fast_the_log_grows() {
         SimDisk::default(),
         EngineSettings { scrub_bytes_per_second: 600_000, ..settings() },
     );
-    // Each write fills a segment, and the scrub reads one in three turns.
+    // Each write fills a segment, and the scrub reads one segment every three turns.
     for seq in 1..=500 {
         bench.write(SHARD, &format!("key{seq}"), seq, value(1000));
     }
@@ -259,7 +259,7 @@ fn a_part_of_the_disk_that_is_lost_costs_what_lay_there_and_holds_up_nothing() {
     bench.turns(300);
     assert!(bench.is_damaged(SHARD, "lost"), "no peer's copy would take its place");
     assert!(!bench.is_damaged(SHARD, "sound") && !bench.is_damaged(SHARD, "deleted"));
-    // If it stayed the oldest segment, the records of forgotten keys could never be dropped.
+    // If the damaged segment stayed as the oldest one, the records that mark keys as removed could never be dropped.
     assert_eq!(bench.disk.length(FileName::Segment(0)), None, "the segment stays for what nobody can read");
     let mut bench = Bench::open(bench.disk);
     assert!(!bench.engine.is_quarantined(SHARD) && !bench.is_damaged(SHARD, "sound"));
@@ -533,7 +533,7 @@ fn a_crash_before_the_damage_was_dealt_with_leads_to_it_again() {
     assert!(bench.engine.close().is_none(), "a manifest would hide it");
     let mut bench = Bench::open(bench.disk);
     assert_eq!(bench.engine.unsettled_damage().len(), 1);
-    // The handling is one batch, and only counts once it is durable.
+    // The handling of the damage is written as one batch, and only counts once that is durable.
     settle(&mut bench.engine);
     let bench = Bench::open(bench.disk);
     assert_eq!(bench.engine.unsettled_damage().len(), 1);
@@ -564,14 +564,15 @@ fn segments_stay_while_they_may_be_all_there_is_and_the_damaged_ones_go_when_not
 fn what_rots_later_before_damage_that_was_dealt_with_is_found_all_the_same() {
     let mut bench = Bench::open(damaged());
     settle(&mut bench.engine);
-    // Corrupt it after that is durable and before anything is rewritten.
+    // Corrupt a second value once the handling of the first is durable, and before anything is rewritten.
     bench.turn();
     bench.rot(OTHER, "other");
-    // In the same segment as the first, which has had no index file since.
+    // Recovery finds the new damage because it is in the same segment as the first, which has had no index file since.
     let mut bench = Bench::open(bench.disk);
     assert!(bench.engine.is_quarantined(OTHER) && bench.engine.is_quarantined(SHARD));
     assert_eq!(bench.engine.unsettled_damage().len(), 1, "the first was dealt with");
-    // A damaged header in the second shard could belong to any shard, but void records are not affected.
+    // A damaged record header could belong to any shard. But it affects no shard whose records up to there were already
+    // dropped.
     settle(&mut bench.engine);
     bench.turns(3);
     let record = bench.engine.outline(OTHER, b"other9");
@@ -587,7 +588,7 @@ fn what_rots_later_before_damage_that_was_dealt_with_is_found_all_the_same() {
 #[test]
 fn damage_of_unknown_extent_concerns_no_place_that_comes_later() {
     let mut disk = damaged();
-    // Corrupt the first header after the batch mark, so that its shard is unknown.
+    // Corrupt the header of the first record after the batch's start record, so that recovery cannot tell its shard.
     assert!(disk.flip(FileName::Segment(0), SEGMENT_HEADER_BYTES as u64 + 40, 0));
     let mut bench = Bench::open(disk);
     assert_eq!(bench.engine.quarantined_sectors(8), 8, "{:?}", bench.engine.unsettled_damage());
@@ -642,7 +643,7 @@ fn nodes_that_write_as_much_as_each_other_begin_segments_at_different_times() {
 
 const KEYS: u64 = 200;
 
-/// A log of values that expire at 2000.
+/// An engine with values that expire at wall time 2000 ms.
 fn with_lifetimes() -> Bench {
     let mut bench =
         Bench::open_with(SimDisk::default(), EngineSettings { segment_bytes: 20_000, ..settings() });

@@ -1,10 +1,12 @@
-//! Purges of logs that are damaged, quarantined, short of room, or interrupted.
+//! Tests of purges, which compact all old segments for an erasure, on logs that are damaged, quarantined, short of disk
+//! space, or interrupted.
 
 use super::*;
 
 const SECRET: &str = "secret";
 
-/// A log of many segments. The first has the value of a key that a later one forgets.
+/// A log of many segments. The first segment has the value of a key, and a later segment has the record that removes
+/// the key for good.
 fn with_forgotten_key() -> Bench {
     let mut bench = Bench::open(SimDisk::default());
     let written = bench.write(SHARD, SECRET, 1, Content::Value(SECRET.into()));
@@ -19,7 +21,7 @@ fn files_with(disk: &mut SimDisk, text: &str) -> Vec<FileName> {
     files.filter(|&file| String::from_utf8_lossy(&disk.read(file).unwrap().unwrap()).contains(text)).collect()
 }
 
-/// Purges the whole log for a while. Returns what is in the way, if it has not ended.
+/// Purges the whole log for up to 200 turns. If the purge has not finished by then, returns what blocks it.
 fn purge(bench: &mut Bench) -> Result<(), Option<PurgeObstacle>> {
     let position = bench.engine.log_end();
     bench.engine.purge_before(position);

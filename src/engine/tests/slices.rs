@@ -1,4 +1,5 @@
-//! Work that grows with the keys is done a slice in each turn, and asks for those turns.
+//! Tests that work proportional to the number of keys is spread over many turns, and that the engine requests those
+//! turns.
 
 use super::*;
 use crate::limits::{SWEEP_EVERY_MS, SWEEP_KEYS_PER_TURN};
@@ -10,7 +11,7 @@ fn unscrubbed() -> Bench {
     Bench::open_with(SimDisk::default(), settings)
 }
 
-/// Writes keys and forgets them, without ending the turn.
+/// Writes keys and removes them for good, within one iteration of the event loop.
 fn forget_keys(bench: &mut Bench, shard: Shard, count: usize) {
     for seq in 1..=count as u64 {
         let written = bench.merge(shard, &seq.to_string(), seq, value(1));
@@ -43,7 +44,7 @@ fn the_forgotten_keys_of_a_dropped_shard_are_freed_a_slice_in_each_turn() {
 #[test]
 fn salvage_looks_at_a_slice_of_the_forgotten_keys_in_each_turn() {
     let mut bench = unscrubbed();
-    // Compaction rests, so only salvage moves records.
+    // A backup's snapshot (pin) suspends compaction, so records move only when they are rescued from a damaged segment.
     bench.engine.pin(1);
     forget_keys(&mut bench, OTHER, 1);
     bench.write(OTHER, "filler", 2, value(2000));

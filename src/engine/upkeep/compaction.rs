@@ -37,11 +37,11 @@ use gtstore_protocol::types::{Dot, Instant, Key, Now, Shard, WallMs};
 use gtstore_protocol::version::{Content, Sibling};
 use std::collections::VecDeque;
 
-/// The interval between searches for a victim while idle.
+/// The interval between searches for a segment to compact (a victim) while no compaction is running.
 const LOOK_MS: u64 = 50;
 /// The delay before retrying a read that failed or found the disk busy.
 const RETRY_MS: u64 = 1000;
-/// The pause after a stretch, as a multiple of the time its sync took.
+/// The pause after compacting one range of a segment, as a multiple of the time that its sync took.
 const REST_TIMES: u64 = 4;
 /// Log growth that ends a pause early. Compaction thus scans four bytes for each byte that clients write, and
 /// removes garbage faster than it appears.
@@ -50,8 +50,9 @@ const REST_BYTES: u64 = SCAN_BYTES as u64 / 4;
 const MOVES_MAX: usize = 4096;
 /// Index updates per call, which take under a millisecond of the event loop.
 const MOVES_PER_TURN: usize = 1000;
-/// The factor on the limit of forgotten keys' records while the oldest segment shrinks by itself. It allows three for
-/// each stored key; a steady stream of short-lived keys needs one or two.
+/// The factor by which the limit on records that mark keys as removed is raised while the oldest segment is turning
+/// into garbage by itself. It allows three such records per stored key; a steady stream of short-lived keys needs one
+/// or two.
 const FORGOTTEN_TIMES_WHILE_SHRINKING: u64 = 3 * KEYS_PER_FORGOTTEN;
 /// The most segments removed per manifest update, so that removal does not stall the log for long.
 const REMOVED_AT_ONCE: usize = 8;
@@ -64,12 +65,12 @@ pub(crate) struct Compaction {
     moves: VecDeque<Move>,
     look_at: Instant,
     now: Instant,
-    /// The next stretch, to be read after the pause.
+    /// The next byte range of the segment, to be read after the pause.
     ahead: Option<Stretch>,
     pause: Pause,
     /// Free bytes on the disk, as last reported.
     free: Option<u64>,
-    /// Whether a write is waiting for room, whatever is reported as free.
+    /// Whether a write has failed for lack of space and is still waiting. This overrides `free`.
     is_full: bool,
 }
 
@@ -82,7 +83,8 @@ impl Compaction {
         }
     }
 
-    /// The next search for a victim, unless a compaction is under way.
+    /// When to search for the next segment to compact; `None` while a compaction is under way or a search is already
+    /// due.
     pub(crate) fn next_look(&self) -> Option<Instant> {
         (self.phase == Phase::Idle && self.look_at > self.now).then_some(self.look_at)
     }
@@ -118,7 +120,7 @@ enum Phase {
     Scanned { segment: u64, ticket: Ticket },
 }
 
-/// The pause between two stretches.
+/// The pause between compacting two ranges of a segment, which leaves the disk to clients.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum Pause {
     #[default]
@@ -141,7 +143,7 @@ struct Move {
 }
 
 impl Engine {
-    /// Begins, or ends, a compaction; the steps between are taken as stretches arrive.
+    /// Advances compaction once per turn: picks a segment, continues its scan, or removes it when all is rewritten.
     pub(crate) fn compact(&mut self, now: Now) {
         self.compaction.now = now.mono;
         if self.is_pinned() && !self.settings.planted.is(Mutant::RemovePinned) {
@@ -151,7 +153,8 @@ impl Engine {
             Phase::Idle if now.mono >= self.compaction.look_at && !self.quarantine.is_unsettled() => {
                 self.compaction.look_at = now.mono.after_ms(LOOK_MS);
                 self.segments.note_shrinking(now.mono);
-                // A purge may take long to reach the garbage, so it yields while the disk is nearly full.
+                // A purge, which compacts the oldest segments for an erasure, may free little space. So while the disk
+                // is nearly full, the segment with the most garbage goes first.
                 let urgent = self.is_tight().then(|| self.victim()).flatten();
                 if let Some(segment) = urgent.or_else(|| self.purge_victim()).or_else(|| self.victim()) {
                     self.begin_compaction(segment);
@@ -177,7 +180,8 @@ impl Engine {
         }
     }
 
-    /// Leaves all segments to the pins, unless the disk is nearly full and has garbage. Then the pins end.
+    /// Keeps compaction paused while a backup holds a snapshot. If the disk is nearly full and there is garbage to
+    /// reclaim, it ends all snapshots instead.
     fn rest_for_pins(&mut self, now: Instant) {
         if now < self.compaction.look_at {
             return;
@@ -197,7 +201,7 @@ impl Engine {
         !self.compaction.has_free(room.saturating_mul(2))
     }
 
-    /// The segment to compact next, if there is too much garbage or too many records of forgotten keys.
+    /// The segment to compact next, if there is too much garbage or too many records that mark keys as removed.
     fn victim(&self) -> Option<u64> {
         let hour = self.empties_before().0 / MS_PER_HOUR;
         let durable = self.log.watermark();
@@ -210,7 +214,8 @@ impl Engine {
         self.segments.victim(durable, may, hour).or_else(|| self.victim_for_forgotten())
     }
 
-    /// The oldest segment if there are too many records of forgotten keys, which can only be dropped from there.
+    /// The oldest segment, if there are too many records that mark keys as removed. They can be dropped only from
+    /// there.
     fn victim_for_forgotten(&self) -> Option<u64> {
         let (start, is_shrinking) = self.segments.oldest(self.log.watermark(), self.compaction.now)?;
         let times = if is_shrinking && !self.is_tight() { FORGOTTEN_TIMES_WHILE_SHRINKING } else { 1 };
@@ -270,7 +275,7 @@ impl Engine {
         self.reads.scan(segment, position, length, Purpose::Compact);
     }
 
-    /// Processes a stretch read from the victim.
+    /// Rewrites the live records in a range that was read from the segment being compacted.
     pub(crate) fn compact_with(&mut self, stretch: Stretch, result: Result<Bytes, ReadFault>) {
         if (self.compaction.phase != Phase::Scanning { segment: stretch.segment }) {
             return;
@@ -280,7 +285,7 @@ impl Engine {
         let mut group = Vec::with_capacity(PREFETCHED_KEYS);
         let outcome = result.and_then(|bytes| {
             records_in(stretch, end, &bytes, |position, record| {
-                // A lookup in the index costs several cache misses.
+                // Skip records in blocks without live data, because an index lookup costs several cache misses.
                 if self
                     .segments
                     .get(segment)
@@ -320,7 +325,8 @@ impl Engine {
         }
     }
 
-    /// Takes records with their positions. Their cache misses overlap.
+    /// Rewrites a group of records, each given with its log position. Their index entries are prefetched together, so
+    /// that the cache misses overlap.
     fn rewrite_group(&mut self, group: &mut Vec<(u64, Record)>) {
         self.index.prefetch(group.iter().filter_map(|(_, record)| {
             let Record::Merge(merge) = record else { return None };
@@ -343,7 +349,8 @@ impl Engine {
         }
     }
 
-    /// Appends a valueless record with a key's current state, which may be "forgotten".
+    /// Appends a record that has a key's current versions but no value. If the key is not stored, the record marks it
+    /// as removed.
     pub(crate) fn write_valueless(&mut self, shard: Shard, key: &Key) {
         self.purge.tap(shard, key, || None);
         let outline = self.outline(shard, key).unwrap_or_default();
@@ -356,7 +363,7 @@ impl Engine {
         let shard = (merge.keyspace, merge.sector);
         let held = self.outline(shard, &merge.key);
         if self.valueless_position(shard, &merge.key) == Some(position) {
-            // A forgotten key needs its record only while an older record could resurrect it.
+            // The record that marks a key as removed is needed only while an older record could resurrect the key.
             let is_needed = held.is_some() || !self.segments.is_oldest(position);
             if !is_needed || self.settings.planted.is(Mutant::DropStatements) {
                 self.lose_forgotten(shard, position);
@@ -370,7 +377,8 @@ impl Engine {
             location.is_some_and(|location| location.position == position)
         };
         let past = self.empties_before();
-        // A strong key's tombstone keeps its receipts until a checkpoint removes it.
+        // A strong key's tombstone keeps its bytes, which hold the results for clients' retries, until the shard's
+        // leader has it removed.
         let is_spent =
             |sibling: &Sibling| sibling.has_expired(past) && sibling.expiry != Some(WallMs::DELETED);
         let needed: Vec<Sibling> = merge
@@ -409,7 +417,8 @@ impl Engine {
                         kind,
                         location: Some(moved.to),
                         slot: sibling.content.slot.filter(|_| kind == sibling.content.kind),
-                        // The clock may have stepped back since the value was emptied.
+                        // The clock may have stepped back since the value was dropped as expired. It then counts as
+                        // damaged, so that a peer repairs it.
                         damaged: kind == Kind::Emptied
                             && (sibling.content.damaged || !sibling.has_expired(self.past.wall())),
                     },
@@ -430,8 +439,8 @@ impl Engine {
         }
     }
 
-    /// Removes a segment without live records, and others like it. The manifest is updated before the files are
-    /// deleted.
+    /// Removes a segment without live records, and up to a few other such segments. The manifest is updated before the
+    /// files are deleted.
     fn remove_segments(&mut self, segment: u64) {
         if self.segments.get(segment).is_none_or(|found| found.live > 0) {
             // Should be impossible; removing the segment would lose data.
@@ -445,7 +454,8 @@ impl Engine {
         self.forget_settled();
         self.write_manifest();
         let files = gone.iter().flat_map(|&start| [FileName::Segment(start), FileName::SegmentIndex(start)]);
-        // A failed build of an index file may have left its draft, which recovery would remove only at the next start.
+        // A failed build of an index file may have left its temporary file, which recovery would remove only at the
+        // next start.
         let drafts =
             gone.iter().filter(|_| self.purge.is_wanted()).map(|&start| FileName::SegmentIndexDraft(start));
         self.intents.push(Intent::Remove(files.chain(drafts).collect()));

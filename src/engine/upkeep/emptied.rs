@@ -1,10 +1,10 @@
-//! Values that this node has emptied too early.
+//! Finds values whose bytes this node has dropped as expired (*emptied*) too early, because its clock was ahead.
 //!
-//! Compaction empties a value that expired before the [reaping horizon](super::past): dot, stamp and expiry stay,
-//! and the bytes are dropped. If this node's clock was ahead, other owners still serve the value. An emptied value
-//! therefore counts as expired only while this node's clock agrees. Otherwise it counts as damaged: it is not
-//! served, hashes differently, and is repaired from the other owners. If all of them mark it, no repair starts, and the
-//! mark can outlive the expiry. From then on it changes only the hash.
+//! Compaction empties a value that expired before the [reaping horizon](super::past): dot, stamp and expiry stay, and
+//! the bytes are dropped. If this node's clock was ahead, other owners still serve the value. An emptied value
+//! therefore counts as expired only while this node's clock agrees. Otherwise it is marked as damaged: it is not
+//! served, hashes differently, and is repaired from the other owners. If all owners mark it, no repair starts, and the
+//! mark can outlive the expiry. After the expiry the mark affects only the hash.
 //!
 //! ```text
 //! startup or a backward clock step, and an emptied value may not have expired
@@ -18,17 +18,17 @@ use crate::{Engine, StoredSibling};
 use gtstore_protocol::types::{Key, Shard, WallMs};
 use gtstore_protocol::version::Sibling;
 
-/// The progress of the search for values emptied too early.
+/// The progress of the search for values that were dropped as expired too early.
 #[derive(Debug, Default)]
 pub(crate) struct Emptied {
-    /// An upper bound on the expiry of all emptied values.
+    /// An upper bound on the expiry of all values whose bytes were dropped as expired.
     last_end: WallMs,
     /// Where the search resumes.
     cursor: Option<(Shard, Option<Key>)>,
 }
 
 impl Emptied {
-    /// Raises the bound to cover a newly stored object.
+    /// Raises `last_end` to the expiry of any of these siblings whose value was dropped as expired.
     pub(crate) fn note(&mut self, siblings: &[Sibling<Stored>]) {
         let emptied = siblings.iter().filter(|sibling| sibling.content.kind == Kind::Emptied);
         self.last_end = emptied.filter_map(|sibling| sibling.expiry).fold(self.last_end, WallMs::max);
@@ -41,7 +41,8 @@ impl Emptied {
 }
 
 impl Engine {
-    /// Searches the next slice of keys for emptied values that have not expired.
+    /// Searches the next slice of keys for values that were dropped as expired, but have not expired by the present
+    /// clock.
     pub(crate) fn find_emptied(&mut self) {
         if self.past.wall() >= self.emptied.last_end {
             self.emptied.cursor = None;

@@ -15,7 +15,7 @@ const STEPS: u64 = 64;
 /// A longer gap between readings means that the process was paused. The excess does not count as running time.
 const UNSEEN_US_MAX: u64 = 5_000_000;
 
-/// Tracks the reaping horizon.
+/// Tracks the wall time before which expired data may safely be dropped (the reaping horizon).
 #[derive(Debug, Default)]
 pub(crate) struct Past {
     /// The grace period.
@@ -26,7 +26,8 @@ pub(crate) struct Past {
     wall: WallMs,
     /// Samples of running time, each with a lower bound on the wall clock since then. Both ascend.
     shown: VecDeque<(u64, WallMs)>,
-    /// The horizon by most clocks of the cluster, if the engine belongs to one.
+    /// The time before which expired data may be dropped according to most clocks of the cluster; `None` until the node
+    /// has supplied one.
     pub(crate) agreed: Option<WallMs>,
 }
 

@@ -3,11 +3,12 @@
 //! ```text
 //! the oldest segment begins before the position --> sealed, if it is open --> compacted --> its files are removed
 //! ```
-//! Segments go strictly oldest first. The record that forgets a key holds its name, and only in the oldest segment is
-//! it dropped instead of copied. A purge has no state on the disk: after a restart it is asked for again.
+//! Segments are compacted strictly oldest first. The record that marks a key as forgotten contains the key's name, and
+//! compaction can drop that record only from the oldest segment. A purge has no state on disk, so the node requests it
+//! again after a restart.
 //!
-//! The *tap* lists the keys that reach the log meanwhile, so that an erasure can tell whether its position still
-//! covers all records of its keys.
+//! The *tap* lists the keys that are written to the log during a purge. An erasure uses it to check that no record of
+//! an erased key lies after the purge's position.
 
 use crate::log::record::Record;
 use crate::{Engine, FileName, Intent, Ticket};
@@ -18,24 +19,24 @@ use smallvec::SmallVec;
 
 #[derive(Debug, Default)]
 pub(crate) struct Purge {
-    /// Segments that begin before this log position must go; 0 without a purge.
+    /// Segments that begin before this log position must be compacted away; 0 if no purge is running.
     before: u64,
-    /// The latest request that removes files.
+    /// The ticket of the latest disk request that removes files.
     pub(crate) removal: Ticket,
     /// Segments that recovery has found missing. Their index files may be left.
     pub(crate) missing: Vec<u64>,
-    /// `None` while the tap is closed.
+    /// The keys written to the log since they were last taken; `None` while they are not being recorded.
     tapped: Option<Vec<Tapped>>,
 }
 
-/// A key that has reached the log.
+/// A key that was written to the log while an erasure was watching.
 #[derive(Debug)]
 pub struct Tapped {
-    /// Its shard, or its shelf of hints.
+    /// The key's shard or, if it was written as a hint, the pseudo-shard that stores the hint.
     pub shard: Shard,
     /// The key.
     pub key: SmallVec<[u8; 32]>,
-    /// The highest stamp of a merged object. `None` if upkeep has only copied a record without a value.
+    /// The highest stamp of the merged object. `None` if compaction or salvage only rewrote a record without a value.
     pub stamp: Option<Stamp>,
 }
 
@@ -55,7 +56,7 @@ impl Purge {
         self.before > 0
     }
 
-    /// Lists a key, if the tap is open.
+    /// Records that a key is being written to the log, if an erasure is watching for that.
     #[inline]
     pub(crate) fn tap(&mut self, shard: Shard, key: &[u8], stamp: impl FnOnce() -> Option<Stamp>) {
         if let Some(tapped) = &mut self.tapped {
@@ -65,19 +66,21 @@ impl Purge {
 }
 
 impl Engine {
-    /// Opens or closes the tap. While it is open, call [`take_tapped`](Self::take_tapped) in every turn.
+    /// Starts or stops recording the keys that are written to the log (the tap). While it is on, call
+    /// [`take_tapped`](Self::take_tapped) in every turn.
     pub fn set_tap(&mut self, is_open: bool) {
         self.purge.tapped = is_open.then(|| self.purge.tapped.take().unwrap_or_default());
     }
 
-    /// Lists keys that have reached the log inside the value of another. They are looked at only if the tap is open.
+    /// Reports keys that are written to the log inside another key's value, such as those of a proposed write set, to
+    /// an erasure that is watching. The iterator is consumed only if one is.
     pub fn tap<'a>(&mut self, keys: impl Iterator<Item = (Shard, &'a [u8], Stamp)>) {
         if self.purge.tapped.is_some() {
             keys.for_each(|(shard, key, stamp)| self.purge.tap(shard, key, || Some(stamp)));
         }
     }
 
-    /// The keys that were merged or restated since the last call.
+    /// Takes the keys that were merged, or whose valueless record was rewritten, since the last call.
     pub fn take_tapped(&mut self) -> impl Iterator<Item = Tapped> {
         self.purge.tapped.iter_mut().flat_map(|tapped| tapped.drain(..))
     }
@@ -88,7 +91,7 @@ impl Engine {
         self.log.end()
     }
 
-    /// Compacts all segments that begin before a log position. It replaces an earlier one; 0 ends the purge.
+    /// Starts compacting all segments that begin before `position`. This replaces any earlier purge; 0 ends the purge.
     pub fn purge_before(&mut self, position: u64) {
         self.purge.before = position;
     }

@@ -3,8 +3,8 @@
 //! ```text
 //! idle --a shard is dropped--> freeing --its entries are freed; the open segment is sealed--> compacting --> idle
 //! ```
-//! Compaction usually tolerates much garbage. After a deletion it goes on until the log has no more than it had before,
-//! so the work is in proportion to what was deleted.
+//! Compaction usually tolerates much garbage. After a deletion it continues until the log has no more garbage than
+//! before the deletion, so the work is proportional to what was deleted.
 
 use crate::index::outline::Location;
 use crate::log::record::{Record, ShelfRecord};
@@ -22,7 +22,7 @@ pub(crate) struct Reclaim {
     phase: Phase,
 }
 
-/// `garbage_bytes` is what the log had before the deletion.
+/// The progress of reclaiming space. `garbage_bytes` is the amount of garbage that the log had before the deletion.
 #[derive(Clone, Copy, Debug, Default)]
 enum Phase {
     #[default]
@@ -51,14 +51,14 @@ impl Reclaim {
 }
 
 impl Engine {
-    /// The keyspaces of which something is stored and not yet dropped for good. One may come more than once.
+    /// The keyspaces that have data or state here and are not permanently dropped. An id may be listed more than once.
     pub fn keyspaces(&self) -> impl Iterator<Item = KeyspaceId> {
         let stated = self.shelf_records.keyspaces().filter(|id| !self.reclaim.dropped.contains(id));
         self.index.keyspaces().chain(self.valueless.shards().map(|shard| shard.0)).chain(stated)
     }
 
-    /// Drops up to `shards_max` shards of a keyspace that never returns. Call until [`keyspaces`](Self::keyspaces)
-    /// no longer has it.
+    /// Drops up to `shards_max` shards of a permanently deleted keyspace. Call this repeatedly until
+    /// [`keyspaces`](Self::keyspaces) no longer lists the keyspace.
     pub fn drop_keyspace(&mut self, keyspace: KeyspaceId, shards_max: usize) {
         for _ in 0..shards_max {
             let keyed = self.index.places((keyspace, SectorId(0))).next().into_iter();
@@ -74,8 +74,8 @@ impl Engine {
         }
     }
 
-    /// Rewrites a shard's state record for compaction. That of a deleted keyspace is needed only while an older segment
-    /// may have records that it voids.
+    /// Rewrites a shard's state record for compaction. A deleted keyspace's record is dropped instead once it is in the
+    /// oldest segment, because no older records are left for it to void.
     pub(super) fn rewrite_shelf(&mut self, shelf: ShelfRecord, location: Location) {
         let is_dropped = self.reclaim.dropped.contains(&shelf.keyspace) && !shelf.needs_rebuild;
         if !is_dropped || !self.segments.is_oldest(location.position) {
@@ -85,18 +85,20 @@ impl Engine {
         self.shelf_records.remove((shelf.keyspace, shelf.sector));
     }
 
-    /// Moves on when compaction has found no segment to work on.
+    /// Advances to the next phase of reclaiming. Called when compaction has found no segment to work on.
     pub(super) fn reclaim_further(&mut self) {
         match self.reclaim.phase {
             Phase::Freeing { garbage_bytes } if !self.is_dropping() => {
-                // Only sealed segments are compacted. One that is mostly live is not worth the copying.
+                // Only sealed segments are compacted, so seal the open one. If it is mostly live, it is not worth the
+                // copying.
                 let (live, bytes) = self.segments.of_open();
                 if live < bytes / 4 * 3 && bytes >= self.settings.segment_bytes / 1024 {
                     self.log.seal();
                 }
                 self.sync_seal(garbage_bytes);
             }
-            // The record has joined a batch that was begun before the seal, and an idle node writes no other.
+            // The open segment is not closed yet, because the last record joined a batch that had already begun. An
+            // idle node starts no further batch by itself, so append another record.
             Phase::Compacting { garbage_bytes, .. } if self.log.is_sealed() => self.sync_seal(garbage_bytes),
             Phase::Compacting { sealed, .. } if self.is_durable(sealed, Durability::Sync) => {
                 self.reclaim.phase = Phase::Idle;

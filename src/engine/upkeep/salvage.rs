@@ -41,9 +41,10 @@ pub(crate) struct Salvage {
 struct Sweep {
     start: u64,
     end: u64,
-    /// The records that can be rebuilt from memory have been rewritten.
+    /// Whether all records that can be rebuilt from memory have been rewritten.
     is_restated: bool,
-    /// The last key whose valueless record was looked at.
+    /// Where `restate` resumes its scan of the log records that hold a key's versions or removal but no value: the
+    /// shard and key that it checked last. The key is `None` at the start.
     restated: (Shard, Option<Key>),
     shard: Shard,
     after: Option<Key>,
@@ -92,7 +93,8 @@ impl Engine {
         }
     }
 
-    /// Whether a pass is under way that needs nothing but turns. An idle node has few of its own.
+    /// Whether a salvage pass is under way and is not waiting for the disk. The engine then sets a timer, because an
+    /// idle node has few turns otherwise.
     pub(crate) fn is_salvage_due(&self) -> bool {
         self.salvage.sweep.is_some() && !self.salvage_waits()
     }

@@ -14,12 +14,12 @@ use gtstore_protocol::types::Instant;
 pub(crate) struct Scrub {
     /// Log position of the next byte to verify.
     position: u64,
-    /// The end of the log when this round began. A round that followed a fast writer would never end, and old segments
-    /// would not be verified again.
+    /// The log position at which this round stops: the end of the log when it began. Without that bound, a round could
+    /// follow a fast writer forever, and old segments would never be verified again.
     until: Option<u64>,
-    /// Bytes to read next. Grows when a record is larger than the usual stretch.
+    /// The number of bytes to read next. It grows when a record is larger than the usual read.
     length: u32,
-    /// When the next stretch is read; none before the first turn.
+    /// When the next range is to be read; `None` until the scrub first runs.
     due: Option<Instant>,
     reading: bool,
     /// When this round began, and the bytes it has verified.

@@ -1,4 +1,4 @@
-//! `cjson.decode`. It keeps its own stack of open tables, so that nesting takes none of the thread's.
+//! `cjson.decode`. It keeps its own stack of open tables, so that deep nesting cannot overflow the thread's stack.
 //!
 //! Like Lua CJSON it accepts more than JSON: any bytes in strings, and the numbers of C's `strtod`.
 
@@ -104,7 +104,7 @@ impl Decoder<'_> {
         Ok(table)
     }
 
-    /// Takes `token` as an object's key. Returns it, and the token after the colon.
+    /// Takes `token` as an object's key. Returns the key, and the token after the colon.
     fn key(&mut self, token: Token) -> Result<(Value, Token), Fault> {
         let Token::Scalar(key @ Value::String(_)) = token else {
             return Err(self.expected("object key string", &token));
@@ -226,12 +226,12 @@ impl Decoder<'_> {
         Some(end)
     }
 
-    /// Whether `word` stands at `at`, in either case.
+    /// Whether the text has `word` at offset `at`, ignoring case.
     fn has(&self, at: usize, word: &str) -> bool {
         self.text.get(at..at + word.len()).is_some_and(|text| text.eq_ignore_ascii_case(word.as_bytes()))
     }
 
-    /// How many bytes from `at` on pass the test.
+    /// The number of consecutive bytes from offset `at` that pass `test`.
     fn run(&self, at: usize, test: impl Fn(&u8) -> bool) -> usize {
         self.text.iter().skip(at).take_while(|byte| test(byte)).count()
     }
@@ -255,7 +255,7 @@ impl Decoder<'_> {
     }
 }
 
-/// The character of a `\u` escape, or of two that are a surrogate pair, and the bytes that it takes.
+/// Decodes a `\u` escape, or two that form a surrogate pair. Returns the character and the number of bytes consumed.
 fn unicode_escape(text: &[u8]) -> Option<(char, usize)> {
     let unit = |at: usize| {
         let digits = text.get(at..at + 6)?.strip_prefix(b"\\u")?;

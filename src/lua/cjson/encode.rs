@@ -1,4 +1,4 @@
-//! `cjson.encode`. It keeps its own stack of open tables, so that nesting takes none of the thread's.
+//! `cjson.encode`. It keeps its own stack of open tables, so that deep nesting cannot overflow the thread's stack.
 
 use mlua::{Table, Value};
 
@@ -93,7 +93,7 @@ impl Encoder<'_> {
         self.output.push(if length.is_some() { b"[" } else { b"{" })
     }
 
-    /// `None` if the table is written as an object.
+    /// The table's length as a JSON array, or `None` if it is written as an object.
     fn array_length(&self, table: &Table) -> Result<Option<i64>, Fault> {
         if let Some(metatable) = table.metatable()
             && metatable.raw_get::<bool>(ARRAY_MARK)?

@@ -16,10 +16,10 @@ use crate::number::LUA_DIGITS;
 
 /// A table whose metatable has this field is an array even when it is empty.
 const ARRAY_MARK: &str = "__is_cjson_array";
-/// `cjson.new` makes a dozen functions.
+/// The steps charged for `cjson.new`, which creates a dozen functions.
 const NEW_STEPS: usize = 200 * CALL_STEPS;
 
-/// The values of a switch, which are indexes of `SWITCH_NAMES`.
+/// The values of an on/off setting. They are indexes into `SWITCH_NAMES`.
 const OFF: i64 = 0;
 const ON: i64 = 1;
 const AS_NULL: i64 = 2;
@@ -30,15 +30,16 @@ pub(crate) type Shared = Rc<Cell<Settings>>;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Settings {
-    /// Whether an array that is too sparse becomes an object, or else an error.
+    /// Whether an array that is too sparse is encoded as a JSON object. If this is off, encoding it is an error.
     sparse_convert: i64,
-    /// An array is too sparse if its highest index is above both `sparse_safe` and this many times its elements.
+    /// An array is too sparse if its highest index exceeds both `sparse_safe` and this many times its number of
+    /// elements.
     sparse_ratio: i64,
     sparse_safe: i64,
     encode_depth: i64,
     decode_depth: i64,
     precision: i64,
-    /// Has no effect.
+    /// The setting `encode_keep_buffer`. It is accepted for compatibility, and has no effect.
     keep_buffer: i64,
     encode_invalid_numbers: i64,
     decode_invalid_numbers: i64,
@@ -65,7 +66,7 @@ impl Default for Settings {
 /// What a setting accepts.
 #[derive(Clone, Copy)]
 enum Range {
-    /// A boolean, or the name of a value up to this one.
+    /// A boolean, or one of `SWITCH_NAMES` up to this index.
     Switch(i64),
     Integer(i64, i64),
 }
@@ -74,7 +75,8 @@ type Parameter = (Range, fn(&mut Settings) -> &mut i64);
 
 const INT_MAX: i64 = i32::MAX as i64;
 
-/// The functions that set their parameters where those are given, and return them all.
+/// The configuration functions of `cjson`, with their parameters. Each sets the parameters that are given, and returns
+/// the values of all.
 const SETTERS: [(&str, &[Parameter]); 8] = [
     (
         "encode_sparse_array",

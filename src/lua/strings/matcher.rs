@@ -1,13 +1,13 @@
 //! Lua 5.1's patterns, matched within a number of steps. No hook runs inside Lua's own matcher, which can take years.
 //!
-//! It backtracks in the order of `lstrlib.c`, and finds a pattern's mistakes when that would.
+//! This matcher backtracks in the same order as `lstrlib.c`, and so reports an invalid pattern exactly when Lua would.
 
 use std::ops::Range;
 
 use crate::budget::Budget;
 use crate::limits::{CAPTURES_MAX, MATCH_DEPTH_MAX, MATCH_STEPS};
 
-/// Why there is no answer.
+/// Why matching has stopped without a result.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stop {
     OutOfSteps,
@@ -17,9 +17,9 @@ pub(super) enum Stop {
 
 #[derive(Clone, Copy)]
 pub(super) enum Capture {
-    /// It begins at this offset, and is not closed yet.
+    /// A capture that begins at this offset, and is not closed yet.
     Open(usize),
-    /// `()`, at this offset.
+    /// A position capture `()`, at this offset.
     Position(usize),
     Text(usize, usize),
 }
@@ -30,7 +30,7 @@ type Outcome = Result<Option<usize>, Stop>;
 pub(super) struct Matcher<'a> {
     pub subject: &'a [u8],
     pattern: &'a [u8],
-    /// Those of the last match.
+    /// The captures of the last match.
     pub captures: Vec<Capture>,
     budget: &'a Budget,
 }
@@ -148,7 +148,7 @@ impl<'a> Matcher<'a> {
         Ok(end)
     }
 
-    /// `%b`.
+    /// Matches `%b`: a balanced pair of `open` and `close`.
     fn balanced(&mut self, at: usize, open: u8, close: u8) -> Outcome {
         if self.subject.get(at) != Some(&open) {
             return Ok(None);
@@ -168,7 +168,7 @@ impl<'a> Matcher<'a> {
         Ok(None)
     }
 
-    /// `%1` to `%9`.
+    /// Matches a back-reference, `%1` to `%9`.
     fn repeated_capture(&mut self, at: usize, digit: u8) -> Outcome {
         match digit.checked_sub(b'1').and_then(|index| self.captures.get(usize::from(index))) {
             None | Some(Capture::Open(_)) => Err(Stop::Pattern("invalid capture index")),

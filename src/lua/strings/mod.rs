@@ -1,4 +1,4 @@
-//! The functions of `string` and `table` whose work cannot be priced before it is done.
+//! The functions of `string` and `table` whose cost is not known in advance, and so must be charged as they run.
 //!
 //! None calls back into a script. `gmatch`, and `gsub` with a function or a table, are loops in `prelude.lua` over
 //! `next_match`.
@@ -28,7 +28,7 @@ pub(crate) fn library(lua: &Lua, natives: &Natives) -> mlua::Result<Table> {
     )
 }
 
-/// A pattern and its subject, within the budget of a call.
+/// A search for a Lua pattern in a string. Its work is charged to the script that made the call.
 struct Search<'a> {
     call: &'a Call<'a>,
     matcher: Matcher<'a>,
@@ -36,7 +36,7 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    /// To `gmatch`, a leading `^` is no anchor.
+    /// Prepares a search. `may_anchor` is false for `gmatch`, in which a leading `^` is not an anchor.
     fn new(
         call: &'a Call<'a>,
         subject: &'a [u8],
@@ -59,7 +59,8 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// Appends the captures of the last match. If there are none, `whole` stands for them.
+    /// Appends the captures of the last match to `values`. If the pattern has no captures, appends the text in `whole`
+    /// instead.
     fn captures(&self, mut values: MultiValue, whole: Option<Range<usize>>) -> Results {
         let whole = whole.filter(|_| self.matcher.captures.is_empty());
         let whole = whole.map(|whole| Capture::Text(whole.start, whole.end));
@@ -83,7 +84,7 @@ impl<'a> Search<'a> {
         while let Some(at) = memchr::memchr(b'%', template) {
             self.call.budget.charge(2 * MATCH_STEPS)?;
             output.push(&template[..at])?;
-            // Lua reads the terminating zero after a last `%`.
+            // After a `%` at the very end, Lua reads the string's terminating zero as the escaped byte.
             let escaped = template.get(at + 1).copied().unwrap_or(0);
             template = template.get(at + 2..).unwrap_or_default();
             let captures = &self.matcher.captures;
@@ -190,7 +191,8 @@ fn concat(call: &Call<'_>) -> Results {
     results([output.finish()?])
 }
 
-/// The third argument as an offset. It counts from 1, or from the end if it is negative.
+/// Converts the third argument, a start position, to an offset. The position counts from 1, or from the end if it is
+/// negative.
 fn start_offset(call: &Call<'_>, length: usize) -> Result<usize, Fault> {
     let offset = match call.integer_or(3, 1)? {
         from_end @ ..0 => length as i64 + from_end,

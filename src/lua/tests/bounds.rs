@@ -1,4 +1,4 @@
-//! No script takes more time or memory than its limits, and the sandbox is whole afterwards.
+//! Tests that no script exceeds its limits on time and memory, and that the sandbox still works afterwards.
 
 use std::cell::Cell;
 
@@ -189,6 +189,14 @@ fn a_clock_ends_a_run_whose_steps_would_last() {
     sandbox.watch(move || now_ns.replace(now_ns.get() + 1_000_000));
     assert_eq!(outcome(&sandbox, text), "TooLong");
     assert_eq!(outcome(&sandbox, "for i = 1, 1e3 do end return 1"), "1");
+}
+
+#[test]
+fn the_clock_also_ends_a_run_among_its_arguments() {
+    let (sandbox, now_ns) = (sandbox(), Cell::new(0));
+    sandbox.watch(move || now_ns.replace(now_ns.get() + 1_000_000));
+    assert_eq!(describe(run_with(&sandbox, "return 1", &[&b"a"[..]; 20_000], LIMITS)), "TooLong");
+    assert!(sandbox.budget().spent() < 1_000_000);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! What a script can reach, how its errors arrive, and that nothing of it reaches the next.
+//! Tests of what a script can reach, of how its errors are reported, and that it leaves no state for the next script.
 
 use mlua::Value;
 
@@ -24,7 +24,7 @@ fn the_globals_are_those_of_the_list() {
 
 #[test]
 fn no_table_that_outlives_a_run_can_be_changed() {
-    // Walks all that can be reached by any means, and tries every way of writing.
+    // The script visits every table that it can reach by any means, and tries every way of writing to it.
     let text = "
         local seen, count = {[KEYS] = true, [ARGV] = true}, 0
         local function visit(t)

@@ -1,20 +1,25 @@
-//! Tests of the sandbox as its user sees it, and what they share.
+//! Tests of the sandbox through its public interface, and their shared helpers.
 
 mod bounds;
+mod collisions;
 mod isolation;
 mod properties;
 mod recorded;
 
 use mlua::{MultiValue, Value};
 
-use crate::{Failure, Limits, Sandbox, raising};
+use crate::{Failure, KeyHash, Limits, Sandbox, raising};
 
 const LIMITS: Limits = Limits { steps: 20_000_000, memory_bytes: 8 << 20 };
 const NONE: &[&[u8]] = &[];
 
 /// A sandbox whose `redis` has `echo`, `fail`, `abort`, `broken`, `large` and a nested table.
 fn sandbox() -> Sandbox {
-    Sandbox::new(|lua, budget| {
+    sandbox_with(KeyHash::Whole)
+}
+
+fn sandbox_with(key_hash: KeyHash) -> Sandbox {
+    Sandbox::new(key_hash, |lua, budget| {
         let redis = lua.create_table()?;
         redis.set(
             "echo",

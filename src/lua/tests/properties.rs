@@ -1,4 +1,4 @@
-//! Random inputs: what replaces a part of Lua agrees with that part, and the codecs undo each other.
+//! Tests with random inputs: each replacement for a part of Lua behaves like the original, and the codecs round-trip.
 
 use mlua::Lua;
 use proptest::collection::vec;
@@ -18,7 +18,7 @@ fn check<S: Strategy>(cases: u32, inputs: S, test: impl Fn(S::Value)) {
     result.unwrap();
 }
 
-/// Runs a script here and in an unchanged Lua.
+/// Asserts that a script gives the same result in the sandbox as in an unmodified Lua.
 fn assert_as_in_lua(sandbox: &Sandbox, plain: &Lua, text: &str, args: &[&[u8]]) {
     let strings = args.iter().map(|arg| plain.create_string(arg).unwrap());
     plain.globals().set("ARGV", plain.create_sequence_from(strings).unwrap()).unwrap();
@@ -95,7 +95,8 @@ fn inserted_charges_change_no_result() {
         let text = text.replace("LONG", &format!("'{}'", "n".repeat(100))) + " return f('u', 'c')";
         assert_as_in_lua(&sandbox, &plain, &text, &[]);
     });
-    // From the 512th batch of a constructor on, a word of data follows each SETLIST.
+    // Lua fills a table constructor in batches, with one SETLIST instruction each. From the 512th batch on, the batch
+    // number is a separate word after the instruction, which the bytecode rewriter must not take for an instruction.
     let large = format!("local a = 'a' local t = {{{}a .. a}} return #t .. t[#t]", "1,".repeat(30_000));
     assert_as_in_lua(&sandbox, &plain, &large, &[]);
     let tail_calls = "local function f(n) if n < 1e5 then return f(n + 1) end return n .. '' end return f(0)";

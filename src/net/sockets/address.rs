@@ -3,7 +3,7 @@
 use gtstore_protocol::limits::ADDR_BYTES_MAX;
 use std::net::Ipv6Addr;
 
-/// The port of a manager, unless another is named. A client takes it for a host without a port.
+/// The manager's default port. A client also uses it for a host that is given without a port.
 pub const MANAGER_PORT: u16 = 7400;
 /// In an IPv6 address without brackets, a last group below this is taken for part of the address, not for a port.
 const BARE_PORT_MIN: u16 = 1024;
@@ -54,7 +54,7 @@ pub fn with_default_port(text: &str, port: u16) -> Result<String, String> {
         None if text.contains([':', '/', '[', ']']) => return check_addr(text),
         None => format!("{text}:{port}"),
     };
-    // The message quotes what was typed.
+    // On an error, check the original text, so that the message quotes what the user typed.
     check_addr(&whole).or_else(|_| check_addr(text))
 }
 
@@ -70,7 +70,7 @@ fn is_bare_with_port(text: &str) -> bool {
     text.rsplit_once(':').is_some_and(|(host, port)| is_ipv6(host) && is_port(port))
 }
 
-/// A zone, as in `fe80::1%eth0`, is the resolver's to check.
+/// Whether the text is an IPv6 address. A zone suffix, as in `fe80::1%eth0`, is left for the resolver to check.
 fn is_ipv6(text: &str) -> bool {
     text.split('%').next().is_some_and(|ip| ip.parse::<Ipv6Addr>().is_ok())
 }

@@ -1,4 +1,4 @@
-//! Lists the connections of clients, of all three protocols.
+//! Lists the client connections of all three protocols: native, HTTP and Redis.
 
 use super::Net;
 use super::conn::Phase;
@@ -8,7 +8,8 @@ use gtstore_protocol::wire::hello::Role;
 use std::time::Instant;
 
 impl Net {
-    /// Each as a group of one, without its user.
+    /// The statistics of each client connection, as a group of one. The user's name is left empty for the caller to
+    /// fill.
     pub fn clients(&self) -> impl Iterator<Item = (ConnId, ClientGroup)> {
         let now = Instant::now();
         self.open_conns().filter_map(move |(id, conn)| {

@@ -10,9 +10,9 @@
 //! It moves bytes and splits them into frames, which [`Net`](super::Net) interprets.
 
 use super::Flow;
-use super::lobby::Quota;
 use super::redis_state::Redis;
 use super::stream::{Reading, Stream};
+use super::unauthenticated::Quota;
 use super::web_state::{State, Web};
 use crate::limits::{
     APPLICATION_BYTES_MAX, CLIENT_BYTES_PER_TURN, HELLO_BODY_BYTES_MAX, MESSAGES_PER_LINK_PER_TURN,
@@ -50,35 +50,36 @@ pub(super) struct Conn {
     pub(super) opened: Instant,
     pub(super) received_bytes: u64,
     pub(super) sent_bytes: u64,
-    /// The peer's verified certificate. Only servers read it.
+    /// The peer's verified certificate. It is parsed only in server processes.
     pub(super) certificate: Option<Arc<Certificate>>,
-    /// The removals of authorities that the certificate was verified after: see [`Trust`](super::trust::Trust).
+    /// How many times a CA had been removed when the certificate was last verified. If the count has risen since, it
+    /// must be verified again: see [`Trust`](super::trust::Trust).
     pub(super) removals: u64,
-    /// Its limits, while it is in the lobby.
+    /// The limits on this connection while it has not logged in; `None` afterwards, and without TLS.
     pub(super) stranger: Option<Stranger>,
-    /// The caller has let it in.
+    /// Whether the server's login check has admitted this connection.
     pub(super) is_admitted: bool,
     pub(super) phase: Phase,
-    /// Between servers, after the handshake: the newest level that both speak.
+    /// The newest cluster level that both sides support. It is set after the handshake, and only between servers.
     pub(super) level: Option<Level>,
     /// The socket may hold bytes: set by the poll, cleared once it has been emptied.
     pub(super) readable: bool,
     /// The poll reported that the peer has stopped sending, so read until EOF.
     pub(super) is_ending: bool,
-    /// It is on the ready list.
+    /// Whether the connection is on a list of those to be read.
     pub(super) is_ready: bool,
-    /// It is on the flush list.
+    /// Whether the connection is on the list of those to be flushed.
     pub(super) is_dirty: bool,
-    /// It is on the list of connections waiting for buffer memory.
+    /// Whether the connection is on the list of those waiting for buffer memory.
     pub(super) awaits_room: bool,
-    /// It is registered for writability.
+    /// Whether the socket is registered with the poll for writability.
     pub(super) awaits_writable: bool,
-    /// We dialed it.
+    /// Whether this process dialed the connection, rather than accepted it.
     pub(super) is_dialed: bool,
-    /// Both sides know the limits of keyspaces, so a request may have a large value.
+    /// Whether both sides support per-keyspace size limits, so that a request may carry a larger value than by default.
     takes_large: bool,
     decoder: Decoder,
-    /// Packs of this kind of message are not taken apart.
+    /// A pack (a frame of several messages) that has only this kind of message is delivered whole instead of split.
     pub(super) packed_kind: Option<u8>,
     pub(super) writer: Writer,
     packer: Packer,
@@ -111,13 +112,13 @@ impl Stranger {
 
 /// The outcome of one read from the stream.
 pub(super) enum Received<'a> {
-    /// Bytes; none if the socket was empty, or no TLS record is whole yet.
+    /// The bytes read. Empty if the socket was empty, or if no TLS record is complete yet.
     Bytes(&'a [u8]),
     /// The turn's budget is spent.
     Spent,
-    /// A stranger has sent all that it may before its login.
+    /// The connection has not logged in, and has used up the bytes that it may send before that.
     Capped,
-    /// The peer sends no more.
+    /// The peer has closed its sending side.
     End,
     Broken(io::Error),
 }
@@ -135,15 +136,15 @@ pub(super) struct Arriving {
 pub(super) enum Phase {
     /// Dialed, not yet connected.
     Connecting { hello: Hello },
-    /// Dialed: our Hello is out, or follows the TLS handshake.
+    /// Dialed and connected: our Hello has been sent, or will be after the TLS handshake.
     AwaitsWelcome { hello: Hello },
-    /// Dialed and welcomed.
+    /// Dialed and welcomed: this side sends requests, and reads replies of up to `body_cap` bytes.
     Asking { body_cap: usize },
     /// Accepted: no Hello yet.
     AwaitsHello,
-    /// Accepted: its Hello waits until the caller admits it.
+    /// Accepted: the Hello is waiting for the server's login check to admit the connection.
     Knocks { hello: Hello, request: RequestId },
-    /// Accepted: its Hello waits until this process has an identity.
+    /// Accepted: the Hello is waiting until this process has an identity to put in its Welcome.
     Held { hello: Hello, request: RequestId },
     /// Accepted and welcomed.
     Serving { role: Role },
@@ -302,7 +303,7 @@ impl Conn {
         }
     }
 
-    /// Reads once, within the budget and a stranger's limit.
+    /// Reads once, within the turn's budget and the byte limit of a connection that has not logged in.
     #[inline]
     pub(super) fn receive<'a>(&mut self, scratch: &'a mut [u8], budget: &mut Budget) -> Received<'a> {
         let limited = self.stranger.as_ref().filter(|_| !self.discards_input());
@@ -331,7 +332,8 @@ impl Conn {
         }
     }
 
-    /// Whether the last reply is queued. A client that is still sending gets to read it only if its input is taken.
+    /// Whether the last reply is queued, so that further input is read only to be discarded. A client that is blocked
+    /// in sending would otherwise never get to read that reply.
     fn discards_input(&self) -> bool {
         matches!(&self.phase, Phase::Web(web) if web.state == State::Ends)
             || matches!(&self.phase, Phase::Redis(redis) if redis.flow == Flow::Ends)
@@ -362,8 +364,8 @@ impl Conn {
         }
     }
 
-    /// Finishes the open frame. Call this before [`write`](Self::write), and before sampling [`queued`](Self::queued)
-    /// to measure a write.
+    /// Finishes the frame into which queued messages are being packed. Call this before [`write`](Self::write), and
+    /// before sampling [`queued`](Self::queued) to measure a write.
     pub(super) fn close_frame(&mut self) {
         self.packer.close(&mut self.writer);
     }

@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-/// A dial of a name.
+/// A dial of a host name, in which connection attempts to its addresses compete.
 #[derive(Debug)]
 pub(super) struct Race {
     conn: ConnId,
@@ -29,7 +29,7 @@ pub(super) struct Race {
     /// When the next address is tried, and the interval between addresses.
     next_at: Instant,
     interval: Duration,
-    /// The caller has been told of a connect.
+    /// Whether a `Connected` event has already been raised for this dial.
     is_connected: bool,
     failures: Vec<String>,
 }
@@ -40,7 +40,7 @@ impl Race {
             self.failures.push(why);
             VecDeque::new()
         });
-        // The last address must be tried while a client still waits.
+        // Space the attempts so that the last address is tried before a client's request times out.
         let share_ms = CLIENT_HOP_MS / (addrs.len() as u64 + 1);
         self.interval = Duration::from_millis(share_ms.clamp(NEXT_ADDRESS_MS.0, NEXT_ADDRESS_MS.1));
         self.untried = Some(addrs);
@@ -81,7 +81,7 @@ impl Net {
             Err(_) => self.begin_race(addr, hello),
         };
         begun.unwrap_or_else(|why| {
-            // An id that no connection has ever had or will have.
+            // Report the failure under a new id, which no real connection has had or will have.
             let conn = self.next_id(self.conns.vacant_key());
             self.pending.push(NetEvent::Closed { conn, why });
             conn
@@ -113,7 +113,7 @@ impl Net {
         }
     }
 
-    /// The first address is tried by the next poll.
+    /// Starts dialing a host name, and returns the dial's id. The next poll tries the first address.
     fn begin_race(&mut self, name: &str, hello: Hello) -> Result<ConnId, String> {
         let known = self.names.look_up(name)?;
         let conn = self.reserve().map_err(|error| format!("cannot dial {name}: {error}"))?;
@@ -137,7 +137,8 @@ impl Net {
         Ok(conn)
     }
 
-    /// Turns the events of attempts into those of their dials, and tries the addresses that are due.
+    /// Advances all dials of host names. Events of single attempts are replaced by events with the dial's id, and
+    /// addresses that are due are tried.
     pub(super) fn run_races(&mut self, events: &mut Vec<NetEvent>) {
         while let Some((name, found)) = self.names.answer() {
             let waiting = self.races.iter_mut().filter(|race| race.name == name && race.untried.is_none());
@@ -182,7 +183,7 @@ impl Net {
                 | NetEvent::Frame { .. }
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
-                | NetEvent::Door(_)
+                | NetEvent::Authenticator(_)
                 | NetEvent::Drained { .. }
                 | NetEvent::Woken => {}
             }
@@ -212,7 +213,7 @@ impl Net {
         if self.poll.registry().reregister(&mut found.stream.socket, token(target), interest).is_err() {
             return false;
         }
-        // The lists know it by its old id.
+        // The ready and flush lists hold the old id, so the connection counts as on neither.
         (found.is_ready, found.is_dirty) = (false, false);
         let (_, moved) = self.conns.remove(slot(source));
         if let Some((_, place)) = self.conns.get_mut(slot(target)) {
@@ -222,7 +223,7 @@ impl Net {
         true
     }
 
-    /// Ends the dial of a name, if `conn` is one.
+    /// Cancels the dial of a host name and closes its attempts. Returns `None` if `conn` is not such a dial.
     pub(super) fn cancel_race(&mut self, conn: ConnId) -> Option<Race> {
         let at = self.races.iter().position(|race| race.conn == conn)?;
         let race = self.races.swap_remove(at);

@@ -1,7 +1,7 @@
 //! Accepts connections.
 
 use super::conn::Phase;
-use super::lobby::Quota;
+use super::unauthenticated::Quota;
 use super::{Net, now_if_due};
 use crate::limits::ACCEPT_QUEUE_MAX;
 use mio::net::{TcpListener, TcpStream};
@@ -15,7 +15,7 @@ const ACCEPTS_PER_TURN: usize = 64;
 /// Pause after running out of descriptors or memory. The connection stays in the accept queue, so an immediate retry
 /// would spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// Errors of `accept` after which other connections may be waiting.
+/// Errors of `accept` that affect at most one connection, so accepting continues with the next.
 const ONE_LOST: [ErrorKind; 3] =
     [ErrorKind::Interrupted, ErrorKind::ConnectionAborted, ErrorKind::ConnectionReset];
 

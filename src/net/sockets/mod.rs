@@ -13,12 +13,11 @@
 //! measured. Between nodes they would delay work that is nearly done.
 
 mod address;
+mod auth;
 mod census;
 mod conn;
 mod dialing;
-mod door;
 mod listener;
-mod lobby;
 mod names;
 mod opening;
 mod places;
@@ -33,13 +32,14 @@ mod stream;
 #[cfg(test)]
 mod tests;
 mod trust;
+mod unauthenticated;
 mod web;
 mod web_state;
 mod writing;
 
 pub use address::{MANAGER_PORT, check_addr, with_default_port};
 pub use gtstore_protocol::certificate::Proof;
-pub use gtstore_protocol::transport::{DoorEvent, Flow, NetEvent, RedisEvent};
+pub use gtstore_protocol::transport::{AuthEvent, Flow, NetEvent, RedisEvent};
 pub use socket::resolve;
 
 use super::log_limit::LogLimit;
@@ -52,7 +52,6 @@ use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::hello::Identity;
 use listener::{Listener, Speaks};
-use lobby::Lobby;
 use mio::event::Source;
 use mio::{Events, Interest, Poll, Token};
 use names::Names;
@@ -67,6 +66,7 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use unauthenticated::Unauthenticated;
 
 /// Size of the read buffer that all connections share.
 const SCRATCH_BYTES: usize = 64 << 10;
@@ -101,18 +101,18 @@ pub struct Net {
     mio_events: Events,
     waker: Arc<mio::Waker>,
     listeners: Vec<Listener>,
-    /// A slot with `None` is reserved for the dial of a name.
+    /// All connections. A slot with `None` is reserved for a host name that is still being dialed.
     conns: Slab<(ConnId, Option<Conn>)>,
     names: Names,
-    /// Dials of names.
+    /// The dials of host names that are in progress.
     races: Vec<Race>,
-    /// Connections ever opened: the generation in their ids.
+    /// The number of connections ever opened. It is part of each id, so that a reused slot gets a new id.
     serial: u64,
     /// Limits and counts of accepted connections, native and Redis.
     places: Places,
     room: Room,
     security: Security,
-    lobby: Lobby,
+    unauthenticated: Unauthenticated,
     /// Number of HTTP connections, which are limited separately.
     webs: usize,
     webs_max: usize,
@@ -123,7 +123,7 @@ pub struct Net {
     received_bytes: u64,
     sent_bytes: u64,
     identity: Option<Identity>,
-    /// Why nodes and applicants are refused, at a manager that does not act.
+    /// On a standby manager, the text with which nodes and certificate requests are refused; otherwise `None`.
     standing_by: Option<String>,
     /// Non-client connections that may be readable.
     ready: Vec<ConnId>,
@@ -133,9 +133,9 @@ pub struct Net {
     expected: usize,
     /// Connections that have something to write.
     dirty: Vec<ConnId>,
-    /// Connections whose messages wait for further ones, and until when. The earliest is first.
+    /// Connections whose queued requests are held back for batching, each with its deadline. The earliest is first.
     deferred: VecDeque<(Instant, ConnId)>,
-    /// The last flush left large replies for the next one.
+    /// Whether the last flush ran out of budget and left large replies for the next flush.
     has_put_off_writes: bool,
     /// Connections that end with the next flush.
     closing: Vec<ConnId>,
@@ -144,7 +144,7 @@ pub struct Net {
     hello_timeout: Duration,
     /// When to close Redis connections that have sent their last reply, the earliest first.
     lingering: VecDeque<(Instant, ConnId)>,
-    /// Likewise those that are ending with a backlog.
+    /// When to close Redis connections that are being disconnected with unread replies, the earliest first.
     dismissed: VecDeque<(Instant, ConnId)>,
     /// Events raised outside a poll, returned by the next one.
     pending: Vec<NetEvent>,
@@ -173,7 +173,7 @@ impl Net {
             places: Places::new(),
             room: Room::new(),
             security: Security::default(),
-            lobby: Lobby::new(),
+            unauthenticated: Unauthenticated::new(),
             webs: 0,
             webs_max: HTTP_CONNECTIONS_MAX,
             web_bytes: 0,
@@ -289,7 +289,8 @@ impl Net {
         true
     }
 
-    /// From now on a pack that has only this kind of message may be raised as one [`NetEvent::Frame`].
+    /// Lets a connection deliver a pack (a frame of several messages) as one [`NetEvent::Frame`] if all its messages
+    /// are of this kind.
     pub fn keep_packs_of(&mut self, conn: ConnId, kind: u8) {
         if let Some(found) = lookup(&mut self.conns, conn) {
             found.packed_kind = Some(kind);
@@ -408,7 +409,11 @@ impl Net {
     fn due(&mut self) -> Option<Duration> {
         let is_wanted = self.expected > 0 && !self.clients.is_empty();
         let is_idle = self.ready.is_empty() && !is_wanted && self.pending.is_empty();
-        if !is_idle || self.has_put_off_writes || self.room.may_go_on() || self.lobby.has_handshakes() {
+        if !is_idle
+            || self.has_put_off_writes
+            || self.room.may_go_on()
+            || self.unauthenticated.has_handshakes()
+        {
             return Some(Duration::ZERO);
         }
         while self.openings.front().is_some_and(|(_, conn)| !self.is_opening(*conn)) {
@@ -424,7 +429,7 @@ impl Net {
             .chain(self.lingering.front().map(|(due, _)| *due))
             .chain(self.races.iter().filter_map(Race::due))
             .chain(self.web_due())
-            .chain(self.lobby.due())
+            .chain(self.unauthenticated.due())
             .chain(self.trust_due())
             .chain(self.room.due())
             .chain(self.room.unread_due())
@@ -503,7 +508,7 @@ impl Net {
     }
 }
 
-/// The time, if there is a deadline and it has passed. Without one the clock is not read.
+/// The current time if `due` has passed, otherwise `None`. The clock is not read if there is no deadline.
 fn now_if_due(due: Option<Instant>) -> Option<Instant> {
     let due = due?;
     Some(Instant::now()).filter(|&now| due <= now)

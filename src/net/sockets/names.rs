@@ -29,7 +29,7 @@ pub struct Names {
     asked: BTreeSet<String>,
     /// Names whose lookup has not started.
     queue: VecDeque<String>,
-    /// Cloned into each lookup thread.
+    /// The sender for lookup results, which is cloned into each lookup thread.
     news: Sender<Answer>,
     answers: Receiver<Answer>,
     waker: Arc<mio::Waker>,

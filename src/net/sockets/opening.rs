@@ -1,8 +1,8 @@
 //! Connection setup: the end of a connect, the Hello and Welcome handshake, and their timeout.
 
 use super::conn::{Conn, Phase, reply_cap};
-use super::lobby::Quota;
-use super::{DoorEvent, Net, NetEvent, lookup};
+use super::unauthenticated::Quota;
+use super::{AuthEvent, Net, NetEvent, lookup};
 use crate::clock;
 use gtstore_protocol::http::Response;
 use gtstore_protocol::ring::Level;
@@ -31,8 +31,8 @@ fn too_old(level: Level) -> String {
 }
 
 impl Net {
-    /// Sets the identity sent in Welcomes. Incoming handshakes wait until the first call. Connections with servers
-    /// that do not speak its level are closed.
+    /// Sets the identity sent in Welcomes. Incoming handshakes wait until the first call. Connections to servers that
+    /// do not support the identity's cluster level are closed.
     pub fn set_identity(&mut self, identity: Identity) {
         self.identity = Some(identity);
         for conn in self.conns_where(|conn| conn.level.is_some_and(|level| level < identity.level)) {
@@ -45,7 +45,7 @@ impl Net {
         }
     }
 
-    /// The level in the identity.
+    /// The cluster level in this process's identity; the oldest level if it has no identity yet.
     #[must_use]
     pub fn level(&self) -> Level {
         self.identity.map_or(Level::OLDEST, |identity| identity.level)
@@ -59,7 +59,7 @@ impl Net {
         }
     }
 
-    /// Has nodes and applicants refused with this text, or with `None` served.
+    /// Makes a standby manager refuse nodes and certificate requests with this text. With `None`, they are served.
     pub fn set_standing_by(&mut self, text: Option<String>) {
         self.standing_by = text;
     }
@@ -102,7 +102,8 @@ impl Net {
         }
     }
 
-    /// Closes a connection that has sent no valid frame. If it speaks HTTP, the mix-up of the ports is explained.
+    /// Closes a connection that has sent an invalid frame. If the peer speaks HTTP or TLS by mistake, the error says
+    /// so.
     pub(super) fn reject_bytes(&mut self, conn: ConnId, error: &FrameError, events: &mut Vec<NetEvent>) {
         let Some(found) = lookup(&mut self.conns, conn) else { return };
         let is_request = HTTP_METHODS.iter().any(|method| found.begins_with(method));
@@ -113,7 +114,7 @@ impl Net {
             Response { closes: true, ..response }.write(&mut found.writer);
             self.reject(conn, &"an HTTP request came to the port of --listen, not to that of --http");
         } else if matches!(found.phase, Phase::AwaitsHello) && found.begins_with(TLS_RECORD) {
-            // Any answer that is no TLS record tells the dialer why.
+            // Reply in plain text. Any reply that is not a TLS record shows the dialer that this server has no TLS.
             let refused = Refused { cause: RefusalCause::Auth, text: SPEAKS_NO_TLS.to_owned() };
             found.queue(RequestId(0), &Opening::Refused(refused));
             self.reject(conn, &format_args!("it speaks TLS, and {SPEAKS_NO_TLS}"));
@@ -122,7 +123,8 @@ impl Net {
         }
     }
 
-    /// A server with TLS lets its caller decide. One without has no users, so it ignores a login.
+    /// Handles a Hello. With TLS, an event asks the caller to check the login. A server without TLS has no users, so it
+    /// ignores the login and answers at once.
     fn take_hello(
         &mut self,
         conn: ConnId,
@@ -139,7 +141,7 @@ impl Net {
             self.answer_hello(conn, hello, request, events);
         } else if let Some(found) = lookup(&mut self.conns, conn) {
             found.phase = Phase::Knocks { hello, request };
-            events.push(NetEvent::Door(DoorEvent::Hello { conn, hello, login }));
+            events.push(NetEvent::Authenticator(AuthEvent::Hello { conn, hello, login }));
         }
     }
 
@@ -159,7 +161,7 @@ impl Net {
             return;
         };
         match self.places.check(hello.role).and_then(|()| identity.answer(&hello)) {
-            // Not worth a warning: this is how they find the acting manager.
+            // A standby refuses without a warning, because this is how nodes find the acting manager.
             Ok(_)
                 if let (Role::Member(_) | Role::Applicant, Some(text)) =
                     (hello.role, self.standing_by.clone()) =>
@@ -182,7 +184,7 @@ impl Net {
                 events.push(NetEvent::Opened { conn, hello });
             }
             Err(refused) => {
-                // The caller that has admitted it waits for an event.
+                // If the caller has already admitted the connection, it needs an event to learn that it is closed.
                 events
                     .extend(found.is_admitted.then(|| NetEvent::Closed { conn, why: refused.text.clone() }));
                 self.refuse(conn, request, &hello, refused);
@@ -236,7 +238,8 @@ impl Net {
         }
     }
 
-    /// Queues the Hello of a dial. With TLS the server has proved itself by now, so the login may go with it.
+    /// Queues the Hello of a dialed connection. With TLS the server is authenticated by now, so the Hello can safely
+    /// carry the login.
     pub(super) fn say_hello(&mut self, conn: ConnId) {
         let Some(found) = lookup(&mut self.conns, conn) else { return };
         let Phase::AwaitsWelcome { hello } = found.phase else { return };

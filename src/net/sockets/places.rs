@@ -3,7 +3,8 @@
 //! Clients may stay connected indefinitely, and after a restart thousands reconnect before the first node does. So
 //! clients are capped and nodes have a reserve: a node that its peers cannot reach is effectively down.
 //!
-//! Anybody may be an applicant, so those take from neither quota. The [lobby](super::lobby) counts them.
+//! Anybody may request a certificate without logging in, so those connections use neither quota.
+//! [`unauthenticated`](super::unauthenticated) counts them.
 
 use crate::limits::{APPLICANT_SHARE, NODE_CONNECTIONS_MAX};
 use gtstore_protocol::limits::CONNECTIONS_MAX;
@@ -50,12 +51,13 @@ impl Places {
         self.accepted >= self.clients_max + self.nodes_max + REFUSED_AT_ONCE
     }
 
-    /// Whether the quota admits another Redis client. Those leave a sixteenth of it, so that the command line gets in.
+    /// Whether the quota admits another Redis client. Redis clients leave a sixteenth of the clients' quota free, so
+    /// that the command line can still connect.
     pub(super) fn admits_redis(&self) -> bool {
         self.clients + self.redis < self.clients_max - self.clients_max / 16 && !self.are_all_taken()
     }
 
-    /// Most applicants at a time.
+    /// The most connections that may be requesting a certificate at one time.
     pub(super) fn applicants_max(&self) -> usize {
         self.clients_max / APPLICANT_SHARE
     }

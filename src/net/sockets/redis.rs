@@ -8,8 +8,8 @@
 //! the last reply, which often says why the connection ends.
 
 use super::conn::{Budget, Conn, Phase, Received};
-use super::lobby::Quota;
 use super::redis_state::Redis;
+use super::unauthenticated::Quota;
 use super::{Flow, Net, NetEvent, RedisEvent, lookup};
 use crate::limits::{REDIS_DISMISSED_FOR, REDIS_LINGER, REDIS_UNSENT_BYTES_MAX};
 use gtstore_protocol::transport::Unsent;
@@ -20,11 +20,12 @@ use std::io::Write;
 use std::net::SocketAddr;
 use std::time::Instant;
 
-/// What a client beyond the quota is sent.
+/// The error sent to a Redis client that exceeds the connection quota.
 const TOO_MANY: &[u8] = b"-ERR max number of clients reached\r\n";
 
 impl Conn {
-    /// The first event of a Redis connection, once its stream has settled.
+    /// The `Accepted` event of a Redis connection; `None` until it is known to be plain or has finished its TLS
+    /// handshake.
     pub(super) fn redis_accepted(&self, conn: ConnId) -> Option<NetEvent> {
         let Phase::Redis(Redis { local, .. }) = self.phase else { return None };
         let event = RedisEvent::Accepted { peer: self.peer, local };
@@ -33,7 +34,8 @@ impl Conn {
 }
 
 impl Net {
-    /// Queues replies for the next [`flush`](Self::flush), and leaves `replies` empty. Returns all that is unsent.
+    /// Queues replies for the next [`flush`](Self::flush), and leaves `replies` empty. Returns the size of the
+    /// connection's unsent backlog.
     pub fn send_redis(&mut self, conn: ConnId, replies: &mut Writer, flow: Flow) -> Unsent {
         let Some(found) = lookup(&mut self.conns, conn) else {
             replies.clear();
@@ -56,7 +58,8 @@ impl Net {
         Unsent { bytes: queued, is_backed_up }
     }
 
-    /// Ends a connection whose client does not read. Unless it catches up soon, it is closed without its last replies.
+    /// Queues the last replies for a client that is not reading, and ends its connection. If the client does not catch
+    /// up soon, the connection is closed with those replies unsent.
     pub fn dismiss_redis(&mut self, conn: ConnId, replies: &mut Writer) -> Unsent {
         self.dismissed.push_back((Instant::now() + REDIS_DISMISSED_FOR, conn));
         self.send_redis(conn, replies, Flow::Ends)
@@ -67,7 +70,7 @@ impl Net {
             self.evict_stranger(&[Quota::Native, Quota::Redis, Quota::Applicant]);
         }
         if !self.places.admits_redis() && !self.evict_stranger(&[Quota::Redis]) {
-            // The socket is closed whether or not it takes this.
+            // Best effort: the socket is closed whether or not this write succeeds.
             let _ = socket.write(TOO_MANY);
             return self.warnings.warn_closed(peer, &"the limit of clients' connections is reached");
         }
@@ -84,7 +87,7 @@ impl Net {
         }
     }
 
-    /// Reads once. The caller may not want more.
+    /// Reads a Redis connection once. One read per turn lets the caller pause the connection before more is read.
     pub(super) fn take_redis_turn(&mut self, conn: ConnId, budget: &mut Budget, events: &mut Vec<NetEvent>) {
         let Some(found) = lookup(&mut self.conns, conn).filter(|found| found.readable) else { return };
         let received = found.receive(&mut self.scratch, budget);
@@ -112,7 +115,7 @@ impl Net {
         }
     }
 
-    /// Follows a write: tells the caller that a backlog has drained, or half-closes the socket after the last reply.
+    /// Called after a write. Reports that a backlog has drained, or half-closes the socket after the last reply.
     pub(super) fn redis_written(&mut self, conn: ConnId) {
         let Some(found) = lookup(&mut self.conns, conn) else { return };
         let queued = found.queued();

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 /// The state of a Redis client's connection.
 #[derive(Debug)]
 pub(super) struct Redis {
-    /// The address that the client has reached.
+    /// The local address to which the client has connected.
     pub(super) local: SocketAddr,
     pub(super) flow: Flow,
     /// The client has closed its side, and may still be reading.

@@ -1,7 +1,7 @@
 //! Caps the buffer memory of all connections together: large incoming requests and unread replies.
 //!
-//! Per-connection caps are not enough with thousands of connections. A client may announce a megabyte, send all but the
-//! last byte, and wait. A peer that claims to be a node may announce fifteen.
+//! Per-connection caps are not enough with thousands of connections. A client may announce a frame of one megabyte,
+//! send all but the last byte, and wait. A peer that claims to be a node may announce fifteen megabytes.
 //!
 //! ```text
 //! header of a large frame --room for all of it--> arriving --whole--> delivered
@@ -26,7 +26,7 @@ const SWEEP_EVERY: Duration = Duration::from_secs(1);
 /// Buffer memory in use, and its limits.
 #[derive(Debug)]
 pub(super) struct Room {
-    /// Bytes of large frames that are arriving: of clients, and of nodes.
+    /// The bytes reserved for partly received large frames from `clients`, and separately from `nodes`.
     clients: usize,
     nodes: usize,
     /// Connections waiting for memory for a large frame.

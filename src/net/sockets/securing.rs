@@ -1,12 +1,14 @@
-//! Takes a connection from its first byte to a settled stream: plain, or encrypted with a verified peer.
+//! Takes a connection from its first byte to a *settled* stream, which is either plain or encrypted with a verified
+//! peer.
 //!
-//! An accepted handshake costs as much as a hundred requests, and anybody may ask for one. So they wait in the
-//! [lobby](super::lobby) for their share of the loop's time. Our own dials are few, and do not wait.
+//! An incoming TLS handshake costs as much CPU time as a hundred requests, and anybody can start one. Incoming
+//! handshakes therefore queue in [`unauthenticated`](super::unauthenticated) for a limited share of the event loop's
+//! time. Outgoing handshakes are few, and do not queue.
 
 use super::conn::{Conn, Phase};
 use super::stream::Failure;
 use super::trust::Trust;
-use super::{DoorEvent, Net, NetEvent, Proof, lookup};
+use super::{AuthEvent, Net, NetEvent, Proof, lookup};
 use crate::tls::{Credentials, Tls};
 use gtstore_protocol::certificate::Certificate;
 use gtstore_protocol::types::ConnId;
@@ -19,11 +21,11 @@ use std::time::Instant;
 pub(super) struct Security {
     /// A server's keys, with which it accepts and dials.
     pub(super) tls: Option<Tls>,
-    /// What a process without `tls` dials with.
+    /// The credentials with which a client dials. They are unused if `tls` is set.
     credentials: Credentials,
-    /// Their generation when the caller last asked.
+    /// The generation of `credentials` at the last check for a renewed certificate.
     generation: u64,
-    /// The cluster asks for logins.
+    /// Whether the cluster is secure, that is, requires logins.
     pub(super) is_closed: bool,
     pub(super) trust: Trust,
 }
@@ -39,7 +41,8 @@ impl Security {
         self.tls.is_some() && !self.is_closed
     }
 
-    /// Reads the certificate that the handshake has verified, if this is a server. A dialed peer must be a member.
+    /// On a server, parses and checks the peer's certificate after the handshake. A peer that this server has dialed
+    /// must have a cluster member's certificate.
     fn identify(&self, conn: &Conn) -> Result<Option<Certificate>, String> {
         let (Some(tls), Some(der)) = (&self.tls, conn.stream.chain().first()) else { return Ok(None) };
         let certificate = Certificate::read(der, tls.member_name())
@@ -62,8 +65,8 @@ impl fmt::Debug for Security {
 }
 
 impl Net {
-    /// Makes this a server with TLS. It counts as closed until [`set_closed`](Self::set_closed) says otherwise, and
-    /// every Hello waits for the caller's decision: see [`DoorEvent`].
+    /// Enables TLS for a server. The cluster is assumed to require logins until [`set_closed`](Self::set_closed) says
+    /// otherwise, and every Hello waits for the caller's decision: see [`AuthEvent`].
     pub fn set_tls(&mut self, tls: Tls) {
         (self.security.tls, self.security.is_closed) = (Some(tls), true);
     }
@@ -73,8 +76,8 @@ impl Net {
         (self.security.generation, self.security.credentials) = (credentials.generation(), credentials);
     }
 
-    /// Whether a client's certificate has been renewed since the last call. It should then dial its connections again,
-    /// since servers end each with the certificate that it was made with.
+    /// Whether a client's certificate has been renewed since the last call. The client should then reconnect, because
+    /// servers close a connection when the certificate that it was opened with expires.
     pub fn take_renewal(&mut self) -> bool {
         let generation = self.security.credentials.generation();
         std::mem::replace(&mut self.security.generation, generation) != generation
@@ -86,7 +89,7 @@ impl Net {
         self.security.tls.as_ref()
     }
 
-    /// What is known about the other side, while the connection lives.
+    /// The peer's address and certificate, and whether the connection is encrypted; `None` if it has closed.
     #[must_use]
     pub fn proof(&self, conn: ConnId) -> Option<Proof> {
         let found = self.find(conn)?;
@@ -94,7 +97,7 @@ impl Net {
         Some(Proof { peer: found.peer, is_encrypted, certificate })
     }
 
-    /// Handles bytes on a stream that is not settled.
+    /// Handles incoming bytes on a connection that is not yet known to be plain, or is still in its TLS handshake.
     pub(super) fn secure(&mut self, conn: ConnId, events: &mut Vec<NetEvent>) {
         let Some(found) = lookup(&mut self.conns, conn).filter(|found| found.readable) else { return };
         if found.is_dialed {
@@ -108,7 +111,7 @@ impl Net {
         if found.stream.is_settled() {
             self.settle(conn, events);
         } else if found.stream.is_in_handshake() {
-            self.lobby.queue_handshake(found.peer, conn);
+            self.unauthenticated.queue_handshake(found.peer, conn);
         } else if found.is_ending {
             self.lose(conn, "closed by the other side".to_owned(), events);
         } else {
@@ -116,22 +119,22 @@ impl Net {
         }
     }
 
-    /// Spends this turn's share on accepted handshakes. A turn without other work always takes one step.
+    /// Advances incoming TLS handshakes within their share of this turn. An otherwise idle turn always advances one.
     pub(super) fn run_handshakes(&mut self, events: &mut Vec<NetEvent>) {
-        if !self.lobby.has_handshakes() {
+        if !self.unauthenticated.has_handshakes() {
             return;
         }
         let (mut now, mut is_idle) = (Instant::now(), events.is_empty() && !self.has_unread());
-        self.lobby.earn(now);
-        while (is_idle || self.lobby.has_credit())
-            && let Some(conn) = self.lobby.next_handshake()
+        self.unauthenticated.earn(now);
+        while (is_idle || self.unauthenticated.has_credit())
+            && let Some(conn) = self.unauthenticated.next_handshake()
         {
             self.shake_hands(conn, events);
             let began = std::mem::replace(&mut now, Instant::now());
             if std::mem::take(&mut is_idle) {
                 return;
             }
-            self.lobby.spend(now - began);
+            self.unauthenticated.spend(now - began);
         }
     }
 
@@ -156,7 +159,7 @@ impl Net {
         }
     }
 
-    /// Starts the protocol on a stream that has just settled.
+    /// Starts the application protocol on a connection that has just turned out plain or finished its TLS handshake.
     pub(super) fn settle(&mut self, conn: ConnId, events: &mut Vec<NetEvent>) {
         let Some(found) = self.find(conn) else { return };
         if found.is_dialed {
@@ -181,7 +184,7 @@ impl Net {
             }
             (Failure::Untrusted(why), _) => {
                 if self.security.tls.is_some() {
-                    events.push(NetEvent::Door(DoorEvent::Untrusted { peer, why: why.clone() }));
+                    events.push(NetEvent::Authenticator(AuthEvent::Untrusted { peer, why: why.clone() }));
                 }
                 if !is_dialed {
                     self.warn_closed(conn, why);
@@ -189,7 +192,7 @@ impl Net {
             }
             (Failure::Plain, _) if !is_dialed => self.warn_closed(conn, &"its TLS handshake is malformed"),
             (Failure::Distrusted(_) | Failure::Other(_), _) if !is_dialed => self.warn_closed(conn, &failure),
-            // A dialer reports its own failures, and a peer that only hangs up is not worth a line.
+            // No warning here: a dial's failure is logged by its caller, and a peer that only hangs up is harmless.
             (
                 Failure::Plain
                 | Failure::Unanswered

@@ -27,7 +27,7 @@ impl Net {
         Ok(id)
     }
 
-    /// Adds an accepted socket. On a server with TLS it begins as a stranger.
+    /// Adds an accepted socket. On a server with TLS it starts under the limits for unauthenticated connections.
     pub(super) fn add_accepted(
         &mut self,
         socket: TcpStream,
@@ -79,7 +79,7 @@ impl Net {
         }
         gone.stream.say_goodbye();
         if let Some(stranger) = &gone.stranger {
-            self.lobby.leave(stranger.quota, gone.peer, conn);
+            self.unauthenticated.leave(stranger.quota, gone.peer, conn);
         }
         self.room.forget(&mut gone);
         self.leave(gone.peer, &gone.phase);
@@ -92,7 +92,7 @@ impl Net {
         Some(gone)
     }
 
-    /// Updates counts and address order for a connection that ends in `phase`.
+    /// Releases the quota of a connection that ends in `phase`. The address of a failed dial is tried last from now on.
     pub(super) fn leave(&mut self, peer: SocketAddr, phase: &Phase) {
         match phase {
             Phase::Serving { role } => self.places.leave(*role),

@@ -8,9 +8,9 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 
-/// `TCP_USER_TIMEOUT` of a node's links to its peers and the manager: how long sent bytes may stay unacknowledged. By
-/// then the peer counts as down. Only a new connection gets through a firewall that has forgotten the old one, and it
-/// does not wait out TCP's backoff either.
+/// `TCP_USER_TIMEOUT` of a node's connections to its peers and the manager: how long sent bytes may stay
+/// unacknowledged. After this time the peer counts as down anyway. Reconnecting avoids TCP's long retransmission
+/// backoff, and gets through a firewall that has dropped its state for the old connection.
 const UNTAKEN_LINK_MAX: Duration = Duration::from_secs(3);
 /// `TCP_USER_TIMEOUT` of a client's connections. Longer, because a busy node leaves requests in their sockets.
 const UNTAKEN_QUESTION_MAX: Duration = Duration::from_secs(10);

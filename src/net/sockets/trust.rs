@@ -1,12 +1,12 @@
-//! Ends the connections whose certificate was good at the handshake and no longer is.
+//! Closes connections whose certificate was valid at the handshake but no longer is.
 //!
 //! | since the handshake | ends |
 //! |---|---|
-//! | its authority was removed from the folder | accepted and dialed connections |
+//! | its CA was removed from the directory | accepted and dialed connections |
 //! | it was revoked, or has expired | dialed connections; the caller judges the accepted ones with their logins |
 
 use super::conn::Conn;
-use super::{DoorEvent, Net, NetEvent, lookup, now_if_due};
+use super::{AuthEvent, Net, NetEvent, lookup, now_if_due};
 use crate::clock;
 use crate::limits::{HANDSHAKE_SHARE, HANDSHAKE_TIME_PER_TURN, TRUST_SWEEP_EVERY};
 use crate::tls::{Side, Tls};
@@ -18,13 +18,14 @@ const REVOKED: &str = "its certificate is revoked";
 const EXPIRED: &str = "its certificate has expired";
 const AUTHORITY_REMOVED: &str = "the CA of its certificate is no longer trusted";
 
-/// See [`Net::trust_until`].
+/// Returns until when a certificate is accepted, or `None` if it is revoked. See [`Net::trust_until`].
 type LastsUntil = dyn Fn(&Certificate) -> Option<WallMs> + Send + Sync;
 
-/// What a server knows about certificates beyond their handshakes.
+/// The state for rechecking the certificates of open connections after their handshakes.
 pub(super) struct Trust {
     lasts_until: Box<LastsUntil>,
-    /// [`Tls::removals`] at the last sweep. A connection with a lower count must be verified again.
+    /// The number of CA removals ([`Tls::removals`]) at the last sweep. A connection that was verified at a lower count
+    /// must be verified again.
     pub(super) removals: u64,
     sweep_at: Instant,
 }
@@ -59,8 +60,8 @@ impl Trust {
 }
 
 impl Net {
-    /// Says until when a dialed connection may last, given the server's certificate; `None` if that is revoked. It
-    /// applies to open connections at once. The default is the certificate's end.
+    /// Sets the function that says until when a dialed server's certificate is accepted, or returns `None` if it is
+    /// revoked. It applies to open connections at once. By default a certificate is accepted until it expires.
     pub fn trust_until(
         &mut self,
         lasts_until: impl Fn(&Certificate) -> Option<WallMs> + Send + Sync + 'static,
@@ -76,7 +77,7 @@ impl Net {
     }
 
     /// Checks the certificates of open connections, if that is due. Verifying a chain costs nearly as much as a
-    /// handshake, so it is paced like those.
+    /// handshake, so it gets the same limited share of the event loop's time.
     pub(super) fn sweep_certificates(&mut self, events: &mut Vec<NetEvent>) {
         let Some(now) = now_if_due(self.trust_due()) else { return };
         let Some(tls) = self.security.tls.clone() else { return };
@@ -106,7 +107,10 @@ impl Net {
         match self.security.trust.check(tls, found, certificate) {
             Ok(()) => found.removals = self.security.trust.removals,
             Err(why) => {
-                events.push(NetEvent::Door(DoorEvent::Untrusted { peer: found.peer, why: why.to_owned() }));
+                events.push(NetEvent::Authenticator(AuthEvent::Untrusted {
+                    peer: found.peer,
+                    why: why.to_owned(),
+                }));
                 self.reject_and_tell(conn, &why, events);
             }
         }

@@ -13,9 +13,9 @@
 //! reason a client that does not read times out, and further requests do not extend its deadline.
 
 use super::conn::{Budget, Phase, Received, Stranger};
-use super::lobby::Quota;
+use super::unauthenticated::Quota;
 use super::web_state::{State, Web};
-use super::{DoorEvent, Net, NetEvent, lookup, now_if_due};
+use super::{AuthEvent, Net, NetEvent, lookup, now_if_due};
 use crate::limits::{
     HTTP_LINGER, HTTP_REQUEST_TIMEOUT, HTTP_STRANGER_BYTES_MAX, HTTP_STRANGER_SHARE, HTTP_STREAM_BYTES_MAX,
 };
@@ -48,14 +48,14 @@ impl Net {
         }
     }
 
-    /// Closes a stranger if those hold more than their share, else the longest-idle connection. Returns false if there
-    /// is neither.
+    /// Frees an HTTP connection slot. Closes the longest-idle connection, or an unauthenticated one if those exceed
+    /// their share or none is idle. Returns false if nothing can be closed.
     fn free_web_place(&mut self) -> bool {
-        let is_within_share = self.lobby.count(Quota::Http) <= self.webs_max / HTTP_STRANGER_SHARE;
+        let is_within_share = self.unauthenticated.count(Quota::Http) <= self.webs_max / HTTP_STRANGER_SHARE;
         (is_within_share && self.close_idlest()) || self.evict_stranger(&[Quota::Http])
     }
 
-    /// Closes the longest-idle connection that is no stranger, so that idle clients cannot lock others out. Returns
+    /// Closes the longest-idle connection that is past its login, so that idle clients cannot lock others out. Returns
     /// false if there is none.
     fn close_idlest(&mut self) -> bool {
         let idle = self.open_conns().filter_map(|(id, conn)| {
@@ -85,7 +85,7 @@ impl Net {
             {
                 (web.state, web.due) = (State::Knocks { expects: part != Ok(None) }, None);
                 budget.frames = budget.frames.saturating_sub(1);
-                return events.push(NetEvent::Door(DoorEvent::Head { conn, request }));
+                return events.push(NetEvent::Authenticator(AuthEvent::Head { conn, request }));
             }
             let is_capped = found.stranger.as_ref().is_some_and(|stranger| stranger.bytes == 0);
             let request = match part {
@@ -148,7 +148,7 @@ impl Net {
         false
     }
 
-    /// Goes on with a request whose head has waited at the door.
+    /// Resumes reading a request whose headers were waiting for the login check.
     pub(super) fn ask_for_body(&mut self, conn: ConnId) {
         let Some(found) = lookup(&mut self.conns, conn) else { return };
         let Phase::Web(web) = &mut found.phase else { return };
@@ -215,7 +215,8 @@ impl Net {
         self.queue_streamed(conn, bytes, |_| {})
     }
 
-    /// Like [`stream`](Self::stream), of any size. The caller must await [`NetEvent::Drained`] before it queues more.
+    /// Like [`stream`](Self::stream), but without a limit on the backlog. The caller must wait for
+    /// [`NetEvent::Drained`] before it queues more.
     pub fn stream_events(&mut self, conn: ConnId, bytes: &[u8]) -> bool {
         self.queue_streamed(conn, bytes, |web| web.reports_drain = true)
     }
@@ -252,7 +253,8 @@ impl Net {
             found.stream.end_writing();
         }
         if written > 0 && queued == 0 && matches!(web.state, State::Listens | State::Ends) {
-            // A probe of `/healthz` may keep its connection, and never logs in.
+            // Reset the pre-login limits after each response: a `/healthz` probe may keep its connection and never log
+            // in.
             found.stranger = found.stranger.take().map(|stranger| Stranger::new(stranger.quota));
         }
         let is_stranger_behind = found.stranger.is_some() && queued > 0;

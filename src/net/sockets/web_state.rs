@@ -19,7 +19,7 @@ pub(super) struct Web {
     /// When the connection became idle, with all responses sent.
     pub(super) idle_since: Instant,
     pub(super) unread: Option<Unread>,
-    /// The caller waits until the queued bytes have been sent.
+    /// Whether to raise a `Drained` event once the queued bytes have been sent.
     pub(super) reports_drain: bool,
 }
 
@@ -34,7 +34,8 @@ pub(super) struct Unread {
 pub(super) enum State {
     /// Waiting for the next request.
     Listens,
-    /// A stranger's head waits for the caller's decision. `expects`: the client waits for `100 Continue`.
+    /// The headers of an unauthenticated request are waiting for the login check. `expects` is set if the client is
+    /// waiting for `100 Continue`.
     Knocks { expects: bool },
     /// A request is in flight.
     Answers,
@@ -87,8 +88,8 @@ impl Web {
         }
     }
 
-    /// Whether to read with `queued` bytes unsent. A client that does not read its responses gets no more. A stranger
-    /// gets one at a time.
+    /// Whether to read more requests while `queued` bytes are unsent. A client that does not read its responses is not
+    /// read from. Before its login, a client may have only one response outstanding.
     pub(super) fn may_read(&self, queued: usize, is_stranger: bool) -> bool {
         match self.state {
             State::Listens if is_stranger => queued == 0,
@@ -115,7 +116,7 @@ mod tests {
             web.note_written(start + second * at, 0, queued + 200);
         }
         assert_eq!(due(&web), Some(start + HTTP_RESPONSE_TIMEOUT));
-        // Each minimum amount read restarts the timeout.
+        // The timeout restarts each time that the client has read `HTTP_LEAVING_BYTES_MIN` bytes.
         web.note_written(start + second * 50, HTTP_LEAVING_BYTES_MIN, queued);
         assert_eq!(due(&web), Some(start + second * 50 + HTTP_RESPONSE_TIMEOUT));
         web.note_written(start + second * 100, queued, 0);

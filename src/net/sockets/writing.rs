@@ -12,7 +12,8 @@ use gtstore_protocol::wire::Message;
 use std::time::Instant;
 
 impl Net {
-    /// Queues a request that leaves with the next one that is [sent](Self::send), or else within a few milliseconds.
+    /// Queues a non-urgent request. It goes out with the next request that is [sent](Self::send) on this connection, or
+    /// within a few milliseconds.
     pub fn send_soon(&mut self, conn: ConnId, request: RequestId, message: &impl Message) {
         let asks = |found: &&mut Conn| matches!(found.phase, Phase::Asking { .. });
         let Some(found) = lookup(&mut self.conns, conn).filter(asks) else { return };
@@ -30,7 +31,7 @@ impl Net {
             self.mark_dirty(conn);
         }
         let mut dirty = std::mem::take(&mut self.dirty);
-        // Small replies of peers wait behind what a link has not read yet, so those turns must be short.
+        // Keep the turn short if a peer's connection has unread data, because small replies may be waiting in it.
         let budget = if self.ready.is_empty() { LARGE_WRITE_BYTES_PER_TURN } else { READ_BYTES_PER_TURN };
         let mut large_bytes = 0;
         dirty.retain(|&conn| {

@@ -14,14 +14,15 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, Error, RootCertStore};
 use std::sync::Arc;
 
-/// Without the key exchange on P-384. It takes a millisecond of the loop, and any stranger could ask for it.
+/// The crypto provider, without key exchange on P-384. That takes a millisecond of the event loop, and any
+/// unauthenticated client could request it.
 #[allow(deprecated, reason = "ring has no post-quantum key exchange, as docs/design/security.md says")]
 pub(super) fn provider() -> Arc<CryptoProvider> {
     let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1];
     Arc::new(CryptoProvider { kx_groups, ..rustls::crypto::ring::default_provider() })
 }
 
-/// `file` names the authorities in errors.
+/// Builds the store of trusted CAs. `file` is the name of their file, for error messages.
 pub(super) fn roots(authorities: &[CertificateDer<'_>], file: &str) -> Result<Arc<RootCertStore>, String> {
     let mut roots = RootCertStore::empty();
     for (number, authority) in (1..).zip(authorities) {
@@ -60,14 +61,14 @@ pub(super) fn der_bytes(chain: &[CertificateDer<'_>]) -> usize {
     chain.iter().map(|der| der.len()).sum()
 }
 
-/// Accepts the servers that one of `roots` has signed.
+/// A verifier that accepts server certificates signed by one of `roots`.
 pub(super) fn server_verifier(roots: Arc<RootCertStore>) -> Result<Arc<WebPkiServerVerifier>, String> {
     WebPkiServerVerifier::builder_with_provider(roots, provider()).build().map_err(|error| error.to_string())
 }
 
-/// Accepts the clients that one of `roots` has signed, and those without a certificate.
+/// A verifier that accepts client certificates signed by one of `roots`, and also clients without a certificate.
 pub(super) fn client_verifier(roots: Arc<RootCertStore>) -> Result<Arc<dyn ClientCertVerifier>, String> {
-    // The names only help a browser to choose among its certificates.
+    // The CA names can be left out if they are too long. They only help a browser to choose among its certificates.
     let names_bytes: usize = roots.subjects().iter().map(|name| name.as_ref().len()).sum();
     let mut builder = WebPkiClientVerifier::builder_with_provider(roots, provider()).allow_unauthenticated();
     if names_bytes > AUTHORITY_NAMES_BYTES_MAX {
@@ -94,7 +95,7 @@ pub(super) fn client_config(
     Ok(Arc::new(config))
 }
 
-/// Checks a member name.
+/// Parses the member name, which is the DNS name that all servers' certificates must have.
 pub fn server_name(name: &str) -> Result<ServerName<'static>, String> {
     let parsed =
         ServerName::try_from(name.to_owned()).ok().filter(|name| matches!(name, ServerName::DnsName(_)));

@@ -15,10 +15,10 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The authority that a client trusts, and the certificate, password or token with which it logs in.
+/// The CA that a client trusts, and the certificate, password or token with which it logs in.
 ///
-/// The default is no encryption and no login, which only an open cluster accepts. With an authority, the client
-/// never falls back to an unencrypted connection. `Debug` shows no secret.
+/// The default is no encryption and no login, which only an open cluster accepts. With a CA, the client never falls
+/// back to an unencrypted connection. `Debug` shows no secret.
 ///
 /// ```no_run
 /// use gtstore::client::{Credentials, Store};
@@ -38,11 +38,11 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// Encrypts, and trusts the authorities in the directory's `ca.pem`. If it has `cert.pem` and `key.pem`, the client
-    /// logs in with that certificate. The names `ca.crt`, `tls.crt` and `tls.key` work too.
+    /// Enables TLS, and trusts the CAs in the directory's `ca.pem`. If the directory has `cert.pem` and `key.pem`, the
+    /// client logs in with that certificate. The names `ca.crt`, `tls.crt` and `tls.key` work too.
     ///
-    /// Renewed files are taken up: a store that is in use reconnects with a new certificate within a second, between
-    /// calls. Files that cannot be used never replace those in use.
+    /// Renewed files are picked up: a store that is in use reconnects with a new certificate within a second, between
+    /// calls. Invalid files never replace those in use.
     ///
     /// # Errors
     /// A file cannot be read, or as for [`from_pem`](Self::from_pem).
@@ -60,7 +60,7 @@ impl Credentials {
         Source::of_files(&Files { ca: Pem::new(CA_FILE, authorities), own }).map(Self::of).map_err(usage)
     }
 
-    /// Encrypts, and trusts only the authority with this fingerprint.
+    /// Enables TLS, and trusts only the CA with this fingerprint.
     #[doc(hidden)]
     pub fn pinned(authority: Fingerprint) -> Result<Self, Error> {
         let config = config::client_config(Arc::new(Pinned::new(authority)), None).map_err(usage)?;
@@ -91,14 +91,14 @@ impl Credentials {
     /// Expects this DNS name in the servers' certificates, if they run with `--member-name`.
     ///
     /// # Errors
-    /// It is not a DNS name.
+    /// The name is not a DNS name.
     pub fn with_member_name(self, name: &str) -> Result<Self, Error> {
         config::server_name(name).map_err(usage)?;
         Ok(Self { member_name: Some(name.to_owned()), ..self })
     }
 
-    /// Allows a password or token to be sent without encryption, as to a proxy on the same host. It has no effect on
-    /// credentials with an authority.
+    /// Allows a password or token to be sent without encryption, for example to a proxy on the same host. It has no
+    /// effect on credentials with a CA.
     #[must_use]
     pub fn allow_plain(self) -> Self {
         Self { allows_plain: true, ..self }
@@ -126,7 +126,7 @@ impl Credentials {
         Ok(())
     }
 
-    /// Whether a secret would be sent unencrypted, without leave.
+    /// Whether a password or token would be sent unencrypted although `allow_plain` was not called.
     #[doc(hidden)]
     pub fn would_expose_login(&self) -> bool {
         self.login.is_some() && self.source.is_none() && !self.allows_plain

@@ -2,7 +2,7 @@
 
 use rustls::{CertificateError, Error};
 
-/// A predicate for a sentence whose subject is the certificate.
+/// Describes a certificate error in words that continue a sentence such as "its certificate ...".
 pub(crate) fn of(error: &Error) -> String {
     use CertificateError as Fault;
     let Error::InvalidCertificate(fault) = error else { return format!("cannot be used: {error}") };

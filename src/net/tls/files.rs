@@ -6,11 +6,11 @@ use crate::whole_file;
 use gtstore_protocol::limits::tls::PEM_BYTES_MAX;
 use std::path::{Path, PathBuf};
 
-/// The certificates of the authorities that are trusted.
+/// The file with the certificates of the trusted CAs.
 pub const CA_FILE: &str = "ca.pem";
-/// The own certificate, followed by any intermediate ones.
+/// The file with this process's certificate, followed by any intermediate ones.
 pub const CERT_FILE: &str = "cert.pem";
-/// The private key of the own certificate.
+/// The file with the private key of this process's certificate.
 pub const KEY_FILE: &str = "key.pem";
 
 /// The name that cert-manager gives each file.
@@ -24,7 +24,7 @@ pub struct Files {
     pub(super) own: Option<(Pem, Pem)>,
 }
 
-/// The path of one of the three files. It has its own name, unless only cert-manager's exists.
+/// The path of the CA, certificate or key file. The usual name is used unless only cert-manager's name exists.
 #[must_use]
 pub fn locate(dir: &Path, file: &'static str) -> PathBuf {
     dir.join(name_in(dir, file))
@@ -43,8 +43,8 @@ impl Files {
         Ok(Self { ca, own })
     }
 
-    /// Reads the files and makes something of them. A renewal replaces them one at a time, so files that cannot be used
-    /// are read once more.
+    /// Reads the files and builds a value from them with `make`. On failure it tries once more after a pause, because a
+    /// renewal replaces the files one at a time.
     pub(super) fn load<T>(
         dir: &Path,
         make: impl Fn(&Self) -> Result<T, String>,

@@ -1,6 +1,6 @@
-//! A server's folder of certificates: checks it at the start, and takes new files while the server runs.
+//! A server's certificate directory: checked at startup, and reloaded while the server runs.
 //!
-//! New files serve new connections. Files that cannot be used never replace those in use.
+//! Reloaded files apply to new connections. Invalid files never replace those in use.
 
 use super::credentials::Credentials;
 use super::files::{Files, KEY_FILE, locate};
@@ -15,7 +15,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-/// A server's certificate, key and authorities. Clones share them.
+/// A server's certificate, key and trusted CAs. Clones share them.
 #[derive(Clone)]
 pub struct Tls(Arc<Folder>);
 
@@ -25,21 +25,22 @@ struct Folder {
     dates: Dates,
     /// The files in use. Locked for a whole reload, so that older files cannot replace newer ones.
     files: Mutex<Files>,
-    /// Locked only to clone or replace it, so the loop never waits for the disk.
+    /// The TLS settings in use. The lock is held only to clone or replace them, so the event loop never waits for the
+    /// disk.
     keys: Mutex<Arc<Keys>>,
-    /// The hosts that the server hands out to clients.
+    /// The host names that the server advertises to clients, which its certificate should therefore contain.
     wanted_hosts: Mutex<Vec<String>>,
     /// Why the last attempt to renew has failed, while a renewal is needed.
     renewal_failure: Mutex<Option<String>>,
-    /// Why changed files are not taken.
+    /// Why changed files could not be loaded, if they could not.
     reload_failure: Mutex<Option<String>>,
 }
 
 impl Tls {
-    /// Reads the folder, and starts the thread that takes new files from it. The thread ends with the last clone.
+    /// Reads the directory, and starts the thread that reloads it. The thread ends when the last clone is dropped.
     ///
     /// # Errors
-    /// A file is missing or malformed, or the certificate is not a member's by one of the authorities.
+    /// A file is missing or malformed, or the certificate is not a cluster member's signed by one of the trusted CAs.
     pub fn load(dir: &Path, member_name: &str) -> Result<Self, String> {
         Self::load_with(dir, member_name, Dates::Handshake)
     }
@@ -74,7 +75,8 @@ impl Tls {
         Ok(Self(folder))
     }
 
-    /// Takes the folder's files now, if they have changed. This reads the disk, so keep it off the loop.
+    /// Reloads the directory's files now, if they have changed. This reads the disk, so do not call it on the event
+    /// loop.
     ///
     /// # Errors
     /// The files cannot be used. The previous ones stay in use.
@@ -98,8 +100,8 @@ impl Tls {
         Ok(())
     }
 
-    /// Notes a host that the server hands out to clients, and that its certificate should name. A renewal adds it,
-    /// unless another authority has made the certificate.
+    /// Records a host name that the server advertises to clients, and that its certificate should contain. The next
+    /// renewal adds it. If an external CA issued the certificate, a missing name is only logged.
     pub fn want_host(&self, host: String) {
         let (mut wanted, certificate) = (lock(&self.0.wanted_hosts), self.certificate());
         if wanted.contains(&host) {
@@ -130,31 +132,31 @@ impl Tls {
         lock(&self.0.renewal_failure).clone().or_else(|| lock(&self.0.reload_failure).clone())
     }
 
-    /// The folder.
+    /// The certificate directory.
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.0.dir
     }
 
-    /// The DNS name that makes a certificate a member's.
+    /// The DNS name that a certificate must contain to identify a server of this cluster.
     #[must_use]
     pub fn member_name(&self) -> &str {
         &self.0.member_name
     }
 
-    /// The own certificate that is in use.
+    /// This server's current certificate.
     #[must_use]
     pub fn certificate(&self) -> Arc<Certificate> {
         Arc::clone(&self.keys().certificate)
     }
 
-    /// The chain above the own certificate, its signer first.
+    /// The certificates of the CAs above this server's certificate, starting with its direct issuer.
     #[must_use]
     pub fn issuers(&self) -> Vec<Certificate> {
         self.keys().issuers.clone()
     }
 
-    /// The authorities that are trusted.
+    /// The certificates of the trusted CAs.
     #[must_use]
     pub fn authorities(&self) -> Vec<Certificate> {
         self.keys().authorities.clone()
@@ -171,12 +173,12 @@ impl Tls {
         ServerConnection::new(Arc::clone(&self.keys().accepting))
     }
 
-    /// The number of reloads so far that have removed an authority. Earlier handshakes may have relied on it.
+    /// The number of reloads so far that have removed a CA. When it rises, open connections must be verified again.
     pub(crate) fn removals(&self) -> u64 {
         self.keys().removals
     }
 
-    /// Whether an authority that is trusted now has signed `chain`, which begins with `certificate`.
+    /// Whether a currently trusted CA has signed `chain`, which begins with `certificate`.
     pub(crate) fn trusts(&self, side: Side, certificate: &Certificate, chain: &[CertificateDer<'_>]) -> bool {
         self.keys().verifier.verify(side, certificate, chain).is_ok()
     }
@@ -192,8 +194,8 @@ impl fmt::Debug for Tls {
     }
 }
 
-/// Reloads the folder until it is dropped. A failure is logged once, when it has lasted for two looks: files are
-/// replaced one at a time, and do not match in between.
+/// Reloads the directory periodically until it is dropped. A failure is logged once, and only after two attempts in a
+/// row, because files are replaced one at a time and do not match in between.
 fn watch(folder: &Weak<Folder>) {
     let (mut previous, mut logged) = (None, None);
     loop {

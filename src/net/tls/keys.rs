@@ -1,4 +1,4 @@
-//! What a server makes of its files. Whatever other members or clients would refuse is found here, at the start.
+//! Builds a server's TLS settings from its files. Faults that peers or clients would reject are found here, at startup.
 
 use super::credentials::Credentials;
 use super::files::{CERT_FILE, Files, KEY_FILE};
@@ -15,16 +15,16 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use std::sync::Arc;
 
-/// The settings of one version of a server's files.
+/// The TLS settings built from one version of a server's certificate files.
 pub struct Keys {
     pub(super) accepting: Arc<ServerConfig>,
     pub(super) dialing: Credentials,
     pub(super) certificate: Arc<Certificate>,
-    /// The chain above the certificate, its signer first.
+    /// The certificates of the CAs above this server's certificate, starting with its direct issuer.
     pub(super) issuers: Vec<Certificate>,
     pub(super) authorities: Vec<Certificate>,
     pub(super) verifier: Verifier,
-    /// The number of reloads so far that have removed an authority.
+    /// The number of reloads so far that have removed a CA.
     pub(super) removals: u64,
 }
 
@@ -43,12 +43,13 @@ pub enum Side {
     Client,
 }
 
-/// Who checks the dates of a client's certificate.
+/// Who checks the validity period of a client's certificate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Dates {
-    /// The handshake fails outside them.
+    /// The handshake fails if the certificate has expired or is not valid yet.
     Handshake,
-    /// The handshake passes, and the caller must check them. That is for the manager, which renews certificates.
+    /// The handshake ignores the validity period, and the caller must check it. The manager does this, so that it can
+    /// renew certificates that were signed under a wrong clock.
     Caller,
 }
 
@@ -87,7 +88,7 @@ impl Keys {
             .map_err(|error| error.to_string())?
             .with_client_cert_verifier(of_clients)
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(presented)));
-        // A resumed session would skip the check of a certificate that has ended since.
+        // Disable session resumption, which would skip the check of a certificate that has expired in the meantime.
         accepting.session_storage = Arc::new(NoServerSessionStorage {});
         accepting.send_tls13_tickets = 0;
         let dialing = config::client_config(Arc::clone(&verifier.of_servers), Some(identity))?;
@@ -102,12 +103,13 @@ impl Keys {
         })
     }
 
-    /// Checks the dates of the own certificate.
+    /// Checks that this server's certificate is within its validity period.
     pub(super) fn check_dates(&self) -> Result<(), String> {
         self.certificate.lapse(clock::wall()).map_or(Ok(()), |lapse| Err(format!("the certificate {lapse}")))
     }
 
-    /// Warns of authorities outside their dates. Our own programs ignore the dates of a trusted CA, but others do not.
+    /// Warns of CAs outside their validity period. GTStore ignores the dates of a trusted CA, but other programs do
+    /// not.
     pub(super) fn warn_of_authorities(&self) {
         for authority in &self.authorities {
             if let Some(lapse) = authority.lapse(clock::wall()) {
@@ -121,7 +123,8 @@ impl Keys {
     }
 }
 
-/// Adds authorities to a server's chain, its own first. One who joins by invitation knows only a fingerprint.
+/// Appends trusted CA certificates to a server's chain, its own issuer first. A node or user that joins by invitation
+/// knows only the CA's fingerprint, and needs the certificate itself.
 fn with_authorities(
     mut identity: CertifiedKey,
     roots: &[CertificateDer<'static>],

@@ -1,7 +1,7 @@
 //! The manager's verifier of clients. It checks everything but the dates of the client's own certificate.
 //!
-//! A certificate that was signed under a wrong clock can thus be renewed, and its holder be told why it is refused. It
-//! opens nothing else: the gate checks the dates of every login, and the ledger those of every application.
+//! A certificate that was signed under a wrong clock can thus be renewed, and its holder can learn why it is refused.
+//! This grants no other access, because every login and every certificate request checks the dates again later.
 
 use gtstore_protocol::certificate::{Certificate, MEMBER_NAME};
 use rustls::client::danger::HandshakeSignatureValid;
@@ -15,7 +15,7 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(super) struct Lenient(pub(super) Arc<dyn ClientCertVerifier>);
 
-/// The time within a certificate's dates that is nearest to `now`.
+/// The time within a certificate's validity period that is nearest to `now`.
 pub(super) fn nearest(certificate: &Certificate, now: UnixTime) -> UnixTime {
     let seconds = now.as_secs().min(certificate.ends.0 / 1000).max(certificate.begins.0 / 1000);
     UnixTime::since_unix_epoch(Duration::from_secs(seconds))

@@ -1,7 +1,8 @@
-//! The keys of TLS: a server's folder, and a client's credentials. [`net`](crate::sockets) makes connections with them.
+//! TLS keys: a server's certificate directory, and a client's credentials. [`sockets`](crate::sockets) uses them.
 //!
-//! A folder has the same three files on servers and clients. Every server's certificate has the member name, which
-//! dialers verify in place of an address. So a server may move without a new certificate.
+//! The directory has the same three files on servers and clients. Every server's certificate contains one shared DNS
+//! name, the *member name*, which dialers verify instead of the address. A server can therefore move without a new
+//! certificate.
 //!
 //! | module | owns |
 //! |---|---|

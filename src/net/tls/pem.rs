@@ -1,4 +1,4 @@
-//! Certificates and keys in PEM. What other tools write is read, or refused with the way to convert it.
+//! Parses certificates and keys in PEM. A file in another format is refused with advice on how to convert it.
 //!
 //! No error quotes the contents of a file, which may be a key.
 
@@ -23,10 +23,11 @@ impl Pem {
         Self { name: name.to_owned(), text: lines.collect::<Vec<_>>().join(&b'\n') }
     }
 
-    /// Its certificates, at least one.
+    /// The certificates in the file. It is an error if there are none.
     pub fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, String> {
         let name = &self.name;
-        // Such a block can restrict what it is trusted for. To read it without that would trust it for more.
+        // Such a block can restrict what the certificate is trusted for. Ignoring the restrictions would trust it for
+        // more.
         if self.has("BEGIN TRUSTED CERTIFICATE") {
             return Err(format!(
                 "{name} holds a TRUSTED CERTIFICATE, whose trust settings are not supported; \
@@ -46,7 +47,7 @@ impl Pem {
         }
     }
 
-    /// Its first private key: PKCS #8, PKCS #1 or SEC 1.
+    /// The first private key in the file, in PKCS #8, PKCS #1 or SEC 1 format.
     pub(super) fn key(&self) -> Result<PrivateKeyDer<'static>, String> {
         let name = &self.name;
         if self.has("BEGIN ENCRYPTED PRIVATE KEY") || self.has("Proc-Type: 4,ENCRYPTED") {
@@ -66,7 +67,7 @@ impl Pem {
         format!("{} has a PEM block that is damaged or cut off; copy the file again", self.name)
     }
 
-    /// The error for a file without `what`, which this command of OpenSSL converts.
+    /// The error message for a file that holds no `what` in PEM. `command` is the OpenSSL subcommand that converts it.
     fn lacks(&self, what: &str, command: &str) -> String {
         let name = &self.name;
         match self.text[..] {

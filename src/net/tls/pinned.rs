@@ -1,7 +1,7 @@
-//! Verifies a server when only the fingerprint of its authority is known, as in an invitation.
+//! Verifies a server when only the fingerprint of its CA is known, as in an invitation.
 //!
-//! A server sends its authority with its certificate. The one with the right fingerprint becomes the only root, and
-//! the usual verification follows.
+//! A server sends its CA's certificate along with its own. The certificate with the right fingerprint becomes the only
+//! trusted root, and the usual verification follows.
 
 use super::config;
 use super::files::CA_FILE;
@@ -11,7 +11,7 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_t
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 
-/// Trusts the one authority with this fingerprint.
+/// A verifier that trusts only the CA with this fingerprint.
 #[derive(Debug)]
 pub(super) struct Pinned {
     authority: Fingerprint,

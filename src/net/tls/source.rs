@@ -19,20 +19,20 @@ pub enum Source {
     Dir(Arc<Mutex<Followed>>),
 }
 
-/// A directory, and what was last taken from it.
+/// A certificate directory, and the files and settings last loaded from it.
 pub(super) struct Followed {
     dir: PathBuf,
     files: Files,
     config: Arc<ClientConfig>,
-    /// How often the own certificate has been replaced.
+    /// How many times the client's certificate has been replaced.
     generation: u64,
     read_at: Instant,
 }
 
-/// What is made of a client's files.
+/// The TLS settings built from a client's files.
 struct Made {
     config: Arc<ClientConfig>,
-    /// Whether the own certificate, if any, is within its dates by this machine's clock.
+    /// Whether the client's certificate, if any, is within its validity period by this machine's clock.
     is_current: bool,
 }
 
@@ -61,7 +61,7 @@ impl Source {
         }
     }
 
-    /// How often the own certificate has been replaced, as of at most [`TLS_RELOAD_EVERY`] ago.
+    /// How many times the client's certificate has been replaced, as of at most [`TLS_RELOAD_EVERY`] ago.
     pub(super) fn generation(&self) -> u64 {
         let Self::Dir(followed) = self else { return 0 };
         let mut followed = lock(followed);
@@ -96,7 +96,8 @@ impl Made {
         };
         let identity = config::identity(cert, key)?;
         let (own, others) = identity.cert.split_first().ok_or("there is no certificate")?;
-        // A server's alert would not say what is wrong. But it has a clock and authorities of its own.
+        // Verify our own certificate here, because a server's TLS alert would not say what is wrong with it. Bad dates
+        // and an unknown issuer are not errors, because the server has its own clock and may trust other CAs.
         let is_current =
             match config::client_verifier(roots)?.verify_client_cert(own, others, UnixTime::now()) {
                 Ok(_)

@@ -1,4 +1,4 @@
-//! An authority for tests, which signs whatever it is asked to.
+//! A CA for tests, which signs whatever it is asked to.
 
 use super::{CA_FILE, CERT_FILE, Credentials, KEY_FILE, Tls};
 use gtstore_protocol::certificate::{Fingerprint, MEMBER_NAME};
@@ -37,7 +37,7 @@ impl Authority {
         (params.signed_by(&key, &self.0).unwrap(), key.serialize_pem())
     }
 
-    /// Writes the three files of a folder.
+    /// Writes the CA, certificate and key files into a directory.
     pub(crate) fn fill(&self, dir: &Path, params: &CertificateParams) {
         let (certificate, key) = self.sign(params);
         for (file, text) in [(CA_FILE, self.pem()), (KEY_FILE, key), (CERT_FILE, certificate.pem())] {
@@ -45,19 +45,19 @@ impl Authority {
         }
     }
 
-    /// The folder of a server.
+    /// Creates and loads a server's certificate directory.
     pub(crate) fn member(&self, name: &str) -> (Tls, TempDir) {
         let dir = tempfile::tempdir().unwrap();
         self.fill(dir.path(), &subject(name, &[MEMBER_NAME]));
         (Tls::load(dir.path(), MEMBER_NAME).unwrap(), dir)
     }
 
-    /// A client that trusts this authority, and has no certificate.
+    /// The credentials of a client that trusts this CA and has no certificate.
     pub(crate) fn trusted(&self) -> Credentials {
         Credentials::from_pem(self.pem().as_bytes(), None).unwrap()
     }
 
-    /// A client that trusts this authority, with a certificate by `signer`.
+    /// The credentials of a client that trusts this CA and has a certificate signed by `signer`.
     pub(crate) fn user(&self, signer: &Self, params: &CertificateParams) -> Credentials {
         let (certificate, key) = signer.sign(params);
         Credentials::from_pem(self.pem().as_bytes(), Some((certificate.pem().as_bytes(), key.as_bytes())))

@@ -1,4 +1,4 @@
-//! Folders on a real disk, and the certificates in them.
+//! Tests of certificate directories on a real disk, and of the certificates in them.
 
 use super::testing::{Authority, subject};
 use super::*;

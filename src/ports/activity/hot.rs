@@ -6,16 +6,16 @@ use gtstore_protocol::wire::activity::{HotKey, KeyName};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Fewer samples of a key say nothing of its rate, unless every request was counted.
+/// The fewest samples that a key needs to be ranked. Fewer say nothing of its rate, unless every request was counted.
 const SAMPLES_MIN: u64 = 3;
-/// How long a ranking is reused, so that its cost does not grow with the number of open pages.
+/// How long a ranking is reused, so that its cost does not grow with the number of open web consoles.
 const RANKING_KEPT_MS: u64 = 1000;
 
 #[derive(Debug)]
 pub(super) struct Sample {
-    /// No sample after this has been dropped.
+    /// The start of the sampled period. No sample after this time has been dropped.
     since: Instant,
-    /// Time, key, whether it was written, and weight.
+    /// For each sampled request: its time, its key, whether it is a write, and how many requests it stands for.
     requests: VecDeque<(Instant, KeyName, bool, u32)>,
     ranking: (u64, Vec<HotKey>),
     rank_at: Instant,
@@ -33,7 +33,8 @@ impl Sample {
         self.requests.push_back((now, name, writes, weight));
     }
 
-    /// A span in milliseconds, and the keys with the most requests in it. The keyspaces follow, with empty keys.
+    /// Returns the length of the sampled period in milliseconds, and the keys with the most requests in it. A total for
+    /// each keyspace follows, as a row with an empty key.
     pub(super) fn hottest(&mut self, now: Instant) -> (u64, Vec<HotKey>) {
         if now >= self.rank_at {
             self.since = self.since.max(Instant(now.0.saturating_sub(SAMPLES_KEPT_MS * 1000)));

@@ -2,18 +2,18 @@
 //!
 //! A node walks only the shards that it leads, so each key is measured once in the cluster.
 
-use gtstore_cluster::node::Node;
-use gtstore_cluster::register::is_reserved;
-use gtstore_cluster::values::pages::PageName;
+use gtstore_node::Node;
 use gtstore_protocol::limits::activity::{MEASURED_PER_STEP, STEP_MS, TOP_KEYS};
 use gtstore_protocol::types::{Instant, Shard};
 use gtstore_protocol::wire::activity::KeyName;
 use gtstore_protocol::wire::hello::Server;
+use gtstore_values::pages::PageName;
+use gtstore_values::register::is_reserved;
 use std::collections::BTreeMap;
 
-/// The pause after a pass, as a multiple of its duration.
+/// The pause after a complete scan for large keys, as a multiple of the scan's duration.
 const REST: u64 = 5;
-/// Collections of one shard whose pages are added up.
+/// The most collections of one shard whose page sizes are added up.
 const COLLECTIONS_MAX: usize = 4096;
 
 #[derive(Debug, Default)]
@@ -26,18 +26,18 @@ pub(super) struct Search {
 
 #[derive(Debug, Default)]
 struct Pass {
-    /// The shard and the tag at which it goes on.
+    /// Where the scan continues: a shard, and a position in that shard's index.
     next: (Shard, u32),
     steps: u64,
     found: Found,
-    /// Bytes of pages in the present shard, by collection.
+    /// The total size of each large collection's B-tree pages in the current shard, in bytes.
     pages: BTreeMap<KeyName, u64>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Found {
     pub(super) measured: u64,
-    /// With their bytes, the largest first.
+    /// The largest keys with their sizes in bytes, the largest first.
     pub(super) largest: Vec<(KeyName, u64)>,
 }
 
@@ -54,14 +54,14 @@ impl Search {
         }
     }
 
-    /// What is known, and whether that is of a whole pass.
+    /// The result of the last whole pass and true, or the partial result of the first pass and false.
     pub(super) fn found(&self) -> (&Found, bool) {
         (self.finished.as_ref().unwrap_or(&self.pass.found), self.finished.is_some())
     }
 }
 
 impl Pass {
-    /// Returns whether the pass is over.
+    /// Measures the next batch of keys. Returns whether the pass is over.
     fn walk(&mut self, node: &Node) -> bool {
         let (Some(table), Server::Node(me)) = (node.table(), node.identity().server) else { return true };
         let mut looked = 0;

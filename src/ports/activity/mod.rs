@@ -1,8 +1,8 @@
 //! What a node remembers of its clients' activity, in memory and bounded (`docs/design/console/activity.md`).
 //!
 //! ```text
-//! sieves of the node and the Redis port --Note--> Recorder --Told--> any gateway, or the command line
-//!                                    <-Interest--
+//! samplers of the node and the Redis port --Note--> Recorder --Told--> any gateway, or the command line
+//!                                      <-Interest--
 //! ```
 //! | file | owns |
 //! |---|---|
@@ -15,7 +15,8 @@ mod large;
 #[cfg(test)]
 mod tests;
 
-use gtstore_cluster::node::{Interest, Node, Note};
+use gtstore_admin::activity::mirror_id;
+use gtstore_node::{Interest, Node, Note};
 use gtstore_protocol::limits::activity::{
     FOLLOWER_KEPT_MS, FOLLOWERS_MAX, MIRROR_KEPT_MS, MIRRORS_MAX, ROWS_MAX, SAMPLING_MS, SLOW_KEPT_MAX,
     SLOW_KEPT_MS,
@@ -27,7 +28,7 @@ use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub struct Recorder {
-    /// The oldest first, as are the mirrors' reports.
+    /// The slow log, oldest request first. `mirrors` is ordered by age too.
     slow: Vec<(Instant, Timed)>,
     mirrors: Vec<(Instant, Mirroring)>,
     followers: BTreeMap<u64, Follower>,
@@ -50,7 +51,8 @@ struct Sampling {
 }
 
 impl Recorder {
-    /// Takes a picked request. After one from a sieve that `is_saturated`, followers miss some.
+    /// Records a sampled request. `is_saturated` means that the sampler is skipping requests, so the clients that
+    /// follow requests live are marked as having missed some.
     pub fn record(&mut self, now: Instant, Note { pick, writes, timed, .. }: Note, is_saturated: bool) {
         for follower in self.followers.values_mut().filter(|_| pick.is_followed) {
             let is_full = follower.requests.len() >= ROWS_MAX;
@@ -66,7 +68,8 @@ impl Recorder {
         }
         if pick.is_slow {
             if self.slow.len() >= SLOW_KEPT_MAX {
-                // The older half keeps the worst, which a stream of barely slow requests would push out.
+                // Evict the fastest request of the older half. A stream of barely slow requests then cannot push out
+                // the worst ones.
                 let fastest = (0..=SLOW_KEPT_MAX / 2).min_by_key(|&at| self.slow[at].1.took_us);
                 self.slow.remove(fastest.unwrap_or(0));
             }
@@ -74,7 +77,8 @@ impl Recorder {
         }
     }
 
-    /// Drops what is too old, and what nobody asks for any more.
+    /// Drops old slow requests and mirror reports. Also ends live feeds of requests, and the sampling of keys, if
+    /// nobody has polled them lately.
     pub fn expire(&mut self, now: Instant) {
         self.slow.retain(|(at, _)| now < at.after_ms(SLOW_KEPT_MS));
         self.mirrors.retain(|(at, _)| now < at.after_ms(MIRROR_KEPT_MS));
@@ -87,7 +91,7 @@ impl Recorder {
         self.sampling.iter_mut().for_each(|sampling| sampling.large.step(now, node));
     }
 
-    /// Forgets the name of every key, for an erasure.
+    /// Removes all key names from the recorded activity, so that an erased key leaves no trace here.
     pub fn forget_keys(&mut self) {
         let followed = self.followers.values_mut().flat_map(|follower| &mut follower.requests);
         self.slow
@@ -98,7 +102,7 @@ impl Recorder {
         self.sampling = None;
     }
 
-    /// The hottest and the largest keys so far. The first question begins the sampling.
+    /// Reports the hottest and the largest keys so far. The first call starts the sampling, and each call extends it.
     pub fn keys(&mut self, now: Instant, node: &Node) -> Told {
         let fresh = || Sampling { until: now, hot: hot::Sample::new(now), large: large::Search::default() };
         let sampling = self.sampling.get_or_insert_with(fresh);
@@ -108,7 +112,8 @@ impl Recorder {
         Told::Keys { over_ms, hot, measured: found.measured, is_complete, large: found.largest.clone() }
     }
 
-    /// The requests since this follower has last asked.
+    /// Serves a client that follows requests live, like MONITOR. Returns the requests since its last call, and renews
+    /// or begins its subscription to `prefix`.
     ///
     /// # Errors
     /// There are too many followers.
@@ -131,7 +136,7 @@ impl Recorder {
         self.mirrors.push((now, report));
     }
 
-    /// What the sieves are to pick.
+    /// Which requests the samplers should pick.
     #[must_use]
     pub fn interest(&self, slow_us: Option<u64>) -> Interest {
         let prefixes = self.followers.values().map(|follower| follower.prefix.clone()).collect();
@@ -155,9 +160,4 @@ impl Recorder {
             self.mirrors.iter().map(|(at, it)| (it.clone(), now.micros_since(*at) / 1000)).collect();
         Told::Backups { last_age_ms, running, mirrors }
     }
-}
-
-/// What tells mirrors apart. It has the user, so that none can report in the place of another.
-pub(crate) fn mirror_id(mirror: &Mirroring) -> [&str; 4] {
-    [&mirror.keyspace, &mirror.target, &mirror.copy, &mirror.origin.user]
 }

@@ -1,13 +1,14 @@
-//! The guard at the HTTP door: the checks of rights, and the responses to a caller who lacks one.
+//! Authorization of HTTP requests: the checks of rights, and the responses to a caller who lacks a right.
 //!
 //! A request is checked twice. Its route is checked before anything is done. Then every call that it makes is checked
-//! as if a native client had sent it, so no route can do more than the native protocol allows. That second check is
-//! the one for keys.
+//! as if a native client had sent it, so no route can do more than the native protocol allows. Rights to keys are
+//! enforced by the second check.
 
 use super::problem::{json_problem, no_route, problem};
 use super::{Answered, Next};
+use crate::auth::native;
 use crate::watch::need_of;
-use gtstore_cluster::access::{Caller, Keys, Need, Refusal, Role, native};
+use gtstore_access::{Caller, Keys, Need, Refusal, Role};
 use gtstore_protocol::client::{Call, Erasure, Item};
 use gtstore_protocol::http::{Header, Request, Response};
 use gtstore_protocol::ring::Table;
@@ -27,7 +28,7 @@ pub(super) fn admit(
     right: Option<(&'static str, Need<'_>)>,
 ) -> Result<(), Response> {
     let (route, need) = right.unwrap_or(("unknown route", Need::Login));
-    // The web console learns here that it must show its form. Nobody has tried to log in, so nothing is audited.
+    // This response makes the web console show its login form. Nobody has tried to log in, so nothing is audited.
     if route == "/v1/about"
         && request.header(Header::Page).is_some()
         && request.header(Header::Authorization).is_none()
@@ -35,7 +36,7 @@ pub(super) fn admit(
     {
         return Err(challenge(refused(&Refusal::NoLogin), request));
     }
-    // As in the native protocol, a rename needs all keys too.
+    // As in the native protocol, renaming a keyspace also needs the rights to read and write all keys.
     let renames = need == Need::Role(Role::Keyspaces) && path.ends_with(b"/rename");
     let needs = [need, Need::Read(Keys::All), Need::Write(Keys::All)];
     caller
@@ -54,7 +55,7 @@ pub(super) fn admit(
     Ok(())
 }
 
-/// The page's files need no login, since they hold its form. They need TLS wherever the login does.
+/// The web console's files need no login, since they contain the login form. They need TLS wherever a login does.
 pub(super) fn admit_to_page(caller: &Caller, request: &Request) -> Result<(), Response> {
     if caller.line().is_encrypted || caller.list().mode.allows_plain() {
         return Ok(());
@@ -93,7 +94,7 @@ pub(super) fn permit(caller: &Caller, now: Instant, calls: &[Call]) -> Result<()
         Call::Ask { request, .. } => native::permit(caller, &client::Request::at_manager(request)),
     };
     calls.iter().try_for_each(permit).map_err(|why| refused(&why))?;
-    // A keyspace's change is audited where its name is known.
+    // A change of a keyspace is audited by its handler, which knows the keyspace's name.
     let changes = calls.iter().filter_map(|call| change(call, None)).filter(|change| change.0 != "keyspace");
     changes.for_each(|(action, detail)| caller.changed_cluster(action, detail));
     // Each operation of a batch counts as a request.
@@ -120,7 +121,8 @@ pub(super) fn permit_watch(caller: &Caller, subject: &Subject) -> Result<(), Res
     caller.permit("watch", &[need_of(subject)]).map_err(|why| refused(&why))
 }
 
-/// Continues with `next` if the caller may write these keys. For writes that a read precedes, and may make needless.
+/// Continues with `next` if the caller may write these keys. This is for writes that follow a read: the read may show
+/// that no write is needed, and the caller's right would then never be checked.
 pub(super) fn before_writing(items: Vec<Item>, next: Next) -> Answered {
     Next::with_caller(move |caller| {
         let needs: Vec<_> = items.iter().map(|item| Need::Write(keys(item))).collect();
@@ -151,7 +153,7 @@ pub(super) fn refused(why: &Refusal) -> Response {
     json_problem(status, code, &why.to_string(), more.into_iter().collect())
 }
 
-/// Adds the ways to log in to a 401. Our own page is not offered Basic, which would open the browser's dialog.
+/// Adds the login schemes to a 401. The web console is not offered Basic, which would open the browser's own dialog.
 fn challenge(response: Response, request: &Request) -> Response {
     if response.status != 401 {
         return response;

@@ -1,12 +1,12 @@
-//! Requests about the cluster, to the local machine or to many nodes at once.
+//! Requests about the cluster, to the node or manager in this process, or to many nodes at once.
 //!
 //! This module only makes the calls. [`survey`] decides whom to ask and reads the replies.
 
 use super::problem::{failed, mismatch, problem};
 use super::{Answered, Gateway, Next};
-use crate::report::json::json_status;
-use crate::report::names::Names;
-use crate::report::survey::{self, Question, REPLY_TIMEOUT_MS, Replies, Roster};
+use gtstore_admin::json::json_status;
+use gtstore_admin::names::Names;
+use gtstore_admin::survey::{self, Question, REPLY_TIMEOUT_MS, Replies, Roster};
 use gtstore_protocol::client::{Call, Outcome, Target};
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{NodeId, Now};
@@ -22,7 +22,7 @@ pub(super) fn ask_all(
     Ok(Next::Ask(calls, timeout_ms, Box::new(then)))
 }
 
-/// Asks the local machine for its view of the cluster.
+/// Asks the node or manager in this process for its view of the cluster.
 pub(super) fn ask_status(
     then: impl FnOnce(&mut Gateway, Now, ClusterStatus) -> Answered + Send + 'static,
 ) -> Answered {
@@ -33,12 +33,13 @@ pub(super) fn ask_status(
     })
 }
 
-/// Asks the local machine for the names of the nodes, and continues with its status as JSON, which has them.
+/// Asks the node or manager in this process for the names of the nodes. Continues with `status` and its JSON form,
+/// which includes the names.
 pub(super) fn ask_json_status(
     status: ClusterStatus,
     then: impl FnOnce(ClusterStatus, Map<String, Value>) -> Answered + Send + 'static,
 ) -> Answered {
-    let question = survey::posture();
+    let question = survey::security();
     Next::ask(question.call(Target::Any), 0, move |_, _, outcome| {
         let told = question.read(outcome).map(|report| report.names).unwrap_or_default();
         let mut json = json_status(&status);
@@ -47,7 +48,7 @@ pub(super) fn ask_json_status(
     })
 }
 
-/// Asks the local machine for its table.
+/// Asks the node or manager in this process for its cluster table.
 pub(super) fn ask_table(
     then: impl FnOnce(&mut Gateway, Now, Table) -> Answered + Send + 'static,
 ) -> Answered {
@@ -76,7 +77,8 @@ pub(super) fn ask_each<T: Send + 'static>(
     ask_all(calls, REPLY_TIMEOUT_MS, |gateway, now, outcomes| then(gateway, now, round.finish(outcomes)))
 }
 
-/// Asks every member that is presumed to be at its address. The others count as silent.
+/// Asks all members. If several share an address, only the one most likely to be there is asked, and the others count
+/// as not having replied.
 pub(super) fn ask_members<T: Send + 'static>(
     status: &ClusterStatus,
     question: impl Fn() -> Question<T>,

@@ -2,14 +2,14 @@
 
 use super::ask::ask_all;
 use super::keys::{Deleted, delete_after, entry, not_deleted, respond, written};
-use super::params::{Params, Terms, Use};
+use super::params::{KeyOptions, Params, Use};
 use super::problem::{status_of, wrong};
 use super::strong::{self, Executed};
 use super::{Answered, access, upload};
 use crate::limits::BATCH_OPERATIONS_MAX;
-use crate::report::json::{json_provenance, json_version, object};
-use crate::report::transaction::ttl_ms;
 use bytes::Bytes;
+use gtstore_admin::json::{json_provenance, json_version, object};
+use gtstore_admin::transaction::ttl_ms;
 use gtstore_protocol::client::{Call, Entry, Error, Item, Outcome, Written};
 use gtstore_protocol::http::Request;
 use gtstore_protocol::text::{bytes_of_json, context_from_hex, json_bytes};
@@ -31,7 +31,7 @@ enum Kind {
 /// `POST /v1/batch`.
 pub(super) fn batch(request: &Request, mut params: Params) -> Answered {
     let body = upload::body(request)?;
-    let terms = params.terms(Use::Both)?;
+    let options = params.key_options(Use::Both)?;
     params.finish()?;
     let operations = super::body::list(body, "operations")?;
     if operations.len() > BATCH_OPERATIONS_MAX {
@@ -40,23 +40,23 @@ pub(super) fn batch(request: &Request, mut params: Params) -> Answered {
     let (mut calls, mut kinds) = (Vec::new(), Vec::new());
     for (at, operation) in operations.iter().enumerate() {
         let (kind, key, call) =
-            read(operation, &terms).map_err(|why| wrong(&format!("operation {at}: {why}")))?;
+            read(operation, &options).map_err(|why| wrong(&format!("operation {at}: {why}")))?;
         calls.push(call);
         kinds.push((kind, key));
     }
     let unseen = kinds.iter().filter(|(kind, _)| *kind == Kind::DeleteUnseen);
-    let deleted = unseen.map(|(_, key)| terms.to_write(key.clone())).collect();
-    let first = ask_all(calls, terms.timeout_ms, move |_, _, outcomes| {
+    let deleted = unseen.map(|(_, key)| options.to_write(key.clone())).collect();
+    let first = ask_all(calls, options.timeout_ms, move |_, _, outcomes| {
         let (mut rows, mut places, mut deletes) = (Vec::new(), Vec::new(), Vec::new());
         for ((kind, key), outcome) in kinds.into_iter().zip(outcomes) {
             let seen = if kind == Kind::DeleteUnseen { outcome.clone().and_then(entry).ok() } else { None };
-            if let Some(call) = seen.and_then(|seen| delete_after(&seen, terms.to_write(key.clone()))) {
+            if let Some(call) = seen.and_then(|seen| delete_after(&seen, options.to_write(key.clone()))) {
                 places.push((rows.len(), key.clone()));
                 deletes.push(call);
             }
             rows.push(row(kind, &key, outcome));
         }
-        ask_all(deletes, terms.timeout_ms, move |_, _, outcomes| {
+        ask_all(deletes, options.timeout_ms, move |_, _, outcomes| {
             for ((at, key), outcome) in places.into_iter().zip(outcomes) {
                 if let Some(slot) = rows.get_mut(at) {
                     *slot = row(Kind::Delete, &key, outcome);
@@ -68,7 +68,7 @@ pub(super) fn batch(request: &Request, mut params: Params) -> Answered {
     access::before_writing(deleted, first?)
 }
 
-fn read(operation: &Value, terms: &Terms) -> Result<(Kind, Key, Call), String> {
+fn read(operation: &Value, options: &KeyOptions) -> Result<(Kind, Key, Call), String> {
     let fields = operation.as_object().ok_or("it is no object")?;
     let op = fields.get("op").and_then(Value::as_str).unwrap_or_default();
     let own: &[&str] = match op {
@@ -91,26 +91,26 @@ fn read(operation: &Value, terms: &Terms) -> Result<(Kind, Key, Call), String> {
         None | Some(Value::Null) => None,
         Some(text) => Some(text.as_str().and_then(context_from_hex).ok_or("its context is malformed")?),
     };
-    let item = || expiry(fields).map(|ttl_ms| Item { ttl_ms, ..terms.to_write(key.clone()) });
+    let item = || expiry(fields).map(|ttl_ms| Item { ttl_ms, ..options.to_write(key.clone()) });
     let (kind, call) = match (command(op, fields)?, op) {
         (Some(_), _) if context.is_some() => return Err("it has both a context and if_version".to_owned()),
         (Some(command), _) => {
             let call = strong::call(&command, item()?).map_err(|error| error.text)?;
             (Kind::Command(command.action), call)
         }
-        (None, "get") => (Kind::Get, Call::Get { item: terms.to_read(key.clone()) }),
+        (None, "get") => (Kind::Get, Call::Get { item: options.to_read(key.clone()) }),
         (None, "put") => {
             (Kind::Put, Call::Put { item: item()?, value: bytes_of_json(fields, "value")?.into(), context })
         }
         (None, _) if context.is_some() => {
-            (Kind::Delete, Call::Delete { item: terms.to_write(key.clone()), context })
+            (Kind::Delete, Call::Delete { item: options.to_write(key.clone()), context })
         }
-        (None, _) => (Kind::DeleteUnseen, Call::Get { item: terms.to_read(key.clone()) }),
+        (None, _) => (Kind::DeleteUnseen, Call::Get { item: options.to_read(key.clone()) }),
     };
     Ok((kind, key, call))
 }
 
-/// The `ttl_ms` of a write, which may stand for an exact time.
+/// The `ttl_ms` of a write. An absolute `expires_ms` is encoded in the same number.
 fn expiry(fields: &Map<String, Value>) -> Result<Option<u64>, &'static str> {
     match (fields.get("expires_ms"), ttl_ms(fields)?) {
         (None, ttl_ms) => Ok(ttl_ms),

@@ -1,6 +1,6 @@
 //! Parses JSON request bodies.
 //!
-//! Two bytes of input such as `0,` become a [`Value`] of about a hundred, so values are counted before parsing.
+//! Two bytes of input such as `0,` become a [`Value`] of about a hundred bytes, so values are counted before parsing.
 
 use super::problem::wrong;
 use crate::limits::HTTP_JSON_VALUES_MAX;

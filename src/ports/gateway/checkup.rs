@@ -1,16 +1,16 @@
 //! `/v1/cluster/health`, `/healthz`, `/readyz`: cluster health, liveness and readiness.
 
 use super::ask::{ask_all, ask_status, ask_table};
+use super::driver::run;
 use super::keys::{json, respond};
 use super::{Answered, Gateway, Next};
 use crate::limits::READY_MANAGER_WAIT_MS;
-use crate::report::checkup::Checkup;
-use crate::report::json::object;
-use crate::report::outlook::json_outlook;
-use crate::report::readiness::{Facts, Verdict};
-use crate::report::rounds::{self, FromManager, Listing, Step};
-use crate::report::survey::{self, REPLY_TIMEOUT_MS, Survey};
-use gtstore_cluster::access::{Need, Role};
+use gtstore_admin::checkup::Checkup;
+use gtstore_admin::json::object;
+use gtstore_admin::outlook::json_outlook;
+use gtstore_admin::readiness::{Facts, Verdict};
+use gtstore_admin::rounds::{self, Listing};
+use gtstore_admin::survey::{self, Survey};
 use gtstore_protocol::client::Target;
 use gtstore_protocol::http::{Method, Request, Response};
 use gtstore_protocol::types::Now;
@@ -35,7 +35,7 @@ pub(super) fn ask_survey(
 ) -> Answered {
     let begin = move |status: ClusterStatus, table| match status.nodes.is_empty() {
         true => then(Survey { status, table, ..Survey::default() }),
-        false => take(rounds::begin(status, table, listing), Box::new(then)),
+        false => run(rounds::begin(status, table, listing), then),
     };
     ask_status(|_, _, status| {
         if !status.serving {
@@ -45,35 +45,7 @@ pub(super) fn ask_survey(
     })
 }
 
-/// Takes the steps of a survey.
-fn take(step: Step, then: Box<dyn FnOnce(Survey) -> Answered + Send>) -> Answered {
-    match step {
-        Step::Nodes(calls, next) => {
-            ask_all(calls, REPLY_TIMEOUT_MS, |_, _, outcomes| take(next(outcomes), then))
-        }
-        Step::Manager { may_be_group, next } => {
-            let (status, posture) = (survey::status(), survey::posture());
-            let mut calls = vec![status.call(Target::Manager), posture.call(Target::Manager)];
-            calls.extend(may_be_group.then(|| survey::managers().call(Target::Manager)));
-            ask_all(calls, REPLY_TIMEOUT_MS, move |_, _, outcomes| {
-                let mut outcomes = outcomes.into_iter();
-                let status = outcomes.next().map(|outcome| status.read(outcome));
-                let posture = outcomes.next().map(|outcome| posture.read(outcome));
-                let group = outcomes.next().and_then(|outcome| survey::managers().read(outcome).ok());
-                take(next(FromManager { status, posture, group }), then)
-            })
-        }
-        Step::Prepared(call, next) => Next::with_caller(|caller| {
-            if caller.is_some_and(|caller| !caller.meets(Need::Role(Role::Transactions))) {
-                return take(next(None), then);
-            }
-            Next::ask(*call, REPLY_TIMEOUT_MS, |_, _, outcome| take(next(Some(outcome)), then))
-        }),
-        Step::Done(survey) => then(*survey),
-    }
-}
-
-/// The response to a probe that comes before the node has read its log back; `None` for any other request.
+/// The response to a probe that arrives while the node is still replaying its log; `None` for any other request.
 #[must_use]
 pub fn answer_while_recovering(request: &Request) -> Option<Response> {
     let response = match (request.method, &request.target()[..]) {
@@ -127,7 +99,7 @@ pub(super) fn ask_readiness(then: impl FnOnce(Facts, Verdict) -> Answered + Send
     })
 }
 
-/// Asks the local machine for its status, table and report.
+/// Asks the node or manager in this process for its status, its cluster table and its report on itself.
 fn ask_facts(then: impl FnOnce(&mut Gateway, Now, Facts) -> Answered + Send + 'static) -> Answered {
     ask_status(|_, _, status| {
         let (table, report) = (survey::table(), survey::self_report());

@@ -6,12 +6,12 @@ use super::keys::{json, respond};
 use super::problem::{other_method, problem, wrong};
 use super::tags::Conditions;
 use super::{Answered, Gateway, Next};
-use crate::report::heat::{Heat, per_second};
-use crate::report::json::{json_hints, json_keyspace, json_shares, object};
-use crate::report::ranges::Owned;
-use crate::report::rights::json_rights;
-use crate::report::survey::{self, Replies, Roster, answered};
-use crate::report::usage::json_usage;
+use gtstore_admin::heat::{Heat, per_second};
+use gtstore_admin::json::{json_hints, json_keyspace, json_shares, object};
+use gtstore_admin::ranges::Owned;
+use gtstore_admin::rights::json_rights;
+use gtstore_admin::survey::{self, Replies, Roster, answered};
+use gtstore_admin::usage::json_usage;
 use gtstore_protocol::http::{Method, Request};
 use gtstore_protocol::ring::{Sector, Table};
 use gtstore_protocol::types::{NodeId, SectorId};
@@ -112,7 +112,8 @@ pub(super) fn hints() -> Answered {
     })
 }
 
-/// `/v1/cluster/faults`: nodes of different groups do not hear each other; those in none hear all.
+/// `/v1/cluster/faults`: shows or injects a partition. Nodes of different groups do not hear each other, and a node
+/// that is in no group hears all.
 pub(super) fn faults(request: &Request) -> Answered {
     match request.method {
         Method::Get | Method::Head => faults_in_force(),

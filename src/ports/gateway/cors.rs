@@ -17,7 +17,7 @@ pub struct Origins(Vec<String>);
 pub(super) struct Grant(usize);
 
 impl Origins {
-    /// Reads a list with commas.
+    /// Parses a comma-separated list of origins.
     ///
     /// # Errors
     /// The first item that is not `SCHEME://HOST[:PORT]`.
@@ -32,7 +32,7 @@ impl Origins {
         self.0.iter().position(|allowed| origin == *allowed).map(Grant)
     }
 
-    /// Lets the page read the response and its headers.
+    /// Adds the CORS headers that let the requesting page read the response and its headers.
     pub(super) fn share(&self, grant: Option<Grant>, response: Response) -> Response {
         let Some(origin) = grant.and_then(|grant| self.0.get(grant.0)) else { return response };
         response

@@ -1,18 +1,19 @@
 //! The gateway's own connections to other servers, for the messages that its embedded client does not carry.
 
 use super::{Gateway, Output};
+pub use gtstore_admin::exchange::Heard;
 use gtstore_protocol::types::{ClusterId, Incarnation, RequestId};
-use gtstore_protocol::wire::frame::Frame;
-use gtstore_protocol::wire::hello::{Hello, INSIDE, Role, Welcome};
+use gtstore_protocol::wire::hello::{Hello, INSIDE, Role};
 use gtstore_protocol::wire::operator::OperatorRequest;
 use gtstore_protocol::wire::relay::RelayRequest;
 
-/// What a connection is for. The two share none, since a late poll ends its connection, and must not cut off a write.
+/// What a connection is for. The two kinds never share a connection: a poll that times out closes its connection, and
+/// that must not cut off a relayed write.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Line {
     /// An operator's requests to this address.
     Operator(String),
-    /// The Redis commands that a manager has a node run.
+    /// The Redis commands that a manager relays to a node.
     Relay,
 }
 
@@ -22,16 +23,8 @@ pub enum Order {
     Dial(String, Hello),
     Ask(RequestId, OperatorRequest),
     Relay(RequestId, RelayRequest),
-    /// No [`Heard::Closed`] follows.
+    /// Close the connection. No [`Heard::Closed`] follows.
     Hangup,
-}
-
-/// An event of a connection.
-#[derive(Clone, Debug)]
-pub enum Heard {
-    Welcomed(Welcome),
-    Frame(Frame),
-    Closed(String),
 }
 
 impl Gateway {

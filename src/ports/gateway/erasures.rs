@@ -1,8 +1,8 @@
 //! `/v1/erasures`: begins an erasure, and reports its progress or its receipt.
 //!
-//! An erasure takes up to many minutes, so it runs apart from any request, on the driver of `client::erasure`. Its
-//! calls are this server's own, and the caller's rights are checked once, before it begins. Erasures live in this
-//! process's memory. One that is over keeps only its result, which names no key.
+//! An erasure can take many minutes, so it runs apart from any request, driven by `client::erasure`. Its calls are made
+//! with this server's own rights, and the caller's rights are checked once, before it begins. Erasures live in this
+//! process's memory. A finished erasure keeps only its result, which names no key.
 
 use super::ask::ask_table;
 use super::keys::json;
@@ -10,7 +10,7 @@ use super::params::Params;
 use super::problem::{failed, problem, status_of, wrong};
 use super::{Answered, Gateway, Next, Output, access, body, upload};
 use crate::limits::HTTP_ERASURES_MAX;
-use crate::report::json::{json_receipt, object};
+use gtstore_admin::json::{json_receipt, object};
 use gtstore_protocol::client::erasure::{Eraser, Step};
 use gtstore_protocol::client::{Erasure, Error, Outcome, Receipt};
 use gtstore_protocol::http::{Request, Response};
@@ -25,13 +25,13 @@ use std::collections::VecDeque;
 #[derive(Debug, Default)]
 pub(super) struct Erasures {
     jobs: VecDeque<(u128, Job)>,
-    /// The random numbers drawn so far.
+    /// How many random numbers have been drawn.
     drawn: u64,
 }
 
 #[derive(Debug)]
 enum Job {
-    /// It takes its next step at that time, or else when its calls have ended.
+    /// The erasure takes its next step at the given time, or without a time when its calls have completed.
     Running(Box<Eraser>, Option<Instant>),
     Over(Box<Result<Receipt, Error>>),
 }
@@ -64,7 +64,7 @@ impl Erasures {
         Ok(Next::Respond(job.report(200, *id)))
     }
 
-    /// When the next pause ends.
+    /// When the earliest pause of an erasure ends.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.jobs.iter().filter_map(|(_, job)| job.due()).min()
     }
@@ -80,7 +80,7 @@ impl Erasures {
         Ok(())
     }
 
-    /// A number that nobody can foresee who does not know the gateway's random id.
+    /// Draws a number that cannot be predicted without the gateway's random id.
     fn draw(&mut self, secret: ClientId) -> u128 {
         self.drawn += 1;
         let hash = digest(&SHA256, &[&secret.0.to_le_bytes()[..], &self.drawn.to_le_bytes()].concat());

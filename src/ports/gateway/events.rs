@@ -12,7 +12,7 @@ use super::{Answered, Next};
 use crate::history::changes::of_status;
 use crate::history::entry::Event;
 use crate::limits::{EVENTS_MAX, HTTP_STREAMS_MAX};
-use crate::report::json::object;
+use gtstore_admin::json::object;
 use gtstore_protocol::http::{Header, Request, Response};
 use gtstore_protocol::types::{ConnId, Instant, WallMs};
 use gtstore_protocol::wire::client::ClusterStatus;
@@ -21,12 +21,12 @@ use std::collections::{BTreeSet, VecDeque};
 
 /// Interval between status polls, in milliseconds.
 pub(super) const LOOK_MS: u64 = 1000;
-/// Polls between heartbeats to subscribers. The writes detect dead connections, and keep proxies from closing a
-/// quiet stream: their read timeouts begin at about ten seconds.
+/// Polls between heartbeats to subscribers. Heartbeats detect dead connections, and keep proxies from closing a quiet
+/// stream: the shortest read timeouts of proxies are about ten seconds.
 const LOOKS_PER_BEAT: u32 = 5;
 /// The heartbeat: a comment line, which clients ignore.
 pub(super) const BEAT: &str = ": still here\n\n";
-/// What a listener over the cap is told.
+/// The message for a subscriber that exceeds the cap on streams.
 const TOO_MANY: &str = "too many clients listen; reconnect later, or poll /v1/events?since=0";
 const STREAM: &str = "text/event-stream";
 
@@ -113,7 +113,8 @@ pub(super) fn stream(events: &str) -> Response {
     Response { streams: true, ..response }
 }
 
-/// The answer to a listener over the cap. A browser's `EventSource` never reconnects after a status other than 200.
+/// The response to a subscriber that exceeds the cap. A browser's `EventSource` gets status 200 and a closed stream,
+/// because it never reconnects after another status.
 pub(super) fn turn_away(request: &Request, why: &str) -> Response {
     match request.header(Header::Accept).is_some_and(|accepted| accepted[..] == *STREAM.as_bytes()) {
         true => Response { closes: true, ..Response::new(200, STREAM, format!(": {why}\nretry: 5000\n\n")) },

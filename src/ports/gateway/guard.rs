@@ -44,7 +44,7 @@ impl Hosts {
     }
 }
 
-/// Checks that a request is allowed. `is_page` marks the page's static files, which hold no data.
+/// Checks that a request is allowed. `is_page` marks the web console's static files, which hold no data.
 pub(super) fn check(
     request: &Request,
     hosts: &Hosts,
@@ -64,10 +64,10 @@ pub(super) fn check(
     let is_ours = |origin: &String| {
         let authority = origin.split_once("://").map(|(_, authority)| authority);
         authority.zip(host.as_ref()).is_some_and(|(authority, host)| {
-            // A proxy may drop the port from `Host`. Then the browser must vouch that the ports are equal.
-            let is_vouched = site.as_deref() == Some("same-origin");
+            // A proxy may drop the port from `Host`. Then `Sec-Fetch-Site` must confirm that the ports are equal.
+            let is_same_origin = site.as_deref() == Some("same-origin");
             authority.eq_ignore_ascii_case(host)
-                || (is_vouched && host_of(authority).eq_ignore_ascii_case(host))
+                || (is_same_origin && host_of(authority).eq_ignore_ascii_case(host))
         })
     };
     let from_elsewhere = !matches!(site.as_deref(), None | Some("same-origin" | "none"))

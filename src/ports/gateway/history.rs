@@ -9,10 +9,10 @@ use crate::history::Store;
 use crate::history::entry::{Event, Row, Source, Step, Tone, Track};
 use crate::history::figures::{COLUMNS, REQUESTS};
 use crate::history::limits::{EVENTS_KEPT, KEYSPACES_CHARTED};
-use crate::report::json::object;
-use crate::report::outlook::verdict_of;
-use crate::report::rounds::Listing;
-use gtstore_cluster::access::{Need, Role};
+use gtstore_access::{Need, Role};
+use gtstore_admin::json::object;
+use gtstore_admin::outlook::verdict_of;
+use gtstore_admin::rounds::Listing;
 use gtstore_protocol::http::Response;
 use gtstore_protocol::types::{NodeId, Now};
 use serde_json::Value;
@@ -23,7 +23,7 @@ const BY_NODE: &str = "nodes";
 const BY_KEYSPACE: &str = "keyspaces";
 
 impl Gateway {
-    /// Begins a health check, whose result the history takes.
+    /// Begins a health check, and leaves its result in `verdict` for the history to collect.
     pub(crate) fn check_health(&mut self, now: Now, out: &mut Vec<Output>) {
         let next = ask_survey(Listing::IfOverdue, |survey| {
             super::ask::ask_all(Vec::new(), 0, move |gateway, _, _| {
@@ -35,7 +35,7 @@ impl Gateway {
     }
 }
 
-/// The steps of a response, by their ends.
+/// The time steps of a response. `first` and `last` are the end times of the first and the last step, in milliseconds.
 struct Grid<'a> {
     store: &'a Store,
     step: Step,
@@ -44,7 +44,8 @@ struct Grid<'a> {
 }
 
 impl<'a> Grid<'a> {
-    /// Fine steps if they reach back far enough. It ends before a step whose row may still be on its way.
+    /// Uses fine steps if they are kept for long enough, and coarse ones otherwise. The grid ends before a step whose
+    /// row may not have arrived yet.
     fn new(store: &'a Store, source: Source, time: u64, (to, span_ms): (Option<u64>, u64)) -> Self {
         let span_ms = span_ms.saturating_sub(to.unwrap_or(0).saturating_sub(time));
         let to = to.map_or(time, |to| to.min(time));
@@ -99,7 +100,7 @@ pub(super) fn series(gateway: &Gateway, now: Now, mut params: Params) -> Answere
     Ok(Next::Respond(Response::new(200, "application/json", body)))
 }
 
-/// One keyspace, or the largest.
+/// The series of the keyspace `only`, or else of the largest keyspaces, as JSON.
 fn keyspaces(grid: &Grid<'_>, only: Option<&str>) -> String {
     let chosen = grid.store.keyspaces.iter().filter(|it| only.is_none_or(|name| name == it.1));
     let sized = chosen.filter_map(|(id, name)| {
@@ -115,7 +116,8 @@ fn keyspaces(grid: &Grid<'_>, only: Option<&str>) -> String {
     }))
 }
 
-/// A JSON object of values that are encoded already. A tree of `Value` would take several times as long.
+/// Builds a JSON object from values that are encoded already. Building a tree of `Value` would take several times as
+/// long.
 fn fields(pairs: impl IntoIterator<Item = (impl Into<Value>, String)>) -> String {
     let pairs: Vec<_> = pairs.into_iter().map(|(name, json)| format!("{}:{json}", name.into())).collect();
     format!("{{{}}}", pairs.join(","))
@@ -146,7 +148,8 @@ pub(super) fn events(gateway: &Gateway, now: Now, mut params: Params) -> Answere
     params.finish()?;
     let history = gateway.history.clone();
     Next::with_caller(move |caller| {
-        // A user's name is half of its login, so only those who change the cluster themselves see it.
+        // A user's name is half of a login, so only callers who may change the cluster themselves see who made a
+        // change.
         let roles = [Role::Admin, Role::Cluster, Role::Keyspaces];
         let sees_users = caller
             .is_none_or(|it| !it.is_anonymous() && roles.iter().any(|&role| it.meets(Need::Role(role))));

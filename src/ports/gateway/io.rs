@@ -1,9 +1,9 @@
 //! The gateway's inputs and outputs.
 
-use super::Chore;
+use super::AccessOrder;
 use super::direct::{Heard, Line, Order};
 use bytes::Bytes;
-use gtstore_cluster::access::{Caller, PasswordHash};
+use gtstore_access::{Caller, PasswordHash};
 use gtstore_protocol::client::{self, watcher};
 use gtstore_protocol::http::{Fault, Request, Response};
 use gtstore_protocol::types::{ConnId, Instant, RequestId};
@@ -25,7 +25,7 @@ pub enum Input {
         /// Upper bound, in microseconds, on how long the request waited to be read.
         waited_us: u64,
     },
-    /// The answer to the oldest [`Chore::Hash`].
+    /// The result of the oldest pending [`AccessOrder::Hash`]; `None` if hashing has failed.
     Hashed(Option<PasswordHash>),
     /// A connection closed.
     Gone { conn: ConnId },
@@ -33,17 +33,17 @@ pub enum Input {
     Told { request: RequestId, message: ClientReply },
     /// An event for the embedded client, which talks to other processes.
     Client(client::Input),
-    /// An event on the link of the watches.
+    /// An event on the connection that carries the watches to a node.
     Link(watcher::Input),
-    /// An event on one of its own connections.
+    /// An event on one of the gateway's direct connections to other servers.
     Direct(Line, Heard),
     /// The local node has answered an [`Output::Redis`].
     Redis { id: RequestId, served: Served },
-    /// A connection has taken its [`Output::Events`], and may get more from this time on.
+    /// A connection has sent its [`Output::Events`], and may get more from time `at` on.
     Drained { conn: ConnId, at: Instant },
     /// A stream's caller may no longer read its keys, for this reason.
     Forbidden { conn: ConnId, why: String },
-    /// The history wants a verdict.
+    /// The history asks for a health check.
     CheckHealth,
     /// The deadline has passed.
     Tick,
@@ -54,17 +54,17 @@ pub enum Input {
 pub enum Output {
     /// Send a response.
     Respond { conn: ConnId, response: Response },
-    /// Do something for a route about access.
-    Chore(Chore),
+    /// Have the service open or close a ticket, or hash a password.
+    AccessOrder(AccessOrder),
     /// Continue a streaming response.
     Stream { conn: ConnId, bytes: Bytes },
     /// Continue the stream of a watch, if its caller may still read these keys.
     Events { conn: ConnId, subject: Arc<Subject>, bytes: Bytes },
     /// End a streaming response with these bytes.
     EndStream { conn: ConnId, bytes: Bytes },
-    /// Use the link of the watches.
+    /// Act on the connection that carries the watches to a node.
     Link(watcher::Link),
-    /// Use one of its own connections.
+    /// Act on one of the gateway's direct connections to other servers.
     Direct(Line, Order),
     /// Let the local node run the Redis commands of this connection.
     Redis { conn: ConnId, id: RequestId, posted: Posted },

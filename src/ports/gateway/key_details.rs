@@ -1,4 +1,5 @@
-//! What the index does not tell of a key: its type, its expiry, and the size of a collection. Each key costs a read.
+//! The details of a key that a listing lacks: its type, its expiry, and the size of a collection. Each key costs a
+//! read.
 
 use super::ask::{ask_all, ask_table};
 use super::keys::{entry, other_answer, respond};
@@ -6,16 +7,16 @@ use super::params::Params;
 use super::problem::{failed, status_of, wrong};
 use super::{Answered, body, upload};
 use crate::limits::BATCH_OPERATIONS_MAX;
-use crate::report::json::object;
 use bytes::Bytes;
-use gtstore_cluster::values::batch::{Head, decode_replies};
-use gtstore_cluster::values::call::Call as RedisCall;
-use gtstore_cluster::values::reply::Reply;
+use gtstore_admin::json::object;
 use gtstore_protocol::client::{Answer, Call, Error, Item, KeyspaceInfo};
 use gtstore_protocol::http::Request;
 use gtstore_protocol::text::{bytes_of_json, json_bytes};
 use gtstore_protocol::types::Key;
 use gtstore_protocol::wire::client::{Command, Condition, KeyResult};
+use gtstore_values::batch::{Head, decode_replies};
+use gtstore_values::call::Call as RedisCall;
+use gtstore_values::reply::Reply;
 use serde_json::{Map, Value};
 
 /// The fields of one key in a response.
@@ -74,7 +75,8 @@ pub(super) fn describe(
     })
 }
 
-/// The key's leader answers, so the value does not travel.
+/// The call for the details of a strong key. It runs Redis commands at the key's leader, so the value is not
+/// transferred.
 fn strong_call(item: Item) -> Call {
     let parse = |name: &'static str| {
         RedisCall::parse(name.split(' ').map(Bytes::from).chain([item.key.clone()]).collect::<Vec<_>>()).ok()
@@ -97,7 +99,7 @@ fn of_strong(key: &[u8], answer: Answer) -> Result<Row, Error> {
     }
 }
 
-/// A key with siblings expires with the last of them.
+/// The details of an eventual key. A key with siblings expires when its last sibling does.
 fn of_eventual(answer: Answer) -> Result<Row, Error> {
     let values = entry(answer)?.values;
     let expiry_ms = values.iter().try_fold(0, |last: u64, it| Some(last.max(it.expiry?.0)));

@@ -1,11 +1,11 @@
 //! `/v1/kv`, `/v1/siblings`, `/v1/owners`, `/v1/trace`: one key.
 
 use super::ask::ask_table;
-use super::params::{Params, Terms, Use};
+use super::params::{KeyOptions, Params, Use};
 use super::problem::{failed, no_keyspace, not_found, wrong};
 use super::tags::{self, Conditions};
 use super::{Answered, Next, access};
-use crate::report::json::{json_owners, json_provenance, json_siblings, json_steps, object};
+use gtstore_admin::json::{json_owners, json_provenance, json_siblings, json_steps, object};
 use gtstore_protocol::client::{Answer, Call, Entry, Error, ErrorKind, Item, Outcome, Written};
 use gtstore_protocol::http::{Header, Request, Response};
 use gtstore_protocol::text::{context_from_hex, context_hex, json_bytes, quoted};
@@ -35,14 +35,16 @@ pub(super) enum Deleted {
 /// Deletes a key. Without a context the key is read first, so that a missing key is reported as such.
 pub(super) fn delete(
     key: Key,
-    terms: Terms,
+    options: KeyOptions,
     context: Option<Context>,
-    tell: fn(&Key, Deleted) -> Response,
+    response_for: fn(&Key, Deleted) -> Response,
 ) -> Answered {
-    let timeout_ms = terms.timeout_ms;
-    let (to_read, item) = (terms.to_read(key.clone()), terms.to_write(key.clone()));
+    let timeout_ms = options.timeout_ms;
+    let (to_read, item) = (options.to_read(key.clone()), options.to_write(key.clone()));
     let finish = move |key: Key, call| {
-        Next::ask(call, timeout_ms, move |_, _, outcome| Ok(Next::Respond(tell(&key, Deleted::of(outcome)))))
+        Next::ask(call, timeout_ms, move |_, _, outcome| {
+            Ok(Next::Respond(response_for(&key, Deleted::of(outcome))))
+        })
     };
     if context.is_some() {
         return finish(key, Call::Delete { item, context });
@@ -52,9 +54,9 @@ pub(super) fn delete(
         match outcome.and_then(entry) {
             Ok(found) => match delete_after(&found, item) {
                 Some(call) => finish(key, call),
-                None => Err(tell(&key, Deleted::Missing(found))),
+                None => Err(response_for(&key, Deleted::Missing(found))),
             },
-            Err(error) => Err(tell(&key, Deleted::Failed(not_deleted(error)))),
+            Err(error) => Err(response_for(&key, Deleted::Failed(not_deleted(error)))),
         }
     });
     access::before_writing(written, read?)
@@ -63,7 +65,7 @@ pub(super) fn delete(
 /// The delete that follows a read, if one is needed.
 pub(super) fn delete_after(found: &Entry, item: Item) -> Option<Call> {
     if found.context.version().is_some() {
-        // A strong key's context would be a condition, which fails beside another writer.
+        // For a strong key the context would act as a condition, which fails if another client writes meanwhile.
         return Some(Command::new(Condition::Exists, Action::Delete).call(item));
     }
     (!found.values.is_empty()).then(|| Call::Delete { item, context: Some(found.context.clone()) })
@@ -89,18 +91,18 @@ pub(super) fn not_deleted(error: Error) -> Error {
     Error { text: format!("nothing was deleted: {}", error.text), ..error }
 }
 
-pub(super) fn told_deleted(key: &Key, deleted: Deleted) -> Response {
+pub(super) fn deleted_response(key: &Key, deleted: Deleted) -> Response {
     match deleted {
-        Deleted::Done(written) => told_written("deleted", key, &written, None),
+        Deleted::Done(written) => written_response("deleted", key, &written, None),
         Deleted::Missing(found) => known_by(not_found(&found.by), &found.by, &found.context),
         Deleted::Failed(error) => failed(&error),
     }
 }
 
-pub(super) fn read(request: &Request, key: Key, terms: &Terms, latest: bool) -> Answered {
+pub(super) fn read(request: &Request, key: Key, options: &KeyOptions, latest: bool) -> Answered {
     let conditions = Conditions::of(request);
-    let item = terms.to_read(key.clone());
-    Next::ask(Call::Get { item }, terms.timeout_ms, move |_, _, outcome| {
+    let item = options.to_read(key.clone());
+    Next::ask(Call::Get { item }, options.timeout_ms, move |_, _, outcome| {
         let entry = outcome.and_then(entry).map_err(|error| failed(&error))?;
         let version = entry.context.version();
         let tag = tags::of_entry(&entry);
@@ -145,7 +147,7 @@ pub(super) fn known_by(mut response: Response, by: &Provenance, context: &Contex
 }
 
 /// A write's result, in the JSON form of the command line.
-pub(super) fn told_written(verb: &str, key: &Key, written: &Written, warning: Option<&str>) -> Response {
+pub(super) fn written_response(verb: &str, key: &Key, written: &Written, warning: Option<&str>) -> Response {
     let mut line = object([("result", verb.into())]);
     json_bytes(&mut line, "key", key);
     json_provenance(&mut line, &written.by, &written.context);
@@ -155,10 +157,10 @@ pub(super) fn told_written(verb: &str, key: &Key, written: &Written, warning: Op
 
 /// `GET /v1/siblings/KEY`.
 pub(super) fn siblings(key: Key, mut params: Params) -> Answered {
-    let terms = params.terms(Use::Reads)?;
+    let options = params.key_options(Use::Reads)?;
     params.finish()?;
-    let item = terms.to_read(key.clone());
-    Next::ask(Call::Get { item }, terms.timeout_ms, move |_, _, outcome| {
+    let item = options.to_read(key.clone());
+    Next::ask(Call::Get { item }, options.timeout_ms, move |_, _, outcome| {
         let entry = outcome.and_then(entry).map_err(|error| failed(&error))?;
         respond(json_siblings(&key, &in_order(entry)))
     })
@@ -178,11 +180,11 @@ pub(super) fn owners(key: Key, mut params: Params) -> Answered {
 
 /// `GET /v1/trace/KEY`: a read that says what each node did.
 pub(super) fn trace(now: Now, key: Key, mut params: Params) -> Answered {
-    let terms = params.terms(Use::Reads)?;
+    let options = params.key_options(Use::Reads)?;
     params.finish()?;
-    let item = Item { trace: true, ..terms.to_read(key.clone()) };
+    let item = Item { trace: true, ..options.to_read(key.clone()) };
     let began = now.mono;
-    Next::ask(Call::Get { item }, terms.timeout_ms, move |_, now, outcome| {
+    Next::ask(Call::Get { item }, options.timeout_ms, move |_, now, outcome| {
         let took = Duration::from_micros(now.mono.micros_since(began));
         let entry = outcome.and_then(entry).map_err(|error| failed(&error))?;
         let said = match &entry.values[..] {

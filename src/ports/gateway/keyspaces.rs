@@ -1,12 +1,12 @@
-//! `/v1/keyspaces/NAME`: shows, creates, changes, renames and deletes a keyspace.
+//! `/v1/keyspaces/NAME`: shows, creates, changes, renames and deletes a keyspace, and accepts its loss.
 
 use super::ask::{ask_table, ask_table_of};
 use super::keys::respond;
 use super::params::Params;
 use super::problem::{failed, other_method, problem, wrong};
 use super::{Answered, Next, access};
-use crate::report::json::json_keyspace;
-use gtstore_protocol::client::keyspaces::KeyspaceCall;
+use gtstore_admin::json::json_keyspace;
+use gtstore_protocol::client::keyspaces::{KeyspaceCall, Progress};
 use gtstore_protocol::client::{Error, KeyspaceInfo, Target};
 use gtstore_protocol::http::{Method, Request, Response};
 use gtstore_protocol::limits::REPLICAS_MAX;
@@ -14,16 +14,17 @@ use gtstore_protocol::ring::{
     Conflict, Durability, Edit, KeyspaceLimits, KeyspaceSettings, LimitsChoice, SettingsChoice, Table,
 };
 use gtstore_protocol::text::size;
+use gtstore_protocol::types::Epoch;
 
 /// Answers a request for the path after `/v1/keyspaces/`.
 pub(super) fn keyspace(request: &Request, path: &[u8], mut params: Params) -> Answered {
     let path = String::from_utf8_lossy(path);
     let (name, action) = path.split_once('/').map_or((&*path, None), |(name, action)| (name, Some(action)));
-    if name.is_empty() || !matches!(action, None | Some("set" | "rename")) {
+    if name.is_empty() || !matches!(action, None | Some("set" | "rename" | "accept-loss")) {
         return Err(problem(
             404,
             "no_route",
-            "a keyspace is at /v1/keyspaces/NAME, with /set and /rename below it",
+            "a keyspace is at /v1/keyspaces/NAME, with /set, /rename and /accept-loss below it",
         ));
     }
     if !request.body.is_empty() {
@@ -35,7 +36,8 @@ pub(super) fn keyspace(request: &Request, path: &[u8], mut params: Params) -> An
             params.finish()?;
             ask_table(move |_, _, table| {
                 let next_n = table.keyspace(&name).and_then(|(id, _)| table.next_n(id));
-                tell(KeyspaceInfo::named(&table, &name), next_n, table.limits_named(&name))
+                let keyspace = KeyspaceInfo::named(&table, &name).map_err(|error| failed(&error))?;
+                respond_with(keyspace, next_n, table.limits_named(&name))
             })
         }
         None if method == Method::Put => {
@@ -53,6 +55,10 @@ pub(super) fn keyspace(request: &Request, path: &[u8], mut params: Params) -> An
         Some("rename") => {
             let new = params.parsed("to")?.ok_or_else(|| wrong("the new name is missing: ?to=NAME"))?;
             change(params, move |table| KeyspaceCall::edit(table, &name, &Edit::Rename(new)))
+        }
+        Some("accept-loss") => {
+            let seen = params.parsed("epoch")?.map(Epoch);
+            change(params, move |table| KeyspaceCall::accept_loss(table, &name, seen))
         }
         Some(_) => {
             let (choice, limits) = (choice(&mut params)?, limits(&mut params)?);
@@ -96,7 +102,7 @@ fn change(
     })
 }
 
-/// Makes a call, and then its sequel.
+/// Makes the call that changes a keyspace, and then any further calls that the change needs.
 fn carry_out(call: KeyspaceCall, table: Table) -> Answered {
     let change = access::change(&call.call(), Some(&table));
     Next::with_caller(move |caller| {
@@ -104,16 +110,16 @@ fn carry_out(call: KeyspaceCall, table: Table) -> Answered {
             caller.changed_cluster(action, detail);
         }
         Next::ask(call.call(), 0, move |_, _, outcome| {
-            let done = call.clone().finish(outcome);
-            match done.as_ref().ok().and_then(|done| call.sequel(done)) {
-                Some(sequel) => carry_out(sequel, table),
-                None => tell(done, call.next_n(), call.limits()),
+            let (next_n, limits) = (call.next_n(), call.limits());
+            match call.finish(outcome).map_err(|error| failed(&error))? {
+                Progress::Next(call) => carry_out(*call, table),
+                Progress::Done(keyspace) => respond_with(keyspace, next_n, limits),
             }
         })
     })
 }
 
-fn tell(keyspace: Result<KeyspaceInfo, Error>, next_n: Option<u8>, limits: KeyspaceLimits) -> Answered {
-    let KeyspaceInfo { id, name, settings, .. } = keyspace.map_err(|error| failed(&error))?;
+fn respond_with(keyspace: KeyspaceInfo, next_n: Option<u8>, limits: KeyspaceLimits) -> Answered {
+    let KeyspaceInfo { id, name, settings, .. } = keyspace;
     respond(json_keyspace(id.0, &name, (&settings, next_n), limits))
 }

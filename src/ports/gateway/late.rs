@@ -1,22 +1,22 @@
-//! Keeps a write that was delayed on its way from replacing newer ones: `X-GTStore-Sent`, and `If-Match` in an eventual
-//! keyspace.
+//! Keeps a write that was delayed in transit from replacing newer writes: `X-GTStore-Sent`, and `If-Match` in an
+//! eventual keyspace.
 //!
 //! The key is read first, and the write is refused if the key has changed. The two steps are not atomic, so writes that
 //! are in flight together still have no order. Atomic conditions need a strong keyspace: see `strong`.
 
 use super::keys::entry;
-use super::params::Terms;
+use super::params::KeyOptions;
 use super::problem::{UNMET, failed, problem, wrong};
 use super::{Answered, Next, tags};
-use crate::limits::CLOCK_OFFSET_MS_MAX;
 use bytes::Bytes;
+use gtstore_admin::limits::CLOCK_OFFSET_MS_MAX;
 use gtstore_protocol::client::{Call, Entry, Error};
 use gtstore_protocol::http::{Header, Method, Request, Response};
 use gtstore_protocol::limits::REQUEST_TTL_MS;
 use gtstore_protocol::types::{Key, WallMs};
 use gtstore_protocol::version::Context;
 
-/// What a write says about the state of the key that it is meant for.
+/// What a write expects of its key's current state.
 pub(super) struct Expected {
     /// `X-GTStore-Sent`: the key must not have been written after this time.
     sent: Option<WallMs>,
@@ -26,8 +26,9 @@ pub(super) struct Expected {
 
 impl Expected {
     /// Reads the headers. Refuses a write that is past its timeout, since a later delete may have left no trace.
-    pub(super) fn of(request: &Request, terms: &Terms, now: WallMs) -> Result<Self, Response> {
-        let sent = request.header(Header::Sent).map(|text| time_of_sending(&text, terms, now)).transpose()?;
+    pub(super) fn of(request: &Request, options: &KeyOptions, now: WallMs) -> Result<Self, Response> {
+        let sent =
+            request.header(Header::Sent).map(|text| time_of_sending(&text, options, now)).transpose()?;
         let tags = request
             .list(Header::IfMatch)
             .filter(|list| tags::has_dots(list) && request.header(Header::IfNoneMatch).is_none());
@@ -39,27 +40,32 @@ impl Expected {
         self.tags.is_some()
     }
 
-    /// Calls `write` if the key is as expected. It gets the context of an eventual key's values, if they were read.
+    /// Calls `write` if the key is as expected. `write` gets the context of an eventual key's values, if those were
+    /// read.
     pub(super) fn then(
         self,
         key: Key,
-        terms: Terms,
-        write: impl FnOnce(Key, Terms, Option<Context>) -> Answered + Send + 'static,
+        options: KeyOptions,
+        write: impl FnOnce(Key, KeyOptions, Option<Context>) -> Answered + Send + 'static,
     ) -> Answered {
         if self.sent.is_none() && self.tags.is_none() {
-            return write(key, terms, None);
+            return write(key, options, None);
         }
-        Next::ask(Call::Get { item: terms.to_read(key.clone()) }, terms.timeout_ms, move |_, _, outcome| {
-            let found = outcome.and_then(entry).map_err(|error| {
-                failed(&Error {
-                    text: format!("the key was not read, so not changed: {}", error.text),
-                    ..error
-                })
-            })?;
-            self.check(&found)?;
-            let is_eventual_value = !found.values.is_empty() && found.context.version().is_none();
-            write(key, terms, is_eventual_value.then_some(found.context))
-        })
+        Next::ask(
+            Call::Get { item: options.to_read(key.clone()) },
+            options.timeout_ms,
+            move |_, _, outcome| {
+                let found = outcome.and_then(entry).map_err(|error| {
+                    failed(&Error {
+                        text: format!("the key was not read, so not changed: {}", error.text),
+                        ..error
+                    })
+                })?;
+                self.check(&found)?;
+                let is_eventual_value = !found.values.is_empty() && found.context.version().is_none();
+                write(key, options, is_eventual_value.then_some(found.context))
+            },
+        )
     }
 
     fn check(&self, found: &Entry) -> Result<(), Response> {
@@ -81,7 +87,7 @@ impl Expected {
     }
 }
 
-/// Refuses a time of sending on a change that would ignore it.
+/// Refuses `X-GTStore-Sent` on a change whose route would ignore the header.
 pub(super) fn check_route(request: &Request, path: &[u8]) -> Result<(), Response> {
     let is_fine = match request.method {
         Method::Get | Method::Head | Method::Options | Method::Other => true,
@@ -94,12 +100,12 @@ pub(super) fn check_route(request: &Request, path: &[u8]) -> Result<(), Response
     Err(wrong("X-GTStore-Sent works only with PUT and DELETE of /v1/kv/KEY; nothing was done"))
 }
 
-fn time_of_sending(text: &[u8], terms: &Terms, now: WallMs) -> Result<WallMs, Response> {
+fn time_of_sending(text: &[u8], options: &KeyOptions, now: WallMs) -> Result<WallMs, Response> {
     let sent_ms: Option<u64> = std::str::from_utf8(text).ok().and_then(|text| text.parse().ok());
     let sent_ms =
         sent_ms.ok_or_else(|| wrong("X-GTStore-Sent is a whole number of milliseconds since 1970"))?;
     let (age_ms, ahead_ms) = (now.0.saturating_sub(sent_ms), sent_ms.saturating_sub(now.0));
-    let timeout_ms = if terms.timeout_ms == 0 { REQUEST_TTL_MS } else { terms.timeout_ms };
+    let timeout_ms = if options.timeout_ms == 0 { REQUEST_TTL_MS } else { options.timeout_ms };
     if ahead_ms > CLOCK_OFFSET_MS_MAX {
         return Err(wrong(&format!(
             "X-GTStore-Sent is {ahead_ms} ms ahead of this server's clock; send milliseconds since 1970, and check \

@@ -9,8 +9,8 @@ use super::keys::respond;
 use super::params::Params;
 use super::problem::{no_keyspace, problem, wrong};
 use crate::limits::HTTP_VALUE_BYTES_MAX;
-use crate::report::json::object;
-use crate::report::survey::{self, Roster};
+use gtstore_admin::json::object;
+use gtstore_admin::survey::{self, Roster};
 use gtstore_protocol::client::listing::{Cursor, Merge};
 use gtstore_protocol::http::Response;
 use gtstore_protocol::ring::{KeyspaceSettings, Table};
@@ -24,12 +24,13 @@ const KEYS_DEFAULT: u32 = 100;
 const KEYS_MAX: u32 = 1000;
 /// Rounds after which a request that has found some keys returns a short page and a cursor.
 const ROUNDS_MAX: u16 = 20;
-/// Limit on rounds while no key has been found; [`IN_VAIN_MS`] limits the time. Each round scans
+/// Most rounds while no key has been found; [`IN_VAIN_MS`] limits the time in that case. Each round scans
 /// `DUMP_LOOKED_MAX` keys per node.
 const ROUNDS_IN_VAIN_MAX: u16 = 1000;
 const IN_VAIN_MS: u64 = 2000;
-/// The counts in a strong key's stamp that leave no room for the byte of a collection's kind: no receipt, or one of
-/// the shortest.
+/// Values of the counter in a strong key's timestamp that prove the key to be a string, so that its listed size is
+/// exact. The counter gives the bytes of metadata stored with the value. These two amounts (no retry receipt, or the
+/// shortest one) leave no room for the byte that gives a collection's type.
 const COUNTS_OF_STRINGS: [u64; 2] = [0, 25];
 
 /// A listing in progress.
@@ -37,7 +38,7 @@ struct Search {
     keyspace: String,
     id: KeyspaceId,
     settings: KeyspaceSettings,
-    /// As it was before the first node was asked.
+    /// The table as it was before the first node was asked.
     table: Table,
     wants_details: bool,
     prefix: Vec<u8>,
@@ -45,14 +46,14 @@ struct Search {
     roster: Roster,
     merge: Merge,
     found: Vec<(Key, Row)>,
-    /// Of the values that the details of these keys would fetch.
+    /// The total size of the values that must be read to give the details of the found keys.
     value_bytes: usize,
     /// Keys whose newest copy has no value, but which may exist.
     doubtful: Vec<Row>,
     /// The last key that was found.
     last: Cursor,
     rounds: u16,
-    /// When to return an empty page.
+    /// The time after which an empty page is returned, if no key has been found.
     deadline: Instant,
 }
 
@@ -72,7 +73,8 @@ pub(super) fn keys(now: Now, mut params: Params) -> Answered {
         ask_status(move |_, _, status| {
             let mut merge =
                 Merge::new(status.nodes.iter().map(|node| node.node), last.clone(), id.is_strong());
-            // Every page would wait for them. If they could hold all copies of a key, they are asked even so.
+            // Nodes that are down are skipped, since every page would wait for them. They are asked anyway if they
+            // could hold all copies of a key.
             let down = status.nodes.iter().filter(|node| node.health == Health::Down);
             let can_spare = down.clone().count() < usize::from(settings.n).min(status.nodes.len());
             for node in down.filter(|_| can_spare) {
@@ -124,7 +126,7 @@ impl Search {
                 || self.doubtful.len() >= KEYS_MAX as usize
             {
                 let next = self.last.take();
-                return self.tell(next);
+                return self.respond_with(next);
             }
             match row {
                 Some(row) => self.found.push((copies.newest.key.clone(), row)),
@@ -141,16 +143,16 @@ impl Search {
             found => self.rounds >= ROUNDS_MAX || found >= self.limit,
         };
         let rest = self.merge.rest();
-        if is_over || rest.is_none() { self.tell(rest) } else { self.fetch() }
+        if is_over || rest.is_none() { self.respond_with(rest) } else { self.fetch() }
     }
 
-    fn tell(mut self, next: Cursor) -> Answered {
+    fn respond_with(mut self, next: Cursor) -> Answered {
         let sectors = self.table.sectors.len().max(1) as f64;
         let scanned = next.clone().map_or(1.0, |next| f64::from(cursor::position(next).0.0) / sectors);
         let next = next.map(|(sector, key)| hex(&[&sector.0.to_be_bytes()[..], &key[..]].concat()));
-        // Keys that only these nodes hold are missing.
+        // Keys that only these silent nodes hold are missing from the page.
         let silent: Vec<Value> = self.merge.failures().map(|(node, _)| node.0.into()).collect();
-        // The other nodes have listed all that belongs on this page, so their lists end here.
+        // The other nodes have listed everything that belongs on this page, so their lists are marked as ended.
         for (node, _) in self.table.present().filter(|(node, _)| !silent.contains(&node.0.into())) {
             self.merge.add(node, Ok((Vec::new(), None)));
         }
@@ -198,7 +200,7 @@ fn row(entry: &DumpEntry, is_strong: bool) -> Option<Row> {
     Some(row)
 }
 
-/// Parses a cursor made by [`Search::tell`].
+/// Parses a cursor made by [`Search::respond_with`].
 fn read_cursor(text: &[u8]) -> Result<(SectorId, Key), Response> {
     match &from_hex(text).unwrap_or_default()[..] {
         [high, low, key @ ..] if !key.is_empty() => {

@@ -7,12 +7,12 @@ use super::keys::respond;
 use super::params::Params;
 use super::problem::{failed, json_problem, mismatch, other_method, problem, wrong};
 use super::{Answered, Next};
-use crate::report::eviction::{self, Loss, evicted_by};
-use crate::report::heat::Heat;
-use crate::report::json::object;
-use crate::report::names::Names;
-use crate::report::plan::{called_off, json_plan, weights};
-use crate::report::survey::{self, REPLY_TIMEOUT_MS};
+use gtstore_admin::eviction::{self, Loss, evicted_by};
+use gtstore_admin::heat::Heat;
+use gtstore_admin::json::object;
+use gtstore_admin::names::Names;
+use gtstore_admin::plan::{called_off, json_plan, weights};
+use gtstore_admin::survey::{self, REPLY_TIMEOUT_MS};
 use gtstore_protocol::client::{Answer, Call, Error, ErrorKind, Target};
 use gtstore_protocol::http::{Method, Request, Response};
 use gtstore_protocol::ring::{Change, Table};
@@ -26,11 +26,11 @@ use serde_json::{Map, Value};
 struct Review {
     table: Table,
     losses: Vec<Loss>,
-    /// What is left to do about the certificates of evicted nodes.
+    /// Advice on revoking the certificates of the evicted nodes.
     note: Option<String>,
 }
 
-/// `/v1/cluster/plan`: GET shows it, POST stages a change, and DELETE discards all that is staged.
+/// `/v1/cluster/plan`: GET shows the plan, POST stages a change, and DELETE discards all staged changes.
 pub(super) fn plan(request: &Request, mut params: Params) -> Answered {
     match request.method {
         Method::Get | Method::Head => params.finish().and_then(|()| show()),
@@ -82,7 +82,7 @@ fn required<T: std::str::FromStr>(params: &mut Params, name: &str) -> Result<T, 
     params.parsed(name)?.ok_or_else(|| wrong(&format!("the parameter {name} is missing")))
 }
 
-/// `None` for a balance by load, which has yet to be measured.
+/// Reads the change that the parameters describe; `None` for a balance by load, whose load has yet to be measured.
 fn change_in(params: &mut Params) -> Result<Option<Change>, Response> {
     let node = |params: &mut Params| required(params, "node").map(NodeId);
     Ok(Some(match required::<String>(params, "change")?.as_str() {
@@ -101,7 +101,8 @@ fn stage(change: Change) -> Answered {
         if let Some(stranger) = change.nodes().find(|node| !table.members.contains_key(node)) {
             return Err(problem(404, "unknown_node", &format!("there is no node {stranger}")));
         }
-        // The reply's epoch may never come to be: staging a change twice creates no new table.
+        // The plan is fetched again, because the reply's epoch may never exist: staging a change twice creates no new
+        // table.
         if_silent(&[change], table, move |_| command(ClusterCommand::Stage(change), |_| show()))
     })
 }
@@ -124,7 +125,7 @@ fn show() -> Answered {
     })
 }
 
-/// Continues unless a node that these changes evict answers.
+/// Refuses the changes if a node that they would evict still answers, and otherwise continues with `then`.
 fn if_silent(
     changes: &[Change],
     table: Table,
@@ -136,13 +137,13 @@ fn if_silent(
     })
 }
 
-/// Finds out what the table's staged changes would lose and leave behind.
+/// Finds out which keys the staged evictions would lose, and which certificates they would leave valid.
 fn review(table: Table, then: impl FnOnce(Review) -> Answered + Send + 'static) -> Answered {
     let (dead, question) = (evicted_by(&table.staged), |_| survey::self_report());
     ask_each(&eviction::survivors(&table, &dead), question, move |_, _, reports| {
-        let (losses, posture) = (eviction::losses(&table, &dead, &reports), survey::posture());
-        Next::ask(posture.call(Target::Manager), REPLY_TIMEOUT_MS, move |_, _, outcome| {
-            let certified = posture.read(outcome).ok().filter(|report| report.posture.expiry.is_some());
+        let (losses, security) = (eviction::losses(&table, &dead, &reports), survey::security());
+        Next::ask(security.call(Target::Manager), REPLY_TIMEOUT_MS, move |_, _, outcome| {
+            let certified = security.read(outcome).ok().filter(|report| report.security.expiry.is_some());
             let names = certified.map(|report| Names::new(&report.names, &ClusterStatus::default()));
             then(Review {
                 table,
@@ -154,7 +155,7 @@ fn review(table: Table, then: impl FnOnce(Review) -> Answered + Send + 'static) 
 }
 
 impl Review {
-    /// A sector counts once for each keyspace that loses it.
+    /// The number of lost sectors. A sector counts once for each keyspace that loses it.
     fn lost(&self) -> usize {
         self.losses.iter().map(|loss| loss.sectors).sum()
     }

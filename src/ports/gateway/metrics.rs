@@ -7,13 +7,13 @@ use super::checkup::{ask_checkup, ask_readiness};
 use super::troubles::Troubles;
 use super::{Answered, Gateway, Next};
 use crate::redis::session;
-use crate::report::checkup::{Checkup, State};
-use crate::report::readiness::{Facts, Verdict};
-use crate::report::rounds::Listing;
-use crate::report::service::{Keys, Side};
-use crate::report::survey;
-use gtstore_cluster::access::admin::Report;
-use gtstore_cluster::node::{BoundMetrics, DiskFigures, NodeMetrics, StrongCounts};
+use gtstore_access::admin::Report;
+use gtstore_admin::checkup::{Checkup, State};
+use gtstore_admin::readiness::{Facts, Verdict};
+use gtstore_admin::rounds::Listing;
+use gtstore_admin::service::{Keys, Side};
+use gtstore_admin::survey;
+use gtstore_node::{BoundMetrics, DiskFigures, NodeMetrics, StrongCounts};
 use gtstore_protocol::client::{Answer, Call, Target};
 use gtstore_protocol::histogram::{Histogram, end_us};
 use gtstore_protocol::http::Response;
@@ -40,7 +40,7 @@ fn collect(checkup: Checkup, facts: Facts, verdict: Verdict) -> Answered {
         own(ClientRequest::Figures { since: WallMs(u64::MAX) }),
         own(ClientRequest::Hints),
         own(ClientRequest::Transfers),
-        survey::posture().call(Target::Any),
+        survey::security().call(Target::Any),
         survey::managers().call(Target::Any),
     ];
     ask_all(calls, 0, move |gateway, _, outcomes| {
@@ -72,7 +72,7 @@ fn collect(checkup: Checkup, facts: Facts, verdict: Verdict) -> Answered {
                 Ok(Answer::Told(ClientReply::Transfers(copies))) => text.transfers(&copies),
                 Ok(Answer::Found { .. }) => {
                     survey::managers().read(outcome.clone()).iter().for_each(|it| text.managers(it));
-                    survey::posture().read(outcome).iter().for_each(|it| text.certificate(it));
+                    survey::security().read(outcome).iter().for_each(|it| text.certificate(it));
                 }
                 // The manager holds no keys, so it has no request metrics, hints or transfers.
                 Ok(_) | Err(_) => {}
@@ -87,7 +87,7 @@ fn collect(checkup: Checkup, facts: Facts, verdict: Verdict) -> Answered {
 struct Text(String);
 
 impl Text {
-    /// The name gives the type: `_total` ends that of a counter, and all others are gauges.
+    /// Writes a metric's HELP and TYPE lines. A name that ends in `_total` is a counter, and all others are gauges.
     fn head(&mut self, name: &str, help: &str) {
         self.typed_head(name, if name.ends_with("_total") { "counter" } else { "gauge" }, help);
     }
@@ -101,7 +101,7 @@ impl Text {
         let _ = writeln!(self.0, "{name} {value}");
     }
 
-    /// One line for each value of a label.
+    /// Writes a metric that has one line for each value of a label.
     fn by(
         &mut self,
         name: &str,
@@ -163,7 +163,7 @@ impl Text {
     }
 
     fn certificate(&mut self, report: &Report) {
-        let Some(expiry) = &report.posture.expiry else { return };
+        let Some(expiry) = &report.security.expiry else { return };
         let help =
             "Time until this server's certificate expires, or a CA in its chain if that expires first.";
         self.one("gtstore_certificate_left_seconds", help, expiry.left_s);
@@ -401,6 +401,8 @@ impl Text {
         self.one("gtstore_strong_checkpoints_total", help, counts.checkpoints);
         let help = "Tombstones and expired values in the checkpoints that this node proposed.";
         self.one("gtstore_strong_reaped_total", help, counts.reaped);
+        let help = "Elections at this node after which a strong shard went on although most of its copies were lost.";
+        self.one("gtstore_strong_losses_total", help, counts.losses);
         let help = "Strong shards in which this node does not vote, because it may have lost data.";
         self.one("gtstore_strong_learners", help, counts.learners);
         let help = "Transactions that this node committed or prepared as their coordinator.";
@@ -414,7 +416,7 @@ impl Text {
     }
 
     fn hints(&mut self, status: &ClusterStatus, hints: &[HintStatus]) {
-        // Every peer has its series from the start, or `increase` would miss the first outage.
+        // Every peer has a series from the start, or Prometheus' `increase` would miss the first outage.
         let peers = status.nodes.iter().map(|node| node.node).filter(|&node| node != status.observer);
         let zeros: BTreeMap<NodeId, u64> = peers.map(|node| (node, 0)).collect();
         let mut row = |name, help, value: fn(&HintStatus) -> u64| {

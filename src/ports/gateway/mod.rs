@@ -14,7 +14,7 @@
 //! | file | owns |
 //! |---|---|
 //! | `io` | inputs and outputs |
-//! | `guard`, `cors` | host and cross-site checks; the origins that may ask |
+//! | `guard`, `cors` | host and cross-site checks; the origins that may use the API |
 //! | `access` | the checks of a caller's rights |
 //! | `admin` | users, tokens, certificates, the mode and the audit; the web console's login |
 //! | `routes`, `params` | the table of paths, methods, rights and handlers; query parameters |
@@ -32,12 +32,13 @@
 //! | `compat` | the routes of two earlier systems |
 //! | `membership`, `repair`, `upgrade` | changes of the cluster |
 //! | `operator`, [`direct`] | an operator's requests to other servers; the connections for them and for `redis` |
+//! | `driver` | running the administrative procedures that the command line runs too |
 //! | `ask` | requests about the cluster |
 //! | `cluster`, `moves`, `pace`, `checkup` | reports about the cluster |
 //! | `events`, `troubles` | the event stream; counts of troubles that are over |
-//! | `history`, `polls` | stored series and events; answers that pages share |
+//! | `history`, `polls` | stored series and events; answers that the web console's polls share |
 //! | `metrics`, `targets` | metrics for Prometheus, and the addresses that it scrapes |
-//! | `ui` | the page's files |
+//! | `ui` | the web console's files |
 
 mod access;
 mod activity;
@@ -50,6 +51,7 @@ mod cluster;
 mod compat;
 mod cors;
 pub mod direct;
+mod driver;
 mod erasures;
 mod events;
 mod guard;
@@ -85,7 +87,7 @@ mod upgrade;
 mod upload;
 mod watch;
 
-pub use admin::Chore;
+pub use admin::AccessOrder;
 pub use checkup::answer_while_recovering;
 pub use compat::{Compat, Role};
 pub use cors::Origins;
@@ -95,13 +97,13 @@ pub use io::{Input, Output};
 use crate::history::{SharedStore, Verdict};
 use crate::local::{self, Sent};
 use crate::redis::session;
-use crate::report::readiness::Readiness;
-use crate::report::tally::Tally;
 use bytes::Bytes;
 use compat::two_phase::follower::Follower;
 use events::Events;
-use gtstore_cluster::access::Caller;
-use gtstore_cluster::node::{NodeMetrics, is_late};
+use gtstore_access::Caller;
+use gtstore_admin::readiness::Readiness;
+use gtstore_admin::tally::Tally;
+use gtstore_node::{NodeMetrics, is_late};
 use gtstore_protocol::client::{self, Call, CallId, Client, Outcome, Routing, Target, watcher};
 use gtstore_protocol::http::{Fault, Method, Request, Response};
 use gtstore_protocol::limits::{HTTP_BODY_BYTES_MAX, HTTP_BYTES_MAX, REQUEST_TTL_MS};
@@ -113,7 +115,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// The pseudo-connection for requests to the local machine. The shell never uses this id.
+/// The pseudo-connection for the gateway's requests to the node or manager in this process. No socket has this id.
 pub const OWN: ConnId = ConnId(0);
 
 /// The gateway's configuration.
@@ -121,17 +123,17 @@ pub const OWN: ConnId = ConnId(0);
 pub struct Options {
     /// The process: `gtstore-storage` or `gtstore-manager`.
     pub program: &'static str,
-    /// Whether the process's machine reads and writes keys.
+    /// True at a node, whose machine reads and writes keys itself; false at a manager.
     pub holds_keys: bool,
     /// `HOST:PORT` seeds for finding other processes: managers, or this process itself.
     pub seeds: Vec<String>,
     /// The names accepted in `Host`.
     pub hosts: Hosts,
-    /// The origins whose pages may ask.
+    /// The origins whose pages may use the API.
     pub origins: Origins,
     /// How to answer the clients of earlier stores.
     pub compat: Compat,
-    /// 128 random bits.
+    /// The gateway's id, which is 128 random bits.
     pub id: ClientId,
 }
 
@@ -151,15 +153,16 @@ pub struct Gateway {
     events: Events,
     polls: polls::Polls,
     pub(crate) history: SharedStore,
-    /// For the history: the result of its health check, and the reads and writes of keys so far.
+    /// The result of the health check that the history has asked for, until the history collects it.
     pub(crate) verdict: Option<Verdict>,
+    /// The reads and writes of keys so far, for the history.
     pub(crate) key_calls: u64,
     streams: watch::Streams,
     relay: redis::Relay,
     erasures: erasures::Erasures,
     follower: Follower,
     operator: operator::Rounds,
-    errands: admin::Errands,
+    access: admin::AccessState,
     http_addrs: targets::HttpAddrs,
     /// Progress of moving sectors, kept while clients poll for it.
     moves: Tally,
@@ -168,13 +171,13 @@ pub struct Gateway {
     responses: BTreeMap<u16, u64>,
     /// The local node's part of `/metrics`; `None` at the manager.
     pub(crate) node_metrics: Option<NodeMetrics>,
-    /// The part of its Redis port, if it has one.
+    /// The Redis port's part of `/metrics`, if the process has such a port.
     pub(crate) redis_metrics: Option<session::Metrics>,
-    /// The watches that the local node serves.
+    /// The number of watches that the local node serves.
     pub(crate) watches: usize,
     /// Log lines that the process has lost, for `/metrics`.
     pub(crate) log_lines_dropped: u64,
-    /// Whether the page warns that the cluster is open.
+    /// Whether the web console warns that the cluster is open.
     pub(crate) is_exposed: bool,
     /// Whether a storage node has ever been seen.
     has_nodes: bool,
@@ -186,15 +189,15 @@ pub struct Gateway {
 
 /// Where and how to send a response.
 #[derive(Clone, Debug)]
-struct Asker {
+struct Requester {
     conn: ConnId,
-    /// Whose rights its calls need; `None` without `--tls`, and for a route that needs nothing.
+    /// The caller whose rights the request's calls need; `None` without `--tls`, and for a route that needs no rights.
     caller: Option<Arc<Caller>>,
     head_only: bool,
     closes: bool,
     /// Set if the request comes from a page of an allowed origin.
     grant: Option<cors::Grant>,
-    /// GET or HEAD: the request has no effect that must be reported.
+    /// True for GET and HEAD: the request has no effect whose outcome must reach the client.
     only_reads: bool,
     /// Upper bound, in microseconds, on how long the request waited to be read.
     waited_us: u64,
@@ -202,7 +205,7 @@ struct Asker {
     value_bytes: usize,
 }
 
-impl Asker {
+impl Requester {
     /// Whether a write waited so long that a newer write, or its own retry, may have been applied since.
     fn is_late(&self, ttl_ms: u32) -> bool {
         let ttl_ms = if ttl_ms == 0 { REQUEST_TTL_MS } else { ttl_ms };
@@ -213,8 +216,8 @@ impl Asker {
 /// A request that waits for its calls.
 struct Work {
     /// The recipient of the response; `None` for the gateway's own status polls.
-    asker: Option<Asker>,
-    /// In the order of the calls.
+    requester: Option<Requester>,
+    /// The outcomes so far, in the order of the calls.
     outcomes: Vec<Option<Outcome>>,
     left: usize,
     then: Then,
@@ -222,7 +225,10 @@ struct Work {
 
 impl fmt::Debug for Work {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Work").field("asker", &self.asker).field("left", &self.left).finish_non_exhaustive()
+        f.debug_struct("Work")
+            .field("requester", &self.requester)
+            .field("left", &self.left)
+            .finish_non_exhaustive()
     }
 }
 
@@ -231,7 +237,7 @@ impl fmt::Debug for Work {
 struct Asked {
     work: u64,
     place: usize,
-    /// `None` if the embedded client has it.
+    /// Set if the node or manager in this process serves the call; `None` if the embedded client sends it elsewhere.
     sent: Option<Sent>,
 }
 
@@ -250,11 +256,11 @@ enum Next {
     /// Send this response, and then the events of this watch.
     Watch(Response, Box<(Subject, WatchFrom)>),
     /// Have a node run Redis commands.
-    Redis(Box<redis::Errand>),
-    /// Let the watches connect to these nodes.
+    Redis(Box<redis::RedisRequest>),
+    /// Give the watcher the addresses of the nodes that it may connect to.
     Located(Vec<String>),
     /// Send this text to all event subscribers.
-    Tell(String),
+    Publish(String),
     /// Put an operator's request to servers, then continue.
     Operate(Box<operator::Round>),
     /// Do nothing.
@@ -263,8 +269,8 @@ enum Next {
     Ask(Vec<Call>, u32, Then),
     /// Continue with the request's caller.
     WithCaller(WithCaller),
-    /// Run an errand for a route about access.
-    Errand(admin::Errand),
+    /// Carry out an action for a handler of users or logins, such as hashing a password.
+    Access(admin::AccessAction),
 }
 
 /// A continuation that receives the request's caller, which is `None` without `--tls`.
@@ -319,7 +325,7 @@ impl Gateway {
             erasures: erasures::Erasures::default(),
             follower: Follower::default(),
             operator: operator::Rounds::default(),
-            errands: admin::Errands::default(),
+            access: admin::AccessState::default(),
             http_addrs: targets::HttpAddrs::default(),
             moves: Tally::default(),
             readiness: Readiness::default(),
@@ -342,10 +348,10 @@ impl Gateway {
         self.calls.is_empty() && self.operator.is_idle() && self.relay.is_idle()
     }
 
-    /// The connection and the caller for which the local machine has got a request.
-    pub(crate) fn asker_of(&self, request: RequestId) -> Option<(ConnId, Option<Arc<Caller>>)> {
-        let asker = self.works.get(&self.calls.get(&request.0)?.work)?.asker.as_ref()?;
-        Some((asker.conn, asker.caller.clone()))
+    /// The HTTP connection and the caller on whose behalf the gateway has sent this request to its node or manager.
+    pub(crate) fn requester_of(&self, request: RequestId) -> Option<(ConnId, Option<Arc<Caller>>)> {
+        let requester = self.works.get(&self.calls.get(&request.0)?.work)?.requester.as_ref()?;
+        Some((requester.conn, requester.caller.clone()))
     }
 
     /// The id of the embedded client.
@@ -362,7 +368,8 @@ impl Gateway {
         out: &mut Vec<Output>,
     ) {
         let (head_only, closes, only_reads, next) = match &request {
-            // The results of a batch or a transaction must be sent, so it starts only if there is memory for them.
+            // The results of a batch or a transaction must be sent, so such a request starts only if there is memory
+            // for them.
             Ok(request)
                 if request.method == Method::Post
                     && !request.target().starts_with(b"/v1/kv/")
@@ -378,69 +385,73 @@ impl Gateway {
             Err(fault) => (false, true, true, Err(problem::unreadable(fault))),
         };
         let grant = request.as_ref().ok().and_then(|request| self.options.origins.grant(request));
-        let asker = Asker { conn, caller, head_only, closes, grant, only_reads, waited_us, value_bytes: 0 };
-        let next = if let Ok(request) = &request { self.join_poll(now, &asker, request, next) } else { next };
-        self.go_on(now, Some(asker), next, out);
+        let requester =
+            Requester { conn, caller, head_only, closes, grant, only_reads, waited_us, value_bytes: 0 };
+        let next =
+            if let Ok(request) = &request { self.join_poll(now, &requester, request, next) } else { next };
+        self.go_on(now, Some(requester), next, out);
     }
 
-    fn go_on(&mut self, now: Now, asker: Option<Asker>, next: Answered, out: &mut Vec<Output>) {
+    fn go_on(&mut self, now: Now, requester: Option<Requester>, next: Answered, out: &mut Vec<Output>) {
         let response = match next {
             Ok(Next::Ask(calls, _, then)) if calls.is_empty() => {
                 let next = then(self, now, Vec::new());
-                return self.go_on(now, asker, next, out);
+                return self.go_on(now, requester, next, out);
             }
             Ok(Next::WithCaller(then)) => {
-                let next = then(asker.as_ref().and_then(|asker| asker.caller.as_deref()));
-                return self.go_on(now, asker, next, out);
+                let next = then(requester.as_ref().and_then(|requester| requester.caller.as_deref()));
+                return self.go_on(now, requester, next, out);
             }
-            Ok(Next::Errand(errand)) => return self.run_errand(now, asker, errand, out),
-            Ok(Next::Ask(_, ttl_ms, _)) if asker.as_ref().is_some_and(|asker| asker.is_late(ttl_ms)) => {
+            Ok(Next::Access(action)) => return self.run_access_action(now, requester, action, out),
+            Ok(Next::Ask(_, ttl_ms, _))
+                if requester.as_ref().is_some_and(|requester| requester.is_late(ttl_ms)) =>
+            {
                 problem::too_late()
             }
             Ok(Next::Ask(calls, ttl_ms, then)) if !self.has_nodes && calls.iter().any(is_about_key) => {
-                return self.go_on(now, asker, if_there_are_nodes(calls, ttl_ms, then), out);
+                return self.go_on(now, requester, if_there_are_nodes(calls, ttl_ms, then), out);
             }
             Ok(Next::Ask(calls, ttl_ms, then)) => {
-                let caller = asker.as_ref().and_then(|asker| asker.caller.as_deref());
+                let caller = requester.as_ref().and_then(|requester| requester.caller.as_deref());
                 if let Some(Err(refused)) = caller.map(|caller| access::permit(caller, now.mono, &calls)) {
-                    return self.go_on(now, asker, Err(refused), out);
+                    return self.go_on(now, requester, Err(refused), out);
                 }
                 self.last_work += 1;
                 let work = self.last_work;
                 let left = calls.len();
-                self.works.insert(work, Work { asker, outcomes: vec![None; left], left, then });
+                self.works.insert(work, Work { requester, outcomes: vec![None; left], left, then });
                 for (place, call) in calls.into_iter().enumerate() {
                     self.call(now, work, place, call, ttl_ms, out);
                 }
                 return;
             }
-            Ok(Next::Operate(round)) => return self.begin_round(now, asker, *round, out),
+            Ok(Next::Operate(round)) => return self.begin_round(now, requester, *round, out),
             Ok(Next::Nothing) => return,
-            Ok(Next::Tell(text)) => {
+            Ok(Next::Publish(text)) => {
                 let bytes = Bytes::from(text);
                 let stream = |conn| Output::Stream { conn, bytes: bytes.clone() };
                 return out.extend(self.events.listeners().map(stream));
             }
             Ok(Next::Listen(response)) => {
                 // A HEAD request does not subscribe.
-                let listener = asker.iter().find(|asker| !asker.head_only);
-                listener.into_iter().for_each(|asker| self.events.listen(asker.conn));
+                let listener = requester.iter().find(|requester| !requester.head_only);
+                listener.into_iter().for_each(|requester| self.events.listen(requester.conn));
                 response
             }
             Ok(Next::Watch(response, watch)) => {
-                let Some(asker) = asker else { return };
-                let stream = (!asker.head_only).then_some(asker.conn);
-                self.respond(now, asker, response, out);
+                let Some(requester) = requester else { return };
+                let stream = (!requester.head_only).then_some(requester.conn);
+                self.respond(now, requester, response, out);
                 return stream.map_or((), |conn| self.begin_stream(now, conn, *watch, out));
             }
-            Ok(Next::Redis(errand)) => {
-                return asker.map_or((), |asker| self.begin_redis(now, asker, *errand, out));
+            Ok(Next::Redis(request)) => {
+                return requester.map_or((), |requester| self.begin_redis(now, requester, *request, out));
             }
             Ok(Next::Located(addrs)) => return self.tell_watcher(now, watcher::Input::Located(addrs), out),
             Ok(Next::Respond(response)) | Err(response) => response,
         };
-        if let Some(asker) = asker {
-            self.respond(now, asker, response, out);
+        if let Some(requester) = requester {
+            self.respond(now, requester, response, out);
         }
     }
 
@@ -449,7 +460,7 @@ impl Gateway {
         self.events.look_at = now.mono.after_ms(events::LOOK_MS);
         let next = ask::ask_status(|gateway, now, status| {
             let text = gateway.events.look(now.wall, status);
-            Ok(if text.is_empty() { Next::Nothing } else { Next::Tell(text) })
+            Ok(if text.is_empty() { Next::Nothing } else { Next::Publish(text) })
         });
         self.go_on(now, None, next, out);
     }
@@ -459,7 +470,7 @@ impl Gateway {
         self.client.set_seeds(seeds.to_vec());
     }
 
-    /// Sends a call to the local machine if that can serve it, otherwise through the embedded client.
+    /// Sends a call to the node or manager in this process if that can serve it, otherwise through the embedded client.
     fn call(&mut self, now: Now, work: u64, place: usize, call: Call, ttl_ms: u32, out: &mut Vec<Output>) {
         self.last_call += 1;
         let name = self.last_call;
@@ -490,8 +501,8 @@ impl Gateway {
     fn done(&mut self, now: Now, name: u64, outcome: Outcome, out: &mut Vec<Output>) {
         let Some(Asked { work: id, place, .. }) = self.calls.remove(&name) else { return };
         let Some(mut work) = self.works.remove(&id) else { return };
-        let outcome = match &mut work.asker {
-            Some(asker) => self.weigh(asker, outcome),
+        let outcome = match &mut work.requester {
+            Some(requester) => self.weigh(requester, outcome),
             None => outcome,
         };
         if let Some(slot) = work.outcomes.get_mut(place) {
@@ -504,7 +515,7 @@ impl Gateway {
         }
         let outcomes = work.outcomes.into_iter().flatten().collect();
         let next = (work.then)(self, now, outcomes);
-        self.go_on(now, work.asker, next, out);
+        self.go_on(now, work.requester, next, out);
     }
 
     fn tell_client(&mut self, now: Now, input: client::Input, out: &mut Vec<Output>) {
@@ -549,7 +560,7 @@ fn if_there_are_nodes(calls: Vec<Call>, ttl_ms: u32, then: Then) -> Answered {
     })
 }
 
-/// Derives the embedded client's id, which must differ from the id used for the local machine.
+/// Derives the embedded client's id. It must differ from the id that the gateway uses toward its own node or manager.
 fn client_id(id: ClientId) -> ClientId {
     ClientId(id.0.rotate_left(64))
 }
@@ -568,7 +579,7 @@ impl Machine for Gateway {
                 self.end_stream(now, conn, out);
             }
             Input::Link(input) => self.tell_watcher(now, input, out),
-            Input::Direct(direct::Line::Operator(addr), heard) => self.hear_server(now, &addr, heard, out),
+            Input::Direct(direct::Line::Operator(addr), heard) => self.hear_server(now, &addr, &heard, out),
             Input::Direct(direct::Line::Relay, heard) => self.hear_relay(now, heard, out),
             Input::Redis { id, served } => self.end_redis(now, id, served, out),
             Input::Drained { conn, at } => self.continue_stream(now, conn, at, out),
@@ -580,7 +591,7 @@ impl Machine for Gateway {
             Input::Tick => {
                 self.readiness.start(now.mono);
                 self.expire_rounds(now, out);
-                self.time_errands(now, out);
+                self.expire_access_calls(now, out);
                 if self.client.deadline().is_some_and(|due| due <= now.mono) {
                     self.tell_client(now, client::Input::Tick, out);
                 }
@@ -599,7 +610,7 @@ impl Machine for Gateway {
             .into_iter()
             .flatten()
             .chain(self.operator.deadline())
-            .chain(self.errands.deadline())
+            .chain(self.access.deadline())
             .chain(self.relay.deadline())
             .min()
     }

@@ -6,11 +6,11 @@
 use super::Answered;
 use super::ask::{ask_members, ask_status, ask_table};
 use super::keys::respond;
-use crate::report::json::json_silent;
-use crate::report::survey::{self, answered};
-use crate::report::tally::Tally;
+use gtstore_admin::json::json_silent;
+use gtstore_admin::survey::{self, answered};
+use gtstore_admin::tally::Tally;
 
-/// After a longer gap between polls, in microseconds, the earlier ones are discarded.
+/// If two polls are further apart than this many microseconds, the earlier polls are discarded.
 const LOOKS_APART_US_MAX: u64 = 30_000_000;
 
 /// `GET /v1/cluster/transfers`.

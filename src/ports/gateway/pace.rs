@@ -2,13 +2,15 @@
 
 use super::Answered;
 use super::ask::{ask_each, ask_json_status, ask_members, ask_status};
+use super::driver::run;
 use super::keys::respond;
-use super::operator::ask_servers;
 use super::params::Params;
 use super::targets::ask_status_and_addrs;
-use crate::report::json::{json_process, json_silent, object};
-use crate::report::servers;
-use crate::report::survey::{self, REPLY_TIMEOUT_MS, Replies, Roster, answered};
+use gtstore_admin::exchange::Broadcast;
+use gtstore_admin::json::{json_process, json_silent, object};
+use gtstore_admin::procedure::broadcast;
+use gtstore_admin::survey::{self, REPLY_TIMEOUT_MS, Replies, Roster, answered};
+use gtstore_admin::{directory, servers};
 use gtstore_protocol::limits::FIGURE_STEP_MS;
 use gtstore_protocol::types::{NodeId, Now, WallMs};
 use gtstore_protocol::wire::client::{ClusterStatus, Figures, Work};
@@ -47,9 +49,9 @@ fn sum(replies: &Replies<Box<Figures>>, since: WallMs, over: WallMs) -> Map<Stri
         ("until_ms", over.0.max(since.0).into()),
         ("step_ms", FIGURE_STEP_MS.into()),
         ("points", steps.into_iter().map(|(end, (work, nodes))| point(end, &work, nodes)).collect()),
-        // Idle nodes appear in no point.
+        // The nodes are listed separately, because an idle node appears in no point.
         ("nodes", answered(replies).map(|(node, _)| node.0).collect()),
-        // The points lack the work of a node's earlier incarnations.
+        // The start times show which points lack a node's work from before its restart.
         ("started_ms", answered(replies).map(|(node, told)| (node.to_string(), told.started.0)).collect()),
         ("silent", json_silent(replies)),
     ])
@@ -125,20 +127,20 @@ fn ask_processes(roster: &Roster, status: ClusterStatus, mut rows: Value) -> Ans
 /// `GET /v1/cluster/links`: the round trips that each node has measured. Silent and older nodes are left out.
 pub(super) fn links() -> Answered {
     ask_status(|_, _, status| {
-        let nodes: Vec<_> = servers::nodes(&status).collect();
-        ask_servers(
-            status.cluster_id,
-            nodes.clone(),
-            OperatorRequest::RoundTrips,
-            REPLY_TIMEOUT_MS,
-            move |replies| {
-                let rows = nodes.iter().zip(replies).filter_map(|(at, reply)| {
-                    let Ok(OperatorReply::RoundTrips(peers)) = reply else { return None };
-                    let trips = peers.into_iter().map(|(peer, us)| (peer.to_string(), us)).collect();
-                    Some(object([("id", servers::node_of(at.server)?.0.into()), ("round_trips_us", trips)]))
-                });
-                respond(object([("nodes", rows.collect())]))
-            },
-        )
+        let nodes: Vec<_> = directory::nodes(&status).into_iter().map(|node| node.at).collect();
+        let asked = Broadcast {
+            cluster: status.cluster_id,
+            servers: nodes.clone(),
+            request: OperatorRequest::RoundTrips,
+            timeout_ms: REPLY_TIMEOUT_MS,
+        };
+        run(broadcast(asked), move |replies| {
+            let rows = nodes.iter().zip(replies).filter_map(|(at, reply)| {
+                let Ok(OperatorReply::RoundTrips(peers)) = reply else { return None };
+                let trips = peers.into_iter().map(|(peer, us)| (peer.to_string(), us)).collect();
+                Some(object([("id", servers::node_of(at.server)?.0.into()), ("round_trips_us", trips)]))
+            });
+            respond(object([("nodes", rows.collect())]))
+        })
     })
 }

@@ -9,7 +9,7 @@ use gtstore_protocol::text::quoted;
 use gtstore_protocol::types::Key;
 use std::str::FromStr;
 
-/// More parameters than any route takes. Bounds the quadratic check for duplicates.
+/// Most parameters in a query, which is more than any route takes. It bounds the quadratic check for duplicates.
 const PARAMS_MAX: usize = 16;
 
 /// Names and values, decoded.
@@ -31,7 +31,7 @@ pub(super) enum Use {
 
 /// The options of a read or write.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Terms {
+pub(super) struct KeyOptions {
     keyspace: String,
     r: u8,
     w: u8,
@@ -74,7 +74,7 @@ impl Params {
         parsed.map(Some).ok_or_else(|| wrong(&format!("{name} cannot be {}", quoted(&value))))
     }
 
-    /// A number between bounds.
+    /// Takes a number, and checks that it is from `least` to `most`.
     pub(super) fn number(&mut self, name: &str, least: u32, most: u32) -> Result<Option<u32>, Response> {
         let number: Option<u32> = self.parsed(name)?;
         if number.is_some_and(|number| !(least..=most).contains(&number)) {
@@ -84,9 +84,9 @@ impl Params {
     }
 
     /// Takes the parameters common to all requests for keys.
-    pub(super) fn terms(&mut self, of: Use) -> Result<Terms, Response> {
+    pub(super) fn key_options(&mut self, of: Use) -> Result<KeyOptions, Response> {
         if self.pairs.is_empty() {
-            return Ok(Terms::default());
+            return Ok(KeyOptions::default());
         }
         let most = u32::try_from(gtstore_protocol::limits::REPLICAS_MAX).unwrap_or(u32::MAX);
         let mut quorum = |name: &str, other: Use| -> Result<u8, Response> {
@@ -95,7 +95,7 @@ impl Params {
             Ok(number.and_then(|number| u8::try_from(number).ok()).unwrap_or(0))
         };
         let (r, w) = (quorum("r", Use::Writes)?, quorum("w", Use::Reads)?);
-        Ok(Terms {
+        Ok(KeyOptions {
             keyspace: self.parsed("keyspace")?.unwrap_or_default(),
             r,
             w,
@@ -123,8 +123,8 @@ impl Params {
     }
 }
 
-impl Terms {
-    /// The defaults of a keyspace.
+impl KeyOptions {
+    /// The default options for the keys of a keyspace.
     pub(super) fn of(keyspace: &str) -> Self {
         Self { keyspace: keyspace.to_owned(), ..Self::default() }
     }

@@ -1,15 +1,17 @@
 //! Shares one recent answer among the web console's polls of a route that asks every node.
 //!
-//! Only requests with the page's header take part, after their right was checked: programs get fresh answers.
+//! Only requests with the web console's header take part, and only after their rights were checked. Other programs
+//! always get fresh answers.
 
-use super::{Answered, Asker, Gateway, Next, Output};
-use crate::limits::{POLL_SHARED_MS, POLL_SHARED_MS_PER_NODE};
-use gtstore_cluster::access::{Need, Role};
+use super::{Answered, Gateway, Next, Output, Requester};
+use crate::limits::{POLL_SHARED_MS_MAX, POLL_SHARED_MS_MIN, POLL_SHARED_MS_PER_NODE};
+use gtstore_access::{Need, Role};
 use gtstore_protocol::http::{Header, Method, Request, Response};
 use gtstore_protocol::types::{ConnId, Instant, Now};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Their answers may depend on a caller's [`ROLES`], and on nothing else of it.
+/// The routes whose answers are shared. An answer may depend on which of [`ROLES`] the caller has, and on nothing else
+/// about the caller.
 const ROUTES: [&str; 6] = [
     "/v1/cluster/health",
     "/v1/cluster/nodes",
@@ -20,18 +22,20 @@ const ROUTES: [&str; 6] = [
 ];
 const ROLES: [Role; 3] = [Role::Transactions, Role::Cluster, Role::Admin];
 
-/// Pages post to these all the time, mostly to read. None of them changes the cluster without an event.
+/// The web console posts to these routes all the time, mostly to read, so they do not invalidate shared answers. None
+/// of them changes the cluster without an event in the history.
 const ROUTINE_POSTS: [&str; 3] = ["/v1/redis", "/v1/keys/details", "/v1/activity/follow"];
 
 type Subject = (&'static str, [bool; ROLES.len()]);
 
 #[derive(Debug, Default)]
 pub(super) struct Polls {
-    /// Each with the time until which it is shared.
+    /// The shared answers, each with the time until which it is shared.
     answers: BTreeMap<Subject, (Instant, Response)>,
-    /// By the connection whose request is carried out.
+    /// The polls in progress, by the connection whose request is actually carried out.
     flights: BTreeMap<ConnId, Flight>,
-    /// The connections on which a page changes something. Only answers after its end are sure to show that.
+    /// The connections on which the web console is making a change. When a change ends, all earlier answers are
+    /// invalidated.
     changes: BTreeSet<ConnId>,
     /// The history's revision at the last poll.
     revision: u64,
@@ -39,9 +43,9 @@ pub(super) struct Polls {
 
 #[derive(Debug)]
 struct Flight {
-    /// `None` once its answer may be out of date.
+    /// The route and roles that the poll answers for; `None` once its answer may be out of date.
     subject: Option<Subject>,
-    waiting: Vec<Asker>,
+    waiting: Vec<Requester>,
 }
 
 impl Polls {
@@ -52,11 +56,11 @@ impl Polls {
 }
 
 impl Gateway {
-    /// Replaces a poll's first step if another poll has its answer, or is getting it.
+    /// Replaces a poll's first step if another poll already has the answer, or is fetching it.
     pub(super) fn join_poll(
         &mut self,
         now: Now,
-        asker: &Asker,
+        requester: &Requester,
         request: &Request,
         next: Answered,
     ) -> Answered {
@@ -67,10 +71,10 @@ impl Gateway {
         if std::mem::replace(&mut polls.revision, revision) != revision {
             polls.outdate();
         }
-        if !asker.only_reads
+        if !requester.only_reads
             && !ROUTINE_POSTS.iter().any(|path| request.target().starts_with(path.as_bytes()))
         {
-            polls.changes.insert(asker.conn);
+            polls.changes.insert(requester.conn);
         }
         let route = ROUTES.into_iter().find(|&route| request.target() == route);
         let is_plain = request.method == Method::Get
@@ -78,15 +82,15 @@ impl Gateway {
             && request.header(Header::IfMatch).is_none();
         let Some(route) = route.filter(|_| is_plain) else { return next };
         let subject =
-            (route, ROLES.map(|role| asker.caller.as_ref().is_none_or(|it| it.meets(Need::Role(role)))));
+            (route, ROLES.map(|role| requester.caller.as_ref().is_none_or(|it| it.meets(Need::Role(role)))));
         if let Some((_, response)) = polls.answers.get(&subject).filter(|it| now.mono < it.0) {
             return Ok(Next::Respond(response.clone()));
         }
         if let Some(flight) = polls.flights.values_mut().find(|it| it.subject == Some(subject)) {
-            flight.waiting.push(asker.clone());
+            flight.waiting.push(requester.clone());
             return Ok(Next::Nothing);
         }
-        polls.flights.insert(asker.conn, Flight { subject: Some(subject), waiting: Vec::new() });
+        polls.flights.insert(requester.conn, Flight { subject: Some(subject), waiting: Vec::new() });
         next
     }
 
@@ -97,11 +101,11 @@ impl Gateway {
         }
         let Some(Flight { subject, waiting }) = self.polls.flights.remove(&conn) else { return };
         if let Some(subject) = subject.filter(|_| response.status == 200) {
-            let shared_ms = POLL_SHARED_MS.0 + POLL_SHARED_MS_PER_NODE * self.history.lock().members;
+            let shared_ms = POLL_SHARED_MS_MIN + POLL_SHARED_MS_PER_NODE * self.history.lock().members;
             self.polls
                 .answers
-                .insert(subject, (now.mono.after_ms(shared_ms.min(POLL_SHARED_MS.1)), response.clone()));
+                .insert(subject, (now.mono.after_ms(shared_ms.min(POLL_SHARED_MS_MAX)), response.clone()));
         }
-        waiting.into_iter().for_each(|asker| self.respond(now, asker, response.clone(), out));
+        waiting.into_iter().for_each(|requester| self.respond(now, requester, response.clone(), out));
     }
 }

@@ -1,6 +1,6 @@
 //! Error responses: `application/problem+json` (RFC 9457) with a machine-readable code.
 
-use crate::report::json::object;
+use gtstore_admin::json::object;
 use gtstore_protocol::client::{Error, ErrorKind};
 use gtstore_protocol::http::{Fault, Response};
 use gtstore_protocol::wire::client::{Provenance, Rejection};
@@ -9,7 +9,7 @@ use serde_json::Value;
 /// The message for a read whose values do not fit in memory.
 pub(super) const NO_ROOM: &str = "the memory for replies is full; nothing was done: ask again in a moment";
 
-/// The code of a 412.
+/// The error code of status 412, for a condition that does not hold.
 pub(super) const UNMET: &str = "condition_failed";
 
 const UNKNOWN_KEYSPACE: &str = "unknown_keyspace";
@@ -30,9 +30,10 @@ pub(super) fn json_problem(status: u16, code: &str, detail: &str, more: Vec<(&st
     ]);
     fields.extend(more.into_iter().map(|(name, value)| (name.to_owned(), value)));
     let response = Response::new(status, "application/problem+json", format!("{}\n", Value::from(fields)));
-    // For HEAD, which has no body, and for proxies' logs. A proxy's own 404 lacks it.
+    // The header repeats the code for HEAD, which has no body, and for proxies' logs. A proxy's own 404 lacks it.
     let mut response = response.with("X-GTStore-Code", code);
-    // It shares its status with a missing key. Clients show the reason phrase in their errors.
+    // An unknown keyspace has the same status as a missing key. The reason phrase tells them apart, and clients show it
+    // in their errors.
     response.reason = (code == UNKNOWN_KEYSPACE).then_some("Unknown Keyspace");
     // These errors are transient.
     if matches!(status, 429 | 503) { response.with("Retry-After", "1") } else { response }
@@ -75,7 +76,7 @@ pub(super) fn too_late() -> Response {
     problem(503, "stood_still", text)
 }
 
-/// The cluster has no storage nodes yet.
+/// The error for a request about keys while the cluster has no storage nodes.
 pub(super) fn no_nodes() -> Error {
     let text = "the cluster has no storage nodes yet; nothing was done: start some with gtstore-storage";
     let reason = Some(Rejection::NotServing { members: 0, needed: 1 }.into());
@@ -131,6 +132,8 @@ fn status_of_reason(reason: Rejection) -> (u16, &'static str) {
     match reason {
         Rejection::Changed => (412, UNMET),
         Rejection::Contended => (503, "contended"),
+        Rejection::Sealed => (503, "sealed"),
+        Rejection::MajorityLost => (503, "majority_lost"),
         Rejection::Held => (409, "held"),
         Rejection::TransactionTooLarge => (413, "transaction_too_large"),
         Rejection::ReservedKey => (400, "reserved_key"),

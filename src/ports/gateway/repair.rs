@@ -4,8 +4,8 @@ use super::Answered;
 use super::ask::{ask_members, ask_status};
 use super::keys::respond;
 use super::problem::{other_method, problem};
-use crate::report::repair::json_repair;
-use crate::report::survey::{self, all_silent};
+use gtstore_admin::repair::json_repair;
+use gtstore_admin::survey::{self, all_silent};
 use gtstore_protocol::http::{Method, Request};
 
 pub(super) fn repair(request: &Request) -> Answered {

@@ -4,7 +4,7 @@
 //! leave unread. So are the results of a transaction, which starts only while there is memory.
 
 use super::problem::{NO_ROOM, no_room};
-use super::{Asker, Gateway, Output};
+use super::{Gateway, Output, Requester};
 use crate::limits::HTTP_VALUE_BYTES_MAX;
 use bytes::Bytes;
 use gtstore_protocol::client::{Answer, Error, ErrorKind, Outcome};
@@ -22,20 +22,26 @@ impl Gateway {
 
     /// Sends a response. A read-only one that does not fit becomes 429. A write's result is always sent, since it
     /// is small apart from values that were already admitted.
-    pub(super) fn respond(&mut self, now: Now, asker: Asker, response: Response, out: &mut Vec<Output>) {
-        self.end_poll(now, asker.conn, &response, out);
-        self.value_bytes -= asker.value_bytes;
-        let has_room = asker.head_only || self.has_room(0, response.body.len());
-        let response = if asker.only_reads && !has_room { no_room() } else { response };
-        asker.caller.iter().for_each(|caller| caller.charge(now.mono, 0, response.body.len()));
+    pub(super) fn respond(
+        &mut self,
+        now: Now,
+        requester: Requester,
+        response: Response,
+        out: &mut Vec<Output>,
+    ) {
+        self.end_poll(now, requester.conn, &response, out);
+        self.value_bytes -= requester.value_bytes;
+        let has_room = requester.head_only || self.has_room(0, response.body.len());
+        let response = if requester.only_reads && !has_room { no_room() } else { response };
+        requester.caller.iter().for_each(|caller| caller.charge(now.mono, 0, response.body.len()));
         *self.responses.entry(response.status).or_default() += 1;
-        let mut response = self.options.origins.share(asker.grant, response).with("Date", self.date(now));
-        response.head_only |= asker.head_only;
-        response.closes |= asker.closes;
+        let mut response = self.options.origins.share(requester.grant, response).with("Date", self.date(now));
+        response.head_only |= requester.head_only;
+        response.closes |= requester.closes;
         if !response.head_only {
             self.free_bytes = self.free_bytes.saturating_sub(response.body.len());
         }
-        out.push(Output::Respond { conn: asker.conn, response });
+        out.push(Output::Respond { conn: requester.conn, response });
     }
 
     /// Whether a response of `held` bytes may grow by `more`. Small responses always fit.
@@ -43,27 +49,31 @@ impl Gateway {
         held + more <= HTTP_HEAD_BYTES_MAX || self.value_bytes + more <= self.free_bytes
     }
 
-    /// Admits a read's values if they fit both the cap per response and the shared cap.
-    pub(super) fn weigh(&mut self, asker: &mut Asker, outcome: Outcome) -> Outcome {
+    /// Reserves response memory for a read's values. Returns an error instead of the outcome if they exceed the cap per
+    /// response or the cap for all responses.
+    pub(super) fn weigh(&mut self, requester: &mut Requester, outcome: Outcome) -> Outcome {
         let Ok(Answer::Found { values, context, .. }) = &outcome else { return outcome };
         let KeyResult::Found(values) = KeyResult::of_values(values) else { return outcome };
-        if asker.value_bytes > HTTP_VALUE_BYTES_MAX {
+        if requester.value_bytes > HTTP_VALUE_BYTES_MAX {
             let what = "the values before this one fill the answer: ask for it again, with fewer others";
             return Err(Error::new(ErrorKind::Failed, what));
         }
-        // A batch cannot be turned into 429 later by `respond`, so reserve the full JSON size now. That takes a scan,
-        // which a value that is too long as it is does not need.
-        let size = |value: &Bytes| match asker.only_reads || !self.has_room(asker.value_bytes, value.len()) {
+        // `respond` cannot turn a batch into 429 later, so the full JSON size is reserved now. Finding that size takes
+        // a scan of the value, which is skipped if the value does not even fit as it is.
+        let size = |value: &Bytes| match requester.only_reads
+            || !self.has_room(requester.value_bytes, value.len())
+        {
             true => value.len(),
             false => json_bytes_len_max(value),
         };
         let values: usize = values.iter().map(|version| size(&version.value)).sum();
-        // Add the context in hex, which is negligible for up to 16 writers.
+        // Add the size of the causal context in hex. Its first 16 version vector entries are negligible, and not
+        // counted.
         let bytes = values + context.vector.entries().len().saturating_sub(16) * 32;
-        if !self.has_room(asker.value_bytes, bytes) {
+        if !self.has_room(requester.value_bytes, bytes) {
             return Err(Error { reason: Some(Reason::Overloaded), ..Error::new(ErrorKind::Failed, NO_ROOM) });
         }
-        asker.value_bytes += bytes;
+        requester.value_bytes += bytes;
         self.value_bytes += bytes;
         outcome
     }

@@ -15,7 +15,7 @@ use super::{
 use Handler::{Bare, OfKey, Plain, Raw};
 use Methods::{Own, Post, Probe, Read};
 use bytes::Bytes;
-use gtstore_cluster::access::{Caller, Need, Role};
+use gtstore_access::{Caller, Need, Role};
 use gtstore_protocol::http::{Method, Request, Response, decoded};
 use gtstore_protocol::types::{Key, Now};
 use std::sync::Arc;
@@ -30,7 +30,8 @@ const KEYSPACES: Need<'_> = Need::Role(Role::Keyspaces);
 const TRANSACTIONS: Need<'_> = Need::Role(Role::Transactions);
 const FAULTS: Need<'_> = Need::Role(Role::Faults);
 
-/// Searched in this order. The rights to keys are not here: `access` checks them for each call of a handler.
+/// The routes, which are searched in this order. The rights to keys are not here: `access` checks them for each call of
+/// a handler.
 const ROUTES: &[Route] = &[
     route("/v1/kv/*", LOGIN, OfKey(Own, |it| kv::kv(it.request, it.rest, it.params, it.now.wall))),
     route("/healthz", Need::Nothing, Bare(Probe, |_| checkup::alive())),
@@ -125,23 +126,23 @@ const ROUTES: &[Route] = &[
 ];
 
 struct Route {
-    /// A final `*` stands for any rest.
+    /// The path. A final `*` matches any remainder.
     path: &'static str,
-    /// What GET and HEAD need.
+    /// The right that GET and HEAD need.
     read_need: Need<'static>,
-    /// What all other methods need.
+    /// The right that all other methods need.
     need: Need<'static>,
     handler: Handler,
 }
 
 #[derive(Clone, Copy)]
 enum Handler {
-    /// It takes no parameters, so any is refused.
+    /// A handler that takes no query parameters, so any parameter is refused.
     Bare(Methods, fn(Routed<'_>) -> Answered),
     Plain(Methods, fn(Routed<'_>) -> Answered),
-    /// The rest of the path is a key.
+    /// A handler for which the rest of the path is a key.
     OfKey(Methods, fn(Routed<'_>) -> Answered),
-    /// It refuses a wrong method or query itself, because its errors have another format.
+    /// A handler that refuses a wrong method or query itself, because its errors have another format.
     Raw(fn(&mut Gateway, &Request, Result<Params, Response>) -> Answered),
 }
 
@@ -150,11 +151,11 @@ enum Handler {
 enum Methods {
     /// GET and HEAD.
     Read,
-    /// Those and OPTIONS, which HAProxy's health checks use unless told otherwise.
+    /// GET, HEAD and OPTIONS. HAProxy's health checks use OPTIONS by default.
     Probe,
     /// POST. The text is the error for other methods.
     Post(&'static str),
-    /// All: the handler tells them apart.
+    /// All methods. The handler tells them apart.
     Own,
 }
 
@@ -163,7 +164,7 @@ struct Routed<'a> {
     gateway: &'a Gateway,
     now: Now,
     request: &'a Request,
-    /// What the route's `*` stands for. A key is decoded.
+    /// The part of the path that matches the route's `*`. If it is a key, it is percent-decoded.
     rest: Bytes,
     params: Params,
 }
@@ -173,12 +174,12 @@ const fn route(path: &'static str, need: Need<'static>, handler: Handler) -> Rou
 }
 
 impl Route {
-    /// Lets GET and HEAD need less.
+    /// Sets a lesser right for GET and HEAD.
     const fn read_with(self, read_need: Need<'static>) -> Self {
         Self { read_need, ..self }
     }
 
-    /// The rest of `path`, if this is its route.
+    /// The part of `path` that matches `*`, or an empty part for an exact route; `None` if the route does not match.
     fn rest_of<'a>(&self, path: &'a [u8]) -> Option<&'a [u8]> {
         let rest = path.strip_prefix(self.path.trim_end_matches('*').as_bytes())?;
         (rest.is_empty() || self.path.ends_with('*')).then_some(rest)
@@ -198,7 +199,7 @@ impl Methods {
     }
 }
 
-/// Begins to answer a request. It clears `caller` if the route needs nothing.
+/// Begins to answer a request. `caller` is cleared if the route needs no rights.
 pub(super) fn begin(
     gateway: &mut Gateway,
     now: Now,
@@ -221,7 +222,7 @@ pub(super) fn begin(
         Read.check(request)?;
         return ui::file(request, path.strip_prefix(b"/ui/").unwrap_or(b"index.html"));
     }
-    // HAProxy's health check asks for `/` unless told otherwise.
+    // HAProxy's health check asks for `/` by default.
     let path = if path == "/" && request.method == Method::Options { "/healthz".into() } else { path };
     let found = ROUTES.iter().find_map(|route| Some((route, route.rest_of(&path)?)));
     let right = found.map(|(route, _)| (route.path, if is_read { route.read_need } else { route.need }));

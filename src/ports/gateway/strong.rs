@@ -3,10 +3,10 @@
 //! The gateway does not look up a keyspace's kind. It sends the command, and an eventual keyspace refuses it.
 
 use super::keys::{json, known_by, other_answer, ttl_ms};
-use super::params::{Params, Terms};
+use super::params::{KeyOptions, Params};
 use super::problem::{failed, json_problem, other_method, wrong};
 use super::{Answered, Next, upload};
-use crate::report::json::{json_effect, object, refusal};
+use gtstore_admin::json::{json_effect, object, refusal};
 use gtstore_protocol::client::{Answer, Call, Error, Intent, Item};
 use gtstore_protocol::http::{Header, Request, Response};
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
@@ -48,7 +48,7 @@ fn version_in(tag: &[u8]) -> Option<u64> {
 }
 
 /// `POST /v1/kv/KEY?op=`.
-pub(super) fn post(request: &Request, key: Key, terms: &Terms, mut params: Params) -> Answered {
+pub(super) fn post(request: &Request, key: Key, options: &KeyOptions, mut params: Params) -> Answered {
     if request.header(Header::Context).is_some() {
         return Err(wrong("an op takes no X-GTStore-Context: send the ETag as If-Match"));
     }
@@ -84,19 +84,19 @@ pub(super) fn post(request: &Request, key: Key, terms: &Terms, mut params: Param
     if has_value {
         upload::require_length(request)?;
     }
-    let mut item = terms.to_write(key);
+    let mut item = options.to_write(key);
     if has_value || matches!(action, Action::Add(_)) {
         item.ttl_ms = ttl_ms(&mut params)?;
     }
     params.finish()?;
-    execute(Command::new(condition.unwrap_or(Condition::Always), action), item, terms)
+    execute(Command::new(condition.unwrap_or(Condition::Always), action), item, options)
 }
 
 /// Sends a command, and responds with its effect.
-pub(super) fn execute(command: Command, item: Item, terms: &Terms) -> Answered {
+pub(super) fn execute(command: Command, item: Item, options: &KeyOptions) -> Answered {
     let key = item.key.clone();
     let call = call(&command, item).map_err(|error| failed(&error))?;
-    Next::ask(call, terms.timeout_ms, move |_, _, outcome| {
+    Next::ask(call, options.timeout_ms, move |_, _, outcome| {
         let done = outcome.and_then(Executed::of).map_err(|error| failed(&error))?;
         let response = match refusal(done.effect.status) {
             None => json(200, done.applied(&key, &command.action)),

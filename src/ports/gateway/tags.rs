@@ -16,7 +16,7 @@ impl Conditions {
         Self { if_match: request.list(Header::IfMatch), if_none_match: request.list(Header::IfNoneMatch) }
     }
 
-    /// The 412 or 304 that takes the place of the content with this tag, if any.
+    /// The 412 or 304 to send instead of the content that has this tag, if the conditions call for one.
     pub(super) fn instead(&self, tag: &str) -> Option<Response> {
         if self.if_match.as_ref().is_some_and(|list| !matches_strongly(list, tag)) {
             return Some(problem(412, UNMET, "the ETag is not one of those in If-Match"));
@@ -27,7 +27,7 @@ impl Conditions {
         is_known.then(|| Response { status: 304, ..Response::default() })
     }
 
-    /// Tags content by its checksum, and returns it or what takes its place.
+    /// Tags content with its checksum, and returns the content or the 412 or 304 that replaces it.
     pub(super) fn apply(&self, content: Response) -> Response {
         let tag = format!("\"{:08x}\"", crc32c::crc32c(&content.body));
         self.instead(&tag).unwrap_or(content).with("ETag", &tag)

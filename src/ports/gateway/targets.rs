@@ -7,9 +7,9 @@ use super::ask::{ask_all, ask_each, ask_status};
 use super::keys::respond;
 use super::problem::problem;
 use super::{Answered, Gateway, Next};
-use crate::report::json::object;
-use crate::report::survey::{self, REPLY_TIMEOUT_MS, Roster, http_at};
 use core::net::SocketAddr;
+use gtstore_admin::json::object;
+use gtstore_admin::survey::{self, REPLY_TIMEOUT_MS, Roster, http_at};
 use gtstore_protocol::client::Target;
 use gtstore_protocol::http::{Header, Request};
 use gtstore_protocol::types::{ClusterId, Incarnation, NodeId, Now};
@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub(super) struct HttpAddrs {
     nodes: BTreeMap<NodeId, (Incarnation, Option<SocketAddr>)>,
-    /// That of a sole manager, and those of a group by their native addresses.
+    /// The HTTP address of a sole manager. `managers` has those of a group, by the managers' native addresses.
     manager: Option<SocketAddr>,
     managers: BTreeMap<String, Option<SocketAddr>>,
 }
@@ -57,7 +57,8 @@ pub(super) fn ask_status_and_addrs(
 
 /// `GET /v1/cluster/targets`: one group per process, in the format of Prometheus' `http_sd_config`.
 pub(super) fn targets(gateway: &Gateway, request: &Request) -> Answered {
-    // The manager advertises no address. A node knows one, and at the manager itself the client has just used one.
+    // A sole manager advertises no address. A node knows the one that it dials, and at the manager itself the request's
+    // `Host` is one that works.
     let host = request.header(Header::Host).filter(|_| !gateway.options.holds_keys);
     let host = host.map(|host| String::from_utf8_lossy(&host).into_owned());
     let via = host.or_else(|| gateway.options.seeds.first().cloned()).unwrap_or_default();

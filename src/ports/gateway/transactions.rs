@@ -5,8 +5,8 @@ use super::keys::{json, other_answer, respond};
 use super::params::Params;
 use super::problem::{failed, json_problem, other_method, problem, wrong};
 use super::{Answered, Gateway, Next, body, upload};
-use crate::report::json::{object, refusal};
-use crate::report::transaction::{in_doubt, parse, results};
+use gtstore_admin::json::{object, refusal};
+use gtstore_admin::transaction::{in_doubt, parse, results};
 use gtstore_protocol::client::Error;
 use gtstore_protocol::http::{Method, Request, Response};
 use gtstore_protocol::wire::client::{Transaction, TransactionCall, TransactionId, TransactionReply};
@@ -44,11 +44,11 @@ pub(super) fn run(request: &Request, mut params: Params) -> Answered {
     let call = if prepares { TransactionCall::Prepare } else { TransactionCall::Run };
     ask(call(transaction.clone()), &keyspace.clone(), timeout_ms, move |_, reply| {
         let reply = reply.map_err(|error| error.naming_keyspaces(&keyspace, || Some(transaction.clone())));
-        Ok(Next::Respond(tell(&transaction, reply.map_err(|error| failed(&error))?)))
+        Ok(Next::Respond(response_to(&transaction, reply.map_err(|error| failed(&error))?)))
     })
 }
 
-fn tell(transaction: &Transaction, reply: TransactionReply) -> Response {
+fn response_to(transaction: &Transaction, reply: TransactionReply) -> Response {
     let (status, code, more) = match &reply {
         TransactionReply::Applied(done) => return json(200, results(transaction, done)),
         TransactionReply::Prepared(done) => {

@@ -1,4 +1,4 @@
-//! Counts troubles that may begin and end between two scrapes, so that a gauge would not show them.
+//! Counts brief problems, such as outages. A gauge would miss those that begin and end between two Prometheus scrapes.
 //!
 //! [`events`](super::events) passes on each status that it polls. `/metrics` reports the counts.
 
@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 /// How often each trouble has begun since the process started.
 #[derive(Debug, Default)]
 pub(super) struct Troubles {
-    /// A member that was up went down or was cut off.
+    /// How often a member that was up went down or was cut off.
     pub(super) member_outages: u64,
-    /// This node's disk ran out of room for values.
+    /// How often this node's disk ran out of room for values.
     pub(super) disk_full: Onsets,
-    /// This node found its log damaged.
+    /// How often this node found its log damaged.
     pub(super) damage_found: Onsets,
     members_up: BTreeSet<NodeId>,
 }

@@ -37,7 +37,7 @@ pub(super) fn require_length(request: &Request) -> Result<(), Response> {
     }
     let what = "the request has no body and no Content-Length: send the value, as with curl --data-binary, or \
                 Content-Length: 0 for an empty one; nothing was done";
-    // A body may follow all the same, and must not be read as the next request.
+    // The connection is closed, because a body may still follow and must not be read as the next request.
     Err(Response { closes: true, ..problem(411, "length_required", what) })
 }
 

@@ -1,16 +1,18 @@
 //! `/v1/watch`: the changes of a key or a prefix, as server-sent events.
 //!
-//! All streams share one [`Watcher`]. On a node that asks the node's own watches; at the manager it connects to a node.
-//! A stream gets its next batch when its socket has taken the last.
+//! All streams share one [`Watcher`]. On a node it uses the node's own watches; at a manager it connects to a node. A
+//! stream gets its next batch when its socket has sent the previous one. If the streams may miss changes, they end with
+//! an error, because only their clients can switch to another server.
 
 use super::ask::{ask_status, ask_table};
 use super::events::{BEAT, stream, turn_away};
 use super::params::Params;
 use super::problem::{no_keyspace, status_of, wrong};
 use super::{Answered, Gateway, Next, Output, access};
-use crate::limits::HTTP_WATCHES_MAX;
-use crate::report::json::{json_event, object};
+use crate::limits::{HTTP_WATCH_TROUBLE_MS, HTTP_WATCHES_MAX};
 use crate::watch::position::Position;
+use bytes::Bytes;
+use gtstore_admin::json::{json_event, object};
 use gtstore_protocol::client::watcher::{self, WatchId, Watcher};
 use gtstore_protocol::http::{Header, Request, Response};
 use gtstore_protocol::limits::watch::WATCH_WAIT_MS;
@@ -23,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::sync::Arc;
 
-/// The last words of a stream whose client is to come back with its position.
+/// The final comment of a stream whose client should reconnect with its last position.
 const COME_BACK: &str = ": the memory for replies is full; reconnect\n\n";
 
 /// The open streams. Each watch has the id of its connection.
@@ -31,13 +33,21 @@ const COME_BACK: &str = ": the memory for replies is full; reconnect\n\n";
 pub(super) struct Streams {
     watcher: Watcher,
     subjects: BTreeMap<ConnId, Arc<Subject>>,
-    /// Streams whose users are over their limits, and until when.
+    /// The streams that wait for their next batch because their users are over a rate limit, each with the end of its
+    /// wait.
     resting: BTreeSet<(Instant, ConnId)>,
+    /// When the watcher's present trouble began; `None` while it has none.
+    troubled_since: Option<Instant>,
 }
 
 impl Streams {
     pub(super) fn new() -> Self {
-        Self { watcher: Watcher::new(WATCH_WAIT_MS), subjects: BTreeMap::new(), resting: BTreeSet::new() }
+        Self {
+            watcher: Watcher::new(WATCH_WAIT_MS),
+            subjects: BTreeMap::new(),
+            resting: BTreeSet::new(),
+            troubled_since: None,
+        }
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -104,7 +114,7 @@ impl Gateway {
         }
     }
 
-    /// Ends a stream with an error. A browser then asks once more, and gets the status.
+    /// Ends a stream with an error event. A browser then reconnects once, and gets the error as an HTTP status.
     pub(super) fn fail_stream(
         &mut self,
         now: Now,
@@ -112,12 +122,7 @@ impl Gateway {
         (code, detail): (&str, &str),
         out: &mut Vec<Output>,
     ) {
-        let error = Value::from(object([
-            ("event", "error".into()),
-            ("code", code.into()),
-            ("detail", detail.into()),
-        ]));
-        out.push(Output::EndStream { conn, bytes: format!("data: {error}\n\n").into() });
+        out.push(Output::EndStream { conn, bytes: error_event(code, detail) });
         self.end_stream(now, conn, out);
     }
 
@@ -148,6 +153,22 @@ impl Gateway {
                 }
             }
         }
+        self.fail_troubled_streams(now, out);
+    }
+
+    /// Ends all streams if they may be missing changes. A manager first has some time to find another node.
+    fn fail_troubled_streams(&mut self, now: Now, out: &mut Vec<Output>) {
+        let Streams { watcher, subjects, troubled_since, .. } = &mut self.streams;
+        *troubled_since = watcher.trouble().map(|_| troubled_since.unwrap_or(now.mono));
+        let patience_ms = if self.options.holds_keys { 0 } else { HTTP_WATCH_TROUBLE_MS };
+        let is_over = troubled_since.is_some_and(|since| since.after_ms(patience_ms) <= now.mono);
+        let Some(why) = watcher.trouble().filter(|_| is_over) else { return };
+        let detail = format!("{why}; resume the watch at another server, from its last id");
+        // The streams are removed first, because ending one calls this function again.
+        for conn in std::mem::take(subjects).into_keys() {
+            out.push(Output::EndStream { conn, bytes: error_event("unavailable", &detail) });
+            self.tell_watcher(now, watcher::Input::End(conn.0), out);
+        }
     }
 
     fn send_batch(&mut self, now: Now, id: WatchId, batch: &Batch, out: &mut Vec<Output>) {
@@ -163,7 +184,7 @@ impl Gateway {
     }
 }
 
-/// The nodes to connect to. A node needs no address for itself.
+/// Finds the addresses of the nodes that the watcher may connect to. A node watches itself, and needs no address.
 fn locate(is_node: bool) -> Answered {
     if is_node {
         return Ok(Next::Located(vec![String::new()]));
@@ -172,6 +193,12 @@ fn locate(is_node: bool) -> Answered {
         let up = status.nodes.into_iter().filter(|node| node.health.is_up());
         Ok(Next::Located(up.map(|node| node.addr).collect()))
     })
+}
+
+/// The last event of a stream that fails.
+fn error_event(code: &str, detail: &str) -> Bytes {
+    let error = object([("event", "error".into()), ("code", code.into()), ("detail", detail.into())]);
+    format!("data: {}\n\n", Value::from(error)).into()
 }
 
 /// A batch as server-sent events. The last one has the position as its id.

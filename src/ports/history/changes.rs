@@ -1,7 +1,8 @@
-//! Words for the differences between two statuses or two tables, and for users' requests that change neither.
+//! Builds the history's events from the differences between two statuses or two tables, and from users' requests that
+//! change neither.
 
 use super::entry::{Event, Intent, Tone};
-use crate::report::standing::word;
+use gtstore_admin::standing::word;
 use gtstore_protocol::ring::{MemberState, Table};
 use gtstore_protocol::types::{Health, KeyspaceId, NodeId, Room};
 use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
@@ -10,7 +11,7 @@ use std::collections::BTreeMap;
 /// A change that a user may have asked for.
 pub(super) struct Deed {
     pub(super) event: Event,
-    /// The first words of the audit's detail for such a request.
+    /// The words that begin the audit's detail for a request that causes this change. They link the change to its user.
     request: String,
 }
 
@@ -55,6 +56,7 @@ pub(super) fn of_table(before: &Table, now: &Table) -> Vec<Deed> {
         deed.event.node = Some(id);
         deeds.push(deed);
     }
+    deeds.extend(now.losses.keys().flat_map(|&id| of_loss(before, now, id)));
     if before.level != now.level {
         deeds.push(Deed::new(
             "upgrade",
@@ -90,6 +92,35 @@ fn of_keyspace(before: &Table, now: &Table, id: KeyspaceId) -> Option<Deed> {
         (Some(old), Some(new)) if old != new => deed("set", "changed", new.0, "").because(new.1),
         (Some(_), Some(_)) | (None, None) => return None,
     })
+}
+
+/// The changes for a keyspace's data loss that is new, has grown, or has been accepted. The history does not see every
+/// table, so a loss may be both new and accepted.
+fn of_loss(before: &Table, now: &Table, id: KeyspaceId) -> Vec<Deed> {
+    let (Some(loss), Some(keyspace)) = (now.losses.get(&id), now.keyspaces.get(&id)) else {
+        return Vec::new();
+    };
+    let name = &keyspace.name;
+    let nodes = Vec::from_iter(loss.copies.nodes().iter().map(ToString::to_string)).join(", ");
+    let cause = format!(
+        "most copies of {} of {} sectors were lost; nodes: {nodes}",
+        loss.copies.sectors.count(),
+        now.sectors.len()
+    );
+    let known = before.losses.get(&id).filter(|old| old.epoch == loss.epoch);
+    let was_refused = known.map_or(loss.is_refused || now.stops_at_loss(id), |old| old.is_refused);
+    let mut deeds = Vec::new();
+    if known.is_none() {
+        let effect = if was_refused { "refuses the affected keys" } else { "goes on" };
+        let text = format!("keyspace {name} may have lost writes, and {effect}");
+        let event = Event::new("loss", Tone::Bad, None, text);
+        deeds.push(Deed { event, request: String::new() }.because(cause.clone()));
+    }
+    if was_refused && !loss.is_refused {
+        let (request, object) = (format!("accept-loss {name}"), format!("the loss in keyspace {name}"));
+        deeds.push(Deed::new("loss", &request, ("accepted", &object), "").because(cause));
+    }
+    deeds
 }
 
 /// The event for a request that leaves no trace in the table.

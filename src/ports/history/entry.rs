@@ -1,10 +1,10 @@
 //! The rows and events of the history, and their bytes in messages and files.
 
+use crate::auth::native::HEALING;
 use crate::history::limits::{
     COLUMNS_MAX, INTENTS_MAX, LETTER_ENTRIES_MAX, NODES_WANTED_MAX, RECORD_BYTES_MAX,
 };
 use bytes::Bytes;
-use gtstore_cluster::access::native::HEALING;
 use gtstore_protocol::limits::TEXT_BYTES_MAX;
 use gtstore_protocol::types::{ClusterId, KeyspaceId, NodeId};
 use gtstore_protocol::wire::StorageUse;
@@ -25,26 +25,28 @@ pub enum Step {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Source {
     Cluster,
-    /// Its columns are the keys and bytes of one copy.
+    /// A keyspace. Its row has two columns: the keys and the bytes of one copy.
     Keyspace(KeyspaceId),
     Node(NodeId),
 }
 
-/// Entries that are kept together, in the order of time.
+/// A sequence of entries that are stored together, ordered by time: the events, or one series.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Track {
     Events,
     Series(Step, Source),
 }
 
-/// An entry's time, and a number that tells apart the events of one millisecond.
+/// An entry's position in its track: its time in milliseconds, and a checksum that distinguishes events of the same
+/// millisecond.
 pub(super) type Place = (u64, u32);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Entry {
-    /// By the acting manager's clock. For a row, the end of its step.
+    /// The entry's time by the acting manager's clock. For a row, this is the end of its step.
     pub at_ms: u64,
-    /// The readings that it covers. The heavier of two entries for one place wins. One of weight 0 is never sent.
+    /// How many readings the entry covers. Of two entries at one position, the one with the greater weight wins. An
+    /// entry of weight 0 stays local and is never sent.
     pub weight: u32,
     pub body: Body,
 }
@@ -70,21 +72,21 @@ pub enum Tone {
     Bad,
 }
 
-/// Something that has happened. It never names a key. Texts that do not apply are empty.
+/// Something that has happened in the cluster. It never names a key. Text fields that do not apply are empty.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Event {
     pub kind: String,
     pub tone: Tone,
     pub node: Option<NodeId>,
-    /// "keyspace accounts was created"
+    /// What has happened, such as "keyspace accounts was created".
     pub text: String,
     pub cause: String,
     pub user: String,
-    /// What follows the user's name: "created keyspace accounts".
+    /// The event in the active voice, to follow the user's name: "created keyspace accounts".
     pub deed: String,
 }
 
-/// A user's request to change the cluster, as the audit has it. It was allowed, and may have failed.
+/// A user's request to change the cluster, as the audit trail records it. It was allowed, but may have failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Intent {
     pub user: String,
@@ -92,7 +94,8 @@ pub struct Intent {
     pub detail: String,
 }
 
-/// Between a node and its manager, and between managers, from level 10 on. It has no reply.
+/// The message that carries history entries between a node and its manager, and between managers. It is sent from
+/// cluster level (feature version) 10 on, and has no reply.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum HistoryMessage {
     Letter(Letter),
@@ -101,13 +104,13 @@ pub enum HistoryMessage {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Letter {
     pub cluster: ClusterId,
-    /// 0 for a manager.
+    /// The sending node, or 0 if the sender is a manager.
     pub from: NodeId,
     /// The sender's clock in milliseconds, if it is the acting manager.
     pub time: Option<u64>,
-    /// How many members the sender does not hear.
+    /// How many members the sender cannot reach.
     pub unheard: u32,
-    /// The nodes whose rows the sender was asked for.
+    /// The nodes whose rows the sender wants to receive, because its users have asked for them.
     pub wanted: Vec<NodeId>,
     pub usage: Option<StorageUse>,
     pub intents: Vec<Intent>,
@@ -115,12 +118,12 @@ pub struct Letter {
 }
 
 impl Intent {
-    /// Whether it makes a node drop messages.
+    /// Whether the request injects a fault, which makes a node drop messages.
     pub(super) fn injects(&self) -> bool {
         self.action == "faults" && !self.heals()
     }
 
-    /// Whether it ends a node's injected faults.
+    /// Whether the request ends a node's injected faults.
     pub(super) fn heals(&self) -> bool {
         self.action == "faults" && self.detail == HEALING
     }
@@ -135,7 +138,7 @@ impl Step {
         }
     }
 
-    /// How long its rows are kept.
+    /// How long rows of this step are kept.
     #[must_use]
     pub const fn kept_ms(self) -> u64 {
         match self {
@@ -144,7 +147,7 @@ impl Step {
         }
     }
 
-    /// The end of the last step that is over at this time.
+    /// Rounds a time in milliseconds down to the end of the last complete interval of this length.
     pub(crate) fn floor(self, ms: u64) -> u64 {
         ms - ms % self.ms()
     }
@@ -204,7 +207,7 @@ impl Entry {
         }
     }
 
-    /// Appends it as a record of a file.
+    /// Appends the entry to `file` as a record with a checksum.
     pub fn write_record(&self, cluster: ClusterId, file: &mut Vec<u8>) {
         let body = encode(self);
         for part in [&MAGIC[..], &(body.len() as u32).to_le_bytes(), &checksum(cluster, &body), &body] {

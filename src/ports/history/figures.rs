@@ -3,7 +3,7 @@
 use super::entry::{Row, Step};
 use crate::history::limits::FORECAST_ROWS_MIN;
 use Fold::{Least, Most, Peak, Rate, Sum};
-use gtstore_cluster::node::NodeMetrics;
+use gtstore_node::NodeMetrics;
 use gtstore_protocol::histogram::Histogram;
 use gtstore_protocol::types::Instant;
 use gtstore_protocol::wire::StorageUse;
@@ -23,26 +23,27 @@ pub struct Reading {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PortCounts {
     pub native: u64,
-    /// Reads and writes of keys.
+    /// The reads and writes of keys that were served over HTTP.
     pub http: u64,
     pub redis: u64,
     pub redis_errors: u64,
     pub redis_connections: u64,
 }
 
-/// How a column adds up over nodes. Over time it is the mean, except for `Peak`.
+/// How a column's values are combined over nodes. Over time they are averaged, except for `Peak`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fold {
     Sum,
-    /// A sum that is 0 while a node is away. Its load has gone to others, and would count twice.
+    /// A sum for which a node counts as 0 while it is away. Its load has moved to other nodes, and would otherwise
+    /// count twice.
     Rate,
     Most,
     Least,
-    /// The highest, over time too, so that a spike stays visible.
+    /// The maximum, over time as well as over nodes, so that a spike stays visible.
     Peak,
 }
 
-/// Two readings in a row.
+/// Two consecutive readings.
 pub(crate) struct Span<'a> {
     last: &'a Reading,
     now: &'a Reading,
@@ -52,7 +53,8 @@ pub(crate) struct Span<'a> {
 
 type Column = (&'static str, Fold, fn(&Span<'_>) -> Option<f32>);
 
-/// The names are those of the HTTP API, and counts are per second. Files and messages go by position: only append.
+/// The columns of a node's row. The names are those of the HTTP API, and counts are per second. Files and messages
+/// identify a column by its position, so new columns must be appended.
 pub(crate) const COLUMNS: &[Column] = &[
     ("requests", Rate, |it| it.rate(requests)),
     ("disk_free_bytes", Sum, |it| Some(it.now.node.disk.free? as f32)),
@@ -108,7 +110,8 @@ impl Reading {
 impl Span<'_> {
     fn rate(&self, count: fn(&Reading) -> u64) -> Option<f32> {
         let more = count(self.now).checked_sub(count(self.last))?;
-        // A node's first step is short, and it has served nothing in the rest of it.
+        // Divide by at least a whole step. A node's first step is shorter, and the node has served nothing in the rest
+        // of it.
         let span_us = self.now.at.micros_since(self.last.at).max(Step::Fine.ms() * 1000);
         Some(more as f32 * 1e6 / span_us as f32)
     }
@@ -127,7 +130,8 @@ pub(super) fn measure(last: &Reading, now: &Reading, fill_rate: Option<f32>) -> 
     Row::of(COLUMNS.iter().map(|column| column.2(&span).unwrap_or(f32::NAN)))
 }
 
-/// Bytes a second by which a node's disk fills, if it does. The means of two halves even out compactions.
+/// The rate in bytes per second at which a node's disk fills; `None` if it does not fill, or if there are too few rows.
+/// It compares the means of the earlier and later half of the rows, which evens out compactions.
 pub(super) fn fill_rate<'a>(rows: impl Iterator<Item = (u64, &'a Row)>) -> Option<f32> {
     let free: Vec<_> =
         rows.filter_map(|(at, row)| Some((at as f64 / 1e3, f64::from(row.get(DISK_FREE)?)))).collect();

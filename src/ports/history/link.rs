@@ -1,4 +1,5 @@
-//! What one other server is still to be sent: new entries first, then a *sweep* of all that it may lack.
+//! Tracks what one other server still has to be sent: new entries first, then a *sweep*, which sends all stored entries
+//! that it may lack.
 //!
 //! A connection delivers in order or closes, and each new one begins with a sweep. So nothing is acknowledged.
 
@@ -10,23 +11,26 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
 pub(super) struct Link {
-    /// The other server, 0 for a manager. It gets no entry before it has written, since it might not take them yet.
+    /// The other server's id, 0 for a manager; `None` until it has sent a message. Until then it gets no entries, since
+    /// it might not accept them yet.
     peer: Option<NodeId>,
-    /// As in its last letter.
+    /// The nodes whose rows the peer wants, according to its last message.
     wanted: Vec<NodeId>,
     unheard: u32,
-    /// As in the last letter to it.
+    /// The nodes whose rows this server has asked for in its last message to the peer.
     asked: Vec<NodeId>,
     fresh: BTreeSet<(Track, Place)>,
-    /// For each track, the newest place that the sweep has not sent; `None` once it is over.
+    /// The progress of sending the stored entries: for each series or event list, the position of the newest entry that
+    /// is still to be sent, or `None` once all are sent.
     sweeps: BTreeMap<Track, Option<Place>>,
-    /// When a letter goes out even without entries.
+    /// When the next message is sent even if it has no entries.
     greet_at: Instant,
     plan_at: Instant,
 }
 
 impl Link {
-    /// Takes a letter's head. Returns whether the peer hears more or fewer members than before.
+    /// Records what a message says about its sender. Returns whether the number of members that the peer does not hear
+    /// has changed.
     pub(super) fn hear(&mut self, letter: &Letter) -> bool {
         if self.peer.replace(letter.from).is_none() || self.wanted != letter.wanted {
             (self.greet_at, self.plan_at) = (Instant(0), Instant(0));
@@ -40,7 +44,8 @@ impl Link {
     }
 
     pub(super) fn offer(&mut self, entry: &Entry) {
-        // The sweep of any other track has not begun, or the peer does not take it.
+        // Queue the entry only if the sending of its track's stored entries has begun. Otherwise it will be sent with
+        // those, or the peer does not want the track.
         if self.sweeps.contains_key(&entry.track()) {
             self.fresh.insert((entry.track(), entry.place()));
         }
@@ -50,7 +55,7 @@ impl Link {
         }
     }
 
-    /// The entries of the next letter, if one is due.
+    /// The entries for the next message; `None` if no message is due.
     pub(super) fn next(&mut self, now: Instant, store: &Store, may_sweep: bool) -> Option<Vec<Entry>> {
         // Planning walks all tracks, which a large cluster cannot afford for each link at each tick.
         if store.is_small() || self.plan_at <= now {
@@ -78,7 +83,8 @@ impl Link {
         self.sweeps.values().any(Option::is_some)
     }
 
-    /// Begins the sweep of each track that is new, or that the peer has begun to take.
+    /// Starts sending the stored entries of each series or event list that is new or that the peer now wants, and stops
+    /// sending those that it no longer wants.
     fn plan(&mut self, store: &Store) {
         let Some(peer) = self.peer.filter(|_| store.is_loaded) else { return };
         let takes_all = peer == NodeId(0) || store.is_small();

@@ -23,19 +23,19 @@ mod store;
 mod tests;
 mod witness;
 
-pub use crate::report::outlook::Verdict;
 pub use figures::{PortCounts, Reading};
+pub use gtstore_admin::outlook::Verdict;
 pub use store::{SharedStore, Store};
 pub use witness::Post;
 
 use crate::history::limits::{
     INTENTS_MAX, KEYSPACES_KEPT, LINKS_MAX, LOOK_MS, SEND_MS, SUM_DELAY_MS, SUMS_PER_TICK, SWEEPS_PER_TICK,
 };
-use crate::report::survey::Replies;
-use crate::report::usage::size_of;
 use entry::{Entry, HistoryMessage, Intent, Letter, Row, Source, Step, Track};
+use gtstore_admin::survey::Replies;
+use gtstore_admin::usage::size_of;
 use gtstore_protocol::ring::Table;
-use gtstore_protocol::types::{ClusterId, ConnId, Instant, NodeId, Now};
+use gtstore_protocol::types::{ClusterId, ConnId, Instant, KeyspaceId, NodeId, Now};
 use gtstore_protocol::wire::StorageUse;
 use gtstore_protocol::wire::client::ClusterStatus;
 use link::Link;
@@ -43,13 +43,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use witness::Witness;
 
 /// What a server knows at one moment.
-pub struct Scene<'a> {
+pub struct ServerState<'a> {
     pub post: Post,
     pub table: &'a Table,
-    /// `None` at a standby.
+    /// The server's view of the cluster; `None` at a standby manager.
     pub status: Option<ClusterStatus>,
     /// The connections to managers that can read a [`HistoryMessage`].
     pub managers: Vec<ConnId>,
+    /// At a node: for each keyspace, when the node last continued to serve it after a possible loss of writes.
+    pub losses: BTreeMap<KeyspaceId, Instant>,
 }
 
 /// One server's part in the history of one cluster.
@@ -59,13 +61,14 @@ pub struct Recorder {
     witness: Witness,
     post: Post,
     links: BTreeMap<ConnId, Link>,
-    /// The last reading, and the end of its step.
+    /// The end of the last measured interval in milliseconds, and the node's counters at that time.
     reading: Option<(u64, Reading)>,
-    /// The members that this server does not hear.
+    /// The number of members that this server cannot reach.
     unheard: u32,
-    /// Users' requests that the acting manager has not been sent.
+    /// Users' requests that have not been sent to the acting manager yet.
     intents: Vec<Intent>,
-    /// At the acting manager: the steps whose sum lacks a row, and what the nodes have lately said that they store.
+    /// At the acting manager: the intervals whose cluster-wide sum must be recomputed because a node's row has arrived.
+    /// `usage` has what the nodes have lately reported that they store.
     unsummed: BTreeSet<(u64, Step)>,
     usage: Replies<StorageUse>,
     unsaved: Vec<Entry>,
@@ -74,7 +77,7 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// Events name a manager by `addr`.
+    /// Creates a recorder. `addr` is this server's address, by which events name it if it is a manager.
     #[must_use]
     pub fn new(cluster: ClusterId, store: SharedStore, addr: &str, now: Instant) -> Self {
         Self {
@@ -94,36 +97,39 @@ impl Recorder {
         }
     }
 
-    /// Finds the events since the last look, and brings the sums up to date.
-    pub fn look(&mut self, now: Now, scene: Scene<'_>) {
+    /// Records the events since the last call. At the acting manager it also brings the cluster's sums up to date.
+    pub fn look(&mut self, now: Now, server_state: ServerState<'_>) {
         let shared = self.store.clone();
         let store = &mut *shared.lock();
-        if std::mem::replace(&mut self.post, scene.post) != scene.post && scene.post == Post::Acting {
+        if std::mem::replace(&mut self.post, server_state.post) != server_state.post
+            && server_state.post == Post::Acting
+        {
             store.offset_ms = 0;
-            // The last manager may have passed on rows without their sum.
+            // The previous manager may have passed on the nodes' rows without their sum.
             self.unsummed.extend(store.steps_without_sum());
         }
         let time = store.time(now);
-        // Looks fall on whole seconds, and so on the ends of steps.
+        // The next call is due just after a whole second, and so just after the end of a step.
         self.look_at = now.mono.after_ms(LOOK_MS - time % LOOK_MS + 1);
-        store.follow(scene.table, time);
-        for &conn in &scene.managers {
+        store.follow(server_state.table, time);
+        for &conn in &server_state.managers {
             self.links.entry(conn).or_default();
         }
         let unheard =
-            scene.status.iter().flat_map(|it| &it.nodes).filter(|it| !it.health.is_up()).count() as u32;
+            server_state.status.iter().flat_map(|it| &it.nodes).filter(|it| !it.health.is_up()).count()
+                as u32;
         if std::mem::replace(&mut self.unheard, unheard) != unheard {
             self.links.values_mut().for_each(Link::greet);
         }
-        if scene.post == Post::Acting {
-            self.add_up(store, time, scene.table);
+        if server_state.post == Post::Acting {
+            self.add_up(store, time, server_state.table);
         }
-        for entry in self.witness.look((now.mono, time), scene, store) {
+        for entry in self.witness.look((now.mono, time), server_state, store) {
             self.keep(store, time, entry, None);
         }
     }
 
-    /// Makes a node's row if a step has ended. `read` is called only then.
+    /// Records a row of the node's metrics if a sampling interval has ended. `read` is called only then.
     pub fn measure(&mut self, now: Now, node: NodeId, read: impl FnOnce() -> Reading) {
         let shared = self.store.clone();
         let store = &mut *shared.lock();
@@ -142,7 +148,8 @@ impl Recorder {
         self.links.values_mut().for_each(Link::greet);
     }
 
-    /// Notes a request that this server has allowed.
+    /// Notes a request to change the cluster that this server has allowed, so that the change can be attributed to its
+    /// user.
     pub fn intend(&mut self, now: Instant, intent: Intent) {
         if self.post == Post::Acting || self.links.is_empty() {
             self.witness.intend(now, intent);
@@ -189,7 +196,7 @@ impl Recorder {
         }
     }
 
-    /// The messages that are due. A connection without room keeps its backlog.
+    /// The messages that are due. A connection that has no room gets none, and keeps its backlog.
     pub fn letters(&mut self, now: Now, has_room: impl Fn(ConnId) -> bool) -> Vec<(ConnId, HistoryMessage)> {
         let store = self.store.lock();
         let (intents, mut sweeps, mut letters) = (std::mem::take(&mut self.intents), 0, Vec::new());
@@ -213,12 +220,12 @@ impl Recorder {
         letters
     }
 
-    /// A message could not be sent, because its connection has closed.
+    /// Forgets the link of a connection. Called when a message could not be sent because the connection has closed.
     pub fn forget(&mut self, conn: ConnId) {
         self.links.remove(&conn);
     }
 
-    /// The entries that the files lack.
+    /// Takes the entries that have not been written to the files yet.
     pub fn take_unsaved(&mut self) -> Vec<Entry> {
         std::mem::take(&mut self.unsaved)
     }
@@ -234,14 +241,14 @@ impl Recorder {
         self.look_at <= now
     }
 
-    /// When to look, or to ask for letters.
+    /// When `look` or `letters` must next be called.
     #[inline]
     #[must_use]
     pub fn deadline(&self) -> Instant {
         self.look_at.min(self.send_at)
     }
 
-    /// Makes the rows of the cluster, newest first, and those of the largest keyspaces.
+    /// Sums the nodes' rows into rows for the cluster, newest step first, and makes the rows of the largest keyspaces.
     fn add_up(&mut self, store: &mut Store, time: u64, table: &Table) {
         let over = time.saturating_sub(SUM_DELAY_MS);
         let due = self.unsummed.range(..=(over, Step::Coarse)).rev().take(SUMS_PER_TICK);
@@ -268,7 +275,7 @@ impl Recorder {
         }
     }
 
-    /// Keeps a fine row, and the coarse row of the last minute that is over.
+    /// Stores a row of metrics at the fine resolution, and the per-minute row for the last complete minute.
     fn keep_row(&mut self, store: &mut Store, time: u64, (source, end): (Source, u64), row: Row) {
         self.keep(store, time, Entry::row((Step::Fine, source), end, 1, row), None);
         let minute = Step::Coarse.floor(end);
@@ -281,7 +288,8 @@ impl Recorder {
         }
     }
 
-    /// Stores an entry if it is news. Only the acting manager passes on those of others.
+    /// Stores an entry if it is new, and queues it for the links. Only the acting manager forwards entries that came
+    /// from another server.
     fn keep(&mut self, store: &mut Store, time: u64, entry: Entry, from: Option<ConnId>) {
         if !store.merge(time, &entry) {
             return;

@@ -1,4 +1,4 @@
-//! The history in memory. Entries merge in any order to the same result, and leave by age or by number.
+//! The history in memory. Merging entries in any order gives the same result. Entries are dropped by age or by number.
 
 use super::entry::{Body, Entry, Event, Place, Row, Source, Step, Track};
 use crate::history::limits::{
@@ -25,26 +25,27 @@ impl SharedStore {
 pub struct Store {
     pub(super) tracks: BTreeMap<Track, BTreeMap<Place, Entry>>,
     entries: usize,
-    /// The files have been read.
+    /// True once the history's files have been read.
     pub is_loaded: bool,
-    /// Why the files cannot be written.
+    /// The error that keeps the history's files from being written, if any.
     pub trouble: Option<String>,
-    /// Rises with each new event.
+    /// A counter that rises with each new event.
     pub(crate) revision: u64,
     /// The acting manager's clock minus this server's.
     pub(super) offset_ms: i64,
-    /// The nodes that were last asked for, oldest first.
+    /// The nodes whose rows this server's users have most recently asked for, oldest request first.
     pub(super) wanted: Vec<NodeId>,
-    /// Of the table with this epoch.
+    /// The keyspaces' ids and names. Like `members`, they are taken from the table of `epoch`.
     pub(crate) keyspaces: Vec<(KeyspaceId, String)>,
     pub(crate) members: u64,
     epoch: Epoch,
-    /// Follows the time by at most [`AGING_MS_MAX`] a look, so that a clock that jumps and returns costs few rows.
+    /// A clock that moves toward the real time by at most [`AGING_MS_MAX`] per check. Rows are dropped only if they are
+    /// stale by both clocks, so a clock that jumps and returns costs few rows.
     steady_time: Option<u64>,
 }
 
 impl Store {
-    /// Takes an entry, and returns whether it was news.
+    /// Merges an entry into the store, and returns whether it was new and was kept.
     pub fn merge(&mut self, time: u64, entry: &Entry) -> bool {
         let (track, place) = (entry.track(), entry.place());
         if let Track::Series(step, _) = track
@@ -64,7 +65,8 @@ impl Store {
         !is_over || entries.pop_first().is_some_and(|oldest| oldest.0 != place)
     }
 
-    /// Takes the table's names, and drops the rows that are too old or far in the future.
+    /// Updates the keyspaces and the member count from the table, and drops the rows that are too old or far in the
+    /// future.
     pub(super) fn follow(&mut self, table: &Table, time: u64) {
         if std::mem::replace(&mut self.epoch, table.epoch) != table.epoch {
             let named = table.keyspaces.iter().filter(|it| !it.1.is_draining());
@@ -89,13 +91,13 @@ impl Store {
         self.entries = self.tracks.values().map(BTreeMap::len).sum();
     }
 
-    /// Takes the acting manager's time. A small difference is the message's delay.
+    /// Adopts the acting manager's time. A small difference is ignored, since it is just the message's delay.
     pub(super) fn set_time(&mut self, now: Now, time: u64) {
         let is_off = time.abs_diff(now.wall.0) > CLOCK_SLACK_MS;
         self.offset_ms = if is_off { time.wrapping_sub(now.wall.0).cast_signed() } else { 0 };
     }
 
-    /// Has the manager send a node's rows from now on.
+    /// Asks the manager to send this node's rows from now on. In a small cluster it sends them anyway.
     pub(crate) fn want(&mut self, node: NodeId) {
         if !self.is_small() && !self.wanted.contains(&node) {
             self.wanted.push(node);
@@ -125,7 +127,8 @@ impl Store {
         })
     }
 
-    /// Events, newest first. One that only this server has is left out if all have its like.
+    /// The events within a time span, newest first. An event that only this server has recorded (weight 0) is left out
+    /// if a cluster-wide event with the same text is close in time.
     pub(crate) fn events(&self, span: RangeInclusive<u64>) -> impl Iterator<Item = (u64, &Event)> {
         self.within(Track::Events, span).rev().filter_map(|entry| {
             let Body::Event(event) = &entry.body else { return None };
@@ -154,7 +157,8 @@ impl Store {
         self.nodes(step).filter_map(row).collect()
     }
 
-    /// The steps for which a node has a row, and the cluster has none. A few nodes stand for all.
+    /// The intervals for which some node has metrics, but which lack a cluster-wide sum. Only a few nodes are checked,
+    /// as a sample.
     pub(super) fn steps_without_sum(&self) -> BTreeSet<(u64, Step)> {
         let mut steps = BTreeSet::new();
         for step in [Step::Fine, Step::Coarse] {
@@ -183,7 +187,7 @@ impl Store {
     }
 }
 
-/// The times for which a track has entries.
+/// The range of times for which a track's entries are kept.
 fn kept(track: Track, members: u64, time: u64) -> RangeInclusive<u64> {
     let span_ms = match track {
         Track::Events => return 0..=u64::MAX,

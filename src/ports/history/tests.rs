@@ -1,11 +1,12 @@
-//! Recorders on a network of paper. Server 0 is the manager, and node N has connection N.
+//! Tests of history recorders on a simulated network. Server 0 is the manager, and node N has connection N.
 
 use super::entry::{Body, Event, Tone};
 use super::figures::REQUESTS;
 use super::limits::EVENTS_KEPT;
 use super::*;
-use gtstore_cluster::access::native;
-use gtstore_protocol::ring::{Member, MemberState};
+use crate::auth::native;
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings, LostCopies, Member, MemberState};
 use gtstore_protocol::types::{DiskUuid, WallMs};
 use gtstore_protocol::wire::client::{ClientRequest, Request};
 
@@ -65,7 +66,10 @@ impl World {
             }
             let (post, managers) =
                 if at == 0 { (Post::Acting, vec![]) } else { (Post::Node(node), vec![conn]) };
-            server.look(clock(at), Scene { post, table: &self.table, status: None, managers });
+            server.look(
+                clock(at),
+                ServerState { post, table: &self.table, status: None, managers, losses: Default::default() },
+            );
             for (conn, HistoryMessage::Letter(letter)) in server.letters(clock(at), |_| self.has_manager) {
                 let to = if at == 0 { conn.0 as usize } else { 0 };
                 self.received += if to == 1 { letter.entries.len() } else { 0 };
@@ -137,6 +141,23 @@ fn a_change_names_its_user_only_if_no_other_has_asked_for_it() {
         let (_, last) = store.events(0..=u64::MAX).next().unwrap();
         assert_eq!((&*last.user, &last.deed), (user, &format!("renamed keyspace {old} to {new}")));
     }
+}
+
+#[test]
+fn a_loss_that_is_accepted_before_the_history_has_seen_it_is_two_events() {
+    let mut world = World::new(1);
+    let id = world.table.create_keyspace("bank", KeyspaceSettings::strong(1, Durability::Sync)).unwrap();
+    world.run(3);
+    world.table.epoch.0 += 1;
+    world.table.record_loss(id, &LostCopies::default(), Planted::NONE);
+    world.table.edit_keyspace(id, &Edit::AcceptLoss(world.table.epoch)).unwrap();
+    world.run(9);
+    let store = world.servers[1].store.lock();
+    let losses = store.events(0..=u64::MAX).filter(|(_, event)| event.kind == "loss");
+    let mut texts = Vec::from_iter(losses.map(|(_, event)| event.text.as_str()));
+    texts.sort_unstable();
+    let lost = "keyspace bank may have lost writes, and refuses the affected keys";
+    assert_eq!(texts, [lost, "the loss in keyspace bank was accepted"]);
 }
 
 #[test]

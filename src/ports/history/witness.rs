@@ -1,20 +1,22 @@
 //! Turns what a server sees into events, and finds the user behind a change.
 //!
-//! The acting manager records for all. A node records only its own start, and what it sees while it has no manager.
+//! The acting manager records events for the whole cluster. A node records only its own start, the losses of writes
+//! after which it has continued to lead a shard, and what it sees while it has no manager.
 
 use super::changes::{self, Deed};
 use super::entry::{Body, Entry, Event, Intent, Tone};
-use super::{Scene, Store};
+use super::{ServerState, Store};
 use crate::history::limits::{CHECK_MS, GRACE_MS, INTENT_WAIT_MS, INTENTS_MAX, SAME_EVENT_MS};
-use crate::report::checkup::State;
-use crate::report::outlook::Verdict;
+use gtstore_admin::checkup::State;
+use gtstore_admin::outlook::Verdict;
 use gtstore_protocol::ring::{Level, Table};
-use gtstore_protocol::types::{Health, Instant, NodeId};
+use gtstore_protocol::types::{Health, Instant, KeyspaceId, NodeId};
 use gtstore_protocol::wire::client::ClusterStatus;
+use std::collections::BTreeMap;
 
 const VERSION: &str = concat!("version ", env!("CARGO_PKG_VERSION"));
 
-/// What a server is to the cluster.
+/// A server's role in the cluster: a node, the acting manager or a standby manager.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Post {
     Node(NodeId),
@@ -25,15 +27,17 @@ pub enum Post {
 pub(super) struct Witness {
     addr: String,
     has_started: bool,
-    /// The post, and since when it is held.
+    /// The server's role, and since when it has had that role.
     post: (Post, Instant),
-    /// When a node last had a manager; `None` once the loss is recorded.
+    /// When this node last had a link to a manager; `None` once the link's loss is recorded.
     linked_at: Option<Instant>,
     managers: usize,
     status: Option<ClusterStatus>,
     table: Option<Table>,
+    /// The losses of writes for which an event has already been recorded.
+    losses: BTreeMap<KeyspaceId, Instant>,
     intents: Vec<(Instant, Intent)>,
-    /// Changes that wait for the intent behind them, with the time at which they were seen.
+    /// Changes that wait to be matched with a user's request, each with the time at which it was seen.
     deeds: Vec<((Instant, u64), Deed)>,
     pub(super) verdict: Option<Verdict>,
     check_at: Instant,
@@ -50,6 +54,7 @@ impl Witness {
             managers: 0,
             status: None,
             table: None,
+            losses: BTreeMap::new(),
             intents: Vec::new(),
             deeds: Vec::new(),
             verdict: None,
@@ -65,7 +70,7 @@ impl Witness {
         }
     }
 
-    /// Something has happened that may change the verdict.
+    /// Schedules a health check soon, because something has happened that may change its verdict.
     pub(super) fn stir(&mut self, now: Instant) {
         (self.check_at, self.check_gap_ms) = (self.check_at.min(now.after_ms(CHECK_MS.0)), CHECK_MS.0);
     }
@@ -79,34 +84,34 @@ impl Witness {
         is_due
     }
 
-    /// The events since the last look. `time` is the history's.
+    /// Returns the events since the last call. `time` is the history's time in milliseconds.
     pub(super) fn look(
         &mut self,
         (now, time): (Instant, u64),
-        mut scene: Scene<'_>,
+        mut server_state: ServerState<'_>,
         store: &Store,
     ) -> Vec<Entry> {
         let entry = |at_ms, weight, event| Entry { at_ms, weight, body: Body::Event(Box::new(event)) };
-        let mut entries: Vec<_> =
-            self.start(scene.post, store).into_iter().map(|it| entry(time, 1, it)).collect();
-        let weight = weight(&scene);
+        let own = self.start(server_state.post, store).into_iter().chain(self.of_losses(&server_state));
+        let mut entries: Vec<_> = (time..).zip(own).map(|(at_ms, event)| entry(at_ms, 1, event)).collect();
+        let weight = weight(&server_state);
         // A clock that was ahead has left events in the future, which say nothing of the present.
         let until = time.saturating_add(SAME_EVENT_MS);
-        let mut events = Vec::from_iter(self.of_managers(now, &scene));
-        events.extend(self.of_status(now, scene.status.take()));
-        if self.table.as_ref().is_none_or(|it| it.epoch != scene.table.epoch) {
-            let before = self.table.replace(scene.table.clone()).filter(|_| weight.is_some());
-            let deeds = before.iter().flat_map(|before| changes::of_table(before, scene.table));
+        let mut events = Vec::from_iter(self.of_managers(now, &server_state));
+        events.extend(self.of_status(now, server_state.status.take()));
+        if self.table.as_ref().is_none_or(|it| it.epoch != server_state.table.epoch) {
+            let before = self.table.replace(server_state.table.clone()).filter(|_| weight.is_some());
+            let deeds = before.iter().flat_map(|before| changes::of_table(before, server_state.table));
             self.deeds.extend(deeds.map(|deed| ((now, time), deed)));
         }
         events.extend(self.verdict.take().and_then(|verdict| of_verdict(verdict, store, until)));
-        // A partition also heals the nodes that are on none of its sides.
+        // Injecting a partition also sends "heal" to the nodes outside its groups. Those requests are not events.
         if self.intents.iter().any(|it| it.1.injects()) {
             self.intents.retain(|it| !it.1.heals());
         }
         self.intents.retain(|(at, intent)| {
             let Some(event) = changes::of_intent(intent) else { return now < at.after_ms(SAME_EVENT_MS) };
-            // One command may ask every node.
+            // One command may send the same request to every node, so equal events are recorded once.
             let mut recent = store.events(time.saturating_sub(SAME_EVENT_MS)..=until).map(|it| it.1);
             let last = recent.find(|it| it.kind == event.kind && it.user == event.user);
             if !events.contains(&event) && last != Some(&event) {
@@ -114,7 +119,7 @@ impl Witness {
             }
             false
         });
-        // Each gets a millisecond of its own, which keeps their order.
+        // Each event gets a millisecond of its own, which keeps their order.
         let events: Vec<_> =
             (1..).map(|at| time.saturating_add(at)).zip(events).chain(self.attribute(now)).collect();
         if let Some(weight) = weight {
@@ -123,7 +128,8 @@ impl Witness {
         entries
     }
 
-    /// This server's start, once the files have told of the one before.
+    /// The event for this server's start. It is returned once, after the files are loaded, since they show whether this
+    /// is a restart or an upgrade.
     fn start(&mut self, post: Post, store: &Store) -> Option<Event> {
         if !store.is_loaded || std::mem::replace(&mut self.has_started, true) {
             return None;
@@ -141,20 +147,41 @@ impl Witness {
         Some(Event { cause: VERSION.to_owned(), ..Event::new(kind, Tone::Info, node, text) })
     }
 
-    /// A takeover, or a node's loss of all managers.
-    fn of_managers(&mut self, now: Instant, scene: &Scene<'_>) -> Option<Event> {
-        if std::mem::replace(&mut self.managers, scene.managers.len()) != self.managers {
+    /// An event for each keyspace that this node has continued to serve after a loss of writes, since the last call.
+    fn of_losses(&mut self, server_state: &ServerState<'_>) -> Vec<Event> {
+        let (Post::Node(node), before) =
+            (server_state.post, std::mem::replace(&mut self.losses, server_state.losses.clone()))
+        else {
+            return Vec::new();
+        };
+        let new = server_state.losses.iter().filter(|(id, at)| before.get(id) != Some(at));
+        let names = new.filter_map(|(id, _)| Some(&server_state.table.keyspaces.get(id)?.name));
+        let event = |name| Event {
+            cause: "most copies were lost, or cut short by a power failure".to_owned(),
+            ..Event::new(
+                "loss",
+                Tone::Bad,
+                Some(node),
+                format!("keyspace {name} may have lost writes, and goes on"),
+            )
+        };
+        names.map(event).collect()
+    }
+
+    /// The event for a manager's takeover, or for a node's loss of contact with all managers.
+    fn of_managers(&mut self, now: Instant, server_state: &ServerState<'_>) -> Option<Event> {
+        if std::mem::replace(&mut self.managers, server_state.managers.len()) != self.managers {
             self.stir(now);
         }
-        if self.post.0 != scene.post {
-            self.post = (scene.post, now);
-            if scene.post == Post::Acting && scene.table.managers.addrs.len() > 1 {
+        if self.post.0 != server_state.post {
+            self.post = (server_state.post, now);
+            if server_state.post == Post::Acting && server_state.table.managers.addrs.len() > 1 {
                 let text = format!("the manager at {} has taken over", self.addr);
                 return Some(Event::new("manager", Tone::Warn, None, text));
             }
         }
-        let Post::Node(node) = scene.post else { return None };
-        if !scene.managers.is_empty() || scene.table.level < Level::TEN {
+        let Post::Node(node) = server_state.post else { return None };
+        if !server_state.managers.is_empty() || server_state.table.level < Level::TEN {
             self.linked_at = Some(now);
         }
         self.linked_at.take_if(|at| at.after_ms(GRACE_MS) <= now)?;
@@ -165,13 +192,14 @@ impl Witness {
     fn of_status(&mut self, now: Instant, status: Option<ClusterStatus>) -> Vec<Event> {
         let before = std::mem::replace(&mut self.status, status);
         let Some(status) = &mut self.status else { return Vec::new() };
-        // A server that is new at its post has not heard the nodes yet.
+        // A server that has just taken up its role has not heard the nodes yet, so they all count as up.
         let is_new = now < self.post.1.after_ms(GRACE_MS);
         for row in status.nodes.iter_mut().filter(|row| is_new || row.health.is_up()) {
             row.health = Health::Up;
         }
         let Some(mut before) = before else { return Vec::new() };
-        // The table and the nodes themselves tell more of these.
+        // Ignore changes of epoch, state and incarnation. The table's changes and the nodes' own events describe them
+        // better.
         before.epoch = status.epoch;
         for row in &mut before.nodes {
             if let Ok(at) = status.nodes.binary_search_by_key(&row.node, |it| it.node) {
@@ -179,7 +207,7 @@ impl Witness {
             }
         }
         let mut events = changes::of_status(&before, status);
-        // One outage has every node hold hints. Their chart shows that.
+        // A single outage makes every node hold hints. The chart of hints shows that, so these events are dropped.
         events.retain(|event| event.kind != "hints");
         for event in events.iter_mut().filter(|it| it.kind == "node" && it.tone == Tone::Bad) {
             event.cause = match self.post.0 {
@@ -193,7 +221,8 @@ impl Witness {
         events
     }
 
-    /// The changes that have waited long enough. If several users have asked for one, it names none.
+    /// Returns the events of the changes that have waited long enough, each with the user who requested it. If several
+    /// users have requested a change, none is named.
     fn attribute(&mut self, now: Instant) -> Vec<(u64, Event)> {
         let due: Vec<_> = self.deeds.extract_if(.., |it| it.0.0.after_ms(INTENT_WAIT_MS) <= now).collect();
         let named = due.iter().map(|((_, time), deed)| {
@@ -208,16 +237,17 @@ impl Witness {
     }
 }
 
-/// The weight of what this server sees; `None` if another records it. Without a manager, only the first node of a
-/// majority shares its events later on, or there would be one from every node.
-fn weight(scene: &Scene<'_>) -> Option<u32> {
-    match scene.post {
+/// The weight for the events that this server sees; `None` if another server records them. Without a manager, only the
+/// lowest-numbered node of a majority gets weight 1 and shares its events later. Otherwise every node would add its own
+/// copy of each event.
+fn weight(server_state: &ServerState<'_>) -> Option<u32> {
+    match server_state.post {
         Post::Acting => Some(1),
-        Post::Node(node) if scene.managers.is_empty() => {
-            let nodes = &scene.status.as_ref()?.nodes;
+        Post::Node(node) if server_state.managers.is_empty() => {
+            let nodes = &server_state.status.as_ref()?.nodes;
             let up = || nodes.iter().filter(|it| it.health.is_up()).map(|it| it.node);
             let is_first = up().min() == Some(node) && 2 * up().count() > nodes.len();
-            Some(u32::from(is_first && scene.table.level >= Level::TEN))
+            Some(u32::from(is_first && server_state.table.level >= Level::TEN))
         }
         Post::Node(_) | Post::Standby => None,
     }

@@ -1,5 +1,5 @@
 //! The Redis protocol: a port in front of the node. What its commands do to a key is in
-//! [`values`](gtstore_cluster::values), below the node.
+//! [`values`](gtstore_values), below the node.
 //!
 //! ```text
 //!    sockets --bytes--> session (resp) --Job--> run --requests--> the local node

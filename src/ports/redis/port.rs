@@ -2,17 +2,21 @@
 
 use super::run::{Local, Runner, id_of};
 use super::session::{Host, Sessions};
-use gtstore_cluster::node::Node;
-use gtstore_cluster::values::events::Classes;
+use crate::limits::REDIS_REPLACED_KEYS_MIN;
+use gtstore_node::{Isolation, Node};
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, Now, Shard};
 use gtstore_protocol::wire::local::LocalRequest;
+use gtstore_values::events::Classes;
 
 /// The sessions of the port, and the runner of their jobs.
 #[derive(Debug)]
 pub struct Port {
     pub sessions: Sessions,
     pub runner: Runner,
+    /// The number of keys from which a flush replaces the keyspace instead of deleting each key. The simulator lowers
+    /// it.
+    pub replaced_keys_min: u64,
     usage: Usage,
 }
 
@@ -29,7 +33,7 @@ impl Port {
     /// A port of these parts.
     #[must_use]
     pub fn new(sessions: Sessions, runner: Runner, usage: Usage) -> Self {
-        Self { sessions, runner, usage }
+        Self { sessions, runner, replaced_keys_min: REDIS_REPLACED_KEYS_MIN, usage }
     }
 
     /// Lets sessions and runner go on until they have a request for the node, or nothing is left to do.
@@ -38,7 +42,7 @@ impl Port {
         loop {
             self.sessions
                 .run(now, &NodeHost(node, self.usage))
-                .for_each(|(ticket, job)| self.runner.submit(ticket, job));
+                .for_each(|(job_id, job)| self.runner.submit(job_id, job));
             if let Some(orders) = self.sessions.take_orders(now.mono) {
                 return Some(LocalRequest::Channels(orders));
             }
@@ -46,7 +50,11 @@ impl Port {
                 return Some(LocalRequest::Wait(notes));
             }
             let is_due = self.runner.is_due() || self.runner.deadline().is_some_and(|due| due <= now.mono);
-            if is_due && let Some(request) = self.runner.advance(&Local::of(node, now)) {
+            let replaced_keys_min = self.replaced_keys_min;
+            if is_due
+                && let Some(request) =
+                    self.runner.advance(&Local { replaced_keys_min, ..Local::of(node, now) })
+            {
                 return Some(request);
             }
             if self.pass_replies() == 0 {
@@ -78,6 +86,10 @@ impl Host for NodeHost<'_> {
 
     fn table(&self) -> Option<&Table> {
         self.0.table().map(AsRef::as_ref)
+    }
+
+    fn isolation(&self) -> Option<Isolation> {
+        self.0.isolation()
     }
 
     fn leader(&self, shard: Shard) -> Option<NodeId> {

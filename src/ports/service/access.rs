@@ -1,8 +1,8 @@
-//! Connects the gateway's routes about access to the door, and to the thread that hashes passwords.
+//! Connects the gateway's routes about access to the authenticator, and to the thread that hashes passwords.
 
 use super::{Context, Output, Service};
-use crate::gateway::{self, Chore};
-use gtstore_cluster::access::{Caller, PasswordHash};
+use crate::gateway::{self, AccessOrder};
+use gtstore_access::{Caller, PasswordHash};
 use gtstore_protocol::types::{ConnId, RequestId};
 use std::sync::Arc;
 
@@ -12,17 +12,17 @@ impl Service {
         self.at_gateway(cx, gateway::Input::Hashed(hash));
     }
 
-    pub(super) fn do_chore(&mut self, cx: &mut Context<'_>, chore: Chore) {
-        match chore {
-            Chore::OpenTicket(conn, id) => self.at_door(cx, |door, cx| door.open_ticket(cx, conn, id)),
-            Chore::CloseTicket(id) => self.at_door(cx, |door, cx| door.close_ticket(cx, id)),
-            Chore::Hash(password, salt) => cx.out.push(Output::Hash { password, salt }),
+    pub(super) fn do_access_order(&mut self, cx: &mut Context<'_>, order: AccessOrder) {
+        match order {
+            AccessOrder::OpenTicket(conn, id) => self.in_auth(cx, |auth, cx| auth.open_ticket(cx, conn, id)),
+            AccessOrder::CloseTicket(id) => self.in_auth(cx, |auth, cx| auth.close_ticket(cx, id)),
+            AccessOrder::Hash(password, salt) => cx.out.push(Output::Hash { password, salt }),
         }
     }
 
-    /// Who has sent a request. The gateway asks in the name of its HTTP caller.
+    /// The caller who has sent a request. For a request of the gateway, that is the caller of the HTTP request.
     pub(super) fn sender(&self, conn: ConnId, id: RequestId) -> Option<Arc<Caller>> {
         let gateway = self.gateway.as_ref().filter(|_| conn == gateway::OWN);
-        gateway.and_then(|gateway| gateway.asker_of(id)?.1).or_else(|| self.door.caller(conn))
+        gateway.and_then(|gateway| gateway.requester_of(id)?.1).or_else(|| self.auth.caller(conn))
     }
 }

@@ -19,28 +19,31 @@ impl Service {
         self.redis.as_mut().map(|redis| &mut redis.sessions)
     }
 
-    /// The socket and the protocol of a request to the node, while it has no reply. None has sent the gateway's own.
+    /// The connection and the protocol by which an unanswered request to the node has arrived. The connection is `None`
+    /// for a request that the gateway has made for itself.
     #[must_use]
     pub fn source_of(&self, (conn, request): (ConnId, RequestId)) -> (Option<ConnId>, Protocol) {
         match conn {
-            gateway::OWN => {
-                (self.gateway.as_ref().and_then(|gateway| Some(gateway.asker_of(request)?.0)), Protocol::Http)
-            }
+            gateway::OWN => (
+                self.gateway.as_ref().and_then(|gateway| Some(gateway.requester_of(request)?.0)),
+                Protocol::Http,
+            ),
             _ if self.is_of_gateway(conn) => (Some(conn), Protocol::Http),
             _ => (Some(conn), Protocol::Native),
         }
     }
 
-    /// Whether another server's gateway has dialed a connection. A user cannot hide by saying so.
+    /// Whether another server's gateway has dialed this connection. A logged-in user never counts as one, so a user
+    /// cannot hide by claiming that.
     #[must_use]
     pub fn is_of_gateway(&self, conn: ConnId) -> bool {
         self.accepted.get(&conn).is_some_and(Hello::is_inside)
-            && self.door.caller(conn).is_none_or(|it| it.user().is_none())
+            && self.auth.caller(conn).is_none_or(|it| it.user().is_none())
     }
 
-    /// Empty without `--tls`.
+    /// The name of the user on a connection; empty without `--tls`.
     #[must_use]
     pub fn user_on(&self, conn: ConnId) -> String {
-        self.door.caller(conn).map(|caller| caller.name().to_owned()).unwrap_or_default()
+        self.auth.caller(conn).map(|caller| caller.name().to_owned()).unwrap_or_default()
     }
 }

@@ -15,12 +15,13 @@ impl Service {
         self.at_gateway(cx, gateway::Input::CheckHealth);
     }
 
-    /// The result of that check, once.
+    /// Takes the result of the health check that `check_health` has begun, if it has finished.
     pub fn take_verdict(&mut self) -> Option<Verdict> {
         self.gateway.as_mut()?.verdict.take()
     }
 
-    /// `native` requests do not pass through the service, so the shell counts them.
+    /// What the ports have served since the start. `native` comes from the shell, since native requests do not pass
+    /// through the service.
     #[must_use]
     pub fn port_counts(&self, native: u64) -> PortCounts {
         let redis = self.redis.as_ref().map(|redis| redis.sessions.metrics()).unwrap_or_default();

@@ -1,16 +1,16 @@
-//! All that stands between a server's sockets and its node or manager: the door, the gateway, the Redis port and
+//! Everything between a server's sockets and its node or manager: the authenticator, the gateway, the Redis port and
 //! the watches. Both servers and the simulator run it.
 //!
 //! One turn, in which the order is part of the design:
 //! ```text
-//! begin_turn             the door takes its events out, and the native requests that it refuses
+//! begin_turn             the authenticator removes its own events, and the native requests that it refuses
 //! asked, redis, closed   the events that have passed; each request of HTTP or Redis gets its caller here
 //! opened, requested      native connections, and clients' requests other than reads and writes
 //! tick
 //! advance                the requests of the Redis port and the watches; replies come back through `told`
-//! end_turn               logins of Redis sessions go to the door; their replies and the watches' go to the sockets
+//! end_turn               Redis logins go to the authenticator; Redis and watch replies go to the sockets
 //! ```
-//! A node's native reads and writes do not pass through it: the door only looks at them.
+//! A node's native reads and writes do not pass through the service. The authenticator only checks them.
 
 mod access;
 mod activity;
@@ -18,18 +18,18 @@ mod history;
 mod visiting;
 mod watching;
 
-use crate::door::{self, Checker, Door};
+use crate::auth::{self, Authenticator, Checker};
 use crate::gateway::redis::Visits;
 use crate::gateway::{self, Gateway, direct};
 use crate::redis;
-use crate::redis::session::Wish;
+use crate::redis::session::ConnAction;
 use crate::watch::{self, Watches};
 use ahash::AHashMap;
 use bytes::Bytes;
-use gtstore_cluster::access::admin::AccessRequest;
-use gtstore_cluster::access::audit::Trail;
-use gtstore_cluster::access::{AccessList, Asked};
-use gtstore_cluster::node::Node;
+use gtstore_access::admin::AccessRequest;
+use gtstore_access::audit::Trail;
+use gtstore_access::{AccessList, Asked};
+use gtstore_node::Node;
 use gtstore_protocol::certificate::Proof;
 use gtstore_protocol::client::{self, watcher};
 use gtstore_protocol::http::{Fault, Request, Response};
@@ -57,20 +57,20 @@ const LOOK_EVERY_MS: u64 = 250;
 
 /// The ports of one server.
 pub struct Service {
-    door: Door,
+    auth: Authenticator,
     gateway: Option<Gateway>,
     /// Where HTTP listens.
     http: Option<SocketAddr>,
     redis: Option<redis::Port>,
     visits: Visits,
     watches: Watches,
-    /// Accepted native connections: what each has said of itself.
+    /// The Hello of each accepted native connection.
     accepted: AHashMap<ConnId, Hello>,
-    /// The gateway's outputs, kept for its allocation.
+    /// A buffer for the gateway's outputs, kept to reuse its allocation.
     wanted: Vec<gateway::Output>,
     /// Upper bound on how long this turn's requests waited during a stall.
     lag_us: u64,
-    /// The loop must wake by then, so that stalls are detected.
+    /// The time by which the loop must wake, so that stalls are detected.
     look_at: Instant,
 }
 
@@ -78,26 +78,27 @@ pub struct Service {
 pub struct Context<'a> {
     /// The clocks.
     pub now: Now,
-    /// As for the [door](door::Context::proof).
+    /// What the transport knows about a connection, as for the [authenticator](auth::Context::proof).
     pub proof: &'a dyn Fn(ConnId) -> Option<Proof>,
     /// Bytes that HTTP connections may still buffer.
     pub http_room: usize,
-    /// The shell carries these out in order, before the next call.
+    /// The shell carries out these outputs in order, before the next call.
     pub out: &'a mut Vec<Output>,
 }
 
 /// An effect that the service requests.
 #[derive(Debug)]
 pub enum Output {
-    /// An effect of the door; never one for the Redis sessions.
-    Door(door::Output),
+    /// An effect of the authenticator. Effects for the Redis sessions are handled inside the service instead.
+    Authenticator(auth::Output),
     /// Hash a new password, which is slow. [`Service::hashed`] takes the answers, in order.
     Hash { password: Secret, salt: u128 },
     /// Send an HTTP response.
     Respond { conn: ConnId, response: Response },
-    /// Continue a streaming response. If its connection has closed, say so by [`Service::closed`].
+    /// Continue a streaming response. If its connection has closed, the shell calls [`Service::closed`].
     Stream { conn: ConnId, bytes: Bytes },
-    /// Likewise, of any size. Say by [`Service::drained`] when it has been sent.
+    /// Continue a streaming response with watch events, which may have any size. The shell calls [`Service::drained`]
+    /// when they have been sent.
     Events { conn: ConnId, bytes: Bytes },
     /// End a streaming response with these bytes.
     EndStream { conn: ConnId, bytes: Bytes },
@@ -105,15 +106,15 @@ pub enum Output {
     Watched { name: watch::Name, message: WatchReply },
     /// Reply to the Redis commands that a manager has relayed.
     Relayed { conn: ConnId, request: RequestId, message: RelayReply },
-    /// Use the connection by which a manager's gateway watches.
+    /// Dial, send on or close the connection over which a manager's gateway watches keys at a node.
     Link(watcher::Link),
-    /// Use one of the gateway's own connections.
+    /// Carry out an order on one of the connections that the gateway opens directly to other servers.
     Direct(direct::Line, direct::Order),
     /// An effect of the gateway's client, which talks to other servers.
     Client(client::Output),
-    /// Pass a request of the gateway on to the machine. Its connection is [`gateway::OWN`].
+    /// Pass a request of the gateway on to the node or manager. Its connection is [`gateway::OWN`].
     Ask(Question),
-    /// Send this like a reply of the machine.
+    /// Send this reply in the same way as a reply of the node or manager.
     Reply { conn: ConnId, request: RequestId, message: ClientReply },
 }
 
@@ -121,25 +122,25 @@ pub enum Output {
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "a box would cost an allocation for each HTTP request")]
 pub enum Question {
-    /// One for the node or manager.
+    /// An ordinary request for the node or manager.
     Client { conn: ConnId, request: RequestId, message: ClientRequest },
     /// A step of a backup, for a node.
     Backup { conn: ConnId, request: RequestId, message: BackupRequest },
-    /// One about access, with what the door knows. The shell adds the state of the server's certificate.
+    /// A request about access, with what the authenticator knows. The shell adds the state of the server's certificate.
     Access(Box<Asked>),
-    /// One for the process's figures, which the shell answers after [`Service::set_metrics`].
+    /// A request for the process's figures, which the shell answers after [`Service::set_metrics`].
     Process { conn: ConnId, request: RequestId },
 }
 
 impl Service {
-    /// A service with the ports that are on; the gateway comes with its address. No client gets in before
-    /// [`set_list`](Self::set_list).
+    /// Creates a service with the ports that are enabled. `web` is the gateway and its address. No client gets in
+    /// before [`set_list`](Self::set_list).
     #[must_use]
-    pub fn new(door: Door, web: Option<(Gateway, SocketAddr)>, redis: Option<redis::Port>) -> Self {
+    pub fn new(auth: Authenticator, web: Option<(Gateway, SocketAddr)>, redis: Option<redis::Port>) -> Self {
         let (gateway, http) = web.unzip();
         Self {
-            watches: Watches::new(door.options.planted),
-            door,
+            watches: Watches::new(auth.options.planted),
+            auth,
             gateway,
             http,
             redis,
@@ -153,7 +154,7 @@ impl Service {
 
     /// Puts an access list in force. `is_exposed` makes the web console warn that the cluster is open.
     pub fn set_list(&mut self, cx: &mut Context<'_>, list: Arc<AccessList>, is_exposed: bool) {
-        self.at_door(cx, |door, cx| door.set_list(cx, list));
+        self.in_auth(cx, |auth, cx| auth.set_list(cx, list));
         self.gateway.iter_mut().for_each(|gateway| gateway.is_exposed = is_exposed);
     }
 
@@ -169,8 +170,9 @@ impl Service {
         self.gateway.iter_mut().for_each(|gateway| gateway.set_seeds(addrs));
     }
 
-    /// `/metrics` begins with [`Question::Process`]. If `conn` is the gateway's, this passes on the counts for which
-    /// the client protocol has no place.
+    /// Gives the gateway the counts that the client protocol cannot carry. `/metrics` begins with a
+    /// [`Question::Process`], and the shell calls this before answering it. It does nothing unless `conn` is the
+    /// gateway's.
     pub fn set_metrics(&mut self, conn: ConnId, log_lines_dropped: u64, node: Option<&Node>) {
         if let (gateway::OWN, Some(gateway)) = (conn, &mut self.gateway) {
             gateway.log_lines_dropped = log_lines_dropped;
@@ -181,8 +183,8 @@ impl Service {
         }
     }
 
-    /// Starts a turn, as [`Door::screen`] does. `lag_us` bounds how long its requests have waited, since HTTP carries
-    /// no send time.
+    /// Starts a turn, as [`Authenticator::screen`] does. `lag_us` bounds how long the turn's requests have waited,
+    /// since HTTP carries no send time.
     pub fn begin_turn(
         &mut self,
         cx: &mut Context<'_>,
@@ -192,7 +194,7 @@ impl Service {
         events: &mut Vec<NetEvent>,
     ) {
         (self.lag_us, self.look_at) = (lag_us, cx.now.mono.after_ms(LOOK_EVERY_MS));
-        self.at_door(cx, |door, cx| door.screen(cx, table, checked.iter().copied(), events));
+        self.in_auth(cx, |auth, cx| auth.screen(cx, table, checked.iter().copied(), events));
     }
 
     /// An accepted native connection has completed its handshake.
@@ -213,10 +215,11 @@ impl Service {
         self.accepted.get(&conn).map(|hello| hello.role)
     }
 
-    /// A native client's request has passed the door. Returns it unless it is answered here.
+    /// Handles a native client's request that the authenticator has permitted. Returns the request unless it is
+    /// answered here.
     ///
     /// # Errors
-    /// It is malformed, and its connection must be closed.
+    /// The request is malformed, and its connection must be closed.
     pub fn requested(
         &mut self,
         cx: &mut Context<'_>,
@@ -238,8 +241,9 @@ impl Service {
         Ok(self.sort(cx, conn, frame.request, ClientRequest::decode(frame.kind, frame.body)?))
     }
 
-    /// What a native client gets in the place of a reply, if that differs. Clients outside the cluster get the
-    /// addresses that `table` has for them, and released ones get a table that they can read.
+    /// The reply that a native client gets instead of `reply`; `None` if it needs no change. Clients outside the
+    /// cluster get the addresses that `table` has for them, and clients of earlier releases get a table that they can
+    /// read.
     #[inline]
     #[must_use]
     pub fn for_client(
@@ -250,7 +254,7 @@ impl Service {
         reply: &ClientReply,
     ) -> Option<ClientReply> {
         let screened =
-            self.door.options.holds_keys.then(|| self.door.screen_reply(now, conn, reply)).flatten();
+            self.auth.options.holds_keys.then(|| self.auth.screen_reply(now, conn, reply)).flatten();
         let outer = table.and_then(|table| reply.for_clients(table));
         let hello = || self.accepted.get(&conn);
         let changed = outer.filter(|_| !hello().is_some_and(Hello::is_inside)).or(screened);
@@ -258,9 +262,9 @@ impl Service {
         changed.as_ref().unwrap_or(reply).within(capabilities).or(changed)
     }
 
-    /// An HTTP request has passed the door.
+    /// Handles an HTTP request that the authenticator has passed on.
     pub fn asked(&mut self, cx: &mut Context<'_>, conn: ConnId, request: Result<Request, Fault>) {
-        let caller = self.door.caller(conn).filter(|_| !self.door.options.planted.is(Mutant::SkipHttpRights));
+        let caller = self.auth.caller(conn).filter(|_| !self.auth.options.planted.is(Mutant::SkipHttpRights));
         self.at_gateway(cx, gateway::Input::Asked { conn, caller, request, waited_us: self.lag_us });
     }
 
@@ -270,9 +274,9 @@ impl Service {
         match event {
             RedisEvent::Accepted { peer, local } => {
                 let caller = self
-                    .door
+                    .auth
                     .caller(conn)
-                    .filter(|_| !self.door.options.planted.is(Mutant::ServeBeforeLogin));
+                    .filter(|_| !self.auth.options.planted.is(Mutant::ServeBeforeLogin));
                 sessions.open(now.mono, conn, (peer, local), caller);
             }
             RedisEvent::Bytes(bytes) => sessions.receive(conn, bytes),
@@ -313,14 +317,14 @@ impl Service {
         of_redis.or_else(|| self.watches.advance(now.mono, node))
     }
 
-    /// Whether the machine's replies on this connection are for [`told`](Self::told).
+    /// Whether this is an in-process connection, whose replies must be passed to [`told`](Self::told).
     #[inline]
     #[must_use]
     pub fn is_own(conn: ConnId) -> bool {
         conn == gateway::OWN || conn == local::CONN
     }
 
-    /// The machine has answered the gateway, the Redis port or a watch.
+    /// Handles the reply of the node or manager to the gateway, the Redis port or a watch.
     pub fn told(&mut self, cx: &mut Context<'_>, conn: ConnId, request: RequestId, message: &ClientReply) {
         match (conn, &mut self.redis, message) {
             (local::CONN, _, ClientReply::Data(reply)) if Watches::owns(request) => {
@@ -360,33 +364,35 @@ impl Service {
         self.redis.iter_mut().for_each(|redis| redis.sessions.wake_waiters(waiters));
     }
 
-    /// Sends the watches' batches, and passes the logins of Redis sessions to the door. [`flush`](Self::flush) follows.
+    /// Sends the watches' batches, and passes the logins of Redis sessions to the authenticator. [`flush`](Self::flush)
+    /// must be called next.
     pub fn end_turn(&mut self, cx: &mut Context<'_>) {
         self.reply_to_watches(cx);
         self.reply_to_visits(cx);
         let logins: Vec<_> = self.redis.iter_mut().flat_map(|redis| redis.sessions.take_logins()).collect();
-        self.at_door(cx, |door, cx| {
-            logins.into_iter().for_each(|(conn, login)| door.log_in(cx, conn, login));
+        self.in_auth(cx, |auth, cx| {
+            logins.into_iter().for_each(|(conn, login)| auth.log_in(cx, conn, login));
         });
     }
 
-    /// Gives out the turn's Redis replies in place, as [`Sessions::flush`](redis::session::Sessions::flush) does.
-    pub fn flush(&mut self, mut send: impl FnMut(ConnId, &mut Writer, Wish) -> Unsent) {
+    /// Passes the turn's Redis replies to `send` without copying them, as
+    /// [`Sessions::flush`](redis::session::Sessions::flush) does.
+    pub fn flush(&mut self, mut send: impl FnMut(ConnId, &mut Writer, ConnAction) -> Unsent) {
         if let Some(redis) = &mut self.redis {
-            redis.sessions.flush(|conn, replies, wish| {
+            redis.sessions.flush(|conn, replies, action| {
                 if !Visits::owns(conn) {
-                    return send(conn, replies, wish);
+                    return send(conn, replies, action);
                 }
-                self.visits.hear(conn, replies, wish);
+                self.visits.hear(conn, replies, action);
                 Unsent::default()
             });
         }
     }
 
-    /// Who is on each connection.
+    /// The authenticator, which knows who is on each connection.
     #[must_use]
-    pub fn door(&self) -> &Door {
-        &self.door
+    pub fn auth(&self) -> &Authenticator {
+        &self.auth
     }
 
     /// Where HTTP listens.
@@ -412,10 +418,18 @@ impl Service {
             self.visits.deadline(),
             self.watches.deadline(),
         ];
-        deadlines.into_iter().flatten().chain(self.door.deadline()).min()
+        deadlines.into_iter().flatten().chain(self.auth.deadline()).min()
     }
 
-    /// Catches the requests that are not for the machine as they stand.
+    /// Checks the state of the Redis port's runner. The simulator calls this after each turn; servers never do.
+    ///
+    /// # Errors
+    /// The first invariant that does not hold.
+    pub fn check_invariants(&self) -> Result<(), String> {
+        self.redis.as_ref().map_or(Ok(()), |redis| redis.runner.check_invariants())
+    }
+
+    /// Answers a request for the HTTP address here, and turns any other request into the right kind of `Question`.
     fn sort(
         &self,
         cx: &mut Context<'_>,
@@ -438,7 +452,7 @@ impl Service {
     fn about_access(&self, cx: &Context<'_>, conn: ConnId, id: RequestId, encoded: &Bytes) -> Box<Asked> {
         let (request, now) = (AccessRequest::decode(encoded), cx.now.mono);
         let is_recent = |at: Option<Instant>| at.is_some_and(|at| now < at.after_ms(CLIENT_SEEN_LATELY_MS));
-        let (anonymous, plain) = self.door.lately();
+        let (anonymous, plain) = self.auth.lately();
         let caller = self.sender(conn, id);
         if let (Some(caller), Ok(AccessRequest::Audit(search))) = (&caller, &request)
             && search.trails.contains(&Trail::Keys)
@@ -447,7 +461,7 @@ impl Service {
         }
         Box::new(Asked {
             clients: if request == Ok(AccessRequest::Clients) {
-                self.door.unready(now, |conn| (cx.proof)(conn).is_some())
+                self.auth.unready(now, |conn| (cx.proof)(conn).is_some())
             } else {
                 Vec::new()
             },
@@ -458,7 +472,7 @@ impl Service {
             shown: (cx.proof)(conn).and_then(|proof| proof.certificate),
             saw_anonymous: is_recent(anonymous),
             saw_plain: is_recent(plain),
-            revoked: self.door.revoked(now),
+            revoked: self.auth.revoked(now),
             issuer: None,
             expiry: None,
             concern: None,
@@ -466,20 +480,24 @@ impl Service {
         })
     }
 
-    fn at_door(&mut self, cx: &mut Context<'_>, act: impl FnOnce(&mut Door, &mut door::Context<'_>)) {
+    fn in_auth(
+        &mut self,
+        cx: &mut Context<'_>,
+        act: impl FnOnce(&mut Authenticator, &mut auth::Context<'_>),
+    ) {
         let mut out = Vec::new();
-        act(&mut self.door, &mut door::Context { now: cx.now, proof: cx.proof, out: &mut out });
+        act(&mut self.auth, &mut auth::Context { now: cx.now, proof: cx.proof, out: &mut out });
         for output in out {
             match (output, self.redis.as_mut().map(|redis| &mut redis.sessions)) {
-                (door::Output::LoggedIn { conn, answer }, Some(sessions)) => {
+                (auth::Output::LoggedIn { conn, answer }, Some(sessions)) => {
                     sessions.answer_login(conn, answer);
                 }
-                (door::Output::NewCallers, _) if self.door.options.planted.is(Mutant::KeepRedisCallers) => {}
-                (door::Output::NewCallers, Some(sessions)) => {
-                    sessions.renew_callers(|conn| self.door.caller(conn).filter(|_| !Visits::owns(conn)));
+                (auth::Output::NewCallers, _) if self.auth.options.planted.is(Mutant::KeepRedisCallers) => {}
+                (auth::Output::NewCallers, Some(sessions)) => {
+                    sessions.renew_callers(|conn| self.auth.caller(conn).filter(|_| !Visits::owns(conn)));
                 }
-                (door::Output::LoggedIn { .. } | door::Output::NewCallers, None) => {}
-                (output, _) => cx.out.push(Output::Door(output)),
+                (auth::Output::LoggedIn { .. } | auth::Output::NewCallers, None) => {}
+                (output, _) => cx.out.push(Output::Authenticator(output)),
             }
         }
     }
@@ -491,12 +509,13 @@ impl Service {
         gateway.handle(cx.now, input, &mut wanted);
         for output in wanted.drain(..) {
             match output {
-                // With TLS there are logins, and what a user has seen must not outlast the logout.
+                // With TLS there are logins, so responses are marked private: no cache may keep what a user has seen
+                // past the logout.
                 gateway::Output::Respond { conn, response } => {
-                    let response = Response { is_private: self.door.options.has_tls, ..response };
+                    let response = Response { is_private: self.auth.options.has_tls, ..response };
                     cx.out.push(Output::Respond { conn, response });
                 }
-                gateway::Output::Chore(chore) => self.do_chore(cx, chore),
+                gateway::Output::AccessOrder(order) => self.do_access_order(cx, order),
                 gateway::Output::Stream { conn, bytes } => cx.out.push(Output::Stream { conn, bytes }),
                 gateway::Output::Events { conn, subject, bytes } => {
                     self.stream_events(cx, conn, &subject, bytes);

@@ -1,4 +1,5 @@
-//! Connects the Redis port's visits to those who ask for them: the gateway, and the gateways of managers.
+//! Connects visits, which are Redis commands posted over HTTP, to their senders: this server's gateway, and the
+//! gateways of managers.
 
 use super::{Context, Output, Service};
 use crate::gateway;
@@ -7,13 +8,14 @@ use gtstore_protocol::types::{ConnId, RequestId};
 use gtstore_protocol::wire::relay::{Posted, RelayReply, RelayRequest, Served};
 
 impl Service {
-    /// The gateway has counted the request of this HTTP connection against its user's limits.
+    /// Runs Redis commands that were posted on this HTTP connection. They are unmetered, because the gateway has
+    /// already counted the request against its user's limits.
     pub(super) fn visit(&mut self, conn: ConnId, id: RequestId, posted: Posted) {
-        self.visits.ask((gateway::OWN, id), self.door.caller(conn).map(|caller| caller.unmetered()), posted);
+        self.visits.ask((gateway::OWN, id), self.auth.caller(conn).map(|caller| caller.unmetered()), posted);
     }
 
     pub(super) fn relay_requested(&mut self, name: Name, RelayRequest::Redis(posted): RelayRequest) {
-        let caller = self.door.caller(name.0).map(|server| server.on_behalf_of(posted.user.as_deref()));
+        let caller = self.auth.caller(name.0).map(|server| server.on_behalf_of(posted.user.as_deref()));
         let problem = match caller.transpose() {
             Ok(caller) if self.redis.is_some() => return self.visits.ask(name, caller, posted),
             Ok(_) => Served::problem(503, "unavailable", "the manager has no keys"),

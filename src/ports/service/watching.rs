@@ -10,7 +10,7 @@ use gtstore_protocol::wire::peer::Names;
 use gtstore_protocol::wire::watch::{Cause, Subject, WatchEvent, WatchReply, WatchRequest};
 
 impl Service {
-    /// A node has answered a watch's poll.
+    /// Handles a node's answer to a watch's poll for changed keys.
     pub fn named(&mut self, now: Instant, request: RequestId, names: &Names) {
         self.watches.on_names(now, request, names);
     }
@@ -22,28 +22,34 @@ impl Service {
 
     /// An HTTP connection has sent its [`Output::Events`].
     pub fn drained(&mut self, cx: &mut Context<'_>, conn: ConnId) {
-        let at = self.door.caller(conn).and_then(|caller| caller.wait(cx.now.mono));
+        let at = self.auth.caller(conn).and_then(|caller| caller.wait(cx.now.mono));
         self.at_gateway(cx, gateway::Input::Drained { conn, at: at.unwrap_or(cx.now.mono) });
     }
 
     pub(super) fn watch_requested(&mut self, cx: &mut Context<'_>, name: Name, request: WatchRequest) {
-        let WatchRequest::Next { subject, from, wait_ms } = request else { return self.watches.end(name) };
-        let (now, caller) = (cx.now.mono, self.door.caller(name.0).filter(|_| name.0 != gateway::OWN));
+        let wants_digests = matches!(request, WatchRequest::NextDigests { .. });
+        let (WatchRequest::Next { subject, from, wait_ms }
+        | WatchRequest::NextDigests { subject, from, wait_ms }) = request
+        else {
+            return self.watches.end(name);
+        };
+        let (now, caller) = (cx.now.mono, self.auth.caller(name.0).filter(|_| name.0 != gateway::OWN));
         let first = caller.as_ref().filter(|_| !self.watches.has(name));
         let message = match first.map(|caller| caller.permit("watch", &[need_of(&subject)])) {
             Some(Err(why)) => WatchReply::Refused { cause: Cause::Forbidden, text: why.to_string() },
-            _ if !self.door.options.holds_keys => {
+            _ if !self.auth.options.holds_keys => {
                 WatchReply::Unavailable("the manager has no keys".to_owned())
             }
             Some(Ok(())) | None => {
-                let asked = Asked::new(now, wait_ms, caller.and_then(|caller| caller.wait(now)));
+                let mut asked = Asked::new(now, wait_ms, caller.and_then(|caller| caller.wait(now)));
+                asked.wants_digests = wants_digests;
                 return self.watches.ask(name, (subject, from), asked);
             }
         };
         cx.out.push(Output::Watched { name, message });
     }
 
-    /// Sends the turn's batches.
+    /// Sends the batches of watch events that have become ready in this turn of the event loop.
     pub(super) fn reply_to_watches(&mut self, cx: &mut Context<'_>) {
         for Reply { name, subject, mut message } in self.watches.take_replies(cx.now.mono) {
             if name.0 == gateway::OWN {
@@ -61,7 +67,7 @@ impl Service {
         }
     }
 
-    /// Passes a batch of the gateway on to its connection.
+    /// Passes a batch of watch events from the gateway on to its HTTP connection.
     pub(super) fn stream_events(
         &mut self,
         cx: &mut Context<'_>,
@@ -83,16 +89,17 @@ impl Service {
         subject: &Subject,
         bytes: usize,
     ) -> Result<(), String> {
-        let Some(caller) = self.door.caller(conn) else { return Ok(()) };
+        let Some(caller) = self.auth.caller(conn) else { return Ok(()) };
         caller.require("watch", &[need_of(subject)]).map_err(|why| why.to_string())?;
         caller.charge(cx.now.mono, 1, bytes);
         Ok(())
     }
 
-    /// Carries out what the gateway wants of its link. A node is its own other end.
+    /// Carries out the gateway's order for its watch link. On a node the link is not a connection, and leads straight
+    /// to the node's own watches.
     pub(super) fn use_link(&mut self, cx: &mut Context<'_>, link: Link) {
         match link {
-            _ if !self.door.options.holds_keys => cx.out.push(Output::Link(link)),
+            _ if !self.auth.options.holds_keys => cx.out.push(Output::Link(link)),
             Link::Dial(_) => self.watch_link(cx, Input::Up),
             Link::Send(id, request) => self.watch_requested(cx, (gateway::OWN, id), request),
             Link::Hangup => self.watches.close(gateway::OWN),

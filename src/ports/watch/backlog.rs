@@ -1,24 +1,25 @@
-//! The keys that a watch has yet to read, in the order of their names.
+//! The keys that a watch has yet to read, in the order in which nodes have reported them as changed.
 //!
-//! A key has one read in flight, so that its events keep their order. If it is named meanwhile it is read once more,
-//! because the first read may have been too early.
+//! A key has at most one read in flight, so that its events keep their order. If the key is reported again meanwhile,
+//! it is read once more, because the first read may have been too early.
 
 use gtstore_protocol::types::{Instant, Key, RequestId};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
-    /// The number of the next name.
+    /// The sequence number for the next key that is reported as changed.
     next: u64,
-    /// Every key, with the number of a name that has come during its read.
+    /// Every key that is waiting or being read. A key that is reported again during its read keeps the sequence number
+    /// of that report.
     keys: BTreeMap<Key, State>,
-    /// The keys by the numbers of their oldest names that no read has served.
+    /// The keys that can be read now, by the sequence number of their oldest change report that no read has covered.
     ready: BTreeMap<u64, Key>,
     failed: BTreeMap<u64, Key>,
     reading: BTreeMap<RequestId, (u64, Key)>,
-    /// The numbers in `reading`.
+    /// The sequence numbers of the keys in `reading`.
     read_numbers: BTreeSet<u64>,
-    /// When the failed keys are ready again.
+    /// When the keys whose reads have failed may be read again.
     retry_at: Option<Instant>,
 }
 
@@ -33,7 +34,7 @@ impl Backlog {
         self.keys.len()
     }
 
-    /// About the bytes that it takes, if its keys are as long as the first.
+    /// The backlog's approximate size in bytes, assuming that all keys are as long as the first.
     pub(super) fn weight(&self) -> usize {
         self.keys.len() * self.keys.keys().next().map_or(0, |key| key.len() + 4 * size_of::<Key>())
     }
@@ -46,7 +47,7 @@ impl Backlog {
         self.next
     }
 
-    /// Whether every name below this number has been served.
+    /// Whether every key that was reported as changed with a lower sequence number has been read.
     pub(super) fn is_done_below(&self, number: u64) -> bool {
         let firsts = [self.ready.keys().next(), self.failed.keys().next(), self.read_numbers.first()];
         firsts.into_iter().flatten().all(|&first| first >= number)
@@ -76,7 +77,7 @@ impl Backlog {
         !self.ready.is_empty()
     }
 
-    /// The next key to read, under this request.
+    /// Takes the next key to read, and records that `request` reads it.
     pub(super) fn begin(&mut self, request: RequestId) -> Option<Key> {
         let (number, key) = self.ready.pop_first()?;
         self.keys.insert(key.clone(), State::Reading { again: None });
@@ -89,7 +90,7 @@ impl Backlog {
         self.reading.get(&request).map(|(_, key)| key)
     }
 
-    /// A read has served its key.
+    /// Ends a successful read. The key is queued again if it was reported as changed during the read.
     pub(super) fn finish(&mut self, request: RequestId) {
         let Some((_, key)) = self.end_read(request) else { return };
         if let Some(State::Reading { again: Some(number) }) = self.keys.remove(&key) {
@@ -98,7 +99,7 @@ impl Backlog {
         }
     }
 
-    /// A read is to be repeated: at once, or not before a time.
+    /// Queues a read's key again, to be read at once, or not before `at` if that is given.
     pub(super) fn repeat(&mut self, request: RequestId, at: Option<Instant>) {
         let Some((number, key)) = self.end_read(request) else { return };
         self.keys.insert(key.clone(), State::Waiting);

@@ -1,4 +1,4 @@
-//! The watches of a node's clients (`docs/design/watch.md`). Owners name the keys that have changed, and this node
+//! The watches of a node's clients (`docs/design/watch.md`). Replicas report which keys have changed, and this node
 //! reads them with ordinary gets.
 //!
 //! This file routes requests and replies to the watches, and shares each turn of the loop among them.
@@ -16,17 +16,19 @@ mod outbox;
 pub(crate) mod position;
 mod session;
 mod source;
+#[cfg(test)]
+mod tests;
 
 use crate::limits::{
-    WATCH_BYTES_MAX, WATCH_PAUSE_MS, WATCH_READS_MAX, WATCH_STEPS_PER_TURN, WATCHES_MAX,
-    WATCHES_PER_CONNECTION_MAX,
+    WATCH_LONG_STEPS_PER_TURN, WATCH_PAUSE_MS, WATCH_READS_MAX, WATCH_SPARED_BYTES_MAX, WATCH_STEPS_PER_TURN,
+    WATCH_TOTAL_BYTES_MAX, WATCHES_MAX, WATCHES_PER_CONNECTION_MAX,
 };
-use gtstore_cluster::access::{Keys, Need};
-use gtstore_cluster::node::Node;
+use gtstore_access::{Keys, Need};
+use gtstore_node::{Isolation, Node};
 use gtstore_protocol::limits::watch::WATCH_WAIT_MS;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::Table;
-use gtstore_protocol::types::{ConnId, Epoch, Instant, NodeId, Now, RequestId};
+use gtstore_protocol::types::{ConnId, Epoch, Instant, Now, RequestId};
 use gtstore_protocol::wire::client::{DataReply, DataRequest, Rejection};
 use gtstore_protocol::wire::local::{KeyPage, LocalRequest};
 use gtstore_protocol::wire::peer::Names;
@@ -35,10 +37,11 @@ use session::Session;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// This bit marks the requests of watches. Below it they have the watch's serial, and then a counter of 32 bits.
+/// The bit that marks the request ids of watches. The next 31 bits hold the watch's serial number, and the low 32 bits
+/// a counter.
 const OF_WATCH: u64 = 1 << 63;
 
-/// A watch as its client names it.
+/// Identifies a watch by its client's connection and request id.
 pub type Name = (ConnId, RequestId);
 
 /// All watches of one node.
@@ -48,10 +51,10 @@ pub struct Watches {
     watches: BTreeMap<u32, Watch>,
     serials: BTreeMap<Name, u32>,
     last_serial: u32,
-    /// The number of watches on each connection that has had any, and the weight of all.
+    /// The number of watches on each connection that has had any. `weight` is the memory of all watches, in bytes.
     counts: BTreeMap<ConnId, usize>,
     weight: usize,
-    /// Watches that have not begun, because that needs the node.
+    /// Watches that were requested but have not begun, because beginning one needs the node.
     arrived: BTreeMap<Name, (Subject, WatchFrom, Asked)>,
     /// Watches that need a step, in order.
     awake: VecDeque<u32>,
@@ -77,9 +80,13 @@ struct Watch {
 /// A client's request for the next batch.
 #[derive(Clone, Copy, Debug)]
 pub struct Asked {
-    /// The user is over its limit until then.
+    /// No events are sent before this time, because the user is over its rate limit.
     not_before: Instant,
+    /// How long the client waits for events, in milliseconds, and when that ends.
+    wait_ms: u32,
     until: Instant,
+    /// Whether events carry digests instead of values. Only the request that begins a watch decides this.
+    pub wants_digests: bool,
 }
 
 /// A reply for a client.
@@ -87,13 +94,13 @@ pub struct Asked {
 pub struct Reply {
     /// The watch.
     pub name: Name,
-    /// What the client must be allowed to read, if the reply shows any of it.
+    /// The keys that the client must be allowed to read; `None` if the reply shows no events.
     pub subject: Option<Arc<Subject>>,
     /// The reply.
     pub message: WatchReply,
 }
 
-/// The table and the links at the last look. Every watch takes a step when they change.
+/// The table's epoch and the links to the nodes, as last checked. Every watch takes a step when they change.
 #[derive(Debug, Default)]
 struct Seen {
     epoch: Epoch,
@@ -101,7 +108,7 @@ struct Seen {
     look_at: Instant,
 }
 
-/// The requests for the node, and what is left of the turn.
+/// The watches' queued requests for the node, and the budget of steps that is left in this turn.
 #[derive(Debug, Default)]
 struct Requests {
     queued: VecDeque<LocalRequest>,
@@ -112,7 +119,7 @@ struct Requests {
     long_steps_left: usize,
 }
 
-/// What one watch may use in a step.
+/// What one watch may use while it is advanced: the node, the time, and the shared queue and budget of requests.
 struct Turn<'a> {
     now: Instant,
     node: &'a Node,
@@ -126,7 +133,9 @@ impl Asked {
     /// A request that arrives now, and may wait for `wait_ms`.
     #[must_use]
     pub fn new(now: Instant, wait_ms: u32, not_before: Option<Instant>) -> Self {
-        Self { not_before: not_before.unwrap_or(now), until: now.after_ms(wait_ms.min(WATCH_WAIT_MS).into()) }
+        let wait_ms = wait_ms.min(WATCH_WAIT_MS);
+        let until = now.after_ms(wait_ms.into());
+        Self { not_before: not_before.unwrap_or(now), wait_ms, until, wants_digests: false }
     }
 }
 
@@ -152,7 +161,7 @@ impl Watches {
         Self { planted, ..Self::default() }
     }
 
-    /// How many there are.
+    /// The number of watches that have begun.
     #[must_use]
     pub fn count(&self) -> usize {
         self.watches.len()
@@ -228,8 +237,9 @@ impl Watches {
     pub fn advance(&mut self, now: Instant, node: &Node) -> Option<LocalRequest> {
         if self.requests.queued.is_empty() && !(self.watches.is_empty() && self.arrived.is_empty()) {
             match node.serving_table() {
+                Ok(_) if node.has_left() => self.turn_away(Isolation::Left.to_string()),
                 Ok(table) => self.step_all(now, node, table),
-                Err(reason) => self.turn_away(reason),
+                Err(reason) => self.turn_away(reason.to_string()),
             }
         }
         self.requests.queued.pop_front()
@@ -238,13 +248,14 @@ impl Watches {
     fn step_all(&mut self, now: Instant, node: &Node, table: &Table) {
         let requests = &mut self.requests;
         if std::mem::replace(&mut requests.turn_of, now) != now {
-            (requests.steps_left, requests.long_steps_left) = WATCH_STEPS_PER_TURN;
+            requests.steps_left = WATCH_STEPS_PER_TURN;
+            requests.long_steps_left = WATCH_LONG_STEPS_PER_TURN;
         }
         while let Some((name, (subject, from, asked))) = self.arrived.pop_first() {
             match self.begin(name.0, (subject, &from), (table, now)) {
                 Ok(session) => self.add(Watch {
                     name,
-                    session,
+                    session: session.begun_by(&asked),
                     asked: Some(asked),
                     is_awake: false,
                     timer: None,
@@ -311,12 +322,12 @@ impl Watches {
         }
         let weight = watch.session.weight();
         self.weight = self.weight + weight - std::mem::replace(&mut watch.weight, weight);
-        if self.weight > WATCH_BYTES_MAX.0 && weight > WATCH_BYTES_MAX.1 && watch.asked.is_none() {
+        if self.weight > WATCH_TOTAL_BYTES_MAX && weight > WATCH_SPARED_BYTES_MAX && watch.asked.is_none() {
             let name = watch.name;
             return self.end(name);
         }
         let mut timer = watch.session.deadline(now);
-        if let Some(Asked { not_before, until }) = watch.asked {
+        if let Some(Asked { not_before, until, .. }) = watch.asked {
             let due = if watch.session.has_events() { not_before.min(until) } else { until };
             match due <= now {
                 true => drop(self.ripe.insert(serial)),
@@ -337,9 +348,9 @@ impl Watches {
         self.end(name);
     }
 
-    /// Sends all clients to another node.
-    fn turn_away(&mut self, reason: Rejection) {
-        let message = WatchReply::Unavailable(reason.to_string());
+    /// Ends all watches with "unavailable", so that their clients move to another node.
+    fn turn_away(&mut self, why: String) {
+        let message = WatchReply::Unavailable(why);
         let arrived = std::mem::take(&mut self.arrived).into_keys();
         self.refusals.extend(arrived.map(|name| Reply { name, subject: None, message: message.clone() }));
         while let Some(&serial) = self.watches.keys().next() {
@@ -347,7 +358,7 @@ impl Watches {
         }
     }
 
-    /// The replies of a turn that ends.
+    /// Takes the replies to send at the end of a turn.
     pub fn take_replies(&mut self, now: Instant) -> Vec<Reply> {
         let mut replies = std::mem::take(&mut self.refusals);
         while let Some(serial) = self.ripe.pop_first() {
@@ -380,7 +391,7 @@ fn serial_of(request: RequestId) -> u32 {
 }
 
 impl Seen {
-    /// Returns whether anything has changed.
+    /// Checks the epoch and the links again if that is due, and returns whether they have changed.
     fn look(&mut self, now: Instant, node: &Node, table: &Table) -> bool {
         if now < self.look_at && table.epoch == self.epoch {
             return false;
@@ -402,15 +413,12 @@ impl Turn<'_> {
         RequestId(OF_WATCH | u64::from(self.serial) << 32 | u64::from(*self.counter))
     }
 
-    fn heard_at(&self, node: NodeId) -> Instant {
-        Instant(self.now.0.saturating_sub(u64::from(self.node.silence_ms(node)) * 1000))
-    }
-
     fn ask(&mut self, request: LocalRequest) {
         self.requests.queued.push_back(request);
     }
 
-    /// Whether the turn has time for a page of a listing or a walk.
+    /// Takes one expensive step, such as scanning a page of keys, from the budget for this turn of the event loop.
+    /// Returns false if none is left.
     fn take_long_step(&mut self) -> bool {
         let left = self.requests.long_steps_left.checked_sub(1);
         left.map(|left| self.requests.long_steps_left = left).is_some()

@@ -14,16 +14,18 @@ const FORMAT: u8 = 1;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Position {
     format: u8,
-    /// Identifies the cluster and the watched keys. For others the position says nothing.
+    /// A hash of the cluster and the watched keys. The position is ignored for any other cluster or keys.
     pub(super) subject: u64,
     pub(super) keyspace: KeyspaceId,
-    /// A node with an older table would take new members for removed ones.
+    /// The table's epoch. A node waits for this epoch before it resumes, since with an older table it would take new
+    /// members for removed ones.
     pub(super) epoch: Epoch,
     /// The number of nodes that have left the cluster.
     pub(super) gone: u32,
-    /// Where a listing goes on.
+    /// Where the listing of all keys continues, if one was under way.
     pub(super) listing: Option<peer::Position>,
-    /// A single key needs none: it is read and reported again.
+    /// How far each node's changes have been read. A watch of a single key has no bookmarks, since it reads and reports
+    /// the key again.
     pub(super) bookmarks: Vec<(NodeId, Bookmark)>,
 }
 

@@ -4,16 +4,18 @@
 //! sources --names--> backlog --gets--> outbox --> client
 //!     a listing --------^
 //! ```
-//! Each stage stops while the next is full, so a slow client only falls behind. A position is *marked* when its names
-//! are in the backlog, and given out once they have all been read.
+//! Each stage stops while the next is full, so a slow client only falls behind. A position is *marked* once the keys
+//! that changed before it are in the backlog, and is given to the client once they have all been read.
 
 use super::backlog::Backlog;
 use super::outbox::{Found, Outbox};
 use super::position::Position;
 use super::source::Source;
-use super::{Turn, refusal};
-use crate::limits::{WATCH_BACKLOG_MAX, WATCH_PAUSE_MS, WATCH_WINDOW_READS};
-use gtstore_cluster::register::is_reserved;
+use super::{Asked, Turn, refusal};
+use crate::limits::{
+    WATCH_BACKLOG_CHANGED_MAX, WATCH_BACKLOG_LISTED_MAX, WATCH_PAUSE_MS, WATCH_POLL_WAIT_MS_MIN,
+    WATCH_WINDOW_READS_INITIAL, WATCH_WINDOW_READS_MAX,
+};
 use gtstore_protocol::limits::{REQUEST_TTL_MS, SCAN_KEYS_MAX};
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::Table;
@@ -22,6 +24,7 @@ use gtstore_protocol::wire::client::{DataReply, DataRequest, Rejection, Terms};
 use gtstore_protocol::wire::local::{KeyPage, LocalRequest};
 use gtstore_protocol::wire::peer::{self, Names, Poll, Scan, Since};
 use gtstore_protocol::wire::watch::{Batch, Cause, NO_POSITION, Subject, WatchFrom, WatchReply};
+use gtstore_values::register::is_reserved;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -29,37 +32,43 @@ use std::sync::Arc;
 pub(super) struct Session {
     pub(super) subject: Arc<Subject>,
     planted: Planted,
+    wants_digests: bool,
+    /// How long a node may hold a poll while nothing changes, in milliseconds.
+    poll_wait_ms: u32,
     keyspace: KeyspaceId,
-    /// Of the table that the sources are taken from.
+    /// The epoch of the cluster table from which the nodes to poll were chosen.
     epoch: Epoch,
-    /// With this many sources away, an acknowledged write may be on none of the others.
+    /// The keyspace's write quorum W. If this many nodes are unreachable, an acknowledged write may be on none of the
+    /// others.
     away_max: usize,
     gone: u32,
-    /// A position to go on from, once the table is as new as it is. It counts as foreign if that takes until then.
+    /// A position to resume from once the table has reached its epoch, and a deadline. If the table is still older at
+    /// the deadline, the position is ignored.
     awaited: Option<(Position, Instant)>,
     sources: BTreeMap<NodeId, Source>,
     listing: Listing,
     backlog: Backlog,
-    /// The reads that it may have in flight.
+    /// How many reads the watch may have in flight.
     window: usize,
     outbox: Outbox,
     mark: Option<Mark>,
-    /// The position behind the events in the outbox. It is given out once it `has_position`.
+    /// The position that follows the events in the outbox. It is sent to the client only if `has_position` is set.
     position: Position,
     has_position: bool,
     /// All changes before this time are in the outbox, or have been sent.
     complete_until: Option<Instant>,
     owed: Option<Owed>,
-    /// When a single key expires, and must be read again.
+    /// When the watched key expires and must be read again. Only a watch of a single key uses this.
     expires_at: Option<Instant>,
-    /// When it goes on with what the turn's budget has not allowed.
+    /// When to continue with work that the turn's budget has not allowed.
     resume_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Listing {
     None,
-    /// It begins once the sources have given their bookmarks. A change between the two would be lost otherwise.
+    /// All keys must be listed. That begins once each polled node has given its current position in its changes, since
+    /// a change between the listing and that position would otherwise be lost.
     Wanted,
     Due(peer::Position, Instant),
     Asked(peer::Position, RequestId),
@@ -70,13 +79,13 @@ enum Listing {
 enum Owed {
     /// The end of the listing.
     Listing,
-    /// Sources that have no further names.
+    /// Every reachable node must have reported that it has no further changes.
     CatchUp,
-    /// Likewise, and until then a single key is not reported.
+    /// Like `CatchUp`, for a single key. The key's state until then is recorded but not reported.
     Silently,
 }
 
-/// A position that waits for the names below a number in the backlog.
+/// A position that is given out once all keys in the backlog with sequence numbers under `below` have been read.
 #[derive(Debug)]
 struct Mark {
     position: Position,
@@ -96,6 +105,8 @@ impl Session {
             position: Position::new(table.cluster_id, &subject),
             subject: Arc::new(Subject { keys: subject.keys.detached(), ..subject }),
             planted,
+            wants_digests: false,
+            poll_wait_ms: WATCH_POLL_WAIT_MS_MIN,
             keyspace: KeyspaceId(0),
             epoch: Epoch(0),
             away_max: 0,
@@ -104,7 +115,7 @@ impl Session {
             sources: BTreeMap::new(),
             listing: Listing::None,
             backlog: Backlog::default(),
-            window: WATCH_WINDOW_READS.0,
+            window: WATCH_WINDOW_READS_INITIAL,
             outbox: Outbox::default(),
             mark: None,
             has_position: false,
@@ -129,12 +140,20 @@ impl Session {
         Ok(session)
     }
 
+    /// Takes over what the client's first request decides. Only answered polls lower the lag, so they wait no longer
+    /// than the client does.
+    pub(super) fn begun_by(self, first: &Asked) -> Self {
+        let poll_wait_ms = first.wait_ms.max(WATCH_POLL_WAIT_MS_MIN);
+        Self { wants_digests: first.wants_digests, poll_wait_ms, ..self }
+    }
+
     fn is_single(&self) -> bool {
         !self.subject.keys.is_prefix
     }
 
-    /// Goes on from a position, if that is of the keyspace that has the name now. A single key is reported again: the
-    /// client may have seen later states than its position, and the key may have come back to an earlier one.
+    /// Resumes from a position, unless the keyspace's name now belongs to another keyspace. A single key is reported
+    /// again instead: the client may have seen states later than its position, and the key may since have returned to
+    /// an earlier one.
     fn resume(&mut self, position: &Position, table: &Table) {
         if position.keyspace != self.keyspace || self.is_single() {
             return;
@@ -166,7 +185,7 @@ impl Session {
         Ok(())
     }
 
-    /// Makes the owners of a single key its sources, and all members those of a prefix.
+    /// Chooses the nodes to poll for changes: the owners for a single key, and all members for a prefix.
     fn take_sources(&mut self, table: &Table) {
         let n = table.copies_of(self.keyspace).stored();
         let nodes: BTreeSet<NodeId> = match self.is_single() {
@@ -179,7 +198,7 @@ impl Session {
         let gone = last.saturating_sub(table.present().count() as u32);
         let is_member_gone =
             std::mem::replace(&mut self.gone, gone) != gone && self.listing != Listing::Wanted;
-        // It may have had the only name of a change.
+        // A node that is gone may have been the only one to know of a change.
         if (is_owner_gone || is_member_gone) && !self.planted.is(Mutant::ResumePastRemoval) {
             self.start_over();
         }
@@ -191,7 +210,8 @@ impl Session {
         }
     }
 
-    /// Changes may have been missed: takes new bookmarks, and then reads all keys again.
+    /// Restarts the watch because changes may have been missed: polls each node from its current position, and reads
+    /// all keys again.
     fn start_over(&mut self) {
         self.sources.values_mut().for_each(|source| *source = Source::new(Since::Now));
         (self.backlog, self.mark) = (Backlog::default(), None);
@@ -201,7 +221,7 @@ impl Session {
         }
     }
 
-    /// Goes on as far as it can.
+    /// Advances the watch as far as it can in this turn.
     pub(super) fn step(&mut self, turn: &mut Turn<'_>) -> Result<(), WatchReply> {
         self.follow_table(turn.table)?;
         self.resume_at = None;
@@ -221,9 +241,10 @@ impl Session {
             self.list(turn);
         }
         self.read(turn);
-        // The mark that was waiting, and a new one that may have nothing to wait for.
+        // Advance twice: to the position that was waiting for its keys to be read, and to a new one that may need no
+        // reads.
         for _ in 0..2 {
-            self.pass_mark(turn);
+            self.pass_mark();
         }
         Ok(())
     }
@@ -231,7 +252,7 @@ impl Session {
     fn poll(&mut self, turn: &mut Turn<'_>) {
         for (&node, source) in &mut self.sources {
             source.follow(turn.now, turn.node.link_to(node));
-            if !source.may_ask(turn.now) || self.backlog.len() >= WATCH_BACKLOG_MAX.0 {
+            if !source.may_ask(turn.now) || self.backlog.len() >= WATCH_BACKLOG_CHANGED_MAX {
                 continue;
             }
             if matches!(source.since, Since::Walk(_)) && !turn.take_long_step() {
@@ -239,27 +260,28 @@ impl Session {
                 continue;
             }
             let (request, keys) = (turn.next_request(), self.subject.keys.clone());
-            let wait_ms = source.ask(turn.now, request);
+            let wait_ms = source.ask(turn.now, request, self.poll_wait_ms);
             let poll = Poll { keyspace: self.keyspace, keys, since: source.since.clone(), wait_ms };
             turn.ask(LocalRequest::Poll(request, node, poll));
         }
     }
 
-    /// Whether each source that can be reached has given a bookmark, or is read from its start.
+    /// Whether it is settled for each reachable node from which position its changes are read.
     fn is_placed(&self) -> bool {
         self.sources.values().all(|source| source.since != Since::Now || !source.is_reached())
     }
 
     fn list(&mut self, turn: &mut Turn<'_>) {
         if !self.is_single() {
-            // Those that are away may change keys before they are first asked.
+            // Nodes that are away may change keys before they are first polled, so their changes are read from the
+            // start.
             let unplaced = self.sources.values_mut().filter(|source| source.since == Since::Now);
             unplaced.for_each(|source| source.since = Since::Start);
         }
         if self.listing == Listing::Wanted {
             (self.listing, self.owed) =
                 (Listing::Due(peer::Position::default(), turn.now), Some(Owed::Listing));
-            // The names so far are of keys that the listing has, or that are gone.
+            // The backlog can be dropped, since each of its keys is either in the listing or gone.
             self.backlog = Backlog::default();
             self.outbox.reset();
             (self.position, self.has_position) = (self.present_position(), true);
@@ -267,9 +289,9 @@ impl Session {
         let Listing::Due(from, at) = self.listing else { return };
         if at > turn.now {
             self.resume_at = Some(self.resume_at.map_or(at, |other| other.min(at)));
-        } else if self.backlog.len() < WATCH_BACKLOG_MAX.1 && !turn.take_long_step() {
+        } else if self.backlog.len() < WATCH_BACKLOG_LISTED_MAX && !turn.take_long_step() {
             self.resume_at = Some(turn.now.after_ms(1));
-        } else if self.backlog.len() < WATCH_BACKLOG_MAX.1 {
+        } else if self.backlog.len() < WATCH_BACKLOG_LISTED_MAX {
             let request = turn.next_request();
             self.listing = Listing::Asked(from, request);
             let scan = Scan { keyspace: self.keyspace, from, count: SCAN_KEYS_MAX, with_expired: false };
@@ -305,15 +327,11 @@ impl Session {
         position
     }
 
-    fn new_mark(&self, turn: &Turn<'_>) -> Mark {
+    fn new_mark(&self) -> Mark {
         let reached = self.sources.iter().filter(|(_, source)| source.is_reached());
         let is_listed = self.listing == Listing::None;
-        let drained = reached
-            .clone()
-            .map(|(&node, source)| source.complete_until(turn.heard_at(node)))
-            .min()
-            .flatten()
-            .filter(|_| is_listed);
+        let drained =
+            reached.clone().map(|(_, source)| source.complete_until()).min().flatten().filter(|_| is_listed);
         Mark {
             position: self.present_position(),
             below: if self.planted.is(Mutant::PositionBeforeRead) { 0 } else { self.backlog.next_number() },
@@ -322,12 +340,12 @@ impl Session {
         }
     }
 
-    /// Gives out the marked position if its names have been read.
-    fn pass_mark(&mut self, turn: &Turn<'_>) {
+    /// Advances the client's resume position, once all keys that changed before the new position have been read.
+    fn pass_mark(&mut self) {
         if self.listing == Listing::Wanted || !self.is_placed() || self.outbox.is_sealed() {
             return;
         }
-        let mark = self.mark.take().unwrap_or_else(|| self.new_mark(turn));
+        let mark = self.mark.take().unwrap_or_else(|| self.new_mark());
         if !self.backlog.is_done_below(mark.below) {
             self.mark = Some(mark);
             return;
@@ -345,7 +363,8 @@ impl Session {
         let Some(source) = self.sources.values_mut().find(|source| source.awaits(request)) else { return };
         match names {
             Names::Page { keys, next, has_more } => {
-                // It may have changed before this bookmark.
+                // The key may have changed before this first poll fixed a position in the node's changes, so read it
+                // again.
                 if is_single && source.since == Since::Now {
                     self.backlog.name(&self.subject.keys.bytes);
                 }
@@ -377,10 +396,11 @@ impl Session {
 
     pub(super) fn on_read(&mut self, now: Now, request: RequestId, reply: &DataReply) {
         let Some(key) = self.backlog.key_of(request).cloned() else { return };
-        // Whatever has failed may pass. A keyspace that is gone shows in the table.
+        // Every failure is treated as temporary. A deleted keyspace is noticed through the table instead.
         let Ok(found) = Found::of(key, reply) else {
             return self.backlog.repeat(request, Some(now.mono.after_ms(WATCH_PAUSE_MS)));
         };
+        let found = if self.wants_digests { found.digested() } else { found };
         let expiry = found.expiry;
         if self.owed == Some(Owed::Silently) {
             self.outbox.assume(&found);
@@ -388,16 +408,17 @@ impl Session {
             self.window = self.window.div_ceil(2);
             return self.backlog.repeat(request, None);
         }
-        self.window = (self.window + 1).min(WATCH_WINDOW_READS.1);
+        self.window = (self.window + 1).min(WATCH_WINDOW_READS_MAX);
         self.backlog.finish(request);
         if self.is_single() {
-            // This clock may be ahead of the one that decides.
+            // This node's clock may be ahead of the one that decides on the expiry, so an overdue key is read again
+            // after a pause.
             let left_ms = expiry.map(|at| at.0.checked_sub(now.wall.0).map_or(WATCH_PAUSE_MS, |ms| ms + 1));
             self.expires_at = left_ms.map(|ms| now.mono.after_ms(ms));
         }
     }
 
-    /// About the bytes of its events, digests and unread names.
+    /// The approximate memory, in bytes, of the watch's events, digests and unread keys.
     pub(super) fn weight(&self) -> usize {
         self.outbox.weight() + self.backlog.weight()
     }
@@ -417,7 +438,7 @@ impl Session {
         }
     }
 
-    /// When it needs a step without any reply.
+    /// When the watch needs its next step even if no reply arrives.
     pub(super) fn deadline(&self, now: Instant) -> Option<Instant> {
         let sources = self.sources.values().filter_map(|source| source.deadline(now));
         sources.chain([self.backlog.deadline(), self.expires_at, self.resume_at].into_iter().flatten()).min()

@@ -1,4 +1,5 @@
-//! The values of DER (X.690) that certificates have, as slices of the input. No input causes a panic or recursion.
+//! Parses the DER (X.690) values that occur in certificates, as slices of the input. No input causes a panic or
+//! recursion.
 //!
 //! `yasna` is not used for reading, because it panics on a length near 2^64 and on a time zone in the year 9999.
 
@@ -14,35 +15,35 @@ pub(super) const SEQUENCE: u8 = 0x30;
 pub(super) const SET: u8 = 0x31;
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
-/// A tag with all these bits goes on in further bytes. Certificates have none.
+/// A tag byte with all these bits set continues in further bytes. Certificates have no such tags.
 const LONG_TAG: u8 = 0x1f;
 
 #[derive(Clone, Copy)]
 pub(super) struct Value<'a> {
     pub(super) tag: u8,
     pub(super) content: &'a [u8],
-    /// With its tag and length.
+    /// The whole encoded value, including its tag and length.
     pub(super) whole: &'a [u8],
 }
 
 impl<'a> Value<'a> {
-    /// `None` unless the bytes are exactly one value.
+    /// Parses `der`. Returns `None` unless it is exactly one value.
     pub(super) fn read(mut der: &'a [u8]) -> Option<Self> {
         Self::take(&mut der).filter(|_| der.is_empty())
     }
 
-    /// Its content, if it has this tag.
+    /// The value's content, if it has this tag.
     pub(super) fn of(self, tag: u8) -> Option<&'a [u8]> {
         (self.tag == tag).then_some(self.content)
     }
 
-    /// The values in it, if it has this tag.
+    /// The values nested in this one, if it has this tag.
     pub(super) fn items(self, tag: u8) -> Option<Vec<Self>> {
         let mut rest = self.of(tag)?;
         std::iter::from_fn(|| (!rest.is_empty()).then(|| Self::take(&mut rest))).collect()
     }
 
-    /// A time in UTC, to the second (RFC 5280, section 4.1.2.5). One before 1970 is 0.
+    /// Parses the value as a UTC time, to the second (RFC 5280, section 4.1.2.5). A time before 1970 becomes 0.
     pub(super) fn time(self) -> Option<WallMs> {
         let digits = self.content.strip_suffix(b"Z")?.split(|&byte| byte == b'.').next()?;
         let numbers = digits.chunks(2).map(|pair| match *pair {
@@ -62,7 +63,8 @@ impl<'a> Value<'a> {
         Some(WallMs(u64::try_from(seconds).unwrap_or(0) * 1000))
     }
 
-    /// Takes the first value. TLS limits a certificate to a length of three bytes.
+    /// Splits the first value off `der`. Lengths of up to three bytes are enough, since TLS allows no longer
+    /// certificate.
     fn take(der: &mut &'a [u8]) -> Option<Self> {
         let (tag, header_bytes, length) = match **der {
             [tag, ..] if tag & LONG_TAG == LONG_TAG => return None,
@@ -86,7 +88,7 @@ mod tests {
         [vec![tag, content.concat().len() as u8], content.concat()].concat()
     }
 
-    /// The end in seconds of the shortest certificate with this serial number and time.
+    /// Builds a minimal certificate with this serial number and time, and returns its parsed expiry in Unix seconds.
     fn end(serial: &[u8], tag: u8, time: &str) -> Option<u64> {
         let (empty, time) = (&value(SEQUENCE, &[]), &value(tag, &[time.as_bytes()]));
         let signed = value(SEQUENCE, &[serial, empty, empty, &value(SEQUENCE, &[time, time]), empty, empty]);

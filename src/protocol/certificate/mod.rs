@@ -1,6 +1,6 @@
-//! What a certificate says: whom it names, whether that is a member of the cluster, and when it ends.
+//! The contents of a certificate: whom it names, whether that is a member of the cluster, and when it expires.
 //!
-//! Nothing here verifies a signature. Believe a [`Certificate`] only if a TLS handshake has proved it.
+//! Nothing here verifies a signature. Trust a [`Certificate`] only if a TLS handshake has verified it.
 
 #[cfg(feature = "programs")]
 mod der;
@@ -15,24 +15,25 @@ use std::sync::Arc;
 
 /// The DNS name in the certificate of every server, unless `--member-name` gives another.
 pub const MEMBER_NAME: &str = "member.gtstore.internal";
-/// The further DNS name in the certificate of every manager of a group; see [`manager_name`].
+/// The additional DNS name that marks a server's certificate as that of a manager in a replicated group of managers;
+/// see [`manager_name`].
 pub const MANAGER_NAME: &str = "manager.gtstore.internal";
-/// What precedes the holder's id in an organizational unit of the subject.
+/// A certificate names the id of its server or user in an organizational unit of the subject, after this prefix.
 const HOLDER_PREFIX: &str = "holder ";
 
 /// What the transport knows about the other side of a connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Proof {
-    /// Its address.
+    /// The other side's address.
     pub peer: SocketAddr,
-    /// The connection has TLS.
+    /// Whether the connection uses TLS.
     pub is_encrypted: bool,
-    /// Its certificate, verified against our authorities at the handshake. It may have been revoked.
+    /// The other side's certificate, verified against our CAs in the handshake. It may have been revoked.
     pub certificate: Option<Arc<Certificate>>,
 }
 
 impl Proof {
-    /// Whether it has shown a member's certificate.
+    /// Whether the other side has presented the certificate of a cluster member.
     #[must_use]
     pub fn is_member(&self) -> bool {
         self.certificate.as_ref().is_some_and(|certificate| certificate.is_member)
@@ -42,40 +43,41 @@ impl Proof {
 /// The fields of an X.509 certificate that GTStore uses.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Certificate {
-    /// The subject's common name; empty unless it has exactly one, in UTF-8. It names the user, unless this is a
-    /// member.
+    /// The subject's common name; empty unless it has exactly one, in UTF-8. In a client's certificate it is the user's
+    /// name.
     pub name: String,
-    /// The holder, if the cluster's own authority has issued it.
+    /// The id of the server or user to which the certificate was issued. Only certificates from the cluster's own CA
+    /// have one.
     pub holder: Option<Holder>,
-    /// It has the member name, so it belongs to a server.
+    /// Whether the certificate has the member DNS name, and so belongs to a server.
     pub is_member: bool,
-    /// Its other DNS names and its IP addresses.
+    /// The certificate's IP addresses, and its DNS names other than the member name.
     pub hosts: Vec<String>,
-    /// Those of its hosts that its server has asked for, which a renewal replaces. The cluster's authority writes them
-    /// before the member name, and an administrator's after it.
+    /// The `hosts` that the server requested itself, which a renewal replaces. The cluster's CA writes these before the
+    /// member name, and those that an administrator chose after it.
     pub own_hosts: Vec<String>,
     pub begins: WallMs,
     pub ends: WallMs,
     /// The digest of the whole certificate.
     pub fingerprint: Fingerprint,
-    /// The digest of its public key.
+    /// The digest of the certificate's public key.
     pub key: Fingerprint,
-    /// What the certificates that it signs call it.
+    /// The certificate's subject, as it appears as the issuer of the certificates that it signs.
     pub subject: Signer,
-    /// Who has signed it.
+    /// The certificate's issuer.
     pub issuer: Signer,
 }
 
-/// The name of a signer in a chain.
+/// Identifies a subject or an issuer in a certificate chain.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Signer {
-    /// The digest of its distinguished name.
+    /// The digest of the distinguished name.
     name: Fingerprint,
-    /// The digest of its key identifier, which tells signers of the same name apart.
+    /// The digest of the key identifier, which tells signers of the same name apart.
     key_id: Option<Fingerprint>,
 }
 
-/// How a certificate is outside its dates.
+/// Why a certificate is not valid at some time: too early or too late.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Lapse {
     Early,
@@ -92,21 +94,23 @@ pub struct Holder(pub u128);
 
 #[cfg(not(feature = "programs"))]
 impl Certificate {
-    /// Only servers read certificates, so the library alone is built without the parser.
+    /// A stub that always fails. Only servers need to parse certificates, so a build of just the client library leaves
+    /// the parser out.
     pub fn read(_der: &[u8], _member_name: &str) -> Result<Self, String> {
         Err("this build does not read certificates".to_owned())
     }
 }
 
 impl Certificate {
-    /// What it is revoked by: its holder, or else an id of its key. The fingerprint would not do, since anybody can
-    /// turn an ECDSA signature into a second valid one.
+    /// The id by which the certificate is revoked: its holder, or else an id derived from its key. The fingerprint
+    /// would not do, since anybody can turn an ECDSA signature into a second valid one.
     #[must_use]
     pub fn id(&self) -> Holder {
         self.holder.unwrap_or(Holder::of(self.key))
     }
 
-    /// Whether it may vote among the managers. A name that its server has asked for itself does not count.
+    /// Whether the certificate lets its server vote among the managers. That takes the managers' DNS name, put there by
+    /// an administrator: the name does not count if the server requested it itself.
     #[must_use]
     pub fn is_manager(&self, member_name: &str) -> bool {
         let name = manager_name(member_name);
@@ -114,13 +118,13 @@ impl Certificate {
         self.is_member && has_name(&self.hosts) && !has_name(&self.own_hosts)
     }
 
-    /// How it is outside its dates at this time, if it is.
+    /// Whether the certificate is not yet valid or has expired at `now`; `None` if it is valid.
     #[must_use]
     pub fn lapse(&self, now: WallMs) -> Option<Lapse> {
         if now < self.begins { Some(Lapse::Early) } else { (now >= self.ends).then_some(Lapse::Expired) }
     }
 
-    /// Whether a client that dials this name or address accepts it. A wildcard stands for one label (RFC 9525).
+    /// Whether the certificate is valid for this host name or address. A wildcard stands for one label (RFC 9525).
     #[must_use]
     pub fn names(&self, host: &str) -> bool {
         let parent =
@@ -131,8 +135,8 @@ impl Certificate {
         })
     }
 
-    /// The chain above it, its signer first. As in a verifier, a trusted authority goes before an intermediate one. Of
-    /// several versions of a signer, the one that ends last counts.
+    /// The chain of this certificate's issuers, the direct one first. As in a verifier, a trusted CA is preferred to an
+    /// intermediate one. Among several certificates of one issuer, the one that expires last is used.
     #[must_use]
     pub fn issuers(&self, authorities: &[Self], intermediates: &[Self]) -> Vec<Self> {
         let (mut chain, mut last) = (Vec::new(), self);
@@ -180,7 +184,7 @@ impl Fingerprint {
 }
 
 impl Holder {
-    /// The id that follows from the digest of an invitation's secret, or of a key.
+    /// Derives a holder id from the digest of an invitation's secret, or of a public key.
     #[must_use]
     pub fn of(digest: Fingerprint) -> Self {
         Self(digest.0.first_chunk().copied().map_or(0, u128::from_be_bytes))

@@ -28,10 +28,11 @@ const IP_ADDRESS: u8 = 0x87;
 type Pairs<'a> = Vec<(&'a [u8], &'a [u8])>;
 
 impl Certificate {
-    /// Reads a certificate in DER. It is a member's if one of its DNS names is `member_name`; a wildcard is not.
+    /// Reads a certificate in DER. It belongs to a member if one of its DNS names is `member_name`; a wildcard does not
+    /// count.
     ///
     /// # Errors
-    /// It is malformed.
+    /// The certificate is malformed.
     pub fn read(der: &[u8], member_name: &str) -> Result<Self, String> {
         certificate(der, member_name).ok_or_else(|| "it is not an X.509 certificate".to_owned())
     }

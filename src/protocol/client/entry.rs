@@ -11,7 +11,8 @@ pub struct Entry {
     /// The key's values; empty if the key does not exist. A `siblings` keyspace can return several concurrent
     /// values, ordered by stamp. Write with the context to replace them all.
     pub values: Vec<Version>,
-    /// The context for the next write of this key.
+    /// The causal context: the versions that this read has seen. Pass it to the next write of this key, to replace
+    /// them.
     pub context: Context,
     /// The coordinator, and how many replicas replied.
     pub by: Provenance,
@@ -22,18 +23,18 @@ pub struct Entry {
 pub struct Written {
     /// Whether anything was written: `false` only when deleting a key that did not exist.
     pub written: bool,
-    /// The context for the next write of this key.
+    /// The causal context to pass to the next write of this key, so that it replaces this one.
     pub context: Context,
     /// The coordinator, and how many replicas replied.
     pub by: Provenance,
 }
 
-/// How long a value of a strong keyspace will last.
+/// The remaining TTL of a value in a strong keyspace.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Lifetime {
-    /// It never expires.
+    /// The value never expires.
     Unlimited,
-    /// It expires after this time.
+    /// The value expires after this time.
     Left(Duration),
 }
 

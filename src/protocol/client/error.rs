@@ -39,7 +39,7 @@ pub struct Error {
     pub reason: Option<Reason>,
     /// How many replicas replied, as reported by the server.
     pub answered: u8,
-    /// How many of those replies came from fallbacks, in place of unreachable owners.
+    /// How many of the replies in `answered` came from fallbacks, in place of unreachable owners.
     pub fallbacks: u8,
     /// The quorum, R or W; 0 if no coordinator reported it.
     pub needed: u8,
@@ -51,7 +51,8 @@ pub struct Error {
     pub text: String,
 }
 
-/// The state of the call that failed. The same refusal means a different error in each.
+/// Whether the failed call was a read or a write, and whether the write may have been applied. That decides which kind
+/// of error a server's refusal becomes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Intent {
     /// A call that writes no key.
@@ -176,7 +177,8 @@ impl Error {
             ),
         };
         let text = match last {
-            // The kind already says that the call timed out.
+            // The message leaves out that the call timed out, because the error's kind, which is printed before it,
+            // says so.
             Some(last) if intent == Intent::Read => {
                 format!("{last}; see `gtstore health`, or allow more time")
             }
@@ -188,7 +190,8 @@ impl Error {
 }
 
 impl Objection {
-    /// What a server has objected, if the error is its refusal. An [`Error`] is released, and cannot gain a field.
+    /// Classifies an error that is a server's refusal. It reads the text, because [`Error`] is part of the stable API
+    /// and cannot gain a field.
     #[must_use]
     pub fn of(error: &Error) -> Option<Self> {
         (error.kind == ErrorKind::Refused || v1::is_declined(&error.text)).then(|| Self::read(&error.text))

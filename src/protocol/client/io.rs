@@ -29,7 +29,8 @@ pub enum Input {
         /// The timeout in milliseconds; 0 for the client's default.
         ttl_ms: u32,
     },
-    /// The TCP connection is established. The server may still hang: only its Welcome shows that it runs.
+    /// The TCP connection is established. The server may still hang: only its handshake reply, the Welcome, shows that
+    /// it runs.
     Connected {
         /// The server.
         server: ServerId,
@@ -38,9 +39,9 @@ pub enum Input {
     Welcomed {
         /// The server.
         server: ServerId,
-        /// Whether it is the manager or a node, according to the Welcome.
+        /// Whether the server is the manager or a node, according to its Welcome.
         by: Server,
-        /// Its cluster; 0 if it does not know one yet.
+        /// The server's cluster; 0 if it does not know one yet.
         cluster_id: ClusterId,
     },
     /// A reply has arrived.
@@ -59,7 +60,7 @@ pub enum Input {
         /// The cause, for error messages.
         why: String,
     },
-    /// The deadline has passed.
+    /// The time that the client's `deadline` method returned has come, so its timers must run.
     Tick,
 }
 
@@ -70,7 +71,7 @@ pub enum Output {
     Dial {
         /// The server.
         server: ServerId,
-        /// Its `HOST:PORT`.
+        /// The server's `HOST:PORT`.
         addr: String,
         /// The cluster id for the Hello; 0 while any cluster is acceptable.
         cluster_id: ClusterId,

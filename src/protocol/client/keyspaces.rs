@@ -1,39 +1,71 @@
 //! The calls that create, change and delete keyspaces, for `Store` and the HTTP gateway.
 //!
-//! Each is first tried on a copy of the manager's table. That finds the keyspace's id, and gives a refusal its kind:
-//! the manager's own is only a text.
+//! Each change is first tried on a copy of the manager's table. That finds the keyspace's id, and gives errors their
+//! `ErrorKind`, since the manager's own refusal is only a text. A deletion or a rename takes two requests, of which the
+//! first seals the keyspace.
 
 use super::{Answer, Call, Error, ErrorKind, Outcome, Target};
 use crate::ring::{
-    Edit, Keyspace, KeyspaceError, KeyspaceLimits, KeyspaceSettings, LimitsChoice, SettingsChoice, Table,
+    Edit, Keyspace, KeyspaceError, KeyspaceLimits, KeyspaceSettings, Level, LimitsChoice, SEAL_LIFTED,
+    SettingsChoice, Table,
 };
-use crate::types::KeyspaceId;
+use crate::types::{Epoch, KeyspaceId};
 use crate::wire::client::{ClientReply, ClientRequest, Reason, v1};
 
 /// A keyspace and its settings.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct KeyspaceInfo {
-    /// Its number, which stays when it is renamed and is never used again. [`KeyspaceId::is_strong`] tells its kind.
+    /// The keyspace's id, which survives a rename and is never reused. [`KeyspaceId::is_strong`] tells its kind.
     pub id: KeyspaceId,
-    /// Its name.
+    /// The keyspace's name.
     pub name: String,
-    /// Its settings.
+    /// The keyspace's settings.
     pub settings: KeyspaceSettings,
 }
 
-/// A request for the manager that has passed the table's rules.
+/// A request to the manager to create or change a keyspace. It has already been tried, with success, on a local copy of
+/// the manager's table.
 #[derive(Clone, Debug)]
 pub struct KeyspaceCall {
     request: ClientRequest,
-    /// The keyspace afterwards, or before its deletion.
+    /// The keyspace as it will be after the change. For a deletion, it is the keyspace as it was before.
     keyspace: KeyspaceInfo,
-    /// Its limits after this request, and after the [sequel](Self::sequel).
+    /// The keyspace's limits after this request, and the wanted limits. If they differ, a second request sets them.
     limits: [KeyspaceLimits; 2],
-    /// The N that it is then on its way to.
+    /// The N that the keyspace is being resized to after this request, if any.
     next_n: Option<u8>,
-    /// It is a creation of a keyspace that exists.
+    /// True if the request creates a keyspace that already exists.
     is_repeat: bool,
+    /// Set if this request only seals the keyspace, which stops its writes. It is the deletion or rename to request
+    /// once the seal is confirmed.
+    order: Option<Order>,
+}
+
+/// A change that first needs the keyspace's writes to be stopped (a seal). Otherwise a delayed request could take
+/// effect late, and destroy writes made in the meantime.
+#[derive(Clone, Debug)]
+enum Order {
+    Delete { origin: KeyspaceId },
+    Rename(String),
+}
+
+/// What follows a [`KeyspaceCall`] that has succeeded.
+#[derive(Debug)]
+pub enum Progress {
+    /// The change is complete, and this is the keyspace afterwards, or before its deletion.
+    Done(KeyspaceInfo),
+    /// The change needs this call too.
+    Next(Box<KeyspaceCall>),
+}
+
+impl Order {
+    fn under(self, seal: Epoch) -> Edit {
+        match self {
+            Self::Delete { origin } => Edit::DeleteSealed { seal, origin },
+            Self::Rename(name) => Edit::RenameSealed { seal, name },
+        }
+    }
 }
 
 impl KeyspaceInfo {
@@ -58,21 +90,46 @@ impl KeyspaceCall {
         let id = table.create_keyspace(name, settings).map_err(refusal)?;
         let next_n = table.next_n(id);
         let request = ClientRequest::CreateKeyspace { name: name.to_owned(), settings };
-        Ok(Self { request, keyspace: KeyspaceInfo::named(&table, name)?, limits, next_n, is_repeat })
+        Ok(Self {
+            request,
+            keyspace: KeyspaceInfo::named(&table, name)?,
+            limits,
+            next_n,
+            is_repeat,
+            order: None,
+        })
     }
 
     /// Changes a keyspace, if `table` allows it.
     pub fn edit(mut table: Table, name: &str, edit: &Edit) -> Result<Self, Error> {
         let before = KeyspaceInfo::named(&table, name)?;
+        let origin = table.origin_of(before.id);
         table.edit_keyspace(before.id, edit).map_err(refusal)?;
         let after = table.keyspaces.get(&before.id).filter(|after| !after.is_draining());
         let after = after.map(|after| KeyspaceInfo::new((before.id, after)));
-        let (request, limits) = (edit.request(before.id), [table.limits_of(before.id); 2]);
-        let next_n = table.next_n(before.id);
-        Ok(Self { request, keyspace: after.unwrap_or(before), limits, next_n, is_repeat: false })
+        let order = match edit {
+            _ if table.level < Level::ELEVEN => None,
+            Edit::Delete => Some(Order::Delete { origin }),
+            Edit::Rename(new) => (new != name).then(|| Order::Rename(new.clone())),
+            Edit::Set(_) | Edit::Resize(_) | Edit::Limit(_) | Edit::AcceptLoss(_) => None,
+            Edit::Seal(_) | Edit::DeleteSealed { .. } | Edit::RenameSealed { .. } => None,
+        };
+        let seal = Edit::Seal(before.name.clone());
+        let request = if order.is_some() { &seal } else { edit }.request(before.id);
+        let (limits, next_n) = ([table.limits_of(before.id); 2], table.next_n(before.id));
+        Ok(Self { request, keyspace: after.unwrap_or(before), limits, next_n, is_repeat: false, order })
     }
 
-    /// Changes the settings that `choice` names. Naming the N that a keyspace is changing to repeats that request.
+    /// Builds the request by which an operator accepts that a keyspace has lost data, so that the affected keys are
+    /// served again. It covers the losses recorded up to epoch `seen`, or up to the epoch of `table` if `seen` is
+    /// `None`.
+    pub fn accept_loss(table: Table, name: &str, seen: Option<Epoch>) -> Result<Self, Error> {
+        let seen = seen.map_or(table.epoch, |seen| seen.min(table.epoch));
+        Self::edit(table, name, &Edit::AcceptLoss(seen))
+    }
+
+    /// Builds the request that changes the settings given in `choice`. If the keyspace is already changing to the
+    /// number of copies (N) that `choice` names, the request repeats that change.
     pub fn set(table: Table, name: &str, choice: SettingsChoice) -> Result<Self, Error> {
         let KeyspaceInfo { id, settings, .. } = KeyspaceInfo::named(&table, name)?;
         let base = match (table.resize.next.get(&id), choice.n) {
@@ -84,7 +141,7 @@ impl KeyspaceCall {
         Self::edit(table, name, &edit(choice.over(base)))
     }
 
-    /// Has the keyspace get these limits too. A creation changes nothing that exists.
+    /// Also sets these limits. A creation fails if the keyspace already exists with different limits.
     pub fn limited(mut self, choice: LimitsChoice) -> Result<Self, Error> {
         let [present, wanted] = [self.limits[0], choice.over(self.limits[0])];
         wanted.check(self.keyspace.id).map_err(|text| refusal(KeyspaceError::Invalid(text)))?;
@@ -98,27 +155,20 @@ impl KeyspaceCall {
         Ok(self)
     }
 
-    /// The keyspace's limits in the end.
+    /// The limits that the keyspace will have once all calls are done.
     pub fn limits(&self) -> KeyspaceLimits {
         self.limits[1]
     }
 
-    /// The N that the keyspace is on its way to afterwards, if it is changing.
+    /// The N that the keyspace is being resized to after this call, if any.
     pub fn next_n(&self) -> Option<u8> {
         self.next_n
     }
 
-    /// The call that must follow once this one has returned `done`. The messages of released clients have no place
-    /// for limits, so those take one of their own.
-    pub fn sequel(&self, done: &KeyspaceInfo) -> Option<Self> {
-        let [present, wanted] = self.limits;
-        (present != wanted).then(|| Self {
-            request: Edit::Limit(wanted).request(done.id),
-            keyspace: done.clone(),
-            limits: [wanted; 2],
-            next_n: self.next_n,
-            is_repeat: false,
-        })
+    /// Whether this call only seals the keyspace, which stops its writes. Such a call deletes or renames nothing,
+    /// whatever its outcome.
+    pub fn only_seals(&self) -> bool {
+        self.order.is_some()
     }
 
     /// The call to the manager.
@@ -127,28 +177,55 @@ impl KeyspaceCall {
     }
 
     /// Reads the outcome of the [call](Self::call).
-    pub fn finish(self, outcome: Outcome) -> Result<KeyspaceInfo, Error> {
-        match outcome {
-            Ok(Answer::Told(ClientReply::KeyspaceCreated(id))) => Ok(KeyspaceInfo { id, ..self.keyspace }),
-            Ok(_) => Err(Error::new(
+    pub fn finish(mut self, outcome: Outcome) -> Result<Progress, Error> {
+        match (outcome, self.order.take()) {
+            (Ok(Answer::Told(ClientReply::KeyspaceCreated(id))), None) => Ok(self.after_change(id)),
+            (Ok(Answer::Told(ClientReply::TableIsCurrent(seal))), Some(order)) => {
+                Ok(Progress::Next(Box::new(Self {
+                    request: order.under(seal).request(self.keyspace.id),
+                    ..self
+                })))
+            }
+            (Ok(Answer::Told(ClientReply::Data(_))), Some(_)) => Err(Error::new(
+                ErrorKind::Failed,
+                "too few nodes have confirmed that they take no more writes for the keyspace; nothing was changed; \
+                 start or evict the nodes that `gtstore health` names",
+            )),
+            (Ok(_), _) => Err(Error::new(
                 ErrorKind::Refused,
                 "the manager does not know this request; upgrade the servers",
             )),
-            Err(error) if error.kind == ErrorKind::Refused || v1::is_declined(&error.text) => Err(error),
-            // The manager has just sent its table, so the request may well have reached it.
-            Err(error) => {
+            (Err(error), _) if error.text == SEAL_LIFTED => Err(Error::new(ErrorKind::Failed, error.text)),
+            (Err(error), _) if error.kind == ErrorKind::Refused || v1::is_declined(&error.text) => Err(error),
+            (Err(error), Some(_)) => {
+                Err(Error::new(ErrorKind::Failed, format!("{}; nothing was changed", error.text)))
+            }
+            // The outcome is unknown. The manager was reachable a moment ago, when it sent its table, so it may well
+            // have received and applied this request.
+            (Err(error), None) => {
                 let text =
                     format!("{}; whether it was done is not known: see `gtstore keyspace list`", error.text);
                 Err(Error::new(ErrorKind::Unknown, text))
             }
         }
     }
+
+    /// Completes the change, or continues with a request that sets the limits. They need their own request, because the
+    /// released messages have no field for them.
+    fn after_change(self, id: KeyspaceId) -> Progress {
+        let (keyspace, [present, wanted]) = (KeyspaceInfo { id, ..self.keyspace }, self.limits);
+        if present == wanted {
+            return Progress::Done(keyspace);
+        }
+        let request = Edit::Limit(wanted).request(id);
+        Progress::Next(Box::new(Self { request, keyspace, limits: [wanted; 2], is_repeat: false, ..self }))
+    }
 }
 
 fn refusal(error: KeyspaceError) -> Error {
     let kind = match error {
         KeyspaceError::Invalid(_) | KeyspaceError::Fixed(_) | KeyspaceError::Deleted => ErrorKind::Usage,
-        KeyspaceError::Exists(_) => ErrorKind::Conflict,
+        KeyspaceError::Exists(_) | KeyspaceError::Outdated(_) => ErrorKind::Conflict,
         KeyspaceError::Limit(_) | KeyspaceError::NotNow(_) => ErrorKind::Refused,
     };
     Error::new(kind, error.to_string())

@@ -17,7 +17,8 @@ impl TransactionCall {
     /// [`ErrorKind::Usage`] if the transaction is over a limit.
     pub fn call(mut self, keyspace: &str) -> Result<Call, Error> {
         let refused = |reason| Error::refused(Intent::WriteUnapplied, reason, &Provenance::default());
-        // The key only chooses the node, and the keyspace the clock.
+        // The transaction is sent as a put, which needs a key and a keyspace. The key only selects the node to send it
+        // to, and the keyspace only selects the clock for the timestamp.
         let mut item = Item::new(keyspace, "-");
         if let Self::Run(transaction) | Self::Prepare(transaction) | Self::Vote(transaction) = &mut self {
             let compared = transaction.compare.iter_mut().map(|comparison| &mut comparison.keyspace);
@@ -38,8 +39,8 @@ impl TransactionCall {
 }
 
 impl Error {
-    /// Adds the keyspaces of a transaction to a refusal about one of them. A node's reply does not say which it is.
-    /// `transaction` is called only then, and its keys without a keyspace are in `usual`.
+    /// Adds the names of a transaction's keyspaces to an error about one of them, because a node's reply does not say
+    /// which it is. `transaction` is called only for such errors. `usual` is the keyspace of keys that name none.
     #[doc(hidden)]
     pub fn naming_keyspaces(
         mut self,
@@ -63,7 +64,7 @@ impl Error {
         self
     }
 
-    /// Rewords the unknown outcome of a commit or abort by id, which a read of the keys would not settle.
+    /// Rewords the unknown outcome of a commit or abort by id. The usual advice, to read the key, would not help there.
     #[doc(hidden)]
     pub fn of_decision(mut self) -> Self {
         if self.kind == ErrorKind::Unknown {
@@ -78,7 +79,7 @@ impl Answer {
     /// The reply to a [`TransactionCall`].
     ///
     /// # Errors
-    /// This answers another call.
+    /// The answer belongs to another kind of call.
     pub fn transaction(&self) -> Result<TransactionReply, Error> {
         let Answer::Found { values, .. } = self else { return Err(mismatch()) };
         let KeyResult::Transaction(reply) = KeyResult::of_values(values) else { return Err(mismatch()) };
@@ -114,7 +115,7 @@ impl TransactionReply {
         Err(Error::new(ErrorKind::Conflict, format!("{why}; nothing was changed")))
     }
 
-    /// Whether the reply to a commit, or else to an abort, confirms that decision.
+    /// Checks that this reply confirms the requested decision: a commit if `commit` is true, and otherwise an abort.
     ///
     /// # Errors
     /// [`ErrorKind::Conflict`] if the transaction was decided the other way. [`ErrorKind::Refused`] if it is unknown.

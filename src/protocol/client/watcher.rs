@@ -8,14 +8,14 @@
 
 use super::{Error, ErrorKind};
 use crate::limits::tls::PASSWORD_WELCOME_MS;
-use crate::limits::{REDIAL_MS, REQUEST_TTL_MS};
+use crate::limits::{REDIAL_MS, REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
 use crate::machine::Machine;
 use crate::types::{Instant, Now, RequestId};
 use crate::wire::client::Rejection;
 use crate::wire::watch::{Batch, Cause, Subject, WatchEvent, WatchFrom, WatchReply, WatchRequest};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Names a watch. It is never used again.
+/// Identifies a watch. Ids are never reused.
 pub type WatchId = u64;
 
 /// An event for a [`Watcher`].
@@ -27,7 +27,7 @@ pub enum Input {
     Next(WatchId),
     /// Ends a watch.
     End(WatchId),
-    /// The answer to [`Output::Locate`], in the order of preference.
+    /// The answer to [`Output::Locate`]: addresses of nodes, in order of preference.
     Located(Vec<String>),
     /// The dialed server is a node that serves watches.
     Up,
@@ -44,7 +44,7 @@ pub enum Input {
 pub enum Output {
     /// Find the addresses of nodes.
     Locate,
-    /// Use the connection.
+    /// Act on the connection.
     Link(Link),
     /// The next batch of a watch, which may be empty. An error ends the watch.
     Batch(WatchId, Result<Batch, Error>),
@@ -57,23 +57,35 @@ pub enum Link {
     Dial(String),
     /// Send a request.
     Send(RequestId, WatchRequest),
-    /// Close it, and report nothing more of it.
+    /// Close the connection, and report no further events of it.
     Hangup,
 }
 
-/// The state machine.
+/// The client's state machine for all watches on one connection.
 #[derive(Debug, Default)]
 pub struct Watcher {
     /// How long a node may hold a request, in milliseconds.
     wait_ms: u32,
+    manner: Manner,
+    /// How much longer than usual a reply may take, in milliseconds.
+    grace_ms: u32,
     watches: BTreeMap<WatchId, Watch>,
-    /// The requests in flight, by the time at which their node counts as silent.
+    /// The watches with a request in flight, ordered by the time at which the client gives up on the node's reply.
     asked: BTreeSet<(Instant, WatchId)>,
     state: State,
     addrs: VecDeque<String>,
-    /// Rounds through all addresses since the last batch.
+    /// How often all addresses have been tried since the last batch. The backoff doubles with it.
     rounds: u32,
     trouble: Option<String>,
+}
+
+/// Options for the watches of a mirror, which is the process that keeps a standby copy of a keyspace.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Manner {
+    /// Whether events carry digests instead of values.
+    pub wants_digests: bool,
+    /// Whether the reply timeout grows after each reply that misses it, so that a batch can cross a slow link.
+    pub is_patient: bool,
 }
 
 #[derive(Debug)]
@@ -82,11 +94,12 @@ struct Watch {
     from: WatchFrom,
     is_wanted: bool,
     due: Option<Instant>,
-    /// Every node reports that it has caught up. The caller hears it after the start and after a reset.
+    /// Whether the next `Synced` is passed on. Each node sends one after a reconnect, but the caller gets it only after
+    /// the start and after a reset.
     owes_sync: bool,
 }
 
-/// Each state but the first and the last has its deadline.
+/// The state of the connection. The `Instant` in a variant is its deadline.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum State {
     #[default]
@@ -104,7 +117,14 @@ impl Watcher {
         Self { wait_ms, ..Self::default() }
     }
 
-    /// Why the last connection has failed, unless a batch has come since.
+    /// Returns this watcher with the options that a mirror needs to keep a standby copy of a keyspace.
+    #[must_use]
+    pub fn in_manner(self, manner: Manner) -> Self {
+        Self { manner, ..self }
+    }
+
+    /// Why changes may be missed at the moment: the node is cut off, or the last connection has failed and no batch
+    /// has come since.
     #[must_use]
     pub fn trouble(&self) -> Option<&str> {
         self.trouble.as_deref()
@@ -115,26 +135,33 @@ impl Watcher {
         if self.state != State::Up || !watch.is_wanted || watch.due.is_some() {
             return;
         }
-        let due = now.after_ms(u64::from(self.wait_ms + REQUEST_TTL_MS));
+        let due = now.after_ms(u64::from(self.wait_ms + REQUEST_TTL_MS + self.grace_ms));
         watch.due = Some(due);
         self.asked.insert((due, id));
         let (subject, from, wait_ms) = (watch.subject.clone(), watch.from.clone(), self.wait_ms);
-        out.push(Output::Link(Link::Send(RequestId(id), WatchRequest::Next { subject, from, wait_ms })));
+        let request = match self.manner.wants_digests {
+            true => WatchRequest::NextDigests { subject, from, wait_ms },
+            false => WatchRequest::Next { subject, from, wait_ms },
+        };
+        out.push(Output::Link(Link::Send(RequestId(id), request)));
     }
 
     fn on_reply(&mut self, now: Instant, id: WatchId, reply: WatchReply, out: &mut Vec<Output>) {
         let Some(watch) = self.watches.get_mut(&id) else { return };
         let Some(due) = watch.due.take() else { return };
         self.asked.remove(&(due, id));
+        if now.after_ms(self.grace_ms.into()) <= due {
+            self.grace_ms /= 2;
+        }
         match reply {
             WatchReply::Batch(mut batch) => {
-                let moves_on = batch.is_cut_off && batch.events.is_empty();
+                let trouble = batch.is_cut_off.then(|| "the node reaches too few of the others".to_owned());
+                let is_empty = batch.events.is_empty();
                 watch.take(&mut batch);
                 out.push(Output::Batch(id, Ok(batch)));
-                if moves_on {
-                    self.move_on(now, "the node reaches too few of the others".to_owned(), out);
-                } else {
-                    (self.rounds, self.trouble) = (0, None);
+                match trouble {
+                    Some(why) if is_empty => self.move_on(now, why, out),
+                    trouble => (self.rounds, self.trouble) = (0, trouble),
                 }
             }
             WatchReply::Unavailable(why) => self.move_on(now, why, out),
@@ -156,7 +183,7 @@ impl Watcher {
         }
     }
 
-    /// Gives up the connection.
+    /// Closes the connection, and dials the next address.
     fn move_on(&mut self, now: Instant, why: String, out: &mut Vec<Output>) {
         out.push(Output::Link(Link::Hangup));
         self.asked.clear();
@@ -187,6 +214,9 @@ impl Watcher {
             State::Idle => {}
             State::Resting(_) | State::Locating(_) => self.locate(now, out),
             State::Dialing(_) | State::Up => {
+                if self.manner.is_patient && self.state == State::Up {
+                    self.grace_ms = (2 * self.grace_ms + REQUEST_TTL_MS).min(REQUEST_TTL_MS_MAX);
+                }
                 self.move_on(now, "a node has not answered in time".to_owned(), out);
             }
         }

@@ -1,4 +1,4 @@
-//! Bodies in chunks (RFC 9112, section 7.1), put together.
+//! Decodes chunked bodies (RFC 9112, section 7.1).
 //!
 //! ```text
 //! Size -> Data -> End -> Size ... a size of 0 -> Trailer -> done

@@ -89,7 +89,8 @@ impl Decoder {
             self.buffer.advance(2);
             self.searched = 0;
         }
-        // A frame of our own protocol begins with its length, whose first byte may be a letter.
+        // Detect a client that speaks the binary protocol on this port. Its first four bytes are a length, whose first
+        // byte may look like a letter, but which also has a zero byte.
         let is_frame = self.buffer.iter().take(4).any(|&byte| byte == 0);
         if is_frame || self.buffer.first().is_some_and(|byte| !byte.is_ascii_alphabetic() && *byte != b'\r') {
             // Another protocol, such as TLS from an https link. Fail now, since the end of a head will never come.

@@ -7,7 +7,7 @@ use std::fmt;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Method {
     Get,
-    /// Read, without the body of the answer.
+    /// Like GET, but the response has no body.
     Head,
     Put,
     /// Run an action, such as a batch.
@@ -26,9 +26,9 @@ pub enum Header {
     Host,
     /// The site whose page has made the request.
     Origin,
-    /// The relation of the requesting site to this one.
+    /// `Sec-Fetch-Site`, by which a browser says whether the request comes from this site or another.
     FetchSite,
-    /// Set by our own page: a form or a link of another site cannot.
+    /// A header that the web console sets. A form or a link on another site cannot set it, which prevents CSRF.
     Page,
     /// The causal context of the versions that a write replaces.
     Context,
@@ -74,7 +74,7 @@ impl Header {
         (Header::Authorization, "authorization"),
     ];
 
-    /// Whether its value is a list, which may come in several lines (RFC 9110, section 5.3).
+    /// Whether the header's value is a list, which may be split over several lines (RFC 9110, section 5.3).
     #[must_use]
     pub fn is_list(self) -> bool {
         matches!(self, Header::IfMatch | Header::IfNoneMatch)
@@ -87,7 +87,8 @@ impl Header {
     }
 }
 
-/// A byte range in the head, which is far shorter than 64 KiB. A start of 0 means absent, since the method is there.
+/// A byte range in the request's head, which is far shorter than 64 KiB. A start of 0 means absent, since the method is
+/// at offset 0.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Place {
     start: u16,
@@ -116,13 +117,13 @@ impl Place {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Request {
     pub method: Method,
-    /// Its body; empty if it has none.
+    /// The body; empty if the request has none.
     pub body: Bytes,
-    /// Whether it has a `Content-Length` or chunks. Without either, its body is absent rather than empty.
+    /// Whether the request has a `Content-Length` or chunks. Without either, its body is absent rather than empty.
     pub has_body: bool,
     /// Whether the connection stays open after the response.
     pub keeps: bool,
-    /// Whether it came over TLS, with a `Host` that the server's certificate names.
+    /// Whether the request came over TLS, with a `Host` that the server's certificate names.
     pub is_host_certified: bool,
     pub(super) head: Bytes,
     pub(super) target: Place,
@@ -159,7 +160,7 @@ impl Request {
     }
 }
 
-/// Without the headers, which may hold a password.
+/// Leaves out the headers, which may hold a password.
 impl fmt::Debug for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Request")

@@ -14,7 +14,7 @@ pub struct Response {
     pub status: u16,
     /// The reason phrase, if it is not the usual one of the status.
     pub reason: Option<&'static str>,
-    /// Its body's type; empty if there is no body.
+    /// The media type of the body; empty if there is no body.
     pub content_type: &'static str,
     /// Extra header lines, each ending in CRLF.
     pub headers: String,
@@ -25,7 +25,8 @@ pub struct Response {
     pub closes: bool,
     /// The body is a stream that lasts until the connection closes.
     pub streams: bool,
-    /// No cache may store it. Any other response is revalidated before reuse, so that it cannot pass for a read.
+    /// Whether caches must not store the response. If false, they may store it but must revalidate it before each use,
+    /// so that a cached value cannot pass for a fresh read.
     pub is_private: bool,
 }
 
@@ -52,14 +53,16 @@ impl Response {
         if !self.content_type.is_empty() {
             let _ = write!(head, "Content-Type: {}\r\n", self.content_type);
         }
-        // A 204 has a length too: the two-phase-commit store's leader reads one from every response.
+        // Even a 204 gets a `Content-Length`, because the external coordinator that calls the two-phase-commit API
+        // expects one in every response.
         if !self.streams && status != 304 {
             let _ = write!(head, "Content-Length: {}\r\n", self.body.len());
         }
         if self.closes || self.streams {
             head.push_str("Connection: close\r\n");
         } else {
-            // HTTP/1.0 clients need the first line. Connection pools read the second, and close before we do.
+            // HTTP/1.0 clients need `Connection: keep-alive`. Connection pools read `Keep-Alive`, and close an idle
+            // connection before the server does.
             let seconds = HTTP_IDLE_TIMEOUT.as_secs();
             let _ = write!(head, "Connection: keep-alive\r\nKeep-Alive: timeout={seconds}\r\n");
         }

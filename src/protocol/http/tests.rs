@@ -91,7 +91,8 @@ fn what_could_be_read_in_two_ways_is_refused() {
         ("POST / HTTP/2.0\r\nHost: a\r\n\r\n".to_owned(), 505),
         ("GET ftp://a/ HTTP/1.1\r\nHost: a\r\n\r\n".to_owned(), 400),
         ("CONNECT a:1 HTTP/1.1\r\nHost: a\r\n\r\n".to_owned(), 400),
-        // These two must fail at once: their heads never end.
+        // The decoder must reject these two inputs at once, because it would wait forever for the end of their headers.
+        // One starts a TLS handshake, and the other has bare line feeds.
         ("\u{16}\u{3}\u{1}".to_owned(), 400),
         ("GET / HTTP/1.1\nHost: a\n\n".to_owned(), 400),
         (with(&"X: a\r\n".repeat(70)), 431),

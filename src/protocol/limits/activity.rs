@@ -1,42 +1,43 @@
-//! Caps on what a server keeps and tells of its activity (`docs/design/console/activity.md`).
+//! Caps on what a server records and reports about its activity (`docs/design/console/activity.md`).
 
-/// Rows of any list in a reply. With the longest keys they still fit a frame.
+/// Most rows in any list of a reply. With the longest keys they still fit in a frame.
 pub const ROWS_MAX: usize = 256;
-/// A request is slow from this many microseconds on, as in Redis.
+/// The default threshold for slow requests in microseconds, as in Redis.
 pub const SLOW_US: u64 = 10_000;
-/// Slow requests that a port notes in a second. A further one must be twice as slow as all of them.
+/// Most slow requests that a node records per second for each client protocol. Beyond that, it records only a request
+/// that is twice as slow as all of those.
 pub const SLOW_PER_SECOND: u32 = 10;
-/// Slow requests that a node keeps.
+/// Most slow requests that a node keeps.
 pub const SLOW_KEPT_MAX: usize = 128;
-/// How long it keeps each: until the morning after.
+/// How long a node keeps a slow request, in milliseconds: a day, so that it can be examined the next morning.
 pub const SLOW_KEPT_MS: u64 = 24 * 3_600_000;
-/// After this many samples in a second, a port samples half as often.
+/// After this many requests have been sampled in one second, to find hot keys, the sampling rate is halved.
 pub const SAMPLES_PER_STRIDE: u32 = 64;
-/// Samples that a node keeps.
+/// Most request samples that a node keeps.
 pub const SAMPLES_MAX: usize = 2048;
-/// The span in which hot keys are counted.
+/// The window in which hot keys are counted, in milliseconds.
 pub const SAMPLES_KEPT_MS: u64 = 15_000;
-/// A node samples and measures keys for this many milliseconds after it was asked for them.
+/// How long a node keeps sampling requests and measuring keys after a request for hot keys, in milliseconds.
 pub const SAMPLING_MS: u64 = 60_000;
 /// The length of the lists of hot and of large keys.
 pub const TOP_KEYS: usize = 20;
-/// Keys that one step of the search for large ones looks at.
+/// How many keys one step of the search for large keys examines.
 pub const MEASURED_PER_STEP: usize = 4096;
-/// The least time between those steps.
+/// The least time between two steps of the search for large keys, in milliseconds.
 pub const STEP_MS: u64 = 200;
-/// Followers of a node.
+/// Most clients that can follow a node's requests at once, as `gtstore follow` does.
 pub const FOLLOWERS_MAX: usize = 8;
-/// Requests that a port notes for them in a second.
+/// Most requests that are recorded per second, for each client protocol, for the live view of `gtstore follow`.
 pub const FOLLOWED_PER_SECOND: u32 = 100;
-/// A follower that has not asked for this long is dropped.
+/// A client that follows requests is dropped if it has not polled for this many milliseconds.
 pub const FOLLOWER_KEPT_MS: u64 = 5000;
-/// Keys of a prepared transaction whose writes are shown.
+/// Most keys of a prepared transaction whose writes are shown.
 pub const HELD_KEYS_MAX: usize = 32;
-/// Bytes shown of each of their values.
+/// Most bytes shown of each value that a prepared transaction writes.
 pub const PREVIEW_BYTES_MAX: usize = 256;
-/// Mirrors that a node remembers.
+/// Most mirrors (processes that keep a standby copy of a keyspace) whose status reports a node remembers.
 pub const MIRRORS_MAX: usize = 64;
-/// How long it remembers one that is silent.
+/// How long a node remembers a mirror that has stopped reporting, in milliseconds.
 pub const MIRROR_KEPT_MS: u64 = 24 * 3_600_000;
-/// The time between a mirror's reports.
+/// The time between a mirror's reports, in milliseconds.
 pub const MIRROR_REPORT_MS: u64 = 2000;

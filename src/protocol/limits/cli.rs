@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-/// Longest wait between two looks for Ctrl-C. The signal usually ends a wait itself, but may come just before it.
+/// Longest time between two checks for Ctrl-C. The signal usually interrupts a wait itself, but may arrive just before
+/// the wait begins.
 pub const INTERRUPT_POLL: Duration = Duration::from_millis(100);
-/// Time for one answer of `/readyz`. A starting node may first have to ask its manager.
+/// The timeout for one answer of `/readyz`. A starting node may first have to ask its manager.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause between two probes of a server that is not ready yet.
 pub const PROBE_EVERY: Duration = Duration::from_millis(250);

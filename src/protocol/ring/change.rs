@@ -20,42 +20,42 @@ pub enum ChangeError {
     Standing(NodeId, MemberState, &'static str),
     /// Fewer members than N could own sectors.
     TooFew {
-        /// Members that could own sectors.
+        /// The number of members that could still own sectors.
         left: usize,
-        /// N.
+        /// The number of members needed: N, the copies per sector.
         needed: usize,
     },
-    /// Without this dead member, fewer than N could own sectors.
+    /// The dead member cannot be evicted, because fewer than N members would be left to store the copies.
     NoSuccessor {
         /// The member to be evicted.
         dead: NodeId,
         /// A node that waits to join, and could take its place.
         waiting: Option<NodeId>,
     },
-    /// Whether a node is up is not known yet, for this reason. It will be within seconds.
+    /// The manager does not know yet whether a node is up, but will within seconds. The text gives the reason.
     NotKnownYet(String),
     /// Fewer than N live members could take over the sectors.
     TooFewUp {
-        /// Live members that could own sectors.
+        /// The number of live members that could own sectors.
         up: usize,
-        /// N.
+        /// The number of live members needed: N, the copies per sector.
         needed: usize,
     },
-    /// At least half of the members that could take over the sectors are away.
+    /// At least half of the members that could take over the sectors are unreachable.
     MostAway {
-        /// Members that are up.
+        /// The number of members that could take over sectors and are up.
         up: usize,
-        /// Members that are away.
+        /// The number of members that could take over sectors but are unreachable.
         away: usize,
     },
-    /// There are no such sectors.
+    /// The range of sectors is empty, or extends beyond the table.
     NoSuchSectors {
         /// The number of sectors in the table.
         sectors: usize,
     },
-    /// Sectors are moving already.
+    /// Earlier moves have not finished. The value is the number of sectors that are still moving.
     Moving(usize),
-    /// No more can be staged.
+    /// The list of staged changes has reached `STAGED_MAX`.
     Full,
     /// Nothing is staged.
     Nothing,
@@ -69,7 +69,8 @@ pub enum ChangeError {
 }
 
 impl ChangeError {
-    /// How the text of [`NotKnownYet`](Self::NotKnownYet) ends. A reply carries only the text.
+    /// The suffix of the message of [`NotKnownYet`](Self::NotKnownYet). A reply carries only the message, so clients
+    /// recognise the error by this suffix.
     pub const TRY_AGAIN: &str = "; try again in a few seconds";
 }
 
@@ -163,8 +164,8 @@ pub fn enact(table: &Table, heat: &[u64], away: &BTreeSet<NodeId>) -> Result<Tab
         next.staged.clear();
         return Ok(next);
     }
-    // Skip the planner if there are only explicit moves, some of which it would undo, or if a new cluster has too
-    // few members.
+    // Skip the planner if there are only explicit moves, because it would undo some of them. Also skip it while a new
+    // cluster has too few members.
     let may_place = next.is_serving() || next.eligible().count() >= usize::from(next.members_min);
     if may_place && !table.staged.iter().all(|change| matches!(change, Change::Move { .. })) {
         for (id, slots) in plan_around(&next, heat, away).changes {
@@ -218,7 +219,8 @@ fn alter(table: &Table, away: &BTreeSet<NodeId>) -> Result<Table, ChangeError> {
     }
     for &change in &table.staged {
         match change {
-            // The planner hands its slots out once the number of copies has changed.
+            // While a keyspace's number of copies changes, no copy may move. The planner reassigns the dead node's
+            // copies once that change has ended.
             Change::Replace { .. } if next.is_resizing() => {}
             Change::Replace { dead, by: Some(by) } => hand_over(&mut next, dead, by),
             Change::Join(_)
@@ -238,7 +240,8 @@ fn alter(table: &Table, away: &BTreeSet<NodeId>) -> Result<Table, ChangeError> {
     Ok(next)
 }
 
-/// Checks one change, and applies its effect on members. New moves are left to the caller.
+/// Checks one membership change, and updates the members' states for it. The caller starts the data moves that it
+/// needs.
 fn alter_one(next: &mut Table, change: Change) -> Result<(), ChangeError> {
     match change {
         Change::Join(node) => join(next, node),
@@ -326,7 +329,8 @@ fn check_move(table: &Table, to: NodeId, first: SectorId, last: SectorId) -> Res
 
 /// Evicts a node: cancels the moves to it and marks it lost, so that its copies are rebuilt from other owners.
 ///
-/// A change to fewer copies is cancelled too, since the node may have been one of those that were to stay.
+/// If the node stores a keyspace that is being resized, changes to fewer copies are cancelled too, since the node may
+/// hold one of the copies that were to remain.
 pub fn give_up(table: &mut Table, dead: NodeId) {
     if table.resizing_owners().contains(&dead) {
         table.cancel_resize(|_, copies| copies.next < copies.now);

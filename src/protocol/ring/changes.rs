@@ -10,17 +10,17 @@ use std::collections::BTreeMap;
 /// The delta between two tables.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Changes {
-    /// The delta applies to any table from this epoch up to the new one.
+    /// The oldest epoch of a table to which the delta can be applied. It also applies to any later table up to `epoch`.
     pub since: Epoch,
     /// The new table's epoch.
     pub epoch: Epoch,
     /// The new table's checksum. A mismatch means that the delta was applied to the wrong table.
     pub sum: u32,
-    /// The next node id to give out.
+    /// The id that the next new node will get.
     pub next_node: NodeId,
     /// New or changed members.
     pub members: Vec<(NodeId, Member)>,
-    /// The addresses for clients of those members that have one.
+    /// The client-facing address of each new or changed member that has one.
     pub client_addrs: BTreeMap<NodeId, String>,
     /// New or changed keyspaces.
     pub keyspaces: Vec<(KeyspaceId, Keyspace)>,
@@ -53,7 +53,7 @@ impl Changes {
 /// The epochs in which this process last saw each member and keyspace change.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Ages {
-    /// The first epoch seen. Earlier changes are unknown.
+    /// The epoch at which tracking began. Earlier changes are unknown.
     from: Epoch,
     members: BTreeMap<NodeId, Epoch>,
     keyspaces: BTreeMap<KeyspaceId, Epoch>,
@@ -69,8 +69,13 @@ impl Ages {
     /// Records the changes from `old` to `new`.
     #[must_use]
     pub fn following(mut self, old: &Table, new: &Table) -> Self {
-        // A delta cannot carry these, so the whole table is sent.
-        if old.level != new.level || old.resize != new.resize || old.managers != new.managers {
+        // A delta has no fields for these parts of the table. Tracking restarts, so that the whole table is sent.
+        if old.level != new.level
+            || old.resize != new.resize
+            || old.managers != new.managers
+            || old.states != new.states
+            || old.losses != new.losses
+        {
             return Self::new(new);
         }
         for (&id, member) in &new.members {
@@ -80,7 +85,8 @@ impl Ages {
             }
         }
         if old.members.keys().any(|id| !new.members.contains_key(id)) {
-            // A delta cannot remove a member.
+            // A member has been removed from the table, which a delta cannot express. Tracking restarts, so that the
+            // whole table is sent.
             return Self::new(new);
         }
         for (&id, keyspace) in &new.keyspaces {

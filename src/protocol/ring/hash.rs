@@ -1,4 +1,4 @@
-//! A key's sector: Redis Cluster's slot function, top bits first.
+//! Maps a key to its sector: the sector is the top bits of the key's Redis Cluster hash slot.
 //!
 //! Source: the Redis Cluster specification, "Keys distribution model" and "Hash tags".
 
@@ -6,7 +6,7 @@ use crate::types::SectorId;
 use crc::{CRC_16_XMODEM, Crc, Table};
 use twox_hash::XxHash3_64;
 
-/// Redis Cluster's hash slots: 14 bits.
+/// The number of Redis Cluster hash slots. A slot number has 14 bits.
 pub const HASH_SLOTS: u16 = 16384;
 
 /// Processes sixteen bytes per step, because every request hashes its key.
@@ -19,10 +19,11 @@ pub fn tag_of(key: &[u8]) -> u32 {
     (XxHash3_64::oneshot(key) >> 32) as u32
 }
 
-/// The part of a key that is hashed: what stands between the first `{` and the next `}`, if that
-/// is not empty; else the whole key. Lets users keep keys together.
+/// The part of a key that is hashed: the hash tag between the first `{` and the next `}`, or the whole key if there is
+/// no tag or the tag is empty. Tags let users keep keys together.
 fn tag(key: &[u8]) -> &[u8] {
-    // Most keys have none. Without an early exit the compiler compares a word at a time.
+    // Fast path, since most keys have no hash tag. `fold` has no early exit, so the compiler compares eight bytes at a
+    // time.
     let (words, rest) = key.as_chunks::<8>();
     let has_brace = |word: &[u8; 8]| word.iter().fold(false, |found, &byte| found | (byte == b'{'));
     if !words.iter().any(has_brace) && !rest.contains(&b'{') {
@@ -43,31 +44,31 @@ pub fn hash_slot(key: &[u8]) -> u16 {
     CRC16.checksum(tag(key)) % HASH_SLOTS
 }
 
-/// Two bytes that, as a tag, put another key in this key's hash slot.
+/// A two-byte hash tag that puts another key in the same hash slot as `key`.
 #[must_use]
 pub fn tag_beside(key: &[u8]) -> [u8; 2] {
     tag_for_slot(hash_slot(key))
 }
 
-/// Two bytes that, as a tag, put a key in this hash slot.
+/// A two-byte hash tag that puts a key in hash slot `slot`.
 #[must_use]
 pub fn tag_for_slot(slot: u16) -> [u8; 2] {
-    // Runs the CRC backwards over two bytes. Four checksums fall into each slot.
+    // Runs the CRC backwards over two bytes. Four checksums map to each slot, so a tag without `}` can be chosen.
     let undo = |crc: u16, _| if crc & 1 == 1 { (crc ^ CRC_16_XMODEM.poly) >> 1 | 0x8000 } else { crc >> 1 };
     let slot = slot % HASH_SLOTS;
     let mut tags = (0..4).map(|high| (0..16).fold(slot + high * HASH_SLOTS, undo).to_be_bytes());
     tags.find(|tag| !tag.contains(&b'}')).unwrap_or_default()
 }
 
-/// The key's sector of `sectors` (a power of two up to 16384): its hash slot's top bits, so that
-/// a sector is a run of neighbouring hash slots.
+/// The key's sector in a table with `sectors` sectors (a power of two up to 16384). The sector is the top bits of the
+/// key's hash slot, so each sector is a range of consecutive hash slots.
 #[inline]
 #[must_use]
 pub fn sector_of(key: &[u8], sectors: usize) -> SectorId {
     sector_of_slot(hash_slot(key), sectors)
 }
 
-/// The sector of `sectors` that a hash slot belongs to.
+/// The sector that a hash slot belongs to, in a table with `sectors` sectors.
 #[inline]
 #[must_use]
 pub fn sector_of_slot(slot: u16, sectors: usize) -> SectorId {

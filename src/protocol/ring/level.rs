@@ -1,6 +1,6 @@
 //! The level: the version of the server protocol that a cluster uses.
 //!
-//! A release speaks its own level and the one before, so that servers can be replaced one at a time. The table's level
+//! A release speaks its own level and earlier ones, so that servers can be replaced one at a time. The table's level
 //! decides what a server sends and stores, whatever the two ends of a link could agree on. See
 //! `docs/design/upgrades.md`.
 
@@ -11,17 +11,19 @@ use std::fmt;
 pub struct Level(pub u16);
 
 impl Level {
-    /// The oldest level of this build, and that of a table that names none.
+    /// The oldest level that this build supports. A table without a level is at this one.
     pub const OLDEST: Self = Self(9);
-    /// `docs/design/upgrades.md` lists what it adds.
+    /// Level 10. `docs/design/upgrades.md` lists what it adds.
     pub const TEN: Self = Self(10);
+    /// Level 11. `docs/design/upgrades.md` lists what it adds.
+    pub const ELEVEN: Self = Self(11);
     /// The newest level of this build. A new cluster starts at it.
-    pub const NEWEST: Self = Self::TEN;
+    pub const NEWEST: Self = Self::ELEVEN;
 
-    /// Checks that a cluster at this level may use a feature. `feature` is the subject of the refusal.
+    /// Checks that a cluster at this level may use a feature that requires `needed`. `feature` names it in the error.
     ///
     /// # Errors
-    /// The refusal, which says how to raise the level.
+    /// A message that says how to raise the level.
     pub fn permit(self, needed: Self, feature: &str) -> Result<(), String> {
         if self >= needed {
             return Ok(());

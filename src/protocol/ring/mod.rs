@@ -14,7 +14,10 @@ mod validate;
 pub use change::ChangeError;
 pub use changes::{Ages, Changes};
 pub use hash::{HASH_SLOTS, hash_slot, sector_of, sector_of_slot, tag_beside, tag_for_slot, tag_of};
-pub use keyspaces::{Edit, KeyspaceError, KeyspaceLimits, LimitsChoice, SettingsChoice, WhenFull};
+pub use keyspaces::{
+    Edit, KeyspaceError, KeyspaceLimits, KeyspaceState, LimitsChoice, Loss, LostCopies, SEAL_LIFTED,
+    SectorSet, SettingsChoice, WhenFull,
+};
 pub use level::Level;
 pub use managers::Managers;
 pub use plan::{MoveError, Plan, move_sectors, plan, plan_around};

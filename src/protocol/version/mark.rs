@@ -18,14 +18,14 @@ pub fn new_cluster_id(chance: u128) -> ClusterId {
     ClusterId(random << SUM_BITS | u128::from(crc32c::crc32c(&random.to_le_bytes())))
 }
 
-/// Makes the marks of many keys of one keyspace.
+/// Computes the key marks of one keyspace. A key mark is the hash that binds a context to its key.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyMarks {
     seed: u64,
 }
 
 impl KeyMarks {
-    /// Prepares the part that all keys share.
+    /// Computes the hash seed that all keys of this cluster and keyspace share.
     #[inline]
     #[must_use]
     pub fn new(cluster: ClusterId, keyspace: KeyspaceId) -> Self {
@@ -60,7 +60,8 @@ mod tests {
 
     #[test]
     fn clusters_of_the_first_release_take_the_contexts_that_their_users_hold() {
-        // The mark that older releases computed.
+        // A cluster id from an older release must give the key hash that those releases computed, which leaves out the
+        // cluster.
         let mark = (XxHash3_64::oneshot_with_seed(3, b"cart") >> 32) as u32;
         assert_eq!(key_mark(ClusterId(0x1234_5678_9abc_def0), KeyspaceId(3), b"cart"), mark);
         assert_ne!(key_mark(new_cluster_id(0x1234_5678_9abc_def0 << 60), KeyspaceId(3), b"cart"), mark);

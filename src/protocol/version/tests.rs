@@ -23,7 +23,7 @@ fn sibling(dot: Dot, stamp: u64) -> Sibling {
     Sibling { dot, stamp: Stamp(stamp), expiry: None, content }
 }
 
-/// Whole histories: writes heard of, and those among them that another one replaced.
+/// The model of one copy: all writes that it has received, and those among them that another write has replaced.
 #[derive(Clone, Default, PartialEq, Debug)]
 struct Model {
     heard: BTreeSet<Dot>,
@@ -44,7 +44,8 @@ impl Model {
 /// What a client may do with a copy.
 #[derive(Clone, Copy, Debug)]
 enum Action {
-    /// Write without a context; replaces what the copy holds, or nothing.
+    /// Write without a causal context. The write replaces all of the copy's siblings if `replaces_all` is set, and
+    /// otherwise none.
     Blind { copy: usize, replaces_all: bool },
     /// Remember a copy's context and the writes it covers.
     Read { copy: usize },
@@ -52,7 +53,8 @@ enum Action {
     Write { copy: usize },
     /// Write with the context that the last write returned.
     WriteOn { copy: usize },
-    /// A coordinator raises the stamp of the first write that its copy holds.
+    /// A coordinator raises the timestamp of the first sibling in its copy, as it does to make a write win over an
+    /// earlier one.
     Raise { copy: usize },
     /// Merge one copy into another.
     Merge { from: usize, to: usize },
@@ -70,7 +72,7 @@ fn action() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// A client's context beside what it really stands for: the values it has seen or made.
+/// A client's context, together with the writes that it stands for: those that the client has read or made.
 #[derive(Clone, Default)]
 struct Seen {
     context: Context,
@@ -83,7 +85,7 @@ struct World {
     last_read: Seen,
     last_answer: Seen,
     writes: u64,
-    /// Writes that a client replaced knowingly, or that a blind write was told to.
+    /// Writes that were replaced by a client that had seen them, or by a blind write that asked to replace all.
     rightly_replaced: BTreeSet<Dot>,
 }
 
@@ -123,13 +125,14 @@ impl World {
     fn put(&mut self, copy: usize, seen: Option<&Seen>, replaces_all: bool) {
         self.writes += 1;
         let dot = Dot { actor: actor(copy), seq: self.writes };
-        // Stamps repeat on purpose.
+        // Several writes get the same timestamp on purpose, so that ties are tested.
         let new = sibling(dot, self.writes / 2 % 7);
         let (object, model) = &mut self.copies[copy];
         let known = seen.cloned().unwrap_or_default();
         let vector = known.context.vector.clone();
         let replaces = if replaces_all { Replaces::All } else { Replaces::Seen(&known.context) };
-        // A context's `own` write can only be replaced on copies that have it.
+        // A write replaces what its version vector covers. The client's own earlier write may be outside that vector,
+        // and is then replaced only on copies that have received it.
         let names = |dot: &Dot| vector.covers(*dot) || model.heard.contains(dot);
         let replaced =
             if replaces_all { model.live() } else { known.dots.iter().copied().filter(names).collect() };
@@ -141,11 +144,13 @@ impl World {
         model.heard.insert(dot);
         let mut dots = known.dots;
         dots.insert(dot);
-        // A dot in the vector also covers its actor's earlier dots, which must all be replaced by now.
+        // If the returned version vector covers the new write, it also covers all earlier writes of the same node.
+        // Those must all have been replaced by now, so the model adds only replaced ones.
         if answer.vector.covers(dot) {
             dots.extend(model.replaced.iter().filter(|earlier| earlier.actor == dot.actor));
         }
-        // A replaced `own` write is dropped from the context.
+        // The returned context no longer names the client's earlier write once that has been replaced, so the model
+        // drops it too.
         dots.retain(|&dot| answer.covers(dot));
         self.last_answer = Seen { context: answer, dots };
     }
@@ -295,7 +300,8 @@ fn a_client_that_goes_on_from_its_own_answers_replaces_its_own_writes_and_no_oth
     let dot = |seq| Dot { actor: actor(0), seq };
     let mut object = Object::default();
     put(&mut object, &Context::default(), 1);
-    // A second client, that saw nothing, writes through the same node, and goes on from there.
+    // A second client, which has read nothing, writes through the same node, and then keeps writing with the returned
+    // context.
     let mut answer = put(&mut object, &Context::default(), 2);
     for seq in 3..100 {
         answer = put(&mut object, &answer, seq);
@@ -307,7 +313,7 @@ fn a_client_that_goes_on_from_its_own_answers_replaces_its_own_writes_and_no_oth
         );
     }
     assert_eq!(answer.stamp, Stamp(99), "the next write is stamped above this one all the same");
-    // Once it has read both it replaces both.
+    // After reading both siblings, the client replaces both.
     let seen = object.client_context();
     put(&mut object, &seen, 100);
     assert_eq!(dots(&object), BTreeSet::from([dot(100)]));

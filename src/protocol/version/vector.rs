@@ -6,9 +6,11 @@ use smallvec::SmallVec;
 /// Entries stored without allocation: one per owner at the default replication factor.
 const INLINE: usize = 3;
 
-/// For each actor, the highest sequence of its writes to one key that is accounted for.
+/// A version vector: for each actor, which is one incarnation of a node, the highest sequence number of its writes to
+/// one key that has been seen.
 ///
-/// Kept sorted by actor; nearly always one to three entries: a key is written through its owners.
+/// The entries are sorted by actor. There are nearly always one to three, because only a key's owners coordinate its
+/// writes.
 #[derive(PartialEq, Eq, Debug, Default)]
 pub struct VersionVector {
     entries: SmallVec<[(Actor, u64); INLINE]>,
@@ -19,7 +21,7 @@ impl Clone for VersionVector {
     #[inline]
     fn clone(&self) -> Self {
         let entries = match *self.entries {
-            // A copy of fixed size needs no call.
+            // A copy of fixed size is inlined, and needs no call of `memcpy`.
             [a, b, c] => SmallVec::from_buf([a, b, c]),
             _ => SmallVec::from_slice(&self.entries),
         };
@@ -35,7 +37,7 @@ impl From<Dot> for VersionVector {
 }
 
 impl VersionVector {
-    /// From entries in any order; of two for one actor the higher is kept.
+    /// Builds a vector from entries in any order. Of two entries for one actor, the higher is kept.
     #[must_use]
     pub fn from_entries(entries: impl IntoIterator<Item = (Actor, u64)>) -> Self {
         let mut vector = Self::default();
@@ -45,7 +47,7 @@ impl VersionVector {
         vector
     }
 
-    /// From `count` calls of `next`, which must yield entries in actor order. `None` if a call fails.
+    /// Builds a vector from `count` calls of `next`, which must yield entries in actor order. `None` if a call fails.
     #[inline(always)]
     #[doc(hidden)]
     pub fn from_sorted(count: usize, mut next: impl FnMut() -> Option<(Actor, u64)>) -> Option<Self> {
@@ -63,7 +65,7 @@ impl VersionVector {
         Some(Self { entries: SmallVec::from_buf_and_len([a, b, c], count) })
     }
 
-    /// Raises the dot's actor to at least the dot's sequence.
+    /// Records a write: raises the entry of the node that issued `dot` to at least the write's sequence number.
     #[inline]
     pub fn add(&mut self, dot: Dot) {
         match self.entries.iter_mut().find(|entry| entry.0 == dot.actor) {
@@ -145,14 +147,14 @@ pub struct Context {
 }
 
 impl Context {
-    /// Whether it covers no write.
+    /// Whether the context covers no write.
     #[inline]
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.vector.is_empty() && self.own.is_none()
     }
 
-    /// Whether it accounts for a write.
+    /// Whether the context covers the write with this dot.
     #[inline]
     #[must_use]
     pub fn covers(&self, dot: Dot) -> bool {

@@ -1,4 +1,4 @@
-//! Questions about what one server's clients are doing. They travel as an [operator's request](super::operator).
+//! Requests for what one server's clients are doing. They are sent inside an [operator's request](super::operator).
 
 use super::client::TransactionId;
 use super::field::{Clipped, List, Max, Optional};
@@ -13,17 +13,18 @@ pub enum ActivityReply {
     Told(Told),
 }
 
-/// Managers answer only the two about clients.
+/// A request for a server's activity. A manager refuses those about keys, transactions and backups.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Ask {
-    /// Get the newest slow requests, or the slowest.
+    /// Get the most recent slow requests, or the slowest ones if `by_duration` is set.
     Slow {
         by_duration: bool,
         limit: u16,
     },
-    /// Get the hottest and the largest keys, and go on looking for them.
+    /// Get the hottest and the largest keys. The request also keeps the node sampling keys.
     Keys,
-    /// Get the requests for a prefix since the last question with this random id.
+    /// Get the requests for keys with a prefix that were answered since the last `Follow` with the same `id`, which the
+    /// client chooses at random.
     Follow {
         id: u64,
         prefix: KeyName,
@@ -35,25 +36,26 @@ pub enum Ask {
         protocol: Option<Protocol>,
         user: Option<String>,
     },
-    /// Get what this node's copies say of a prepared transaction.
+    /// Get the writes that a prepared transaction would make to these keys, as far as this node holds their locks.
     Writes {
         id: TransactionId,
         keys: Vec<KeyName>,
     },
-    /// Get the backups and the mirrors.
+    /// Get the state of backups, and of mirrors, which are the processes that keep standby copies of keyspaces.
     Backups,
-    /// A mirror reports on itself.
+    /// A mirror process reports its own state.
     Mirroring(Mirroring),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Told {
-    /// Without a threshold the log is off.
+    /// The slow requests. `threshold_us` is `None` if the slow log is off.
     Slow {
         threshold_us: Option<u64>,
         requests: Vec<Timed>,
     },
-    /// The hot keys were counted for `over_ms`. The large ones are among the `measured` keys, which may be all.
+    /// The hot keys, counted over `over_ms`, and the largest keys with their bytes. The node has measured the size of
+    /// `measured` keys; `is_complete` is true if those are all of its keys.
     Keys {
         over_ms: u64,
         hot: Vec<HotKey>,
@@ -65,19 +67,20 @@ pub enum Told {
         is_partial: bool,
         requests: Vec<Timed>,
     },
-    /// All connections, and the groups that have most of them.
+    /// The total number of connections, and the client groups with the most connections.
     Clients {
         connections: u32,
         groups: Vec<ClientGroup>,
     },
     Disconnected(u32),
-    /// The branch that applies, if the record is here, and the positions of the keys whose locks are.
+    /// The writes of a prepared transaction. `succeeded` says which branch applies, if this node has the transaction's
+    /// record. `known` lists the positions, in the request, of the keys whose locks this node has.
     Writes {
         succeeded: Option<bool>,
         known: Vec<u16>,
         writes: Vec<HeldWrite>,
     },
-    /// Each mirror comes with the milliseconds since its report.
+    /// The age of the last backup, the running backups, and each mirror with the milliseconds since its last report.
     Backups {
         last_age_ms: Option<u64>,
         running: Vec<RunningBackup>,
@@ -101,7 +104,7 @@ pub enum Protocol {
     Redis,
 }
 
-/// Who is on a connection. What is not known is empty.
+/// The client of a connection. Fields that are not known are empty.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Origin {
     pub user: String,
@@ -109,28 +112,28 @@ pub struct Origin {
     pub protocol: Protocol,
 }
 
-/// An answered request. It has no value.
+/// A request that has been answered, with its timing. It never includes the value.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Timed {
-    /// When it was answered.
+    /// When the request was answered.
     pub at: WallMs,
     pub took_us: u64,
     pub command: String,
-    /// Its first key; empty if that is not known.
+    /// The request's first key; empty if it is not known.
     pub name: KeyName,
     pub origin: Origin,
-    /// Why it has failed; empty if it has not.
+    /// The error, if the request failed; otherwise empty.
     pub error: String,
     pub awaited: Awaited,
-    /// The node that has carried it out; 0 if that is not known.
+    /// The node that coordinated the request; 0 if it is not known.
     pub coordinator: NodeId,
-    /// The requests that were answered together, itself included.
+    /// The number of requests that were answered together, including this one.
     pub batch: u32,
-    /// How long the process has stood still, just before the answer.
+    /// How long the server process was stalled just before the answer, in microseconds.
     pub stall_us: u64,
 }
 
-/// The event that has let a node answer, and so what the request has waited for longest.
+/// The last event that a request waited for before the node could answer it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Awaited {
     #[default]
@@ -141,7 +144,7 @@ pub enum Awaited {
     Timer,
 }
 
-/// A key with an estimate of its requests. An empty key stands for its whole keyspace.
+/// A key with its estimated numbers of reads and writes. An empty key stands for the whole keyspace.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct HotKey {
     pub name: KeyName,
@@ -158,20 +161,20 @@ pub struct ClientGroup {
     pub oldest_ms: u64,
     pub received_bytes: u64,
     pub sent_bytes: u64,
-    /// Of replies that the clients have not read.
+    /// Bytes of replies that are queued because the clients have not read them.
     pub queued_bytes: u64,
 }
 
 /// One write of a prepared transaction.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct HeldWrite {
-    /// The position of its key in the question.
+    /// The position of the written key in the request's `keys`.
     pub key: u16,
-    /// It applies if the comparisons have held.
+    /// True if the write is in the branch that applies when all comparisons hold.
     pub succeeded: bool,
-    /// As `/v1/txn` names it.
+    /// The name of the operation, as in `/v1/txn`.
     pub op: String,
-    /// The start of its value or number, and the length of all of that.
+    /// The first bytes of the operation's value or number. `bytes` is the full length.
     pub preview: Bytes,
     pub bytes: u64,
     pub ttl_ms: Option<u64>,
@@ -182,7 +185,7 @@ pub struct RunningBackup {
     pub cut: u128,
     pub age_ms: u64,
     pub idle_ms: u64,
-    /// The shards before the last one that it has read here, and all shards.
+    /// The backup's progress: how many of all `shards` come before the one that it last read from this node.
     pub shards_done: u32,
     pub shards: u32,
 }
@@ -190,13 +193,13 @@ pub struct RunningBackup {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Mirroring {
     pub keyspace: String,
-    /// The other cluster's seeds, and the keyspace there.
+    /// The seed addresses of the target cluster. `copy` is the name of the keyspace there.
     pub target: String,
     pub copy: String,
-    /// `None` until the first copy is whole.
+    /// How far the copy lags behind, in milliseconds; `None` until the initial copy is complete.
     pub lag_ms: Option<u64>,
     pub keys: u64,
-    /// The node fills this in.
+    /// The user and host from which the mirror process is connected. The node that receives the report fills this in.
     pub origin: Origin,
 }
 
@@ -220,7 +223,8 @@ impl std::str::FromStr for Protocol {
 }
 
 impl KeyName {
-    /// Copies both, so that no receive buffer is kept alive. A key that is too long to exist is cut.
+    /// Copies the keyspace name and the key, so that no receive buffer is kept alive. The key is truncated to the
+    /// longest valid length.
     #[must_use]
     pub fn new(keyspace: &str, key: &[u8]) -> Self {
         Self {
@@ -229,7 +233,7 @@ impl KeyName {
         }
     }
 
-    /// Whether a key has this prefix.
+    /// Whether `key` is in this keyspace and starts with this prefix.
     #[must_use]
     pub fn covers(&self, keyspace: &str, key: &[u8]) -> bool {
         self.keyspace == keyspace && key.starts_with(&self.key)

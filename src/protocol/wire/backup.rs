@@ -1,7 +1,7 @@
 //! The messages of a backup, between the program that takes it and each node (`docs/design/backup.md`).
 //!
-//! A server reads them if it has the capability [`BACKUPS`](super::hello::BACKUPS). Its door refuses them with
-//! [`ClientReply::Error`](super::client::ClientReply::Error).
+//! A server understands them if it has the capability [`BACKUPS`](super::hello::BACKUPS). If the user lacks the right,
+//! the reply is [`ClientReply::Error`](super::client::ClientReply::Error).
 
 use super::field::{List, Max, NoneIsZero, Optional, Plain};
 use super::layout::{enums, messages, structs};
@@ -11,51 +11,52 @@ use crate::limits::{KEY_BYTES_MAX, KEYSPACES_MAX, SECTORS_MAX};
 use crate::types::{Fence, Key, WallMs};
 use crate::version::Object;
 
-/// The end of the name of a keyspace that a restore is filling. No other takes the action that restores a key.
+/// The suffix of the name of a keyspace that a restore is filling. Only such keyspaces accept `Action::Restore`.
 pub const RESTORING: &str = ".restoring";
 
-/// Names one try at a cut. It is random.
+/// A random id for one attempt at a cut, which is a snapshot of all strong shards at one instant.
 pub type CutId = u128;
 
-/// What a node is asked.
+/// A request from the backup program to a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum BackupRequest {
-    /// Reply with the time.
+    /// Reply with the current time.
     Greet,
-    /// Begin no strong request for this long, and reply when those in flight are decided.
+    /// Start no strong request for `ms` milliseconds, and reply once those in flight are decided.
     Hold { cut: CutId, ms: u32 },
-    /// Pin the strong shards as they are now.
+    /// Pin the strong shards: keep their current state readable as a snapshot.
     Mark { cut: CutId },
-    /// Report the shards that have not changed since the mark.
+    /// Report the shards that have not changed since the `Mark` request took the snapshot.
     Check { cut: CutId },
-    /// End the hold.
+    /// End the `Hold`, so that strong requests start again.
     Release { cut: CutId },
-    /// Send keys of a shard: of the pin if it is strong, and otherwise as they are now.
+    /// Send keys of a shard: from the pinned snapshot if the shard is strong, and otherwise as they are now.
     Read { cut: CutId, place: Place, keys: Keys },
-    /// Drop the pin. `taken` is the time of a backup that is now whole.
+    /// Drop the snapshot that the node has kept for this backup. If the backup is complete, `taken` is the time of the
+    /// snapshot.
     End { cut: CutId, taken: Option<WallMs> },
 }
 
-/// The keys that a read asks for. Pages of collections come in a pass of their own, so that a restore writes a
-/// collection's key before its pages.
+/// The keys that a read asks for. The pages of Redis collections are read in a separate pass, so that a restore writes
+/// a collection's key before its pages.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Keys {
-    /// Those after this one in the order of the index, without pages.
+    /// The keys after the given one, in index order, leaving out the pages of collections.
     After(Option<Key>),
-    /// The pages after this key.
+    /// Only the pages of collections, after the given key.
     PagesAfter(Option<Key>),
-    /// This one, whatever it is.
+    /// Exactly this key, whether or not it is a page.
     Only(Key),
 }
 
 /// A node's reply.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum BackupReply {
-    /// To `Greet`: a lower bound on the cluster's time, or else this node's.
+    /// The reply to `Greet`: a lower bound on the cluster's time, or this node's clock if it does not know that time.
     Time(WallMs),
-    /// To `Hold`, `Mark`, `Release` and `End`.
+    /// The reply to `Hold`, `Mark`, `Release` and `End`.
     Done,
-    /// To `Check`.
+    /// The reply to `Check`.
     Unchanged(Vec<ShardCopy>),
     Page(Page),
     Refused(BackupRefusal),
@@ -65,37 +66,39 @@ pub enum BackupReply {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ShardCopy {
     pub place: Place,
-    /// The hash root that it had from the mark to the check; `None` if the copy proves nothing.
+    /// The root of the shard's hash tree, if it stayed the same from the snapshot (`Mark`) until `Check`. `None` if the
+    /// backup must not rely on this copy.
     pub root: Option<u64>,
 }
 
 /// Consecutive keys of a shard.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Page {
-    /// A strong shard leaves out its tombstones and the records of transactions.
+    /// The keys with their objects. A strong shard leaves out its tombstones and the records of transactions.
     pub objects: Vec<(Key, Object)>,
-    /// The sum of the hashes of all keys that the page covers, those that are left out too.
+    /// The sum of the hashes of all keys in the page's range, including those left out of `objects`.
     pub sum: u64,
-    /// The last key that was walked, unless that is the shard's last.
+    /// The last key in the page's range; `None` if the page reaches the end of the shard.
     pub last: Option<Key>,
-    /// The fence that the node enforces.
+    /// The node's counter of tombstone removal rounds. Pages read under different values must not be merged, or deleted
+    /// keys could return.
     pub fence: Fence,
-    /// The copy has every write that the node has acknowledged.
+    /// True if the node's copy has every write that the node has acknowledged, so that a missing key is really absent.
     pub vouches: bool,
 }
 
-/// Why a node does not do what it is asked.
+/// Why a node refuses a backup request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BackupRefusal {
-    /// It takes part in too many backups.
+    /// The node takes part in too many backups already.
     TooMany,
-    /// It has no pin of this cut and shard: it has restarted, or has needed the room.
+    /// The node has no snapshot of this shard for this backup: it has restarted, or has dropped the snapshot for space.
     Unpinned,
-    /// Its table has other owners for the shard, or its copy is being rebuilt.
+    /// The node's table has other owners for the shard, or its copy is being rebuilt.
     NotServed,
     /// A value is damaged.
     Unreadable,
-    /// Its disk or its queue of reads is overloaded.
+    /// The node's disk or its queue of reads is overloaded.
     Busy,
 }
 

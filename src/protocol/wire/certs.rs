@@ -1,4 +1,5 @@
-//! Messages about certificates: an applicant's to the manager, and an administrator's.
+//! Messages about certificates, sent to the manager by an administrator or by an applicant, which is a server or user
+//! that wants a certificate.
 //!
 //! ```text
 //! applicant                                        manager
@@ -20,22 +21,22 @@ use crate::secret::Secret;
 use crate::types::WallMs;
 use bytes::Bytes;
 
-/// What an invitation for several nodes is called.
+/// The name under which an invitation for several nodes is listed.
 pub const SHARED_NAME: &str = "nodes";
 
 /// The messages of an applicant's connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Applying {
-    /// From the applicant, once.
+    /// The applicant's request. It is sent once per connection.
     Apply(Application),
-    /// From the manager, once the access list records it.
+    /// The manager's reply, sent once the certificate is recorded in the access list.
     Issued {
         /// The new certificate, as PEM.
         certificate: String,
         /// The manager's `ca.pem`.
         authorities: String,
     },
-    /// From the manager.
+    /// The manager's refusal.
     Refused {
         /// Why, and what to do.
         text: String,
@@ -46,8 +47,8 @@ pub enum Applying {
 
 /// A request for a certificate.
 ///
-/// It has no proof that the applicant owns the key. A certificate for another's key would only hand the applicant's own
-/// identity away.
+/// The request does not prove that the applicant has the private key. That is safe: an applicant that gets a
+/// certificate for someone else's key only gives its own identity away.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Application {
     /// The secret of an invitation. Without one, the certificate of the connection is renewed.
@@ -58,73 +59,75 @@ pub struct Application {
     pub hosts: Vec<String>,
     /// The key to certify: a P-256 point.
     pub public_key: Bytes,
-    /// What a node calls itself. Sent only with an invitation for several nodes.
+    /// The name that a node chooses for itself. Sent only with an invitation for several nodes.
     pub name: Option<String>,
 }
 
-/// What a certificate is to say.
+/// The contents of a certificate that is to be issued.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Terms {
-    /// A user's or a server's name. Empty in an invitation for several nodes, which name themselves.
+    /// A user's or a server's name. Empty in an invitation for several nodes, which choose their own names.
     pub name: String,
-    /// Whether it is a server's.
+    /// Whether the certificate is for a server, rather than a user.
     pub is_member: bool,
     /// A server's host names and addresses, for browsers and Redis clients.
     pub hosts: Vec<String>,
-    /// Its lifetime, and that of each renewal.
+    /// How long the certificate and each renewal are valid, in milliseconds.
     pub valid_ms: u64,
 }
 
-/// An invitation, as the manager keeps it. One for several nodes has a record for each, all with its digest.
+/// An invitation, as the manager stores it. An invitation for several nodes has one record per node, all with the same
+/// digest.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Invited {
-    /// The SHA-256 of its secret.
+    /// The SHA-256 of the invitation's secret.
     pub digest: Fingerprint,
-    /// The certificate that it is good for.
+    /// The contents of the certificate that the invitation's bearer will get.
     pub terms: Terms,
-    /// When it stops working.
+    /// When the invitation expires.
     pub expires: WallMs,
-    /// The SHA-256 of the public key that has used it. That key may ask again, in case the reply was lost.
+    /// The SHA-256 of the public key that has used the invitation. That key may apply again, in case the reply was
+    /// lost.
     pub used_by: Option<Fingerprint>,
 }
 
-/// A holder of certificates of the cluster's authority.
+/// A user or server to which the cluster's CA has issued certificates.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Issued {
-    /// The id in all its certificates.
+    /// The id that all of the holder's certificates carry.
     pub holder: Holder,
     /// A user's name, or a label for a server.
     pub name: String,
-    /// Whether it is a server.
+    /// Whether the holder is a server.
     pub is_member: bool,
-    /// When the last of its certificates ends.
+    /// When the last of the holder's certificates expires.
     pub ends: WallMs,
-    /// Whether an administrator has asked it to renew, and it has not yet.
+    /// Whether an administrator has requested a renewal that the holder has not made yet.
     pub must_renew: bool,
-    /// The day of its last certificate, counted from 1970, and how many it has got on that day.
+    /// The day on which the holder's last certificate was signed, counted from 1970, and how many it got on that day.
     pub signed: (u64, u8),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Revoked {
-    /// The [id](crate::certificate::Certificate::id) of the certificates that it applies to.
+    /// The [id](crate::certificate::Certificate::id) of the revoked certificates.
     pub id: Holder,
-    /// Their name; empty if it is not known.
+    /// The name in the revoked certificates; empty if it is not known.
     pub name: String,
-    /// When the last of them ends, if that is known.
+    /// When the last of the revoked certificates expires, if that is known.
     pub ends: Option<WallMs>,
 }
 
 /// An administrator's request. Each can be repeated without harm.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum CertsRequest {
-    /// Asks for the records.
+    /// Asks for the holders, invitations and revocations.
     List,
-    /// Records an invitation. The administrator makes its secret, and keeps it.
+    /// Records an invitation. The administrator generates the secret, and sends only its hash.
     Invite {
         /// The SHA-256 of the secret.
         digest: Fingerprint,
-        /// The certificate that it is good for.
+        /// The contents of the certificate that the invitation's bearer will get.
         terms: Terms,
         within_ms: u64,
     },
@@ -136,22 +139,23 @@ pub enum CertsRequest {
     InviteNodes {
         /// The SHA-256 of the secret.
         digest: Fingerprint,
-        /// The certificates that it is good for, without a name.
+        /// The contents of the certificates that the invited nodes will get. The name is empty, because each node
+        /// chooses its own.
         terms: Terms,
-        /// How long it works.
+        /// How long the invitation is valid, in milliseconds.
         within_ms: u64,
         count: u16,
     },
-    /// Asks how other machines reach the manager, for an invitation.
+    /// Asks for the address at which other machines reach the manager, to put it in an invitation.
     Reach,
 }
 
 /// The manager's records, which are the reply to every [`CertsRequest`] but `Reach`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CertsReply {
-    /// The fingerprint of the authority that the manager signs for; `None` if it has no authority's key.
+    /// The fingerprint of the CA for which the manager signs; `None` if the manager has no CA key.
     pub authority: Option<Fingerprint>,
-    /// The holders that are not revoked.
+    /// The users and servers that have been issued certificates, and are not revoked.
     pub issued: Vec<Issued>,
     /// The invitations that can still be used.
     pub invited: Vec<Invited>,
@@ -159,27 +163,27 @@ pub struct CertsReply {
 }
 
 impl Invited {
-    /// The invitation's id. If it is for one party, that is also the holder that it makes, and the party can compute
-    /// it.
+    /// The invitation's id. For a single applicant this also becomes the holder id of the certificate, which the
+    /// applicant can compute from the secret.
     #[must_use]
     pub fn holder(&self) -> Holder {
         Holder::of(self.digest)
     }
 
-    /// Whether it is for several nodes.
+    /// Whether the invitation is for several nodes.
     #[must_use]
     pub fn is_shared(&self) -> bool {
         self.terms.name.is_empty()
     }
 
-    /// Its name in lists and messages.
+    /// The invitation's name in lists and messages.
     #[must_use]
     pub fn name(&self) -> &str {
         if self.is_shared() { SHARED_NAME } else { &self.terms.name }
     }
 }
 
-/// The form of a certificate's name.
+/// The wire encoding of a certificate's name.
 pub type Name = Max<COMMON_NAME_BYTES_MAX>;
 type Hosts = List<HOSTS_MAX, Max<HOST_BYTES_MAX>>;
 

@@ -13,12 +13,15 @@ use twox_hash::XxHash3_64;
 /// the changes were not made for this table.
 #[must_use]
 pub fn changed_table(table: &Table, changes: &Changes) -> Option<Bytes> {
-    // A keyspace without a name would be left out of the bytes, and so escape the checks of their decoder.
+    // Reject a delta with a deleted keyspace that is still kept, without a name. `encode_table` writes such keyspaces
+    // apart from the others, so they would escape the decoder's checks.
     let has_nameless = changes.keyspaces.iter().any(|(_, keyspace)| keyspace.is_draining());
     if table.epoch < changes.since || table.epoch > changes.epoch || has_nameless {
         return None;
     }
-    // The checksum of level 9 proves nothing about a table in a wrapper, so that is always fetched whole.
+    // Revisions and limits of keyspaces are encoded in an outer layer around the table. At protocol level 9 the
+    // checksum then does not cover the table inside (see `table_sum`), so a delta cannot be verified, and the whole
+    // table must be fetched.
     if table.level < Level::TEN && !(table.revisions.is_empty() && table.limits.is_empty()) {
         return None;
     }
@@ -28,7 +31,8 @@ pub fn changed_table(table: &Table, changes: &Changes) -> Option<Bytes> {
 
 /// The checksum by which servers compare tables. At level 9 it is the CRC that the bytes end with.
 ///
-/// A wrapper's CRC is unfit for that: the inner table ends with its own CRC, which cancels it out of the outer one.
+/// From protocol level 10 on it is a hash of all bytes. The final CRC is not enough if the table is wrapped in an outer
+/// layer: the inner table ends with its own CRC, which cancels the inner bytes out of the outer CRC.
 #[must_use]
 pub fn table_sum(bytes: &Bytes) -> u32 {
     if table_level(bytes) >= Level::TEN {

@@ -56,7 +56,8 @@ impl Writer {
         Self { plain: Vec::with_capacity(bytes), ..Self::default() }
     }
 
-    /// An empty writer with the buffer of `used`, or with one as large if that is still shared.
+    /// An empty writer that reuses the buffer of `used`. If that buffer is still shared, allocates one of the same
+    /// size.
     #[inline]
     pub fn reusing(used: Bytes) -> Self {
         let mut plain = used.try_into_mut().map_or_else(|used| Vec::with_capacity(used.len()), Vec::from);
@@ -108,7 +109,7 @@ impl Writer {
         self.raw(&value.to_le_bytes());
     }
 
-    /// `N` bytes that `fill` sets, in one append.
+    /// Appends `N` bytes, which `fill` sets, in one step.
     #[inline]
     pub(crate) fn fixed<const N: usize>(&mut self, fill: impl FnOnce(&mut [u8; N])) {
         let mut bytes = [0; N];
@@ -116,7 +117,7 @@ impl Writer {
         self.raw(&bytes);
     }
 
-    /// A count of what follows. Caps on everything counted are far below 2^32.
+    /// Appends the number of items that follow. Caps on everything counted are far below 2^32.
     #[inline]
     pub fn count(&mut self, count: usize) {
         self.u32(u32::try_from(count).unwrap_or(u32::MAX));
@@ -187,20 +188,21 @@ impl Writer {
         self.shared_bytes = 0;
     }
 
-    /// Where the next plain byte goes; with [`patch`](Self::patch), to fill a header in later.
+    /// The current write position. Pass it to [`patch`](Self::patch) later, to fill in a header once its contents are
+    /// known.
     #[inline]
     pub fn mark(&self) -> Mark {
         Mark { plain: self.plain.len(), shared: self.shared.len(), total: self.len() }
     }
 
-    /// Overwrites plain bytes from a mark on.
+    /// Overwrites bytes in the writer's own buffer, starting at the position `mark`.
     pub fn patch<const N: usize>(&mut self, mark: Mark, bytes: &[u8; N]) {
         if let Some(space) = self.plain.get_mut(mark.plain..).and_then(|rest| rest.first_chunk_mut()) {
             *space = *bytes;
         }
     }
 
-    /// Calls `visit` with the pieces written since a mark, `skip` plain bytes after it, in order.
+    /// Calls `visit`, in order, with each piece written since `mark`, leaving out the first `skip` plain bytes.
     pub(crate) fn pieces_since(&self, mark: Mark, skip: usize, mut visit: impl FnMut(&[u8])) {
         let mut at = mark.plain + skip;
         for (offset, value) in self.shared.iter().skip(mark.shared) {
@@ -211,7 +213,8 @@ impl Writer {
         visit(self.plain.get(at..).unwrap_or_default());
     }
 
-    /// The plain bytes written since a mark, without the first `skip`.
+    /// The bytes written to the writer's own buffer since `mark`, without the first `skip`. Large values that were
+    /// added by reference are not included.
     #[inline]
     pub fn plain_since(&self, mark: Mark, skip: usize) -> &[u8] {
         self.plain.get(mark.plain + skip..).unwrap_or_default()
@@ -259,7 +262,7 @@ impl Writer {
 pub struct Mark {
     plain: usize,
     shared: usize,
-    /// Bytes written before it.
+    /// The number of bytes written before this position, including shared values.
     pub total: usize,
 }
 
@@ -271,7 +274,7 @@ pub struct Reader<B = Bytes> {
     at: usize,
 }
 
-/// A reader of borrowed bytes. Its slices cost no reference count.
+/// A reader of borrowed bytes. Unlike slices of `Bytes`, its slices need no reference counting.
 pub type Cursor<'a> = Reader<&'a [u8]>;
 
 impl Reader {
@@ -347,7 +350,7 @@ impl<B: Deref<Target = [u8]>> Reader<B> {
         self.fixed().map(|[byte]| byte)
     }
 
-    /// A flag; only 0 and 1 are flags.
+    /// Reads a flag. Any byte other than 0 or 1 is an error.
     #[inline]
     pub fn bool(&mut self, field: &'static str) -> Result<bool, DecodeError> {
         match self.u8()? {

@@ -59,7 +59,8 @@ pub struct List<const COUNT: usize, Item = Plain>(PhantomData<Item>);
 pub(crate) struct Ascending<const COUNT: usize, Value = Plain>(PhantomData<Value>);
 /// An `Option` whose value has the form `Inner`.
 pub struct Optional<Inner>(PhantomData<Inner>);
-/// An `Option` that was added to the end of a released message. Without a value the bytes are the released ones.
+/// An `Option` that was added to the end of a released message. `None` takes no bytes, so the message is then encoded
+/// as it was released.
 pub struct Trailing<Inner>(PhantomData<Inner>);
 /// An optional number, with `None` written as 0.
 pub struct NoneIsZero;
@@ -395,7 +396,7 @@ pub fn encode(value: &impl Field) -> Bytes {
 /// Decodes bytes that are exactly one value.
 ///
 /// # Errors
-/// They are not.
+/// The bytes are not a valid value, or continue after it.
 pub fn decode<T: Field>(bytes: Bytes) -> Result<T, DecodeError> {
     let mut reader = Reader::new(bytes);
     let value = T::read(&mut reader, "value")?;

@@ -10,12 +10,13 @@ use crate::types::DiskUuid;
 pub struct GroupView {
     /// The id of the manager that has answered.
     pub observer: DiskUuid,
-    /// The number of its decree; 0 for a sole manager or a candidate.
+    /// The number of the last Paxos decision that the answering manager knows. It is 0 for a sole manager, and for one
+    /// that has not joined a group yet.
     pub decree: u64,
-    /// Empty at a candidate.
+    /// The managers of the group; empty if the observer is a candidate that has not joined one.
     pub managers: Vec<ManagerView>,
-    /// The observer acts, and the group and the connected nodes have synced the last change of the group. Former
-    /// managers may then be stopped.
+    /// True if the answering manager is the leader, and the other managers and the connected nodes have durably stored
+    /// the last change of the set of managers. Former managers may then be stopped.
     pub is_settled: bool,
 }
 
@@ -23,28 +24,28 @@ pub struct GroupView {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ManagerView {
     pub addr: String,
-    /// The id of its data directory. A sole manager has a new one at each start.
+    /// The id of the manager's data directory. A sole manager has a new id at each start.
     pub id: DiskUuid,
     pub state: State,
-    /// Why it does not vote; empty if it does.
+    /// Why the manager does not vote; empty if it does.
     pub why: String,
 }
 
-/// What a manager does.
+/// A manager's role in its group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum State {
-    /// It serves the nodes, and makes tables.
+    /// The manager is the leader: it serves the nodes and makes new tables.
     Acting,
-    /// It votes, and can take over.
+    /// The manager votes, and can take over.
     Standby,
-    /// It answers, and does not vote yet.
+    /// The manager answers, but does not vote yet.
     Joining,
-    /// It does not answer, or cannot write.
+    /// The manager does not answer, or cannot write.
     Down,
 }
 
 impl State {
-    /// Its name in output.
+    /// The state's name in output.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -55,7 +56,7 @@ impl State {
         }
     }
 
-    /// Whether it counts toward a majority.
+    /// Whether a manager in this state counts toward a majority.
     #[must_use]
     pub fn votes(self) -> bool {
         matches!(self, Self::Acting | Self::Standby)
@@ -63,7 +64,7 @@ impl State {
 }
 
 impl GroupView {
-    /// The manager that acts.
+    /// The acting manager, if there is one.
     #[must_use]
     pub fn acting(&self) -> Option<&ManagerView> {
         self.managers.iter().find(|manager| manager.state == State::Acting)

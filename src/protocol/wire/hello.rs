@@ -28,8 +28,8 @@ const SERVER_VERSIONS: (u16, u16) = (Level::OLDEST.0, Level::NEWEST.0);
 pub const PACKS: u64 = 1;
 /// The bit of `capabilities` by which a client inside a server asks for the addresses that nodes use among themselves.
 pub const INSIDE: u64 = 2;
-/// The bit of `capabilities` for a time of expiry in a write's `ttl_ms`. A server without it reads that as a span that
-/// never ends.
+/// The bit of `capabilities` for writes whose `ttl_ms` encodes an absolute expiry time. A server without it would read
+/// that as a TTL that practically never ends.
 pub const EXPIRY_TIMES: u64 = 4;
 /// The bit of `capabilities` for the messages of [backups](super::backup), and the action that restores a key.
 pub const BACKUPS: u64 = 16;
@@ -39,12 +39,19 @@ pub const WATCHES: u64 = 32;
 pub const LIMITS: u64 = 64;
 /// The bit of `capabilities` for tables that name their [`Level`], and for an [operator's requests](super::operator).
 pub const LEVELS: u64 = 128;
+/// The bit of `capabilities` for what mirrors need to keep a standby copy of a keyspace: the mirror command, and
+/// [watches of digests](super::watch).
+pub const MIRRORS: u64 = 256;
+/// The bit of `capabilities` for tables with the states of keyspaces, and for the edits that stop a keyspace's writes
+/// before it is deleted or renamed.
+pub const KEYSPACE_STATES: u64 = 512;
 /// All capabilities of this build.
-const CAPABILITIES: u64 = PACKS | EXPIRY_TIMES | BACKUPS | WATCHES | LIMITS | LEVELS;
+const CAPABILITIES: u64 =
+    PACKS | EXPIRY_TIMES | BACKUPS | WATCHES | LIMITS | LEVELS | MIRRORS | KEYSPACE_STATES;
 
-/// Marks the text of a failed dial that a repeat cannot mend: a wrong login, or a certificate that is not trusted.
+/// Marks the error text of a failed dial that a retry cannot fix: a wrong login, or a certificate that is not trusted.
 pub const DENIED: &str = "access denied";
-/// Follows [`DENIED`] if a client with TLS has met a server without.
+/// Follows [`DENIED`] in the error text if a client that uses TLS has dialed a server that does not.
 pub const NO_TLS: &str = "it does not speak TLS";
 
 /// What a connection is for. Requests go one way only: from the dialer to the listener.
@@ -76,9 +83,9 @@ pub enum Server {
 /// The dialer's first message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Hello {
-    /// Oldest and newest version it speaks.
+    /// The oldest and newest protocol version that the dialer supports.
     pub versions: (u16, u16),
-    /// Its cluster; 0 when it does not know one yet (clients, new nodes).
+    /// The dialer's cluster; 0 when it does not know one yet (clients, new nodes).
     pub cluster_id: ClusterId,
     /// What the connection is for.
     pub role: Role,
@@ -109,9 +116,9 @@ pub struct Welcome {
     pub version: u16,
     /// The listener's cluster; 0 when it does not know one yet.
     pub cluster_id: ClusterId,
-    /// Whether it is the manager or a node.
+    /// Whether the listener is the manager or a node.
     pub server: Server,
-    /// Its incarnation; 0 for the manager.
+    /// The listener's incarnation; 0 for the manager.
     pub incarnation: Incarnation,
     /// The capabilities that both sides have.
     pub capabilities: u64,
@@ -158,13 +165,13 @@ pub enum Opening {
 /// A listener's identity, against which it checks each Hello.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Identity {
-    /// Its cluster; 0 when not known yet.
+    /// The listener's cluster; 0 when not known yet.
     pub cluster_id: ClusterId,
-    /// Whether it is the manager or a node.
+    /// Whether the listener is the manager or a node.
     pub server: Server,
-    /// Its incarnation; 0 for the manager.
+    /// The listener's incarnation; 0 for the manager.
     pub incarnation: Incarnation,
-    /// The level of its table. Servers that do not speak it are refused.
+    /// The protocol version (level) that the listener's cluster runs at. Servers that do not support it are refused.
     pub level: Level,
 }
 
@@ -299,7 +306,7 @@ messages! {
         0x01 => Hello(hello: AfterMagic),
         0x02 => Welcome(welcome),
         0x03 => Refused(refused),
-        // 0x04 is a pack.
+        // Kind 0x04 is skipped here, because it marks a frame that packs several messages.
         0x05 => Login { hello: AfterMagic, login },
     }
 }
@@ -315,7 +322,7 @@ enums! {
     Login, "login" { 1 => Password { user: Max<LOGIN_NAME_BYTES_MAX>, password }, 2 => Token(token) }
 }
 
-/// The form of a Hello in its frame: [`MAGIC`], then the fields.
+/// The encoding of a Hello in its frame: [`MAGIC`], then the fields.
 struct AfterMagic;
 
 impl Field<AfterMagic> for Hello {
@@ -334,7 +341,7 @@ impl Field<AfterMagic> for Hello {
     }
 }
 
-/// A tag and an id, which takes 16 bytes for nodes as well as clients.
+/// A role is encoded as a tag byte and an id. The id takes 16 bytes for nodes as well as clients.
 impl Field for Role {
     const BYTES_MIN: usize = 1 + 16;
 
@@ -367,7 +374,7 @@ impl Field for Role {
     }
 }
 
-/// A node id, or 0 for the manager.
+/// A server is encoded as its node id, or as 0 for the manager.
 impl Field for Server {
     const BYTES_MIN: usize = 4;
 

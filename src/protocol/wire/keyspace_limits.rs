@@ -1,4 +1,4 @@
-//! The limits of keyspaces as bytes: a wrapper around the encoded table, inside that of the
+//! The encoding of keyspace limits: a wrapper around the encoded table, which in turn is inside the wrapper of the
 //! [revisions](super::revisions).
 //!
 //! ```text
@@ -25,7 +25,8 @@ enums! {
     WhenFull, "policy of a full keyspace" { 1 => Refuse, 2 => Evict }
 }
 
-/// Adds a table's limits to the rest of its encoding.
+/// Wraps an encoded table in an outer layer that holds the keyspaces' limits. A table without limits is returned as it
+/// is.
 pub(super) fn wrap(table: &Table, inner: Bytes) -> Bytes {
     if table.limits.is_empty() {
         return inner;
@@ -37,7 +38,7 @@ pub(super) fn wrap(table: &Table, inner: Bytes) -> Bytes {
     summed(out)
 }
 
-/// Reads a table that may have the wrapper. `decode` reads the inner one.
+/// Decodes a table that may be wrapped in the outer layer with the keyspaces' limits. `decode` reads the table inside.
 pub(super) fn unwrap(
     bytes: Bytes,
     decode: fn(Bytes) -> Result<Table, DecodeError>,
@@ -55,12 +56,13 @@ pub(super) fn unwrap(
     Ok(table)
 }
 
-/// The table in a wrapper; none if these bytes are anything else.
+/// The encoded table inside a limits wrapper; `None` if the bytes are not such a wrapper.
 pub(super) fn inner(bytes: &Bytes) -> Option<Bytes> {
     open(bytes).ok()?.map(|(inner, _)| inner)
 }
 
-/// The inner table, and a reader of the limits behind it.
+/// Opens a limits wrapper: returns the inner table and a reader positioned at the limits. `None` if there is no
+/// wrapper.
 fn open(bytes: &Bytes) -> Result<Option<(Bytes, Reader)>, DecodeError> {
     if !bytes.starts_with(&FORMAT.to_le_bytes()) {
         return Ok(None);

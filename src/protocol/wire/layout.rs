@@ -118,7 +118,8 @@ macro_rules! messages {
 
             #[doc(hidden)]
             impl $type {
-                /// How many rows have this kind, those of included families too.
+                /// How many messages of this enum, and of the enums nested in it, have this kind number. It must never
+                /// exceed 1.
                 #[inline]
                 pub const fn rows_of(kind: u8) -> u8 {
                     0 $(+ (kind == $kind) as u8)* $(+ <$family>::rows_of(kind))*
@@ -172,7 +173,8 @@ macro_rules! messages {
     )*};
 }
 
-/// Expands one row of a table into a pattern (`bind`), statements (`write`) or a constructor (`read`).
+/// Expands one variant, as listed in `enums!` or `messages!`, into a pattern (`bind`), the statements that encode it
+/// (`write`), or the expression that decodes it (`read`).
 #[macro_export]
 macro_rules! variant {
     (bind $variant:ident $({ $($field:ident $(: $form:ty)?),* $(,)? })? $(($only:ident $(: $its_form:ty)?))?) => {
@@ -190,7 +192,7 @@ macro_rules! variant {
     };
 }
 
-/// The given form, or `Plain` if none is given.
+/// Expands to the encoding that a field names, or to the default encoding `Plain` if it names none.
 #[macro_export]
 macro_rules! form {
     () => {
@@ -260,7 +262,8 @@ mod tests {
     fn a_count_is_checked_before_any_item_is_read() {
         assert_eq!(Row::BYTES_MIN, 5);
         assert_eq!(decode(ROWS, &[3, 0, 0, 0]), Err(DecodeError::TooLong("rows")));
-        // The flag of 9 is invalid, but is reached only if the body can hold all rows.
+        // Both bodies have room for one row, whose flag byte 9 is invalid. With a count of 2, the decoder must report
+        // the short body before it reads that flag.
         assert_eq!(decode(ROWS, &[2, 0, 0, 0, 9, 0, 0, 0, 0]), Err(DecodeError::Truncated));
         assert_eq!(decode(ROWS, &[1, 0, 0, 0, 9, 0, 0, 0, 0]), Err(DecodeError::Invalid("flag")));
         assert_eq!(decode(ROWS, &[1, 0, 0, 0, 1, 4, 0, 0, 0]), Err(DecodeError::TooLong("text")));

@@ -1,38 +1,52 @@
-//! What level 10 adds to the table, as bytes: one wrapper that clients get too, and one for servers alone.
+//! The encoding of what levels 10 and 11 add to the table: two wrappers that clients get too, and one only for servers.
 //!
 //! ```text
-//! servers' wrapper ( revisions ( shared wrapper ( limits ( table ) ) ) )
+//! servers' wrapper ( revisions ( states ( shared wrapper ( limits ( table ) ) ) ) )
 //! each: | format u16 | level u16 | the inner bytes | fields | CRC-32C |
 //! ```
-//! A table at level 9 has neither, and so must have the defaults in these fields. Clients of earlier releases get what
-//! is inside the shared wrapper.
+//! A table at level 9 has none of them, and so must have the defaults in these fields. The states of keyspaces belong
+//! to level 11, and their wrapper is left out while there are none. A client gets only the wrappers that it can read.
 
 use super::codec::{DecodeError, Reader, Writer};
-use super::field::{Field, List, Max};
+use super::field::{Ascending, Field, List, Max};
 use super::layout::structs;
 use super::resize;
 use super::revisions::summed;
 use super::table::checked;
-use crate::limits::{ADDR_BYTES_MAX, MANAGER_BODY_BYTES_MAX, MANAGERS_MAX};
-use crate::ring::{Level, Managers, Table};
+use crate::limits::{
+    ADDR_BYTES_MAX, KEYSPACES_MAX, LOST_HOLDERS_MAX, MANAGER_BODY_BYTES_MAX, MANAGERS_MAX, SECTORS_MAX,
+};
+use crate::ring::{KeyspaceState, Level, Loss, LostCopies, Managers, SectorSet, Table};
 use bytes::Bytes;
 
-/// One of the two wrappers, and the encoding of its fields.
+/// An outer layer around an encoded table, by which a later release adds fields, and the functions that encode those
+/// fields.
 pub(super) struct Wrapper {
     format: u16,
-    /// The newest level whose wrapper can be read.
+    /// The newest protocol version (level) at which this build can read the layer.
     level_max: Level,
+    /// Whether a table has this wrapper.
+    is_needed: fn(&Table) -> bool,
     write: fn(&Table, &mut Writer),
     /// Reads the fields into the inner table, and checks them against it.
     read: fn(&mut Table, &mut Reader) -> Result<(), DecodeError>,
 }
 
-/// The fields that clients get too. A client outlives upgrades, so it takes any level.
-pub(super) const SHARED: Wrapper =
-    Wrapper { format: 258, level_max: Level(u16::MAX), write: write_shared, read: read_shared };
-/// The fields that only servers get.
+/// The outer layer of the table with the fields that both servers and clients get. A client may keep running across
+/// upgrades, so the layer is accepted at any protocol level.
+pub(super) const SHARED: Wrapper = Wrapper {
+    format: 258,
+    level_max: Level(u16::MAX),
+    is_needed: |table| table.level >= Level::TEN,
+    write: write_shared,
+    read: read_shared,
+};
+/// The outer layer of the table with the fields that only servers get.
 pub(super) const SERVERS: Wrapper =
-    Wrapper { format: 259, level_max: Level::NEWEST, write: write_servers, read: read_servers };
+    Wrapper { format: 259, level_max: Level::NEWEST, write: write_servers, read: read_servers, ..SHARED };
+/// The outer layer of the table with the keyspaces' states and their recorded data losses. Clients get it too.
+pub(super) const STATES: Wrapper =
+    Wrapper { format: 260, is_needed: has_states, write: write_states, read: read_states, ..SHARED };
 
 fn write_shared(table: &Table, out: &mut Writer) {
     resize::write(table, out);
@@ -44,6 +58,26 @@ fn read_shared(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeError
 
 structs! {
     Managers { since, addrs: List<MANAGERS_MAX, Max<ADDR_BYTES_MAX>> }
+    Loss { epoch, copies, is_refused }
+    LostCopies { sectors, holders: List<LOST_HOLDERS_MAX> }
+    SectorSet { bits: Max<{ SECTORS_MAX / 8 }> }
+    KeyspaceState { origin, sealed_in, is_sealed }
+}
+
+fn has_states(table: &Table) -> bool {
+    !(table.states.is_empty() && table.losses.is_empty())
+}
+
+fn write_states(table: &Table, out: &mut Writer) {
+    Field::<Ascending<KEYSPACES_MAX>>::write(&table.states, out);
+    Field::<Ascending<KEYSPACES_MAX>>::write(&table.losses, out);
+}
+
+fn read_states(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeError> {
+    table.states = Field::<Ascending<KEYSPACES_MAX>>::read(reader, "states")?;
+    table.losses = Field::<Ascending<KEYSPACES_MAX>>::read(reader, "losses")?;
+    let is_valid = table.level >= Level::ELEVEN && has_states(table);
+    if is_valid { Ok(()) } else { Err(DecodeError::Invalid("states")) }
 }
 
 fn write_servers(table: &Table, out: &mut Writer) {
@@ -55,7 +89,7 @@ fn read_servers(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeErro
     Ok(())
 }
 
-/// The level that a server's encoded table names, even a later one than this build reads. Nothing else is checked.
+/// The level in a server's encoded table, even if it is newer than this build supports. Nothing else is checked.
 #[must_use]
 pub fn table_level(bytes: &[u8]) -> Level {
     let level = bytes.strip_prefix(&SERVERS.format.to_le_bytes()).and_then(<[u8]>::first_chunk);
@@ -65,7 +99,7 @@ pub fn table_level(bytes: &[u8]) -> Level {
 impl Wrapper {
     /// Adds the level and the fields to the rest of a table's encoding.
     pub(super) fn wrap(&self, table: &Table, inner: Bytes) -> Bytes {
-        if table.level < Level::TEN {
+        if !(self.is_needed)(table) {
             return inner;
         }
         let mut out = Writer::default();
@@ -92,7 +126,7 @@ impl Wrapper {
         reader.finish().map(|()| table)
     }
 
-    /// The bytes inside this wrapper; none if these bytes are anything else.
+    /// The bytes inside this wrapper; `None` if `bytes` is not this wrapper, or is damaged.
     pub(super) fn inner(&self, bytes: &Bytes) -> Option<Bytes> {
         let (_, inner) = self.head(&mut Reader::new(bytes.clone())).ok()?;
         checked(bytes).is_ok().then_some(inner)
@@ -113,10 +147,10 @@ impl Wrapper {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ring::KeyspaceLimits;
+    use crate::ring::{Durability, KeyspaceLimits, KeyspaceSettings};
     use crate::types::{ClusterId, KeyspaceId};
     use crate::wire::client::ClientReply;
-    use crate::wire::hello::{LEVELS, LIMITS};
+    use crate::wire::hello::{KEYSPACE_STATES, LEVELS, LIMITS};
     use crate::wire::{client_table, decode_table, encode_table};
 
     #[test]
@@ -129,6 +163,23 @@ mod tests {
         assert_eq!(told(&raised).within(|| LEVELS | LIMITS), None);
         assert_eq!(told(&raised).within(|| LIMITS), Some(told(&limited)));
         assert_eq!(told(&raised).within(|| 0), Some(told(&plain)));
+    }
+
+    #[test]
+    fn only_a_client_that_asks_for_them_gets_the_states_of_keyspaces() {
+        let mut table = Table::new(ClusterId(1), 1, 4);
+        let first = table.create_keyspace("jobs", KeyspaceSettings::strong(1, Durability::Os)).unwrap();
+        let second = table.replace_keyspace(first).unwrap();
+        assert_eq!(decode_table(encode_table(&table)).as_ref(), Ok(&table));
+        let origin_with = |capabilities| {
+            let reply = ClientReply::Table(client_table(&encode_table(&table)));
+            let ClientReply::Table(bytes) = reply.within(|| capabilities).unwrap_or(reply) else { panic!() };
+            decode_table(bytes).unwrap().origin_of(second)
+        };
+        assert_eq!(
+            [LEVELS | LIMITS | KEYSPACE_STATES, LEVELS | LIMITS, 0].map(origin_with),
+            [first, second, second]
+        );
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What the Redis port and watches ask of the node in their process. These requests are never encoded.
+//! Requests from the Redis port and from watches to the node in the same process. They are never encoded.
 
 use super::client::DataRequest;
 use super::peer::{Item, Poll, Position, Scan, Tally, WaitNote};
@@ -6,9 +6,9 @@ use crate::ring::Durability;
 use crate::types::{ConnId, Incarnation, Instant, Key, KeyspaceId, NodeId, RequestId};
 use bytes::Bytes;
 
-/// The pseudo-connection on which the node answers their reads and writes. No real one has this id.
+/// The id of the pseudo-connection on which the node answers local reads and writes. No real connection has this id.
 pub const CONN: ConnId = ConnId(u64::MAX - 1);
-/// The id of the deletes that the node makes itself. Nobody on that connection awaits their replies.
+/// The request id of the deletes that the node itself makes to evict keys. Nothing waits for their replies.
 pub const UNAWAITED: RequestId = RequestId(u32::MAX as u64);
 
 /// A request from the Redis port or a watch to the node in its own process.
@@ -16,37 +16,45 @@ pub const UNAWAITED: RequestId = RequestId(u32::MAX as u64);
 pub enum LocalRequest {
     /// Reads and writes, each with the default timeout.
     Data(Vec<(RequestId, DataRequest)>),
-    /// A page of the keys that the cluster holds.
+    /// Get a page of the keys that the cluster holds.
     Scan(RequestId, Scan),
-    /// Orders about Redis' pub/sub, in their order.
+    /// Pub/sub operations, to be carried out in order.
     Channels(Vec<ChannelOrder>),
-    /// The names of keys that have changed at a node. No reply comes if the link to it breaks.
+    /// Ask a node for the names of the keys that have changed there. No reply comes if the link to that node breaks.
     Poll(RequestId, NodeId, Poll),
-    /// Tell the leaders of keys who waits for them. The replies name the waiters that are woken.
+    /// Tell the leaders of some keys which blocked Redis commands, such as BLPOP, wait for those keys. The replies name
+    /// the commands to wake.
     Wait(Vec<WaitNote>),
-    /// Have the manager create this strong keyspace. The only reply is a table that has it.
+    /// Have the manager create this strong keyspace. There is no reply: the keyspace appears in a later table.
     Keyspace(String, Durability),
     /// Have the manager replace this strong keyspace by an empty one.
-    Flush(RequestId, KeyspaceId),
+    Flush {
+        /// The id for the reply.
+        request: RequestId,
+        /// The keyspace.
+        keyspace: KeyspaceId,
+        /// The name by which the client knows the keyspace. The flush is declined if it has another by now.
+        name: String,
+    },
 }
 
 /// The reply to [`LocalRequest::Flush`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Flushed {
-    /// No request that begins from now on reaches the old keys.
+    /// The keyspace has been replaced: no request that starts from now on sees the old keys.
     Replaced,
-    /// Nothing has been done, or will be. The keys must be deleted one by one.
+    /// The keyspace has not been replaced, and will not be. The keys must be deleted one by one.
     Declined,
-    /// The keyspace may have been replaced, or may be yet.
+    /// The keyspace may have been replaced, or may still be. It accepts no writes until that is decided.
     Unknown,
 }
 
 /// The reply to a scan: all keys from a position up to another. An empty page need not be the last.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct KeyPage {
-    /// In order.
+    /// The keys, in scan order.
     pub keys: Vec<ListedKey>,
-    /// Where the next page begins; none behind the last.
+    /// Where the next page begins; `None` on the last page.
     pub next: Option<Position>,
 }
 
@@ -54,35 +62,37 @@ pub struct KeyPage {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ListedKey {
     pub key: Key,
-    /// Otherwise only a read can tell: a transaction has locked it, or its copies differ.
+    /// True if the key certainly has a value. If false, only a read can tell: a transaction has locked the key, or its
+    /// copies differ.
     pub is_sure: bool,
 }
 
-/// What the Redis port asks of its node for pub/sub. An order with a ticket gets one [`ChannelEvent::Done`].
+/// A pub/sub operation that the Redis front end asks of the node in its process. If it has a `ticket`, the node reports
+/// its completion with one [`ChannelEvent::Done`] that has that ticket.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ChannelOrder {
-    /// Send an item to every node that it may concern, this one included.
+    /// Send a published message or a PUBSUB query to every node that it may concern, this one included.
     Send { ticket: Option<u64>, item: Item },
-    /// Tell all nodes this node's new filter.
+    /// Send this node's new subscription filter to all nodes.
     Listen { ticket: Option<u64>, filter: Bytes },
     /// Set the classes of keyspace notifications at all nodes.
     Configure { ticket: u64, classes: u16 },
-    /// The answer to the oldest [`ChannelEvent::Item`] without one.
+    /// The answer to the oldest [`ChannelEvent::Item`] that has not been answered yet.
     Answer(Origin, Tally),
 }
 
-/// What a node tells its Redis port about pub/sub.
+/// A pub/sub event that a node reports to its Redis port.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ChannelEvent {
-    /// An item of any node. It was published at this time or before.
+    /// A published message or a PUBSUB query from any node. `published` is an upper bound on when it was sent.
     Item { origin: Origin, published: Instant, item: Item },
-    /// Each node has carried an order out, or is no longer awaited.
+    /// The operation with this ticket is complete: each node has carried it out, or is no longer waited for.
     Done { ticket: u64, tallies: Vec<Tally> },
     /// Subscriptions that were made between these times may have missed a message.
     Missed { from: Instant, to: Instant },
 }
 
-/// An item's place in a stream.
+/// The sender of a pub/sub item, and the item's number in that sender's stream.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Origin {
     pub node: NodeId,

@@ -11,7 +11,7 @@ use crate::limits::{
     ADDR_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX,
     TEXT_BYTES_MAX, ZONE_BYTES_MAX,
 };
-use crate::ring::{Changes, Durability};
+use crate::ring::{Changes, Durability, LostCopies};
 use crate::types::{ClusterId, DiskUuid, Epoch, Incarnation, Instant, KeyspaceId, NodeId, SectorId, WallMs};
 use bytes::Bytes;
 
@@ -30,44 +30,56 @@ pub enum NodeToManager {
     },
     /// The node's disk space, sent with each report unless the disk has no size.
     Space(DiskSpace),
-    /// These copies of sectors have been streamed to their new owners, whole and durable. Repeated with
-    /// each report until the table says so too.
+    /// These sector copies have been streamed to their new owners, completely and durably. Repeated with each report
+    /// until the table shows the moves as finished.
     Streamed(Vec<Arrived>),
     /// The leaving node has no sector, hint or request left to hand over. Repeated with each report until the
     /// table says that it has left.
     HandedOver,
     /// The node asks to leave permanently. Repeated until the table says that it is leaving.
     Leave,
-    /// The reply to `Contested`: this process is still alive.
+    /// The reply to `Contested`, by which the manager reports that another process claims this node's id. It shows that
+    /// this process is still alive.
     Here {
         /// The other process's incarnation, as given in `Contested`.
         rival: Incarnation,
     },
-    /// The changes do not apply to the node's table, so it asks for the whole table.
+    /// The table delta that the manager has sent does not apply to the node's table, so the node asks for the whole
+    /// table.
     WantTable,
-    /// Asks for the wall clock. Carries the sender's monotonic clock.
+    /// Asks for the manager's wall clock. Carries the sender's monotonic clock, which the reply echoes.
     AskTime(Instant),
-    /// How far this node is with a change of the number of copies. Repeated with each report while there is one.
+    /// This node's progress with a change of a keyspace's number of copies. Repeated with each report during the
+    /// change.
     Resizing {
         /// The change's [epoch](crate::ring::Resize::epoch).
         since: Epoch,
-        /// The next owners have all that this node has, and it lacks nothing that only a departing owner could give.
+        /// True once the future owners have all of this node's data, and this node needs nothing more from a departing
+        /// owner.
         is_done: bool,
     },
-    /// This node holds no open transaction in these draining keyspaces. Repeated with each report.
+    /// This node holds no unfinished transaction in these deleted keyspaces, which are kept until all their
+    /// transactions have ended. Repeated with each report.
     Drained {
-        /// The epoch of the table under which it has searched.
+        /// The epoch of the node's table when it searched for open transactions.
         epoch: Epoch,
         keyspaces: Vec<KeyspaceId>,
     },
-    /// Create this strong keyspace for a Redis database, unless one has its name. Repeated while commands wait.
+    /// Create this strong keyspace for a Redis database, unless a keyspace of that name exists. Repeated while commands
+    /// wait for it.
     WantKeyspace { name: String, durability: Durability },
-    /// Replace this strong keyspace by an empty one, for FLUSHDB. It is sent once.
-    WantFlush {
-        keyspace: KeyspaceId,
-        /// The manager's wall clock in its latest `Time`, by which it tells a request that has waited too long.
-        seen: WallMs,
-    },
+    /// A request to flush a keyspace without first stopping its writes, as nodes of release 0.2.0 send it. It is always
+    /// declined.
+    WantFlush { keyspace: KeyspaceId, seen: WallMs },
+    /// Stop the writes of this strong keyspace (seal it), in preparation for FLUSHDB, provided that it still has this
+    /// name. It is not repeated, and is sent only from protocol level 11 on.
+    WantSeal { keyspace: KeyspaceId, name: String },
+    /// Replace this keyspace by an empty one, provided that its writes have been stopped ever since the epoch `seal`.
+    /// The request is not repeated.
+    Flush { keyspace: KeyspaceId, seal: Epoch },
+    /// Shards of a `sync` keyspace that this node would lead have lost a majority of their copies. Repeated with each
+    /// report until the table records the loss. Sent from protocol level 11 on.
+    Lost { keyspace: KeyspaceId, copies: LostCopies },
     /// The node's table, in reply to `OfferTable`.
     Table(Bytes),
 }
@@ -94,22 +106,22 @@ pub struct Arrived {
 /// A node's introduction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Join {
-    /// Its id; 0 when it has none yet.
+    /// The node's id; 0 when it has none yet.
     pub node: NodeId,
-    /// The id of its data directory.
+    /// The id of the node's data directory.
     pub disk_uuid: DiskUuid,
     pub incarnation: Incarnation,
-    /// How often it has been started.
+    /// How often the node has been started.
     pub starts: u32,
-    /// Where peers reach it.
+    /// The address at which peers reach the node.
     pub addr: String,
-    /// Where clients reach it, if not at `addr`.
+    /// The address at which clients reach the node, if it differs from `addr`.
     pub client_addr: Option<String>,
-    /// Its failure domain; empty if none is set.
+    /// The node's failure domain; empty if none is set.
     pub zone: String,
     /// Share of the data relative to other members.
     pub weight: u16,
-    /// Epoch of its table; 0 when it has none.
+    /// The epoch of the node's table; 0 when it has none.
     pub epoch: Epoch,
     /// If the node is new, it owns no sectors until an operator admits it.
     pub manual: bool,
@@ -132,30 +144,38 @@ pub enum ManagerToNode {
     },
     /// Another live process already has this node's id, so the receiver must not use it.
     Taken {
-        /// That process's address.
+        /// The address of the process that has the id.
         first: String,
-        /// That process's incarnation.
+        /// The incarnation of the process that has the id.
         life: Incarnation,
     },
     /// Refuses a `Leave`.
     CannotLeave { text: String },
-    /// The table, durable at the manager.
+    /// The whole table. It is sent only once it is durable at the manager.
     Table(Bytes),
     /// The changes since the last table that was sent to this node.
     Changes(Changes),
     /// The node's table is newer than the manager's: send it.
     OfferTable,
-    /// The reply to a question for the time.
+    /// The reply to `AskTime`.
     Time {
-        /// The asker's monotonic clock, as it was sent.
+        /// The requester's monotonic clock, echoed from the request.
         asked: Instant,
         /// The sender's wall clock.
         wall: WallMs,
     },
-    /// The reply to `WantFlush`.
+    /// The reply to `WantSeal`.
+    Sealed {
+        keyspace: KeyspaceId,
+        /// The epoch from which the keyspace's writes are stopped. `None` if they were not stopped: the flush must then
+        /// delete the keys one by one.
+        seal: Option<Epoch>,
+    },
+    /// The reply to `Flush` and `WantFlush`.
     Flushed {
         keyspace: KeyspaceId,
-        /// No request can succeed in that keyspace any more. Otherwise nothing has been done, or will be.
+        /// True if the keyspace was replaced, so that no request can succeed in the old one. False if it was not, and
+        /// will not be.
         is_replaced: bool,
     },
 }
@@ -177,6 +197,9 @@ messages! {
         0xf8 => Resizing { since, is_done },
         0x8d => WantKeyspace { name: Max<KEYSPACE_NAME_BYTES_MAX>, durability },
         0x8e => WantFlush { keyspace, seen },
+        0x8f => WantSeal { keyspace, name: Max<KEYSPACE_NAME_BYTES_MAX> },
+        0x90 => Flush { keyspace, seal },
+        0x9f => Lost { keyspace, copies },
     }
     ManagerToNode {
         0x91 => Joined { node, cluster_id },
@@ -189,6 +212,7 @@ messages! {
         0x98 => Contested { rival },
         0x99 => Time { asked, wall },
         0x9a => Flushed { keyspace, is_replaced },
+        0x9b => Sealed { keyspace, seal },
     }
 }
 
@@ -204,12 +228,12 @@ structs! {
 /// The kinds of messages that carry a table or changes to one.
 pub(super) const TABLE_KINDS: [u8; 3] = [NODE_TABLE, TABLE, CHANGES];
 
-/// The form of a text without control characters, which would break the columns and lines it is later printed in.
+/// The encoding of a text without control characters, which would break the columns and lines it is later printed in.
 struct Printable<const BYTES: usize>;
 type Address = Printable<ADDR_BYTES_MAX>;
-/// The form of an empty list of nodes: no bytes.
+/// The encoding of an empty list of nodes: no bytes.
 struct NoNodes;
-/// The form of a list of at least one node. Rejecting an empty list leaves each report one encoding.
+/// The encoding of a list of at least one node. An empty list is rejected, so that each report has only one encoding.
 struct SomeNodes;
 
 impl<const BYTES: usize> Field<Printable<BYTES>> for String {

@@ -12,7 +12,8 @@ use std::ops::Deref;
 const ENTRY_BYTES: usize = 16;
 const SIBLING_BYTES_MIN: usize = 16 + 8 + 1;
 
-/// The highest sequence accepted from outside. It leaves room to issue a dot above any accepted one.
+/// The highest sequence number of a write id (dot) that a decoder accepts. It leaves room to issue a higher one than
+/// any that was accepted.
 const SEQ_MAX: u64 = u64::MAX / 2;
 
 /// The first byte of the log record of a merge.
@@ -45,7 +46,8 @@ pub fn decode_dot(reader: &mut Reader<impl Deref<Target = [u8]>>) -> Result<Dot,
 #[inline(always)]
 pub fn decode_vector(reader: &mut Reader<impl Deref<Target = [u8]>>) -> Result<VersionVector, DecodeError> {
     let count = reader.count("version vector", ACTORS_MAX, ENTRY_BYTES)?;
-    // Sequences start at 1, because digests use a zero dot to separate the context from the siblings.
+    // Reject a sequence number of 0. Digests use an all-zero write id to separate the version vector from the siblings,
+    // so no real write may have it.
     let entry = || decode_dot(reader).ok().filter(is_issuable).map(|dot| (dot.actor, dot.seq));
     let vector =
         VersionVector::from_sorted(count, entry).ok_or(DecodeError::Invalid("version vector entry"))?;
@@ -72,11 +74,12 @@ pub(super) fn read_context(reader: &mut Reader<impl Deref<Target = [u8]>>) -> Re
     Ok(Context { vector, own, stamp, key_mark })
 }
 
-/// Appends a sibling up to its value.
+/// Appends a sibling's metadata, which is everything that precedes its value.
 #[inline(always)]
 fn encode_sibling_head(sibling: &SiblingRef<'_>, out: &mut Writer) {
     let expiry = if sibling.expiry.is_some() { HAS_EXPIRY } else { 0 };
-    // One append for the whole head, because every put writes a sibling.
+    // Build the fixed-size fields on the stack and append them in one step. This is a hot path, since every put encodes
+    // a sibling.
     let mut head = [0; SIBLING_BYTES_MIN];
     let mut fields = head.as_mut_slice();
     fields.put_slice(&dot_bytes(sibling.dot));
@@ -103,7 +106,7 @@ pub fn read_sibling<'a>(cursor: &mut Cursor<'a>) -> Result<SiblingRef<'a>, Decod
     Ok(head.with(if head.content { Some(cursor.slice("value", STORED_VALUE_BYTES_MAX)?) } else { None }))
 }
 
-/// Reads a sibling up to its value. The content says whether one follows.
+/// Reads a sibling's metadata, which precedes its value. The result's `content` is true if a value follows.
 #[inline(always)]
 fn decode_sibling_head(reader: &mut Reader<impl Deref<Target = [u8]>>) -> Result<Sibling<bool>, DecodeError> {
     let dot = decode_dot(reader)?;
@@ -119,7 +122,8 @@ fn decode_sibling_head(reader: &mut Reader<impl Deref<Target = [u8]>>) -> Result
     Ok(Sibling { dot, stamp, expiry, content: flags & HAS_VALUE != 0 })
 }
 
-/// Appends the body of the log record of a merge: the siblings that stay by their dots, and the new ones whole.
+/// Appends the body of the log record of a merge. Existing siblings that are kept are listed by their dots, and new
+/// ones are written in full.
 #[inline(always)]
 pub fn encode_merge<'a>(
     key: &[u8],
@@ -140,7 +144,7 @@ pub fn encode_merge<'a>(
     }
 }
 
-/// Reads the start of a merge's body, up to its key.
+/// Reads the start of a log record that merges an object, and returns the object's key.
 #[inline(always)]
 pub(super) fn merged_key<'a>(cursor: &mut Cursor<'a>) -> Result<&'a [u8], DecodeError> {
     match cursor.u8()? {
@@ -149,7 +153,8 @@ pub(super) fn merged_key<'a>(cursor: &mut Cursor<'a>) -> Result<&'a [u8], Decode
     }
 }
 
-/// Reads the body of a merge that carries all its siblings.
+/// Reads the object from a log record that merges it. The record must carry all siblings in full, and not refer to
+/// stored ones by id.
 #[inline(always)]
 pub(super) fn decode_merged(body: &[u8]) -> Result<ObjectRef<'_>, DecodeError> {
     let mut cursor = Cursor::over(body);
@@ -219,7 +224,8 @@ impl Field for Context {
     }
 }
 
-/// The context, then the siblings in dot order. The values that are read are slices of the body.
+/// An object is encoded as its version vector, followed by its siblings in the order of their write ids. Decoded values
+/// are slices of the message, not copies.
 impl Field for Object {
     const BYTES_MIN: usize = 4 + 4;
 

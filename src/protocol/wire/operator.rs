@@ -1,4 +1,4 @@
-//! An operator's requests about one server, and the end of an upgrade. They need the capability
+//! An operator's requests about one server, and the request that finishes an upgrade. They need the capability
 //! [`LEVELS`](super::hello::LEVELS).
 //!
 //! A refusal is a `ClientReply::Error`, as for other requests of clients.
@@ -11,9 +11,10 @@ use crate::ring::Level;
 use crate::types::{NodeId, WallMs};
 use bytes::Bytes;
 
-/// The most bytes in a page of the audit. A reader holds one for each trail of each server.
+/// The most bytes in a page of the audit log. It is small because a client that merges the logs holds one page for each
+/// audit file of each server.
 pub const AUDIT_PAGE_BYTES_MAX: usize = 64 << 10;
-/// The most places in the source whose warnings a server counts.
+/// The most source locations for which a server counts logged warnings.
 pub const WARNINGS_MAX: usize = 512;
 const SETTINGS_BYTES_MAX: usize = 64 << 10;
 
@@ -24,21 +25,21 @@ pub enum OperatorRequest {
     /// For the manager: raise the cluster's level to this one. Once a table with it is durable, the reply is
     /// `ClientReply::TableIsCurrent` with that table's epoch.
     FinishUpgrade(Level),
-    /// Get the next lines of a trail that are not older than `since`. Without a cursor they are its first.
+    /// Get the next lines of an audit trail that are not older than `since`. Without a cursor, start at the beginning.
     Audit {
         trail: Trail,
         since: WallMs,
         after: Option<AuditCursor>,
     },
     Diagnostics,
-    /// The reply is an [`ActivityReply`](super::activity::ActivityReply).
+    /// Ask what the server's clients are doing. The reply is an [`ActivityReply`](super::activity::ActivityReply).
     Activity(Box<Ask>),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum OperatorReply {
     Release(Release),
-    /// The peers that a node has timed, each with its round trip in microseconds. A manager times none.
+    /// The peers whose round-trip time a node has measured, each with that time in microseconds. Empty for a manager.
     RoundTrips(Vec<(NodeId, u32)>),
     Audit(AuditPage),
     Diagnostics(Diagnostics),
@@ -47,20 +48,20 @@ pub enum OperatorReply {
 /// The program that a server runs.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Release {
-    /// As `--version` prints it.
+    /// The version, as `--version` prints it.
     pub version: String,
-    /// The newest level that it speaks.
+    /// The newest protocol level that the program supports.
     pub level_max: Level,
-    /// The level of its table.
+    /// The level of the server's table.
     pub level: Level,
 }
 
-/// The audit's trails. Each has its own file and its own cap, so that none can push out the lines of another.
+/// The audit trails. Each has its own file and its own size cap, so that none can push out the lines of another.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Trail {
-    /// Changes of users, tokens, certificates and the mode.
+    /// Changes of users, tokens and certificates, and of whether the cluster requires logins.
     Changes,
-    /// Changes of keyspaces and the membership, repairs and faults.
+    /// Changes of keyspaces and of the membership, repairs, and injected faults.
     Cluster,
     /// Connections, logins and requests that were refused.
     Refusals,
@@ -69,10 +70,10 @@ pub enum Trail {
 }
 
 impl Trail {
-    /// Every trail, at the position of its discriminant.
+    /// All trails, indexed by discriminant.
     pub const ALL: [Self; 4] = [Self::Changes, Self::Cluster, Self::Refusals, Self::Keys];
 
-    /// The name of its file, without the extension.
+    /// The name of the trail's file, without the extension.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -84,7 +85,7 @@ impl Trail {
     }
 }
 
-/// A place in a trail. It stays valid when its file is rotated.
+/// A position in an audit trail. It stays valid when the trail's file is rotated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct AuditCursor {
     /// A hash of the file's first line.
@@ -96,18 +97,18 @@ pub struct AuditCursor {
 pub struct AuditPage {
     /// Whole lines of JSON.
     pub lines: Bytes,
-    /// `None` at the end of the trail.
+    /// Where the next page begins; `None` at the end of the trail.
     pub next: Option<AuditCursor>,
-    /// The cursor's file is gone, so lines may be missing before these.
+    /// True if the file of the request's cursor is gone, so that lines may be missing before this page.
     pub has_gap: bool,
 }
 
-/// What only a server itself can add to a bug report. It has no secret, key or value.
+/// The part of a bug report that only the server itself knows. It contains no secret, key or value.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Diagnostics {
     /// Operating system, processor type and number of cores.
     pub platform: String,
-    /// As `--print-config` prints them.
+    /// The server's settings, as `--print-config` prints them.
     pub settings: String,
     pub warnings: Vec<Warning>,
 }
@@ -115,7 +116,7 @@ pub struct Diagnostics {
 /// The warnings or errors that one line of the source has logged. Their text is left out, because it may name a key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Warning {
-    /// `MODULE:LINE`.
+    /// The source location, as `MODULE:LINE`.
     pub source: String,
     pub count: u64,
     pub last: WallMs,

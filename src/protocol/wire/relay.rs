@@ -1,5 +1,5 @@
-//! Redis commands that have come to a manager over HTTP, on their way to a node. They need the capability
-//! [`LEVELS`](super::hello::LEVELS).
+//! Messages by which a manager relays to a node the Redis commands that it has received over HTTP. They need the
+//! capability [`LEVELS`](super::hello::LEVELS).
 //!
 //! Both directions carry the JSON of `POST /v1/redis`, which is stable, so the route has no second format.
 
@@ -22,13 +22,13 @@ pub enum RelayReply {
 /// An HTTP request whose rights have been checked and audited.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Posted {
-    /// Whose rights bind its scripts; `None` without a login.
+    /// The user whose rights apply to scripts in the request; `None` without a login.
     pub user: Option<String>,
     pub keyspace: String,
     pub body: Bytes,
 }
 
-/// Its response.
+/// The HTTP response to a relayed request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Served {
     Json(Bytes),

@@ -1,4 +1,4 @@
-//! A table's changes of the number of copies as bytes, within the [shared wrapper](super::level).
+//! The encoding of a table's resizes (changes of the number of copies), within the [shared wrapper](super::level).
 
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Ascending, Field};
@@ -14,7 +14,7 @@ pub(super) fn write(table: &Table, out: &mut Writer) {
     table.resize.write(out);
 }
 
-/// Reads them into a table, and checks them against it.
+/// Reads the resizes into a table, and checks them against its keyspaces.
 pub(super) fn read(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeError> {
     table.resize = Resize::read(reader, "resize")?;
     let is_valid = |(id, next): (_, &KeyspaceSettings)| {

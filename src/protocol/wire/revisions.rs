@@ -15,10 +15,11 @@ use crate::ring::{Keyspace, Revision, Table};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Far from the numbers of the table's own formats.
+/// The format number of the outer layer that adds the keyspaces' revisions to an encoded table. It is far above the
+/// format numbers of the table itself, so that the two cannot collide.
 pub(super) const FORMAT: u16 = 256;
 
-/// Ids are of two kinds, eventual and strong.
+/// The most revisions in a table: one for each possible id, eventual or strong.
 const REVISIONS_MAX: usize = 2 * KEYSPACE_IDS_MAX;
 
 structs! {
@@ -32,7 +33,8 @@ pub fn client_table(bytes: &Bytes) -> Bytes {
     inner(&mut Reader::new(revised.clone())).unwrap_or(revised)
 }
 
-/// Adds a table's revisions to the rest of its encoding.
+/// Wraps an encoded table in an outer layer that records the renames, changes and deletions of keyspaces. A table
+/// without any is returned as it is.
 pub(super) fn wrap(table: &Table, inner: Bytes) -> Bytes {
     if table.revisions.is_empty() {
         return inner;
@@ -45,13 +47,14 @@ pub(super) fn wrap(table: &Table, inner: Bytes) -> Bytes {
     summed(out)
 }
 
-/// What was written, and its checksum.
+/// The written bytes, followed by their CRC-32C.
 pub(super) fn summed(out: Writer) -> Bytes {
     let fields = out.into_bytes();
     [&fields[..], &crc32c::crc32c(&fields).to_le_bytes()].concat().into()
 }
 
-/// Reads a wrapper whose checksum has been verified and cut off. `decode` reads the inner table.
+/// Decodes a table that is wrapped in the outer layer with the keyspaces' revisions. The layer's checksum must have
+/// been verified and cut off. `decode` reads the table inside.
 pub(super) fn unwrap(
     fields: Bytes,
     decode: fn(Bytes) -> Result<Table, DecodeError>,

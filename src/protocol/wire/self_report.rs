@@ -9,62 +9,64 @@ use std::collections::BTreeSet;
 /// A node's report on itself.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SelfReport {
-    /// It refuses new requests, and is about to exit.
+    /// Whether the node refuses new requests because it is about to exit.
     pub is_stopping: bool,
-    /// The peers that it has yet to link up and compare copies with, including those that are down.
+    /// The peers with which the node has yet to connect and compare copies, including those that are down.
     pub awaited: Vec<NodeId>,
-    /// The strong shards in which it does not vote yet, although no owner is down.
+    /// The number of strong shards in which the node does not vote yet because it may have lost data. Shards with an
+    /// owner that is down are not counted.
     pub learners: u32,
-    /// The peers that are too far away to be served, each with its round trip in milliseconds.
+    /// The peers whose round-trip time is above the supported limit, each with that time in milliseconds.
     pub too_far: Vec<(NodeId, u32)>,
-    /// Its clock minus the median of the cluster's clocks, in milliseconds; `None` until it has read another clock.
+    /// The node's clock minus the median of the cluster's clocks, in milliseconds; `None` until it has read another
+    /// clock.
     pub clock_offset_ms: Option<i64>,
-    /// The manager's clock minus that median, in milliseconds; `None` if it has no recent reading.
+    /// The manager's clock minus the median of the cluster's clocks, in milliseconds; `None` without a recent reading.
     pub manager_clock_offset_ms: Option<i64>,
-    /// The state of reaping in the shards that it leads.
+    /// The state of tombstone reaping in the shards that the node leads.
     pub backlog: Backlog,
-    /// What keeps it from serving, or will.
+    /// Conditions that keep the node from serving, or soon will.
     pub condition: Condition,
 }
 
-/// The state of reaping in the shards that a node leads.
+/// The progress of removing tombstones and expired values (reaping) in the shards that a node leads.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Backlog {
     /// Deleted and expired keys that were due and could not be reaped, as of the latest scan.
     pub waiting: u64,
-    /// Keys reaped or trimmed since the node started.
+    /// The keys that were removed for good, or whose version vectors were trimmed, since the node started.
     pub reaped: u64,
-    /// The members that reaping waits for.
+    /// The members that hold up the removal of tombstones.
     pub awaited: Vec<NodeId>,
-    /// The members that reaping goes on without.
+    /// The members that have been down for so long that tombstones are removed without them.
     pub excluded: Vec<NodeId>,
 }
 
-/// The part of a report that older programs do not know.
+/// The part of a node's report that older programs cannot decode.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Condition {
-    /// Deleted and expired keys that it holds.
+    /// The number of deleted and expired keys that the node holds.
     pub dead_keys: u64,
-    /// For how long no sync has finished although writes wait, in milliseconds; 0 unless that counts as a stall.
+    /// How long writes have waited without any sync finishing, in milliseconds; 0 unless that counts as a stall.
     pub disk_stall_ms: u64,
-    /// For how long reaping has had a backlog, in milliseconds.
+    /// For how long tombstones that are due for removal have been waiting, in milliseconds.
     pub backlog_ms: u64,
-    /// The age of the oldest prepared transaction that it reports, in milliseconds.
+    /// The age of the oldest prepared transaction that the node reports, in milliseconds.
     pub prepared_age_ms: u64,
-    /// The strong shards in which it does not vote, because it may have lost writes.
+    /// The strong shards in which the node does not vote, because it may have lost writes.
     pub learning: Shards,
-    /// The shards that it does not serve, because they are damaged or outdated.
+    /// The shards that the node does not serve, because they are damaged or outdated.
     pub withheld: Shards,
-    /// The age of the last whole backup that it took part in, in milliseconds.
+    /// The age of the last complete backup that the node took part in, in milliseconds.
     pub backup_age_ms: Option<u64>,
 }
 
-/// A set of shards, widened to each of its keyspaces in each of its sectors so that it stays small.
+/// A set of shards, approximated by all combinations of its keyspaces and its sectors so that it stays small.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Shards {
-    /// In ascending order.
+    /// The keyspaces, in ascending order.
     pub keyspaces: Vec<KeyspaceId>,
-    /// In ascending order.
+    /// The sectors, in ascending order.
     pub sectors: Vec<SectorId>,
 }
 

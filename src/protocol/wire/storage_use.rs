@@ -8,13 +8,13 @@ use crate::types::KeyspaceId;
 /// A node's disk, and its copies of each keyspace.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct StorageUse {
-    /// Bytes of its log, garbage included.
+    /// The size of the node's log in bytes, garbage included.
     pub log_bytes: u64,
-    /// Bytes that it can still write; `None` if the disk has no size.
+    /// The bytes that the node can still write; `None` if the disk has no size.
     pub free_bytes: Option<u64>,
     /// The size of the disk or of the node's quota.
     pub size_bytes: Option<u64>,
-    /// In the order of their ids.
+    /// The usage of each keyspace, in id order.
     pub keyspaces: Vec<KeyspaceUse>,
 }
 
@@ -23,7 +23,7 @@ pub struct StorageUse {
 pub struct KeyspaceUse {
     /// The keyspace.
     pub keyspace: KeyspaceId,
-    /// The sectors that it has a copy of.
+    /// The number of sectors of which the node has a complete copy.
     pub sectors: u32,
     /// Keys that have a value.
     pub keys: u64,

@@ -25,14 +25,14 @@ use crate::types::{ClusterId, Epoch, NodeId};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Ends with the addresses for clients.
+/// The format that adds the members' client-facing addresses at the end.
 const FORMAT_5: u16 = 5;
 const FORMAT: u16 = 4;
-/// Lacks the minimum member count, the epoch in which each move began, and the staged changes.
+/// The format without the minimum member count, the epoch in which each move began, and the staged changes.
 const FORMAT_3: u16 = 3;
-/// Also lacks the checksum.
+/// Like format 3, but without the checksum.
 const FORMAT_2: u16 = 2;
-/// Also lacks the profile.
+/// Like format 2, but without the profile.
 const FORMAT_1: u16 = 1;
 
 pub(super) type ClientAddrs = Ascending<MEMBERS_MAX, Max<ADDR_BYTES_MAX>>;
@@ -57,13 +57,13 @@ pub fn encode_table(table: &Table) -> Bytes {
         Field::<ClientAddrs>::write(&table.client_addrs, &mut out);
     }
     let shared = level::SHARED.wrap(table, keyspace_limits::wrap(table, revisions::summed(out)));
-    level::SERVERS.wrap(table, revisions::wrap(table, shared))
+    level::SERVERS.wrap(table, revisions::wrap(table, level::STATES.wrap(table, shared)))
 }
 
 /// Reads a table and checks it.
 ///
 /// # Errors
-/// It is damaged, over a cap, of another format, or breaks an invariant.
+/// The table is damaged, over a cap, of an unknown format, or breaks an invariant.
 pub fn decode_table(bytes: Bytes) -> Result<Table, DecodeError> {
     level::SERVERS.unwrap(bytes, decode_revised)
 }
@@ -76,6 +76,10 @@ fn decode_revised(bytes: Bytes) -> Result<Table, DecodeError> {
 }
 
 fn decode_unrevised(bytes: Bytes) -> Result<Table, DecodeError> {
+    level::STATES.unwrap(bytes, decode_shared)
+}
+
+fn decode_shared(bytes: Bytes) -> Result<Table, DecodeError> {
     level::SHARED.unwrap(bytes, |inner| keyspace_limits::unwrap(inner, decode_plain))
 }
 
@@ -141,6 +145,8 @@ fn decode_plain(bytes: Bytes) -> Result<Table, DecodeError> {
         keyspaces,
         revisions: BTreeMap::new(),
         limits: BTreeMap::new(),
+        states: BTreeMap::new(),
+        losses: BTreeMap::new(),
         resize: Default::default(),
         sectors,
         staged,

@@ -4,8 +4,9 @@ use super::layout::structs;
 
 /// The time that a request had left when it was sent.
 ///
-/// It is never a wall-clock time. The receiver keeps the smallest difference between arrival and `sent_us` that a
-/// connection has shown and subtracts any excess, so that time spent waiting in a socket counts.
+/// It is never a wall-clock time, so the two clocks need not agree. For each connection, the receiver remembers the
+/// smallest difference between a request's arrival and its `sent_us`. If a request shows a larger difference, it has
+/// waited that much in a socket, and the excess is subtracted from its time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct TimeLeft {
     /// Milliseconds left at sending.

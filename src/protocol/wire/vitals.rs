@@ -8,7 +8,7 @@ use crate::types::{Epoch, Room};
 /// A node's own summary of its state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Vitals {
-    /// The epoch of its table; 0 if nothing has been heard from the node.
+    /// The epoch of the node's table; 0 if nothing has been heard from the node.
     pub epoch: Epoch,
     /// Keys held that can be read: neither deleted nor expired.
     pub keys: u64,
@@ -26,9 +26,9 @@ pub struct Vitals {
     pub repairs: u32,
     /// Bytes of hints held for unreachable nodes.
     pub hint_bytes: u64,
-    /// Whether its disk has free space.
+    /// Whether the node's disk has free space.
     pub room: Room,
-    /// Clients' requests that it refused in the last five to ten seconds because it could not keep up.
+    /// The number of client requests that the node refused in the last five to ten seconds because of overload.
     pub refused: u32,
 }
 

@@ -1,26 +1,27 @@
 //! The messages of a watch, between a client and any node (`docs/design/watch.md`).
 //!
-//! A node reads them if it has the capability [`WATCHES`](super::hello::WATCHES). The request id names the watch on its
-//! connection, so a watch has one request in flight at a time.
+//! A node understands them if it has the capability [`WATCHES`](super::hello::WATCHES). The request id identifies the
+//! watch on its connection, so a watch has one request in flight at a time.
 
 use super::field::{Clipped, List, Max};
 use super::layout::{enums, messages, structs};
 use crate::client::Entry;
 use crate::limits::watch::{BATCH_EVENTS_MAX, POSITION_BYTES_MAX};
 use crate::limits::{KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, SIBLINGS_DECODED_MAX, TEXT_BYTES_MAX};
-use crate::types::Key;
+use crate::types::{Key, WallMs};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use std::fmt;
+use twox_hash::XxHash3_64;
 
 /// The keys that a watch is about.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Watched {
-    /// A key, or the first bytes of keys.
+    /// A whole key, or a prefix.
     pub bytes: Key,
-    /// Which of the two.
+    /// Whether `bytes` is a prefix rather than a whole key.
     pub is_prefix: bool,
 }
 
@@ -28,16 +29,16 @@ pub struct Watched {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum WatchFrom {
-    /// With the keys that exist now.
+    /// Report the keys that exist now, and then the changes.
     Present,
-    /// With the changes that follow [`WatchEvent::Synced`].
+    /// Report only the changes that follow [`WatchEvent::Synced`].
     Changes,
-    /// Where an earlier watch of the same keys had got to.
+    /// Resume at a position that an earlier watch of the same keys has reached.
     Position(WatchPosition),
 }
 
-/// How far a watch has got. It is valid at every node of its cluster, and is stored as text: see [`fmt::Display`] and
-/// [`std::str::FromStr`].
+/// A resume point of a watch. It is valid at every node of its cluster, and can be stored as text: see [`fmt::Display`]
+/// and [`std::str::FromStr`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WatchPosition {
     bytes: Bytes,
@@ -52,7 +53,7 @@ pub enum WatchEvent {
     Put {
         /// The key.
         key: Key,
-        /// What a get returns.
+        /// The key's values and context, as a get would return them.
         entry: Entry,
     },
     /// The key is a Redis collection. Read it through the Redis port.
@@ -60,7 +61,8 @@ pub enum WatchEvent {
     Collection {
         /// The key.
         key: Key,
-        /// `hash`, `list`, `set`, `zset` or `stream`; `string` for one of over 1 MiB.
+        /// The Redis type: `hash`, `list`, `set`, `zset` or `stream`. It is `string` for a string of over 1 MiB, which
+        /// a get cannot return.
         kind: String,
         /// The key's version.
         version: u64,
@@ -71,16 +73,21 @@ pub enum WatchEvent {
         /// The key.
         key: Key,
     },
-    /// Every key with the prefix follows. At the next [`Synced`](Self::Synced), forget those that have not come since.
+    /// The watch starts over, and lists every key with the prefix again. At the next [`Synced`](Self::Synced), forget
+    /// the keys that have not been reported since this event.
     Reset,
     /// The watch has caught up, after its start or after a [`Reset`](Self::Reset).
     Synced,
+    /// A hash of a key's values, or 0 if the key does not exist. A watch that asked for digests gets this event in
+    /// place of `Put`, `Collection` and `Deleted`.
+    #[doc(hidden)]
+    Digest { key: Key, digest: u64 },
 }
 
-/// What a watch is about.
+/// The keyspace and the keys of a watch.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Subject {
-    /// Empty for `default`.
+    /// The keyspace's name; empty for `default`.
     pub keyspace: String,
     pub keys: Watched,
 }
@@ -89,17 +96,19 @@ pub struct Subject {
 pub enum WatchRequest {
     /// Reply once there are events, or after `wait_ms`. The first request of a watch begins it at `from`.
     Next { subject: Subject, from: WatchFrom, wait_ms: u32 },
+    /// Like `Next`, for a watch that gets digests instead of values. It needs [`MIRRORS`](super::hello::MIRRORS).
+    NextDigests { subject: Subject, from: WatchFrom, wait_ms: u32 },
     /// Forget the watch. It gets no reply.
     End,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum WatchReply {
-    /// Events, or none after the wait.
+    /// The next events. The batch is empty if none came within `wait_ms`.
     Batch(Batch),
     /// This node cannot serve watches now, and another may.
     Unavailable(String),
-    /// The watch has ended, and no node would go on with it.
+    /// The watch has ended. Trying another node would not help.
     Refused { cause: Cause, text: String },
 }
 
@@ -107,7 +116,7 @@ pub enum WatchReply {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Cause {
     UnknownKeyspace,
-    /// The key or the position cannot be right.
+    /// The key or the position is invalid.
     Invalid,
     /// The user may not read the keys.
     Forbidden,
@@ -118,13 +127,13 @@ pub enum Cause {
 /// The next events of a watch.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Batch {
-    /// A reset comes alone.
+    /// The events, in order. A `Reset` is always the only event of its batch.
     pub events: Vec<WatchEvent>,
-    /// The position behind them, if there is one yet.
+    /// The position from which to resume after these events, if the watch has one yet.
     pub position: Option<WatchPosition>,
-    /// Every change that is older, in milliseconds, has been sent. `None` while no such age is known.
+    /// Every change older than this many milliseconds has been sent. `None` while no such bound is known.
     pub lag_ms: Option<u32>,
-    /// The node reaches fewer than half of the members, so another may know more.
+    /// True if the node reaches fewer than half of the members, so that it may be missing changes.
     pub is_cut_off: bool,
 }
 
@@ -139,7 +148,7 @@ impl Watched {
         Self { bytes: Key::copy_from_slice(prefix.as_ref()), is_prefix: true }
     }
 
-    /// Whether a key is among them.
+    /// Whether `key` is one of the watched keys.
     #[must_use]
     #[inline]
     pub fn covers(&self, key: &[u8]) -> bool {
@@ -155,16 +164,17 @@ impl Watched {
 }
 
 impl WatchEvent {
-    /// The key that it is about, if any.
+    /// The key that the event is about, if any.
     #[must_use]
     pub fn key(&self) -> Option<&Key> {
         match self {
             Self::Put { key, .. } | Self::Collection { key, .. } | Self::Deleted { key } => Some(key),
+            Self::Digest { key, .. } => Some(key),
             Self::Reset | Self::Synced => None,
         }
     }
 
-    /// The bytes of its key and values.
+    /// The bytes of the event's key and values.
     #[doc(hidden)]
     #[must_use]
     pub fn payload_bytes(&self) -> usize {
@@ -187,7 +197,7 @@ impl WatchEvent {
 }
 
 impl WatchPosition {
-    /// Only nodes read and write the bytes.
+    /// Wraps an encoded position. Only nodes interpret the bytes.
     #[doc(hidden)]
     #[must_use]
     pub fn new(bytes: Bytes) -> Self {
@@ -217,6 +227,23 @@ impl std::str::FromStr for WatchPosition {
     }
 }
 
+/// The digest of a key's values, each with its expiry. It does not depend on their order, so two clusters with the same
+/// values get the same digest.
+#[must_use]
+pub fn digest_of_values<'a>(values: impl IntoIterator<Item = (&'a [u8], Option<WallMs>)>) -> u64 {
+    let digest = |(value, expiry): (_, Option<WallMs>)| {
+        XxHash3_64::oneshot_with_seed(expiry.unwrap_or_default().0, value)
+    };
+    values.into_iter().map(digest).fold(0, u64::wrapping_add)
+}
+
+/// The digest of a Redis collection, or of a string that is too long for a get. It hashes the version instead of the
+/// contents, so it cannot be compared between clusters.
+#[must_use]
+pub fn digest_of_collection(version: u64, expiry: Option<WallMs>) -> u64 {
+    XxHash3_64::oneshot_with_seed(expiry.unwrap_or_default().0, &version.to_le_bytes())
+}
+
 /// The error for a position that cannot be read.
 pub const NO_POSITION: &str = "the position is not one that a watch has given; begin without it";
 
@@ -226,6 +253,7 @@ messages! {
     WatchRequest {
         0xd2 => Next { subject, from, wait_ms },
         0xd3 => End,
+        0xd5 => NextDigests { subject, from, wait_ms },
     }
     WatchReply {
         0xda => Batch(batch),
@@ -250,6 +278,7 @@ enums! {
         3 => Deleted { key: Name },
         4 => Reset,
         5 => Synced,
+        6 => Digest { key: Name, digest },
     }
     Cause, "cause of a refusal" { 1 => UnknownKeyspace, 2 => Invalid, 3 => Forbidden, 4 => TooMany }
 }

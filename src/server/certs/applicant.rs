@@ -1,13 +1,15 @@
-//! Gets a certificate from the manager: the first with an invitation, each further one with the last.
+//! Requests a certificate from the manager. The first request authenticates with an invitation, and each renewal with
+//! the current certificate.
 //!
-//! Everything here blocks. It runs in the command line, before a server's loop, or on the thread of `renewal`.
+//! Everything here blocks. It runs in the command line, before a server's event loop starts, or on the `renewal`
+//! thread.
 
 use super::authority::AUTHORITY_KEY_FILE;
 use super::folder::{Folder, mend, parse};
 use super::hosts::{machine, own_hosts};
 use crate::limits::{APPLY_AGAIN_MS, APPLY_ATTEMPTS, APPLY_WITHIN_MS, INVITATION_FILE_BYTES_MAX};
-use gtstore_cluster::access::certs::Invitation;
-use gtstore_cluster::access::names::{is_loopback, name_at};
+use gtstore_access::certs::Invitation;
+use gtstore_access::names::{is_loopback, name_at};
 use gtstore_net::sockets::{Net, NetEvent};
 use gtstore_net::tls::Credentials;
 use gtstore_net::{clock, whole_file};
@@ -49,9 +51,9 @@ pub(crate) fn invitation_in(path: &Path) -> Result<Invitation, String> {
     String::from_utf8_lossy(&bytes).parse().map_err(|why| failed(&why))
 }
 
-/// Joins as a node. An invitation that has filled the folder before is not used again, so it may stay
-/// in a service's configuration. One for several nodes is used only while there is no certificate that is still valid,
-/// and the node is then named after `addr`, which it advertises.
+/// Gets a node's certificate with an invitation, unless it has a suitable one already. A single-node invitation is not
+/// used again once it has produced the certificate, so it may stay in a service's configuration. A shared invitation is
+/// used only if there is no unexpired certificate, and the node is then named after its advertised address `addr`.
 pub(crate) fn join_once(
     dir: &Path,
     invitation: &Invitation,
@@ -66,11 +68,11 @@ pub(crate) fn join_once(
         return Ok(());
     }
     let mut as_node = invitation.clone();
-    // The manager refuses a user's invitation, and audits that.
+    // Always apply as a node. If the invitation is a user's, the manager refuses it and records that in the audit.
     (as_node.is_member, as_node.managers) = (true, managers.to_vec());
     match join_at(dir, &as_node, addr, hosts) {
         Ok((new, _)) => log::info!("has got its certificate as '{}', in {}", new.name, dir.display()),
-        // The manager may still renew one that has expired under a wrong clock.
+        // Continue with the old certificate: the manager may still renew one that has expired under a wrong clock.
         Err(why) if old.is_some_and(|old| invitation.is_shared || old.ends > clock::wall()) => {
             log::warn!("{why}; going on with the certificate in {}", dir.display());
         }
@@ -79,11 +81,11 @@ pub(crate) fn join_once(
     Ok(())
 }
 
-/// Fills a folder with a new key and the certificate that an invitation is good for. A node's also names `hosts`.
-/// Returns the certificate, and the address at which the manager has answered.
+/// Fills a directory with a new key and the certificate that an invitation grants. A node's certificate also contains
+/// `hosts`. Returns the certificate, and the address at which the manager answered.
 ///
 /// # Errors
-/// The folder cannot be written, no manager of the invitation's authority answers, or it refuses.
+/// The directory cannot be written, no manager with the invitation's CA answers, or the manager refuses.
 pub fn join(dir: &Path, invitation: &Invitation, hosts: &[String]) -> Result<(Certificate, String), String> {
     join_at(dir, invitation, &machine(), hosts)
 }
@@ -111,18 +113,18 @@ fn join_at(
     Ok((folder.install(&certificate, &authorities)?, manager))
 }
 
-/// Replaces the key and the certificate in a folder, and its authorities with the manager's.
+/// Renews the key and the certificate in a directory, and replaces its trusted CAs with the manager's.
 ///
 /// # Errors
-/// The folder cannot be used, no manager answers, or it refuses.
+/// The directory cannot be used, no manager answers, or the manager refuses.
 pub fn renew(dir: &Path, managers: &[String]) -> Result<Certificate, String> {
     mend(dir)?;
     let credentials = Credentials::from_dir(dir).map_err(|error| error.to_string())?;
     renew_by(dir, managers, &[], |net| net.set_credentials(credentials.clone()))
 }
 
-/// Like [`renew`], on a connection whose certificate and trust `secure` sets. `hosts`, if any, replace those that
-/// the server has asked for before.
+/// Like [`renew`], but `secure` configures TLS for the connection. If `hosts` is not empty, it replaces the host names
+/// that the server requested before.
 pub(super) fn renew_by(
     dir: &Path,
     managers: &[String],
@@ -142,7 +144,7 @@ pub(super) fn renew_by(
     };
     let (certificate, authorities, _) = apply(managers, application, secure)?;
     let now = clock::wall();
-    // It would replace one that may still work.
+    // Refuse a new certificate that is invalid by our clock, because it would replace one that may still work.
     if let Some(lapse) =
         parse("the new certificate", certificate.as_bytes())?.first().and_then(|new| new.lapse(now))
     {
@@ -155,8 +157,8 @@ pub(super) fn renew_by(
     folder.install(&certificate, &authorities)
 }
 
-/// Asks each address in turn, a few times over, and returns the manager's certificate and authorities as PEM, and
-/// its address.
+/// Tries each manager address in turn, for a few rounds. Returns the new certificate and the trusted CAs as PEM, and
+/// the address that answered.
 fn apply(
     managers: &[String],
     application: Application,

@@ -1,7 +1,7 @@
-//! The authority's key, and the certificates that it signs. The key is read for each use, and never sent.
+//! The CA's key, and the certificates that it signs. The key is read from disk for each use, and never sent.
 
 use super::folder::{certificate_in, key_in, parse, read, write};
-use gtstore_cluster::access::certs::{self, Grant};
+use gtstore_access::certs::{self, Grant};
 use gtstore_net::random;
 use gtstore_net::tls::{CA_FILE, Tls};
 use gtstore_protocol::certificate::{Certificate, Fingerprint, MEMBER_NAME};
@@ -15,27 +15,27 @@ use rcgen::{
 use std::path::Path;
 use time::OffsetDateTime;
 
-/// The first administrator's name, and that of its folder inside the manager's.
+/// The first administrator's name, which is also the name of its subdirectory in the manager's certificate directory.
 pub const ADMIN_FOLDER: &str = "admin";
-/// The file with the authority's key. A manager whose folder has it signs certificates.
+/// The file with the CA's private key. A manager whose certificate directory has this file signs certificates.
 pub const AUTHORITY_KEY_FILE: &str = "ca-key.pem";
 
-/// An authority that `certs init` has made.
+/// A CA that `certs init` has created.
 pub(crate) struct Authority {
     issuer: Issuer<'static, KeyPair>,
-    /// Its own certificate.
+    /// The CA's own certificate.
     pub(crate) certificate: Certificate,
-    /// The whole `ca.pem`, which has a second authority while one replaces the other.
+    /// The whole text of `ca.pem`, which holds a second CA while one is replacing the other.
     pub(crate) trusted: String,
 }
 
 impl Authority {
-    /// Makes an authority in a folder that has none. A key that a crash has left there is used.
+    /// Creates a CA in a directory that has none. A key left there by a crash is reused.
     pub(super) fn create(dir: &Path, now: WallMs) -> Result<Self, String> {
         Self::certify(dir, "", now)
     }
 
-    /// Replaces its own certificate. The name and the key stay, so all that it has signed stays valid.
+    /// Renews the CA's own certificate. The name and the key stay, so all certificates that it has signed stay valid.
     pub(super) fn renew(self, dir: &Path, now: WallMs) -> Result<Self, String> {
         let is_own = |block: &str| {
             parse(CA_FILE, block.as_bytes())
@@ -49,7 +49,7 @@ impl Authority {
         Self::certify(dir, others.trim_start(), now)
     }
 
-    /// Writes `ca.pem`: a new certificate for the folder's key, and `others`.
+    /// Writes `ca.pem` with a new self-signed certificate for the directory's CA key, followed by `others`.
     fn certify(dir: &Path, others: &str, now: WallMs) -> Result<Self, String> {
         let key = key_in(&dir.join(AUTHORITY_KEY_FILE))?;
         let mut params = params_of(&key);
@@ -59,7 +59,7 @@ impl Authority {
         Self::load(dir)
     }
 
-    /// Reads the authority of a folder.
+    /// Loads the CA from a certificate directory.
     pub(crate) fn load(dir: &Path) -> Result<Self, String> {
         let (key_path, ca_path) = (dir.join(AUTHORITY_KEY_FILE), dir.join(CA_FILE));
         if !key_path.exists() {
@@ -87,7 +87,8 @@ impl Authority {
         }
         let terms = &grant.terms;
         let member_name = terms.is_member.then(|| MEMBER_NAME.to_owned());
-        // The order tells the two kinds of hosts apart; see `Certificate::own_hosts`.
+        // The order matters: names before the member name were requested by the server itself. See
+        // `Certificate::own_hosts`.
         let names: Vec<String> =
             grant.own_hosts.iter().chain(&member_name).chain(&terms.hosts).cloned().collect();
         let mut params = CertificateParams::new(names).map_err(not_signed)?;
@@ -104,7 +105,7 @@ impl Authority {
     }
 }
 
-/// Carries out the manager's [`Sign`](gtstore_cluster::access::Output::Sign).
+/// Carries out the manager's [`Sign`](gtstore_access::Output::Sign).
 pub(crate) fn sign(
     tls: Option<&Tls>,
     grant: &Grant,
@@ -125,7 +126,7 @@ pub(crate) fn issuer(tls: &Tls) -> certs::Issuer {
     }
 }
 
-/// An applicant's key.
+/// The public key from a certificate request.
 struct PublicKey<'a>(&'a [u8]);
 
 impl PublicKeyData for PublicKey<'_> {
@@ -138,7 +139,7 @@ impl PublicKeyData for PublicKey<'_> {
     }
 }
 
-/// An authority's name follows from its key, which tells it from others in the same file.
+/// A CA's name is derived from its key, which distinguishes it from other CAs in the same file.
 fn name_of(key: &KeyPair) -> String {
     format!("GTStore authority {}", hex(&Fingerprint::of(key.public_key_raw()).0[..8]))
 }

@@ -1,4 +1,4 @@
-//! Writes a folder of certificates, so that a crash at any moment leaves a key and a certificate that belong together.
+//! Updates a certificate directory so that a crash at any moment leaves a matching key and certificate.
 //!
 //! ```text
 //! 1  key.pem.next    is written before the manager is asked, and used again if the reply is lost
@@ -17,26 +17,30 @@ use std::path::{Path, PathBuf};
 
 const NEXT_KEY_FILE: &str = "key.pem.next";
 const NEXT_CERT_FILE: &str = "cert.pem.next";
+/// The content of the `.gitignore` beside a private key. The pattern also covers the next key and half-written drafts.
+const IGNORED: &str = "*key.pem*\n";
 
-/// A folder that no other process changes meanwhile.
+/// A certificate directory, locked so that no other process changes it.
 pub(super) struct Folder {
     dir: PathBuf,
     _lock: File,
 }
 
 impl Folder {
-    /// Opens the folder, or makes it for its owner alone, and finishes a replacement that was cut off.
+    /// Opens and locks the directory, creating it with owner-only access if needed. Finishes an interrupted
+    /// replacement.
     pub(super) fn open(dir: &Path) -> Result<Self, String> {
         let lock = DirBuilder::new().recursive(true).mode(0o700).create(dir).and_then(|()| File::open(dir));
         let lock = lock.map_err(|error| format!("cannot use the directory {}: {error}", dir.display()))?;
-        // Some network file systems have no locks. They matter only where processes share a folder.
+        // Ignore a failure, as some network file systems have no locks. They matter only if processes share the
+        // directory.
         let _ = lock.lock();
         let folder = Self { dir: dir.to_owned(), _lock: lock };
         folder.finish()?;
         Ok(folder)
     }
 
-    /// Its certificate, if it has one.
+    /// The certificate in this directory, if there is one.
     pub(super) fn certificate(&self) -> Result<Option<Certificate>, String> {
         certificate_in(&self.dir)
     }
@@ -46,7 +50,7 @@ impl Folder {
         Ok(key_in(&self.dir.join(NEXT_KEY_FILE))?.public_key_raw().to_vec())
     }
 
-    /// Puts the certificate for [`next_key`](Self::next_key) in place, with that key and these authorities.
+    /// Installs the certificate for [`next_key`](Self::next_key), together with that key and the given trusted CAs.
     pub(super) fn install(&self, certificate: &str, authorities: &str) -> Result<Certificate, String> {
         parse("the new ca.pem", authorities.as_bytes())?;
         let new = parse("the new certificate", certificate.as_bytes())?;
@@ -74,10 +78,10 @@ impl Folder {
     }
 }
 
-/// The own certificate in a directory, if it has one.
+/// The certificate in a directory's `cert.pem`; `None` if there is no such file.
 ///
 /// # Errors
-/// Its file cannot be read, or holds none.
+/// The file cannot be read, or holds no certificate.
 pub fn certificate_in(dir: &Path) -> Result<Option<Certificate>, String> {
     let path = locate(dir, CERT_FILE);
     if !path.exists() {
@@ -88,7 +92,8 @@ pub fn certificate_in(dir: &Path) -> Result<Option<Certificate>, String> {
     Ok(parse(&path.display().to_string(), &bytes)?.into_iter().next())
 }
 
-/// The key in a file. If there is no such file, it gets a P-256 key: all browsers and Redis clients accept that kind.
+/// Reads the private key in a file. If the file is missing, creates it with a P-256 key, which all browsers and Redis
+/// clients accept.
 pub(super) fn key_in(path: &Path) -> Result<KeyPair, String> {
     if path.exists() {
         return KeyPair::from_pem(&read(path)?)
@@ -96,10 +101,10 @@ pub(super) fn key_in(path: &Path) -> Result<KeyPair, String> {
     }
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
         .map_err(|error| format!("cannot make a key: {error}"))?;
-    write(path, &key.serialize_pem(), 0o600).map(|()| key)
+    write_key(path, &key.serialize_pem()).map(|()| key)
 }
 
-/// Finishes a replacement that was cut off, and otherwise touches nothing.
+/// Finishes an interrupted replacement of key and certificate, and otherwise changes nothing.
 pub(crate) fn mend(dir: &Path) -> Result<(), String> {
     if dir.join(NEXT_CERT_FILE).exists() { Folder::open(dir).map(drop) } else { Ok(()) }
 }
@@ -114,7 +119,7 @@ pub fn read_certificates(path: &Path) -> Result<Vec<Certificate>, String> {
     parse(&path.display().to_string(), &bytes)
 }
 
-/// `name` stands for the text in errors.
+/// Parses the certificates in a PEM text. `name` identifies the text in error messages.
 pub(super) fn parse(name: &str, pem: &[u8]) -> Result<Vec<Certificate>, String> {
     let all = Pem::new(name, pem).certificates()?;
     all.iter()
@@ -122,11 +127,21 @@ pub(super) fn parse(name: &str, pem: &[u8]) -> Result<Vec<Certificate>, String> 
         .collect()
 }
 
-/// Reads a file that this module has written. Its limit is that of the manager's reply, which carries `ca.pem`.
+/// Reads a file that this module has written. The size limit is that of the manager's reply, which carries `ca.pem`.
 pub(super) fn read(path: &Path) -> Result<String, String> {
     let bytes = whole_file::read(path, gtstore_protocol::limits::certs::PEM_BYTES_MAX)
         .map_err(|error| unreadable(path, &error))?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Writes a private key with owner-only access. It also adds a `.gitignore`, unless one exists, because the directory
+/// may be in a git checkout or be copied into one.
+pub(super) fn write_key(path: &Path, text: &str) -> Result<(), String> {
+    let ignore = path.with_file_name(".gitignore");
+    if !ignore.exists() {
+        write(&ignore, IGNORED, 0o644)?;
+    }
+    write(path, text, 0o600)
 }
 
 pub(super) fn write(path: &Path, text: &str, mode: u32) -> Result<(), String> {
@@ -143,6 +158,20 @@ mod tests {
     use super::*;
     use gtstore_net::tls::Tls;
     use std::fs;
+
+    #[test]
+    fn every_directory_with_a_key_keeps_it_from_git() {
+        let root = tempfile::tempdir().unwrap();
+        let [first, second, own] = ["first", "second", "own"].map(|name| root.path().join(name));
+        fs::create_dir(&own).unwrap();
+        fs::write(own.join(".gitignore"), "*\n").unwrap();
+        crate::certs::init(&first, &[], false).unwrap();
+        crate::certs::copy_authority(&first, &second).unwrap();
+        crate::certs::init(&own, &[], false).unwrap();
+        let ignored =
+            [first.join("admin"), first, second, own].map(|dir| read(&dir.join(".gitignore")).unwrap());
+        assert_eq!(ignored, [IGNORED, IGNORED, IGNORED, "*\n"]);
+    }
 
     #[test]
     fn a_crash_at_any_step_of_a_replacement_leaves_a_pair() {

@@ -1,11 +1,11 @@
 //! The names and addresses that a server asks to have in its certificate.
 
-use gtstore_cluster::access::certs::check_host;
+use gtstore_access::certs::check_host;
 use gtstore_protocol::limits::certs::HOSTS_MAX;
 use gtstore_protocol::text::host_of;
 use std::net::IpAddr;
 
-/// The hosts of the addresses that a server hands out, each `HOST[:PORT]`, as a certificate spells them.
+/// Extracts the hosts from a server's advertised `HOST[:PORT]` addresses, in the form that a certificate uses.
 pub(crate) fn hosts_of(addrs: impl IntoIterator<Item = String>) -> Vec<String> {
     let host = |addr: String| {
         let host = host_of(&addr).trim_matches(['[', ']']).trim_end_matches('.');
@@ -17,7 +17,7 @@ pub(crate) fn hosts_of(addrs: impl IntoIterator<Item = String>) -> Vec<String> {
     distinct(addrs.into_iter().filter_map(host))
 }
 
-/// `wanted`, then the names by which programs on this machine, and probably others, reach it.
+/// The hosts for a server's certificate: `wanted`, then the loopback names and this machine's host name.
 pub(super) fn own_hosts(wanted: &[String]) -> Vec<String> {
     let machine = machine();
     let local = ["127.0.0.1", "::1", "localhost", &machine].map(str::to_owned);

@@ -1,9 +1,10 @@
-//! `certs init`: an authority, and the two certificates that no manager can sign yet.
+//! `certs init`: creates a CA, and the certificates of the manager and the first administrator, before any manager
+//! runs.
 
 use super::authority::{ADMIN_FOLDER, AUTHORITY_KEY_FILE, Authority};
-use super::folder::{Folder, certificate_in, mend, read, write};
+use super::folder::{Folder, certificate_in, mend, read, write, write_key};
 use super::hosts::own_hosts;
-use gtstore_cluster::access::certs::{Grant, is_near};
+use gtstore_access::certs::{Grant, is_near};
 use gtstore_net::tls::{CA_FILE, CERT_FILE, KEY_FILE, locate};
 use gtstore_net::{clock, random};
 use gtstore_protocol::certificate::{Certificate, Holder, MANAGER_NAME, MEMBER_NAME};
@@ -12,12 +13,13 @@ use gtstore_protocol::types::WallMs;
 use gtstore_protocol::wire::certs::Terms;
 use std::path::{Path, PathBuf};
 
-/// Makes what the folder lacks: the authority, and the manager's certificate. Both are replaced if they are outside
-/// their dates, and the manager's if it lacks one of `hosts`. The administrator's may have been moved to a safer place,
-/// so it is made only with the authority, or for `admin`. Returns the files of the certificates that it has signed.
+/// Creates the CA and the manager's certificate if the directory lacks them. Either is replaced if it is outside its
+/// validity period, and the manager's also if it lacks one of `hosts`. The administrator's certificate may have been
+/// moved to a safer place, so it is created only along with a new CA, or if `admin` is set. Returns the certificates
+/// that were signed, with their paths.
 ///
 /// # Errors
-/// The folder cannot be written, or has certificates of another authority.
+/// The directory cannot be written, or has certificates of another CA.
 pub fn init(dir: &Path, hosts: &[String], admin: bool) -> Result<Vec<(PathBuf, Certificate)>, String> {
     let (manager, now) = (Folder::open(dir)?, clock::wall());
     let has = |file| locate(dir, file).exists();
@@ -63,7 +65,7 @@ pub fn init(dir: &Path, hosts: &[String], admin: bool) -> Result<Vec<(PathBuf, C
 /// Copies the CA of a manager's directory into that of another manager, where [`init`] then signs with it.
 ///
 /// # Errors
-/// `source` has no CA, or `dir` cannot be written or has files of another.
+/// `source` has no CA, or `dir` cannot be written or has the files of another CA.
 pub fn copy_authority(source: &Path, dir: &Path) -> Result<(), String> {
     let (authority, _lock) = (Authority::load(source)?, Folder::open(dir)?);
     let (key, key_path) = (read(&source.join(AUTHORITY_KEY_FILE))?, dir.join(AUTHORITY_KEY_FILE));
@@ -71,12 +73,12 @@ pub fn copy_authority(source: &Path, dir: &Path) -> Result<(), String> {
     if is_used && read(&key_path).ok().as_ref() != Some(&key) {
         return Err(format!("{} has other certificates already: name a new directory", dir.display()));
     }
-    write(&key_path, &key, 0o600)?;
+    write_key(&key_path, &key)?;
     write(&dir.join(CA_FILE), &authority.trusted, 0o644)
 }
 
-/// Readies the manager's folder before it listens. If the manager signs, its certificate is then within its dates and
-/// names `hosts`, and is a manager's.
+/// Prepares the manager's certificate directory before it listens. If the manager has the CA's key, it signs itself a
+/// new certificate when the old one is outside its validity period, lacks one of `hosts`, or is not a manager's.
 pub(crate) fn prepare_manager(dir: &Path, hosts: &[String]) -> Result<(), String> {
     mend(dir)?;
     let is_lacking = |old: Certificate| {
@@ -94,14 +96,14 @@ pub(crate) fn prepare_manager(dir: &Path, hosts: &[String]) -> Result<(), String
     Ok(())
 }
 
-/// Signs the successor of the certificate in the authority's own folder.
+/// Renews the certificate in the directory that holds the CA's key, by signing it directly.
 pub(super) fn sign_own(dir: &Path, own_hosts: &[String]) -> Result<Certificate, String> {
     let (folder, authority) = (Folder::open(dir)?, Authority::load(dir)?);
     let grant = folder.certificate()?.as_ref().and_then(Grant::after);
     let mut grant = grant.ok_or_else(|| {
         format!("{0} has no certificate from its own CA; run 'gtstore certs init {0}'", dir.display())
     })?;
-    // Earlier releases did not give the name.
+    // Certificates from earlier releases lack the name that identifies a manager, so add it.
     if grant.terms.hosts.len() < HOSTS_MAX && grant.terms.hosts.iter().all(|host| host != MANAGER_NAME) {
         grant.terms.hosts.push(MANAGER_NAME.to_owned());
     }
@@ -109,7 +111,8 @@ pub(super) fn sign_own(dir: &Path, own_hosts: &[String]) -> Result<Certificate, 
     folder.install(&signed, &authority.trusted)
 }
 
-/// Signs a certificate for the folder, unless it has one that will do. An old one passes on its holder and its names.
+/// Signs a certificate for the directory, unless it has a valid one with all the hosts. The new certificate keeps the
+/// holder and the names of the old one.
 fn provide(
     authority: &Authority,
     folder: &Folder,

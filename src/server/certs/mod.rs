@@ -1,10 +1,10 @@
-//! The cluster's own certificate authority. Its rules are in [`access::certs`](gtstore_cluster::access::certs).
+//! The cluster's own certificate authority. Its rules are in [`access::certs`](gtstore_access::certs).
 //!
 //! | module | owns |
 //! |---|---|
-//! | `authority` | the authority's key, and signing |
-//! | `init` | the folder of a new authority, with the certificates of its manager and first administrator |
-//! | `applicant` | joining and renewing; the manager's side is [`gtstore_cluster::manager::access`] |
+//! | `authority` | the CA's key, and signing |
+//! | `init` | the directory of a new CA, with the certificates of its manager and first administrator |
+//! | `applicant` | joining and renewing; the manager's side is [`gtstore_manager::access`] |
 //! | `hosts` | the names that a server asks to have in its certificate |
 //! | `folder` | replacing a key and its certificate, so that a crash leaves a pair |
 //! | `renewal` | the thread by which a server renews |

@@ -1,15 +1,15 @@
-//! The thread by which a server renews its certificate, for each [`Cause`].
+//! The thread that renews a server's certificate. [`Cause`] lists the reasons for a renewal.
 //!
-//! The manager applies to itself like any node. With a certificate outside its dates it cannot, and signs a new one
-//! directly. Certificates of other authorities are left alone.
+//! The manager requests its certificate from itself, like any node. It cannot do so with a certificate outside its
+//! validity period, and then signs a new one directly. Certificates from external CAs are left alone.
 
 use super::applicant::renew_by;
 use super::authority::AUTHORITY_KEY_FILE;
 use super::hosts::own_hosts;
 use super::init::sign_own;
 use crate::limits::{APPLY_AGAIN_MS, RENEWAL_LOOK_MS};
-use gtstore_cluster::access::AccessList;
-use gtstore_cluster::access::certs::Grant;
+use gtstore_access::AccessList;
+use gtstore_access::certs::Grant;
 use gtstore_net::clock;
 use gtstore_net::sockets::Net;
 use gtstore_net::tls::Tls;
@@ -19,7 +19,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The loop's end of the thread, which ends when this is dropped.
+/// The event loop's handle to the renewal thread. The thread ends when this is dropped.
 pub(crate) struct Renewal {
     lists: Sender<Arc<AccessList>>,
     managers: Arc<Mutex<Vec<String>>>,
@@ -28,13 +28,14 @@ pub(crate) struct Renewal {
 /// Why a certificate is renewed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Cause {
-    /// It is outside its dates: it was signed under a wrong clock, or the server was off for long.
+    /// The certificate is outside its validity period: it was signed under a wrong clock, or the server was off for
+    /// long.
     Lapsed,
-    /// An administrator has asked.
+    /// An administrator has requested a renewal.
     Asked,
-    /// A third of its lifetime is left.
+    /// At most a third of the certificate's validity period is left.
     Due,
-    /// It lacks a host that the server hands out.
+    /// The certificate lacks a host name that the server advertises.
     Hosts,
 }
 
@@ -43,14 +44,17 @@ struct Renewer {
     tls: Tls,
     managers: Arc<Mutex<Vec<String>>>,
     list: Arc<AccessList>,
-    /// Stays until a renewal succeeds, since the list forgets the request even if the manager's reply is lost.
+    /// Whether an administrator has requested a renewal. It stays set until one succeeds, because the access list drops
+    /// the request even if the manager's reply is lost.
     is_asked: bool,
-    /// The hosts that the last renewal has asked for. Servers that share a directory must not take turns forever.
+    /// The hosts that the last renewal requested. They trigger no further renewal, or servers that share a certificate
+    /// directory would replace each other's certificate forever.
     asked_hosts: Vec<String>,
 }
 
 impl Renewal {
-    /// Starts the thread, if the server has certificates. It begins its work with the first list.
+    /// Starts the renewal thread if the server uses TLS. The thread waits for the first access list before it does
+    /// anything.
     pub(crate) fn start(net: &Net, managers: Vec<String>) -> Result<Self, String> {
         let (sender, lists) = channel();
         let managers = Arc::new(Mutex::new(managers));
@@ -74,7 +78,7 @@ impl Renewal {
         *self.managers.lock().unwrap_or_else(PoisonError::into_inner) = addrs.to_vec();
     }
 
-    /// Passes on a new access list, and ends the loop's links to the servers that it revokes.
+    /// Passes a new access list to the thread, and closes dialed connections to servers whose certificates it revokes.
     pub(crate) fn hear(&self, net: &mut Net, list: &Arc<AccessList>) {
         distrust_revoked(net, list);
         // Without certificates there is no thread.
@@ -93,8 +97,8 @@ impl Renewer {
             match cause {
                 Some(cause) if not_before <= Instant::now() => {
                     self.attempt(cause);
-                    // A cause can outlast a success: a stale list goes on asking, and a clock that is far ahead finds
-                    // even the new certificate due.
+                    // Back off even after a success, because the cause can persist. A stale access list keeps
+                    // requesting a renewal, and a clock that is far ahead finds even the new certificate due.
                     pause_ms = (pause_ms * 2).min(APPLY_AGAIN_MS.1);
                     not_before = Instant::now() + Duration::from_millis(pause_ms);
                 }
@@ -136,7 +140,7 @@ impl Renewer {
         self.list.certs.must_renew(&self.tls.certificate())
     }
 
-    /// Renews, takes the new files, and reports the outcome.
+    /// Renews the certificate, reloads the new files, and logs the outcome.
     fn attempt(&mut self, cause: Cause) {
         let (tls, wanted) = (&self.tls, self.tls.wanted_hosts());
         let before = tls.authorities();
@@ -172,7 +176,7 @@ impl Renewer {
             return sign_own(dir, hosts);
         }
         let managers = self.managers.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        // The reply replaces the authorities, so it must not come from the holder of a revoked certificate.
+        // The reply replaces our trusted CAs, so it must not come from the holder of a revoked certificate.
         renew_by(dir, &managers, hosts, |net| {
             net.set_tls(self.tls.clone());
             distrust_revoked(net, &self.list);

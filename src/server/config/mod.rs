@@ -19,7 +19,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 const FILE: &str = "config.toml";
-/// The folder of certificates inside the configuration folder that is used if none is named.
+/// The subdirectory of the configuration directory that is used for certificates if no other is named.
 pub const TLS_DIR: &str = "tls";
 /// The value of `--tls` that turns encryption off.
 const OFF: &str = "off";
@@ -29,13 +29,13 @@ const KEYS: [&str; 7] = ["manager", "tls", "member_name", "user", "password", "t
 /// The values of `--tls` and `--user`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Choice {
-    /// A folder of certificates, or `off`.
+    /// A certificate directory, or `off`.
     pub tls: Option<String>,
     /// The user who logs in with a password.
     pub user: Option<String>,
 }
 
-/// What the environment and the file say.
+/// The client settings from the environment and from `config.toml`.
 #[derive(Debug, Default)]
 pub struct Config {
     dir: PathBuf,
@@ -43,7 +43,7 @@ pub struct Config {
     file: Source,
 }
 
-/// The settings from one place.
+/// The settings from one source: the environment or the file.
 #[derive(Debug, Default)]
 struct Source {
     manager: Option<Vec<String>>,
@@ -55,7 +55,7 @@ struct Source {
     allows_plain: Option<bool>,
 }
 
-/// The configuration folder: `$GTSTORE_CONFIG`, else `gtstore` in `$XDG_CONFIG_HOME` or `~/.config`.
+/// The configuration directory: `$GTSTORE_CONFIG`, else `gtstore` in `$XDG_CONFIG_HOME` or `~/.config`.
 #[must_use]
 pub fn dir() -> Option<PathBuf> {
     let path = |name| variable(name).map(PathBuf::from);
@@ -107,14 +107,15 @@ impl Config {
     /// The credentials for a command. `ask` is called with the user's name if the password is configured nowhere.
     ///
     /// # Errors
-    /// The folder of certificates cannot be used, the settings contradict each other, or `ask` fails.
+    /// The certificate directory cannot be used, the settings contradict each other, or `ask` fails.
     pub fn credentials(
         &self,
         choice: &Choice,
         ask: impl FnOnce(&str) -> Result<Secret, String>,
     ) -> Result<Credentials, String> {
         let (environment, nothing) = (&self.environment, Source::default());
-        // Another folder may be another cluster's, which must not be sent the file's secret.
+        // Ignore the file if certificates are named elsewhere. They may be another cluster's, which must not be sent
+        // the file's password or token.
         let (base, tls, file) = match choice.tls.as_ref().or(environment.tls.as_ref()) {
             Some(tls) => (Path::new(""), Some(tls), &nothing),
             None => (self.dir.as_path(), self.file.tls.as_ref(), &self.file),
@@ -158,7 +159,8 @@ impl Source {
     fn of_file(path: &Path) -> Result<Self, String> {
         let bytes = match whole_file::read_any(path, CONFIG_BYTES_MAX) {
             Ok(bytes) => bytes,
-            // A service may run with a home that it cannot enter.
+            // Treat an unreachable file as missing, because a service may run with a home directory that it cannot
+            // enter.
             Err(error) if error.kind() == ErrorKind::NotFound || !path.exists() => return Ok(Self::default()),
             Err(error) => return Err(error.to_string()),
         };

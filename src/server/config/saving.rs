@@ -1,4 +1,5 @@
-//! Adds the cluster's address to `config.toml`. The file is its user's: a line is appended, and nothing else changes.
+//! Adds the cluster's address to `config.toml`. The file belongs to the user, so one line is appended and nothing else
+//! changes.
 
 use super::{FILE, Source, TLS_DIR};
 use crate::limits::CONFIG_BYTES_MAX;
@@ -7,7 +8,8 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-/// Makes the file in `dir` name the cluster whose certificate is in [`TLS_DIR`] beside it. Returns the file's path.
+/// Adds the manager's addresses to `config.toml` in `dir`, for the cluster whose certificates are in [`TLS_DIR`] there.
+/// Returns the file's path.
 ///
 /// # Errors
 /// The file has settings that may be another cluster's, or cannot be written. It is unchanged then.
@@ -25,12 +27,13 @@ pub fn save_manager(dir: &Path, addrs: &[String]) -> Result<PathBuf, String> {
     Ok(path)
 }
 
-/// Opens or creates the file, locks it and reads it. It is changed in place, so a link and its mode stay.
+/// Opens or creates the file, locks it and reads it. The file is changed in place, which preserves a symlink and its
+/// mode.
 fn open(path: &Path) -> io::Result<(File, String)> {
     if path.metadata().is_ok_and(|found| !found.is_file()) {
         return Err(io::Error::other("it is not a regular file"));
     }
-    // Its user may add a secret later.
+    // Create the file with owner-only access, because the user may add a password or token later.
     let file = OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path)?;
     file.lock()?;
     let mut text = String::new();
@@ -57,7 +60,7 @@ fn addition(text: &str, addrs: &[String]) -> Result<Option<String>, String> {
     if whole.len() > CONFIG_BYTES_MAX {
         return Err(format!("it would be over the limit of {} KiB", CONFIG_BYTES_MAX >> 10));
     }
-    // The addresses come from an invitation, which anybody may have written.
+    // Validate the result, because the addresses come from an invitation, which anybody may have written.
     Source::parse(&whole).map(|_| Some(line))
 }
 

@@ -1,7 +1,8 @@
 //! Parses TOML of limited depth, for the configuration and for imports.
 //!
-//! The `toml` crate limits nested values and the parts of a dotted name each by itself. The two multiply, and even
-//! dropping the parsed tree recurses. So the depth is measured first, on the events of the same parser.
+//! The `toml` crate limits the depth of nested values and the parts of a dotted key separately. The two limits
+//! multiply, and even dropping the parsed tree recurses, which could overflow the stack. The total depth is therefore
+//! measured first, on the events of the same parser.
 
 use ::toml::de::DeTable;
 use gtstore_protocol::limits::cli::SETTINGS_DEPTH_MAX;
@@ -10,14 +11,14 @@ use toml_parser::parser::{Event, EventKind, RecursionGuard, parse_document};
 
 /// Why a text is refused.
 pub struct Fault {
-    /// From 1.
+    /// The line number, starting at 1.
     pub line: u64,
     pub cause: Cause,
 }
 
 /// What is wrong on the line of a [`Fault`].
 pub enum Cause {
-    /// It is nested more than [`SETTINGS_DEPTH_MAX`] deep.
+    /// The line is nested more than [`SETTINGS_DEPTH_MAX`] levels deep.
     TooDeep,
     /// The parser's message.
     Syntax(String),

@@ -1,9 +1,9 @@
 //! The file `access` in a server's data directory. Only its owner may read it, since it holds hashes of passwords.
 //!
-//! It is replaced whole: written beside the old one, synced, and renamed. A running server does that on a thread of
-//! its own: the log thread waits out a full disk, whereas a change of the list must then be refused.
+//! The file is replaced atomically: written beside the old one, synced, and renamed. A running server does that on a
+//! separate thread. The log thread would wait on a full disk, whereas a change of the access list must then be refused.
 
-use gtstore_cluster::access::AccessList;
+use gtstore_access::AccessList;
 use gtstore_net::whole_file;
 use gtstore_protocol::limits::MANAGER_BODY_BYTES_MAX;
 use mio::Waker;
@@ -14,7 +14,8 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::{Builder, JoinHandle};
 
 const NAME: &str = "access";
-/// A list travels in one message from the manager, so no sound file is near this.
+/// The size limit for reading the file. An access list fits into one message from the manager, so a valid file is far
+/// smaller.
 const FILE_BYTES_MAX: usize = 2 * MANAGER_BODY_BYTES_MAX;
 const FILE_MODE: u32 = 0o600;
 
@@ -49,7 +50,7 @@ impl ListFile {
         }
     }
 
-    /// The outcome of the last write, once. A failure is logged.
+    /// Takes the outcome of the last write, if it has finished. A failure is logged.
     pub(crate) fn outcome(&self) -> Option<Result<(), String>> {
         let outcome = self.outcomes.1.try_recv().ok()?.map_err(|error| error.to_string());
         Some(outcome.inspect_err(|error| {
@@ -66,7 +67,7 @@ impl ListFile {
     /// Reads the list; `None` if there is no file.
     ///
     /// # Errors
-    /// The file is unreadable or damaged. The server must not start then, since its cluster may be closed.
+    /// The file is unreadable or damaged. The server must not start then, because its cluster may require logins.
     pub(crate) fn read(&self) -> Result<Option<AccessList>, String> {
         let path = self.dir.join(NAME);
         let bytes = match whole_file::read(&path, FILE_BYTES_MAX) {
@@ -85,7 +86,7 @@ impl ListFile {
 }
 
 impl Drop for ListFile {
-    /// No write may outlast the directory's lock.
+    /// Waits for a write in progress, which must finish while this process still holds the directory's lock.
     fn drop(&mut self) {
         let _ = self.writer.take().map(JoinHandle::join);
     }

@@ -1,4 +1,5 @@
-//! Measures a storage node's free disk space, and keeps a part of its reserve in [spare files](super::spare).
+//! Measures a storage node's free disk space, and preallocates a part of its disk reserve in empty [spare
+//! files](super::spare), which are deleted to make room when the disk is full.
 //!
 //! ```text
 //! holding: free = what statvfs shows + the spare, which grows with the data
@@ -20,13 +21,16 @@ use std::time::{Duration, Instant};
 
 const SPARE_FILE: &str = "spare";
 const START_SPARE_FILE: &str = "spare-start";
-/// The spare is this fraction of the data, so that it fits into a small quota and costs an empty node little.
+/// The spare file, which sets space aside for when the disk is full, is the data size divided by this number. It thus
+/// fits into a small quota and costs an empty node little.
 const SPARE_PART: u64 = 4;
-/// The spare's size is a multiple of this number of bytes, so that it does not grow with every write.
+/// The spare file, which sets space aside for when the disk is full, grows in steps of this many bytes, so that it does
+/// not grow with every write.
 const SPARE_STEP_BYTES: u64 = 1 << 20;
 /// The pause after counting the directory's files, as a multiple of the time that the count took.
 const COUNT_REST_TIMES: u32 = 100;
-/// The longest such pause. A count seems slow if the process was stopped during it.
+/// The longest pause between two counts of the directory's files. Without a cap, a process pause during one count would
+/// delay the next for very long.
 const COUNT_REST_MAX: Duration = Duration::from_secs(10);
 
 /// The [`Gauge`] of a data directory.
@@ -35,12 +39,12 @@ pub(super) struct Meter {
     directory: PathBuf,
     /// The most bytes that the directory may use, if the operator has said so.
     quota: Option<u64>,
-    /// For deletes and compaction.
+    /// The spare file whose space is released for deletes and compaction when the disk is full.
     spare: Spare,
     spare_bytes_max: u64,
-    /// For the writes of the next start.
+    /// The spare file whose space is released for the writes of the next startup.
     start_spare: Spare,
-    /// The spare was released because the disk was full, and has not been allocated again.
+    /// Whether the spare file's space was released because the disk was full, and has not been allocated again.
     is_short: bool,
     count: Count,
 }
@@ -49,7 +53,7 @@ pub(super) struct Meter {
 #[derive(Debug)]
 struct Count {
     bytes: u64,
-    /// The log thread's total of written bytes at that time.
+    /// The log thread's total of written bytes at the time of the count.
     written_bytes: u64,
     next_at: Instant,
 }
@@ -75,15 +79,15 @@ impl Meter {
         }
     }
 
-    /// Releases one spare file for a write of the start. Returns false if none is left.
+    /// Releases one spare file so that a write during startup can succeed. Returns false if none is left.
     pub(super) fn release_for_start(&mut self) -> bool {
         self.start_spare.release() || self.spare.release()
     }
 
-    /// The bytes of the data files. Between counts, all that is written is taken to add to them.
+    /// The total size of the data files in bytes. Between counts, everything written is assumed to add to it.
     fn used_bytes(&mut self, written_bytes: u64) -> u64 {
         let began = Instant::now();
-        // The last count serves if no file descriptor is free.
+        // Keep the last count if the directory cannot be opened, for example because no file descriptor is free.
         if began >= self.count.next_at
             && let Ok(files) = fs::read_dir(&self.directory)
         {
@@ -97,7 +101,7 @@ impl Meter {
         self.count.bytes + (written_bytes - self.count.written_bytes)
     }
 
-    /// The size that the spare should have.
+    /// The size in bytes that the spare file should have, which sets space aside for when the disk is full.
     fn spare_bytes_due(&mut self, written_bytes: u64) -> u64 {
         if self.spare.bytes() >= self.spare_bytes_max {
             return self.spare_bytes_max;
@@ -106,7 +110,8 @@ impl Meter {
         part.max(SPARE_BYTES.0).min(self.spare_bytes_max)
     }
 
-    /// Brings the spare to `due` bytes if there is room. Returns the free bytes, of which `statvfs` shows `shown`.
+    /// Resizes the file that sets space aside for a full disk to `due` bytes, if there is room. `shown` is the free
+    /// space according to `statvfs`. Returns the free bytes, including those that the file holds.
     fn keep_spare(&mut self, due: u64, shown: u64, is_full: bool) -> io::Result<u64> {
         let held = self.spare.bytes();
         let needed = if self.is_short { due + due / 4 } else { due };
@@ -117,7 +122,7 @@ impl Meter {
         if held >= needed || shown < needed - held {
             return Ok(shown + held);
         }
-        // A write that waits for room goes first.
+        // If a write is waiting for space, growing the file only measures what is free, and it is released again below.
         if self.spare.grow(needed)? && !is_full {
             self.is_short = false;
             self.spare.shrink(due)?;
@@ -128,16 +133,17 @@ impl Meter {
         Ok(free)
     }
 
-    /// The free bytes, of which `statvfs` shows `shown`.
+    /// Maintains both spare files and returns the free bytes. `shown` is the free space according to `statvfs`.
     fn free_bytes(&mut self, shown: u64, written_bytes: u64, is_full: bool) -> u64 {
         let (due, held) = (self.spare_bytes_due(written_bytes), self.spare.bytes());
         let lacking = START_SPARE_BYTES.saturating_sub(self.start_spare.bytes());
-        // Waiting writes, and the deletes of a node that is short, need the room more.
+        // Do not set space aside for the next startup on a full disk, where waiting writes and deletes need it more.
         let may_grow = !is_full && !self.is_short;
         let grown = if lacking > 0 && may_grow { self.start_spare.grow(START_SPARE_BYTES) } else { Ok(true) };
         grown.and_then(|_| self.keep_spare(due, shown, is_full)).unwrap_or_else(|error| {
             log::debug!("no spare file can be kept in {}: {error}", self.directory.display());
-            // Without preallocation the spare never returns, so nothing else would end the state.
+            // If the file system cannot preallocate, the released space can never be set aside again, so stop waiting
+            // for that.
             self.is_short &= error.kind() != io::ErrorKind::Unsupported;
             shown + held
         })

@@ -26,7 +26,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 const LOCK_FILE: &str = "lock";
-/// What the names of the subdirectories of [`Files::put_by`] begin with.
+/// The name prefix of the subdirectories into which [`Files::put_by`] moves a copied node's data.
 const COPIED: &str = "copied-";
 /// Only the owner may access stored data.
 const DIRECTORY_MODE: u32 = 0o700;
@@ -76,10 +76,11 @@ pub struct Files {
     path: PathBuf,
     /// The directory itself, to sync it.
     directory: Arc<File>,
-    /// The directory's handle for other threads. The kernel reports a failed write-back once per handle, and their
-    /// syncs must not take that report from the log thread.
+    /// A second handle of the directory, for other threads. The kernel reports a failed write-back once per handle, and
+    /// a sync by another thread must not consume the error that the log thread needs to see.
     shared_directory: Arc<File>,
-    /// Present from [`keep_reserve`](Self::keep_reserve) until the log thread takes it: while a storage node starts.
+    /// The free-space meter. It is here only during a storage node's startup, from [`keep_reserve`](Self::keep_reserve)
+    /// until the log thread takes it.
     meter: Option<Meter>,
     /// Files with unsynced appends, and the file last appended to. A sync must use the handle that wrote, because the
     /// kernel reports a failed write-back to that handle.
@@ -107,7 +108,7 @@ struct Appended {
 
 impl Appended {
     fn open(name: FileName, path: &Path) -> io::Result<Self> {
-        // A decree holds hashes of passwords.
+        // A manager's decree file holds password hashes, so only the owner may read it.
         let mode = if name == FileName::DecreeDraft { 0o600 } else { 0o666 };
         let file = OpenOptions::new().write(true).create(true).truncate(false).mode(mode).open(path)?;
         let length = file.metadata()?.len();
@@ -282,8 +283,8 @@ impl Files {
         Ok(meter::file_system(&self.path)?.map(|disk| disk.size))
     }
 
-    /// Makes a change that adds no data, and yet needs room on a copy-on-write file system. A starting node gives up
-    /// its spare files for it.
+    /// Runs a change that adds no data but still needs space on a copy-on-write file system. If the disk is full during
+    /// startup, the files that set space aside are deleted one by one and the change is retried.
     fn with_room(&mut self, mut change: impl FnMut() -> io::Result<()>) -> io::Result<()> {
         loop {
             match change() {
@@ -404,7 +405,8 @@ impl Storage for Files {
     fn overwrite(&mut self, file: FileName, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let open = OpenOptions::new().write(true).open(self.path_of(file))?;
         let write = || open.write_all_at(bytes, offset);
-        // Recovery does without rewriting a segment, which could use up the spare files.
+        // Do not give up the space that was set aside in order to overwrite a segment. That could use it all up, and
+        // recovery can do without this write.
         if matches!(file, FileName::Segment(_)) { write() } else { self.with_room(write) }?;
         open.sync_data().map_err(sync_failed)
     }
@@ -478,7 +480,7 @@ mod tests {
 
     const PAGE: usize = 4096;
 
-    /// Says that the current test is left out, and why, and records that for CI.
+    /// Reports that the current test is skipped, and why, and records that for CI.
     fn tell_left_out(why: &str) {
         let record = concat!(env!("CARGO_MANIFEST_DIR"), "/../../.ci/left-out");
         let _ =
@@ -577,7 +579,7 @@ mod tests {
         let wrote: Vec<_> = files.appended.iter().map(|open| Arc::clone(&open.file)).collect();
         let plan = SyncPlan { ticket: Default::default(), files: vec![old, new], directory: true };
         let job = files.sync_job(&plan).unwrap();
-        // Each is held here, in the list, and by the job.
+        // Each file has three references: in this test, in the list of appended files, and in the job.
         assert!(wrote.iter().all(|file| Arc::strong_count(file) == 3));
         files.append(new, b"three").unwrap();
         std::thread::spawn(job).join().unwrap().unwrap();
@@ -603,7 +605,8 @@ mod tests {
         fs::write(&path, vec![1; 5 * PAGE]).unwrap();
         let file = File::open(&path).unwrap();
         file.sync_data().unwrap();
-        // A probe starts a read from the disk, and succeeds if that ends first. A page that stays is found every time.
+        // A probe of an uncached page starts a disk read, and can succeed if that finishes first. So a page counts as
+        // cached only if all five probes find it.
         let is_cached_after = |offset, length, looked_at| {
             (0..5).all(|_| {
                 fs::read(&path).unwrap();

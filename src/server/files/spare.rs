@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
-/// A file grows in this many steps, so that one that does not fit shows how much room there is.
+/// A spare file grows in this many steps, so that a failed attempt shows how much space is left.
 const STEPS: u64 = 32;
 /// The smallest step, in bytes.
 const STEP_BYTES_MIN: u64 = 256 << 10;
@@ -18,7 +18,7 @@ const STEP_BYTES_MIN: u64 = 256 << 10;
 #[derive(Debug)]
 pub(super) struct Spare {
     path: PathBuf,
-    /// The disk space that it holds.
+    /// The disk space that the file holds, in bytes.
     bytes: u64,
 }
 
@@ -29,7 +29,7 @@ impl Spare {
         Self { path, bytes }
     }
 
-    /// The disk space that it holds.
+    /// The disk space that the file holds, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
     }

@@ -1,9 +1,10 @@
-//! The history's files, and the thread that reads and writes them. No failure here reaches the server.
+//! The files of the web console's history (metrics and events), and the thread that reads and writes them. A failure
+//! here never affects the server.
 //!
 //! ```text
 //! DATA_DIR/history/fine  coarse  events    and one older of each: fine.1
 //! ```
-//! Nothing is synced: the other servers have what a power cut takes.
+//! Nothing is synced, because the other servers still have whatever a power failure loses here.
 
 use crate::limits::{HISTORY_BATCHES_MAX, HISTORY_EVENT_FILE_BYTES_MAX, HISTORY_FILE_BYTES_MAX};
 use gtstore_ports::history::SharedStore;
@@ -16,15 +17,15 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Each file's name, and the step of its rows.
+/// Each file's name, and the time resolution of its rows; `None` for the file of events.
 const FILES: [(&str, Option<Step>); 3] =
     [("events", None), ("fine", Some(Step::Fine)), ("coarse", Some(Step::Coarse))];
 
-/// The thread ends when this is dropped.
+/// The handle to the thread that writes the history files. The thread ends when this is dropped.
 pub(super) struct Files {
     batches: SyncSender<Vec<Entry>>,
     store: SharedStore,
-    /// A disk's reserve is for the log.
+    /// Whether the disk is above its reserve. If not, no history is written, because the reserve is for the commit log.
     pub(super) has_room: bool,
 }
 
@@ -43,7 +44,7 @@ impl Files {
         Self { batches, store: store.clone(), has_room: true }
     }
 
-    /// Never waits.
+    /// Queues a batch for writing. It never blocks: the batch is dropped if the disk is full or too slow.
     pub(super) fn append(&self, batch: Vec<Entry>) {
         if !self.has_room {
             report(&self.store, Some("the disk is full".to_owned()));
@@ -53,7 +54,7 @@ impl Files {
     }
 }
 
-/// Logs the first of a run of failures.
+/// Records the current write error, if any. Of consecutive failures, only the first is logged.
 fn report(store: &SharedStore, trouble: Option<String>) {
     let before = std::mem::replace(&mut store.lock().trouble, trouble.clone());
     if let (None, Some(why)) = (before, trouble) {
@@ -91,7 +92,7 @@ fn save(directory: &Path, cluster: ClusterId, batch: &[Entry]) -> io::Result<()>
     outcomes.into_iter().collect()
 }
 
-/// A file becomes the older one when it is full, or when the hour or day of its last write is over.
+/// Appends to a history file. The file is rotated first if it is full, or if the hour or day of its last write is over.
 fn append(path: &Path, step: Option<Step>, bytes: &[u8]) -> io::Result<()> {
     let period = |time: SystemTime| {
         Some(time.duration_since(UNIX_EPOCH).ok()?.as_millis() / u128::from(step?.kept_ms()))
@@ -104,7 +105,7 @@ fn append(path: &Path, step: Option<Step>, bytes: &[u8]) -> io::Result<()> {
         fs::rename(path, older(path))?;
     }
     let mut file = File::options().append(true).create(true).mode(0o600).open(path)?;
-    // The file system's clock may lag, which would rotate the file twice.
+    // Set the modification time explicitly. The file system's clock may lag, which would rotate the file twice.
     file.write_all(bytes).and(file.set_modified(now))
 }
 

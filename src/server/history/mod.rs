@@ -1,4 +1,4 @@
-//! Runs the [`Recorder`] of either server on its connections. `files` has its disk.
+//! Runs the [`Recorder`] of the web console's history in either server. `files` stores the history on disk.
 
 mod files;
 
@@ -6,10 +6,10 @@ use crate::limits::HISTORY_QUEUED_BYTES_MAX;
 use crate::server::Server;
 use crate::turn::Driver;
 use files::Files;
-use gtstore_cluster::access::audit::{Entry, Trail};
-use gtstore_cluster::node::Node;
+use gtstore_access::audit::{Entry, Trail};
+use gtstore_node::Node;
 use gtstore_ports::history::entry::{HistoryMessage, Intent};
-use gtstore_ports::history::{Post, Reading, Recorder, Scene, SharedStore};
+use gtstore_ports::history::{Post, Reading, Recorder, ServerState, SharedStore};
 use gtstore_ports::service::Service;
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ConnId, Instant, RequestId, Room, WallMs};
@@ -19,13 +19,14 @@ use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 
 thread_local! {
-    /// This turn's intents. Callers report to the audit by a plain function, which cannot reach the server.
+    /// The users' cluster changes that were audited in this turn. They are kept in a thread-local because the audit is
+    /// called through a plain function, which has no access to the server.
     static INTENTS: RefCell<Vec<Intent>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Takes an entry of the audit, if it tells of a user who changes the cluster.
+/// Queues an audit entry for the history if it records a user's change to the cluster.
 pub(crate) fn note(entry: &Entry) {
-    // Words in brackets stand for servers and anonymous clients.
+    // A user name in parentheses stands for a server or an anonymous client.
     if let Some(user) =
         entry.user.as_ref().filter(|user| entry.trail == Trail::Cluster && !user.starts_with('('))
     {
@@ -37,11 +38,11 @@ pub(crate) fn note(entry: &Entry) {
 
 pub(crate) struct History {
     directory: PathBuf,
-    /// A manager's address.
+    /// This server's address if it is a manager; otherwise empty.
     pub(crate) addr: String,
     /// Reads and writes of native clients since the start.
     pub(crate) native_requests: u64,
-    /// `None` until the server has a table.
+    /// The recorder and its files; `None` until the server has a cluster table.
     running: Option<Box<(Recorder, Files)>>,
 }
 
@@ -56,7 +57,7 @@ impl History {
 }
 
 impl Server {
-    /// Takes a frame of the history from a manager's or a member's link. A bad one leaves that link alone.
+    /// Handles a history message from another server. A malformed one is logged, and does not close the connection.
     pub(crate) fn hear_history(&mut self, conn: ConnId, frame: Frame) {
         match (HistoryMessage::decode(frame.kind, frame.body), &mut self.history.running) {
             (Ok(message), Some(running)) => running.0.hear(self.now, conn, message),
@@ -65,7 +66,7 @@ impl Server {
         }
     }
 
-    /// Does what is due in this turn.
+    /// Runs the history's periodic work: samples the server's state, sends entries to other servers, and saves them.
     pub(crate) fn keep_history(&mut self, driver: &impl Driver) {
         let now = self.now;
         for intent in INTENTS.take() {
@@ -76,10 +77,11 @@ impl Server {
         }
         let mut running = self.history.running.take();
         if running.as_ref().is_none_or(|running| running.0.wants_look(now.mono)) {
-            running = driver.scene(now).map(|scene| {
-                let running = running.take().filter(|running| running.0.cluster() == scene.table.cluster_id);
-                let mut running = running.unwrap_or_else(|| self.start_history(&scene));
-                self.look(&mut running, scene, driver.node());
+            running = driver.server_state(now).map(|server_state| {
+                let running =
+                    running.take().filter(|running| running.0.cluster() == server_state.table.cluster_id);
+                let mut running = running.unwrap_or_else(|| self.start_history(&server_state));
+                self.look(&mut running, server_state, driver.node());
                 running
             });
         }
@@ -96,20 +98,25 @@ impl Server {
         self.history.running = running;
     }
 
-    fn start_history(&mut self, scene: &Scene<'_>) -> Box<(Recorder, Files)> {
-        let (store, cluster) = (SharedStore::default(), scene.table.cluster_id);
+    fn start_history(&mut self, server_state: &ServerState<'_>) -> Box<(Recorder, Files)> {
+        let (store, cluster) = (SharedStore::default(), server_state.table.cluster_id);
         self.service.set_history(&store);
         let files = Files::start(self.history.directory.clone(), cluster, &store, self.now);
         Box::new((Recorder::new(cluster, store, &self.history.addr, self.now.mono), files))
     }
 
-    fn look(&mut self, (recorder, files): &mut (Recorder, Files), mut scene: Scene<'_>, node: Option<&Node>) {
-        if scene.table.level < Level::TEN {
-            scene.managers.clear();
+    fn look(
+        &mut self,
+        (recorder, files): &mut (Recorder, Files),
+        mut server_state: ServerState<'_>,
+        node: Option<&Node>,
+    ) {
+        if server_state.table.level < Level::TEN {
+            server_state.managers.clear();
         }
-        files.has_room = scene.status.as_ref().is_none_or(|status| !status.held_up);
-        if let (Post::Node(id), Some(node)) = (scene.post, node) {
-            let own = scene.status.iter().flat_map(|status| &status.nodes).find(|row| row.node == id);
+        files.has_room = server_state.status.as_ref().is_none_or(|status| !status.held_up);
+        if let (Post::Node(id), Some(node)) = (server_state.post, node) {
+            let own = server_state.status.iter().flat_map(|status| &status.nodes).find(|row| row.node == id);
             let vitals = own.map(|row| row.vitals).unwrap_or_default();
             files.has_room = vitals.room == Room::Enough;
             recorder.measure(self.now, id, || Reading {
@@ -122,7 +129,7 @@ impl Server {
             });
         }
         self.service.take_verdict().into_iter().for_each(|verdict| recorder.judge(verdict));
-        recorder.look(self.now, scene);
+        recorder.look(self.now, server_state);
         if recorder.wants_verdict(self.now.mono) {
             self.follow_certificate();
             self.call(Service::check_health);

@@ -51,7 +51,7 @@ pub(crate) trait Gauge: Send {
 /// A disk's space, in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Reading {
-    /// What this process can still write.
+    /// The bytes that this process can still write.
     pub(crate) free: u64,
     pub(crate) size: u64,
 }
@@ -73,7 +73,7 @@ pub(crate) trait Disk: Storage + Send + 'static {
 pub(crate) struct LogThread<D: Disk> {
     shared: Arc<Shared<D>>,
     events: Receiver<io::Result<DiskEvent>>,
-    /// `None` once joined.
+    /// The log thread; `None` once it has been joined.
     thread: Option<JoinHandle<()>>,
     has_failed: Cell<bool>,
 }

@@ -40,7 +40,7 @@ pub(super) struct LogState<D> {
     unsynced_bytes: usize,
     /// Bytes written in all.
     pub(super) written_bytes: u64,
-    /// The tickets last reported to the event loop: (written, synced).
+    /// The sequence numbers of the last disk requests that were reported to the event loop as written, and as synced.
     told: (Ticket, Ticket),
     news: Sender<io::Result<DiskEvent>>,
 }
@@ -50,9 +50,9 @@ pub(super) struct LogState<D> {
 pub(super) enum DiskState {
     /// Writes succeed.
     Open,
-    /// It is full: the request at the head of the queue did not fit.
+    /// The disk is full: the request at the head of the queue did not fit.
     Full,
-    /// It has failed: nothing may be written or synced any more.
+    /// The disk has failed: nothing may be written or synced any more.
     Failed,
 }
 

@@ -14,10 +14,11 @@ const SYNC_EVERY: Duration = Duration::from_secs(1);
 const RETRY_EVERY: Duration = Duration::from_millis(100);
 /// Maximum interval between checks of free space.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Free space is also checked once 1/N of it has been written, so that a burst cannot exhaust the reserve between
-/// checks.
+/// Free space is also checked once the bytes written exceed the free space divided by this number, so that a burst
+/// cannot exhaust the reserve between checks.
 const LOOK_PART: u64 = 16;
-/// It is checked after this number of bytes at the latest, so that the gauge's spare file keeps up with the data.
+/// Free space is checked at the latest after this many written bytes, so that the space that is set aside for a full
+/// disk grows with the data.
 const LOOK_BYTES_MAX: u64 = 4 << 20;
 /// Maximum passes over the queue before a sync. Newly queued writes should not wait for the sync, but must not starve
 /// it either.
@@ -85,7 +86,7 @@ impl<D: Disk> Worker<D> {
             let planned = self.write(closing)?;
             let is_time = self.looked_at.is_none_or(|at| at.elapsed() >= LOOK_EVERY)
                 || self.written_bytes - self.looked_bytes > (self.free / LOOK_PART).min(LOOK_BYTES_MAX);
-            // Check before the writes are acknowledged, because more would follow immediately.
+            // Check the free space before the writes are acknowledged, because more writes would follow immediately.
             if is_time || self.is_full != was_full {
                 self.look_at_space();
             }
@@ -164,7 +165,7 @@ impl<D: Disk> Worker<D> {
         if self.is_full {
             gauge.make_room();
         }
-        // The event loop writes only if it gets this lock.
+        // Hold the log's lock while the gauge may take all free space, which keeps the event loop from writing inline.
         let log = gauge.allocates().then(|| self.shared.log.lock());
         let reading = gauge.read(self.written_bytes, self.is_full);
         drop(log);

@@ -3,6 +3,7 @@
 //! A write to a pipe or a terminal waits for its reader, and the event loop must not. So each stream has a bounded
 //! `queue` and a thread that writes it. Lines that repeat are thinned out first, by `repeats`.
 
+mod line;
 mod queue;
 mod repeats;
 mod targets;
@@ -35,7 +36,7 @@ struct Logger {
     announced: Mutex<BTreeSet<String>>,
 }
 
-/// Starts logging from `level`. Without one, `RUST_LOG` decides, and else it is info.
+/// Starts a server's logging at `level`. If that is `None`, `RUST_LOG` decides, and the default is info.
 pub(super) fn start(level: Option<&str>) -> Result<(), String> {
     let failed = |error| format!("cannot start the threads that print: {error}");
     let stderr = Queue::start("stderr", io::stderr(), LOG_QUEUE_BYTES_MAX, tell_dropped).map_err(failed)?;
@@ -45,7 +46,7 @@ pub(super) fn start(level: Option<&str>) -> Result<(), String> {
     let logger = LOGGER.get_or_init(|| Logger { formatter, repeats, stderr, stdout, announced });
     log::set_logger(logger).map_err(|error| format!("cannot start logging: {error}"))?;
     log::set_max_level(logger.formatter().0.filter());
-    // A panic aborts the process, and the last lines may explain it.
+    // Flush the queued lines on a panic. It aborts the process, and the last lines may explain it.
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         logger.drain();
@@ -54,9 +55,9 @@ pub(super) fn start(level: Option<&str>) -> Result<(), String> {
     Ok(())
 }
 
-/// Starts logging in a program that is no server, straight to standard error. `RUST_LOG` overrides `level`.
+/// Starts logging for a program other than a server, directly to standard error. `RUST_LOG` overrides `level`.
 pub fn start_unqueued(level: &str) {
-    let logger = Builder::from_env(Env::default().default_filter_or(level)).build();
+    let logger = Builder::from_env(Env::default().default_filter_or(level)).format(line::write).build();
     log::set_max_level(logger.filter());
     let _ = log::set_boxed_logger(Box::new(Targeted(logger)));
 }
@@ -72,6 +73,7 @@ pub(super) fn set_level(level: Option<&str>) {
 
 fn formatter(level: Option<&str>, stderr: &Queue) -> Targeted {
     let mut builder = Builder::new();
+    builder.format(line::write);
     builder.write_style(if has_colours() { WriteStyle::Always } else { WriteStyle::Never });
     match level {
         Some(level) => builder.parse_filters(level),
@@ -123,7 +125,7 @@ fn tell_dropped(lines: u64) {
     log::warn!("{lines} log lines were dropped: standard error was not read, or could not be written");
 }
 
-/// `env_logger` cannot see the terminal behind the queue.
+/// Whether to colour the log. `env_logger` cannot detect the terminal itself, because it writes to our queue.
 fn has_colours() -> bool {
     let is_refused = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     io::stderr().is_terminal() && !is_refused && std::env::var_os("TERM").is_some_and(|term| term != "dumb")
@@ -167,7 +169,7 @@ impl Log for Logger {
         if !with_target(record, |record| self.formatter().0.matches(record)) {
             return;
         }
-        // A debug log shows everything.
+        // At debug level, repeated lines are not suppressed.
         if log::max_level() >= LevelFilter::Debug || {
             let text = record.args().to_string();
             self.repeats().admit(Instant::now(), record.level(), record.target(), text)

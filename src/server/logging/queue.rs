@@ -91,7 +91,8 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The thread. It writes line by line, so that processes that share a pipe do not mix their lines.
+    /// The body of the writer thread. It writes line by line, so that processes that share a pipe do not mix their
+    /// lines.
     fn write(&self, target: impl AsFd, tell_dropped: impl Fn(u64)) {
         let mut told = 0;
         loop {
@@ -101,7 +102,7 @@ impl Shared {
             let mut state = self.lock();
             state.bytes -= lines.iter().map(Vec::len).sum::<usize>();
             state.dropped += failed as u64;
-            // With lines left the queue may still be full, and after a failure the report would fail too.
+            // Report drops only when the queue is empty and writes succeed. Otherwise the report itself could be lost.
             let untold = if failed == 0 && state.lines.is_empty() { state.dropped - told } else { 0 };
             drop(state);
             self.changed.notify_all();

@@ -17,7 +17,7 @@ pub(super) struct Repeats {
 
 #[derive(Debug)]
 struct Kind {
-    /// The end of its window.
+    /// When the current counting window for this kind of line ends.
     until: Instant,
     shown: u32,
     /// The lines hidden in this window, and when the last of them came.
@@ -42,7 +42,7 @@ impl Repeats {
             if !is_trouble {
                 return true;
             }
-            // All further troubles count as one kind.
+            // The table is full, so all further warnings and errors count as one kind.
             name.clear();
         }
         let new = || Kind { until: now + LOG_REPEATS_WINDOW, shown: 0, hidden: None };

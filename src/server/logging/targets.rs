@@ -6,19 +6,23 @@
 use log::{Log, Metadata, Record};
 use std::borrow::Cow;
 
-/// The starts of module paths, and what replaces them. The first that fits counts.
-const PREFIXES: [(&str, &str); 11] = [
+/// Module path prefixes, each with the log target prefix that replaces it. The first match applies.
+const PREFIXES: [(&str, &str); 15] = [
+    ("gtstore_access::copy", "gtstore::shell::access::node"),
+    ("gtstore_access::exposure", "gtstore::shell::access::exposure"),
+    ("gtstore_access", "gtstore::access"),
     ("gtstore_cli", "gtstore::cli"),
-    ("gtstore_cluster::access::copy", "gtstore::shell::access::node"),
-    ("gtstore_cluster::access::exposure", "gtstore::shell::access::exposure"),
-    ("gtstore_cluster::manager::access", "gtstore::shell::access::manager"),
-    ("gtstore_cluster", "gtstore"),
     ("gtstore_engine", "gtstore::engine"),
+    ("gtstore_manager::access", "gtstore::shell::access::manager"),
+    ("gtstore_manager::group::paxos", "gtstore::manager::group::council"),
+    ("gtstore_manager", "gtstore::manager"),
     ("gtstore_net::sockets", "gtstore::shell::net"),
     ("gtstore_net", "gtstore::shell"),
+    ("gtstore_node", "gtstore::node"),
     ("gtstore_ports", "gtstore"),
     ("gtstore_server::files::list", "gtstore::shell::access::file"),
     ("gtstore_server", "gtstore::shell"),
+    ("gtstore_values", "gtstore::values"),
 ];
 
 /// Filters and writes each record under the target of its module.
@@ -60,8 +64,8 @@ mod tests {
             logger.enabled(&Metadata::builder().level(Level::Debug).target(module).build())
         };
         assert!(shows("gtstore=debug", "gtstore_engine::recovery"));
-        assert!(shows("gtstore::node=debug", "gtstore_cluster::node::peers"));
-        assert!(!shows("gtstore::node=debug", "gtstore_cluster::manager"));
+        assert!(shows("gtstore::node=debug", "gtstore_node::peers"));
+        assert!(!shows("gtstore::node=debug", "gtstore_manager"));
         assert!(shows("gtstore::shell::net=debug", "gtstore_net::sockets::dialing"));
         assert!(shows("gtstore::shell::logging=debug", module_path!()));
         assert!(shows("rustls=debug", "rustls::client"));

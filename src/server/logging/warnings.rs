@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 /// A module, and a line in its file.
 type Source = (&'static str, u32);
 
-/// How often each has logged, and when it last did.
+/// For each source line, how many warnings or errors it has logged, and when it last did.
 static COUNTS: Mutex<BTreeMap<Source, (u64, WallMs)>> = Mutex::new(BTreeMap::new());
 
 pub(super) fn count(record: &Record<'_>) {

@@ -1,4 +1,4 @@
-//! The manager's process: its settings, its start, and the inputs and outputs of its [`Seat`].
+//! The manager's process: its settings, its start, and the inputs and outputs of its [`GroupMember`].
 
 mod peers;
 
@@ -11,18 +11,18 @@ use super::ports::web::{self, Web};
 use super::server::{self, Server, listen};
 use super::settings::{self, Addr, Configured, Reloads, Setting, Values, table};
 use super::turn::Driver;
-use gtstore_cluster::access::admin::Reach;
-use gtstore_cluster::access::sync::ToManager;
-use gtstore_cluster::access::{Exposure, ManagerInput};
-use gtstore_cluster::manager::Options;
-use gtstore_cluster::manager::access::Setup;
-use gtstore_cluster::manager::group::messages::{GroupMessage, Relayed};
-use gtstore_cluster::manager::group::{self, Bootstrap, Seat, io as seat};
-use gtstore_cluster::manager::io::{Input, Output, UpgradeInput};
+use gtstore_access::admin::Reach;
+use gtstore_access::sync::ToManager;
+use gtstore_access::{Exposure, ManagerInput};
+use gtstore_manager::Options;
+use gtstore_manager::access::Setup;
+use gtstore_manager::group::messages::{GroupMessage, Relayed};
+use gtstore_manager::group::{self, Bootstrap, GroupMember, io as group_member};
+use gtstore_manager::io::{Input, Output, UpgradeInput};
 use gtstore_net::{clock, random, tls};
 use gtstore_ports::gateway::{self, Hosts};
 use gtstore_ports::history::entry::HISTORY;
-use gtstore_ports::history::{Post, Scene};
+use gtstore_ports::history::{Post, ServerState};
 use gtstore_ports::service::Question;
 use gtstore_protocol::certificate::Certificate;
 use gtstore_protocol::machine::Machine;
@@ -49,6 +49,7 @@ const DATA_DIR_DEFAULT: &str = "gtstore-data/manager";
 /// Runs a manager until it is told to stop; `args` are those after the program's name.
 #[must_use]
 pub fn main(args: &[String]) -> ExitCode {
+    crate::process::end_at_signals();
     match settings::read::<Settings>(args) {
         Ok((settings, values)) => server::main(values, |reloads| run(&settings, reloads)),
         Err(code) => code,
@@ -129,7 +130,8 @@ impl Settings {
     }
 }
 
-/// What the flags say about other managers. `--alone` is for one start, so the others may stay in a file.
+/// Derives from the flags how this manager finds or forms its group. `--alone` overrides `--managers` and `--join`,
+/// because it is meant for a single start while those may stay in the configuration file.
 fn bootstrap(values: &Values) -> Result<Bootstrap, String> {
     let (group, joined) = (values.list(&table::MANAGERS), values.list(&table::JOIN));
     match (group.is_empty(), joined.is_empty()) {
@@ -148,7 +150,7 @@ fn random_id() -> Result<u128, String> {
     random::id().map_err(|error| format!("no random numbers: {error}"))
 }
 
-/// Where the manager reaches itself.
+/// The address at which the manager can dial itself: the bound one, or loopback if it listens on all interfaces.
 fn reached_at(bound: SocketAddr) -> SocketAddr {
     match bound.ip() {
         ip if !ip.is_unspecified() => bound,
@@ -190,14 +192,14 @@ fn run(settings: &Settings, reloads: &Reloads<Settings>) -> Result<(), String> {
         gateway: Some(gateway::OWN),
     };
     let own_addr = options.addr.clone();
-    let seat = Seat::open(
+    let group_member = GroupMember::open(
         clock::mono(),
         &mut files,
         options,
         || list_file.read(),
         |bytes| list_file.store_now(bytes),
     )?;
-    let identity = seat.identity();
+    let identity = group_member.identity();
     net.set_identity(identity);
     let managers = vec![reached_at(addr).to_string()];
     let mut server = Server::start(net, (files, list_file), (web, None), managers, reloads)?;
@@ -207,15 +209,15 @@ fn run(settings: &Settings, reloads: &Reloads<Settings>) -> Result<(), String> {
     }
     server.history.addr = own_addr;
     notify::started();
-    server.set_list(seat.access_list(), seat.is_exposed());
-    server.run(&mut Process { seat, identity, peers: Peers::default() }, reloads, Vec::new())?;
+    server.set_list(group_member.access_list(), group_member.is_exposed());
+    server.run(&mut Process { group_member, identity, peers: Peers::default() }, reloads, Vec::new())?;
     server.finish()
 }
 
 /// The manager's side of the running process.
 struct Process {
-    seat: Seat,
-    /// What Welcomes say.
+    group_member: GroupMember,
+    /// The identity that this manager currently sends in its Welcomes.
     identity: Identity,
     peers: Peers,
 }
@@ -224,16 +226,16 @@ impl Driver for Process {
     type Settings = Settings;
 
     fn before_wait(&mut self, server: &mut Server) -> Option<Instant> {
-        if std::mem::replace(&mut self.identity, self.seat.identity()) != self.identity {
+        if std::mem::replace(&mut self.identity, self.group_member.identity()) != self.identity {
             server.net.set_identity(self.identity);
         }
-        server.net.set_standing_by(self.seat.refusal());
+        server.net.set_standing_by(self.group_member.refusal());
         self.peers.dial_due(&mut server.net, server.now.mono, self.identity.cluster_id);
-        self.seat.deadline().into_iter().chain(self.peers.due()).min()
+        self.group_member.deadline().into_iter().chain(self.peers.due()).min()
     }
 
     fn reload(&mut self, server: &mut Server, fresh: Settings) {
-        self.seat.set_eviction(server.now.mono, fresh.evict_after_ms, fresh.evicts_single_copies);
+        self.group_member.set_eviction(server.now.mono, fresh.evict_after_ms, fresh.evicts_single_copies);
         server.set_hosts(&fresh.tls, Hosts::new(fresh.http.names));
     }
 
@@ -258,8 +260,8 @@ impl Driver for Process {
                 server.tell_round_trips((conn, request), Vec::new());
                 None
             }
-            Event::Activity(asker, ask) => {
-                server.tell_activity(asker, *ask, None);
+            Event::Activity(requester, ask) => {
+                server.tell_activity(requester, *ask, None);
                 None
             }
             Event::FinishUpgrade { conn, request, level } => {
@@ -298,42 +300,53 @@ impl Driver for Process {
     }
 
     fn settle(&mut self, server: &mut Server) -> Result<(), String> {
-        let is_due = self.seat.deadline().is_some_and(|due| due <= server.now.mono);
+        let is_due = self.group_member.deadline().is_some_and(|due| due <= server.now.mono);
         if is_due { self.handle(server, Input::Tick) } else { Ok(()) }
     }
 
     fn level(&self) -> Level {
-        self.seat.identity().level
+        self.group_member.identity().level
     }
 
-    fn scene(&self, now: Now) -> Option<Scene<'_>> {
-        let post = if self.seat.acts() { Post::Acting } else { Post::Standby };
-        let (table, status) = (self.seat.table()?, self.seat.status(now));
-        Some(Scene { post, table, status, managers: self.seat.member_links().collect() })
+    fn server_state(&self, now: Now) -> Option<ServerState<'_>> {
+        let post = if self.group_member.acts() { Post::Acting } else { Post::Standby };
+        let (table, status) = (self.group_member.table()?, self.group_member.status(now));
+        Some(ServerState {
+            post,
+            table,
+            status,
+            managers: self.group_member.member_links().collect(),
+            losses: Default::default(),
+        })
     }
 
     fn audited_table(&self) -> Option<&Table> {
-        self.seat.table()
+        self.group_member.table()
     }
 }
 
 impl Process {
     fn handle(&mut self, server: &mut Server, input: Input) -> Result<(), String> {
-        self.feed(server, seat::Input::Manager(input))
+        self.feed(server, group_member::Input::Manager(input))
     }
 
-    /// Feeds the seat one input and executes its outputs in order. A closed connection is not an error.
-    fn feed(&mut self, server: &mut Server, input: seat::Input) -> Result<(), String> {
+    /// Feeds one input to the manager's state machine and executes its outputs in order. A closed connection is not an
+    /// error.
+    fn feed(&mut self, server: &mut Server, input: group_member::Input) -> Result<(), String> {
         let mut outputs = Vec::new();
-        self.seat.handle(server.now, input, &mut outputs);
+        self.group_member.handle(server.now, input, &mut outputs);
         for output in outputs {
             match output {
-                seat::Output::Manager(output) => self.carry_out(server, output)?,
-                seat::Output::Dial(addrs) => self.peers.keep(&mut server.net, server.now.mono, addrs),
-                seat::Output::Peer { conn, message } => drop(server.net.send(conn, RequestId(0), &message)),
-                seat::Output::Close(conn) if self.peers.has(conn) => server.net.end(conn, &"it is silent"),
-                seat::Output::Close(conn) => server.close(conn),
-                seat::Output::Fatal(text) => return Err(text),
+                group_member::Output::Manager(output) => self.carry_out(server, output)?,
+                group_member::Output::Dial(addrs) => self.peers.keep(&mut server.net, server.now.mono, addrs),
+                group_member::Output::Peer { conn, message } => {
+                    server.net.send(conn, RequestId(0), &message);
+                }
+                group_member::Output::Close(conn) if self.peers.has(conn) => {
+                    server.net.end(conn, &"it is silent");
+                }
+                group_member::Output::Close(conn) => server.close(conn),
+                group_member::Output::Fatal(text) => return Err(text),
             }
         }
         Ok(())
@@ -342,11 +355,15 @@ impl Process {
     fn carry_out(&self, server: &mut Server, output: Output) -> Result<(), String> {
         match output {
             Output::Reply { conn, request, message } => {
-                server.reply(self.seat.table(), conn, request, &message);
+                server.reply(self.group_member.table(), conn, request, &message);
             }
             Output::Node { conn, message } => drop(server.net.send(conn, RequestId(0), &message)),
             Output::Access(output) => {
-                server.carry_out_access(output, self.seat.access_list(), self.seat.is_exposed());
+                server.carry_out_access(
+                    output,
+                    self.group_member.access_list(),
+                    self.group_member.is_exposed(),
+                );
             }
             Output::Disk(request) => server.submit(request)?,
             Output::Stopped => server.is_ended = true,
@@ -361,29 +378,30 @@ impl Process {
             Dialed::Frame(frame) => self.heard(server, conn, frame),
             Dialed::Closed(why) => {
                 let Some(addr) = self.peers.lost(conn, server.now.mono, &why) else { return Ok(()) };
-                self.feed(server, seat::Input::Unreachable { addr, why })?;
+                self.feed(server, group_member::Input::Unreachable { addr, why })?;
                 self.handle(server, Input::Gone { conn })
             }
         }
     }
 
-    /// A connection to another manager is open, dialed or accepted.
+    /// Handles a newly opened connection to another manager, dialed or accepted. It is closed if its certificate is
+    /// refused.
     fn linked(&mut self, server: &mut Server, conn: ConnId) -> Result<(), String> {
         let shown = server.net.proof(conn).and_then(|proof| proof.certificate);
         if let Err(why) =
-            self.seat.check_link(shown.as_deref(), server.net.tls().map_or("", tls::Tls::member_name))
+            self.group_member.check_link(shown.as_deref(), server.net.tls().map_or("", tls::Tls::member_name))
         {
             server.net.end(conn, &why);
             return Ok(());
         }
         let addr = self.peers.addr(conn).cloned();
-        self.feed(server, seat::Input::Linked { conn, addr })
+        self.feed(server, group_member::Input::Linked { conn, addr })
     }
 
-    /// Takes a frame of another manager.
+    /// Handles a frame from another manager.
     fn heard(&mut self, server: &mut Server, conn: ConnId, frame: Frame) -> Result<(), String> {
         if frame.kind == HISTORY {
-            if self.seat.member_links().any(|link| link == conn) {
+            if self.group_member.member_links().any(|link| link == conn) {
                 server.hear_history(conn, frame);
             }
             return Ok(());
@@ -397,11 +415,11 @@ impl Process {
         {
             issuer.insert(Box::new(certs::issuer(tls))).group = self.group_certificates(server);
         }
-        self.feed(server, seat::Input::Peer { conn, message, issuer })
+        self.feed(server, group_member::Input::Peer { conn, message, issuer })
     }
 
     fn group_certificates(&self, server: &Server) -> Vec<Arc<Certificate>> {
-        self.seat.member_links().filter_map(|conn| server.net.proof(conn)?.certificate).collect()
+        self.group_member.member_links().filter_map(|conn| server.net.proof(conn)?.certificate).collect()
     }
 }
 
@@ -419,7 +437,8 @@ fn opened(server: &mut Server, conn: ConnId, role: Role) -> Option<Input> {
     }
 }
 
-/// If HTTP listens on every address, a node hands out the one at which it reaches the manager.
+/// Requests that the certificate contain the address at which a node has reached this manager. If HTTP listens on all
+/// interfaces, the node advertises that address to clients.
 fn note_own_address(server: &Server, conn: ConnId) {
     if let Some(tls) = server.net.tls()
         && server.service.http_addr().is_some_and(|http| http.ip().is_unspecified())
@@ -429,7 +448,7 @@ fn note_own_address(server: &Server, conn: ConnId) {
     }
 }
 
-/// Decodes the message of an applicant or a node. An application whose connection has closed is dropped.
+/// Decodes a message from a node, or a certificate request. A request whose connection has closed is dropped.
 fn received(server: &Server, conn: ConnId, role: Role, frame: Frame) -> Result<Option<Input>, DecodeError> {
     let Frame { kind, request, body } = frame;
     if role == Role::Applicant {
@@ -444,7 +463,7 @@ fn received(server: &Server, conn: ConnId, role: Role, frame: Frame) -> Result<O
     }
     let message = NodeToManager::decode(kind, body)?;
     if let NodeToManager::WantKeyspace { name, .. } = &message
-        && let Some(caller) = server.service.door().caller(conn)
+        && let Some(caller) = server.service.auth().caller(conn)
     {
         caller.changed_cluster("keyspace", format_args!("create {name}, which a Redis client uses"));
     }

@@ -1,4 +1,4 @@
-//! The connections that a manager dials: one to each address that its seat names.
+//! The connections that a manager dials to other managers, one for each address that its state machine asks for.
 
 use crate::dialer::Dialer;
 use gtstore_net::sockets::Net;
@@ -27,7 +27,8 @@ impl Peers {
         }
     }
 
-    /// A message has arrived. Only that ends the backoff, since a manager checks certificates after its Welcome.
+    /// Marks a connection as up when a message arrives on it. A Welcome is not enough to reset the backoff, because the
+    /// other manager checks our certificate only afterwards.
     pub(super) fn came_up(&mut self, conn: ConnId) {
         if let Some(dialer) = self.dialer(conn).filter(|dialer| dialer.conn().is_none()) {
             dialer.came_up(conn);

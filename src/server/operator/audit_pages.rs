@@ -3,7 +3,7 @@
 use super::audit_search;
 use crate::audit;
 use crate::limits::AUDIT_READS_MAX;
-use gtstore_cluster::access::search::{Found, Search, time_of};
+use gtstore_access::search::{Found, Search, time_of};
 use gtstore_protocol::text::utc;
 use gtstore_protocol::types::{ConnId, RequestId, WallMs};
 use gtstore_protocol::wire::operator::{AUDIT_PAGE_BYTES_MAX, AuditCursor, AuditPage, Trail};
@@ -14,7 +14,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, channel, sync_channel};
 
-type Asker = (ConnId, RequestId);
+type Requester = (ConnId, RequestId);
 /// The trail, the time of the oldest line that is wanted, and the end of the previous page.
 type Query = (Trail, WallMs, Option<AuditCursor>);
 
@@ -29,10 +29,10 @@ pub(super) enum Done {
     Search(io::Result<Found>),
 }
 
-/// The loop's end of the thread.
+/// The event loop's handle to the thread that reads the audit.
 pub(crate) struct AuditReader {
-    queries: SyncSender<(Asker, Job)>,
-    pages: Receiver<(Asker, Done)>,
+    queries: SyncSender<(Requester, Job)>,
+    pages: Receiver<(Requester, Done)>,
 }
 
 impl AuditReader {
@@ -41,13 +41,13 @@ impl AuditReader {
         let Some(folder) = audit::folder() else { return Ok(None) };
         let ((queries, asked), (done, pages)) = (sync_channel(AUDIT_READS_MAX), channel());
         let work = move || {
-            for (asker, job) in asked {
+            for (requester, job) in asked {
                 let outcome = match job {
                     Job::Page(query) => Done::Page(read_page(folder, query)),
                     Job::Search(search) => Done::Search(audit_search::find(folder, &search)),
                 };
-                // The loop may have ended.
-                let _ = done.send((asker, outcome));
+                // A failed send is ignored: it only means that the event loop has exited.
+                let _ = done.send((requester, outcome));
                 let _ = waker.wake();
             }
         };
@@ -59,11 +59,11 @@ impl AuditReader {
     }
 
     /// Queues a job. Returns false if the queue is full.
-    pub(super) fn begin(&self, asker: Asker, job: Job) -> bool {
-        self.queries.try_send((asker, job)).is_ok()
+    pub(super) fn begin(&self, requester: Requester, job: Job) -> bool {
+        self.queries.try_send((requester, job)).is_ok()
     }
 
-    pub(super) fn finished(&self) -> Option<(Asker, Done)> {
+    pub(super) fn finished(&self) -> Option<(Requester, Done)> {
         self.pages.try_recv().ok()
     }
 }
@@ -95,7 +95,7 @@ fn read_page(folder: &Path, (trail, since, after): Query) -> io::Result<AuditPag
 
 /// The files of a trail, the older one first.
 pub(super) fn open_trail(folder: &Path, trail: Trail) -> io::Result<Vec<(u64, BufReader<File>)>> {
-    // In this order, a rotation in between shows one file twice and hides none.
+    // Open the current file first. A rotation between the two opens then shows one file twice, but hides none.
     let (current, older) = audit::paths(folder, trail);
     let (current, older) = (open(&current)?, open(&older)?);
     let mut files: Vec<_> = older.into_iter().chain(current).collect();
@@ -103,7 +103,8 @@ pub(super) fn open_trail(folder: &Path, trail: Trail) -> io::Result<Vec<(u64, Bu
     Ok(files)
 }
 
-/// Opens a file that has a line, and identifies it by that line. Rotation changes names and reuses inode numbers.
+/// Opens a non-empty audit file, and identifies it by the hash of its first line. Names and inode numbers would not do,
+/// because rotation changes the former and reuses the latter.
 fn open(path: &Path) -> io::Result<Option<(u64, BufReader<File>)>> {
     let mut reader = match File::open(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -125,7 +126,7 @@ pub(super) fn read_line(reader: &mut impl BufRead, line: &mut Vec<u8>) -> io::Re
 #[cfg(test)]
 mod tests {
     use super::*;
-    use gtstore_cluster::access::audit::Entry;
+    use gtstore_access::audit::Entry;
     use std::fs;
     use std::ops::Range;
 

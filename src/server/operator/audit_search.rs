@@ -2,7 +2,7 @@
 
 use super::audit_pages::{open_trail, read_line};
 use bytes::Bytes;
-use gtstore_cluster::access::search::{Found, FoundLine, LINES_MAX, Search, time_of};
+use gtstore_access::search::{Found, FoundLine, LINES_MAX, Search, time_of};
 use gtstore_protocol::wire::operator::{AUDIT_PAGE_BYTES_MAX, Trail};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ pub(super) fn find(folder: &Path, search: &Search) -> io::Result<Found> {
             && (search.user.is_empty() || line.contains(&user))
             && line.contains(text)
     };
-    // By time, and then in the order of reading.
+    // `newest` is keyed by time, and then by the order in which the lines were read.
     let (mut newest, mut count, mut line) = (BTreeMap::new(), 0, Vec::new());
     for trail in Trail::ALL.into_iter().filter(|trail| search.trails.contains(trail)) {
         for (_, mut reader) in open_trail(folder, trail)? {

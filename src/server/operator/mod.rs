@@ -9,8 +9,8 @@ use crate::event::Event;
 use crate::server::Server;
 use crate::{logging, settings};
 use audit_pages::{Done, Job};
-use gtstore_cluster::access::admin::{AccessReply, Refusal};
-use gtstore_cluster::access::search::Search;
+use gtstore_access::admin::{AccessReply, Refusal};
+use gtstore_access::search::Search;
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ConnId, NodeId, RequestId};
 use gtstore_protocol::wire::Message;
@@ -20,7 +20,7 @@ use gtstore_protocol::wire::operator::{Diagnostics, OperatorReply, OperatorReque
 use std::env::consts::{ARCH, OS};
 
 impl Server {
-    /// Handles a request that has passed the door. Returns an event if it is for the driver.
+    /// Handles an authorized operator request. Returns an event if the node or manager must answer it.
     pub(crate) fn on_operator(&mut self, conn: ConnId, frame: Frame) -> Option<Event> {
         let Frame { kind, request, body } = frame;
         let reply =
@@ -49,35 +49,35 @@ impl Server {
     }
 
     /// Answers [`Event::RoundTrips`].
-    pub(crate) fn tell_round_trips(&mut self, asker: (ConnId, RequestId), peers: Vec<(NodeId, u32)>) {
-        self.tell_operator(asker, Ok(OperatorReply::RoundTrips(peers)));
+    pub(crate) fn tell_round_trips(&mut self, requester: (ConnId, RequestId), peers: Vec<(NodeId, u32)>) {
+        self.tell_operator(requester, Ok(OperatorReply::RoundTrips(peers)));
     }
 
     /// Sends the pages of the audit that have been read since the last call.
     pub(crate) fn send_audit_pages(&mut self) {
         let unreadable = |error| format!("its audit cannot be read: {error}");
-        while let Some((asker, done)) = self.audit_reader.as_ref().and_then(AuditReader::finished) {
+        while let Some((requester, done)) = self.audit_reader.as_ref().and_then(AuditReader::finished) {
             match done {
                 Done::Page(page) => {
-                    self.tell_operator(asker, page.map(OperatorReply::Audit).map_err(unreadable));
+                    self.tell_operator(requester, page.map(OperatorReply::Audit).map_err(unreadable));
                 }
                 Done::Search(found) => {
-                    self.tell_found(asker, found.map(AccessReply::Audit).map_err(unreadable));
+                    self.tell_found(requester, found.map(AccessReply::Audit).map_err(unreadable));
                 }
             }
         }
     }
 
-    /// Begins a search of a client or of the gateway.
-    pub(crate) fn search_audit(&mut self, asker: (ConnId, RequestId), search: Search) {
-        if let Err(why) = self.read_audit(asker, Job::Search(search)) {
-            self.tell_found(asker, Err(why));
+    /// Starts a search of the audit that a client or the HTTP gateway has requested.
+    pub(crate) fn search_audit(&mut self, requester: (ConnId, RequestId), search: Search) {
+        if let Err(why) = self.read_audit(requester, Job::Search(search)) {
+            self.tell_found(requester, Err(why));
         }
     }
 
     /// Gives a job to the thread that reads the audit.
-    fn read_audit(&self, asker: (ConnId, RequestId), job: Job) -> Result<(), String> {
-        match self.audit_reader.as_ref().map(|reader| reader.begin(asker, job)) {
+    fn read_audit(&self, requester: (ConnId, RequestId), job: Job) -> Result<(), String> {
+        match self.audit_reader.as_ref().map(|reader| reader.begin(requester, job)) {
             Some(true) => Ok(()),
             Some(false) => Err("too many requests for its audit are waiting; try again".to_owned()),
             None => Err("it keeps no audit, because it runs without --tls".to_owned()),
@@ -89,7 +89,7 @@ impl Server {
         self.reply(None, conn, request, &reply.message());
     }
 
-    /// A closed connection is not an error.
+    /// Sends a reply or an error to an operator. A closed connection is ignored.
     fn tell_operator(&mut self, (conn, request): (ConnId, RequestId), reply: Result<OperatorReply, String>) {
         match reply {
             Ok(reply) => self.net.send(conn, request, &reply),

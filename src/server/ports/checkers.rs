@@ -1,8 +1,8 @@
-//! The threads that compute the slow hashes of passwords. The door decides which password each checks next.
+//! The threads that compute the slow hashes of passwords. The login code decides which thread checks which password.
 
 use crate::limits::{GUESSES_NICE, WRONG_PASSWORD_REST_MS_MAX, WRONG_PASSWORD_REST_TIMES};
-use gtstore_cluster::access::{HashMemory, PasswordHash};
-use gtstore_ports::door::Checker;
+use gtstore_access::{HashMemory, PasswordHash};
+use gtstore_ports::auth::Checker;
 use gtstore_protocol::limits::access::PASSWORD_COST;
 use gtstore_protocol::secret::Secret;
 use mio::Waker;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant};
 
-/// The loop's side of one thread for each [`Checker`]. Dropping it ends them.
+/// The event loop's handles to the threads, one for each [`Checker`]. Dropping this ends the threads.
 pub(crate) struct Checkers([Thread; Checker::ALL.len()]);
 
 struct Thread {
@@ -34,16 +34,16 @@ impl Checkers {
     }
 
     pub(crate) fn begin(&self, by: Checker, hash: PasswordHash, password: Secret) {
-        // The thread ends only when this sender is dropped.
+        // The send cannot fail, because the thread ends only when this sender is dropped.
         let _ = self.0[by as usize].questions.send((Job::Verify(hash), password));
     }
 
-    /// Queues a new password.
+    /// Queues a new password to be hashed.
     pub(crate) fn hash(&self, password: Secret, salt: u128) {
         let _ = self.0[Checker::Usual as usize].questions.send((Job::Hash { salt }, password));
     }
 
-    /// The hash of the oldest new password, if it is finished.
+    /// Takes the result for the oldest password queued by `hash`, if it is finished.
     pub(crate) fn hashed(&self) -> Option<Option<PasswordHash>> {
         self.0[Checker::Usual as usize].hashes.try_recv().ok()
     }
@@ -60,7 +60,7 @@ impl Thread {
         let (hashed, hashes) = mpsc::channel();
         let name = if checker == Checker::Guesses { "guesses" } else { "passwords" };
         std::thread::Builder::new().name(name.to_owned()).spawn(move || {
-            // Only on Linux is the priority that of one thread.
+            // Only on Linux does `nice` apply to a single thread. Elsewhere it would slow down the whole process.
             if checker == Checker::Guesses && cfg!(target_os = "linux") {
                 let _ = rustix::process::nice(GUESSES_NICE);
             }
@@ -81,7 +81,7 @@ fn work(
         let hash = match job {
             Job::Verify(hash) => hash,
             Job::Hash { salt } => {
-                // The loop may have ended.
+                // A failed send is ignored: it only means that the event loop has exited.
                 let _ = hashes.send(PasswordHash::new_in(&password, salt, PASSWORD_COST, &mut memory));
                 let _ = waker.wake();
                 continue;
@@ -93,7 +93,7 @@ fn work(
         if answers.send(is_right).is_err() {
             return;
         }
-        // The loop also looks for answers whenever anything else wakes it.
+        // A failed wakeup is harmless: the event loop also collects results whenever anything else wakes it.
         let _ = waker.wake();
         if !is_right {
             std::thread::sleep(rest.min(Duration::from_millis(WRONG_PASSWORD_REST_MS_MAX)));

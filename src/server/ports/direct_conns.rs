@@ -15,7 +15,7 @@ impl DirectConns {
         event.conn().is_some_and(|conn| self.lines.contains_key(&conn))
     }
 
-    /// Translates an event of one of these connections.
+    /// Translates a socket event of one of these connections into an input for the gateway.
     pub(crate) fn input(&mut self, event: NetEvent) -> Option<(Line, Heard)> {
         match event {
             NetEvent::Welcomed { conn, welcome } => {
@@ -27,13 +27,13 @@ impl DirectConns {
             | NetEvent::Connected { .. }
             | NetEvent::Asked { .. }
             | NetEvent::Redis { .. }
-            | NetEvent::Door(_)
+            | NetEvent::Authenticator(_)
             | NetEvent::Drained { .. }
             | NetEvent::Woken => None,
         }
     }
 
-    /// Closes them all, and returns what the gateway must hear.
+    /// Closes all connections, and returns the events that the gateway must be given.
     pub(crate) fn close(&mut self, net: &mut Net) -> Vec<(Line, Heard)> {
         self.lines.keys().for_each(|&conn| net.close(conn));
         let closed = |line| (line, Heard::Closed("this server has closed the connection".to_owned()));
@@ -43,7 +43,7 @@ impl DirectConns {
     pub(crate) fn carry_out(&mut self, net: &mut Net, line: Line, order: Order) {
         match (order, self.lines.iter().find_map(|(&conn, at)| (*at == line).then_some(conn))) {
             (Order::Dial(addr, hello), _) => drop(self.lines.insert(net.dial(&addr, hello), line)),
-            // The next poll reports a closed connection.
+            // A failed send is ignored, because the next poll reports that the connection has closed.
             (Order::Ask(id, request), Some(conn)) => drop(net.send(conn, id, &request)),
             (Order::Relay(id, request), Some(conn)) => drop(net.send(conn, id, &request)),
             (Order::Hangup, Some(conn)) => {

@@ -16,7 +16,7 @@ use direct_conns::DirectConns;
 use gtstore_net::client_conns::ClientConns;
 use gtstore_net::sockets::Net;
 use gtstore_net::watch_conn::WatchConn;
-use gtstore_ports::door::{self, Door};
+use gtstore_ports::auth::{self, Authenticator};
 use gtstore_ports::redis;
 use gtstore_ports::service::{Output, Service};
 use gtstore_protocol::certificate::Fingerprint;
@@ -27,16 +27,16 @@ use web::Web;
 
 /// What the service needs of the operating system, apart from sockets.
 pub(crate) struct Ports {
-    /// `None` without `--tls`.
+    /// The threads that check passwords; `None` without `--tls`.
     pub(crate) checkers: Option<Checkers>,
     /// The connections of the gateway's client.
     pub(crate) conns: Option<ClientConns>,
-    /// The connection by which a manager's gateway watches.
+    /// The connection over which a manager's HTTP gateway watches keys at a node.
     pub(crate) watch_conn: Option<WatchConn>,
     pub(crate) direct_conns: DirectConns,
-    /// The server's certificate when those connections were last replaced.
+    /// The fingerprint of the server's certificate when the gateway's connections were last reopened.
     pub(crate) certificate: Option<Fingerprint>,
-    /// Kept for its allocation.
+    /// A buffer for the service's outputs, kept to reuse its allocation.
     pub(crate) outputs: Vec<Output>,
 }
 
@@ -55,13 +55,13 @@ impl Ports {
                 .map_err(|error| format!("cannot start the threads for passwords: {error}"))
         };
         let checkers = net.tls().map(start).transpose()?;
-        let mut door = Door::new(door::Options {
+        let mut auth = Authenticator::new(auth::Options {
             has_tls: net.tls().is_some(),
             holds_keys: server == settings::Server::Node,
             audit: audit::record,
             planted: Planted::NONE,
         });
-        net.tls().iter().for_each(|tls| door.set_member_name(tls.member_name()));
+        net.tls().iter().for_each(|tls| auth.set_member_name(tls.member_name()));
         let mut conns = web.as_ref().map(|web| ClientConns::new(web.gateway.client_id()));
         conns.iter_mut().for_each(|conns| conns.capabilities = hello::INSIDE);
         let watch_conn = web.as_ref().map(|web| WatchConn::new(web.gateway.client_id()));
@@ -73,7 +73,7 @@ impl Ports {
             certificate: certificate_of(net),
             outputs: Vec::new(),
         };
-        Ok((ports, Service::new(door, web.map(|web| (web.gateway, web.bound)), redis)))
+        Ok((ports, Service::new(auth, web.map(|web| (web.gateway, web.bound)), redis)))
     }
 }
 

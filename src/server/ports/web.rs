@@ -13,21 +13,22 @@ use std::net::SocketAddr;
 
 /// Default offset of the HTTP port from the native port.
 const PORTS_ABOVE: u16 = 1000;
-/// Start of the ephemeral ports. One that is free now may already be meant for another process.
+/// The first ephemeral port. No default is chosen from here on, because a port that is free now may already be meant
+/// for another process.
 const SYSTEM_PORTS: u16 = 32_768;
 
 /// The settings of HTTP.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Settings {
     port: Port,
-    /// Those of `--host` and `--http-host`.
+    /// The host names given by `--host` and `--http-host`.
     pub(crate) names: Vec<String>,
     origins: Origins,
     compat: Compat,
 }
 
 impl Settings {
-    /// `native` is where the native protocol listens.
+    /// Reads the HTTP settings. `native` is the address on which the native protocol listens.
     pub(crate) fn of(values: &Values, native: SocketAddr) -> Result<Self, String> {
         let port = Port::of(values, &table::HTTP, native)?;
         let role = if values.is(&table::HTTP_ROLE, "follower") { Role::Follower } else { Role::Leader };
@@ -63,7 +64,7 @@ fn usual_port(native: u16) -> u16 {
     native.checked_add(PORTS_ABOVE).filter(|&port| native > 0 && port < SYSTEM_PORTS).unwrap_or(0)
 }
 
-/// A port that listens.
+/// A listening HTTP port and its gateway.
 pub(crate) struct Web {
     pub(super) gateway: Gateway,
     pub(crate) bound: SocketAddr,

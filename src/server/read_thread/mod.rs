@@ -176,7 +176,8 @@ fn carry_out(open_files: &OpenFiles, files: &mut Files, request: &ReadRequest) -
     ReadDone { id: id_of(request), result }
 }
 
-/// Retries once on EIO, which a path failover causes just as lost data does.
+/// Reads a range, and retries once on EIO. That error can come from a brief failover of the storage path, and not only
+/// from lost data.
 fn read_twice(file: &File, offset: u64, length: usize) -> io::Result<Bytes> {
     match read(file, offset, length) {
         Err(error) if Errno::from_io_error(&error) == Some(Errno::IO) => {

@@ -24,7 +24,7 @@ impl OpenFiles {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A segment, if it is open already.
+    /// The file of a segment, if it is already open. This never blocks on the disk.
     pub(super) fn known(&self, segment: u64) -> Option<Arc<File>> {
         let mut list = self.list();
         let at = list.iter().rposition(|entry| entry.0 == segment)?;

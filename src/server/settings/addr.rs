@@ -2,7 +2,7 @@
 
 use crate::args::{MANAGER_PORT, with_default_port};
 use crate::certs::machine_name;
-use gtstore_cluster::access::certs::check_host;
+use gtstore_access::certs::check_host;
 use gtstore_protocol::text::host_of;
 use std::fmt;
 use std::net::IpAddr;
@@ -21,7 +21,7 @@ impl Addr {
         Ok(Self { host: host_of(&whole).to_owned(), port })
     }
 
-    /// Refuses what nobody can dial.
+    /// Parses an address that others must be able to dial. A wildcard address and port 0 are refused.
     pub(super) fn parse_reachable(text: &str) -> Result<Self, String> {
         let addr = Self::parse(text)?;
         if ip_of(&addr.host).is_some_and(|ip| ip.is_unspecified()) {
@@ -48,7 +48,8 @@ impl fmt::Display for Addr {
     }
 }
 
-/// Checks `--host`, and spells it as in an address. It is not resolved: a container's name may not be known yet.
+/// Validates `--host`, and returns it in the form used in an address. The name is not resolved, because a container's
+/// name may not be in DNS yet.
 pub(super) fn machine(text: &str) -> Result<String, String> {
     let host = match ip_of(text) {
         Some(IpAddr::V6(ip)) => format!("[{ip}]"),

@@ -1,4 +1,4 @@
-//! The rows of the table in words, for the man pages and the completion that `gtstore` makes for the servers.
+//! Text descriptions of all settings, from which `gtstore` generates the servers' man pages and shell completion.
 
 use super::Server;
 use super::row::Place;
@@ -6,22 +6,22 @@ use super::row::Place;
 /// One setting of one server.
 #[derive(Debug)]
 pub struct Described {
-    /// Its key in a file.
+    /// The setting's key in a configuration file.
     pub name: &'static str,
-    /// `None` if only a file or a variable can give it.
+    /// The setting's flag; `None` if it can be given only in a file or an environment variable.
     pub flag: Option<String>,
-    /// The placeholder of its value; `None` for a switch.
+    /// The placeholder for the setting's value; `None` for a switch.
     pub hint: Option<String>,
-    /// What it does. It begins in lower case and has no final full stop.
+    /// What the setting does. The text begins in lower case and has no final full stop.
     pub help: String,
-    /// Its default, range and variables, and whether it is reloaded, as sentences.
+    /// Sentences that give the setting's default, range and environment variables, and whether SIGHUP reloads it.
     pub facts: Vec<String>,
 }
 
 impl Server {
     pub const BOTH: [Self; 2] = [Self::Manager, Self::Node];
 
-    /// All its settings, also those that `--help` leaves out.
+    /// Describes all settings of this server, including those that `--help` leaves out.
     pub fn described(self) -> impl Iterator<Item = Described> {
         self.settings().map(move |setting| {
             let variables: Vec<String> = setting.variables(self).collect();

@@ -1,6 +1,6 @@
 //! The file of `--config`: TOML without sections, whose keys are the names of the flags.
 //!
-//! It is taken whole or not at all. No error quotes a secret.
+//! A file with any error is rejected as a whole. No error message quotes a secret.
 
 use super::row::{Kind, Setting, Value};
 use super::{Server, table};
@@ -13,7 +13,7 @@ use std::path::Path;
 /// Reads a file. The second argument is its largest allowed size, in bytes.
 pub(super) type ReadFile = fn(&Path, usize) -> std::io::Result<Vec<u8>>;
 
-/// Edits within which an unknown key counts as a mistyped one.
+/// The largest edit distance at which an unknown key is taken for a misspelling of a known one.
 const EDITS_MAX: usize = 2;
 
 /// The file's settings, each with its line.

@@ -56,7 +56,7 @@ pub enum Server {
 pub(super) trait Configured: Sized + Send + 'static {
     const SERVER: Server;
 
-    /// May resolve host names, and so block.
+    /// Builds and cross-checks the settings from their values. This may resolve host names, and so may block.
     ///
     /// # Errors
     /// The values contradict each other, or a name does not resolve.
@@ -93,12 +93,12 @@ impl Server {
         }
     }
 
-    /// Its rows of the table.
+    /// The settings that apply to this server.
     pub fn settings(self) -> impl Iterator<Item = &'static Setting> {
         table::ALL.iter().copied().filter(move |setting| setting.only.is_none_or(|only| only == self))
     }
 
-    /// What the names of its environment variables begin with.
+    /// The prefix of this server's environment variables.
     #[must_use]
     pub fn prefix(self) -> &'static str {
         match self {
@@ -107,7 +107,7 @@ impl Server {
         }
     }
 
-    /// Its command line, as `--help` shows it.
+    /// This server's command line, as `--help` shows it.
     #[must_use]
     pub fn program(self) -> Program {
         let mut options = Options::new();

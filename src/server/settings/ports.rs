@@ -15,7 +15,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 /// Where a further port of a server listens, such as that for HTTP.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Port {
-    /// On this address, at the port that follows from the native one. If that is taken, at a free one.
+    /// Listen on this IP address, at the default port derived from the native one, or at a free port if that is taken.
     Usual(SocketAddr),
     Exact(SocketAddr),
     Off,
@@ -90,7 +90,8 @@ pub(crate) fn listen(values: &Values) -> Result<SocketAddr, String> {
     Ok(SocketAddr::new(ip, port))
 }
 
-/// The first address of a name. But `localhost` may have `::1` first, and every default names 127.0.0.1.
+/// Picks the address to listen on from a name's addresses: 127.0.0.1 if present, otherwise the first. `localhost` may
+/// resolve to `::1` first, but all defaults dial 127.0.0.1.
 pub(super) fn best_to_listen_on(found: impl Iterator<Item = SocketAddr>) -> Option<SocketAddr> {
     found.min_by_key(|addr| addr.ip() != Ipv4Addr::LOCALHOST)
 }

@@ -15,9 +15,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// The running server's settings as text.
 static IN_FORCE: Mutex<String> = Mutex::new(String::new());
 
-/// The loop's end of the thread.
+/// The event loop's handle to the thread that reloads the settings.
 pub(crate) struct Reloads<S> {
-    /// `None` without `--config`.
+    /// The channel of reloaded settings; `None` without `--config`.
     fresh: Option<Receiver<S>>,
     waker: Arc<Mutex<Option<Arc<mio::Waker>>>>,
 }
@@ -27,12 +27,13 @@ pub(super) struct Reloaded<S> {
     pub(super) settings: S,
     /// Each change that takes effect, in words.
     pub(super) changed: Vec<String>,
-    /// The settings in which the file differs from the running server until its next start.
+    /// The settings that have changed in the file, but take effect only after a restart.
     pub(super) waiting: Vec<&'static str>,
 }
 
 impl<S: Configured> Reloads<S> {
-    /// Takes SIGHUP over if there is a file. Reloads during the start are kept for the loop's first turn.
+    /// Starts the thread that handles SIGHUP, if there is a `--config` file. A reload during startup is kept for the
+    /// event loop's first turn.
     pub(crate) fn start(mut running: Values) -> Result<Self, String> {
         publish(&running);
         let waker = Arc::<Mutex<Option<Arc<mio::Waker>>>>::default();
@@ -45,7 +46,7 @@ impl<S: Configured> Reloads<S> {
                 match reload::<S>(&mut running) {
                     Ok(Reloaded { settings, changed, waiting }) => {
                         publish(&running);
-                        // The loop may have ended.
+                        // A failed send is ignored: it only means that the event loop has exited.
                         let _ = sender.send(settings);
                         let waker = to_wake.lock().unwrap_or_else(PoisonError::into_inner).clone();
                         let _ = waker.map(|waker| waker.wake());
@@ -64,7 +65,7 @@ impl<S: Configured> Reloads<S> {
     pub(crate) fn wake(&self, net: &Net) {
         *self.waker.lock().unwrap_or_else(PoisonError::into_inner) = Some(net.waker());
         if self.takes_sighup() {
-            // One may have come during the start.
+            // Wake the loop once now, because a reload may have happened during startup.
             let _ = net.waker().wake();
         }
     }
@@ -74,7 +75,8 @@ impl<S: Configured> Reloads<S> {
         self.fresh.is_some()
     }
 
-    /// The settings after the reloads since the last call. Only those that reload differ from the ones at the start.
+    /// The latest settings, if a reload has happened since the last call. Only reloadable settings differ from those at
+    /// startup.
     pub(crate) fn take(&self) -> Option<S> {
         self.fresh.as_ref()?.try_iter().last()
     }
@@ -92,7 +94,7 @@ fn publish(running: &Values) {
 
 /// Brings the reloadable settings of `running` up to date. On an error it is unchanged.
 pub(super) fn reload<S: Configured>(running: &mut Values) -> Result<Reloaded<S>, String> {
-    // A pipe was emptied at the start, and opening it again could block.
+    // Read only a regular file. A pipe was emptied at startup, and opening it again could block.
     let wanted = running.with_file(whole_file::read)?;
     S::of(&wanted)?;
     let (mut next, mut changed, mut waiting) = (running.clone(), Vec::new(), Vec::new());

@@ -1,4 +1,4 @@
-//! A row of the table: what it says about a setting, and the syntax and range of each kind of value.
+//! The definition of one setting, and the syntax and range of each kind of value.
 
 use super::Server;
 use super::addr::Addr;
@@ -8,37 +8,38 @@ use gtstore_protocol::secret::Secret;
 /// One setting.
 #[derive(Debug)]
 pub struct Setting {
-    /// Its flag without the dashes, which is also its key in a file.
+    /// The setting's flag without the dashes, which is also its key in a configuration file.
     pub name: &'static str,
-    /// The server that has it; `None` for both.
+    /// The only server that has this setting; `None` if both have it.
     pub(super) only: Option<Server>,
     pub(super) kind: Kind,
     pub(super) usual: Usual,
-    /// For `--help` and the manual. `PREFIX_` stands for the start of the server's variables.
+    /// The description for `--help` and the manual. `PREFIX_` stands for the prefix of the server's environment
+    /// variables.
     pub(super) help: &'static str,
     pub(super) place: Place,
-    /// Whether SIGHUP changes it in a running server.
+    /// Whether SIGHUP changes this setting in a running server.
     pub(super) reloads: bool,
-    /// Whether `--help` leaves it out, since few need it.
+    /// Whether `--help` leaves this setting out, because few users need it.
     pub(super) is_hidden: bool,
-    /// A further variable, which counts if its own is not set.
+    /// A second environment variable, which applies if the setting's own variable is not set.
     pub(super) alias: Option<&'static str>,
 }
 
-/// The type and range of a setting. A text is the placeholder in `--help`.
+/// The type and range of a setting. The string in a variant is the value's placeholder in `--help`.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Kind {
     Switch,
-    /// A whole number from the first to the second.
+    /// A whole number, with its inclusive minimum and maximum.
     Number(&'static str, u64, u64),
-    /// Bytes from the first to the second.
+    /// A size in bytes, with its inclusive minimum and maximum.
     Size(u64, u64),
     Choice(&'static [&'static str]),
-    /// In a file, a relative path starts at the file's directory.
+    /// A path. In a configuration file, a relative path is resolved against that file's directory.
     Path(&'static str),
-    /// The function checks it, and returns its normal form.
+    /// A text. The function validates it and returns its normal form.
     Text(&'static str, fn(&str) -> Result<String, String>),
-    /// The function checks and splits a text with commas.
+    /// A comma-separated list. The function validates and splits it.
     List(&'static str, fn(&str) -> Result<Vec<String>, String>),
     /// An address to listen on.
     Listen,
@@ -46,17 +47,17 @@ pub(super) enum Kind {
     ListenOrOff,
     /// An address that others dial.
     Advertised,
-    /// Never printed. The function's error must not quote it.
+    /// A secret, which is never printed. The function validates it, and must not quote it in an error.
     Secret(fn(&str) -> Result<(), String>),
 }
 
-/// What holds if a setting is not given.
+/// The default of a setting.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Usual {
     Nothing,
     Number(u64),
     Word(&'static str),
-    /// The server works it out. The texts say how, for the manager and for a node.
+    /// The server computes the default. The two texts describe it for `--help`, for the manager and for a node.
     Told(&'static str, &'static str),
 }
 
@@ -64,10 +65,10 @@ pub(super) enum Usual {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Place {
     Anywhere,
-    /// The list of processes would show it to every user.
+    /// Not as a flag, because the process list would show the value to every user.
     NoFlag,
     NoFile,
-    /// It makes the program do something else than serve.
+    /// Only as a flag, because it selects a one-time action such as `--check`.
     FlagOnly,
 }
 
@@ -119,7 +120,7 @@ impl Setting {
         Self { alias: Some(variable), ..self }
     }
 
-    /// Its environment variables, the stronger first.
+    /// The setting's environment variables, in order of precedence.
     pub(super) fn variables(&self, server: Server) -> impl Iterator<Item = String> {
         let own = format!("{}{}", server.prefix(), self.name.to_uppercase().replace('-', "_"));
         (self.place != Place::FlagOnly).then_some(own).into_iter().chain(self.alias.map(str::to_owned))
@@ -129,7 +130,7 @@ impl Setting {
         matches!(self.place, Place::Anywhere | Place::NoFlag)
     }
 
-    /// Its default, if the table has one.
+    /// The setting's default, if it is a fixed value.
     pub(super) fn usual_value(&self) -> Option<Value> {
         match (self.usual, self.kind) {
             (Usual::Number(bytes), Kind::Size(..)) => Some(Value::Size(bytes)),
@@ -139,7 +140,7 @@ impl Setting {
         }
     }
 
-    /// Its default in words.
+    /// The setting's default as text for `--help`.
     pub(super) fn usual_text(&self, server: Server) -> Option<String> {
         match (self.usual, server) {
             (Usual::Told(how, _), Server::Manager) | (Usual::Told(_, how), Server::Node) => {
@@ -153,7 +154,7 @@ impl Setting {
 }
 
 impl Kind {
-    /// The placeholder of its value; `None` if its flag takes none.
+    /// The value's placeholder in `--help`; `None` for a switch.
     pub(super) fn hint(self) -> Option<String> {
         Some(match self {
             Self::Switch => return None,
@@ -168,7 +169,7 @@ impl Kind {
         })
     }
 
-    /// Its range in words, if it has bounds.
+    /// The allowed range as text; `None` if there are no bounds.
     pub(super) fn range(self) -> Option<String> {
         let (least, most, text): (_, _, fn(u64) -> String) = match self {
             Self::Number(_, least, most) => (least, most, |number| number.to_string()),
@@ -182,7 +183,7 @@ impl Kind {
         }
     }
 
-    /// Checks a text. The error does not name the setting.
+    /// Parses and validates a value of this kind. The error message does not name the setting.
     pub(super) fn parse(self, text: &str) -> Result<Value, String> {
         let shown = text.escape_debug();
         let within = |number: u64, least, most| {
@@ -215,7 +216,7 @@ impl Kind {
 }
 
 impl Value {
-    /// As a file would have it, except for a secret.
+    /// The value in TOML syntax. A secret is replaced by a placeholder.
     pub(super) fn to_toml(&self) -> String {
         // JSON's escapes are also TOML's.
         let quoted = |text: &str| serde_json::Value::from(text).to_string();
@@ -234,7 +235,7 @@ impl Value {
     }
 }
 
-/// In the largest unit that leaves no remainder.
+/// Formats a size in the largest unit that leaves no remainder.
 fn exact_size(bytes: u64) -> String {
     let fits = |(shift, _): &(u32, &str)| bytes > 0 && bytes.trailing_zeros() >= *shift;
     let (shift, unit) = [(30, "GiB"), (20, "MiB"), (10, "KiB")].into_iter().find(fits).unwrap_or((0, ""));

@@ -12,7 +12,7 @@ use super::row::{Place, Setting, Usual};
 use crate::args::{addr_list, check_addr};
 use crate::certs::{INVITATION_FILE_VARIABLE, INVITATION_VARIABLE};
 use crate::limits::{self, HINT_BYTES_MAX, REAP_AFTER_MS, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
-use gtstore_cluster::access::certs::Invitation;
+use gtstore_access::certs::Invitation;
 use gtstore_net::tls;
 use gtstore_ports::gateway::Origins;
 use gtstore_protocol::certificate::MEMBER_NAME as USUAL_MEMBER_NAME;
@@ -21,7 +21,8 @@ use gtstore_protocol::ring::{Keyspace, KeyspaceSettings};
 
 /// Lower bound on the eviction delay, which leaves a machine time to restart.
 const EVICT_AFTER_SECONDS_MIN: u64 = 10;
-/// The smallest quota, in bytes. Below it the spare files and one large value leave no room for data.
+/// The smallest disk quota, in bytes. Below it, the space that is set aside for a full disk and one large value leave
+/// no room for data.
 const QUOTA_BYTES_MIN: u64 = 8 << 20;
 
 const ANY_SIZE: Kind = Size(0, u64::MAX);
@@ -233,5 +234,5 @@ fn items(text: &str) -> Vec<String> {
 }
 
 fn classes(letters: &str) -> Result<String, String> {
-    Ok(gtstore_cluster::values::events::Classes::parse(letters.as_bytes())?.to_string())
+    Ok(gtstore_values::events::Classes::parse(letters.as_bytes())?.to_string())
 }

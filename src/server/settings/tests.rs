@@ -1,10 +1,10 @@
-//! The order of the sources, the file's errors, reloads, and the manual's tables.
+//! Tests of the precedence of the sources of settings, of errors in the file, of reloads, and of the manual's tables.
 
 use super::ports::best_to_listen_on;
 use super::reload::reload;
 use super::row::{Kind, Place, Usual};
 use super::*;
-use gtstore_cluster::access::certs::Invitation;
+use gtstore_access::certs::Invitation;
 use gtstore_protocol::certificate::Fingerprint;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
@@ -42,7 +42,7 @@ impl File {
     }
 }
 
-/// A node that minds one pair of settings.
+/// A mock node that rejects one combination of settings.
 struct Strict;
 
 impl Configured for Strict {
@@ -146,7 +146,8 @@ fn a_reload_takes_all_that_can_change_or_nothing() {
         "hint-bytes = 2\nwieght = 1",
         "hint-bytes = 2\nweight = 0",
         "hint-bytes = 2\nmanual = true\nleave-on-stop = true",
-        // A restart would accept this one, but the running node still has `manual`.
+        // A restart would accept this file. A reload must not, because the running node still has `manual`, which
+        // conflicts with `leave-on-stop`.
         "hint-bytes = 2\nleave-on-stop = true",
     ] {
         file.write(bad);

@@ -7,13 +7,13 @@ use std::path::PathBuf;
 /// The values of `--tls` and `--member-name`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct TlsSettings {
-    /// The folder of certificates; `None` for a server without TLS.
+    /// The certificate directory; `None` for a server without TLS.
     pub dir: Option<PathBuf>,
-    /// The DNS name that makes a certificate a member's.
+    /// The DNS name that a certificate must contain to identify a server of this cluster.
     pub member_name: String,
     /// Who checks the dates of clients' certificates.
     pub dates: Dates,
-    /// The hosts that the server hands out to clients.
+    /// The host names that the server advertises to clients, which its certificate should contain.
     pub hosts: Vec<String>,
 }
 
@@ -28,7 +28,7 @@ impl TlsSettings {
         Ok(Self { dir, member_name: values.text(&table::MEMBER_NAME).unwrap_or_default(), dates, hosts })
     }
 
-    /// Loads the folder, if one is named.
+    /// Loads the certificate directory, if one is named.
     ///
     /// # Errors
     /// As for [`Tls::load`].
@@ -40,7 +40,7 @@ impl TlsSettings {
         Ok(Some(tls))
     }
 
-    /// Has the certificate renewed if it lacks one of the hosts.
+    /// Requests a renewal of the certificate if it lacks one of the advertised hosts.
     pub fn want_hosts(&self, tls: &Tls) {
         self.hosts.iter().for_each(|host| tls.want_host(host.clone()));
     }

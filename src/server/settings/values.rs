@@ -20,7 +20,7 @@ pub(crate) struct Values {
 /// Where a value comes from.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Source {
-    /// The line of the file, from 1.
+    /// The configuration file, with the line number starting at 1.
     File(u64),
     Variable(String),
     Flag,
@@ -49,7 +49,8 @@ impl Values {
         Self { server, given }.with_file(whole_file::read_any)
     }
 
-    /// The same flags and variables, over what the file says now.
+    /// Reads the configuration file again and returns the resulting values. Flags and environment variables still
+    /// override it.
     pub(super) fn with_file(&self, read: file::ReadFile) -> Result<Self, String> {
         let mut next = self.clone();
         next.given.retain(|_, (_, source)| !matches!(source, Source::File(_)));
@@ -60,7 +61,7 @@ impl Values {
         Ok(next)
     }
 
-    /// Takes one setting from other values.
+    /// Copies one setting's value and source from `other`.
     pub(super) fn take(&mut self, setting: &Setting, other: &Self) {
         match other.given.get(setting.name) {
             Some(given) => self.given.insert(setting.name, given.clone()),
@@ -134,13 +135,15 @@ impl Values {
         self.given.get(setting.name).map(|(value, _)| value.clone()).or_else(usual)
     }
 
-    /// Every setting with its source. What was not given, and any secret, is a comment. So the text works as a file.
+    /// Formats every setting with its source, for `--print-config`. Defaults and secrets are commented out, so the text
+    /// is a valid configuration file.
     pub(super) fn to_toml(&self, derived: &[(&Setting, String)]) -> String {
         let mut text = String::new();
         for setting in self.server.settings().filter(|setting| setting.is_in_file()) {
             let follows = derived.iter().find(|(other, _)| other.name == setting.name);
             let value = match (setting.kind, self.path(setting).and_then(|it| std::path::absolute(it).ok())) {
-                // In a file, a relative path would start at that file's directory.
+                // Print an absolute path, because in a file a relative one would be resolved against that file's
+                // directory.
                 (Kind::Path(_), Some(path)) => Some(Value::Text(path.display().to_string())),
                 _ => self.value(setting).or(follows.map(|(_, text)| Value::Text(text.clone()))),
             };

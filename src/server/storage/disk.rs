@@ -8,7 +8,7 @@ use crate::settings::{Values, table};
 /// The options as given; `None` for the default.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct DiskOptions {
-    /// The most that the data directory may use.
+    /// The most bytes that the data directory may use.
     pub(super) quota_bytes: Option<u64>,
     pub(super) reserve_bytes: Option<u64>,
     pub(super) segment_bytes: Option<u64>,
@@ -24,7 +24,8 @@ impl DiskOptions {
         Ok(Self { quota_bytes, reserve_bytes, segment_bytes: values.number(&table::SEGMENT_BYTES) })
     }
 
-    /// The reserve and the segment size in bytes, on a file system of `total_bytes`. No size means no reserve.
+    /// The disk reserve and the segment size in bytes, for a file system of `total_bytes`. If neither the file system's
+    /// size nor a quota is known, there is no reserve.
     pub(super) fn sizes(self, total_bytes: Option<u64>) -> (u64, u64) {
         let size = total_bytes.into_iter().chain(self.quota_bytes).min();
         let (least, most) = DISK_RESERVE_BYTES;

@@ -4,11 +4,11 @@
 //! nor for a copy on a cloned machine. So before changing the directory, the process probes the node's registered
 //! address.
 
-use gtstore_cluster::node::identity::Identity;
 use gtstore_engine::FileName;
 use gtstore_net::random;
 use gtstore_net::sockets::{Net, NetEvent};
 use gtstore_net::tls::Tls;
+use gtstore_node::identity::Identity;
 use gtstore_protocol::types::{ClientId, ClusterId, Incarnation};
 use gtstore_protocol::wire::decode_table;
 use gtstore_protocol::wire::hello::{Hello, Role, Server, Welcome};
@@ -96,7 +96,7 @@ fn ask(addr: &str, tls: Option<&Tls>) -> Option<Welcome> {
                 | NetEvent::Frame { .. }
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
-                | NetEvent::Door(_)
+                | NetEvent::Authenticator(_)
                 | NetEvent::Drained { .. }
                 | NetEvent::Woken => {}
             }

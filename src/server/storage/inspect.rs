@@ -3,16 +3,16 @@
 use super::NAME;
 use crate::console::say;
 use crate::files::Files;
-use gtstore_cluster::node::identity::Identity;
-use gtstore_cluster::node::{fence_fault, lives_fault};
-use gtstore_cluster::register::{Register, is_reserved};
-use gtstore_cluster::values::commands::Kind;
 use gtstore_engine::inspect::{Report, check, dump, values};
 use gtstore_engine::{FileName, Location, MergeRecord, Record, Recovered, Storage};
+use gtstore_node::identity::Identity;
+use gtstore_node::{fence_fault, lives_fault};
 use gtstore_protocol::text::{human_bytes, json_bytes, write_json_line};
 use gtstore_protocol::types::{Dot, KeyspaceId, SectorId};
 use gtstore_protocol::version::{Content, Sibling};
 use gtstore_protocol::wire::decode_table;
+use gtstore_values::commands::Kind;
+use gtstore_values::register::{Register, is_reserved};
 use serde_json::{Map, Value, json};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -24,9 +24,9 @@ const EXIT_DAMAGED: u8 = 1;
 /// What to do with a data directory instead of running a node on it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Inspection {
-    /// Verify it.
+    /// Verify the directory.
     Check(PathBuf),
-    /// Print its records.
+    /// Print the directory's log records.
     Dump(PathBuf),
     /// Print the named keyspace's values, for import.
     Values(PathBuf, String),
@@ -61,7 +61,7 @@ fn open(path: &Path) -> Result<Files, String> {
     }
     let is_ours = |name: &str| match FileName::from_text(name) {
         Some(FileName::Identity | FileName::Manifest | FileName::Segment(_)) => true,
-        // A manager has a table, too.
+        // A table file proves nothing, because a manager's directory has one too.
         Some(_) | None => false,
     };
     let mut names = std::fs::read_dir(path)
@@ -108,7 +108,7 @@ fn check_small_files(files: &mut Files, report: &mut Report) -> Result<(), Strin
     Ok(())
 }
 
-/// `unwritten` lists the files whose dirty pages could not be written back.
+/// Prints the report of a check. `unwritten` lists the files whose dirty pages could not be written back.
 fn write_report(
     out: &mut impl Write,
     report: &Report,
@@ -241,7 +241,7 @@ fn is_whole(found: &Recovered) -> bool {
     found.damage.is_empty()
 }
 
-/// A closed pipe is not an error.
+/// Turns a failure to print into an error message. A closed pipe is not an error.
 fn finish(written: io::Result<()>) -> Result<(), String> {
     match written {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(format!("cannot print: {error}")),

@@ -2,8 +2,8 @@
 
 use crate::dialer::Dialer;
 use ahash::AHashMap;
-use gtstore_cluster::node::io::{Input, Lane};
 use gtstore_net::sockets::Net;
+use gtstore_node::io::{Input, Lane};
 use gtstore_protocol::limits::LINK_BYTES_MAX;
 use gtstore_protocol::types::{ConnId, Instant, NodeId, RequestId};
 use gtstore_protocol::wire::Message;
@@ -170,7 +170,7 @@ fn down(line: Line) -> Input {
     }
 }
 
-/// Our own id; 0 before the first join.
+/// This node's id; 0 before it has first joined a cluster.
 pub(super) fn own_id(us: Identity) -> NodeId {
     match us.server {
         Server::Node(node) => node,

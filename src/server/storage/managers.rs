@@ -12,23 +12,23 @@ use std::thread::JoinHandle;
 const DEFAULT: &str = "127.0.0.1:7400";
 const NAME: &str = "managers";
 const MODE: u32 = 0o644;
-/// Far more than any list of addresses takes.
+/// The size limit for reading the file, which is far more than any list of addresses takes.
 const BYTES_MAX: usize = 64 << 10;
 
 /// The managers that a node dials, and their file.
 pub(super) struct Managers {
-    /// In the order in which they are tried.
+    /// The managers' addresses, in the order in which they are tried.
     pub(super) addrs: Vec<String>,
     dir: PathBuf,
     is_stored: bool,
-    /// The group of the last table that was followed.
+    /// The version of the manager group in the last cluster table seen, by which a new group is recognized.
     since: u64,
     writer: Option<JoinHandle<()>>,
 }
 
 impl Managers {
-    /// Those that are `named` by the option or the environment. Without any, those of the invitation and the
-    /// remembered ones, since either may be out of date.
+    /// Chooses the managers to dial. Addresses `named` by the option or the environment take precedence. Without any,
+    /// both the remembered addresses and the invitation's are used, because either may be out of date.
     pub(super) fn choose(dir: &Path, named: &[String], invited: &[String]) -> Self {
         let remembered = read(&dir.join(NAME)).unwrap_or_else(|why| {
             log::warn!("{} is ignored: {why}", dir.join(NAME).display());
@@ -46,14 +46,16 @@ impl Managers {
         Self { is_stored: addrs == remembered, addrs, since: 0, dir: dir.to_owned(), writer: None }
     }
 
-    /// The addresses to dial from now on, if the table names a new group. Ours stay, as the group's may not work here.
+    /// The addresses to dial from now on, if the table names a new group of managers. The configured addresses are kept
+    /// after the group's, because the group's may not be reachable from here.
     pub(super) fn follow(&mut self, table: &Table) -> Option<Vec<String>> {
         let (group, before) = (&table.managers, std::mem::replace(&mut self.since, table.managers.since));
         let others = self.addrs.iter().filter(|addr| !group.addrs.contains(addr));
         (before != group.since).then(|| group.addrs.iter().chain(others).cloned().collect())
     }
 
-    /// A manager has admitted the node. Stores the addresses if they are new, on a thread: the loop never syncs.
+    /// Stores the addresses if they are new. Call this once a manager has admitted the node. The write runs on a
+    /// thread, because the event loop must never wait for a sync.
     pub(super) fn remember(&mut self) {
         if std::mem::replace(&mut self.is_stored, true) {
             return;
@@ -68,7 +70,7 @@ impl Managers {
 }
 
 impl Drop for Managers {
-    /// No write may outlast the directory's lock.
+    /// Waits for a write in progress, which must finish while this process still holds the directory's lock.
     fn drop(&mut self) {
         let _ = self.writer.take().map(JoinHandle::join);
     }

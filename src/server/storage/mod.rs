@@ -24,14 +24,14 @@ use super::server::{self, Server, listen};
 use super::settings::{self as shared, Reloads};
 use super::turn::Driver;
 use first::{Taken, look_for_first};
-use gtstore_cluster::access::copy::NodeCopy;
-use gtstore_cluster::access::sync::ToNode;
-use gtstore_cluster::access::{self, Exposure, NodeInput};
-use gtstore_cluster::node::Node;
-use gtstore_cluster::node::io::{Answers, Input, Output};
+use gtstore_access::copy::NodeCopy;
+use gtstore_access::sync::ToNode;
+use gtstore_access::{self as access, Exposure, NodeInput};
 use gtstore_engine::DiskRequest;
+use gtstore_node::Node;
+use gtstore_node::io::{Answers, Input, Output};
 use gtstore_ports::history::entry::HISTORY;
-use gtstore_ports::history::{Post, Scene};
+use gtstore_ports::history::{Post, ServerState};
 use gtstore_ports::service::{Question, Service};
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::ring::Level;
@@ -65,6 +65,7 @@ pub const NAME: &str = shared::Server::Node.name();
 /// Runs a storage node until it is stopped, or inspects a data directory. `args` excludes the program's name.
 #[must_use]
 pub fn main(args: &[String]) -> ExitCode {
+    crate::process::end_at_signals();
     let (mut settings, values) = match shared::read::<Settings>(args) {
         Ok(read) => read,
         Err(code) => return code,
@@ -117,15 +118,15 @@ fn run_once(
     }
     let options = settings.node_options(bound, redis.addr, &files)?;
     files.keep_reserve(settings.disk.quota_bytes, options.disk_reserve_bytes);
-    // Strangers have the limits of a closed cluster from the start.
+    // Apply a secure cluster's limits on unauthenticated connections already during recovery.
     net.set_closed(access.list().mode.is_closed());
     let (node, kept) = probes::answer_during(&mut net, || Node::open(&mut files, options))?;
     let readers = Readers::start(&files, &net.waker())
         .map_err(|error| format!("cannot start the threads that read: {error}"))?;
     let (shared, ports) = (files.share(), (web, Some(redis.port)));
     let mut server = Server::start(net, (files, list_file), ports, seeds.clone(), reloads)?;
-    // Scripts take the first line that ends in an address for the node's. Others wait for that line and then look
-    // for the Redis port, so both go in one write.
+    // Scripts take the first line that ends in an address for the node's address. Other scripts wait for that line and
+    // then look for the Redis port, so both lines go out in one write.
     let redis_line = redis_bound.map(|addr| format!("\n{NAME}: Redis protocol at {addr}"));
     announce(&format_args!("{NAME}: listening on {bound}{}", redis_line.unwrap_or_default()));
     let mut process = Process {
@@ -150,7 +151,8 @@ fn run_once(
 
 /// The node's side of the running process.
 struct Process<'a> {
-    /// With the bound addresses. A reload changes them, and they outlast an in-process restart.
+    /// The node's settings, with the addresses actually bound. A reload updates them, and they outlast an in-process
+    /// restart.
     settings: &'a mut Settings,
     managers: Managers,
     /// The data directory, to record how the process ends: in order, or with a failed disk.
@@ -162,9 +164,9 @@ struct Process<'a> {
     /// Connections that we dial.
     links: Links,
     relays: Relays,
-    /// Inputs that follow from the node's outputs: links that have closed, and reads.
+    /// Queued inputs for the node that result from its own outputs: closed links, and completed disk reads.
     inputs: VecDeque<Input>,
-    /// Kept for its allocation.
+    /// A buffer for the node's outputs, kept to reuse its allocation.
     outputs: Vec<Output>,
     /// Another process runs with this directory's node identity.
     taken: Option<Taken>,
@@ -203,8 +205,8 @@ impl Driver for Process<'_> {
                 server.tell_round_trips((conn, request), self.node.round_trips_us());
                 None
             }
-            Event::Activity(asker, ask) => {
-                server.tell_activity(asker, *ask, Some(&mut self.node));
+            Event::Activity(requester, ask) => {
+                server.tell_activity(requester, *ask, Some(&mut self.node));
                 None
             }
             Event::FinishUpgrade { conn, request, .. } => {
@@ -218,7 +220,8 @@ impl Driver for Process<'_> {
                 let message = message.inspect_err(|error| server.reject(conn, error)).ok();
                 message.map(|message| Input::Peer { conn, from, request: frame.request, message })
             }
-            // Other roles were rejected. A node keeps nothing that a closed connection must end, and signs nothing.
+            // A node ignores these: other roles were rejected, it has no state to clean up for a closed connection, and
+            // it signs no certificates.
             Event::Received { .. } | Event::Gone { .. } | Event::Signed { .. } => None,
             Event::Dialed(conn, event) => self.dialed(server, conn, event)?,
             Event::Disk(event) => Some(Input::Disk(event)),
@@ -228,7 +231,8 @@ impl Driver for Process<'_> {
         input.map_or(Ok(()), |input| self.handle(server, input))
     }
 
-    /// Ends the node's turn: its batches go to the peers, then its records to the disk as one request.
+    /// Ends the node's turn of the event loop: its batched requests go to the peers, and then its log records go to the
+    /// disk as one write.
     fn settle(&mut self, server: &mut Server) -> Result<(), String> {
         self.readers.take_done(|done| self.inputs.push_back(Input::Read(done)));
         loop {
@@ -241,7 +245,8 @@ impl Driver for Process<'_> {
             if self.node.is_stopping() {
                 server.end_soon();
             }
-            // Events come before the next deadline, and the first of them passes on the inputs.
+            // If events are queued, return so that they are handled before the next tick. Handling the first of them
+            // also passes on the remaining inputs.
             if self.inputs.is_empty() || !server.events.is_empty() {
                 return Ok(());
             }
@@ -252,10 +257,16 @@ impl Driver for Process<'_> {
         self.node.identity().level
     }
 
-    fn scene(&self, _: Now) -> Option<Scene<'_>> {
+    fn server_state(&self, _: Now) -> Option<ServerState<'_>> {
         let (table, status) = (self.node.table()?, self.node.cluster_status());
         let managers = self.links.manager_conn().into_iter().collect();
-        Some(Scene { post: Post::Node(status.observer), table, status: Some(status), managers })
+        Some(ServerState {
+            post: Post::Node(status.observer),
+            table,
+            status: Some(status),
+            managers,
+            losses: self.node.passed_losses(),
+        })
     }
 
     fn node(&self) -> Option<&Node> {
@@ -299,7 +310,7 @@ impl Process<'_> {
         Ok(())
     }
 
-    /// The input for a question, unless the process answers it in place of the node.
+    /// Turns a client's request into an input for the node. Returns `None` if the request was answered here instead.
     fn question(&mut self, server: &mut Server, question: Question) -> Option<Input> {
         match question {
             Question::Client { conn, request, message } => {
@@ -326,8 +337,8 @@ impl Process<'_> {
         None
     }
 
-    /// Before an erasure begins, tells the node of the copies that were set aside in its directory.
-    /// Once its keys are gone, the record of activity must not name them.
+    /// Does the process's part of an erasure request. Before the erasure begins, it tells the node about copied data
+    /// that was set aside in its directory. Once the keys are gone, it removes their names from the recorded activity.
     fn prepare_erasure(&mut self, server: &mut Server, request: &Request<'_>) -> std::io::Result<()> {
         if let Request::Erasure(Ok(erasure::Request { ask: erasure::Ask::Rewrite { .. }, .. })) = request {
             server.forget_keys();
@@ -386,8 +397,8 @@ impl Process<'_> {
     fn handle(&mut self, server: &mut Server, input: Input) -> Result<(), String> {
         let mut outputs = std::mem::take(&mut self.outputs);
         self.node.handle(server.now, input, &mut outputs);
-        if !self.node.sieve().notes.is_empty() {
-            server.record_notes(self.node.sieve());
+        if !self.node.sampler().notes.is_empty() {
+            server.record_notes(self.node.sampler());
         }
         for output in &outputs {
             self.carry_out(server, output)?;
@@ -469,7 +480,7 @@ impl Process<'_> {
                 self.carry_out(server, &answers.decoded(answer))?;
             } else {
                 let [by, result] = answers.body(answer);
-                server.service.door().charge(server.now, answer.conn, result.len());
+                server.service.auth().charge(server.now, answer.conn, result.len());
                 server.net.send_with(answer.conn, (answer.kind, answer.request), |out| {
                     out.raw(by);
                     out.raw(result);

@@ -3,7 +3,7 @@
 //! A thread borrows the sockets for that time. Every other HTTP request is kept for the first turn of the event loop,
 //! which checks its login. Native and Redis connections wait in their accept queues.
 
-use gtstore_net::sockets::{DoorEvent, Net, NetEvent};
+use gtstore_net::sockets::{AuthEvent, Net, NetEvent};
 use gtstore_ports::gateway::answer_while_recovering;
 use gtstore_protocol::types::ConnId;
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ impl Drop for Ending<'_> {
     }
 }
 
-/// Runs `recover`, and answers probes meanwhile. Also returns the requests that have been kept.
+/// Runs `recover`, and answers health probes meanwhile. Also returns the other HTTP requests that arrived in that time.
 pub(super) fn answer_during<T>(
     net: &mut Net,
     recover: impl FnOnce() -> Result<T, String>,
@@ -53,11 +53,11 @@ fn answer(net: &mut Net, is_over: &AtomicBool) -> Result<Vec<NetEvent>, String> 
                 {
                     net.respond(conn, &response);
                 }
-                NetEvent::Asked { conn, .. } | NetEvent::Door(DoorEvent::Head { conn, .. }) => {
+                NetEvent::Asked { conn, .. } | NetEvent::Authenticator(AuthEvent::Head { conn, .. }) => {
                     kept.insert(conn, event);
                 }
                 NetEvent::Closed { conn, .. } => drop(kept.remove(&conn)),
-                NetEvent::Door(DoorEvent::Untrusted { .. } | DoorEvent::Hello { .. })
+                NetEvent::Authenticator(AuthEvent::Untrusted { .. } | AuthEvent::Hello { .. })
                 | NetEvent::Opened { .. }
                 | NetEvent::Connected { .. }
                 | NetEvent::Welcomed { .. }

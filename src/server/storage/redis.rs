@@ -14,8 +14,8 @@ use gtstore_protocol::types::ClientId;
 use std::net::SocketAddr;
 use std::ops::Range;
 
-/// The default ports, for the native ports from the first node's on. They end below the manager's, so that a node never
-/// takes a port that is meant for another server.
+/// The default Redis ports: 7379 for native port 7401, and so on. The range ends below the manager's port, so that a
+/// node never takes a port that is meant for another server.
 const USUAL_PORTS: Range<u16> = 7379..7400;
 
 /// The settings of the Redis port.
@@ -28,7 +28,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// `native` is where the native protocol listens.
+    /// Reads the Redis settings. `native` is the address on which the native protocol listens.
     pub(super) fn of(values: &Values, native: SocketAddr) -> Result<Self, String> {
         Ok(Self {
             port: Port::of(values, &table::REDIS, native)?,
@@ -47,7 +47,7 @@ impl Settings {
         self.port.addr(usual_port(native))
     }
 
-    /// The addresses by which clients are told to reach the port, for their hosts.
+    /// The advertised and listening addresses of the Redis port, whose hosts the certificate should contain.
     pub(super) fn addrs(&self) -> Vec<String> {
         self.advertise.iter().map(Addr::to_string).chain(self.addr(0).map(|addr| addr.to_string())).collect()
     }
@@ -67,11 +67,11 @@ impl Settings {
     }
 }
 
-/// The port. If it is off it has no addresses, and runs only the commands that come over HTTP.
+/// A node's Redis port. If it is turned off, it has no addresses and runs only the Redis commands that come over HTTP.
 pub(super) struct Redis {
     pub(super) port: redis::Port,
     pub(super) bound: Option<SocketAddr>,
-    /// Where clients reach it.
+    /// The address that is advertised to Redis clients; `None` if the port is off.
     pub(super) addr: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Holds back large values on their way to a forwarder, so that the link's other replies do not queue behind them.
+//! Holds back large values that are returned to a forwarding node, so that other replies do not queue behind them.
 //!
 //! A link is one stream. If hundreds of clients read large values through one node, every write and probe of that node
 //! would wait until all those values have passed. Forwarded requests are answered in any order anyway.
@@ -22,7 +22,8 @@ impl Relays {
     /// Sends a reply to a peer, or holds it back. A closed connection is not an error.
     pub(super) fn send(&mut self, net: &mut Net, conn: ConnId, request: RequestId, reply: &PeerReply) {
         let bytes = value_bytes(reply);
-        // Beyond the cap the link fills up, and the peer's requests are no longer read.
+        // Beyond the cap, replies are queued directly. The connection then backs up, and the peer's requests are no
+        // longer read.
         let may_wait = bytes > LARGE_WRITE_BYTES_MIN && self.bytes + bytes <= HELD_RELAY_BYTES_MAX;
         if may_wait && (self.held.contains_key(&conn) || !has_room(net, conn)) {
             self.bytes += bytes;
@@ -32,12 +33,13 @@ impl Relays {
         }
     }
 
-    /// Sends what the links have room for. Call this between turns, when the last turn's replies have left. Returns
-    /// whether it has queued any. If not, a link that drains will wake the loop.
+    /// Queues as many held replies as the connections have space for. Call this between turns, after the last turn's
+    /// replies were flushed. Returns whether any were queued. If none were, a connection that drains will wake the
+    /// event loop.
     pub(super) fn release(&mut self, net: &mut Net) -> bool {
         let held_bytes = self.bytes;
         self.held.retain(|&conn, replies| {
-            // A closed connection has room for all.
+            // A closed connection reports an empty queue, so all its held replies are discarded here.
             while has_room(net, conn)
                 && let Some((request, reply)) = replies.pop_front()
             {

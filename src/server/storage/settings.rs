@@ -10,13 +10,13 @@ use crate::limits::{GARBAGE_SEGMENTS, LEFTOVERS_EVERY_MS};
 use crate::memory::memory_bytes;
 use crate::ports::web;
 use crate::settings::{self, Addr, Configured, Server, Setting, Values, table};
-use gtstore_cluster::access::certs::Invitation;
-use gtstore_cluster::node;
-use gtstore_cluster::values::events::Classes;
+use gtstore_access::certs::Invitation;
 use gtstore_net::{random, tls};
+use gtstore_node as node;
 use gtstore_ports::gateway::Hosts;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::text::human_bytes;
+use gtstore_values::events::Classes;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -25,13 +25,13 @@ use std::path::{Path, PathBuf};
 pub(super) struct Settings {
     /// Inspect a directory instead of running a node.
     pub(super) inspection: Option<Inspection>,
-    /// Empty if none is named.
+    /// The managers' addresses from the settings; empty if none is named.
     managers: Vec<String>,
     pub(super) listen: SocketAddr,
     advertise: Option<Addr>,
     advertise_clients: Option<Addr>,
     data_dir: Option<PathBuf>,
-    /// Completed at each start by [`node_options`](Self::node_options).
+    /// The node's options. [`node_options`](Self::node_options) completes them at each start.
     pub(super) node: node::Options,
     pub(super) disk: DiskOptions,
     pub(super) tls: crate::settings::TlsSettings,
@@ -96,14 +96,16 @@ impl Configured for Settings {
 }
 
 impl Settings {
-    /// Reads the invitation, if one is given. Only the start does, since its file may be a pipe or be removed later.
+    /// Reads the invitation, if one is given. This happens only at startup and not on a reload, because its file may be
+    /// a pipe or be removed later.
     pub(super) fn read_invitation(&mut self, values: &Values) -> Result<(), String> {
         let file = values.path(&table::INVITATION_FILE);
         let text = values
             .secret(&table::INVITATION)
             .filter(|_| !values.beats(&table::INVITATION_FILE, &table::INVITATION));
         let is_certified = self.tls.dir.as_ref().is_some_and(|dir| tls::locate(dir, tls::CERT_FILE).exists());
-        // The package installs an empty file, and an operator may empty a used one. A pipe has no length.
+        // Ignore an empty file if there is a certificate: the package installs one, and an operator may empty a used
+        // one. A pipe has no length, so it always counts as filled.
         let is_filled = |file: &Path| file.metadata().is_ok_and(|about| !about.is_file() || about.len() > 0);
         self.invitation = match (text, file) {
             (Some(text), _) => Some(text.expose().parse()?),
@@ -113,12 +115,12 @@ impl Settings {
         Ok(())
     }
 
-    /// Takes over what a reload may change. The ports that are bound, and the invitation, stay.
+    /// Applies the reloadable settings from `fresh`. The bound ports and the invitation stay as they are.
     pub(super) fn take_reloadable(&mut self, fresh: Self) {
         (self.node, self.tls, self.http.names) = (fresh.node, fresh.tls, fresh.http.names);
     }
 
-    /// Readies the folder of `--tls`, with the invitation if there is one.
+    /// Prepares the `--tls` directory. If there is an invitation, it is used to request the node's certificate.
     pub(super) fn get_certificate(&self) -> Result<(), String> {
         let Some(dir) = &self.tls.dir else { return Ok(()) };
         let Some(invitation) = &self.invitation else {
@@ -208,7 +210,7 @@ impl Settings {
 }
 
 fn given_options(values: &Values) -> node::Options {
-    // A quarter leaves the rest for the index and the page cache.
+    // By default the cache gets a quarter of the memory, which leaves the rest for the index and the page cache.
     let quarter = || usize::try_from(memory_bytes() / 4).unwrap_or(usize::MAX);
     node::Options {
         zone: values.text(&table::ZONE).unwrap_or_default(),
@@ -220,9 +222,9 @@ fn given_options(values: &Values) -> node::Options {
         scrub_bytes_per_second: values.number(&table::SCRUB_BYTES_PER_SECOND).unwrap_or_default(),
         classes: Classes::parse(values.text(&table::REDIS_NOTIFY).unwrap_or_default().as_bytes())
             .unwrap_or_default(),
-        page_bytes: gtstore_cluster::limits::PAGE_BYTES,
+        page_bytes: gtstore_values::limits::PAGE_BYTES,
         runs_scripts: values.is(&table::REDIS_SCRIPTS, "on"),
-        script_clock: Some(gtstore_net::clock::mono),
+        script_clock: Some(gtstore_net::clock::thread_cpu),
         hint_bytes_max: values.number(&table::HINT_BYTES).unwrap_or_default(),
         compare_every_ms: values.ms(&table::COMPARE_EVERY).unwrap_or_default(),
         reap_after_ms: values.ms(&table::REAP_AFTER).unwrap_or_default(),

@@ -1,8 +1,9 @@
 //! A directory of runs, and a backup that is damaged, interrupted, out of room, or in the way of an erasure.
 
-use super::{contents, fill, json, refusal, run, spawn};
+use super::{contents, files_in, fill, json, offline, refusal, run, spawn};
 use crate::common::cluster::Cluster;
-use crate::common::secure::{gtstore, printed, text};
+use crate::common::preload::Preload;
+use crate::common::secure::{printed, text};
 use crate::common::{wait_out, wait_until};
 use crate::faults::small_disk::SmallDisk;
 use crate::http::addr_of;
@@ -12,20 +13,8 @@ use std::fs;
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Output;
+use std::process::Command;
 use std::time::Duration;
-
-/// Runs a command that needs no cluster.
-fn offline(command: &str, directory: &Path, more: &[&str]) -> Output {
-    gtstore(&[], &[&["backup", command, text(directory)], more].concat(), "")
-}
-
-fn files_in(directory: &Path) -> Vec<String> {
-    let names = fs::read_dir(directory).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
-    let mut names: Vec<String> = names.collect();
-    names.sort();
-    names
-}
 
 fn flip_the_middle(file: &Path) {
     let mut bytes = fs::read(file).unwrap();
@@ -112,6 +101,73 @@ fn a_full_disk_ends_a_run_and_leaves_the_earlier_ones() {
     assert!(said.contains("No space left") && said.contains("the earlier ones are as they were"), "{said}");
     assert_eq!(files_in(&directory), ["000001.backup"]);
     printed(offline("verify", &directory, &[]));
+}
+
+#[test]
+fn a_full_disk_is_pruned_by_way_of_another_disk() {
+    let Some(disk) = SmallDisk::tmpfs(1 << 20) else { return };
+    let (cluster, directory) = (Cluster::new(1, 1), disk.node_dir());
+    for (night, options) in [&[][..], &["--full"], &[], &[]].into_iter().enumerate() {
+        fill(&cluster, "default", 0..if night < 2 { 100 } else { 50 }, 2000 + night);
+        json(&cluster, &[&["backup", "create", text(&directory)], options].concat());
+    }
+    disk.fill();
+    // A chain that no kept run needs goes without any room.
+    printed(offline("prune", &directory, &["--keep", "3"]));
+    disk.fill();
+    let said = refusal(offline("prune", &directory, &["--keep", "2"]), 1);
+    assert!(said.contains("add --spare DIR") && said.contains("Nothing was removed"), "{said}");
+    let spare = tempfile::tempdir().unwrap();
+    printed(offline("prune", &directory, &["--keep", "2", "--spare", text(spare.path())]));
+    assert_eq!(files_in(&directory), ["000003.backup", "000004.backup"]);
+    assert_eq!(files_in(spare.path()), [""; 0]);
+    json(&cluster, &["backup", "create", text(&directory)]);
+    json(&cluster, &["backup", "restore", text(&directory), "-k", "default", "--as", "copy"]);
+    cluster.settle();
+    assert!(contents(&cluster, "copy") == contents(&cluster, "default"));
+}
+
+#[test]
+fn runs_are_saved_pruned_and_exported_on_a_share() {
+    let Some(share) = Preload::new("share") else { return };
+    let cluster = Cluster::new(1, 1);
+    let (directory, export) = (cluster.path("backups"), cluster.path("export.jsonl"));
+    let on_share = |args: &[&str]| {
+        let [env, variables @ ..] = share.words();
+        let mut command = Command::new(env);
+        command.args(variables).arg(env!("CARGO_BIN_EXE_gtstore")).env("GTSTORE_CONFIG", "/nonexistent");
+        printed(command.args(["--manager", &cluster.manager.addr()]).args(args).output().unwrap())
+    };
+    for night in 1..3 {
+        fill(&cluster, "default", 0..10 * night, 10);
+        on_share(&["backup", "create", text(&directory)]);
+    }
+    on_share(&["backup", "prune", text(&directory), "--keep", "1"]);
+    on_share(&["backup", "restore", text(&directory), "-k", "default", "--as", "copy"]);
+    on_share(&["export", text(&export)]);
+    cluster.settle();
+    assert_eq!(
+        (files_in(&directory), contents(&cluster, "copy").len()),
+        (vec!["000002.backup".to_owned()], 20)
+    );
+}
+
+#[test]
+fn a_run_names_no_deleted_key_unless_the_previous_release_must_read_it() {
+    const KEY: &str = "user:q7xk2mzw@example.org";
+    for (cluster, is_named) in [(Cluster::new(1, 1), false), (Cluster::at_old_level(1, 1), true)] {
+        let (directory, mut store) = (cluster.path("backups"), cluster.store());
+        store.put(KEY, "x").unwrap();
+        store.put("other", "x").unwrap();
+        json(&cluster, &["backup", "create", text(&directory)]);
+        store.delete(KEY).unwrap();
+        assert_eq!(json(&cluster, &["backup", "create", text(&directory)])["deleted"], 1);
+        let run = fs::read(directory.join("000002.backup")).unwrap();
+        assert_eq!(run.windows(KEY.len()).any(|bytes| bytes == KEY.as_bytes()), is_named);
+        assert_eq!(run.starts_with(b"GTSTORE-BACKUP\n\x01"), is_named);
+        let restore = ["backup", "restore", text(&directory), "-k", "default", "--as", "copy"];
+        assert_eq!(json(&cluster, &restore)["keys"], 1);
+    }
 }
 
 #[test]

@@ -2,15 +2,17 @@
 
 mod bank;
 mod files;
+mod losses;
 mod restore;
 mod secure;
 
 use crate::common::cluster::Cluster;
-use crate::common::secure::{gtstore, printed};
+use crate::common::secure::{gtstore, printed, text};
 use gtstore::client::{Bytes, WallMs};
 use gtstore_engine::testing::Rng;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
 /// Each key's values with their expiries.
@@ -42,6 +44,19 @@ fn spawn(cluster: &Cluster, args: &[&str]) -> Child {
 fn refusal(output: Output, code: i32) -> String {
     assert_eq!(output.status.code(), Some(code), "{output:?}");
     String::from_utf8(output.stderr).unwrap()
+}
+
+/// Runs a command that needs no cluster.
+fn offline(command: &str, directory: &Path, more: &[&str]) -> Output {
+    gtstore(&[], &[&["backup", command, text(directory)], more].concat(), "")
+}
+
+fn files_in(directory: &Path) -> Vec<String> {
+    let names =
+        std::fs::read_dir(directory).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
+    let mut names: Vec<String> = names.collect();
+    names.sort();
+    names
 }
 
 /// Writes keys whose values hardly compress.

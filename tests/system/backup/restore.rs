@@ -9,7 +9,7 @@ use crate::redis::client::Client as Redis;
 use gtstore::client::{
     Action, Bytes, Command, Condition, Conflict, Durability, ErrorKind, KeyspaceSettings, Op, Transaction,
 };
-use gtstore_backup::{Chain, Entry, Head, Saving};
+use gtstore_backup::{Chain, Entry, Gaps, Head, Saving};
 use gtstore_protocol::limits::SIBLINGS_MAX;
 use std::io::{Cursor, Write};
 use std::path::PathBuf;
@@ -85,7 +85,7 @@ fn edited(cluster: &Cluster, edit_head: fn(&mut Head), edit_entry: fn(&mut Entry
         edit_entry(&mut entry);
         saving.add(&entry).unwrap();
     }
-    saving.finish([]).unwrap();
+    saving.finish([], Gaps::default()).unwrap();
     path
 }
 
@@ -157,6 +157,55 @@ fn a_prefix_is_restored_beside_living_data_and_no_key_is_ever_replaced() {
     assert_eq!((old.len(), &old[&b"key:11"[..]][0].0), (11, &saved));
     assert_eq!(store.get("key:11").unwrap().values[0].value, "living");
     assert_eq!(keyspace_names(&cluster), ["default", "bank", "old"]);
+}
+
+#[test]
+fn what_clients_write_to_default_before_and_during_a_restore_stays() {
+    const KEYS: u64 = 3000;
+    let (source, target) = (Cluster::new(1, 1), Cluster::new(3, 3));
+    fill(&source, "default", 0..KEYS, 10);
+    let (directory, mut expected) = (source.path("backups"), contents(&source, "default"));
+    json(&source, &["backup", "create", text(&directory)]);
+    let mut store = target.store();
+    let mut write = |number: u64| {
+        let key = Bytes::from(format!("key:{number}"));
+        store.insisting(|store| store.put(&key, "newer")).unwrap();
+        expected.insert(key, vec![("newer".into(), None)]);
+    };
+    write(0);
+    assert!(refusal(run(&target, &["backup", "restore", text(&directory)]), 6).contains("--merge"));
+    let mut restore = spawn(&target, &["backup", "restore", text(&directory), "--merge"]);
+    (1..KEYS).take_while(|_| restore.try_wait().unwrap().is_none()).for_each(write);
+    assert!(printed(restore.wait_with_output().unwrap()).contains("were there already"));
+    assert!(contents(&target, "default") == expected);
+}
+
+#[test]
+fn a_merge_says_that_default_does_not_get_the_saved_settings() {
+    let cluster = Cluster::new(1, 1);
+    let directory = cluster.path("backups");
+    json(&cluster, &["backup", "create", text(&directory)]);
+    let merge = || refusal(run(&cluster, &["backup", "restore", text(&directory), "--merge"]), 0);
+    assert!(!merge().contains("keeps its settings"));
+    let settings = KeyspaceSettings { durability: Durability::Os, ..KeyspaceSettings::majority(1) };
+    cluster.store().set_keyspace("default", settings).unwrap();
+    assert!(merge().contains("keeps its settings"));
+}
+
+#[test]
+fn an_empty_keyspace_that_makes_way_is_kept_while_a_node_does_not_know_of_that() {
+    let mut cluster = Cluster::new(3, 3);
+    cluster.create_keyspace("carts", Conflict::Lww, Durability::Os);
+    fill(&cluster, "default", 0..10, 10);
+    let directory = cluster.path("backups");
+    json(&cluster, &["backup", "create", text(&directory)]);
+    cluster.nodes[2].kill();
+    cluster.settle();
+    let said =
+        refusal(run(&cluster, &["backup", "restore", text(&directory), "-k", "default", "--as", "carts"]), 0);
+    assert!(said.contains("kept as \"carts.replaced\""), "{said}");
+    cluster.settle();
+    assert_eq!(keyspace_names(&cluster), ["default", "carts.replaced", "carts"]);
 }
 
 #[test]
@@ -262,4 +311,19 @@ fn a_node_with_a_full_disk_ends_a_restore_and_keeps_what_it_had() {
         (keyspace_names(&target), contents(&target, "default").len()),
         (vec!["default".to_owned()], 1)
     );
+}
+
+#[test]
+fn keys_that_were_deleted_a_moment_ago_come_back_into_default() {
+    let cluster = Cluster::new(3, 3);
+    let directory = cluster.path("backups");
+    fill(&cluster, "default", 0..20, 10);
+    let saved = contents(&cluster, "default");
+    json(&cluster, &["backup", "create", text(&directory)]);
+    for (deletion, options) in [(&["del", "key:7"][..], &["--merge"][..]), (&["del", "--all", "--yes"], &[])]
+    {
+        printed(run(&cluster, deletion));
+        json(&cluster, &[&["backup", "restore", text(&directory)], options].concat());
+        assert!(contents(&cluster, "default") == saved, "after {deletion:?}");
+    }
 }

@@ -1,11 +1,11 @@
 //! Backups of a secure cluster: who may take and restore them, and its users.
 
-use super::{contents, fill};
+use super::{contents, fill, refusal, run};
 use crate::common::cluster::Cluster;
 use crate::common::secure::{complaint, gtstore, printed, text};
 use crate::rights::hash;
 use gtstore::client::{Durability, Target};
-use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Change, UserEdit};
+use gtstore_access::admin::{AccessReply, AccessRequest, Change, UserEdit};
 
 #[test]
 fn a_secure_cluster_is_restored_with_its_users_only_on_request() {
@@ -27,12 +27,10 @@ fn a_secure_cluster_is_restored_with_its_users_only_on_request() {
     let create = ["backup", "create", text(&directory), "--users"];
 
     assert!(complaint(source.run_as(&reader, &create[..3], "")).contains("role backup"));
-    assert!(complaint(source.run_as(&nightly, &create, "")).contains("role admin"));
-    printed(source.run_as(&nightly, &create[..3], ""));
+    printed(source.run_as(&nightly, &create, ""));
     assert_eq!(source.nodes[0].audited("cluster", "\"backup\"")["user"], "nightly");
     let beside = ["backup", "restore", text(&directory), "-k", "bank", "--as", "copy"];
     assert!(complaint(source.run_as(&nightly, &beside, "")).contains("role keyspaces"));
-    source.ok(&create);
 
     let target = Cluster::secure(1, 1);
     target.ok(&beside);
@@ -52,4 +50,11 @@ fn a_secure_cluster_is_restored_with_its_users_only_on_request() {
         assert!(read.status.success(), "{read:?}");
         assert!(complaint(gtstore(&env, &["-k", "bank", "get", "key:20"], "")).contains("ann"));
     }
+}
+
+#[test]
+fn a_client_without_a_login_gets_no_hashes_although_it_may_take_backups() {
+    let cluster = Cluster::mixed(1, 1);
+    let said = refusal(run(&cluster, &["backup", "create", text(&cluster.path("backups")), "--users"]), 8);
+    assert!(said.contains("role admin") && said.contains("the users are missing"), "{said}");
 }

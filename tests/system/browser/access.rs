@@ -3,7 +3,7 @@
 use super::login::log_in;
 use super::{SCREENS, browser, driver::Browser, photograph};
 use crate::rights::Closed;
-use gtstore_cluster::access::admin::Change;
+use gtstore_access::admin::Change;
 
 #[test]
 fn an_administrator_adds_a_reader_of_one_prefix_and_closes_the_cluster() {

@@ -55,7 +55,7 @@ fn only_the_plan_that_was_seen_is_applied_and_an_upgrade_is_finished() {
     for text in ["Finish", "Finish the upgrade"] {
         browser.press(text);
     }
-    browser.wait_for(".view", "at level 10");
+    browser.wait_for(".view", "at level 11");
     browser.press("Network");
     browser.wait_for(".matrix", "ms");
 }

@@ -2,7 +2,7 @@
 
 use super::{browser, driver::Browser, empty_site, photograph};
 use crate::rights::Closed;
-use gtstore_cluster::access::admin::Change;
+use gtstore_access::admin::Change;
 
 pub(super) fn log_in(browser: &Browser, user: &str, secret: &str) {
     browser.fill("//input[@name='user']", user);

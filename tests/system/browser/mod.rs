@@ -20,7 +20,7 @@ mod values;
 
 use crate::common::cluster::Cluster;
 use crate::common::process::{Port, Server};
-use crate::common::tell_left_out;
+use crate::common::{in_full_run, tell_left_out};
 use driver::Browser;
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -41,6 +41,7 @@ const HURRY: &str = "const later = window.setTimeout;\
 
 /// A browser at a desk, or a word that there is none.
 fn browser() -> Option<Browser> {
+    in_full_run()?;
     let browser = Browser::start();
     match &browser {
         Some(browser) => browser.resize(SCREENS[0].1, SCREENS[0].2),

@@ -109,7 +109,7 @@ impl Client {
             | NetEvent::Welcomed { .. }
             | NetEvent::Asked { .. }
             | NetEvent::Redis { .. }
-            | NetEvent::Door(_)
+            | NetEvent::Authenticator(_)
             | NetEvent::Drained { .. }
             | NetEvent::Woken => {}
         }

@@ -45,6 +45,15 @@ pub fn tell_left_out(why: &str) {
         .unwrap();
 }
 
+/// `None`, with a line that says so, unless the tests that need a browser, containers or root are asked for.
+pub fn in_full_run() -> Option<()> {
+    let is_asked_for = std::env::var_os("GTSTORE_ALL_TESTS").is_some_and(|value| value == "1");
+    if !is_asked_for {
+        tell_left_out("it needs a browser, containers or root, and GTSTORE_ALL_TESTS=1 runs it");
+    }
+    is_asked_for.then_some(())
+}
+
 /// The path of another project's program. If it is not installed, says that the test is left out.
 pub fn installed(name: &str) -> Option<String> {
     let path = std::env::var("PATH").unwrap_or_default();

@@ -46,6 +46,12 @@ fn assert_kept(compose: &Compose, rounds: &[&str]) {
     }
 }
 
+/// The first reply to a Redis command that is no error. A node is healthy before all its keys have a leader.
+fn redis(compose: &Compose, port: u16, command: &str) -> String {
+    let mut client = Redis::connect(&compose.addr(port)).unwrap();
+    wait_until(command, || Some(client.ask(command)).filter(|reply| !reply.starts_with('-')))
+}
+
 /// Adds the first user's post through the application.
 fn post(compose: &Compose, text: &str) {
     let mut web = Http::to(&compose.addr(3000));
@@ -58,7 +64,8 @@ fn post(compose: &Compose, text: &str) {
 }
 
 fn posts(compose: &Compose) -> String {
-    Http::to(&compose.addr(3000)).get("/allUserPosts?userId=user_900").text()
+    let ask = || Http::to(&compose.addr(3000)).get("/allUserPosts?userId=user_900");
+    wait_until("the application's answer", || Some(ask()).filter(|answer| answer.status < 500)).text()
 }
 
 #[test]
@@ -66,7 +73,7 @@ fn containers_that_are_cut_off_killed_or_removed_lose_no_write() {
     let Some(compose) = started("compose.yaml") else { return };
     compose.wait_until_well(5);
     post(&compose, "first post");
-    assert_eq!(Redis::connect(&compose.addr(7379)).unwrap().ask("incr visits"), "1");
+    assert_eq!(redis(&compose, 7379, "set visits 1"), "OK");
     assert_eq!(Http::to(&compose.addr(8400)).get("/").status, 200);
 
     let (network, cut, killed) =
@@ -90,7 +97,7 @@ fn containers_that_are_cut_off_killed_or_removed_lose_no_write() {
     compose.run("up -d");
     compose.wait_until_healthy(CONTAINERS);
     assert_kept(&compose, &["cut", "killed"]);
-    assert_eq!(Redis::connect(&compose.addr(7380)).unwrap().ask("incr visits"), "2");
+    assert_eq!(redis(&compose, 7380, "get visits"), "\"1\"");
     assert!(posts(&compose).contains("first post"));
 }
 

@@ -4,4 +4,5 @@
 
 mod compose;
 mod containers;
+mod first_process;
 mod ready;

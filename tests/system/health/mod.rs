@@ -2,6 +2,7 @@
 //! processes.
 
 mod effects;
+mod losses;
 mod members;
 mod restarts;
 

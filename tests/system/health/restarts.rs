@@ -5,7 +5,7 @@ use crate::common::cluster::Cluster;
 use crate::common::process::Server;
 use crate::common::wait_until;
 use crate::http::metric;
-use gtstore_cluster::node::identity::Identity;
+use gtstore_node::identity::Identity;
 use gtstore_protocol::ring::{Conflict, Durability};
 use std::process::Command;
 

@@ -17,7 +17,7 @@ fn an_eviction_needs_a_silent_node_the_reviewed_epoch_and_consent_to_its_losses(
     assert!(ask("POST", &replace).text().contains("is up: it answers"));
 
     cluster.nodes[2].process().signal("STOP");
-    assert!(ask("GET", "upgrade").text().contains("has not answered in time"));
+    assert!(ask("GET", "upgrade").text().contains("has not answered within"));
     cluster.nodes[2].kill();
     let plan = wait_until("the plan", || Some(ask("POST", &replace)).filter(|it| it.status == 200)).json();
     let [epoch, lose] = ["epoch", "lose"].map(|field| plan[field].as_u64().unwrap());
@@ -41,7 +41,9 @@ fn a_change_needs_the_role_and_is_audited_under_its_user() {
             let login = format!("Authorization: Bearer {token}\r\n");
             Http::to(addr).ask(method, &format!("/v1/cluster/{path}"), &login, b"")
         };
-        assert_eq!(ask(&bob, "GET", "upgrade").json()["step"], "done");
+        wait_until("the upgrade's state", || {
+            (ask(&bob, "GET", "upgrade").json()["step"] == "done").then_some(())
+        });
         let weight = addr.rsplit(':').next().unwrap();
         let weigh = format!("plan?change=weight&node=1&weight={weight}");
         assert_eq!([&bob, &ann].map(|token| ask(token, "POST", &weigh).status), [403, 200]);

@@ -1,5 +1,6 @@
 //! What is told to a monitoring system, and what `tools/monitoring/` makes of it.
 
+use super::client::Http;
 use super::{addr_of, http};
 use crate::common::cluster::Cluster;
 use crate::common::process::{Port, Process, Server};
@@ -47,7 +48,12 @@ fn alerts_and_dashboard_speak_of_figures_that_there_are() {
         check(&["check", "metrics"], &text);
         told += &text;
     }
-    let there = named(&told);
+    let (target, source) = (Cluster::new(1, 1), cluster.manager.addr());
+    let mirror = ["mirror", "-m", &source, "--to", &target.manager.addr(), "--metrics", "127.0.0.1:0"];
+    let mirror = Process::start(env!("CARGO_BIN_EXE_gtstore"), &mirror);
+    let addr = mirror.logged.after("metrics at http://").replace("/metrics", "");
+    let with_mirror = told.clone() + &Http::to(&addr).get("/metrics").text();
+    let there = named(&with_mirror);
     for path in [ALERTS, ALERT_TESTS, DASHBOARD, PAGE] {
         let text = std::fs::read_to_string(path).unwrap();
         let (asked, none) = (named(&text), BTreeSet::new());

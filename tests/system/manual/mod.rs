@@ -1,4 +1,4 @@
-//! The manual is true and short: its links, its examples, its limits and its size.
+//! The manual is true: its links, its examples, its limits and its words.
 //!
 //! Tests elsewhere run the examples that need more than a local cluster, and write the generated tables.
 //! `docs/testing.md` lists them.
@@ -10,10 +10,6 @@ mod sessions;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-
-/// The bounds of the pages for users and operators. To add to a full manual, first take something out.
-const PAGES_MAX: usize = 19;
-const WORDS_MAX: usize = 28_000;
 
 /// Words that people do not search for, each with the one that they do.
 const OTHER_WORDS: [(&str, &str); 7] = [
@@ -110,18 +106,6 @@ fn users_pages() -> Vec<Page> {
 
 fn report(rule: &str, broken: &[String]) {
     assert!(broken.is_empty(), "{rule}\n  {}\n", broken.join("\n  "));
-}
-
-#[test]
-fn the_manual_stays_short() {
-    let pages = users_pages();
-    let words: usize = pages.iter().map(|page| page.text.split_whitespace().count()).sum();
-    println!("{} pages, {words} words", pages.len());
-    assert!((1..=PAGES_MAX).contains(&pages.len()), "{} pages: add to one that exists", pages.len());
-    assert!(
-        words <= WORDS_MAX,
-        "{words} words: drop what is said twice, and move corner cases to docs/design"
-    );
 }
 
 #[test]

@@ -1,11 +1,15 @@
-//! A flush of many keys, which replaces the database's keyspace.
+//! A flush of many keys, which replaces the database's keyspace, and the other changes that seal a keyspace first.
 
 use super::bounds::keyspace;
 use super::client::{Client, encode};
 use super::store::{clients, exec, pipeline};
-use crate::common::PATIENCE;
 use crate::common::cluster::Cluster;
-use gtstore::client::{KeyspaceId, WatchEvent, WatchFrom, Watched};
+use crate::common::{PATIENCE, wait_until};
+use gtstore::client::{
+    Conflict, Durability, Error, ErrorKind, KeyspaceId, Target, WatchEvent, WatchFrom, Watched,
+};
+use gtstore_protocol::client::keyspaces::KeyspaceCall;
+use gtstore_protocol::ring::Edit;
 use std::time::Duration;
 
 fn fill(client: &mut Client) {
@@ -17,6 +21,14 @@ fn fill(client: &mut Client) {
 
 fn id(cluster: &Cluster) -> KeyspaceId {
     cluster.store().keyspaces().unwrap().into_iter().find(|it| it.name == "redis-0").unwrap().id
+}
+
+/// Repeats a change of a keyspace while it fails without effect, as it does if its seal ends before its second request.
+fn retry<T>(what: &str, mut change: impl FnMut() -> Result<T, Error>) {
+    wait_until(what, || match change() {
+        Err(error) if error.kind == ErrorKind::Failed => None,
+        result => Some(result.unwrap()),
+    });
 }
 
 #[test]
@@ -55,4 +67,56 @@ fn a_large_flush_replaces_the_keyspace_and_its_clients_go_on() {
     cluster.manager.kill();
     fill(&mut clients[0]);
     assert_eq!(pipeline(&mut clients[0], &["FLUSHDB", "DBSIZE"]), ["OK", "0"]);
+}
+
+#[test]
+fn a_flush_that_a_stalled_manager_gets_late_drops_no_later_write() {
+    let mut cluster = Cluster::new(3, 3);
+    let mut clients = clients(&mut cluster);
+    fill(&mut clients[0]);
+    let first = id(&cluster);
+    cluster.manager.process().signal("STOP");
+    assert_eq!(pipeline(&mut clients[0], &["FLUSHDB", "SET later 1"]), ["OK", "OK"]);
+    cluster.manager.process().signal("CONT");
+    // The manager decides its requests in their order.
+    cluster.create_strong("next", Durability::Os);
+    wait_until("the end of the seal", || (clients[1].ask("SET last 2") == "OK").then_some(()));
+    assert_eq!(pipeline(&mut clients[1], &["GET later", "DBSIZE"]), [r#""1""#, "2"]);
+    assert_eq!(id(&cluster), first);
+}
+
+#[test]
+fn a_deletion_or_rename_that_a_stalled_manager_gets_late_changes_nothing() {
+    let mut cluster = Cluster::new(3, 3);
+    cluster.create_strong("bank", Durability::Os);
+    cluster.create_keyspace("carts", Conflict::Lww, Durability::Os);
+    let mut operator = cluster.store();
+    let mut stores = ["bank", "carts"].map(|name| cluster.store_in(name, 0));
+    let table = operator.table(Target::Manager).unwrap();
+    for store in &mut stores {
+        store.put("earlier", "v").unwrap();
+    }
+    cluster.manager.process().signal("STOP");
+    for (name, edit) in [("bank", Edit::Delete), ("carts", Edit::Rename("old".to_owned()))] {
+        let call = KeyspaceCall::edit(table.clone(), name, &edit).unwrap();
+        let error = operator.keyspace_call(call).unwrap_err();
+        assert!(error.kind == ErrorKind::Failed && error.text.contains("nothing was changed"), "{error}");
+    }
+    for store in &mut stores {
+        store.put("later", "v").unwrap();
+    }
+    cluster.manager.process().signal("CONT");
+    cluster.create_strong("next", Durability::Os);
+    for store in &mut stores {
+        wait_until("a write", || store.put("last", "v").ok());
+        assert_eq!(store.get("later").unwrap().value().map(|value| &value[..]), Some(&b"v"[..]));
+    }
+
+    cluster.nodes[1].kill();
+    retry("the rename", || operator.rename_keyspace("carts", "old"));
+    cluster.nodes[2].kill();
+    assert_eq!(operator.delete_keyspace("bank").unwrap_err().kind, ErrorKind::Failed);
+    cluster.start_all();
+    cluster.settle();
+    retry("the deletion", || operator.delete_keyspace("bank"));
 }

@@ -4,6 +4,7 @@ mod blocking;
 mod bounds;
 pub mod client;
 mod connections;
+mod databases;
 mod differential;
 mod faults;
 mod fields;

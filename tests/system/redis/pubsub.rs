@@ -4,7 +4,7 @@ use super::client::{Client, Value, encode};
 use super::store::{clients, pipeline};
 use crate::common::cluster::Cluster;
 use crate::common::wait_until;
-use gtstore_ports::limits::REDIS_SUBSCRIBER_BYTES;
+use gtstore_ports::limits::REDIS_SUBSCRIBER_BYTES_MAX;
 use std::time::{Duration, Instant};
 
 /// The next reply or push.
@@ -96,7 +96,7 @@ fn a_subscriber_that_never_reads_is_closed_and_one_that_reads_gets_a_whole_burst
     for subscriber in [&mut deaf, &mut reader] {
         subscriber.ask("SUBSCRIBE news");
     }
-    let (count, payload) = (3 * REDIS_SUBSCRIBER_BYTES.1 / 2 / MESSAGE_BYTES, vec![b'x'; MESSAGE_BYTES]);
+    let (count, payload) = (3 * REDIS_SUBSCRIBER_BYTES_MAX / 2 / MESSAGE_BYTES, vec![b'x'; MESSAGE_BYTES]);
     std::thread::scope(|scope| {
         scope.spawn(|| {
             (0..count)

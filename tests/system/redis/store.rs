@@ -173,7 +173,7 @@ fn no_command_reaches_a_reserved_key() {
     let mut cluster = Cluster::new(1, 1);
     let mut client = Client::of(&mut cluster.nodes[0]);
     assert_eq!(client.ask("RPUSH k v"), "1");
-    let address = gtstore_cluster::values::runs::address(SectorId(0), 1, NodeId(1), 0);
+    let address = gtstore_values::runs::address(SectorId(0), 1, NodeId(1), 0);
     let lines = "GET @;SET @ v;INCR @;DEL @;MSET k v @ v;MGET k @;LPUSH @ v;RENAME k @;BLPOP @ 1;RPOPLPUSH k @;WATCH @";
     for line in lines.split(';') {
         let words: Vec<&[u8]> =
@@ -356,4 +356,19 @@ fn an_eventual_keyspace_takes_plain_reads_and_writes_only() {
         assert!(exec(&mut client, &["SET a 3"]).contains("eventual"));
         assert_eq!(pipeline(&mut client, &["FLUSHALL", "GET a"]), ["OK", "\"2\""]);
     }
+}
+
+#[test]
+fn a_group_read_of_streams_that_is_too_large_for_a_transaction_delivers_from_each() {
+    let mut cluster = Cluster::new(4, 3);
+    let (mut client, streams) = (Client::of(&mut cluster.nodes[0]), ["a", "b", "c", "d", "e", "f"]);
+    let entry = "x".repeat(300_000);
+    for stream in streams {
+        client.ask(&format!("XGROUP CREATE {stream} g 0 MKSTREAM"));
+        client.ask(&format!("XADD {stream} 1 f {entry}"));
+    }
+    let read =
+        format!("XREADGROUP GROUP g c NOACK STREAMS {}{}", streams.join(" "), " >".repeat(streams.len()));
+    assert_eq!(client.ask(&read).matches(&entry).count(), streams.len());
+    assert_eq!(client.ask(&read), "nil[]");
 }

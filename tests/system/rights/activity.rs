@@ -2,7 +2,7 @@
 
 use super::{Closed, bearer};
 use crate::common::secure::{complaint, gtstore, text};
-use gtstore_cluster::access::admin::Change;
+use gtstore_access::admin::Change;
 
 #[test]
 fn only_an_operator_disconnects_a_user_and_that_is_audited() {

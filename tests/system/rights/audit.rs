@@ -2,7 +2,7 @@
 
 use super::{Closed, bearer};
 use crate::common::client::{terms, time_left};
-use gtstore_cluster::access::admin::Change;
+use gtstore_access::admin::Change;
 use gtstore_protocol::wire::client::DataRequest;
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt;

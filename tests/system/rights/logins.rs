@@ -7,7 +7,7 @@ use crate::common::secure::{printed, text};
 use crate::http::client::basic;
 use crate::redis::client::{Client as Redis, encode};
 use gtstore::client::Credentials;
-use gtstore_cluster::access::admin::{Change, UserEdit};
+use gtstore_access::admin::{Change, UserEdit};
 use gtstore_net::limits::STRANGER_TIMEOUT;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
 use std::process::Command;

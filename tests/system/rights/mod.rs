@@ -18,8 +18,8 @@ use crate::http::addr_of;
 use crate::http::client::Http;
 use crate::redis::client::{self as redis, Client as Redis};
 use gtstore::client::Credentials;
-use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Change, UserEdit};
-use gtstore_cluster::access::{Digest, Limits, PasswordHash, Rights, Token, User};
+use gtstore_access::admin::{AccessReply, AccessRequest, Change, UserEdit};
+use gtstore_access::{Digest, Limits, PasswordHash, Rights, Token, User};
 use gtstore_net::random;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::secret::Secret;
@@ -99,7 +99,7 @@ impl Closed {
         let request = AccessRequest::Change(change);
         let version = wait_until("a change of the access list", || match self.ask(&request) {
             AccessReply::Changed(version) => Some(version),
-            AccessReply::Refused(gtstore_cluster::access::admin::Refusal::NotYet(_)) => None,
+            AccessReply::Refused(gtstore_access::admin::Refusal::NotYet(_)) => None,
             other => panic!("{other:?}"),
         });
         wait_until("the node's confirmation", || match self.ask(&AccessRequest::Standing) {

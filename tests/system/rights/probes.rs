@@ -5,8 +5,7 @@
 
 use crate::common::client::{terms, time_left};
 use gtstore::client::{Comparison, Op, Transaction};
-use gtstore_cluster::access::admin::{AccessRequest, Change};
-use gtstore_cluster::values::table::{self, Keys, Right, Spec};
+use gtstore_access::admin::{AccessRequest, Change};
 use gtstore_net::random;
 use gtstore_protocol::ring::{Change as Staged, Durability, Edit, KeyspaceSettings};
 use gtstore_protocol::types::{ClientId, Epoch, KeyspaceId, NodeId, OpId, WallMs};
@@ -18,6 +17,8 @@ use gtstore_protocol::wire::client::{
     Action, ClientRequest, ClusterCommand, Command, Condition, DataRequest, Terms, TransactionCall,
     TransactionId, Write, v1,
 };
+use gtstore_values::mirror::Order;
+use gtstore_values::table::{self, Keys, Right, Spec};
 use std::collections::BTreeSet;
 
 /// A request, under its name in the table.
@@ -54,6 +55,7 @@ pub fn all() -> Vec<Probe> {
     for (name, edit) in [
         ("delete a keyspace", Edit::Delete),
         ("change a keyspace", Edit::Set(KeyspaceSettings::majority(1))),
+        ("accept the loss of a keyspace", Edit::AcceptLoss(Epoch(1))),
         ("rename a keyspace", Edit::Rename("new".to_owned())),
     ] {
         add(name, Request::Native(edit.request(KeyspaceId(999)).into()), &[true]);
@@ -117,6 +119,8 @@ fn data() -> Vec<(&'static str, ClientRequest)> {
         ("Redis writes in a command", always(Action::Redis { batch: "".into(), writes: true, grows: false })),
         ("Redis reads in a command", always(Action::Redis { batch: "".into(), writes: false, grows: false })),
         ("restore a key", always(Action::Restore { kind: 0, value: "x".into(), version: 1 })),
+        ("a mirror's read", always(Order::Look.action(KeyspaceId(0), None))),
+        ("a mirror's write", always(Order::Begin.action(KeyspaceId(0), Some(WallMs(0))))),
         ("a transaction¹", call(TransactionCall::Run(both.clone()))),
         ("prepare¹", call(TransactionCall::Prepare(both.clone()))),
         ("vote¹", call(TransactionCall::Vote(both))),
@@ -138,7 +142,7 @@ fn others() -> Vec<ClientRequest> {
     ];
     let access = [
         AccessRequest::WhoAmI,
-        AccessRequest::Posture,
+        AccessRequest::SecurityStatus,
         AccessRequest::Report,
         AccessRequest::Clients,
         AccessRequest::Audit(Default::default()),
@@ -193,7 +197,7 @@ fn name(request: &ClientRequest) -> &'static str {
         Request::Status => "status",
         Request::Access(encoded) => match AccessRequest::decode(encoded).unwrap() {
             AccessRequest::WhoAmI => "whoami",
-            AccessRequest::Posture => "a server's mode",
+            AccessRequest::SecurityStatus => "a server's mode",
             AccessRequest::Report => "a server's mode and certificate",
             AccessRequest::Clients => "a server's clients without a login",
             AccessRequest::Audit(_) => "search a server's audit",
@@ -294,6 +298,7 @@ const ROUTES: &[(&str, &str, &str)] = &[
     ("DELETE", "/v1/keyspaces/NAME", ""),
     ("POST", "/v1/keyspaces/NAME/set", ""),
     ("POST", "/v1/keyspaces/NAME/rename?to=NEW", ""),
+    ("POST", "/v1/keyspaces/NAME/accept-loss", ""),
     ("GET", "/v1/cluster/status", ""),
     ("GET", "/v1/cluster/health", ""),
     ("GET", "/v1/cluster/ring", ""),

@@ -2,7 +2,7 @@
 
 use super::{Closed, bearer};
 use crate::http::client::Http;
-use gtstore_cluster::access::admin::Change;
+use gtstore_access::admin::Change;
 use serde_json::{Value, json};
 
 #[test]

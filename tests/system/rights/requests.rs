@@ -7,10 +7,10 @@ use crate::redis::client::encode;
 use gtstore::client::{
     Action, Command, Condition, Credentials, ErrorKind, Item, Op, Reason, Store, StoreOptions, Transaction,
 };
-use gtstore_cluster::access::Limits;
-use gtstore_cluster::values::{batch::Head, call::Call};
+use gtstore_access::Limits;
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult, TransactionCall};
+use gtstore_values::{batch::Head, call::Call};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -171,21 +171,21 @@ fn a_users_limit_on_bytes_holds_for_all_its_connections_and_doors_together() {
     let limits = Limits { requests_per_s: None, bytes_per_s: Some(1000) };
     let get = || time_left(DataRequest::Get { terms: terms("", "large") });
     let free = closed.user("free", &["read *"]);
-    for door in ["native", "http", "redis"] {
-        let token = closed.limited_user(door, &["read *"], limits);
+    for auth in ["native", "http", "redis"] {
+        let token = closed.limited_user(auth, &["read *"], limits);
         let mut redis = closed.redis(&token);
         // One read that takes minutes to pay off.
-        match door {
+        match auth {
             "native" => drop(closed.native(&token).ask(&get())),
             "http" => drop(closed.web().ask("GET", "/v1/kv/large", &bearer(&token), b"")),
             _ => drop([redis.ask("SELECT default"), redis.ask("GET large")]),
         }
-        let Ok(ClientReply::Data(reply)) = closed.native(&token).ask(&get()) else { panic!("{door}") };
-        assert_eq!(reply.result, DataResult::Refused(Reason::OVER_LIMIT), "{door}");
+        let Ok(ClientReply::Data(reply)) = closed.native(&token).ask(&get()) else { panic!("{auth}") };
+        assert_eq!(reply.result, DataResult::Refused(Reason::OVER_LIMIT), "{auth}");
         assert_eq!(
             closed.web().ask("GET", "/v1/kv/k", &bearer(&token), b"").json()["code"],
             "over_limit",
-            "{door}"
+            "{auth}"
         );
         assert_eq!(closed.web().ask("GET", "/v1/kv/large", &bearer(&free), b"").status, 200);
     }

@@ -9,8 +9,8 @@ use crate::common::client::Client;
 use crate::http::client::Http;
 use crate::redis::client::{Client as Redis, Value};
 use gtstore::client::Credentials;
-use gtstore_cluster::access::Role;
-use gtstore_cluster::access::admin::Change;
+use gtstore_access::Role;
+use gtstore_access::admin::Change;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
 use std::collections::BTreeMap;
 

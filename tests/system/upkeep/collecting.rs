@@ -3,7 +3,7 @@
 use crate::common::cluster::Cluster;
 use crate::common::process::Server;
 use crate::common::secure::{complaint, text};
-use gtstore_cluster::access::audit::Entry;
+use gtstore_access::audit::Entry;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::WallMs;
 use serde_json::Value;

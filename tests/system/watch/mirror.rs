@@ -9,11 +9,11 @@ use crate::redis::client::{Client, Value};
 use gtstore::client::{Conflict, Durability};
 use std::time::Duration;
 
-fn mirror(source: &Cluster, target: &Cluster, args: &[&str]) -> Process {
+pub fn mirror(source: &Cluster, target: &Cluster, args: &[&str]) -> Process {
     start(source, &[&["mirror", "--to", &target.manager.addr()], args].concat())
 }
 
-fn await_equal(source: &Cluster, target: &Cluster, keyspace: &str) {
+pub(super) fn await_equal(source: &Cluster, target: &Cluster, keyspace: &str) {
     let wanted = contents(&mut source.store_in(keyspace, 0));
     wait_until("equal keyspaces", || (contents(&mut target.store_in(keyspace, 0)) == wanted).then_some(()));
 }
@@ -104,26 +104,34 @@ fn a_mirror_outlasts_streams_that_expire_or_are_made_anew_while_it_copies_them()
 }
 
 #[test]
-fn siblings_arrive_and_a_reset_deletes_what_the_source_has_lost() {
+fn siblings_arrive_and_what_the_source_has_lost_is_deleted_only_on_request() {
     let (mut source, mut target) = (Cluster::new(1, 1), Cluster::new(1, 1));
     source.create_keyspace("carts", Conflict::Siblings, Durability::Memory);
     let mut store = source.store_in("carts", 0);
     fill(&mut store, 0..500, "milk");
     fill(&mut store, 0..100, "eggs");
-    let mirror = mirror(&source, &target, &["-k", "carts"]);
-    mirror.logged.after("caught up");
+    let mut running = mirror(&source, &target, &["-k", "carts"]);
+    running.logged.after("caught up");
     await_equal(&source, &target, "carts");
     target.nodes[0].kill();
     let context = store.get("key:1").unwrap().context;
     store.put_with("key:1", "settled", &context).and(store.delete("key:2")).unwrap();
-    mirror.logged.after("the mirror waits");
+    running.logged.after("the mirror waits");
     target.start_node(0);
     wait_until("the change", || {
         target.store_in("carts", 0).get("key:1").ok()?.value().filter(|it| *it == "settled").cloned()
     });
+    await_equal(&source, &target, "carts");
+    // A mirror that is still looking for strays would take the first few lost keys for deleted ones.
+    wait_until("the end of the full copy", || (running.logged.with("caught up").len() > 1).then_some(()));
     source.nodes[0].kill();
     source.start_node(0);
     fill(&mut store, 490..510, "bread");
+    assert_eq!(running.wait().code(), Some(6));
+    running.logged.after("may have lost them. The copy is kept");
+    assert_eq!(mirror(&source, &target, &["-k", "carts"]).wait().code(), Some(6), "a restart keeps it too");
+    assert!(contents(&mut target.store_in("carts", 0)).len() >= 499);
+    let _replacing = mirror(&source, &target, &["-k", "carts", "--replace"]);
     await_equal(&source, &target, "carts");
 }
 
@@ -179,6 +187,37 @@ fn a_copy_that_is_made_anew_is_filled_again_and_a_source_that_is_does_not_empty_
 }
 
 #[test]
+fn a_mirror_that_has_stood_by_does_not_use_its_replace_later() {
+    let (source, target) = (Cluster::new(1, 1), Cluster::new(1, 1));
+    source.create_strong("data", Durability::Os);
+    fill(&mut source.store_in("data", 0), 0..10, "value");
+    let mut first = mirror(&source, &target, &["-k", "data", "--replace"]);
+    first.logged.after("caught up");
+    let mut second = mirror(&source, &target, &["-k", "data", "--replace"]);
+    second.logged.after("--replace no longer applies");
+    second.signal("STOP");
+    source.store().delete_keyspace("data").unwrap();
+    source.create_strong("data", Durability::Os);
+    assert_eq!(first.wait().code(), Some(6));
+    second.signal("CONT");
+    assert_eq!(second.wait().code(), Some(6));
+    assert_eq!(contents(&mut target.store_in("data", 0)).len(), 10);
+}
+
+#[test]
+fn a_keyspace_that_evicts_is_refused_as_a_copy() {
+    let (source, target) = (Cluster::new(1, 1), Cluster::new(1, 1));
+    source.create_strong("data", Durability::Os);
+    let create = ["keyspace", "create", "data", "--strong", "--max-bytes", "1MiB", "--when-full", "evict"];
+    assert!(start(&target, &create).wait().success());
+    let mut refused = mirror(&source, &target, &["-k", "data", "--replace"]);
+    assert_eq!(refused.wait().code(), Some(6));
+    refused.logged.after("'gtstore keyspace set data --max-bytes 0'");
+    assert!(start(&target, &["keyspace", "set", "data", "--max-bytes", "0"]).wait().success());
+    mirror(&source, &target, &["-k", "data"]).logged.after("caught up");
+}
+
+#[test]
 fn a_keyspace_that_takes_the_name_of_the_copy_keeps_its_keys() {
     let (source, target) = (Cluster::new(1, 1), Cluster::new(1, 1));
     source.create_strong("data", Durability::Os);
@@ -197,15 +236,18 @@ fn a_keyspace_that_takes_the_name_of_the_copy_keeps_its_keys() {
 }
 
 #[test]
-fn what_a_mirror_writes_after_its_lock_has_passed_on_is_undone() {
+fn a_second_mirror_takes_over_from_one_that_is_paused() {
     let (source, target) = (Cluster::new(1, 1), Cluster::new(1, 1));
     fill(&mut source.store(), 0..10, "value");
     let first = mirror(&source, &target, &[]);
     first.logged.after("caught up");
     first.signal("STOP");
+    fill(&mut source.store(), 0..5, "for the first");
     let second = mirror(&source, &target, &[]);
     second.logged.after("caught up");
-    fill(&mut target.store(), 0..1, "as if the first had sent it late");
-    first.signal("CONT");
+    fill(&mut source.store(), 0..5, "for the second");
     await_equal(&source, &target, "");
+    first.signal("CONT");
+    first.logged.after("the lock is held");
+    assert_eq!(contents(&mut target.store()), contents(&mut source.store()));
 }

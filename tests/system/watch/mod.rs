@@ -1,8 +1,9 @@
 //! Watches and mirrors against real processes. `GTSTORE_WATCH_SCALE=10` gives the sizes of `docs/performance.md`.
 
 mod library;
-mod mirror;
+pub mod mirror;
 mod ports;
+mod standby;
 
 use crate::common::cluster::Cluster;
 use crate::common::from_env;

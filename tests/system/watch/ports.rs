@@ -106,3 +106,27 @@ fn a_watch_needs_the_right_to_read_for_every_event() {
         assert!(curl.wait().success() && curl.said.with("secret").is_empty());
     }
 }
+
+#[test]
+fn a_stream_ends_with_an_error_at_a_node_that_has_left_or_is_cut_off_and_at_a_manager_without_nodes() {
+    let mut cluster = Cluster::new(4, 3);
+    let open = |server| {
+        let mut stream = http(server);
+        assert_eq!(stream.get("/v1/watch?key=flag").status, 200);
+        while event(&mut stream, &mut String::new())["event"] != "synced" {}
+        stream
+    };
+    let expect_error = |mut stream: Http, why: &str| {
+        let error = event(&mut stream, &mut String::new());
+        assert!(error["code"] == "unavailable" && error["detail"].to_string().contains(why), "{error}");
+        assert!(stream.is_closed());
+    };
+    let [alone, _, _, leaving] = &mut cluster.nodes[..] else { panic!() };
+    let [alone, leaving, at_manager] = [alone, leaving, &mut cluster.manager].map(open);
+    assert!(start(&cluster, &["cluster", "leave", &cluster.nodes[3].addr(), "--apply"]).wait().success());
+    expect_error(leaving, "has left the cluster");
+    cluster.nodes[1..].iter_mut().for_each(|node| node.kill());
+    expect_error(alone, "too few of the others");
+    cluster.nodes[0].kill();
+    expect_error(at_manager, "resume the watch");
+}

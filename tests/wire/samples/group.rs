@@ -1,10 +1,10 @@
 //! What managers say to each other.
 
 use super::*;
-use gtstore_cluster::access::admin::AccessRequest;
-use gtstore_cluster::access::{self, AccessList};
-use gtstore_cluster::manager::group::messages::{Heartbeat, Packed, Relayed, Sender, Stance};
-use gtstore_cluster::manager::group::record::{self, Ballot, Decree, Mark, Vote};
+use gtstore_access::admin::AccessRequest;
+use gtstore_access::{self as access, AccessList};
+use gtstore_manager::group::messages::{Heartbeat, Packed, Relayed, Sender, Stance};
+use gtstore_manager::group::record::{self, Ballot, Decree, Mark, Vote};
 use std::sync::Arc;
 
 pub(super) fn messages() -> Vec<(&'static str, GroupMessage)> {

@@ -1,7 +1,8 @@
 //! What nodes and the manager say to each other.
 
 use super::*;
-use gtstore_protocol::types::Instant;
+use gtstore_protocol::ring::LostCopies;
+use gtstore_protocol::types::{Actor, Instant};
 use gtstore_protocol::wire::manager::{Arrived, DiskSpace, Join};
 
 pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
@@ -31,6 +32,9 @@ pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
         ("", NodeToManager::Drained { epoch: Epoch(9), keyspaces: vec![KeyspaceId(0x2001)] }),
         ("", NodeToManager::WantKeyspace { name: "redis-0".to_owned(), durability: Durability::Os }),
         ("", NodeToManager::WantFlush { keyspace: KeyspaceId(92), seen: WallMs(93) }),
+        ("", NodeToManager::WantSeal { keyspace: KeyspaceId(92), name: "redis-0".to_owned() }),
+        ("", NodeToManager::Flush { keyspace: KeyspaceId(92), seal: Epoch(94) }),
+        ("", NodeToManager::Lost { keyspace: KeyspaceId(94), copies: lost_copies() }),
         ("", NodeToManager::Leave),
         ("", NodeToManager::Here { rival: Incarnation(84) }),
         ("", NodeToManager::WantTable),
@@ -50,6 +54,13 @@ pub(super) fn from_manager() -> Vec<(&'static str, ManagerToNode)> {
         ("", ManagerToNode::Changes(changes())),
         ("", ManagerToNode::OfferTable),
         ("", ManagerToNode::Time { asked: Instant(90), wall: WallMs(91) }),
+        ("", ManagerToNode::Sealed { keyspace: KeyspaceId(92), seal: Some(Epoch(94)) }),
         ("", ManagerToNode::Flushed { keyspace: KeyspaceId(92), is_replaced: true }),
     ]
+}
+
+fn lost_copies() -> LostCopies {
+    let holder = Actor { node: NodeId(2), incarnation: Incarnation(95) };
+    let sectors = [SectorId(1), SectorId(9)].into_iter().collect();
+    LostCopies { sectors, holders: vec![holder] }
 }

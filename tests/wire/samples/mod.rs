@@ -18,7 +18,7 @@ mod waiters;
 mod watch;
 
 use bytes::Bytes;
-use gtstore_cluster::manager::group::messages::GroupMessage;
+use gtstore_manager::group::messages::GroupMessage;
 use gtstore_ports::history::entry::HistoryMessage;
 use gtstore_protocol::histogram::Histogram;
 use gtstore_protocol::ring::{
@@ -135,7 +135,7 @@ family!(OperatorRequest { Release, RoundTrips, FinishUpgrade, Audit, Diagnostics
 family!(OperatorReply { Release, RoundTrips, Audit, Diagnostics });
 family!(RelayRequest { Redis });
 family!(RelayReply { Redis });
-family!(WatchRequest { Next, End });
+family!(WatchRequest { Next, NextDigests, End });
 family!(WatchReply { Batch, Unavailable, Refused });
 family!(ClientRequest {
     Data,
@@ -236,7 +236,10 @@ family!(NodeToManager {
     Drained,
     Resizing,
     WantKeyspace,
-    WantFlush
+    Lost,
+    WantFlush,
+    WantSeal,
+    Flush
 });
 family!(ManagerToNode {
     Joined,
@@ -248,6 +251,7 @@ family!(ManagerToNode {
     Changes,
     OfferTable,
     Time,
+    Sealed,
     Flushed
 });
 

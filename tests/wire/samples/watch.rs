@@ -21,6 +21,14 @@ pub(super) fn requests() -> Vec<(&'static str, WatchRequest)> {
         ("present", next(Watched::prefix("pre"), WatchFrom::Present)),
         ("changes", next(Watched::key("key"), WatchFrom::Changes)),
         ("position", next(Watched::prefix(""), WatchFrom::Position(position()))),
+        (
+            "",
+            WatchRequest::NextDigests {
+                subject: Subject { keyspace: "space".into(), keys: Watched::prefix("") },
+                from: WatchFrom::Changes,
+                wait_ms: 7,
+            },
+        ),
         ("", WatchRequest::End),
     ]
 }
@@ -37,6 +45,13 @@ pub(super) fn replies() -> Vec<(&'static str, WatchReply)> {
     ];
     vec![
         ("empty", WatchReply::Batch(Batch::default())),
+        (
+            "digest",
+            WatchReply::Batch(Batch {
+                events: vec![WatchEvent::Digest { key: "key".into(), digest: 8 }],
+                ..Batch::default()
+            }),
+        ),
         (
             "",
             WatchReply::Batch(Batch {

@@ -6,11 +6,11 @@
 /** @typedef {User & {postId: string, postContent: string}} Post */
 /** @typedef {{node: number, address: string, up: boolean, shards: number}} StorageNode */
 /** @typedef {Node | string} Child */
-/** A page has a fixed top, and below it what `load` returns, again and again.
+/** A page has a fixed top. Below it is what `load` returns, which is called again at each refresh.
  * @typedef {{top: Child[], load?: () => Promise<Child[]>}} Page */
 
 const REFRESH_MS = 2000;
-/** The least time between two loads that changes cause. */
+/** The minimum time between two reloads that are caused by changes. */
 const LIVE_MS = 200;
 const TRIES = 4;
 
@@ -33,7 +33,7 @@ async function ask(path, body) {
   return reply;
 }
 
-/** Whether a request that failed so may have been applied, or may succeed later.
+/** Whether a request that failed with this error may have been applied, or may succeed later.
  * @param {any} error */
 const isPassing = (error) => !error.status || error.status === 503;
 
@@ -343,7 +343,7 @@ async function showNodes() {
   }
   show(find("#nodes"), storageNodes.map(({ node, address, up, shards }) => h("li", {}, nodeBadge(node),
     h("span", { className: "wide" }, address, h("small", {}, up ? counted(shards, "shard") : "down")))));
-  // The page itself may not load just now, and should still show why.
+  // Update the badges in place: the page may be unable to reload, and should still show which nodes are down.
   document.querySelectorAll("main .node").forEach((old) => old.replaceWith(nodeBadge(Number(old.textContent))));
   const down = storageNodes.filter(({ up }) => !up).length;
   show(find("#verdict"), [down ? `${down} of ${storageNodes.length} down` : "All up"]);

@@ -108,7 +108,7 @@ impl Load<'_> {
 
     /// Resends a worker's waiting operation. Returns false if it must keep waiting.
     fn ask_again(&mut self, now: Now, worker: usize) -> bool {
-        // It may have timed out meanwhile.
+        // The operation may have timed out meanwhile.
         let Some(request) = self.workers[worker].in_flight.filter(|request| request.conn.is_none()) else {
             return true;
         };
@@ -131,7 +131,8 @@ impl Load<'_> {
         }
     }
 
-    /// Sends the next step of an operation: a read, of as many keys as it has, or a write.
+    /// Sends the next step of an operation: a read of each of its keys, or a write. Returns false if it could not be
+    /// sent.
     fn send(&mut self, now: Now, worker: usize, mut new: InFlight) -> bool {
         let key = self.data.key(new.op.key);
         let (link, direct) = match self.settings.routing {

@@ -45,7 +45,7 @@ impl Load<'_> {
             | NetEvent::Connected { .. }
             | NetEvent::Asked { .. }
             | NetEvent::Redis { .. }
-            | NetEvent::Door(_)
+            | NetEvent::Authenticator(_)
             | NetEvent::Drained { .. }
             | NetEvent::Woken => {}
         }
@@ -86,7 +86,7 @@ impl Load<'_> {
                 self.fleet.pass_over(conn, now.mono);
                 self.resend(worker, request);
             }
-            // A node that has just restarted has no links yet.
+            // Try one other node, since a node that has just restarted has no links yet.
             Done::Failed(Trouble::NoQuorum) if self.settings.retries && request.refused_on.is_none() => {
                 self.resend(worker, InFlight { refused_on: Some(request.link), ..request });
             }
@@ -161,7 +161,7 @@ impl Load<'_> {
         }
     }
 
-    /// Classifies the reply to a transaction. A read counts as missing if one of its keys is.
+    /// Classifies the reply to a transaction. A read counts as missing if any of its keys is missing.
     fn judge_transaction(&mut self, op: Op, values: &[Version]) -> Done {
         let KeyResult::Transaction(reply) = KeyResult::of_values(values) else {
             return Done::Failed(Trouble::Wrong);

@@ -54,7 +54,8 @@ impl Messages {
         }
     }
 
-    /// The message that reads a key, or writes it. A write comes with whether its value is an encoded transaction.
+    /// Fills in and returns the message that reads or writes a key. The flag in `writing` is true if the value is an
+    /// encoded transaction.
     pub fn fill(
         &mut self,
         time_left: TimeLeft,

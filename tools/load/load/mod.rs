@@ -58,7 +58,7 @@ pub enum Ending {
     Complete,
     /// A signal stopped it.
     Stopped,
-    /// No node was reachable, or let us in. Holds the error message.
+    /// No node was reachable, or none accepted the login. Holds the error message.
     GaveUp(String),
 }
 
@@ -78,7 +78,7 @@ pub struct Load<'a> {
     /// How long a connection may be silent while it owes an answer.
     hop_ms: u32,
     fleet: Fleet,
-    /// The certificate has been renewed. No operation begins until the connections have been dialed again.
+    /// True after the certificate has been renewed. No operation begins until the connections have been dialed again.
     is_renewed: bool,
     table: Table,
     table_asked: Option<Instant>,
@@ -140,16 +140,17 @@ struct InFlight {
     link: usize,
     /// The scheduled start. In a closed loop this equals `sent`.
     due: Instant,
-    /// When it was first sent.
+    /// When the operation was first sent.
     sent: Instant,
-    /// When it was last sent.
+    /// When the operation was last sent.
     tried: Instant,
     /// Outstanding replies.
     awaited: u32,
     /// Set when its write is first sent. A transaction travels as a write, even if it only reads.
     write: Option<NamedWrite>,
     attempt: u8,
-    /// The connection whose node had no quorum for it. It then tries one other node.
+    /// The connection whose node has refused the operation for lack of a quorum. The operation is then tried on one
+    /// other node.
     refused_on: Option<usize>,
 }
 
@@ -158,7 +159,7 @@ struct InFlight {
 struct NamedWrite {
     name: OpId,
     stamp: Stamp,
-    /// The ledger's horizon when it was begun.
+    /// The ledger's horizon when the write was begun.
     horizon: u64,
 }
 

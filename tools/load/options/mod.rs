@@ -54,13 +54,13 @@ pub struct Settings {
     /// Open-loop rates in operations per second, with one run each. Empty for a single closed-loop run.
     pub rates: Vec<u64>,
     pub mix: Mix,
-    /// The keys of each get and put, if those are transactions.
+    /// How many keys each get and put has, if they are transactions.
     pub txn_keys: Option<u32>,
     /// The key distribution.
     pub spread: Spread,
     /// Bytes of the smallest and of the largest value.
     pub value_bytes: (usize, usize),
-    /// The lifetime of written values.
+    /// The TTL of written values.
     pub ttl_ms: Option<u64>,
     /// Keys are numbered 0..keys.
     pub keys: u64,
@@ -150,7 +150,7 @@ impl Settings {
         let file = |name| matches.opt_str(name).map(PathBuf::from);
         let seed = match given(matches, "seed")? {
             Some(seed) => seed,
-            // 53 bits, which readers of JSON keep exactly (RFC 8259, section 6).
+            // A random seed has 53 bits, which readers of JSON keep exactly (RFC 8259, section 6).
             None => {
                 random::id().map_err(|error| format!("no random seed: {error}; give --seed"))? as u64 >> 11
             }

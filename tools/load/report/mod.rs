@@ -32,7 +32,7 @@ pub struct Outcome {
     /// The description from [`head`].
     pub head: String,
     pub fill: Option<Stats>,
-    /// The load itself: once, or for each rate.
+    /// The statistics of the load itself: one run, or one for each rate.
     pub runs: Vec<Stats>,
     pub read_back: Option<Stats>,
     /// Number of keys to verify.

@@ -83,7 +83,8 @@ fn charts(run: &Stats) -> String {
     )
 }
 
-/// Points of a distribution, from the median to the slowest operation but a few.
+/// The points of a latency distribution for the percentile chart, from the median up to the highest percentile that the
+/// samples support.
 fn distribution(took: &Histogram<u64>) -> Vec<(f64, f64)> {
     let steps = (3..).map(|step| 10_f64.powf(f64::from(step) / 10.0));
     let known = steps.take_while(|&one_in| one_in <= took.len() as f64);

@@ -93,7 +93,7 @@ pub fn json(settings: &Settings, outcome: &Outcome) -> Value {
         "ttl_ms": settings.ttl_ms,
         "txn_keys": settings.txn_keys,
         "seed": settings.seed,
-        // Many readers round a number above 2^53.
+        // The seed is also saved as text, because many JSON readers round a number above 2^53.
         "seed_text": settings.seed.to_string(),
     });
     told.insert("is_cut".to_owned(), json!(outcome.is_cut));

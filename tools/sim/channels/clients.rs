@@ -1,108 +1,144 @@
-//! The publishers and subscribers, what they have sent and got, and the promises about that.
+//! The simulated publishers and subscribers, the record of what they have sent and received, and the checks on it.
 
-use super::ports::{Line, Ports};
+use super::joined_nodes;
 use crate::insist;
+use crate::resp::{self, Told};
 use crate::world::World;
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::types::ConnId;
-use std::collections::BTreeMap;
+use gtstore_values::reply::Reply;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const PUBLISHERS: usize = 5;
-/// The number of latest channels that get messages. The next one gets them too, before it has a subscriber.
+/// How many of the newest channels get messages. That includes the next channel, which has no subscriber yet.
 const CHANNELS_IN_USE: usize = 4;
 
 #[derive(Default)]
 pub(super) struct Clients {
-    publishers: Vec<Line>,
+    publishers: Vec<ConnId>,
     subscribers: BTreeMap<ConnId, Subscriber>,
-    /// Each message's publisher and channel. Its payload is its position here.
-    messages: Vec<(Line, usize)>,
+    /// A message's payload is its index in this list.
+    messages: Vec<Message>,
     /// The messages of each publisher that have no reply yet.
-    unanswered: BTreeMap<ConnId, usize>,
+    unanswered: BTreeMap<ConnId, VecDeque<usize>>,
+    /// The messages that a node has refused, because it was cut off.
+    refused: BTreeSet<usize>,
     channels: usize,
+}
+
+#[derive(Clone, Copy)]
+struct Message {
+    publisher: ConnId,
+    channel: usize,
 }
 
 /// A connection with one subscription, which it keeps.
 struct Subscriber {
-    line: Line,
     channel: usize,
-    /// The number of messages that had been sent when it was confirmed.
+    /// How many messages had been published when the subscription was confirmed.
     confirmed_at: Option<usize>,
     got: Vec<usize>,
-    is_closed: bool,
 }
 
 impl Clients {
-    /// One client does something.
-    pub(super) fn act(&mut self, rng: &mut Rng, ports: &mut Ports, world: &World) {
-        self.publishers.retain(|line| line.has_node(world));
-        let (choice, channel) =
-            (rng.index(ports.len()), self.channels.saturating_sub(rng.index(CHANNELS_IN_USE)));
+    /// Makes one random client connect, subscribe or publish.
+    pub(super) fn act(&mut self, rng: &mut Rng, world: &mut World) {
+        self.publishers.retain(|&conn| world.node_of(conn).is_some());
+        let Some(&node) = rng.pick(&joined_nodes(world)) else { return };
+        let channel = self.channels.saturating_sub(rng.index(CHANNELS_IN_USE));
         if self.publishers.len() < PUBLISHERS {
-            self.publishers.extend(ports.open(choice, world));
+            self.publishers.push(world.connect_redis(node));
         } else if rng.once_in(12) {
-            let Some(line) = ports.open(choice, world) else { return };
+            let conn = world.connect_redis(node);
             let (command, star) = if rng.once_in(3) { ("PSUBSCRIBE", "*") } else { ("SUBSCRIBE", "") };
-            ports.send(line, &format!("{command} c{channel}.{star}\n"), world);
+            world.send_redis(conn, &format!("{command} c{channel}.{star}"));
             self.channels = self.channels.max(channel + 1);
-            let subscriber =
-                Subscriber { line, channel, confirmed_at: None, got: Vec::new(), is_closed: false };
-            self.subscribers.insert(line.conn, subscriber);
+            self.subscribers.insert(conn, Subscriber { channel, confirmed_at: None, got: Vec::new() });
         } else {
-            let line = self.publishers[rng.index(PUBLISHERS)];
+            let publisher = self.publishers[rng.index(PUBLISHERS)];
             for _ in 0..=rng.below(3) {
-                ports.send(line, &format!("PUBLISH c{channel}. m{}\n", self.messages.len()), world);
-                self.messages.push((line, channel));
-                *self.unanswered.entry(line.conn).or_default() += 1;
+                world.send_redis(publisher, &format!("PUBLISH c{channel}. {}", self.messages.len()));
+                self.unanswered.entry(publisher).or_default().push_back(self.messages.len());
+                self.messages.push(Message { publisher, channel });
             }
         }
     }
 
-    /// Takes what a connection was sent.
-    pub(super) fn hear(&mut self, conn: ConnId, text: &str, is_closed: bool) {
-        if let Some(subscriber) = self.subscribers.get_mut(&conn) {
-            subscriber.is_closed |= is_closed;
-            for line in text.lines() {
-                if line.ends_with("subscribe") {
-                    subscriber.confirmed_at = Some(self.messages.len());
+    /// Records what the clients have received. It must be called before each action, so that a confirmation is placed
+    /// rightly among the messages.
+    pub(super) fn hear(&mut self, world: &mut World) -> Result<(), String> {
+        for (&conn, subscriber) in &mut self.subscribers {
+            for reply in world.take_replies(conn) {
+                let words: Vec<&str> = resp::items(&reply).iter().filter_map(resp::text).collect();
+                match words[..] {
+                    ["subscribe" | "psubscribe", _] => subscriber.confirmed_at = Some(self.messages.len()),
+                    ["message", _, payload] | ["pmessage", _, _, payload]
+                        if let Ok(number) = payload.parse::<usize>()
+                            && self
+                                .messages
+                                .get(number)
+                                .is_some_and(|it| it.channel == subscriber.channel) =>
+                    {
+                        subscriber.got.push(number);
+                    }
+                    // A port says why it closes a subscriber.
+                    _ if matches!(reply, Reply::Error(_)) && !world.is_connected(conn) => {}
+                    _ => {
+                        return Err(format!(
+                            "a subscriber of channel {} has got {reply:?}",
+                            subscriber.channel
+                        ));
+                    }
                 }
-                subscriber.got.extend(line.strip_prefix('m').and_then(|number| number.parse::<usize>().ok()));
             }
-        } else if let Some(unanswered) = self.unanswered.get_mut(&conn) {
-            *unanswered -= text.lines().count();
         }
+        for (&conn, unanswered) in &mut self.unanswered {
+            for reply in world.take_replies(conn) {
+                match (unanswered.pop_front(), Told::of(reply)) {
+                    (Some(_), Told::Reply(Reply::Integer(_))) => {}
+                    (Some(number), Told::Failed | Told::Unknown) => _ = self.refused.insert(number),
+                    (number, told) => return Err(format!("the PUBLISH of {number:?} was answered {told:?}")),
+                }
+            }
+        }
+        Ok(())
     }
 
-    pub(super) fn has_closed(&self) -> bool {
-        self.subscribers.values().any(|subscriber| subscriber.is_closed)
+    pub(super) fn has_closed(&self, world: &World) -> bool {
+        self.subscribers.keys().any(|&conn| !world.is_connected(conn))
     }
 
     /// Checks all that has happened, once the cluster is at rest.
     pub(super) fn check(&self, world: &World) -> Result<(), String> {
-        for line in self.publishers.iter().filter(|line| line.has_node(world)) {
-            insist(self.unanswered.get(&line.conn).is_none_or(|&left| left == 0), || {
-                format!("{line:?} has no reply")
+        for conn in self.publishers.iter().filter(|&&conn| world.node_of(conn).is_some()) {
+            insist(self.unanswered.get(conn).is_none_or(VecDeque::is_empty), || {
+                format!("{conn:?} has no reply")
             })?;
         }
-        self.subscribers.values().try_for_each(|subscriber| self.check_one(subscriber, world))
+        self.subscribers.iter().try_for_each(|(&conn, subscriber)| self.check_one(conn, subscriber, world))
     }
 
-    fn check_one(&self, subscriber: &Subscriber, world: &World) -> Result<(), String> {
-        let (Subscriber { line, channel, got, .. }, mut latest) = (subscriber, BTreeMap::new());
+    fn check_one(&self, conn: ConnId, subscriber: &Subscriber, world: &World) -> Result<(), String> {
+        let (Subscriber { channel, got, .. }, mut latest) = (subscriber, BTreeMap::new());
         for &number in got {
-            let before = latest.insert(self.messages[number].0.conn, number);
-            insist(before < Some(number), || format!("{line:?} has got message {number} behind {before:?}"))?;
+            let before = latest.insert(self.messages[number].publisher, number);
+            insist(before < Some(number), || format!("{conn:?} has got message {number} behind {before:?}"))?;
         }
-        if subscriber.is_closed || !line.has_node(world) {
+        if !world.is_connected(conn) {
             return Ok(());
         }
-        let first = subscriber.confirmed_at.ok_or_else(|| format!("{line:?} was never confirmed"))?;
-        // A node that ends takes its unsent messages with it.
-        let is_due =
-            |&number: &usize| self.messages[number].1 == *channel && self.messages[number].0.has_node(world);
+        let first = subscriber.confirmed_at.ok_or_else(|| format!("{conn:?} was never confirmed"))?;
+        // A message need not arrive if its publisher's node has ended, since unsent messages are then lost.
+        let is_due = |number: &usize| {
+            let message = self.messages[*number];
+            message.channel == *channel
+                && world.node_of(message.publisher).is_some()
+                && !self.refused.contains(number)
+        };
         let missed = (first..self.messages.len()).filter(is_due).find(|number| !got.contains(number));
         missed.map_or(Ok(()), |number| {
-            Err(format!("{line:?} is open, and has missed message {number} of {:?}", self.messages[number].0))
+            let (node, from) = (world.node_of(conn), world.node_of(self.messages[number].publisher));
+            Err(format!("{conn:?} at {node:?} is open, and has missed message {number} from {from:?}"))
         })
     }
 }

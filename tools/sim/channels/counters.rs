@@ -1,70 +1,89 @@
 //! Keyspace notifications: clients increment counters, and each node has a subscriber of those events.
 //!
-//! Each increment has a key of its own. No subscriber may hear of one twice, or of a key that is absent in the end.
+//! Each increment has a key of its own. No subscriber may be notified of a key twice, or of a key that is absent in the
+//! end.
 
-use super::ports::{Line, Ports};
+use super::joined_nodes;
 use crate::insist;
+use crate::resp::{self, Told};
 use crate::world::World;
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::types::ConnId;
+use gtstore_values::reply::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub(super) struct Counters {
-    /// For each node: a client that increments, and a subscriber.
-    lines: Vec<(Line, Line)>,
+    /// The clients that increment. There are as many as there are nodes.
+    clients: Vec<ConnId>,
     /// The keys that each subscriber has heard of.
     heard: BTreeMap<ConnId, BTreeSet<String>>,
     keys: usize,
-    /// The connection that asks how many of the reported keys exist, their number, and its reply.
-    reader: Option<(ConnId, usize, String)>,
+    /// The connection of the final check, once that has begun.
+    reader: Option<ConnId>,
+    /// How many keys had been reported when the final check began.
+    reported: usize,
 }
 
 impl Counters {
-    pub(super) fn act(&mut self, rng: &mut Rng, ports: &mut Ports, world: &World) {
-        self.lines.retain(|lines| lines.0.has_node(world));
-        let choice = rng.index(ports.len());
-        if self.lines.len() < ports.len() {
-            let Some((client, subscriber)) = ports.open(choice, world).zip(ports.open(choice, world)) else {
-                return;
-            };
-            ports.send(client, "CONFIG SET notify-keyspace-events E$\n", world);
-            ports.send(subscriber, "SUBSCRIBE __keyevent@0__:incrby\n", world);
-            self.heard.insert(subscriber.conn, BTreeSet::new());
-            self.lines.push((client, subscriber));
-        } else if let Some(&(client, _)) = self.lines.get(choice).filter(|_| rng.once_in(3)) {
+    pub(super) fn act(&mut self, rng: &mut Rng, world: &mut World) {
+        self.clients.retain(|&conn| world.node_of(conn).is_some());
+        let nodes = joined_nodes(world);
+        let choice = rng.index(nodes.len());
+        if self.clients.len() < nodes.len() {
+            let (client, subscriber) =
+                (world.connect_redis(nodes[choice]), world.connect_redis(nodes[choice]));
+            world.send_redis(client, "CONFIG SET notify-keyspace-events E$");
+            world.send_redis(subscriber, "SUBSCRIBE __keyevent@0__:incrby");
+            self.heard.insert(subscriber, BTreeSet::new());
+            self.clients.push(client);
+        } else if let Some(&client) = self.clients.get(choice).filter(|_| rng.once_in(3)) {
             self.keys += 1;
-            ports.send(client, &format!("INCR k{}\n", self.keys), world);
+            world.send_redis(client, &format!("INCR k{}", self.keys));
         }
     }
 
-    pub(super) fn hear(&mut self, conn: ConnId, text: &str) -> Result<(), String> {
-        if let Some((_, _, reply)) = self.reader.as_mut().filter(|reader| reader.0 == conn) {
-            reply.push_str(text);
+    /// Checks what the clients and the subscribers have received.
+    pub(super) fn hear(&mut self, world: &mut World) -> Result<(), String> {
+        for told in self.clients.iter().flat_map(|&conn| world.take_replies(conn)).map(Told::of) {
+            if let Told::Reply(reply) = told {
+                insist(reply == Reply::OK || reply == Reply::Integer(1), || {
+                    format!("the client that increments new keys was told {reply:?}")
+                })?;
+            }
         }
-        let Some(heard) = self.heard.get_mut(&conn) else { return Ok(()) };
-        let mut keys = text.lines().filter(|line| line.starts_with('k'));
-        keys.try_for_each(|key| insist(heard.insert(key.to_owned()), || format!("{key} was reported twice")))
+        for (&conn, heard) in &mut self.heard {
+            for reply in world.take_replies(conn) {
+                let words: Vec<&str> = resp::items(&reply).iter().filter_map(resp::text).collect();
+                if let ["message", _, key] = words[..] {
+                    insist(heard.insert(key.to_owned()), || format!("{key} was reported twice"))?;
+                }
+            }
+        }
+        Ok(())
     }
 
-    /// Asks for the keys that were reported.
-    pub(super) fn read_back(&mut self, ports: &mut Ports, world: &World) {
+    /// Sends an EXISTS for all keys that subscribers were notified of.
+    pub(super) fn read_back(&mut self, world: &mut World) {
         let keys: BTreeSet<_> = self.heard.values().flatten().map(String::as_str).collect();
-        self.reader = ports.open(0, world).map(|line| {
-            let words = keys.iter().fold("EXISTS none".to_owned(), |words, key| words + " " + key);
-            ports.send(line, &(words + "\n"), world);
-            (line.conn, keys.len(), String::new())
-        });
+        self.reported = keys.len();
+        self.reader = joined_nodes(world).first().map(|&node| world.connect_redis(node));
+        if let Some(conn) = self.reader {
+            world.send_redis(
+                conn,
+                &keys.iter().fold("EXISTS none".to_owned(), |words, key| words + " " + key),
+            );
+        }
     }
 
-    pub(super) fn is_reading(&self) -> bool {
-        self.reader.as_ref().is_some_and(|reader| reader.2.is_empty())
+    pub(super) fn is_reading(&self, world: &World) -> bool {
+        self.reader.is_some_and(|conn| world.replies(conn).next().is_none())
     }
 
-    pub(super) fn check(&self) -> Result<(), String> {
-        let Some((_, count, reply)) = &self.reader else { return Ok(()) };
-        insist(*count > 0 && reply.trim() == format!(":{count}"), || {
-            format!("{count} keys were reported, and {reply:?} exist")
+    pub(super) fn check(&self, world: &World) -> Result<(), String> {
+        let reply = self.reader.and_then(|conn| world.replies(conn).next());
+        insist(self.reported > 0 && reply == Some(&Reply::count(self.reported)), || {
+            format!("{} keys were reported, and {reply:?} exist", self.reported)
         })
     }
 }

@@ -1,15 +1,14 @@
-//! Redis' pub/sub under faults. Each node has its whole Redis port.
+//! Redis' pub/sub under faults.
 //!
 //! ```text
 //! form --> a calm, in which nobody is closed --> storm --> heal --> check --> storm ...
 //! ```
-//! A subscriber gets each publisher's messages at most once and in order. One that is still open has got all since its
-//! confirmation, unless their publisher's node has ended. `clients` has these checks, and `ports` the ports.
-//! `counters` checks keyspace notifications.
+//! A subscriber gets each publisher's messages at most once and in order. A subscriber that is still connected has
+//! received every message since its subscription was confirmed, unless the publisher's node has ended. `clients` has
+//! these checks. `counters` checks keyspace notifications.
 
 mod clients;
 mod counters;
-mod ports;
 
 use super::climate::Climate;
 use super::insist;
@@ -19,27 +18,25 @@ use super::weather::{Fault, LeftOut, Weather};
 use super::world::{MANAGER, Outside, World};
 use clients::Clients;
 use counters::Counters;
-use gtstore_cluster::limits::CHANNELS_KEPT_MS;
 use gtstore_engine::testing::Rng;
+use gtstore_node::limits::CHANNELS_KEPT_MS;
 use gtstore_protocol::mutant::Planted;
-use ports::Ports;
 
 const STORMS: usize = 3;
 const STORM_US: u64 = 6_000_000;
 /// Longest pause between two actions of clients.
 const ACT_US: u64 = 40_000;
-/// The time in which a healed cluster delivers what it has kept.
+/// How long a healed cluster is given to deliver the messages that it has kept.
 const REST_US: u64 = 5_000_000;
 /// Time limit for the cluster to form, and to heal.
 const SETTLE_US: u64 = 60_000_000;
-/// The faults of disks and clocks, which pub/sub does not use.
+/// Disk and clock faults are left out, since pub/sub uses neither disks nor wall clocks.
 const LEFT_OUT: [Fault; 3] = [Fault::BitRot, Fault::FullDisk, Fault::ClockJump];
 
 struct Run {
     world: World,
     weather: Weather,
     rng: Rng,
-    ports: Ports,
     clients: Clients,
     counters: Counters,
     is_stormy: bool,
@@ -59,7 +56,6 @@ pub fn run_channels(seed: u64, planted: Planted) -> Result<(), String> {
         world,
         weather,
         rng,
-        ports: Ports::default(),
         clients: Clients::default(),
         counters: Counters::default(),
         is_stormy: false,
@@ -69,12 +65,12 @@ pub fn run_channels(seed: u64, planted: Planted) -> Result<(), String> {
     run.weather.spares.extend(nodes.last());
     run.heal(nodes.len())?;
     run.work(STORM_US / 4)?;
-    insist(!run.clients.has_closed(), || "a subscriber was closed in fair weather".to_owned())?;
+    insist(!run.clients.has_closed(&run.world), || "a subscriber was closed in fair weather".to_owned())?;
     for _ in 0..STORMS {
         (run.world.climate, run.is_stormy) = (storm, true);
         run.weather.schedule(&mut run.world);
         if run.rng.once_in(3) {
-            // The others drop their messages for it.
+            // Stall a node for so long that the other nodes drop the messages that they keep for it.
             let stalled = nodes[run.rng.index(nodes.len() - 1)];
             run.world.order(0, Outside::Stall(stalled, CHANNELS_KEPT_MS * 1000 + STORM_US / 2));
         }
@@ -82,12 +78,12 @@ pub fn run_channels(seed: u64, planted: Planted) -> Result<(), String> {
         (run.world.climate, run.is_stormy) = (fair, false);
         run.heal(nodes.len())?;
         run.clients.check(&run.world)?;
-        run.counters.read_back(&mut run.ports, &run.world);
+        run.counters.read_back(&mut run.world);
         let until_us = run.world.now_us + SETTLE_US;
-        while run.counters.is_reading() && run.world.now_us < until_us {
+        while run.counters.is_reading(&run.world) && run.world.now_us < until_us {
             run.idle(ACT_US)?;
         }
-        run.counters.check()?;
+        run.counters.check(&run.world)?;
     }
     run.world.fatal.pop().map_or(Ok(()), Err)
 }
@@ -97,15 +93,16 @@ impl Run {
     fn work(&mut self, us: u64) -> Result<(), String> {
         let until_us = self.world.now_us + us;
         while self.world.now_us < until_us {
-            self.clients.act(&mut self.rng, &mut self.ports, &self.world);
-            self.counters.act(&mut self.rng, &mut self.ports, &self.world);
+            self.clients.act(&mut self.rng, &mut self.world);
+            self.counters.act(&mut self.rng, &mut self.world);
             let pause_us = self.rng.range(1, ACT_US);
             self.idle(pause_us)?;
         }
         Ok(())
     }
 
-    /// Starts all processes but for a node that may join, and waits until they are at rest.
+    /// Ends partitions, starts all processes except a spare node that has not joined, and waits until the cluster is at
+    /// rest.
     fn heal(&mut self, nodes: usize) -> Result<(), String> {
         self.world.blocked.clear();
         for proc in (0..=nodes).map(ProcId) {
@@ -127,36 +124,33 @@ impl Run {
         let until_us = self.world.now_us + us;
         self.world.order(us, Outside::Client(MANAGER));
         while self.world.now_us < until_us {
-            self.ports.turn(&mut self.world);
-            for (conn, text, is_closed) in self.ports.sent.drain(..) {
-                self.clients.hear(conn, &text, is_closed);
-                self.counters.hear(conn, &text)?;
-            }
             match self.world.step() {
                 Some(Outside::Fault) if self.is_stormy => self.weather.strike(&mut self.world),
                 Some(Outside::PowerLoss(proc)) if self.is_stormy => {
                     self.weather.interrupt(&mut self.world, proc);
                 }
                 Some(Outside::Stall(proc, us)) if self.is_stormy => {
-                    let process = &mut self.world.procs[proc.0];
-                    process.paused_until = process.paused_until.max(self.world.now_us + us);
+                    self.world.pause(proc, us);
                 }
                 Some(Outside::Restart(proc)) => self.start(proc)?,
                 Some(Outside::Reunite) => self.world.blocked.clear(),
                 Some(_) | None => {}
             }
         }
-        Ok(())
+        self.clients.hear(&mut self.world)?;
+        self.counters.hear(&mut self.world)
     }
 
     fn start(&mut self, proc: ProcId) -> Result<(), String> {
         let fresh = self.rng.any_u128();
         if !self.world.procs[proc.0].is_up() {
             self.world.start(proc, fresh).map_err(|text| format!("{proc:?} cannot start: {text}"))?;
-            if proc != MANAGER {
-                self.ports.add(proc, fresh, &self.world);
-            }
         }
         Ok(())
     }
+}
+
+/// The nodes that are up and have joined.
+fn joined_nodes(world: &World) -> Vec<ProcId> {
+    world.nodes().filter(|(_, node)| node.table().is_some()).map(|(proc, _)| proc).collect()
 }

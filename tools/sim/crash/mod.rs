@@ -34,7 +34,7 @@ use watched::Watched;
 #[derive(Clone, Copy, Debug)]
 pub struct CrashSettings {
     pub seed: u64,
-    /// Turns of the workload.
+    /// How many turns the workload runs.
     pub turns: u32,
     /// Approximate maximum number of crash points, spread over the run.
     pub points_max: usize,
@@ -44,7 +44,7 @@ pub struct CrashSettings {
 /// The result of a crash sweep.
 #[derive(Clone, Debug, Default)]
 pub struct CrashReport {
-    /// Crashes tried.
+    /// How many crashes were tried.
     pub points: usize,
     /// Segments that compaction removed.
     pub compacted: usize,
@@ -70,9 +70,9 @@ type Name = (Shard, u64);
 /// A state that a key has had.
 struct State {
     object: Option<Object>,
-    /// The disk request that makes it durable.
+    /// The sequence number of the disk request that makes this state durable.
     ticket: Ticket,
-    /// When it began, as a count of all writes.
+    /// When the key entered this state, as a count of all writes so far.
     moment: u64,
 }
 
@@ -154,7 +154,7 @@ fn key_bytes(key: u64) -> Key {
 impl Run {
     fn new(settings: CrashSettings) -> Result<Self, String> {
         let mut rng = Rng::new(settings.seed);
-        // About four operations of the disk in a turn.
+        // A turn has about four disk operations.
         let keep_one_in = (u64::from(settings.turns) * 4 / (settings.points_max as u64).max(1)).max(1);
         let mut plain = SimDisk::default();
         plain.make_room(if settings.seed.is_multiple_of(3) { 0 } else { ROOM_BYTES });
@@ -220,7 +220,8 @@ impl Run {
         };
         object.put(replaces, &nothing, sibling);
         if self.rng.once_in(10) {
-            // Only one sibling is left, or the context alone grows: a record without a value.
+            // Keep only the last sibling. If that is an older one, only the context grows, which gives a record without
+            // a value.
             let last: Vec<_> = object.siblings().last().cloned().into_iter().collect();
             object = Object::from_parts(object.context().clone(), last);
         }
@@ -262,7 +263,8 @@ impl Run {
         }
     }
 
-    /// Forgets a key, which must succeed only if the given context covers the stored one.
+    /// Has the engine remove a key without a tombstone. That must succeed only if the given version vector covers the
+    /// stored one.
     fn forget(&mut self) -> Result<(), String> {
         let (place, key) = self.any_key();
         let Some(object) = self.present(place, key) else { return Ok(()) };
@@ -349,7 +351,7 @@ impl Run {
         }
         self.write_queue(usize::MAX)?;
         self.sync()?;
-        // Tickets restart from zero. All earlier ones are durable.
+        // The sequence numbers of disk requests restart from zero. All earlier states are durable by now.
         self.histories.values_mut().flatten().for_each(|state| state.ticket = Ticket(0));
         self.life += 1;
         self.writer = LogWriter::new(self.planted);
@@ -459,7 +461,7 @@ impl Run {
             all_times.push(times);
             all_found.push(found);
         }
-        // All keys' intervals must share a moment. If they do, the start of some interval is one.
+        // All keys' intervals must share a moment. It is enough to try the start of each interval.
         let holds = |moment: u64| {
             all_times.iter().all(|times| times.iter().any(|&(from, until)| (from..until).contains(&moment)))
         };
@@ -501,7 +503,7 @@ pub struct FlipReport {
     pub bytes: usize,
     /// Directories that failed to open.
     pub refused: usize,
-    /// Keys not served, and keys checked.
+    /// How many keys were not served, and how many were checked.
     pub withheld: (usize, usize),
     /// The first violation.
     pub broken: Option<String>,

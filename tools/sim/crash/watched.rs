@@ -10,7 +10,7 @@ use std::rc::Rc;
 /// A disk that snapshots itself before its operations.
 pub(super) struct Watched {
     pub(super) disk: SimDisk,
-    /// The disk before an operation, and what had been acknowledged by then.
+    /// The snapshots: the disk before an operation, and what had been acknowledged by then.
     pub(super) kept: Vec<(SimDisk, Rc<Acknowledged>)>,
     pub(super) acknowledged: Rc<Acknowledged>,
     keep_one_in: u64,

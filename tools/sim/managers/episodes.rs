@@ -1,14 +1,14 @@
-//! What happens to the managers. Each episode begins in a cluster without faults.
+//! The episodes of faults and changes that the managers go through. Each begins in a cluster without faults.
 //!
 //! Any number of managers may crash or be cut off. Only a minority loses its disks, and an old copy of a member's
-//! directory returns only while the other members answer: the rest is outside the promise.
+//! directory returns only while the other members answer. Anything worse is outside the store's guarantees.
 
 use super::{NODES, Run, SETTLE_MS, machines};
 use crate::process::{LinkKey, ProcId};
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::wire::client::ClusterCommand;
 
-/// How soon after the acting manager's end all nodes must have a table of its successor.
+/// How soon after the acting manager fails all nodes must have a table from its successor.
 const TAKEOVER_MS: u64 = 5000;
 
 fn pick<T: Copy>(rng: &mut Rng, all: &[T]) -> T {
@@ -43,10 +43,7 @@ impl Run {
             let process = &mut self.world.procs[proc.0];
             match self.rng.below(16) {
                 0 | 1 => self.crash(proc),
-                2 if process.is_up() => {
-                    process.paused_until =
-                        process.paused_until.max(self.world.now_us + self.rng.below(3_000_000));
-                }
+                2 if process.is_up() => self.world.pause(proc, self.rng.below(3_000_000)),
                 3 if process.is_manager() => process.disk.set_capacity(Some(0)),
                 4 => self.cut_off(proc),
                 5 => drop(self.world.blocked.insert((proc, pick(&mut self.rng, &servers)))),
@@ -56,7 +53,7 @@ impl Run {
                 _ => wanted.iter().for_each(|wanted| self.ask_for(wanted)),
             }
             self.ask_something();
-            // Short gaps put the next fault into a round.
+            // Short gaps make the next fault strike during a Paxos round.
             let gap_ms = if self.rng.once_in(2) { self.rng.below(40) } else { self.rng.below(600) };
             self.pass(gap_ms)?;
         }
@@ -78,12 +75,12 @@ impl Run {
         Ok(())
     }
 
-    /// The acting manager dies or stands still.
+    /// Kills or pauses the acting manager, and checks that another takes over in time.
     fn take_over(&mut self) -> Result<(), String> {
         let (acting, epoch) = (self.world.manager(), self.world.table().map(|table| table.epoch));
         match self.rng.once_in(2) {
             true => self.crash(acting),
-            false => self.world.procs[acting.0].paused_until = self.world.now_us + (TAKEOVER_MS + 100) * 1000,
+            false => self.world.pause(acting, (TAKEOVER_MS + 100) * 1000),
         }
         self.until("no takeover in time", TAKEOVER_MS, |run| {
             run.change_table();
@@ -94,7 +91,8 @@ impl Run {
         Ok(())
     }
 
-    /// A minority falls behind. Another minority then loses its disks, and at first meets only the former.
+    /// A minority of the managers falls behind. Another minority then loses its disks, and at first can reach only the
+    /// managers that fell behind.
     fn wipe(&mut self, group: &[ProcId]) -> Result<(), String> {
         let mut order = group.to_vec();
         order.rotate_left(self.rng.index(group.len()));
@@ -107,7 +105,8 @@ impl Run {
         self.busy_for(6000)
     }
 
-    /// A member returns with an old copy of its directory. If it was alone then, only a node tells it so.
+    /// A manager returns with an old copy of its directory. If it was the only manager when the copy was made, only a
+    /// node can tell it that the copy is out of date.
     fn restore(&mut self, group: &[ProcId]) -> Result<(), String> {
         let of_members = self.images.iter().filter(|image| group.contains(&image.of));
         let (lone, others): (Vec<_>, Vec<_>) = of_members.partition(|image| image.was_alone);
@@ -133,7 +132,8 @@ impl Run {
         self.settle().map(|()| self.work.shun(&mut self.world, None))
     }
 
-    /// The acting manager is cut off from its group, perhaps just as it is asked for one without them.
+    /// The acting manager is cut off from the rest of its group, perhaps just as it is asked to form a group without
+    /// them.
     fn secede(&mut self, group: &[ProcId]) -> Result<(), String> {
         let acting = self.world.manager();
         let wanted: Vec<ProcId> =

@@ -1,8 +1,10 @@
-//! One, three and five managers that change, die, and return with old or empty disks, above real nodes.
+//! Simulates groups of one, three and five managers, with real nodes. The managers change, die, and return with old or
+//! empty disks.
 //!
 //! A seed is a series of `episodes`. Meanwhile an operator changes the table, the users and the keyspaces through any
-//! manager, and a client writes. The promises: each decree has one successor and each epoch one table, nothing that was
-//! acknowledged is lost, and after each episode all managers vote and all changes end.
+//! manager, and a client writes. The run checks that each version of the managers' state has one successor and each
+//! epoch one table, that nothing acknowledged is lost, and that after each episode all managers vote and all changes
+//! finish.
 
 mod episodes;
 mod work;
@@ -11,16 +13,17 @@ use crate::climate::Climate;
 use crate::process::ProcId;
 use crate::swarm::Setup;
 use crate::world::{MANAGER, Outside, World};
-use gtstore_cluster::manager::group::Bootstrap;
 use gtstore_engine::testing::{Rng, SimDisk};
+use gtstore_manager::group::Bootstrap;
 use gtstore_protocol::limits::MANAGERS_MAX;
 use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::wire::group::GroupView;
 use work::Work;
 
 const NODES: usize = 3;
 const EPISODES: usize = 6;
-/// How long a cluster without faults may take to finish what is open.
+/// How long a cluster without faults may take to finish its pending changes.
 const SETTLE_MS: u64 = 60_000;
 /// How often a condition is checked.
 const LOOK_MS: u64 = 100;
@@ -28,7 +31,7 @@ const LOOK_MS: u64 = 100;
 /// Runs one seed.
 ///
 /// # Errors
-/// The promise that was broken.
+/// The guarantee that was violated.
 pub fn run_managers(seed: u64, planted: Planted) -> Result<(), String> {
     Run::new(seed, planted).run()
 }
@@ -55,7 +58,7 @@ struct Image {
     of: ProcId,
     disk: SimDisk,
     list: Option<bytes::Bytes>,
-    /// The manager was the only one then.
+    /// True if this manager was the only one when the image was taken.
     was_alone: bool,
 }
 
@@ -99,9 +102,9 @@ impl Run {
         let bootstrap =
             if kind == 0 { Bootstrap::Found(all[..founders].to_vec()) } else { Bootstrap::Unnamed };
         if kind == 2 {
-            // That directory comes without an access list.
+            // A directory of the older release has no access list, so the cluster cannot be secure.
             self.world.is_secure = false;
-            self.world.use_old_release();
+            self.world.use_old_release(Level::OLDEST);
         }
         self.world.managers.flags.extend(machines().take(founders).map(|proc| (proc, bootstrap.clone())));
         self.settle()?;
@@ -130,7 +133,7 @@ impl Run {
         self.check_work()
     }
 
-    /// Whether all members run, and see each other vote under one decree.
+    /// Whether all processes run, and all managers have the same state and see each other as voters.
     fn is_steady(&self) -> bool {
         let Some(acting) = self.view(self.world.manager()).filter(|view| view.is_settled) else {
             return false;
@@ -199,10 +202,10 @@ impl Run {
     }
 
     fn view(&self, proc: ProcId) -> Option<GroupView> {
-        Some(self.world.seat(proc)?.view(self.world.procs[proc.0].now(self.world.now_us).mono))
+        Some(self.world.group_member(proc)?.view(self.world.procs[proc.0].now(self.world.now_us).mono))
     }
 
-    /// The members, as the acting manager knows them.
+    /// The members of the manager group, as the acting manager knows them.
     fn group(&self) -> Vec<ProcId> {
         let managers = self.view(self.world.manager()).unwrap_or_default().managers;
         machines().filter(|&proc| managers.iter().any(|it| it.addr == self.world.name_of(proc))).collect()

@@ -1,12 +1,12 @@
-//! What the operator and a client ask for while the managers change, and the checks of what they were told.
+//! The requests of the operator and of a client while the managers change, and the checks of their replies.
 
 use super::{Run, SETTLE_MS, machines};
 use crate::insist;
 use crate::process::{ProcId, Running};
 use crate::workload::{create_keyspace, put};
 use crate::world::World;
-use gtstore_cluster::access::admin::{self, AccessReply, AccessRequest};
-use gtstore_cluster::access::{Rights, User};
+use gtstore_access::admin::{self, AccessReply, AccessRequest};
+use gtstore_access::{Rights, User};
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::client::{self, Answer, Call, CallId, Client, Item, Routing};
 use gtstore_protocol::ring::{Change, KeyspaceSettings};
@@ -18,7 +18,8 @@ use std::collections::BTreeSet;
 pub(super) struct Work {
     client: ProcId,
     last: u64,
-    /// Those that were acknowledged. A key is taken out when it has been read back.
+    /// The numbers of the users, keyspaces and keys that were acknowledged. A key is removed once it has been read
+    /// back.
     users: Vec<u64>,
     keyspaces: Vec<u64>,
     keys: BTreeSet<u64>,
@@ -59,7 +60,8 @@ impl Work {
         }
     }
 
-    /// Asks nothing of a manager. One that is restored, and hears nobody, cannot know that it is out of date.
+    /// Sends no more requests to this manager, or lifts that ban with `None`. A manager that was restored and hears
+    /// nobody cannot know that it is out of date.
     pub(super) fn shun(&mut self, world: &mut World, manager: Option<ProcId>) {
         self.shunned = manager;
         manager.into_iter().for_each(|manager| world.part(self.client, manager));
@@ -84,7 +86,7 @@ impl Run {
         }
     }
 
-    /// Has a table made that moves no data.
+    /// Makes the manager produce a new table that moves no data, by staging a weight or reverting it.
     pub(super) fn change_table(&mut self) {
         let Some(table) = self.world.table().filter(|_| self.may_ask(self.world.manager())) else { return };
         let command = match table.staged.is_empty() {
@@ -97,7 +99,7 @@ impl Run {
         self.world.tell_operator(command);
     }
 
-    /// Asks any manager for this group, once.
+    /// Asks a random manager, once, to make these processes the group of managers.
     pub(super) fn ask_for(&mut self, group: &[ProcId]) {
         self.any_manager().into_iter().for_each(|proc| self.ask_at(proc, group));
     }
@@ -153,7 +155,7 @@ impl Run {
         self.until("the access lists differ", SETTLE_MS, |run| {
             let (world, list) = (&run.world, run.world.list_of(run.world.manager()));
             let mut servers = world.nodes().map(|(proc, _)| proc).chain(run.group());
-            !world.is_secure || servers.all(|proc| world.procs[proc.0].list.at_door.as_ref() == list)
+            !world.is_secure || servers.all(|proc| world.procs[proc.0].list.in_auth.as_ref() == list)
         })
     }
 
@@ -163,6 +165,6 @@ impl Run {
     }
 
     fn may_ask(&self, proc: ProcId) -> bool {
-        self.world.seat(proc).is_some() && self.is_awake(proc) && self.work.shunned != Some(proc)
+        self.world.group_member(proc).is_some() && self.is_awake(proc) && self.work.shunned != Some(proc)
     }
 }

@@ -1,4 +1,4 @@
-//! The default mode: clusters under random faults, and what came of them.
+//! The default mode: runs clusters under random faults, and prints the results.
 
 use super::sweep::over_seeds;
 use super::{Asked, journal, shrink};

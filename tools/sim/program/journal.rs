@@ -15,11 +15,11 @@ pub(crate) fn tell(asked: &Asked, seed: u64, journal: &[String]) {
     }
 }
 
-/// Prints the lines that contain `text`, each with its message's fate.
+/// Prints the lines that contain `text`, each with the lines that say whether its message arrived.
 fn follow(journal: &[String], text: &str) {
     let mut is_of_it = false;
     for line in journal {
-        // An indented line gives the fate of the preceding message.
+        // An indented line says whether the preceding message arrived, was lost or was blocked.
         let is_more = line.get(12..).is_some_and(|rest| rest.starts_with("     "));
         is_of_it = if is_more { is_of_it } else { line.contains(text) };
         if is_of_it {

@@ -15,9 +15,10 @@ use getopts::{Matches, Options};
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_server::args::{self, Program};
 use gtstore_server::console::say;
+use gtstore_sim::catches::name_of;
 use gtstore_sim::{
-    LeftOut, Settings, run_backups, run_channels, run_erasure, run_large, run_rights, run_users, run_waiters,
-    run_watches,
+    LeftOut, OPS, Settings, run_backups, run_channels, run_erasure, run_flushes, run_large, run_mirror,
+    run_rights, run_users, run_waiters, run_watches,
 };
 use signal_hook::consts::SIGPIPE;
 use std::ops::Range;
@@ -26,16 +27,15 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-const OPS: usize = 1000;
-
 /// The parsed command line.
 struct Asked {
     seeds: Range<u64>,
     ops: usize,
     nodes: Option<usize>,
-    /// Whether every run has a strong keyspace, or none.
+    /// `Some(true)` gives every run a strong keyspace, and `Some(false)` none. With `None` the seed decides.
     strong: Option<bool>,
-    /// Whether every run with a strong keyspace has transactions, or none.
+    /// `Some(true)` gives every run with a strong keyspace transactions, and `Some(false)` none. With `None` the seed
+    /// decides.
     transactions: Option<bool>,
     upgrades: bool,
     planted: Planted,
@@ -103,13 +103,15 @@ fn main() -> ExitCode {
 }
 
 /// The options that each choose another kind of run.
-const MODES: [&str; 15] = [
+const MODES: [&str; 17] = [
     "crash",
     "redis",
+    "flushes",
     "troubles",
     "erase",
     "backups",
     "watches",
+    "mirrors",
     "channels",
     "large",
     "waiters",
@@ -121,11 +123,11 @@ const MODES: [&str; 15] = [
     "upgrades",
 ];
 
-/// Runs the mode that is asked for, and returns whether it has passed. An error is one of usage.
+/// Runs the requested mode, and returns whether it has passed. An `Err` is a usage error.
 fn run(matches: &Matches) -> Result<bool, String> {
     let has = |flag| matches.opt_present(flag);
     if has("mutants") && !has("seeds") {
-        Mutant::ALL.iter().for_each(|(name, _)| println!("{name}"));
+        Mutant::ALL.iter().for_each(|&mutant| println!("{}", name_of(mutant)));
         return Ok(true);
     }
     if let [one, other, ..] = MODES.into_iter().filter(|&mode| has(mode)).collect::<Vec<_>>()[..] {
@@ -135,10 +137,12 @@ fn run(matches: &Matches) -> Result<bool, String> {
         asked if has("mutants") => mutants::hunt(asked)?,
         asked if has("crash") => scenarios::crash(&asked),
         asked if has("redis") => scenarios::redis(&asked),
+        asked if has("flushes") => scenarios::plain(&asked, "flushes", run_flushes),
         asked if has("troubles") => scenarios::troubles(&asked),
         asked if has("erase") => scenarios::plain(&asked, "erase", run_erasure),
         asked if has("backups") => scenarios::plain(&asked, "backups", run_backups),
         asked if has("watches") => scenarios::plain(&asked, "watches", run_watches),
+        asked if has("mirrors") => scenarios::plain(&asked, "mirrors", run_mirror),
         asked if has("channels") => scenarios::plain(&asked, "channels", run_channels),
         asked if has("large") => scenarios::plain(&asked, "large", run_large),
         asked if has("waiters") => scenarios::plain(&asked, "waiters", run_waiters),
@@ -167,6 +171,11 @@ fn program() -> Program {
     options.optflag("", "redis", "run Redis commands under faults, and check their replies");
     options.optflag(
         "",
+        "flushes",
+        "strike each step of FLUSHDB with a fault, and write right after its reply",
+    );
+    options.optflag(
+        "",
         "troubles",
         "run slow disks, far nodes, hot keys and clock steps, and demand answers",
     );
@@ -180,6 +189,11 @@ fn program() -> Program {
     options.optflag("", "upgrades", "take servers up a release and back under faults, and raise the level");
     options.optflag("", "backups", "take backups under faults, check them, and restore the last");
     options.optflag("", "watches", "watch keys under faults, and compare the events with the store");
+    options.optflag(
+        "",
+        "mirrors",
+        "mirror a keyspace under faults, check the copy after each write, and promote it",
+    );
     options.optflag("", "channels", "publish and subscribe under faults, and look for gaps");
     options.optflag("", "managers", "change, kill, wipe and restore one, three and five managers");
     options.optflag("", "users", "add and drop users while the manager and the nodes crash");
@@ -230,7 +244,7 @@ fn program() -> Program {
                 "ten runs of each trouble, through which requests must succeed",
             ),
             ("gtstore-sim --crash --seeds 0..60", "about 100,000 crashes of one engine"),
-            ("gtstore-sim --mutants --seeds 0..2000", "how soon each planted bug is caught"),
+            ("gtstore-sim --mutants --seeds 0..200", "how soon each planted bug is caught"),
             ("gtstore-sim --staleness", "reads that see a write t after it, for each R and W; checked"),
             ("gtstore-sim --scale 30,300", "what is sent at rest, and for a join, a leave, a replacement"),
             ("gtstore-sim --seed 7", "one run again, with all there is to say about it"),
@@ -308,8 +322,8 @@ fn parse_range(text: &str) -> Result<Range<u64>, String> {
 #[cfg(feature = "planted-bugs")]
 fn planted(name: Option<String>) -> Result<Planted, String> {
     let Some(name) = name else { return Ok(Planted::NONE) };
-    let found = Mutant::ALL.iter().find(|entry| entry.0 == name);
-    found.map(|entry| Planted::one(entry.1)).ok_or_else(|| format!("no bug {name:?}; --mutants lists them"))
+    let found = Mutant::ALL.iter().copied().find(|&mutant| name_of(mutant) == name);
+    found.map(Planted::one).ok_or_else(|| format!("no bug {name:?}; --mutants lists them"))
 }
 
 #[cfg(not(feature = "planted-bugs"))]

@@ -1,5 +1,5 @@
-//! The scenarios that have seeds of their own. Each function runs the seeds, prints what each has broken, and returns
-//! whether all have passed.
+//! The modes that run one special scenario. Each function runs the seeds, prints the checks that each has violated, and
+//! returns whether all have passed.
 
 use super::sweep::over_seeds;
 use super::{Asked, journal};
@@ -9,10 +9,10 @@ use gtstore_sim::{
     trouble_journal,
 };
 
-/// Turns of each seed's workload under `--crash`: some 1,500 operations of the disk.
+/// The number of engine turns in each seed's workload under `--crash`. They make about 1,500 disk operations.
 const TURNS: u32 = 400;
 
-/// A scenario that reports only what is broken. `flag` selects it.
+/// Runs a scenario that reports only failures, and no statistics. `flag` is the option that selects it.
 pub(crate) fn plain(asked: &Asked, flag: &str, run: fn(u64, Planted) -> Result<(), String>) -> bool {
     let swept = over_seeds(asked, |seed| run(seed, asked.planted), Result::is_err);
     for (seed, result) in &swept.reports {

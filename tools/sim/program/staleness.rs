@@ -6,14 +6,15 @@ use super::sweep::over_seeds;
 use gtstore_sim::staleness::{Cell, Model, N, Share, Staleness, TIMES_MS};
 use std::ops::Range;
 
-/// Trials of each kind that one seed makes.
+/// The number of trials of each kind that one seed runs.
 const TRIALS: u64 = 250;
 /// The default seeds: 10,000 trials of each kind, so that the worst standard
 /// deviation is a quarter of [`TOLERANCE`].
 pub(crate) const SEEDS: Range<u64> = 0..40;
-/// How far cluster and Monte Carlo may be apart.
+/// The largest allowed difference between the probability measured on the cluster and that of the Monte Carlo model.
 const TOLERANCE: f64 = 0.02;
-/// How far the paper's pattern may be from the paper's figures, which have two or three digits.
+/// The largest allowed difference between the Monte Carlo model, run with the published message pattern, and the
+/// published probabilities, which have two or three digits.
 const OF_PAPER: f64 = 0.01;
 
 /// Measures, prints the tables and any failures, and returns whether there were none.

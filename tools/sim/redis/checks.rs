@@ -1,77 +1,56 @@
 //! Judges the replies to simulated Redis clients, without the code under test.
 //!
-//! - A list's element is where its push was told, at most once, and nowhere if that failed. It is in all lists of its
-//!   MULTI or in none.
-//! - A read of a list is a prefix of the last one, and has all that was acknowledged before it.
+//! - A list's element is at the position that its push returned, at most once, and nowhere if the push failed. It is
+//!   in all lists of its MULTI or in none.
+//! - A read of a list is a prefix of the final read, and has every element that was acknowledged before it.
 //! - Each token is on exactly one pile, also after a MULTI that takes one and is over a limit.
 //! - A pipeline takes effect in its order. Its reads see its earlier writes and no later one. Of the writes whose
 //!   outcome a crash or one error has left open, a prefix is applied.
-//! - KEYS has every key that was set, and none that was deleted or flushed.
+//! - KEYS has every key that was set, and none that was deleted or flushed. A flush drops no key that was set after its
+//!   reply, whatever that was.
 //! - EXEC fails if a watched key was set, although it is absent again.
+//! - Every reply is of the kind that its command has.
 
 use super::RedisReport;
 use super::streams::Streams;
 use super::workload::{LISTS, Op, TOKENS};
 use crate::Outcomes;
-use gtstore_cluster::values::reply::Reply;
+use crate::resp::Told;
+use gtstore_values::reply::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a client was told.
-#[derive(Clone, PartialEq, Debug)]
-pub(super) enum Told {
-    Reply(Reply),
-    Failed,
-    Unknown,
-}
-
 /// When a command was sent, and when it was answered, in microseconds.
-type Span = (u64, u64);
+pub(super) type Span = (u64, u64);
 
 #[derive(Debug, Default)]
 pub(super) struct Checks {
     report: RedisReport,
     pub(super) streams: Streams,
-    /// By element: the list or else all, the span, and the outcome.
+    /// For each pushed element: its list, or `None` for all lists; when the push ran; and its outcome.
     pushes: BTreeMap<u64, (Option<u64>, Span, Told)>,
     reads: Vec<(u64, Span, Vec<u64>)>,
-    /// By link: its client, the span, and the outcome. A pipeline's links have rising numbers.
+    /// For each key that a pipeline has set: its client, when its SET ran, and the outcome. A pipeline's keys have
+    /// rising numbers.
     links: BTreeMap<u64, (usize, Span, Told)>,
+    /// The pipelines, by client and time, whose connection may have ended while their session held back an error.
+    /// Commands after that error may have run, so the writes that are applied need not be a prefix.
+    pub(super) may_have_gaps: BTreeSet<(usize, Span)>,
     /// The keys that exist or may exist, by client and key.
     keys: BTreeMap<(usize, u64), Key>,
     /// The watched keys, and whether each has been set since.
     watches: BTreeMap<u64, bool>,
-    /// If flushes replace keyspaces: the clients with one that may yet take effect, and take later keys with it.
-    flushing: Option<BTreeSet<usize>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Key {
     Exists,
-    /// A delete may take effect at any time.
+    /// The key was deleted with an unknown outcome, so the delete may take effect at any time.
     MayGo,
-    /// So may its SET, even after a later delete.
+    /// The key was set with an unknown outcome, so the SET may take effect at any time, even after a later delete.
     MayCome,
 }
 
-impl Told {
-    pub(super) fn of(reply: Reply) -> Self {
-        let is_failure = |text: &str| {
-            ["TRYAGAIN", "CLUSTERDOWN", "ERR the database's"].iter().any(|it| text.starts_with(it))
-                || text.ends_with("was discarded")
-        };
-        match &reply {
-            Reply::Error(error) if error.text.starts_with("ERR outcome unknown") => Told::Unknown,
-            Reply::Error(error) if is_failure(&error.text) => Told::Failed,
-            _ => Told::Reply(reply),
-        }
-    }
-}
-
 impl Checks {
-    pub(super) fn new(replaces: bool) -> Self {
-        Self { flushing: replaces.then(BTreeSet::new), ..Self::default() }
-    }
-
     pub(super) fn blame(&mut self, text: String) {
         self.report.broken.push(text);
     }
@@ -91,7 +70,7 @@ impl Checks {
             (Op::Churn(_), Told::Reply(reply)) => is_intact(reply),
             (Op::Churn(_), _) => true,
             (Op::Stream(op), _) => self.streams.note(op, span, &told),
-            (_, Told::Reply(Reply::Error(_))) => false,
+            (_, Told::Reply(reply)) if !is_of_its_kind(&op, reply) => false,
             (&Op::Push { list, element }, _) => {
                 self.pushes.insert(element, (list, span, told.clone())).is_none()
             }
@@ -166,15 +145,8 @@ impl Checks {
     }
 
     fn note_write(&mut self, client: usize, op: &Op, is_done: bool) {
-        if let (Some(flushing), Op::Flush, false) = (&mut self.flushing, op, is_done) {
-            flushing.insert(client);
-        }
         if let Op::Set(keys) = op {
-            let state = match &self.flushing {
-                _ if !is_done => Key::MayCome,
-                Some(flushing) if flushing.contains(&client) => Key::MayGo,
-                Some(_) | None => Key::Exists,
-            };
+            let state = if is_done { Key::Exists } else { Key::MayCome };
             self.keys.extend(keys.iter().map(|&key| ((client, key), state)));
             self.watches
                 .iter_mut()
@@ -193,7 +165,7 @@ impl Checks {
         });
     }
 
-    /// Whether a link may be set, or may be absent, by what its client has been told.
+    /// Whether finding a pipeline's key set, or absent, agrees with the reply that its client got for the SET.
     fn may_be(&self, link: u64, is_set: bool) -> bool {
         match self.links.get(&link) {
             Some((_, _, Told::Unknown)) => true,
@@ -203,11 +175,13 @@ impl Checks {
     }
 
     fn check_links(&mut self, set: &BTreeSet<u64>) {
-        // The first absent link of those that a client was told of together.
+        // For each batch of pipelined SETs whose outcome became unknown together, the first key that is absent.
         let mut gaps = BTreeMap::new();
         for (&link, (client, span, told)) in &self.links {
             if !self.may_be(link, set.contains(&link)) {
                 self.report.broken.push(format!("link {link} contradicts {told:?}, told during {span:?} us"));
+            } else if self.may_have_gaps.contains(&(*client, *span)) {
+                continue;
             } else if *told == Told::Unknown && !set.contains(&link) {
                 gaps.entry((client, span)).or_insert(link);
             } else if let Some(gap) = gaps.get(&(client, span)).filter(|_| *told == Told::Unknown) {
@@ -224,7 +198,24 @@ impl Checks {
     }
 }
 
-/// Whether a reply has no error but that a key is of another kind.
+/// Whether a reply is of the kind that its operation has. The operations on streams and sorted sets are judged
+/// elsewhere.
+fn is_of_its_kind(op: &Op, reply: &Reply) -> bool {
+    match op {
+        Op::Set(_) | Op::Link(_) | Op::Flush | Op::Watch(_) => *reply == Reply::OK,
+        Op::Push { list: Some(_), .. } => matches!(reply, Reply::Integer(1..)),
+        Op::Touch(_) => matches!(reply, Reply::Integer(0 | 1)),
+        Op::Delete(keys) => matches!(reply, Reply::Integer(count) if (0..=keys.len() as i64).contains(count)),
+        Op::Move { .. } | Op::Peek(_) => matches!(reply, Reply::Bulk(_) | Reply::Nil),
+        Op::Exec(_) => *reply == Reply::NilArray || *reply == Reply::Array(Vec::new()),
+        Op::Push { list: None, .. } | Op::Read { .. } | Op::Deal | Op::Count | Op::Links(_) | Op::Keys => {
+            matches!(reply, Reply::Array(_)) && is_intact(reply)
+        }
+        Op::Spill { .. } | Op::Churn(_) | Op::Stream(_) => !matches!(reply, Reply::Error(_)),
+    }
+}
+
+/// Whether a reply contains no error other than WRONGTYPE.
 fn is_intact(reply: &Reply) -> bool {
     match reply {
         Reply::Array(items) => items.iter().all(is_intact),

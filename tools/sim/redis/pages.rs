@@ -1,11 +1,11 @@
-//! Looks through the owners' copies for pages of collections that are missing or left behind.
+//! Checks the B-tree pages of Redis collections in each owner's copy: none may be missing or left behind.
 
 use crate::run::value_on;
 use crate::world::World;
 use bytes::Bytes;
-use gtstore_cluster::register::Register;
-use gtstore_cluster::values::pages::{Page, PageName, Pages, reachable};
 use gtstore_protocol::version::Content;
+use gtstore_values::pages::{Page, PageName, Pages, reachable};
+use gtstore_values::register::Register;
 use std::collections::BTreeMap;
 
 /// The pages in one copy of a shard.
@@ -25,7 +25,7 @@ impl Pages for Stored {
     }
 }
 
-/// One copy whose pages are not just those that its keys need.
+/// Describes the first copy that lacks a page or has one that no key needs; `None` if all are right.
 pub(super) fn fault(world: &World) -> Option<String> {
     let table = world.table()?;
     for (proc, node) in world.nodes() {

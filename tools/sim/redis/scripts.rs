@@ -1,12 +1,13 @@
-//! The same commands as Lua scripts, so that the same checks judge those. A script declares only its first key.
+//! Turns the workload's commands into Lua scripts, so that the same checks apply to scripts. A script declares only its
+//! first key.
 
+use crate::resp;
 use bytes::Bytes;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::scripts::{Digest, Script};
-use gtstore_cluster::values::table::Flags;
-use gtstore_ports::redis::run::Job;
+use gtstore_values::call::Call;
+use gtstore_values::table::Flags;
 
-/// Its arguments are commands, each after its number of words. It answers all their replies, or that of the only one.
+/// A script that runs the commands in its arguments, each of which is preceded by its number of words. It returns all
+/// replies, or only the first if its first argument is `one`.
 const ALL: &str = "
     local replies, at = {}, 2
     while ARGV[at] do
@@ -23,30 +24,18 @@ const MOVE: &str = "
     if token then redis.call('lpush', ARGV[5], token) end
     return token";
 
-/// A job's commands as one script. A MULTI stays one, with the script as its only command.
-pub(super) fn scripted(job: Job) -> Job {
-    match job {
-        Job::Call(database, call) => Job::Call(database, script_of(&[&call], "one").unwrap_or(call)),
-        Job::Exec(calls, watched) => {
-            let script = script_of(&calls.iter().map(|(_, call)| call).collect::<Vec<_>>(), "all");
-            let script = calls.first().map(|(database, _)| database.clone()).zip(script);
-            Job::Exec(script.map_or(calls, |script| vec![script]), watched)
-        }
-        other => other,
-    }
-}
-
-fn script_of(calls: &[&Call], form: &'static str) -> Option<Call> {
+/// Encodes the EVAL that runs these commands. Its reply is an array if `is_multi`, and otherwise that of the first
+/// command. Returns `None` if the first command has no key.
+pub(super) fn script_of(lines: &[String], is_multi: bool) -> Option<String> {
+    let parse =
+        |line: &String| Call::parse(line.split(' ').map(|word| Bytes::from(word.to_owned())).collect()).ok();
+    let calls: Vec<Call> = lines.iter().map(parse).collect::<Option<_>>()?;
     let (first, writes) = (calls.first()?, calls.iter().any(|call| call.spec.flags.has(Flags::WRITE)));
     let text = if (first.spec.name, calls.len()) == ("rpoplpush", 1) { MOVE } else { ALL };
-    let name = if writes { "eval" } else { "eval_ro" };
-    let mut words: Vec<Bytes> =
-        vec![name.into(), text.into(), "1".into(), first.keys().next()?.clone(), form.into()];
-    for call in calls {
-        words.push(call.args.len().to_string().into());
-        words.extend(call.args.iter().cloned());
-    }
-    let mut call = Call::parse(words).ok()?;
-    Script { digest: Digest::of(text.as_bytes()), text: text.into() }.bind(&mut call, None);
-    Some(call)
+    let key = String::from_utf8_lossy(first.keys().next()?).into_owned();
+    let (name, form) = (if writes { "EVAL" } else { "EVAL_RO" }, if is_multi { "all" } else { "one" });
+    let counted: Vec<String> =
+        lines.iter().map(|line| format!("{} {line}", line.split(' ').count())).collect();
+    let arguments = counted.iter().flat_map(|line| line.split(' '));
+    Some(resp::encode([name, text, "1", key.as_str(), form].into_iter().chain(arguments)))
 }

@@ -1,12 +1,12 @@
-//! Clients that add to two streams, consume them with one group and trim them; and the checks of what they are told.
+//! Clients that add to two streams, consume them with one group and trim them, and the checks of their replies.
 //!
 //! - An entry has one id, above those of all entries that were acknowledged before it was sent.
 //! - An entry whose XADD failed is never seen. One whose XADD was acknowledged stays until a consumer acknowledges it.
 //! - No entry is delivered as new twice. It is pending from its delivery until its XACK.
 
-use super::checks::Told;
-use gtstore_cluster::values::reply::Reply;
+use crate::resp::{Told, items, text};
 use gtstore_engine::testing::Rng;
+use gtstore_values::reply::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const STREAMS: u64 = 2;
@@ -42,7 +42,7 @@ pub(super) struct Streams {
     places: BTreeMap<u64, Place>,
     elements: BTreeMap<Place, u64>,
     failed: BTreeSet<u64>,
-    /// The acknowledged XADDs, with when they were answered.
+    /// The acknowledged XADDs, each with the time of its reply.
     added: BTreeMap<Place, u64>,
     delivered: BTreeMap<Place, Ack>,
 }
@@ -56,7 +56,7 @@ enum Ack {
 }
 
 impl StreamOp {
-    /// Its command, or those of its MULTI.
+    /// The operation's command, or the commands of its MULTI.
     pub(super) fn lines(&self) -> Vec<String> {
         let line = match self {
             Self::Create(stream) => format!("XGROUP CREATE stream{stream} g 0 MKSTREAM"),
@@ -100,7 +100,7 @@ impl Streams {
         vec![adds, vec![consume], last]
     }
 
-    /// Whether what a client was told agrees with all that was told before. An audit must come after all writes.
+    /// Records a reply, and returns whether it agrees with all earlier replies. An audit must come after all writes.
     pub(super) fn note(&mut self, op: &StreamOp, (sent_us, told_us): (u64, u64), told: &Told) -> bool {
         match (op, told) {
             (StreamOp::Add { element, .. }, Told::Failed) => {
@@ -110,17 +110,14 @@ impl Streams {
             (_, Told::Failed | Told::Unknown) => true,
             (StreamOp::Create(_), Told::Reply(Reply::Error(error))) => error.text.starts_with("BUSYGROUP"),
             (_, Told::Reply(Reply::Error(_))) => false,
-            (StreamOp::Create(_) | StreamOp::Trim(_), Told::Reply(_)) => true,
+            (StreamOp::Create(_), Told::Reply(reply)) => *reply == Reply::OK,
+            (StreamOp::Trim(_), Told::Reply(reply)) => matches!(reply, Reply::Integer(0..)),
             (&StreamOp::Add { stream, element }, Told::Reply(reply)) => id(reply).is_some_and(|id| {
                 let mut higher = self.added.range((stream, id)..(stream + 1, (0, 0)));
                 higher.all(|(_, &at_us)| at_us >= sent_us)
                     && self.added.insert((stream, id), told_us).is_none()
                     && self.see((stream, id), element)
             }),
-            (StreamOp::Consume { .. }, Told::Reply(Reply::Keyed(streams))) => {
-                streams.iter().all(|(key, entries)| self.deliver(key, entries))
-            }
-            // As a script returns it.
             (StreamOp::Consume { .. }, Told::Reply(Reply::Array(streams))) => {
                 streams.iter().all(|pair| matches!(items(pair), [key, entries] if self.deliver(key, entries)))
             }
@@ -133,7 +130,7 @@ impl Streams {
         }
     }
 
-    /// Whether none of these entries has been delivered before.
+    /// Records these entries as delivered. Returns false if any of them was delivered before.
     fn deliver(&mut self, key: &Reply, entries: &Reply) -> bool {
         let stream = text(key).and_then(|key| key.strip_prefix("stream")?.parse().ok());
         let places = stream.and_then(|stream| self.see_all(stream, entries));
@@ -156,7 +153,7 @@ impl Streams {
         Some(is_whole && self.delivered.range(own).all(agrees))
     }
 
-    /// The places of some entries. None if they are not in order, or contradict what was seen before.
+    /// The stream and id of each of these entries. `None` if they are not in order, or contradict what was seen before.
     fn see_all(&mut self, stream: u64, entries: &Reply) -> Option<Vec<Place>> {
         let see = |entry: &Reply| {
             let [own, fields] = items(entry) else { return None };
@@ -175,14 +172,6 @@ impl Streams {
             && *self.elements.entry(place).or_insert(element) == element
             && !self.failed.contains(&element)
     }
-}
-
-fn items(reply: &Reply) -> &[Reply] {
-    if let Reply::Array(items) = reply { items } else { &[] }
-}
-
-fn text(reply: &Reply) -> Option<&str> {
-    if let Reply::Bulk(bytes) = reply { str::from_utf8(bytes).ok() } else { None }
 }
 
 fn id(reply: &Reply) -> Option<(u64, u64)> {

@@ -1,16 +1,13 @@
 //! The commands of simulated Redis clients.
 //!
-//! All share database 0, with lists that only grow, piles between which tokens move, and links that pipelines set.
-//! Each also has a database of its own, so that it knows which keys that has. No key is written there twice.
+//! All clients share database 0. It has lists that only grow, piles between which tokens move, and *links*, which are
+//! keys that one pipeline sets in a row. Each client also has a database of its own, whose keys it therefore knows. No
+//! key is written there twice.
 
-use super::scripts::scripted;
+use super::scripts::script_of;
 use super::streams::StreamOp;
-use bytes::Bytes;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::runs::Commands;
-use gtstore_cluster::values::table::Class;
+use crate::resp;
 use gtstore_engine::testing::Rng;
-use gtstore_ports::redis::run::{Database, Job, Watched};
 use gtstore_protocol::limits::LARGE_VALUE_BYTES_MAX;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -29,32 +26,33 @@ pub(super) enum Op {
     Read {
         list: u64,
     },
-    /// Puts all tokens on the first pile.
+    /// Puts all tokens into the first of the lists between which they move (the piles).
     Deal,
-    /// Moves a token.
+    /// Moves a token from one list to another.
     Move {
         source: u64,
         target: u64,
     },
-    /// Takes a token in a MULTI whose other command is over the size limit, on the same key or on another.
+    /// Pops a token in a MULTI whose last command exceeds the size limit, on the same key or on another. The token must
+    /// not be lost.
     Spill {
         source: u64,
         is_one_key: bool,
     },
-    /// Changes, replaces or ends a sorted set, in one command or in a MULTI. Only its pages are judged.
+    /// Changes, replaces or removes a sorted set, in one command or in a MULTI. Only its stored pages are checked.
     Churn(Vec<String>),
     Stream(StreamOp),
-    /// Reads all piles in a MULTI.
+    /// Reads all lists of tokens in one MULTI.
     Count,
     /// Sets a new key to its number, in a pipeline that sets several.
     Link(u64),
-    /// Reads such a key in that pipeline, before or after it is set.
+    /// Reads a key within the pipeline that sets it, before or after it is set.
     Peek(u64),
-    /// Asks whether a pile exists, and so meets its lock if it has one.
+    /// Asks whether a list of tokens exists, and so runs into its lock if a transaction holds one.
     Touch(u64),
-    /// Reads all links.
+    /// Reads all the keys that `Link` has set.
     Links(Vec<u64>),
-    /// The rest are in the client's own database.
+    /// Sets these keys. This variant and the following ones use the client's own database.
     Set(Vec<u64>),
     Delete(Vec<u64>),
     Flush,
@@ -62,6 +60,24 @@ pub(super) enum Op {
     Watch(u64),
     /// An EXEC after the watch of this key.
     Exec(u64),
+}
+
+/// How the operations of a pipeline are sent.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Form {
+    /// Commands on keys become scripts. A MULTI remains a MULTI, with one script as its only command.
+    pub(super) is_scripted: bool,
+    /// A single command on keys is put inside a MULTI, so that it is not batched with those of other clients.
+    pub(super) is_wrapped: bool,
+}
+
+/// An operation as it is sent.
+pub(super) struct Request {
+    /// Each command in RESP, without MULTI and EXEC.
+    pub(super) commands: Vec<String>,
+    pub(super) is_multi: bool,
+    /// Whether the MULTI is only there because of [`Form::is_wrapped`].
+    pub(super) is_wrapped: bool,
 }
 
 #[derive(Debug)]
@@ -94,12 +110,8 @@ impl Workload {
             }
             3 => one_by_one(&[Op::Push { list: None, element: self.fresh() }, Op::Read { list }]),
             4 | 5 => {
-                let source = self.rng.below(PILES);
-                let op = match self.rng.once_in(8) {
-                    true => Op::Spill { source, is_one_key: self.rng.once_in(4) },
-                    false => Op::Move { source, target: (source + 1) % PILES },
-                };
-                one_by_one(&[op, Op::Count])
+                // The series is long enough for one client's counts to race with another's moves.
+                (0..2 * count).flat_map(|_| [vec![self.take_token()], vec![Op::Count]]).collect()
             }
             6..9 => {
                 let keys: Vec<u64> = (0..count).map(|_| self.fresh()).collect();
@@ -115,14 +127,15 @@ impl Workload {
         }
     }
 
-    /// What is read after healing, and by which client.
+    /// The final reads after healing, each with the client that makes it.
     pub(super) fn last_looks(&self, clients: usize) -> Vec<(usize, Op)> {
         let links = (!self.links.is_empty()).then(|| Op::Links(self.links.clone()));
         let shared = (0..LISTS).map(|list| Op::Read { list }).chain([Op::Count]).chain(links);
         shared.map(|op| (0, op)).chain((0..clients).map(|client| (client, Op::Keys))).collect()
     }
 
-    /// A pipeline of writes to new keys. Among them are reads of those, and commands that may meet a lock.
+    /// Draws a pipeline of writes to new keys. Mixed in are reads of those keys, and commands that may run into a
+    /// transaction's lock.
     fn chain(&mut self, list: u64) -> Vec<Op> {
         let links: Vec<u64> = (0..self.rng.range(2, 5)).map(|_| self.fresh()).collect();
         let mut pipeline: Vec<Op> = links.iter().copied().map(Op::Link).collect();
@@ -133,6 +146,14 @@ impl Workload {
         pipeline.splice(..0, links.first().and_then(|&link| pile_of(link)).map(Op::Touch));
         self.links.extend(links);
         pipeline
+    }
+
+    fn take_token(&mut self) -> Op {
+        let source = self.rng.below(PILES);
+        match self.rng.once_in(8) {
+            true => Op::Spill { source, is_one_key: self.rng.once_in(4) },
+            false => Op::Move { source, target: (source + 1) % PILES },
+        }
     }
 
     fn churn(&mut self) -> Op {
@@ -161,91 +182,86 @@ impl Workload {
 }
 
 impl Op {
-    /// The job for a pipeline, as a session makes it. If `is_general`, a single command goes as one that is in no run.
-    pub(super) fn job_of(
-        pipeline: &[Op],
-        (is_general, is_scripted): (bool, bool),
-        client: usize,
-        watched: &mut Vec<Watched>,
-    ) -> Job {
-        let (mut database, mut commands) = (Database::default(), Box::<Commands>::default());
-        for op in pipeline {
-            let job = op.job(client, watched);
-            match if is_scripted { scripted(job) } else { job } {
-                Job::Call(of, call)
-                    if matches!(call.spec.class, Class::Keys(_)) && (pipeline.len() > 1 || !is_general) =>
-                {
-                    database = of;
-                    commands.push(&call);
-                }
-                alone => return alone,
-            }
-        }
-        Job::Commands(database, commands)
+    pub(super) fn is_in_own_database(&self) -> bool {
+        matches!(self, Op::Set(_) | Op::Delete(_) | Op::Flush | Op::Keys | Op::Watch(_) | Op::Exec(_))
     }
 
-    /// The job for a client that has watched these keys.
-    fn job(&self, client: usize, watched: &mut Vec<Watched>) -> Job {
-        let (shared, own) = (Database::Numbered(0), Database::Numbered(1 + client as u8));
-        let all = |lines: Vec<String>| {
-            Job::Exec(
-                lines.iter().filter_map(|line| Some((shared.clone(), parse(line)?))).collect(),
-                Vec::new(),
-            )
+    /// Whether the checks hold however late the operation runs. A session goes on with the commands of a client that
+    /// has hung up, even after the final reads have begun.
+    pub(super) fn may_run_late(&self) -> bool {
+        matches!(
+            self,
+            Op::Push { list: Some(_), .. }
+                | Op::Read { .. }
+                | Op::Move { .. }
+                | Op::Spill { .. }
+                | Op::Churn(_)
+                | Op::Stream(StreamOp::Add { .. })
+        )
+    }
+
+    pub(super) fn request(&self, form: Form) -> Request {
+        let lines = self.lines();
+        let is_multi = lines.len() != 1;
+        let is_on_keys = !matches!(self, Op::Flush | Op::Keys | Op::Watch(_) | Op::Exec(_));
+        let commands = match (form.is_scripted && is_on_keys).then(|| script_of(&lines, is_multi)).flatten() {
+            Some(script) => vec![script],
+            None => lines.iter().map(|line| resp::encode(line.split(' '))).collect(),
         };
+        let is_wrapped = form.is_wrapped && is_on_keys && !is_multi;
+        Request { commands, is_multi: is_multi || is_wrapped, is_wrapped }
+    }
+
+    /// The operation's command, or the commands of its MULTI.
+    fn lines(&self) -> Vec<String> {
         let words =
             |keys: &[u64], value: &str| keys.iter().map(|key| format!(" {key}{value}")).collect::<String>();
-        let (database, line) = match self {
-            Op::Push { list: Some(list), element } => (shared, format!("RPUSH list{list} {element}")),
+        let line = match self {
+            Op::Push { list: Some(list), element } => format!("RPUSH list{list} {element}"),
             Op::Push { list: None, element } => {
-                return all((0..LISTS).map(|list| format!("RPUSH list{list} {element}")).collect());
+                return (0..LISTS).map(|list| format!("RPUSH list{list} {element}")).collect();
             }
-            Op::Read { list } => (shared, format!("LRANGE list{list} 0 -1")),
+            Op::Read { list } => format!("LRANGE list{list} 0 -1"),
             Op::Deal => {
-                return all(vec![
+                return vec![
                     "DEL pile0".to_owned(),
                     format!("RPUSH pile0{}", words(&Vec::from_iter(0..TOKENS), "")),
-                ]);
+                ];
             }
-            Op::Move { source, target } => (shared, format!("RPOPLPUSH pile{source} pile{target}")),
+            Op::Move { source, target } => format!("RPOPLPUSH pile{source} pile{target}"),
             Op::Spill { source, is_one_key } => {
                 let pile = format!("pile{source}");
                 let target = if *is_one_key { &pile } else { "spilled" };
                 let last = format!("SETRANGE {target} {LARGE_VALUE_BYTES_MAX} x");
-                return all(vec![format!("LPOP {pile}"), format!("DEL {target}"), last]);
+                return vec![format!("LPOP {pile}"), format!("DEL {target}"), last];
             }
-            Op::Churn(lines) if lines.len() == 1 => (shared, lines.concat()),
-            Op::Churn(lines) => return all(lines.clone()),
-            Op::Stream(op) if op.lines().len() == 1 => (shared, op.lines().concat()),
-            Op::Stream(op) => return all(op.lines()),
-            Op::Count => return all((0..PILES).map(|pile| format!("LRANGE pile{pile} 0 -1")).collect()),
-            Op::Link(link) => (shared, format!("SET {} {link}", key_of(*link))),
-            Op::Peek(link) => (shared, format!("GET {}", key_of(*link))),
-            Op::Touch(pile) => (shared, format!("EXISTS pile{pile}")),
+            Op::Churn(lines) => return lines.clone(),
+            Op::Stream(op) => return op.lines(),
+            Op::Count => return (0..PILES).map(|pile| format!("LRANGE pile{pile} 0 -1")).collect(),
+            Op::Link(link) => format!("SET {} {link}", key_of(*link)),
+            Op::Peek(link) => format!("GET {}", key_of(*link)),
+            Op::Touch(pile) => format!("EXISTS pile{pile}"),
             Op::Links(links) => {
-                (shared, links.iter().fold("MGET".to_owned(), |line, link| line + " " + &key_of(*link)))
+                links.iter().fold("MGET".to_owned(), |line, link| line + " " + &key_of(*link))
             }
-            Op::Set(keys) if keys.len() == 1 => (own, format!("SET{}", words(keys, " v"))),
-            Op::Set(keys) => (own, format!("MSET{}", words(keys, " v"))),
-            Op::Delete(keys) => (own, format!("DEL{}", words(keys, ""))),
-            Op::Flush => (own, "FLUSHDB".to_owned()),
-            Op::Keys => (own, "KEYS *".to_owned()),
-            Op::Watch(key) => return Job::Watch(own, vec![key.to_string().into()]),
-            Op::Exec(_) => return Job::Exec(Vec::new(), std::mem::take(watched)),
+            Op::Set(keys) if keys.len() == 1 => format!("SET{}", words(keys, " v")),
+            Op::Set(keys) => format!("MSET{}", words(keys, " v")),
+            Op::Delete(keys) => format!("DEL{}", words(keys, "")),
+            Op::Flush => "FLUSHDB".to_owned(),
+            Op::Keys => "KEYS *".to_owned(),
+            Op::Watch(key) => format!("WATCH {key}"),
+            Op::Exec(_) => return Vec::new(),
         };
-        parse(&line).map_or(Job::Exec(Vec::new(), Vec::new()), |call| Job::Call(database, call))
+        vec![line]
     }
 }
 
-/// The pile whose group a link is in. Some links have none, so that their pipelines span groups.
+/// The list of tokens whose hash tag the key with this number shares, so that both have the same leader. Some keys
+/// share none, so that their pipelines span several leaders.
 fn pile_of(link: u64) -> Option<u64> {
     Some(link / 16 % (PILES + 2)).filter(|&pile| pile < PILES)
 }
 
 fn key_of(link: u64) -> String {
     pile_of(link).map_or(format!("link{link}"), |pile| format!("{{pile{pile}}}link{link}"))
-}
-
-fn parse(line: &str) -> Option<Call> {
-    Call::parse(line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()).ok()
 }

@@ -1,16 +1,19 @@
 //! Requests as the bytes of each protocol, and what their replies say.
 
 use super::users::{Key, Login, Wish, password_text, token_text};
+use crate::process::ProcId;
+use crate::resp;
+use crate::world::{Received, World};
 use gtstore_protocol::http::{self, Part};
 use gtstore_protocol::text::base64;
-use gtstore_protocol::transport::{DoorEvent, NetEvent, RedisEvent};
-use gtstore_protocol::types::{ClientId, ClusterId, ConnId, Incarnation, Now, OpId, RequestId, Stamp};
+use gtstore_protocol::transport::NetEvent;
+use gtstore_protocol::types::{ClientId, ConnId, Now, OpId, RequestId, Stamp};
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::v1::LACKS_RIGHT;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult, Terms, Write};
-use gtstore_protocol::wire::codec::Writer;
-use gtstore_protocol::wire::hello::{self, Hello, Role};
-use gtstore_protocol::wire::{frame, peer::TimeLeft};
+use gtstore_protocol::wire::hello;
+use gtstore_protocol::wire::peer::TimeLeft;
+use gtstore_values::reply::Reply;
 
 /// The value of every write.
 const VALUE: &str = "v";
@@ -28,7 +31,7 @@ pub(super) enum Told {
     /// Logged in, stored or found.
     Done,
     Missing,
-    /// For lack of a login or a right.
+    /// The request was refused for lack of a login or a right.
     Refused,
     /// Anything else, which nothing in a run should cause.
     Other(String),
@@ -37,18 +40,29 @@ pub(super) enum Told {
 impl Protocol {
     pub(super) const ALL: [Self; 3] = [Self::Native, Self::Http, Self::Redis];
 
-    /// The event that a request causes; `None` if its bytes cannot be decoded. `login` is for the header of HTTP.
-    pub(super) fn event(self, now: Now, conn: ConnId, login: Login, wish: Wish) -> Option<NetEvent> {
-        let redis = |words: &[&str]| {
-            let words: Vec<String> =
-                words.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
-            let text = format!("*{}\r\n{}", words.len(), words.concat());
-            Some(NetEvent::Redis { conn, event: RedisEvent::Bytes(text.as_bytes().into()) })
+    /// Connects to a node. A native client's Hello has the `login`.
+    pub(super) fn connect(self, world: &mut World, node: ProcId, login: Login) -> ConnId {
+        match self {
+            Self::Native => world.connect_native(node, in_hello(login)),
+            Self::Http => world.connect(node),
+            Self::Redis => world.connect_redis(node),
+        }
+    }
+
+    /// Sends a request. `login` is for the header of HTTP.
+    pub(super) fn send(self, world: &mut World, now: Now, conn: ConnId, login: Login, wish: Wish) {
+        let redis = |world: &mut World, words: &[&str]| {
+            world.send_resp(conn, resp::encode(words.iter().copied()).as_bytes());
+        };
+        let native = |world: &mut World, request: DataRequest| {
+            let time_left = TimeLeft { ttl_ms: 5000, sent_us: now.mono.0 };
+            world.send_native(conn, RequestId(1), &ClientRequest::Data { time_left, request });
         };
         let terms = |key: Key| Terms { key: key.to_string().into(), ..Terms::default() };
         match (self, wish) {
-            (Self::Native, Wish::LogIn(login)) => Some(hello(conn, login)),
-            (Self::Native, Wish::Read(key)) => native(now, conn, DataRequest::Get { terms: terms(key) }),
+            // The login of a native client has gone with its Hello, and that of HTTP goes with each request.
+            (Self::Native | Self::Http, Wish::LogIn(_)) => {}
+            (Self::Native, Wish::Read(key)) => native(world, DataRequest::Get { terms: terms(key) }),
             (Self::Native, Wish::Write(key)) => {
                 let (content, op) = (Content::Value(VALUE.into()), OpId { client: ClientId(1), seq: key.1 });
                 let write = Write {
@@ -59,24 +73,38 @@ impl Protocol {
                     stamp: Stamp::at(now.wall),
                     ttl_ms: None,
                 };
-                native(now, conn, DataRequest::Put { terms: terms(key), write })
+                native(world, DataRequest::Put { terms: terms(key), write });
             }
-            (Self::Http, Wish::LogIn(_)) => None,
-            (Self::Http, Wish::Read(key)) => web(conn, login, ("GET", key, "")),
-            (Self::Http, Wish::Write(key)) => web(conn, login, ("PUT", key, VALUE)),
-            (Self::Redis, Wish::LogIn(Login::Nothing)) => redis(&["AUTH", "nobody", "nothing"]),
+            (Self::Http, Wish::Read(key)) => {
+                web(conn, login, ("GET", key, "")).into_iter().for_each(|event| world.raise(conn, event));
+            }
+            (Self::Http, Wish::Write(key)) => {
+                web(conn, login, ("PUT", key, VALUE)).into_iter().for_each(|event| world.raise(conn, event));
+            }
+            (Self::Redis, Wish::LogIn(Login::Nothing)) => redis(world, &["AUTH", "nobody", "nothing"]),
             (Self::Redis, Wish::LogIn(Login::Password(name, it))) => {
-                redis(&["AUTH", name, password_text(it).expose()])
+                redis(world, &["AUTH", name, password_text(it).expose()]);
             }
-            (Self::Redis, Wish::LogIn(Login::Token(it))) => redis(&["AUTH", token_text(it).expose()]),
-            (Self::Redis, Wish::Read(key)) => redis(&["GET", &key.to_string()]),
-            (Self::Redis, Wish::Write(key)) => redis(&["SET", &key.to_string(), VALUE]),
+            (Self::Redis, Wish::LogIn(Login::Token(it))) => redis(world, &["AUTH", token_text(it).expose()]),
+            (Self::Redis, Wish::Read(key)) => redis(world, &["GET", &key.to_string()]),
+            (Self::Redis, Wish::Write(key)) => redis(world, &["SET", &key.to_string(), VALUE]),
         }
     }
 }
 
 impl Told {
-    pub(super) fn of_native(reply: &ClientReply) -> Self {
+    pub(super) fn of(received: &Received) -> Self {
+        match received {
+            Received::Welcome => Self::Done,
+            Received::TurnedAway => Self::Refused,
+            Received::Native(reply) => Self::of_native(reply),
+            Received::Http(response) => Self::of_http(response),
+            Received::Redis(reply) => Self::of_redis(reply),
+            Received::Watch(..) => Self::Other(format!("{received:?}")),
+        }
+    }
+
+    fn of_native(reply: &ClientReply) -> Self {
         let says_login = |text: &str| text.contains("is wrong, or has expired");
         match reply {
             ClientReply::Data(reply) => match &reply.result {
@@ -89,7 +117,7 @@ impl Told {
         }
     }
 
-    pub(super) fn of_http(response: &http::Response) -> Self {
+    fn of_http(response: &http::Response) -> Self {
         match response.status {
             200..300 => Self::Done,
             404 => Self::Missing,
@@ -98,36 +126,25 @@ impl Told {
         }
     }
 
-    /// The replies in some bytes of RESP.
-    pub(super) fn of_redis(bytes: &[u8]) -> Vec<Self> {
-        let told = |line: &str| match line.split(' ').next() {
-            Some("+OK" | "$1") => Self::Done,
-            Some("$-1") => Self::Missing,
-            Some("-NOAUTH" | "-NOPERM" | "-WRONGPASS") => Self::Refused,
-            _ => Self::Other(line.to_owned()),
-        };
-        String::from_utf8_lossy(bytes).lines().filter(|&line| line != VALUE).map(told).collect()
+    fn of_redis(reply: &Reply) -> Self {
+        let is_refusal = |text: &str| ["NOAUTH", "NOPERM", "WRONGPASS"].iter().any(|it| text.starts_with(it));
+        match reply {
+            _ if *reply == Reply::OK || resp::text(reply) == Some(VALUE) => Self::Done,
+            Reply::Nil => Self::Missing,
+            Reply::Error(error) if is_refusal(&error.text) => Self::Refused,
+            other => Self::Other(format!("{other:?}")),
+        }
     }
 }
 
-fn hello(conn: ConnId, login: Login) -> NetEvent {
-    let login = match login {
+fn in_hello(login: Login) -> Option<hello::Login> {
+    match login {
         Login::Nothing => None,
         Login::Password(name, it) => {
             Some(hello::Login::Password { user: name.to_owned(), password: password_text(it) })
         }
         Login::Token(it) => Some(hello::Login::Token(token_text(it))),
-    };
-    let hello = Hello::new(Role::Client(ClientId(1)), ClusterId(0), Incarnation(0));
-    NetEvent::Door(DoorEvent::Hello { conn, hello, login })
-}
-
-fn native(now: Now, conn: ConnId, request: DataRequest) -> Option<NetEvent> {
-    let message = ClientRequest::Data { time_left: TimeLeft { ttl_ms: 5000, sent_us: now.mono.0 }, request };
-    let (mut out, mut decoder) = (Writer::default(), frame::Decoder::default());
-    frame::write_frame(&mut out, RequestId(1), &message);
-    decoder.extend(&out.into_bytes());
-    Some(NetEvent::Frame { conn, frame: decoder.next_frame(1 << 10).ok()?? })
+    }
 }
 
 fn web(conn: ConnId, login: Login, (method, key, body): (&str, Key, &str)) -> Option<NetEvent> {

@@ -1,9 +1,10 @@
-//! An order of events within one turn, which the seeds do not have: they change the users between turns.
+//! Tests a change of users in the middle of an event-loop turn. The random runs change users only between turns.
 
 use super::*;
 use gtstore_protocol::mutant::Mutant;
 
-/// The reply to a SET whose user is dropped after its bytes are read, and that to a later GET of its key.
+/// Drops a user after the server has read that user's SET, and before it runs it. Returns the reply to the SET, and the
+/// reply to a later GET of its key.
 fn set_and_drop(planted: Planted) -> [Option<Told>; 2] {
     let (mut run, key) = (Run::new(0, planted).unwrap(), Key("ann", 1));
     run.demand(Protocol::Redis, key);
@@ -18,10 +19,9 @@ fn set_and_drop(planted: Planted) -> [Option<Told>; 2] {
     run.await_replies();
     assert_eq!(run.last_told.take(), Some(Told::Done));
     run.ask(conn, Wish::Write(key));
-    run.hear();
+    run.world.hear_clients(run.node);
     let nobody = Users::default().list();
-    run.call(|service, cx| service.set_list(cx, nobody, false));
-    run.serve();
+    run.world.call_service(run.node, |service, cx| service.set_list(cx, nobody, false));
     run.await_replies();
     [run.last_told.take(), run.demand(Protocol::Redis, key)]
 }

@@ -1,6 +1,6 @@
-//! The users of a run, and what each login may do. It decides without the code under test.
+//! A model of the users and of what each login may do. It shares no logic with the code under test.
 
-use gtstore_cluster::access::{AccessList, Digest, Mode, PasswordHash, Rights, Token, User};
+use gtstore_access::{AccessList, Digest, Mode, PasswordHash, Rights, Token, User};
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::secret::Secret;
 use gtstore_protocol::types::{ClusterId, WallMs};
@@ -14,7 +14,7 @@ pub(super) const ROOT: Login = Login::Token(0);
 /// The cheapest hash that argon2 allows.
 const COST: (u32, u32) = (8, 1);
 
-/// What a client shows. Secrets are numbers, and none is given out twice.
+/// The credentials that a client presents. Secrets are numbers, and none is given out twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Login {
     Nothing,
@@ -30,7 +30,7 @@ pub(super) enum Wish {
     Write(Key),
 }
 
-/// A key: its group, and a number.
+/// A key, made of a prefix on which rights are granted, and a number.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Key(pub(super) &'static str, pub(super) u64);
 
@@ -45,7 +45,7 @@ pub(super) struct Users {
 struct Account {
     id: u64,
     password: u64,
-    /// Each with the time at which it expires.
+    /// The user's tokens, each with the time at which it expires, if it does.
     tokens: BTreeMap<u64, Option<WallMs>>,
     reads: Vec<&'static str>,
     writes: Vec<&'static str>,
@@ -80,7 +80,7 @@ impl Users {
         }
     }
 
-    /// Mostly a login that was given out lately, and may have ended since.
+    /// Draws a login. It is usually one that was given out recently, and may have become invalid since.
     pub(super) fn draw_login(&self, rng: &mut Rng) -> Login {
         match rng.below(10) {
             0 => Login::Nothing,
@@ -90,7 +90,7 @@ impl Users {
         }
     }
 
-    /// Whether a session with this login gets its wish now.
+    /// Whether a session with this login is allowed to make this request now.
     pub(super) fn allows(&self, login: Login, wish: Wish, now: WallMs) -> bool {
         let account = |login| match login {
             Login::Nothing => None,
@@ -106,7 +106,7 @@ impl Users {
         }
     }
 
-    /// The access list of a closed cluster with these users. The keyspaces of all protocols are audited.
+    /// The access list of a secure cluster with these users. The keyspaces of all protocols are audited.
     pub(super) fn list(&self) -> Arc<AccessList> {
         let mut list = AccessList::first(ClusterId(1), Mode::CLOSED, u64::MAX);
         list.audited = vec!["default".to_owned(), "redis-0".to_owned()];
@@ -117,7 +117,7 @@ impl Users {
             created: WallMs(0),
             expires,
         };
-        list.tokens.push(token(gtstore_cluster::access::ADMIN, 0, None));
+        list.tokens.push(token(gtstore_access::ADMIN, 0, None));
         let patterns = |groups: &[&str]| groups.iter().flat_map(|it| format!("*/{it}:*").parse()).collect();
         for (name, account) in &self.accounts {
             let rights = Rights {

@@ -1,6 +1,6 @@
-//! Tests reaping without a member after the fault phase, in some seeds. One member goes away with values and hints.
-//! The values are deleted, and short-lived keys pass through. The others must take every write, and end up holding
-//! neither those keys nor hints. Then the member returns, and no deleted value may come back.
+//! Tests that tombstones are removed while a member is away, after the fault phase of some seeds. One member goes away
+//! with values and hints. The values are deleted, and keys with a short TTL are written. The others must take every
+//! write, and end up holding neither those keys nor hints. Then the member returns, and no deleted value may come back.
 
 use super::{HEAL_US, Run};
 use crate::process::ProcId;
@@ -19,7 +19,8 @@ const BRIEF_KEYS: usize = 40;
 const BRIEF_TTL_MS: u64 = 200;
 /// The time by which all nodes have noticed a failure.
 const NOTICE_US: u64 = 4_000_000;
-/// The absence. The others must have reaped by its end.
+/// How long the member is away, in microseconds. The other nodes must have removed the deleted and expired keys by
+/// then.
 const AWAY_US: u64 = 50_000_000;
 /// Attempts at one call. A client may still try the absent node first.
 const TRIES: usize = 4;
@@ -37,7 +38,8 @@ impl Run {
         {
             return;
         }
-        // A move that began late would wait for the member, and hold up the reaping of its sectors.
+        // Let all sector moves end first. A move would wait for the absent member, and delay the removal of its
+        // sectors' tombstones.
         self.until(HEAL_US, "a move did not end", |run| {
             run.world.table().is_none_or(|table| !table.is_moving())
         });
@@ -69,7 +71,7 @@ impl Run {
 
         self.pass(back_us.saturating_sub(self.world.now_us));
         self.world.blocked.clear();
-        // It is still down if it was its own hints' target.
+        // Start the member again, since it is still down if it was also the node that was crashed to cause hints.
         self.start(away);
         for at in 0..OLD_KEYS {
             let get = Call::Get { item: Item { strict: true, ..Item::new("", format!("old{at}")) } };
@@ -103,8 +105,8 @@ impl Run {
         self.broken.extend(left);
     }
 
-    /// Whether a node has no key with this prefix, except in moving sectors, which are not reaped. The operator may
-    /// still begin a move that it planned during the faults.
+    /// Whether a node has no key with this prefix, except in moving sectors, where tombstones are not removed. The
+    /// operator may still begin a move that it planned during the faults.
     fn has_reaped(&self, proc: ProcId, prefix: &str) -> bool {
         let is_moving = |key: &Key| {
             self.world.table().is_some_and(|table| table.sector(table.sector_of(key)).is_moving())
@@ -117,7 +119,7 @@ impl Run {
         let engines = self.world.node(proc).into_iter().map(|node| node.engine());
         let held =
             engines.flat_map(|engine| engine.places(Default::default()).flat_map(|at| engine.walk(at, None)));
-        // A hint's name begins with a node's id.
+        // A hint is stored under a node's 4-byte id followed by the key, so the prefix is also looked for at offset 4.
         let is_meant = |key: &Key| {
             [0, 4].iter().any(|&at| key.get(at..).is_some_and(|key| key.starts_with(prefix.as_bytes())))
         };

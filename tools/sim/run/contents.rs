@@ -1,4 +1,4 @@
-//! Checks that every copy in a quiet cluster has the content that was written, not just the right dot.
+//! Checks that every copy in a quiet cluster has the content that was written, and not just the right write id (dot).
 
 use super::Run;
 use crate::workload::{Asked, Told, key_bytes};

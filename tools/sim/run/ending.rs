@@ -9,7 +9,7 @@ use gtstore_protocol::client::{Call, Item};
 use gtstore_protocol::types::KeyspaceId;
 use gtstore_protocol::version::Sibling;
 
-/// After healing: the longest that a request (2 s) or a broken link (3 s and a redial) lives on.
+/// How long to wait after healing: longer than a request (2 s) or a broken link (3 s and a redial) can linger.
 const QUIET_US: u64 = 6_000_000;
 /// After the last reply: the time by which no request may be in flight.
 const DRAIN_US: u64 = 3_000_000;
@@ -18,7 +18,7 @@ impl Run {
     pub(super) fn heal(&mut self) {
         self.world.climate = Climate { clock_skew_ms: self.storm.clock_skew_ms, ..Climate::FAIR };
         self.world.blocked.clear();
-        // Events that a pause has put off stay put off, so the wait below must outlast it.
+        // Events that a pause has delayed stay delayed, so the wait below must outlast the longest pause.
         let paused_until = self.world.procs.iter().map(|process| process.paused_until).max().unwrap_or(0);
         if let Some(clocks) = &mut self.clocks {
             clocks.set_right(&mut self.world);
@@ -27,7 +27,7 @@ impl Run {
             let process = &mut self.world.procs[proc.0];
             (process.paused_until, process.disk_slow_until) = (0, 0);
             process.disk.set_capacity(None);
-            // A sync that was to fail may not have come yet.
+            // Cancel a sync failure that was scheduled but has not happened yet.
             process.sync_fails = false;
             process.disk.fail_no_more();
             if !process.is_up() && !self.weather.spares.contains(&proc) {
@@ -40,7 +40,13 @@ impl Run {
         let whole = |run: &Self| run.world.is_whole(nodes - run.world.gone.len());
         self.until(HEAL_US, "the cluster did not become whole again", whole);
         let handed_over = |run: &Self| run.world.nodes().all(|(_, node)| node.hints_kept() == 0);
-        self.until(HEAL_US, "hints were not handed over", handed_over);
+        let mut is_healed = self.comes_true(HEAL_US, handed_over);
+        if !is_healed && self.world.replace_restored_among_outdated() {
+            is_healed = self.comes_true(HEAL_US, |run| whole(run) && handed_over(run));
+        }
+        if !is_healed {
+            self.broken.push("hints were not handed over".to_owned());
+        }
         // Abandoned write attempts live until their deadline, and links across a partition break late. Wait out both
         // before comparing copies.
         self.pass(QUIET_US.max(paused_until.saturating_sub(self.world.now_us)));
@@ -54,7 +60,8 @@ impl Run {
         }
     }
 
-    /// Looks for flaws every `every_us`, since after every event is too costly. Returns those left at `until_us`.
+    /// Waits until `flaws` finds none, and returns those that are left at `until_us`. It checks only every `every_us`,
+    /// since checking after every event is too costly.
     pub(super) fn await_mended(
         &mut self,
         until_us: u64,
@@ -179,8 +186,8 @@ impl Run {
                 self.broken.push(format!("node{}'s counts of hints do not add up", proc.0));
             }
         }
-        // A repair read behind a fence may have restored a trimmed context, and the scrub may have found corruption.
-        // Both heal on their own.
+        // A late read repair may have brought back trimmed entries of a version vector, and the disk scrub may have
+        // found corruption. Both heal on their own, so wait for that.
         self.converge();
         self.converge_strong(true);
         self.await_cleanup(true);
@@ -236,7 +243,8 @@ impl Run {
     }
 }
 
-/// A sibling's kind for comparison. One with an expiry counts as emptied, since it may or may not be yet.
+/// A sibling's kind for comparing replicas. Each replica drops an expired value at its own time, so any sibling with a
+/// TTL is treated as if its value were dropped.
 fn kind_of(sibling: &Sibling<Stored>) -> Kind {
     if sibling.expiry.is_some() { Kind::Emptied } else { sibling.content.kind }
 }

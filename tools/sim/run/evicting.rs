@@ -98,7 +98,7 @@ impl Run {
             let n = usize::from(keyspace.settings.n);
             if id.is_strong() { n / 2 } else { n - 1 }
         });
-        // A copy that has rotted is lost already, although nobody knows.
+        // A copy with a flipped bit is already lost, even if no node has noticed, so one node fewer may die.
         let spare_copies = spare_copies.min().unwrap_or(0).saturating_sub(self.world.has_hidden_rot().into());
         let spare = members.len().saturating_sub(usize::from(table.n)).min((members.len() - 1) / 2);
         let mut victims = BTreeSet::new();
@@ -109,7 +109,7 @@ impl Run {
                 self.world.lose_for_good(proc);
             } else {
                 self.world.note(|| format!("node {node} stands still for good"));
-                self.world.procs[proc.0].paused_until = self.world.now_us + STILL_US;
+                self.world.pause(proc, STILL_US);
             }
             victims.insert(node);
             let apart_us = if rng.once_in(2) { 0 } else { rng.below(APART_US) };

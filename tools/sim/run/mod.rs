@@ -1,4 +1,4 @@
-//! One seed, from the first process to the verdict.
+//! Runs one seed: forms the cluster, injects faults while clients call, heals the faults, and checks the results.
 
 mod away;
 mod contents;
@@ -25,7 +25,7 @@ use super::world::{MANAGER, Outside, World};
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::client::{self, Call, CallId, Routing};
 use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::ring::KeyspaceSettings;
+use gtstore_protocol::ring::{KeyspaceSettings, Level};
 use gtstore_protocol::types::{ClientId, OpId};
 use rebuilds::Quarantines;
 use std::collections::BTreeMap;
@@ -55,7 +55,7 @@ pub struct Settings {
 /// The cluster that a seed drew.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Shape {
-    /// Nodes at the start, and those that may join.
+    /// How many nodes there are at the start, and how many more may join.
     pub nodes: (usize, usize),
     /// Replicas of each key.
     pub n: u8,
@@ -70,11 +70,11 @@ pub struct Shape {
 #[derive(Clone, Debug)]
 pub struct Report {
     pub seed: u64,
-    /// The cluster it drew.
+    /// The cluster that the seed drew.
     pub shape: Shape,
-    /// Its strong keyspace, if it had one.
+    /// The results in the run's strong keyspace, if it had one.
     pub strong: Option<StrongReport>,
-    /// Its transactions, if it had any.
+    /// The results of the run's transactions, if it had any.
     pub transactions: Option<TransactionReport>,
     /// Calls made in eventual keyspaces.
     pub ops: usize,
@@ -84,9 +84,9 @@ pub struct Report {
     pub faults: BTreeMap<Fault, u64>,
     /// Injected faults in order, each with its index in the drawn sequence. Excludes torn writes.
     pub sequence: Vec<(u64, Fault)>,
-    /// Keys reaped, and contexts trimmed.
+    /// How many times a deleted key was removed for good, and how many times a key's version vector was trimmed.
     pub reaped: (usize, usize),
-    /// Changes of the number of copies that ended under faults, and in all.
+    /// How many changes of the number of copies finished during the faults, and how many in all.
     pub resizes: (usize, usize),
     /// Events processed.
     pub events: u64,
@@ -104,16 +104,17 @@ pub struct Report {
 const FORM_US: u64 = 20_000_000;
 /// After healing: the time by which every key must be answered.
 const HEAL_US: u64 = 60_000_000;
-/// Beside a strong keyspace, eventual ones get one in this many calls.
+/// If the run has a strong keyspace, the eventual keyspaces get one in this many calls.
 const EVENTUAL_ONE_IN: usize = 4;
-/// Transactions add one call to this many.
+/// For every this many calls, the transactions' clients make one more.
 const TRANSACTIONS_ONE_IN: usize = 4;
-/// The time between the calls of a crowd. A run then lasts about as long as with a quarter of the clients.
+/// The time between two calls of a client in seeds with four times as many clients. Such a run then lasts about as long
+/// as the others.
 const CROWD_BEAT_US: u64 = 150_000;
 /// Number of recent calls whose copies are counted before each fault.
 const RECENT: usize = 60;
 
-/// For how long at most the servers of an upgrade go up and back.
+/// The longest time for which the servers of an upgrade switch back and forth between the releases.
 const UPGRADE_TRYING_US: u64 = 6_000_000;
 
 /// Restart delay for a process that failed to start on a full disk.
@@ -178,7 +179,8 @@ impl Run {
             mix.foreign_per_mille = 50;
         }
         if Rng::new(settings.seed.rotate_left(43)).once_in(3) {
-            // A crowd: more clients, in step, and turns long enough to take their calls together.
+            // These seeds have four times as many clients, which call at the same instants. Event-loop turns are long
+            // enough for their calls to be batched.
             shape.clients *= 4;
             mix.beat_us = Some(CROWD_BEAT_US);
             storm.turn_us_max = storm.latency_us.1;
@@ -193,7 +195,7 @@ impl Run {
             if rng.once_in(2) {
                 weather.add(Fault::Absence);
             }
-            // Lifetimes are checked exactly only if the clocks agree.
+            // TTLs can be checked exactly only if the clocks agree, so half of these seeds have no skew.
             storm.clock_skew_ms *= rng.below(2);
         }
         if Rng::new(settings.seed.rotate_left(7)).once_in(4) {
@@ -207,7 +209,7 @@ impl Run {
             Setup { n, sectors: shape.sectors, evict_after_ms: None, tuning, planted: settings.planted };
         let mut world = World::new(rng.any(), fair, setup);
         if settings.upgrades {
-            world.use_old_release();
+            world.use_old_release(if settings.seed % 2 == 1 { Level::TEN } else { Level::OLDEST });
         }
         world.journal = settings.journal.then(Vec::new);
         Self {
@@ -249,10 +251,10 @@ impl Run {
         }
         let spaces: Vec<_> = self.spaces.iter().cloned().zip(self.space_ids()).collect();
         self.broken.extend(check(&self.history, &spaces, &self.world, self.clocks.as_ref()));
-        self.broken.extend(self.strong.iter_mut().flat_map(Strong::judge));
+        self.broken.extend(self.strong.iter_mut().flat_map(|strong| strong.judge(&self.world)));
         let lapse = self.strong.as_ref().and_then(|strong| strong.lapses.first_of_any_shard());
         self.broken.extend(self.transactions.iter_mut().flat_map(|transactions| transactions.judge(lapse)));
-        // These cut the run short, so the other findings may only follow from them.
+        // Fatal errors come first. They cut the run short, so the other findings may only be their consequences.
         self.broken.splice(..0, self.world.fatal.drain(..));
         self.report(resized_in_storm)
     }
@@ -359,8 +361,7 @@ impl Run {
             }
             Some(Outside::PowerLoss(proc)) if stormy => self.weather.interrupt(&mut self.world, proc),
             Some(Outside::Stall(proc, us)) if stormy => {
-                let process = &mut self.world.procs[proc.0];
-                process.paused_until = process.paused_until.max(self.world.now_us + us);
+                self.world.pause(proc, us);
             }
             Some(Outside::Clocks) if stormy => self.change_clocks(),
             Some(Outside::Operator(deed)) => self.world.carry_out_deed(deed),
@@ -463,13 +464,21 @@ impl Run {
     }
 
     fn until(&mut self, within_us: u64, what: &str, holds: impl Fn(&Self) -> bool) {
+        if !self.comes_true(within_us, holds) {
+            self.broken.push(what.to_owned());
+        }
+    }
+
+    /// Lets time pass until a condition holds, and returns whether that happened in time.
+    fn comes_true(&mut self, within_us: u64, holds: impl Fn(&Self) -> bool) -> bool {
         let until = self.world.now_us + within_us;
         while !holds(self) {
             if self.world.now_us > until || !self.world.fatal.is_empty() {
-                return self.broken.push(what.to_owned());
+                return false;
             }
             self.step(false);
         }
+        true
     }
 
     fn report(mut self, resized_in_storm: usize) -> Report {

@@ -1,4 +1,4 @@
-//! Audits each shard at the moment it leaves quarantine, before any read.
+//! Checks each shard that a node has rebuilt after a data loss, at the moment its quarantine ends and before any read.
 
 use super::Run;
 use crate::process::ProcId;
@@ -7,7 +7,7 @@ use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::Shard;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The quarantined shards at the last check, by process and incarnation.
+/// The shards that were being rebuilt at the last check, by process and restart count.
 pub(super) type Quarantines = BTreeMap<(ProcId, u64), BTreeSet<Shard>>;
 
 impl Run {

@@ -1,6 +1,6 @@
 //! What a run does if its number of copies changes.
 //!
-//! Even seeds go from 1 to 3, 5, 3 and 1 copies, without the faults that lose a disk's data. Odd ones begin with 3,
+//! Even seeds go from 1 to 3, 5, 3 and 1 copies, without the faults that lose a disk's data. Odd seeds begin with 3,
 //! draw numbers from 2 to 5, and have all faults.
 
 use super::Run;
@@ -10,10 +10,11 @@ use crate::workload::Told;
 use crate::world::{MANAGER, Outside};
 use gtstore_engine::testing::Rng;
 
-/// Long enough for both sides to find each other down, and to go on alone if their quorums allow it.
+/// How long a partition at a resize lasts: long enough for both sides to consider each other down, and to go on alone
+/// if their quorums allow it.
 const SPLIT_US: u64 = 2_500_000;
 
-/// The copies and the nodes that a seed begins with; none if its number of copies stays.
+/// The number of copies and of nodes that a seed begins with; `None` if the seed does not change its number of copies.
 pub(super) fn start_of(seed: u64) -> Option<(u8, usize)> {
     (seed >= RESIZING_SEEDS).then_some(if seed.is_multiple_of(2) {
         (1, 5)
@@ -40,16 +41,18 @@ impl Run {
         self.weather.add(Fault::Kill);
         self.strong.iter_mut().for_each(|strong| strong.stretch(self.world.now_us));
         self.transactions.iter_mut().for_each(|transactions| transactions.stretch(self.world.now_us));
-        // Its quorums do not meet for long.
+        // This keyspace has R = W = 1, so its quorums stop overlapping as N grows. The checks must not assume an
+        // overlap.
         self.spaces.iter_mut().filter(|space| space.name == LOOSE).for_each(|space| space.settings.n = 5);
         if n == 1 {
-            // No node is the one that may lose data.
+            // With one copy no node may lose data. Naming the manager as the only process that may lose data spares all
+            // nodes.
             self.weather.rotten = Some(MANAGER);
         }
     }
 
-    /// The manager has just made a table with other quorums. Half the time some nodes are cut off before they get it,
-    /// while clients reach both sides.
+    /// If the manager has just made a table with other quorums, then half the time cuts some nodes off before they get
+    /// it. Clients still reach both sides.
     pub(super) fn split_at_resize(&mut self) {
         let world = &mut self.world;
         if !std::mem::take(&mut world.course.has_news) || world.rng.once_in(2) {
@@ -63,7 +66,8 @@ impl Run {
         world.order(SPLIT_US, Outside::Reunite);
     }
 
-    /// Lowers the copies that acknowledged writes must keep to the smallest W of the course.
+    /// Lowers the number of copies that acknowledged writes must keep to the smallest W that the run's changes go
+    /// through.
     pub(super) fn allow_fewer_copies(&mut self) {
         let Some(fewest) = course_of(self.settings.seed).into_iter().min() else { return };
         for op in self.history.iter_mut().filter(|op| matches!(op.told, Told::Stored(_))) {

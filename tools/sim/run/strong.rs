@@ -1,4 +1,4 @@
-//! What a run does for its strong keyspace, if it has one: it creates it, and makes demands of it after healing.
+//! The part of a run for its strong keyspace, if it has one: creating the keyspace, and checking it after healing.
 
 use super::{HEAL_US, Run};
 use crate::strong::{Asked, KEYSPACE, Strong};
@@ -17,7 +17,7 @@ impl Run {
         self.make_keyspace(clients[0], KEYSPACE, KeyspaceSettings::strong(n, durability));
     }
 
-    /// Every key must be read and written.
+    /// After healing, a read and a write of every strong key must succeed.
     pub(super) fn demand_strong(&mut self) {
         let Some(strong) = &mut self.strong else { return };
         let calls: Vec<Asked> = (0..strong.report.keys).flat_map(|key| strong.last_calls(key)).collect();
@@ -32,7 +32,8 @@ impl Run {
         }
     }
 
-    /// Without any calls, the copies must become equal and all vote. After the last calls, dead keys must go too.
+    /// Checks that, without any client call, all copies become equal and take part in votes. After the final calls,
+    /// deleted and expired keys must also be removed.
     pub(super) fn converge_strong(&mut self, after_last_calls: bool) {
         let flaws =
             |run: &Self| run.strong.iter().flat_map(|it| it.flaws(&run.world, after_last_calls)).collect();

@@ -1,4 +1,4 @@
-//! What a run does for its transactions, if it has any: it opens the bank, and makes demands after healing.
+//! The part of a run for its transactions, if it has any: funding the accounts, and the checks after healing.
 
 use super::strong::AGAIN_US;
 use super::{HEAL_US, Run};
@@ -6,7 +6,8 @@ use crate::transactions::{Asked, Decision, KEYSPACES, Mode, Told, Transactions, 
 use gtstore_protocol::ring::KeyspaceSettings;
 
 impl Run {
-    /// Starts clients that will make `calls` in all, creates a second keyspace if they use one, and opens the bank.
+    /// Starts clients that will make `calls` in all, creates a second keyspace if they use one, and funds the bank
+    /// accounts.
     pub(super) fn form_transactions(&mut self, calls: usize) {
         let (Some(transactions), Some(strong)) = (&mut self.transactions, &mut self.strong) else { return };
         strong.lapses.watch_all_shards();
@@ -19,14 +20,15 @@ impl Run {
         self.insist(&Asked::Work(Work::Open, Mode::Run));
     }
 
-    /// The prepared transactions that are left are decided. Then every key must be read and written.
+    /// After the faults, commits or aborts the remaining prepared transactions. Then a read and a write of every key
+    /// must succeed.
     pub(super) fn demand_transactions(&mut self) {
         let Some(Told::Listed(listed)) = self.insist(&Asked::List) else { return };
         for (id, _) in listed {
             let decision = self.transactions.as_mut().map_or(Decision::Abort, Transactions::decision);
             self.insist(&Asked::Decide(id, decision));
         }
-        // The calls below would break locks that the nodes must break by themselves.
+        // Wait first, because the calls below would break locks that the nodes must break by themselves.
         self.await_cleanup(false);
         for asked in self.transactions.iter().flat_map(Transactions::last_calls).collect::<Vec<_>>() {
             if self.insist(&asked).is_none() {
@@ -36,7 +38,8 @@ impl Run {
         self.insist(&Asked::List);
     }
 
-    /// Without any calls, no register may stay pinned. After the last calls, records must go too.
+    /// Checks that the nodes release all keys of transactions by themselves, without any client call. After the final
+    /// calls, the transactions' records must also be removed.
     pub(super) fn await_cleanup(&mut self, after_last_calls: bool) {
         let (Some(_), Some(strong)) = (&self.transactions, &self.strong) else { return };
         let (must_reap, until) = (after_last_calls && strong.must_reap(), self.world.now_us + HEAL_US);
@@ -44,7 +47,8 @@ impl Run {
         self.await_mended(until, AGAIN_US, flaws).into_iter().for_each(|text| self.blame(text));
     }
 
-    /// Repeats a call in fair weather until it is answered. Not even a lapse excuses it if that never happens.
+    /// Repeats a call on the healed cluster until it is answered. If it never is, that is a violation even after faults
+    /// beyond the guarantees.
     fn insist(&mut self, asked: &Asked) -> Option<Told> {
         let until = self.world.now_us + HEAL_US;
         while self.world.now_us < until {

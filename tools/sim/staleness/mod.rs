@@ -44,7 +44,7 @@ pub struct Trial {
 }
 
 impl Trial {
-    /// Every R and W at every time.
+    /// Every combination of R, W and delay between write and read.
     #[must_use]
     pub fn all() -> Vec<Trial> {
         let quorums = (1..=N).flat_map(|r| (1..=N).map(move |w| (r, w)));
@@ -72,7 +72,7 @@ pub struct Share {
 }
 
 impl Share {
-    /// Between 0 and 1.
+    /// The share as a number between 0 and 1.
     #[must_use]
     pub fn ratio(self) -> f64 {
         self.seen as f64 / self.of.max(1) as f64
@@ -100,7 +100,7 @@ impl Share {
 pub struct Cell {
     pub model: Model,
     pub trial: Trial,
-    /// The cluster's share.
+    /// The share of reads that saw the write on the simulated cluster.
     pub cluster: Share,
     /// The Monte Carlo's share, with [`Pattern::Ours`].
     pub computed: Share,
@@ -117,9 +117,9 @@ impl Cell {
 /// Measured and computed results.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Staleness {
-    /// Every model, quorum and time.
+    /// One result for each combination of model, quorums and time.
     pub cells: Vec<Cell>,
-    /// The Monte Carlo of the paper's own pattern: R = W = 1, t = 0.
+    /// The Monte Carlo results for the message pattern of Bailis et al. (2012), with R = W = 1 and an immediate read.
     pub paper: Vec<(Model, Share)>,
     /// Failures of the simulated cluster; empty on success.
     pub broken: Vec<String>,

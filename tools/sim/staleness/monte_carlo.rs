@@ -1,13 +1,13 @@
-//! The message pattern of a write and a read as arithmetic on drawn delays: it knows nothing of the
-//! code that it is compared with.
+//! Estimates stale reads by drawing random delays for the messages of one write and one read. It shares no code with
+//! the cluster that it is compared with.
 //!
 //! Times are whole microseconds from the start of the write, as in the simulator. `arrives[i]` is when replica i
 //! receives the write, and the read `begins` t after the Wth acknowledgement.
 
 use super::{Share, Trial};
 use crate::legs::{Leg, Model};
-use gtstore_cluster::limits::HEDGE_DELAY_US;
 use gtstore_engine::testing::Rng;
+use gtstore_node::limits::HEDGE_DELAY_US;
 
 /// Replicas of each key.
 const N: usize = 3;
@@ -30,7 +30,7 @@ pub enum Pattern {
     Ours,
 }
 
-/// A pattern under a model.
+/// A Monte Carlo simulation of one message pattern under one latency model.
 #[derive(Clone, Copy, Debug)]
 pub struct MonteCarlo {
     pattern: Pattern,

@@ -2,8 +2,8 @@
 
 use super::workload::{KEYSPACE, key_bytes};
 use crate::world::World;
-use gtstore_cluster::node::Node;
 use gtstore_engine::{Kind, Outline, Stored};
+use gtstore_node::Node;
 use gtstore_protocol::ring::{Durability, Slot, Table};
 use gtstore_protocol::types::{Key, NodeId, Shard};
 use gtstore_protocol::version::Sibling;
@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 pub(super) struct Copies<'a> {
     world: &'a World,
     table: &'a Table,
-    /// `None` for all keys of the shard.
+    /// The key to look at; `None` for all keys of the shard.
     key: Option<Key>,
     shard: Shard,
     pub(super) durability: Durability,
@@ -26,7 +26,7 @@ impl<'a> Copies<'a> {
         Self { key: Some(key), ..Self::of_shard(shard, table, world) }
     }
 
-    /// A keyspace that the table does not have as a strong one has no slots.
+    /// The copies of a whole shard. It has no replicas unless its keyspace is in the table and is strong.
     pub(super) fn of_shard(shard: Shard, table: &'a Table, world: &'a World) -> Self {
         let keyspace = table.keyspaces.get(&shard.0).filter(|_| shard.0.is_strong());
         let (n, durability) =
@@ -34,7 +34,7 @@ impl<'a> Copies<'a> {
         Self { world, table, key: None, shard, durability, slots: table.slots(shard.1, n) }
     }
 
-    /// How many slots have one of these nodes.
+    /// How many of the replica positions (slots) are held by one of these nodes, or are moving to one.
     pub(super) fn slots_of(&self, nodes: &BTreeSet<NodeId>) -> usize {
         let has = |slot: &&Slot| slot.nodes().any(|node| nodes.contains(&node));
         self.slots.iter().filter(has).count()
@@ -46,7 +46,8 @@ impl<'a> Copies<'a> {
         self.slots.len() == 1 && own == Some(&[Slot::Settled(node)]) && own != Some(self.slots)
     }
 
-    /// Whether a node knows its copy to be lost; `None` if it is down. A shard is searched only if it `may_rot`.
+    /// Whether a node knows its copy to be lost; `None` if the node is down. A whole shard is searched for damage only
+    /// if `may_rot` is set.
     pub(super) fn is_lost(&self, node: NodeId, may_rot: bool) -> Option<bool> {
         let is_damaged = |held: Outline| held.siblings().iter().any(|sibling| sibling.content.damaged);
         let running = self.running(node)?;
@@ -57,13 +58,14 @@ impl<'a> Copies<'a> {
         Some(running.is_learner(self.shard) || has_damage())
     }
 
-    /// Whether all owners vote, and hold the same.
+    /// Whether no owner has lost its copy, and all store the key under the same Paxos ballot.
     pub(super) fn are_equal(&self) -> bool {
         self.owners().all(|node| self.is_lost(node, true) == Some(false)) && self.have_one_ballot()
     }
 
-    /// Whether all owners vote, have dropped the same value, and have marked it as damaged under a wrong clock. Their
-    /// hashes are equal, so no repair starts. Only a sole owner is excused for a value that has not expired.
+    /// Whether all owners vote, and all have discarded the same value and marked it as damaged, as happens under a
+    /// wrong clock. Their hashes are then equal, so no repair starts. The value must have expired by now, unless the
+    /// key has only one owner.
     pub(super) fn are_all_emptied(&self) -> bool {
         let is_sole = matches!(self.slots, [Slot::Settled(_)]);
         let has_emptied = |node| {
@@ -81,7 +83,7 @@ impl<'a> Copies<'a> {
         self.ballots().windows(2).all(|pair| pair[0].1 == pair[1].1)
     }
 
-    /// The ballot of each owner's register, if it has one.
+    /// The Paxos ballot under which each owner stores the key, if it has the key.
     pub(super) fn ballots(&self) -> Vec<(NodeId, Option<u64>)> {
         let ballot = |node| Some(self.held_by(node)?.siblings().first()?.dot.seq);
         self.owners().map(|node| (node, ballot(node))).collect()
@@ -95,7 +97,7 @@ impl<'a> Copies<'a> {
         self.running(node)?.engine().outline(self.shard, self.key.as_ref()?)
     }
 
-    /// The process at the node's address, and not a clone of it.
+    /// The running node at this member's address. A clone of it at another address does not count.
     fn running(&self, node: NodeId) -> Option<&Node> {
         let addr = &self.table.members.get(&node)?.addr;
         let is_it = |proc| self.world.node_id(proc) == Some(node) && self.world.name_of(proc) == addr;

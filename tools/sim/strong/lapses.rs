@@ -1,11 +1,13 @@
 //! Finds the *lapses* of each key: the times in which faults went beyond what a strong keyspace promises to survive.
 //!
 //! A lapse begins when a majority of the key's copies is lost at once, or when a restored owner is accepted by a peer
-//! that cannot know better. A key's only owner has no such peer, so a process that runs although its clone has taken
-//! over counts, too, and so does a former or a coming only owner that was restored. The lapse ends when all owners
-//! vote and hold the same, and none runs twice during a partition, where each process can complete a majority.
+//! that cannot detect the restore. A key's only owner has no peer to detect anything. So it is also a lapse if that
+//! owner keeps running after its clone has taken over, or if a former or future only owner was restored. The lapse ends
+//! when all owners vote and hold the same value, and no owner runs twice during a partition, where each of its
+//! processes could complete a majority.
 //!
-//! The records of transactions live in any shard, so for them it finds the first lapse of any key of any shard.
+//! The records of transactions may be in any shard, so for transactions this module finds the first lapse of any key of
+//! any shard.
 
 use super::copies::Copies;
 use crate::process::ProcId;
@@ -14,10 +16,10 @@ use gtstore_protocol::ring::{Durability, Slot, Table};
 use gtstore_protocol::types::{NodeId, SectorId, Shard};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Why the promise does not apply to a key.
+/// Why a strong keyspace's guarantees do not apply to a key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Excuse {
-    /// A majority of its copies was lost at once.
+    /// A majority of the key's copies was lost at once.
     MajorityLost,
     /// An owner's directory was restored from a snapshot, and a peer could not notice.
     RestoreUnnoticed,
@@ -30,35 +32,40 @@ pub(super) struct Lapse {
     pub(super) why: Excuse,
 }
 
-/// The losses of one key.
+/// Which copies of one key are lost, and the periods in which too many were lost for the guarantees to hold.
 #[derive(Clone, Debug, Default)]
 struct Losses {
     /// Nodes whose copy is lost and not yet rebuilt.
     lost: BTreeSet<NodeId>,
     lapses: Vec<Lapse>,
+    /// Whether a restore or a clone has ever gone unnoticed. The nodes cannot be expected to refuse the key after such
+    /// a loss.
+    is_unnoticed: bool,
 }
 
-/// The watch over all strong shards.
+/// Whether faults have gone beyond the guarantees of any strong shard, if that is being tracked.
 #[derive(Debug, Default)]
 enum Shards {
     #[default]
     Unwatched,
-    /// For each, the nodes whose copy is lost and not yet rebuilt.
+    /// The guarantees have held for all shards so far. Holds each shard's nodes whose copy is lost and not yet rebuilt.
     Sound(BTreeMap<Shard, BTreeSet<NodeId>>),
-    /// One had a lapse from this time on.
+    /// The guarantees of some shard ceased to apply at this time, for this reason.
     Lapsed(u64, Excuse),
 }
 
-/// What has happened to nodes since the last look.
+/// What has happened to nodes since the last check.
 #[derive(Default)]
 struct News {
-    /// They have lost all their copies.
+    /// Nodes that have lost all their copies.
     hit: BTreeSet<NodeId>,
-    /// They have lost their unsynced writes.
+    /// Nodes that have lost their unsynced writes.
     powerless: BTreeSet<NodeId>,
-    /// They were restored, and a peer has accepted them.
+    /// Nodes that were restored from a snapshot.
+    restored: BTreeSet<NodeId>,
+    /// Nodes that were restored, and that a peer has accepted without noticing.
     unnoticed: BTreeSet<NodeId>,
-    /// They run although their clone has taken over.
+    /// Nodes that still run although their clone has taken over.
     doubled: BTreeSet<NodeId>,
 }
 
@@ -74,7 +81,7 @@ pub(crate) struct Lapses {
     powerless: BTreeSet<NodeId>,
     /// Nodes on whose disk a bit has flipped.
     rotten: BTreeSet<NodeId>,
-    /// Restored nodes that no peer has told so.
+    /// Restored nodes that no peer has informed of their restore.
     unaware: BTreeSet<NodeId>,
     /// For restored or cloned nodes: the process from whose directory the node goes on.
     admitted: BTreeMap<NodeId, ProcId>,
@@ -89,12 +96,19 @@ impl Lapses {
         &self.keys[key].lapses
     }
 
-    /// From now on, also looks for lapses in every shard of every strong keyspace.
+    /// When a key first lost its majority. `None` if it never did, or if it suffered a restore or a clone that the
+    /// nodes could not notice.
+    pub(super) fn first_noticeable_us(&self, key: usize) -> Option<u64> {
+        let losses = &self.keys[key];
+        losses.lapses.first().filter(|_| !losses.is_unnoticed).map(|lapse| lapse.from_us)
+    }
+
+    /// From now on, also tracks for every shard of every strong keyspace whether faults go beyond its guarantees.
     pub(crate) fn watch_all_shards(&mut self) {
         self.shards = Shards::Sound(BTreeMap::new());
     }
 
-    /// The start and the cause of the first lapse of any shard.
+    /// When faults first went beyond the guarantees of any shard, in microseconds, and how.
     pub(crate) fn first_of_any_shard(&self) -> Option<(u64, Excuse)> {
         match self.shards {
             Shards::Lapsed(from_us, why) => Some((from_us, why)),
@@ -111,7 +125,11 @@ impl Lapses {
         for (key, losses) in keys.iter_mut().enumerate() {
             let copies = Copies::of(key, table, world);
             let why = self.excuse(&copies, &news, &mut losses.lost);
-            let is_split = !world.blocked.is_empty() && copies.slots_of(&news.doubled) > 0;
+            let is_doubled = copies.slots_of(&news.doubled) > 0;
+            // A key's only owner is a majority by itself, so it answers before a peer can inform it of its restore.
+            let is_restored_alone = copies.slots.len() == 1 && copies.slots_of(&news.restored) > 0;
+            losses.is_unnoticed |= self.is_unnoticed(&copies, &news) || is_doubled || is_restored_alone;
+            let is_split = !world.blocked.is_empty() && is_doubled;
             match (losses.lapses.last_mut().filter(|last| last.until_us == u64::MAX), why) {
                 (None, Some(why)) => {
                     losses.lapses.push(Lapse { from_us: world.now_us, until_us: u64::MAX, why });
@@ -145,6 +163,7 @@ impl Lapses {
                 Harm::Rot => self.harmed.insert(node) | self.rotten.insert(node),
                 Harm::Restored => {
                     self.admitted.insert(node, proc);
+                    news.restored.insert(node);
                     news.hit.insert(node) | self.unaware.insert(node)
                 }
                 Harm::Introduced { is_told: true } => self.unaware.remove(&node),
@@ -162,7 +181,8 @@ impl Lapses {
         news
     }
 
-    /// Updates which nodes have `lost` these copies, and returns why the promise does not apply to them now.
+    /// Updates the set of nodes that have `lost` these copies, and returns why the guarantees do not apply to the
+    /// copies now, if they do not.
     fn excuse(&self, copies: &Copies<'_>, news: &News, lost: &mut BTreeSet<NodeId>) -> Option<Excuse> {
         let needs_power = copies.durability == Durability::Os;
         let is_lost = |node: &NodeId| {
@@ -175,11 +195,16 @@ impl Lapses {
         if 2 * copies.slots.iter().filter(|slot| lost.contains(&slot.holder())).count() > copies.slots.len() {
             return Some(Excuse::MajorityLost);
         }
+        self.is_unnoticed(copies, news).then_some(Excuse::RestoreUnnoticed)
+    }
+
+    /// Whether a restored or cloned owner of these copies counts toward a majority, because no node can detect it.
+    fn is_unnoticed(&self, copies: &Copies<'_>, news: &News) -> bool {
         let is_doubled = copies.slots.len() == 1 && copies.slots_of(&news.doubled) > 0;
         let is_claimed = self.unaware.iter().any(|&node| copies.is_claimed_by(node));
-        // The move may end on the word of the directory that it had before.
+        // A move to a sole new owner may finish because of a progress report from before that owner's directory was
+        // restored from a snapshot.
         let is_gained = matches!(copies.slots, [Slot::Moving { new, .. }] if self.unaware.contains(new));
-        (is_doubled || is_claimed || is_gained || copies.slots_of(&news.unnoticed) > 0)
-            .then_some(Excuse::RestoreUnnoticed)
+        is_doubled || is_claimed || is_gained || copies.slots_of(&news.unnoticed) > 0
     }
 }

@@ -5,8 +5,8 @@
 //! | `workload` | the calls |
 //! | `model` | what a key must do |
 //! | `linear` | the search for an order of a key's calls |
-//! | `time` | when a lifetime may end |
-//! | `lapses` | when the promise does not apply |
+//! | `time` | when a TTL may expire |
+//! | `lapses` | when the guarantees do not apply |
 //! | `copies` | what the owners hold |
 //! | `recorder` | the same calls and check for a real cluster |
 
@@ -40,9 +40,9 @@ use workload::Workload;
 
 /// One in this many seeds has a strong keyspace.
 const ONE_IN: u64 = 3;
-/// The mean time between two calls of all clients together.
+/// The mean time between two calls, counted over all clients.
 const PACE_US: u64 = 30_000;
-/// How often the copies are looked at between faults.
+/// How often the replicas are checked for lost copies between faults, in microseconds.
 const WATCH_US: u64 = 20_000;
 const HOUR_MS: i64 = 3_600_000;
 
@@ -53,12 +53,13 @@ pub struct StrongReport {
     pub n: u8,
     /// `sync` or `os`.
     pub durability: Durability,
-    /// Its own clients.
+    /// The number of clients that use this keyspace.
     pub clients: usize,
-    /// Keys. Each has a history of its own.
+    /// The number of keys. Each has a history of its own.
     pub keys: usize,
     pub outcomes: Outcomes,
-    /// One entry for each key whose history is linearizable only outside of its lapses.
+    /// One entry for each key whose history is linearizable only without the periods in which faults went beyond the
+    /// guarantees.
     pub excused: Vec<Excuse>,
 }
 
@@ -72,12 +73,12 @@ struct Client {
 #[derive(Debug)]
 pub(super) struct Strong {
     pub(super) report: StrongReport,
-    /// The clients call at the same instants, so that their calls meet.
+    /// True if the clients call at the same instants, so that their calls contend.
     is_in_step: bool,
     rng: Rng,
     clients: BTreeMap<ProcId, Client>,
     workload: Workload,
-    /// Each key's calls, with the lifetimes that they asked for.
+    /// Each key's calls, with the TTLs that they asked for.
     histories: Vec<Vec<(Op, Option<u64>)>>,
     timeline: Timeline,
     pub(super) lapses: Lapses,
@@ -120,7 +121,8 @@ impl Strong {
         })
     }
 
-    /// Gives the clients the time for calls that are [stretched](crate::resize::STRETCH).
+    /// Extends the clients' deadline, because their pauses are [lengthened](crate::resize::STRETCH) in runs that change
+    /// the number of replicas.
     pub(super) fn stretch(&mut self, now_us: u64) {
         self.until_us = now_us + self.until_us.saturating_sub(now_us) * crate::resize::STRETCH / 2;
     }
@@ -176,7 +178,7 @@ impl Strong {
             .push((Op { start_us, end_us: world.now_us, event, life: Life::Endless }, asked.ttl_ms));
     }
 
-    /// Follows the clocks and the losses. Called after every event.
+    /// Tracks the servers' clocks and the losses of copies. Called after every event.
     pub(super) fn watch(&mut self, world: &mut World, after_fault: bool) {
         if !after_fault && world.now_us < self.watch_at_us && world.seen.harms.is_empty() {
             return;
@@ -190,12 +192,13 @@ impl Strong {
         }
     }
 
-    /// Whether dead keys must be gone at the end of the run.
+    /// Whether deleted and expired keys must have been removed from all replicas at the end of the run.
     pub(super) fn must_reap(&self) -> bool {
         !self.timeline.was_far_ahead()
     }
 
-    /// The calls that must succeed on a key after healing: a read, a write, and for most keys their end.
+    /// The calls that must succeed on a key after healing: a read, a write, and for half of the keys a delete or an
+    /// expiry.
     pub(super) fn last_calls(&mut self, key: usize) -> Vec<Asked> {
         let end =
             last_action(key).map(|action| Asked::command(key, Command::new(Condition::Always, action), None));
@@ -211,7 +214,8 @@ impl Strong {
         self.clients.values().any(|client| client.left > 0 || client.current.is_some())
     }
 
-    /// What a healed cluster must still repair. After the last calls, that includes the keys that they ended.
+    /// Describes what the replicas must still repair now that the faults have ended. After the final calls, that
+    /// includes removing the keys that those calls have deleted or expired.
     pub(super) fn flaws(&self, world: &World, after_last_calls: bool) -> Vec<String> {
         let Some(table) = world.table() else { return Vec::new() };
         let must_reap = after_last_calls && self.must_reap();
@@ -231,9 +235,15 @@ impl Strong {
     }
 
     /// Checks the history of every key, and returns the violations.
-    pub(super) fn judge(&mut self) -> Vec<String> {
+    pub(super) fn judge(&mut self, world: &World) -> Vec<String> {
         for key in 0..self.report.keys {
             let Err(mut text) = linear::check(&self.history(key, &[])) else { continue };
+            if let Err(early) = self.check_until_accepted(key, world) {
+                self.broken.push(format!(
+                    "reg{key} has gone on after a lost majority without an acceptance: it {early}"
+                ));
+                continue;
+            }
             let lapses = self.lapses.of(key);
             if let Some(first) = lapses.first() {
                 let Err(still) = linear::check(&self.history(key, lapses)) else {
@@ -247,7 +257,18 @@ impl Strong {
         std::mem::take(&mut self.broken)
     }
 
-    /// A key's history. The answers to calls that overlap a lapse count for nothing.
+    /// Checks a key's history up to the time at which the operator accepted the loss of its majority. A `sync` keyspace
+    /// must refuse requests until then, so the loss excuses no earlier violation.
+    fn check_until_accepted(&self, key: usize, world: &World) -> Result<(), String> {
+        let stops = self.report.durability == Durability::Sync && !world.began_at_old_level();
+        let Some(lost_us) = self.lapses.first_noticeable_us(key).filter(|_| stops) else { return Ok(()) };
+        let accepted = world.acceptances.first_from(lost_us);
+        let lapse = accepted.map(|from_us| Lapse { from_us, until_us: u64::MAX, why: Excuse::MajorityLost });
+        linear::check(&self.history(key, lapse.as_slice()))
+    }
+
+    /// A key's history for the linearizability check. In `lapses`, faults went beyond the guarantees. A write that
+    /// overlaps one counts as having an unknown outcome, and such a read is dropped.
     fn history(&self, key: usize, lapses: &[Lapse]) -> Vec<Op> {
         let calls = self.histories[key].iter().filter_map(|(op, ttl_ms)| {
             let is_void =
@@ -285,7 +306,7 @@ pub(super) fn skew_clock(rng: &mut Rng, proc: ProcId, world: &mut World) {
     }
 }
 
-/// How the last calls end a key, if they do.
+/// The action with which the last calls delete or expire a key, if any.
 fn last_action(key: usize) -> Option<Action> {
     match key % 4 {
         1 => Some(Action::Expire(100)),

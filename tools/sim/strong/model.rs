@@ -9,7 +9,7 @@ pub(super) struct Op {
     pub(super) start_us: u64,
     pub(super) end_us: u64,
     pub(super) event: Event,
-    /// When the lifetime that the call asks for may end.
+    /// If this call gives a value its TTL: when that value expires.
     pub(super) life: Life,
 }
 
@@ -24,18 +24,18 @@ pub(super) enum Event {
     Changed(u64),
     /// A command may take effect once, at any time after its start.
     Unknown(Command),
-    /// Faults beyond the promise have left the key in any state.
+    /// Faults beyond the guarantees have left the key in an arbitrary state.
     Lapse,
 }
 
-/// When a value ends.
+/// When a value expires.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(super) enum Life {
     #[default]
     Endless,
-    /// Not before `from_us`. No call that starts after `until_us` finds the value.
+    /// The value does not expire before `from_us`. No call that starts after `until_us` finds it.
     Ends { from_us: u64, until_us: u64 },
-    /// The value was found after a lapse.
+    /// The value was found after faults beyond the guarantees, so its TTL is unknown and it may expire at any time.
     Any,
 }
 
@@ -44,16 +44,16 @@ pub(super) enum Life {
 pub(super) struct State {
     pub(super) value: Option<Bytes>,
     life: Life,
-    /// The highest version that a client was told.
+    /// The highest version that any client has seen.
     version: u64,
-    /// The value has a higher version, which no client was told yet.
+    /// True if the value has a version above `version`, which no client has seen yet.
     is_newer: bool,
-    /// Nothing is known until a call reads or replaces the value.
+    /// True after faults beyond the guarantees: nothing is known until a call reads or replaces the value.
     is_any: bool,
 }
 
 impl Event {
-    /// The version that the client was told, if the key had a value.
+    /// The version that the reply named, if the key had a value.
     pub(super) fn version(&self) -> Option<u64> {
         match *self {
             Event::Read(_, version) | Event::Done(_, Effect { version, .. }) => {
@@ -63,7 +63,8 @@ impl Event {
         }
     }
 
-    /// Calls that were told a version take effect in this order. The call that made the version is its first.
+    /// The sort key for calls whose reply named a version: they take effect in this order. Among the calls of one
+    /// version, the one that wrote it comes first.
     pub(super) fn rank(&self) -> Option<(u64, bool)> {
         let stores = matches!(
             self,
@@ -148,7 +149,8 @@ impl State {
         })
     }
 
-    /// This state, if it can have the version. Versions rise, even across deletes.
+    /// Returns this state with the version that a reply named, or `None` if that is impossible. Versions rise, even
+    /// across deletes.
     fn with_version(&self, version: u64) -> Option<Self> {
         let fits = match self.value {
             None => version == 0,
@@ -158,7 +160,7 @@ impl State {
         fits.then(|| Self { version: version.max(self.version), is_newer: false, ..self.clone() })
     }
 
-    /// This state, if the condition can hold in it.
+    /// Returns this state if a command's condition can hold in it, and otherwise `None`.
     fn meeting(&self, condition: &Condition) -> Option<Self> {
         if let Condition::Version(version) = condition {
             return self.with_version(*version);
@@ -177,7 +179,7 @@ impl State {
         }
     }
 
-    /// Whether a call may be told this remaining lifetime.
+    /// Whether a call may correctly report this remaining TTL.
     fn may_have_left(&self, left_ms: i64, op: &Op) -> bool {
         match (self.life, u64::try_from(left_ms)) {
             (Life::Endless, _) => left_ms == -1,
@@ -187,7 +189,7 @@ impl State {
         }
     }
 
-    /// Takes an action, and returns the number of its effect.
+    /// Applies an action, and returns the number that its reply must have.
     fn act(&mut self, action: &Action, life: Life) -> Result<i64, Status> {
         let kept = if self.value.is_some() { self.life } else { life };
         match action {

@@ -32,14 +32,14 @@ impl Recorder {
         Self { workload, current, histories: vec![Vec::new(); keys], outcomes, broken }
     }
 
-    /// A client's next call: a get if a key is given, and otherwise any.
+    /// Begins a client's next call: a get if a key is given, and otherwise a random call.
     pub fn begin(&mut self, client: usize, key: Option<usize>, now_us: u64) -> Call {
         let asked = key.map_or_else(|| self.workload.next(client, now_us), Asked::get);
         self.current.insert(client, (asked.clone(), now_us));
         asked.call
     }
 
-    /// Records the outcome of that call.
+    /// Records the outcome of a client's call in flight.
     pub fn end(&mut self, client: usize, outcome: &Outcome, end_us: u64) {
         let Some((asked, start_us)) = self.current.remove(&client) else { return };
         outcome.iter().for_each(|answer| self.workload.learn(client, &asked, answer));

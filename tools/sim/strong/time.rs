@@ -1,29 +1,30 @@
-//! Bounds the cluster's time by the servers' clocks, and with it the end of each lifetime.
+//! Bounds the cluster's time by the servers' clocks, and so bounds when each TTL expires.
 //!
-//! One wrong clock must not matter, so the fastest and the slowest are left out. If the others agree, no value may end
-//! early. If they are wrong too, the bounds widen by their error.
+//! One wrong clock must not matter, so the fastest and the slowest are left out. If the others agree, no value may
+//! expire early. If they are wrong too, the bounds widen by their error.
 
 use super::model::Life;
 use crate::process::Running;
 use crate::world::World;
 
-/// A value may be read for this long after its end.
+/// A value may still be read for this long after its expiry.
 const LATE_MS: i64 = 2000;
-/// More than the small jumps of a run add up to.
+/// A clock error above this counts as far ahead. It is more than the small jumps of a run add up to.
 const FAR_MS: i64 = 30_000;
-/// How long a node may go by an old reading of a running server's clock.
+/// How long a node may keep using an old reading of a running server's clock, in microseconds.
 const READING_US: u64 = 7_000_000;
 
 /// The least and the greatest error of a clock, in milliseconds.
 type Error = (i64, i64);
 
-/// The clocks from `from_us` on.
+/// The errors of all servers' clocks in a period that begins at `from_us`.
 #[derive(Debug)]
 struct Span {
     from_us: u64,
-    /// By process. A server that is down counts as it was last read.
+    /// Each server's clock error, indexed by process. A server that is down keeps the error with which it was last
+    /// read.
     errors: Vec<Option<Error>>,
-    /// The cluster has one node, which goes by its own clock.
+    /// True if the cluster has only one node, which goes by its own clock.
     is_alone: bool,
 }
 
@@ -48,7 +49,7 @@ impl Timeline {
         }
     }
 
-    /// The end of a lifetime that was set between two times.
+    /// The earliest and latest expiry of a TTL that was set between two times.
     pub(super) fn life(&self, (start_us, end_us): (u64, u64), ttl_ms: u64) -> Life {
         let after = |at_us: u64, ms: i64| at_us.saturating_add_signed((ttl_ms as i64 + ms) * 1000);
         let [set, before_end, later] =
@@ -58,7 +59,8 @@ impl Timeline {
         Life::Ends { from_us, until_us: after(end_us, set.1 - later.0 + LATE_MS) }
     }
 
-    /// Whether most clocks were ever far ahead together. Stamps from that time keep dead keys until it has come.
+    /// Whether most clocks were ever far ahead together. Tombstones from such a period have future timestamps, and are
+    /// not removed until that time really comes.
     pub(super) fn was_far_ahead(&self) -> bool {
         self.spans.iter().any(|span| self.error(span.from_us, span.from_us).1 > FAR_MS)
     }
@@ -75,7 +77,7 @@ impl Timeline {
         lows.into_iter().nth(outvoted).zip(highs.into_iter().nth_back(outvoted)).unwrap_or_default()
     }
 
-    /// The spans whose readings may be in use between two times.
+    /// The periods of clock errors that can affect the nodes between two times, given that nodes keep old readings.
     fn between(&self, from_us: u64, until_us: u64) -> &[Span] {
         let first = self.spans.iter().rposition(|span| span.from_us + READING_US <= from_us).unwrap_or(0);
         &self.spans[first..self.spans.partition_point(|span| span.from_us <= until_us)]

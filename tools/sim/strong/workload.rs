@@ -11,39 +11,40 @@ use std::collections::BTreeMap;
 
 /// The keyspace's name.
 pub(crate) const KEYSPACE: &str = "strong";
-/// How long no client uses a resting key. Most rests are long enough for a dead key to be reaped.
+/// The least and the most time for which the workload sometimes leaves a key alone, in microseconds. It is usually long
+/// enough for the key's tombstone to be removed.
 const REST_US: (u64, u64) = (2_000_000, 16_000_000);
-/// A lifetime that outlasts the run, but not a clock that is an hour ahead.
+/// A TTL that outlasts the run, but has expired on a clock that is an hour ahead.
 const LONG_TTL_MS: u64 = 1_800_000;
 
 /// A call as a client made it.
 #[derive(Clone, Debug)]
 pub(crate) struct Asked {
     pub(super) key: usize,
-    /// `None` for a get.
+    /// The call's command; `None` for a get.
     pub(super) command: Option<Command>,
     pub(super) ttl_ms: Option<u64>,
     pub(super) call: Call,
 }
 
-/// What a client has last learned of a key. Its conditions come from this.
+/// What a client has last learned of a key. The client builds its conditional writes from this.
 #[derive(Default, Debug)]
 struct Known {
     value: Bytes,
     context: Option<Context>,
 }
 
-/// Draws calls.
+/// Generates the random calls of the strong keyspace's clients.
 #[derive(Debug)]
 pub(super) struct Workload {
     rng: Rng,
     gets_per_mille: u64,
-    /// Writes per thousand that set a lifetime.
+    /// Writes per thousand that set a TTL.
     fleeting_per_mille: u64,
     ttl_ms: u64,
-    /// Until when each key rests.
+    /// For each key, the time until which no client uses it.
     rests_us: Vec<u64>,
-    /// By client and key.
+    /// What each client has last learned of each key, by client and key.
     known: BTreeMap<(usize, usize), Known>,
     values: u64,
 }

@@ -12,10 +12,10 @@ use gtstore_protocol::wire::client::{
 
 /// The keyspaces of transactions. They share the first with the clients of single keys.
 pub(crate) const KEYSPACES: [&str; 2] = [KEYSPACE, "second"];
-/// A prepared transaction also holds a key of this prefix and its call's number. So a listing shows which call it is,
-/// even if that call was never answered.
+/// A prepared transaction also holds a key made of this prefix and its call's number. So a listing shows which call
+/// prepared it, even if that call was never answered.
 const TAG: &str = "call";
-/// The key that the opening of the bank sets.
+/// The key that is set when the accounts are funded, so that they are funded only once.
 const OPENED: &str = "opened";
 
 /// The keys of a run.
@@ -27,7 +27,7 @@ pub(super) struct Layout {
 }
 
 impl Layout {
-    /// The call that has this number.
+    /// Builds the library's call for a request. `number` is the call's index in the history.
     pub(super) fn call(self, asked: &Asked, number: usize) -> Result<Call, Error> {
         let call = match asked {
             Asked::Work(Work::Lists(steps, _), Mode::Plain) => return Ok(self.plain(steps[0], number)),
@@ -46,7 +46,7 @@ impl Layout {
         call.call(KEYSPACE)
     }
 
-    /// A key's keyspace and bytes. Two keyspaces have keys of the same bytes.
+    /// A key's keyspace and bytes. The same bytes are used in both keyspaces.
     fn key(self, name: Name) -> (&'static str, String) {
         let (kind, at) = match name {
             Name::List(at) => ("list", at),
@@ -103,7 +103,7 @@ impl Layout {
         let (ops, first) = (steps.iter().map(op), Name::List(steps[0].list()));
         match branch {
             Branch::Then => ops.fold(Transaction::new(), Transaction::then),
-            // A list is no number, and a missing one counts as 0.
+            // This comparison never holds: a list is not a number, and a missing list counts as 0.
             Branch::Else => ops
                 .fold(Transaction::new(), Transaction::or_else)
                 .when(self.comparison(first, Test::Number { relation: Relation::Equal, number: 1 }))
@@ -134,12 +134,12 @@ impl Layout {
     }
 }
 
-/// Gives an account a balance.
+/// The action that sets an account's balance. A balance of 0 deletes the account.
 fn store(amount: i64) -> Action {
     if amount == 0 { Action::Delete } else { Action::Put(amount.to_string().into()) }
 }
 
-/// What an outcome tells; `None` if the call can never have such an outcome.
+/// Converts an outcome for the history. Returns `None` if the call can never have such an outcome.
 pub(super) fn told(asked: &Asked, outcome: &Outcome) -> Option<Told> {
     let is_plain_write = matches!(asked, Asked::Work(work, Mode::Plain) if work.writes(true));
     match (outcome, asked) {

@@ -1,4 +1,4 @@
-//! The history of a run's transactions: what each call asked, and what it was told.
+//! The history of a run's transactions: each call's request and outcome.
 //!
 //! A call's position in the history is its *number*. It is the element that the call appends to lists.
 
@@ -21,7 +21,7 @@ pub(crate) enum Asked {
     List,
 }
 
-/// How work is sent.
+/// Whether a call's operations are sent on their own, as a transaction, or as a prepared transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Mode {
     /// As a get or an append, outside of a transaction. The work has one step.
@@ -39,7 +39,7 @@ pub(crate) enum Decision {
 /// What a transaction does.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Work {
-    /// It appends to each list at most once.
+    /// Reads and appends to lists. It appends to each list at most once.
     Lists(Vec<Step>, Branch),
     /// Funds the accounts, unless that was done.
     Open,
@@ -58,7 +58,7 @@ pub(crate) enum Step {
     Append(usize),
 }
 
-/// Where the steps of a transaction on lists stand.
+/// Which branch of a transaction on lists holds its steps.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Branch {
     /// In `then`, without a comparison.
@@ -101,7 +101,7 @@ pub(crate) enum Told {
     Ran { prepared: Option<TransactionId>, succeeded: bool, ops: Vec<OpResult> },
     /// The decision that stands; `None` if the transaction is not prepared.
     Decided(Option<Decision>),
-    /// The prepared transactions, each with the number of its call.
+    /// The prepared transactions, each with the number of the call that prepared it.
     Listed(Vec<(TransactionId, usize)>),
     /// A prepared transaction holds a key, so the call had no effect.
     Blocked(Option<TransactionId>),
@@ -122,7 +122,7 @@ pub(super) enum Fate {
 }
 
 impl Entry {
-    /// The fate of work that needs no decision.
+    /// Whether and when this call's writes take effect, for a call that needs no separate commit.
     pub(super) fn fate(&self) -> Fate {
         match self.told {
             Told::Ran { .. } => Fate::Applied { from_us: self.start_us, until_us: self.end_us },

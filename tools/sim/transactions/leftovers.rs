@@ -2,10 +2,11 @@
 
 use super::calls::KEYSPACES;
 use crate::world::World;
-use gtstore_cluster::register::{is_pinned, is_reserved};
 use gtstore_protocol::types::WallMs;
+use gtstore_values::register::{is_pinned, is_reserved};
 
-/// One register that is still pinned or, with `must_reap`, one record or deleted key that is still stored.
+/// Describes a key that an owner still keeps for a transaction, if there is one. With `must_reap`, any transaction
+/// record or tombstone that is still stored counts too.
 pub(crate) fn leftover(world: &World, must_reap: bool) -> Option<String> {
     let table = world.table()?;
     let keyspaces: Vec<_> = KEYSPACES.iter().filter_map(|name| Some(table.keyspace(name)?.0)).collect();

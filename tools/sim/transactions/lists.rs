@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const ELEMENT_BYTES: usize = 8;
 
-/// What a call appends.
+/// The list element that the call with this number appends.
 pub(super) fn element(number: usize) -> Bytes {
     format!("{number:07},").into()
 }
@@ -19,15 +19,16 @@ pub(super) fn element(number: usize) -> Bytes {
 /// What the answers show of one list.
 #[derive(Default)]
 struct List {
-    /// Each reader, and the elements that it found before its own.
+    /// Each call that has read the list, and the elements that it found, without any that it appended itself.
     reads: Vec<(usize, Vec<usize>)>,
-    /// The calls that asked to append, with the length that each was told.
+    /// The calls that asked to append, each with the list's length that its reply named, if any.
     appends: BTreeMap<usize, Option<usize>>,
-    /// Lengths, each with its version and the call that was told so.
+    /// The observed lengths of the list, each with its version and the call that observed it.
     versions: BTreeSet<(usize, u64, usize)>,
 }
 
-/// `fates` has one entry for each call.
+/// Checks the calls on all lists for strict serializability. `fates` says for each call whether and when it took
+/// effect.
 pub(super) fn check(history: &[Entry], fates: &[Fate]) -> Result<(), String> {
     let lists = observe(history, fates)?;
     let seen: BTreeSet<usize> = lists.values().flat_map(List::longest).copied().collect();

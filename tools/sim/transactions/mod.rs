@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `workload` | which calls are made |
 //! | `calls` | their requests and replies |
-//! | `history` | what was asked and told |
+//! | `history` | the requests and their outcomes |
 //! | `lists`, `order` | the check that appends to lists are strictly serializable |
 //! | `bank` | the check that money is conserved |
 //! | `prepared` | the check of listings and decisions |
@@ -40,19 +40,19 @@ use workload::Workload;
 
 /// One in this many seeds with a strong keyspace runs transactions.
 const ONE_IN: u64 = 2;
-/// The mean time between two calls of all clients together.
+/// The mean time between two calls, counted over all clients.
 const PACE_US: u64 = 90_000;
-/// The message delays that a transaction lasts, roughly.
+/// The approximate duration of a transaction, as a multiple of the one-way message latency.
 const HOPS: u64 = 8;
 
 /// The transactions that a seed drew, and what came of them.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct TransactionReport {
-    /// Replicas and durability of a second strong keyspace, if they span two.
+    /// Replicas and durability of a second strong keyspace, if the transactions span two.
     pub second: Option<(u8, Durability)>,
-    /// Their own clients.
+    /// The number of clients that run transactions.
     pub clients: usize,
-    /// Lists and accounts.
+    /// The numbers of lists and of accounts.
     pub keys: (usize, usize),
     pub outcomes: Outcomes,
     /// Transactions that wrote and are known to be committed.
@@ -61,9 +61,9 @@ pub struct TransactionReport {
     pub prepared: usize,
     /// Calls that a prepared transaction blocked.
     pub blocked: usize,
-    /// The first lapse of any shard of their keyspaces: its start in microseconds, and its cause.
+    /// When faults first went beyond the guarantees of any shard of these keyspaces, in microseconds, and how.
     pub lapse: Option<(u64, Excuse)>,
-    /// The violations that appear only after it.
+    /// The violations that appear only after faults went beyond the guarantees, and so do not count.
     pub excused: Vec<String>,
 }
 
@@ -79,11 +79,12 @@ pub(super) struct Transactions {
     pub(super) report: TransactionReport,
     rng: Rng,
     layout: Layout,
-    /// The last is the *rival*. It has no calls of its own, and calls at the worst moments of the others'.
+    /// The clients by process. The last is the *rival*, which has no workload of its own. It calls just when the
+    /// others' calls start or end.
     clients: BTreeMap<ProcId, Client>,
     workload: Workload,
     history: Vec<Entry>,
-    /// When the clients next call together.
+    /// The next time at which all clients call at once, so that their transactions contend.
     volley_us: u64,
     /// Clients stop at this time.
     until_us: u64,
@@ -114,7 +115,8 @@ impl Transactions {
         })
     }
 
-    /// Gives the clients the time for calls that are [stretched](crate::resize::STRETCH).
+    /// Extends the clients' deadline, because their pauses are [lengthened](crate::resize::STRETCH) in runs that change
+    /// the number of replicas.
     pub(super) fn stretch(&mut self, now_us: u64) {
         self.until_us = now_us + self.until_us.saturating_sub(now_us) * crate::resize::STRETCH / 2;
     }
@@ -153,7 +155,7 @@ impl Transactions {
         world.call(proc, CallId(0), request);
     }
 
-    /// The next fault is due at `fault_us`.
+    /// Records a call's outcome, and schedules the client's next call. The next fault is due at `fault_us`.
     pub(super) fn answered(&mut self, proc: ProcId, outcome: &Outcome, fault_us: u64, world: &mut World) {
         let Some(client) = self.clients.get_mut(&proc) else { return };
         let Some(number) = client.current.take() else { return };
@@ -176,7 +178,7 @@ impl Transactions {
         }
     }
 
-    /// What the latest call was told.
+    /// The outcome of the latest call.
     pub(super) fn last_told(&self) -> Option<&Told> {
         self.history.last().map(|entry| &entry.told)
     }
@@ -195,7 +197,7 @@ impl Transactions {
         all.into_iter().flatten().map(|work| Asked::Work(work, Mode::Run)).collect()
     }
 
-    /// Records a violation that a lapse before it would excuse.
+    /// Records a violation. It does not count if faults had already gone beyond the guarantees by `now_us`.
     pub(super) fn blame(&mut self, now_us: u64, text: String) {
         self.broken.push((now_us, text));
     }
@@ -212,8 +214,9 @@ impl Transactions {
         self.clients.values().any(|client| client.current.is_some())
     }
 
-    /// Returns the violations. A lapse can tear any transaction, and its keys pass that on to all others. So if there
-    /// was one, only what clients were told before it must be right.
+    /// Returns the violations. `lapse` is the first time at which faults went beyond the guarantees, such as by
+    /// destroying a majority. That can tear any transaction, and the damage spreads, so only the replies before it must
+    /// be right.
     pub(super) fn judge(&mut self, lapse: Option<(u64, Excuse)>) -> Vec<String> {
         self.count();
         self.report.lapse = lapse;
@@ -261,7 +264,8 @@ impl Transactions {
         }
     }
 
-    /// Clients call in volleys, so that their transactions meet. A volley begins just before each fault.
+    /// The pause before a client's next call. Clients call in volleys, so that their transactions contend. A volley
+    /// begins just before each fault.
     fn think_us(&mut self, fault_us: u64, world: &World) -> u64 {
         let (now_us, lasts_us) = (world.now_us, HOPS * world.climate.latency_us.1);
         if self.rng.once_in(3) {

@@ -3,17 +3,18 @@
 /// Why one call precedes another (Adya, "Weak Consistency", 1999).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Edge {
-    /// The other appended behind it, in this list.
+    /// The later call appended after the earlier one, in this list.
     WriteWrite(usize),
-    /// The other read its element.
+    /// The later call read the earlier call's element in this list.
     WriteRead(usize),
-    /// It read the list without the other's element.
+    /// The earlier call read this list without the later call's element.
     ReadWrite(usize),
-    /// It had ended when the other began.
+    /// The earlier call had ended when the later one began.
     RealTime,
 }
 
-/// The first nodes are the calls. The others are instants, through which real time needs few edges.
+/// The graph of precedences. Its first nodes are the calls. The others are instants, which express real-time order with
+/// few edges.
 pub(super) struct Order {
     calls: usize,
     /// The edges that lead to each node.
@@ -48,7 +49,7 @@ impl Order {
     /// The calls of a cycle, each with its edge to the next.
     pub(super) fn cycle(&self) -> Option<Vec<(usize, Edge)>> {
         let stuck = self.stuck();
-        // Each stuck node has a stuck predecessor, so a walk against the edges comes round.
+        // Each stuck node has a stuck predecessor, so a walk backwards along the edges must reach a cycle.
         let (mut node, mut seen) = (stuck.iter().position(|&is| is)?, vec![false; stuck.len()]);
         while !std::mem::replace(&mut seen[node], true) {
             node = self.into[node].iter().find(|edge| stuck[edge.0])?.0;
@@ -75,7 +76,7 @@ impl Order {
         waiting.into_iter().map(|edges| edges > 0).collect()
     }
 
-    /// Searches breadth first, against the edges.
+    /// Finds the shortest cycle through `start`, by a breadth-first search backwards along the edges.
     fn shortest_cycle(&self, start: usize) -> Option<Vec<(usize, Edge)>> {
         let mut towards_start: Vec<Option<(usize, Edge)>> = vec![None; self.into.len()];
         let mut queue = std::collections::VecDeque::from([start]);

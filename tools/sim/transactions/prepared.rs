@@ -14,12 +14,12 @@ use std::collections::BTreeMap;
 struct Prepared<'a> {
     call: usize,
     work: &'a Work,
-    /// When a client first knew it to be prepared.
+    /// When a client first knew the transaction to be prepared.
     known_us: u64,
     /// The start of the first commit, and of the first abort, that did not fail.
     commit_us: u64,
     abort_us: u64,
-    /// The first answer to a decision.
+    /// When a commit or abort of the transaction was first answered.
     decided_us: u64,
     /// The decision that an answer has named.
     decision: Option<Decision>,
@@ -27,7 +27,7 @@ struct Prepared<'a> {
 
 type ById<'a> = BTreeMap<TransactionId, Prepared<'a>>;
 
-/// Returns the fate of every call.
+/// Checks the prepared transactions of a history. Returns for every call whether and when its writes take effect.
 pub(super) fn check(history: &[Entry]) -> Result<Vec<Fate>, String> {
     let mut all = identify(history)?;
     follow_decisions(history, &mut all)?;
@@ -51,7 +51,7 @@ pub(super) fn check(history: &[Entry]) -> Result<Vec<Fate>, String> {
     Ok(fates)
 }
 
-/// Finds the call of each id.
+/// Finds for each transaction id the call that prepared the transaction.
 fn identify(history: &[Entry]) -> Result<ById<'_>, String> {
     let (mut all, mut ids) = (ById::new(), BTreeMap::new());
     for (witness, entry) in history.iter().enumerate() {
@@ -99,7 +99,7 @@ fn follow_decisions(history: &[Entry], all: &mut ById<'_>) -> Result<(), String>
             return Err(format!("{} was told {told:?}, and another call the opposite", show(history, call)));
         }
     }
-    // No decision can stand that was first asked for after the transaction was known to be decided.
+    // The final commit or abort must have been requested before any client learned that the transaction was decided.
     match all.iter().find(|(_, one)| one.decision.is_some_and(|decision| !one.may_stand(decision))) {
         Some((id, one)) => Err(format!(
             "{id} of {} ended in {:?}, which no call had asked for by then",
@@ -132,7 +132,8 @@ impl<'a> Prepared<'a> {
         asked_us < u64::MAX && asked_us <= self.decided_us
     }
 
-    /// "Not prepared" names no decision, because the call's own first attempt may have made one that is forgotten.
+    /// Whether and when the transaction's writes take effect. A "not prepared" reply to a commit or abort proves
+    /// nothing, because that call's own first attempt may have made a decision that the cluster has since forgotten.
     fn fate(&self) -> Fate {
         let is_open = |decision| self.decision.map_or(self.may_stand(decision), |named| named == decision);
         if !is_open(Decision::Commit) {

@@ -41,7 +41,7 @@ fn run(span: Span, ops: &[(Step, OpResult)]) -> Entry {
     entry(span, on_lists(&steps, Mode::Run), ran(None, ops))
 }
 
-/// An append to lists 0 and 1 without results.
+/// A transaction that appends to lists 0 and 1, and whose outcome `told` has no results of operations.
 fn unanswered(span: Span, told: Told) -> Entry {
     entry(span, on_lists(&[Append(0), Append(1)], Mode::Run), told)
 }

@@ -8,16 +8,17 @@ use gtstore_engine::testing::Rng;
 use gtstore_protocol::wire::client::TransactionId;
 use std::collections::BTreeMap;
 
-/// The longest wait before a late or repeated decision. It outlasts a lock's patience and a decision's record.
+/// The longest wait before a late or repeated decision. It is longer than a lock's timeout, and than a decision's
+/// record is kept.
 const LATE_US: u64 = 12_000_000;
 
 #[derive(Debug)]
 pub(super) struct Workload {
     rng: Rng,
     layout: Layout,
-    /// Calls per thousand that go to the bank.
+    /// Calls per thousand that use the bank accounts instead of the lists.
     bank_per_mille: u64,
-    /// Calls on lists per thousand that are no transactions.
+    /// Calls on lists per thousand that are plain calls rather than transactions.
     plain_per_mille: u64,
     /// Writing transactions per thousand that are prepared.
     prepared_per_mille: u64,
@@ -46,7 +47,8 @@ impl Workload {
         }
     }
 
-    /// A client's last call is often a prepare, so that some are left over for the end of the run.
+    /// Draws a client's next call. Its last call is often a prepare, so that some prepared transactions are left at the
+    /// end of the run.
     pub(super) fn next(&mut self, client: usize, now_us: u64, is_last: bool) -> Asked {
         let due: Vec<TransactionId> =
             self.due_us.iter().filter(|entry| *entry.1 <= now_us).map(|entry| *entry.0).collect();
@@ -74,13 +76,13 @@ impl Workload {
         one_of(&mut self.rng, &[Decision::Commit, Decision::Commit, Decision::Abort])
     }
 
-    /// What another client asks at the moment at which this call starts.
+    /// The call, if any, that an extra client makes just as this call starts, in order to race with it.
     pub(super) fn rival_at_start(&mut self, asked: &Asked) -> Option<Asked> {
         let Asked::Decide(id, decision) = *asked else { return None };
         self.rng.once_in(3).then_some(Asked::Decide(id, decision.opposite()))
     }
 
-    /// What another client asks at the moment at which this call is answered, while its keys may still be locked.
+    /// The call, if any, that an extra client makes just as this call is answered, while its keys may still be locked.
     pub(super) fn rival_at_end(&mut self, entry: &Entry) -> Option<Asked> {
         match (&entry.asked, &entry.told) {
             (_, Told::Ran { prepared: Some(_), .. } | Told::Decided(_)) => {

@@ -1,12 +1,13 @@
-//! A keyspace that evicts is written to ten times its bound.
+//! Writes ten times its size limit into a keyspace that evicts.
 //!
-//! No copy may ever pass the bound by a tenth. A lock stays, and so does a key that is read all the time at any node.
-//! At the end each key is what it was set to, or missing, and the keyspace is nearly full.
+//! No copy may ever exceed the limit by more than a tenth. A lock must not be evicted, nor a key that is read all the
+//! time at any node. At the end each key has the value that it was set to or is missing, and the keyspace is nearly
+//! full.
 
 use super::stage::{KEYSPACE, Stage, command};
 use crate::insist;
 use crate::workload::put;
-use gtstore_cluster::node::Node;
+use gtstore_node::Node;
 use gtstore_protocol::client::{Answer, Call, Item, Outcome};
 use gtstore_protocol::ring::{Durability, Edit, KeyspaceLimits, KeyspaceSettings, WhenFull};
 use gtstore_protocol::types::Shard;
@@ -17,10 +18,10 @@ const VALUE_BYTES: usize = 100;
 const KEYS: usize = 10 * BOUND as usize / VALUE_BYTES;
 /// Writes between two reads of the hot key.
 const ROUND: usize = 10;
-/// Most writes at once. They alone would pass the bound by a fifth.
+/// Most writes in flight at once. Together they would exceed the limit by a fifth.
 const IN_FLIGHT: usize = 30;
 
-/// On slow disks, where writes come faster than one eviction after the other could make room.
+/// Overfills a strong keyspace on slow disks, where writes come faster than evictions could make room one at a time.
 pub(super) fn strong(stage: &mut Stage) -> Result<(), String> {
     let lease = || command("lock", Condition::Absent, Action::Lease { holder: "holder".into(), ms: 600_000 });
     let is_taken =

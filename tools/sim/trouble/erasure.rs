@@ -1,9 +1,10 @@
-//! An erasure on a cluster with a past, while nodes crash, stall and join. A receipt is held against the disks.
+//! Erases keys on a cluster with a history of writes, while nodes crash, stall and join. The receipt is checked against
+//! the disks.
 //!
 //! The keys are overwritten, hinted, moved and read by transactions. When the driver gives its receipt, every file of
 //! every node is searched for their names and values, as it is and as a power loss would leave it.
 
-use super::stage::{KEYSPACE, Stage, transact, transaction_call, with_locks};
+use super::stage::{KEYSPACE, Stage, failure, transact, transaction_call, with_locks};
 use crate::climate::Climate;
 use crate::insist;
 use crate::swarm::Tuning;
@@ -18,20 +19,21 @@ use gtstore_protocol::wire::client::{Op, Transaction, TransactionCall, Transacti
 use std::collections::BTreeMap;
 
 const NODES: usize = 5;
-/// Segments are so small that a log has many, and index files too.
+/// Log segments are so small that each node has many of them, and index files for them too.
 const TUNING: Tuning = Tuning { segment_bytes: 4 << 10, ..Tuning::SMALL };
 /// What the erased keys and their values begin with.
 const SECRET: &str = "secret";
-/// The keys that must stay.
+/// How many other keys are written, which must survive the erasure.
 const KEPT_KEYS: u64 = 60;
-/// Erasures under faults. One more follows on a healthy cluster, and must succeed.
+/// How many times the erasure is tried under faults. If none succeeds, one more follows on a healthy cluster, and must
+/// succeed.
 const STORMY_ATTEMPTS: usize = 2;
 const ERASURE_MS_MAX: u64 = 600_000;
 
 /// Runs the erasure of one seed.
 ///
 /// # Errors
-/// The promise that was broken.
+/// The guarantee that was violated.
 pub fn run_erasure(seed: u64, planted: Planted) -> Result<(), String> {
     let stage = Stage::new(seed, NODES, TUNING, planted)?;
     let (is_strong, by_prefix) = (seed % 2 == 1, seed % 4 >= 2);
@@ -80,7 +82,8 @@ impl Run {
             self.stage.pass(200);
         }
         if self.keyspace == KEYSPACE {
-            // Their records are in other shards. The last one's coordinator dies before it has closed its record.
+            // These transactions read a key that will be erased, so their commit records, which are in other shards,
+            // name it. The last one's coordinator dies before it has cleaned up its record.
             self.stage.allow_locks()?;
             let client = self.any_client();
             for at in 0..4 {
@@ -93,7 +96,7 @@ impl Run {
         Ok(())
     }
 
-    /// Overwrites the keys among writes of others.
+    /// Overwrites the keys to be erased, interleaved with writes of the keys that must stay.
     fn write_all(&mut self) -> Result<(), String> {
         for at in 0..KEPT_KEYS {
             let (key, value) = (format!("kept{at}"), format!("{:0>100}", self.stage.rng.any()));
@@ -131,7 +134,8 @@ impl Run {
         self.stage.start(absent)
     }
 
-    /// The index does not show which keys a record has, so even a transaction on another key is in the way.
+    /// An erasure must fail while a transaction is prepared. The index does not show which keys a transaction's record
+    /// names, so even a transaction on another key blocks it.
     fn erase_beside_a_prepared_transaction(&mut self) -> Result<(), String> {
         let prepare = TransactionCall::Prepare(Transaction::new().then(Op::put("held", "x")));
         let reply = self.insisting(0, &transaction_call(prepare))?.transaction();
@@ -140,7 +144,8 @@ impl Run {
         insist(result.as_ref().is_err_and(|error| error.text.contains(&id.to_string())), || {
             format!("the erasure does not name the prepared transaction: {result:?}")
         })?;
-        self.insisting(0, &transaction_call(TransactionCall::Abort(id))).map(drop)
+        let outcome = self.stage.ask(0, transaction_call(TransactionCall::Abort(id)));
+        outcome.and_then(|answer| answer.transaction()?.confirms(false)).map_err(|error| error.text)
     }
 
     fn erase_until_done(&mut self) -> Result<Receipt, String> {
@@ -172,7 +177,7 @@ impl Run {
                 Step::Call(calls) => outcomes = self.stage.ask_all(client, calls),
                 Step::Pause(ms) => {
                     self.write_beside();
-                    // The rewrite takes few steps, and must get its share of the faults.
+                    // The phase that rewrites the logs has few steps, so each is more likely to get a fault.
                     let times = if eraser.progress().step() == "rewriting" { 3 } else { 30 };
                     if faults > 0 && self.stage.rng.once_in(times) {
                         faults -= 1;
@@ -186,7 +191,8 @@ impl Run {
         Err(format!("the erasure does not end: {}", eraser.progress()))
     }
 
-    /// Keeps the logs growing, and new records of transactions coming.
+    /// Makes one unrelated write during the erasure, so that the logs keep growing. In a strong keyspace it is a
+    /// transaction.
     fn write_beside(&mut self) {
         let (client, key) = (self.any_client(), format!("busy{}", self.stage.rng.below(8)));
         let call = match self.keyspace == KEYSPACE {
@@ -227,7 +233,8 @@ impl Run {
         insist(is_right, || "the receipt's hashes are of other keys".to_owned())
     }
 
-    /// Nothing comes back, not even after a power loss, the other keys are intact, and versions go on rising.
+    /// Checks the time after the erasure: no key comes back even after a power loss, the other keys are intact, and
+    /// versions go on rising.
     fn check_future(&mut self) -> Result<(), String> {
         self.stage.world.climate = Climate::FAIR;
         for node in 0..self.stage.nodes.len() {
@@ -251,7 +258,7 @@ impl Run {
         insist(self.keyspace != KEYSPACE || self.version > before, || "a version has gone back".to_owned())
     }
 
-    /// Says which file has a key or a value, if any does.
+    /// Describes a file that still has an erased key or value, if there is one.
     fn find_secret(&self) -> Option<String> {
         let search = |mut disk: SimDisk| {
             disk.list().unwrap_or_default().into_iter().find(|&file| {
@@ -270,9 +277,8 @@ impl Run {
         let until_ms = self.stage.now_ms() + 60_000;
         loop {
             let outcome: Outcome = self.stage.ask(client, call.clone());
-            if outcome.is_ok() || self.stage.now_ms() >= until_ms {
-                return outcome.map_err(|error| format!("a call keeps failing: {error}"));
-            }
+            let Some(why) = failure(call, &outcome) else { return outcome.map_err(|error| error.text) };
+            insist(self.stage.now_ms() < until_ms, || format!("a call keeps failing: {why}"))?;
             self.stage.pass(200);
         }
     }

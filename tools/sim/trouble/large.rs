@@ -1,25 +1,26 @@
-//! Troubles of a cluster in which most peers are distant: nobody probes them, and no link to them is open.
+//! Scenarios for a cluster so large that a node neither probes most of its peers nor keeps a connection to them.
 
 use super::stage::{KEYSPACE, Stage, TUNING, short_lived};
 use super::{Script, clocks};
 use crate::insist;
 use crate::process::ProcId;
+use crate::resp;
 use crate::workload::put;
-use gtstore_cluster::node::io::{Input, Output};
+use gtstore_node::io::Input;
 use gtstore_protocol::client::Item;
 use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::types::{ConnId, Health, KeyspaceId, NodeId, RequestId, SectorId};
-use gtstore_protocol::wire::local::LocalRequest;
-use gtstore_protocol::wire::peer::{PeerRequest, Position, Scan};
+use gtstore_protocol::types::{ConnId, Health, NodeId, RequestId};
+use gtstore_protocol::wire::peer::PeerRequest;
 use std::collections::BTreeSet;
 
 const NODES: usize = 24;
 /// The time in which every node must know of a death.
 const KNOWN_MS: u64 = 5000;
-/// What that takes on a fair network: a neighbour's verdict in 2 s, each node's own in 1.5 s, and their ticks.
+/// How long it takes on a reliable network until all nodes know of a death: 2 s for a probing neighbour to detect it,
+/// 1.5 s for each other node to confirm the rumour, and their tick intervals.
 const RUMOURED_MS: u64 = 3800;
 
-/// Seeds take these in turn.
+/// The scenarios, with their names. Consecutive seeds take them in turn.
 const TROUBLES: [(&str, Script); 9] = [
     ("deaths", deaths),
     ("a false rumour", false_rumour),
@@ -32,20 +33,20 @@ const TROUBLES: [(&str, Script); 9] = [
     ("a cut that one side notices", one_sided),
 ];
 
-/// Seeds that cover each trouble once.
+/// The number of consecutive seeds that runs each scenario once.
 pub const LARGE_COUNT: u64 = TROUBLES.len() as u64;
 
-/// Runs the trouble of one seed.
+/// Runs the scenario that the seed selects.
 ///
 /// # Errors
-/// The trouble's name, and the promise that was broken.
+/// The trouble's name, and the guarantee that was violated.
 pub fn run_large(seed: u64, planted: Planted) -> Result<(), String> {
     let (name, script) = TROUBLES[(seed % LARGE_COUNT) as usize];
     let mut stage = Stage::new(seed, NODES, TUNING, planted)?;
     script(&mut stage).and(stage.finish()).map_err(|broken| format!("{name}: {broken}"))
 }
 
-/// Nodes stand still, so that no link breaks, and go on again.
+/// Some nodes are paused, so that no link breaks, and then continue. All nodes must notice both in time.
 fn deaths(stage: &mut Stage) -> Result<(), String> {
     let (first, links) = (stage.rng.index(NODES - 2), links(stage));
     insist(links < NODES * (NODES - 1) * 3 / 4, || format!("an idle cluster has {links} links"))?;
@@ -58,7 +59,8 @@ fn deaths(stage: &mut Stage) -> Result<(), String> {
     all_see(stage, &all, &all, Health::Up)
 }
 
-/// Most nodes lose their way to one, and some of them find no witness.
+/// Most nodes are cut off from one node, so some of them conclude that it is down and spread that rumour. The nodes
+/// that still reach it must not believe the rumour.
 fn false_rumour(stage: &mut Stage) -> Result<(), String> {
     let victim = stage.nodes[stage.rng.index(NODES)];
     let others = all_but(stage, &[victim]);
@@ -71,7 +73,7 @@ fn false_rumour(stage: &mut Stage) -> Result<(), String> {
     })
 }
 
-/// It hears no rumour, and must still find out that it is alone.
+/// A node is cut off from all others. It hears no rumour, and must still find out that it is alone.
 fn cut_off(stage: &mut Stage) -> Result<(), String> {
     let alone = stage.nodes[stage.rng.index(NODES)];
     let (others, all) = (all_but(stage, &[alone]), stage.nodes.clone());
@@ -84,7 +86,8 @@ fn cut_off(stage: &mut Stage) -> Result<(), String> {
     all_see(stage, &all, &all, Health::Up)
 }
 
-/// A node calls some that it cannot reach. They have no reason to call it, and must learn of the cut too.
+/// A node tries to contact some peers that it cannot reach. They have no reason to contact it, and must learn of the
+/// cut too.
 fn one_sided(stage: &mut Stage) -> Result<(), String> {
     let at = stage.rng.index(NODES - 3);
     let (caller, called) = (stage.nodes[at], stage.nodes[at + 1..=at + 3].to_vec());
@@ -119,7 +122,8 @@ fn one_time(stage: &mut Stage) -> Result<(), String> {
     Ok(())
 }
 
-/// Requests lose no time to a closed link, and slow ones keep theirs.
+/// Requests must not be delayed because an idle connection was closed, and a connection must stay open while a slow
+/// request uses it.
 fn requests(stage: &mut Stage) -> Result<(), String> {
     let write = |number| put(Item::new(KEYSPACE, format!("key{number}")), "v");
     let calls = stage.load(1000, 10, write);
@@ -132,7 +136,8 @@ fn requests(stage: &mut Stage) -> Result<(), String> {
     insist(links(stage) >= before, || "links were closed while a reply could still come".to_owned())
 }
 
-/// A fence round needs every member, or the verdict of every other that one is down.
+/// Deleted and expired keys must be removed although a member is down. The round that precedes the removal needs every
+/// member, unless all others agree that the missing one is down.
 fn reaping(stage: &mut Stage) -> Result<(), String> {
     let mut living: Vec<usize> = (0..NODES).collect();
     stage.world.crash(stage.nodes[living.remove(stage.rng.index(NODES))], true);
@@ -146,24 +151,22 @@ fn reaping(stage: &mut Stage) -> Result<(), String> {
     Ok(())
 }
 
-/// No page asks all nodes, and the pages together have every key once.
+/// Lists a keyspace. No single page may cover all nodes, and the pages together must have every key once.
 fn listing(stage: &mut Stage) -> Result<(), String> {
     let calls = stage.load(500, 5, |number| put(Item::new(KEYSPACE, format!("key{number}")), "v"));
     stage.all_succeed(calls.clone(), 100, "at first")?;
-    let (mut next, mut pages) = (Some(Position { sector: SectorId(0), tag: 0 }), Vec::new());
-    while let Some(from) = next {
-        let scan = Scan { keyspace: KeyspaceId::FIRST_STRONG, from, count: 1000, with_expired: false };
-        stage.world.tell_node(stage.nodes[0], Input::Local(LocalRequest::Scan(RequestId(1), scan)));
-        stage.pass(100);
-        let Some((_, Output::Page { page: Ok(page), .. })) = stage.world.local.pop() else {
-            return Err(format!("there is no page from {from:?} on"));
-        };
-        next = page.next;
-        pages.push(page.keys.len());
-    }
-    insist(pages.len() > 1 && pages.iter().sum::<usize>() == calls.len(), || {
-        format!("{} keys came in pages of {pages:?}", calls.len())
-    })
+    let (world, node) = (&mut stage.world, stage.nodes[0]);
+    let conn = world.connect_redis(node);
+    world.send_redis(conn, &format!("SELECT {KEYSPACE};KEYS *"));
+    stage.pass(1000);
+    let replies = stage.world.take_replies(conn);
+    let mut listed: Vec<&str> = replies.iter().flat_map(resp::items).filter_map(resp::text).collect();
+    let mut written: Vec<String> = calls.map(|number| format!("key{number}")).collect();
+    listed.sort_unstable();
+    written.sort_unstable();
+    insist(listed == written, || format!("{} keys are listed as {replies:?}", written.len()))?;
+    let pages = stage.world.procs[node.0].ports.as_ref().map_or(0, |ports| ports.pages);
+    insist(pages > 1, || "one page has covered all nodes".to_owned())
 }
 
 fn links(stage: &Stage) -> usize {

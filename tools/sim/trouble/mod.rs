@@ -1,6 +1,7 @@
-//! One trouble at a time on a cluster that is otherwise well, with checks of what clients feel of it.
+//! Runs one *trouble*, which is a scripted fault or overload, on an otherwise healthy cluster, and checks its effect on
+//! clients.
 //!
-//! The weather of other runs asks only that answers are right. Here requests must also succeed: while the cluster is
+//! The other scenarios require only that answers are right. Here requests must also succeed: while the cluster is
 //! merely slow, and again soon after a trouble has ended.
 //!
 //! | file | owns |
@@ -11,35 +12,40 @@
 //! | `clocks` | steps of all wall clocks at once |
 //! | `bounds` | a keyspace that is written to ten times its bound |
 //! | `erasure` | erasures under faults, with seeds of their own |
-//! | `large` | clusters in which most peers are distant, likewise |
-//! | `backup/` | backups and restores under faults, likewise |
-//! | `waiters/` | blocked Redis clients, likewise |
-//! | `watch/` | watches under faults, likewise |
+//! | `large` | clusters in which most peers are distant, with seeds of their own |
+//! | `backup/` | backups and restores under faults, with seeds of their own |
+//! | `mirror/` | a mirror and its promotion under faults, with seeds of their own |
+//! | `waiters` | blocked Redis clients, with seeds of their own |
+//! | `watch/` | watches under faults, with seeds of their own |
+//! | `watcher` | the client of one watch, for `watch/` and `mirror/` |
 
 mod backup;
 mod bounds;
 mod clocks;
 mod erasure;
 mod large;
+mod mirror;
 mod slowness;
 mod stage;
 mod upkeep;
 mod waiters;
 mod watch;
+mod watcher;
 
 pub use backup::run_backups;
 pub use erasure::run_erasure;
 pub use large::{LARGE_COUNT, run_large};
+pub use mirror::run_mirror;
 pub use waiters::run_waiters;
 pub use watch::run_watches;
 
 use gtstore_protocol::mutant::Planted;
 use stage::Stage;
 
-/// What a trouble does to a stage. The error says which promise was broken.
+/// A function that injects one scripted fault into a simulated cluster. The error says which guarantee was violated.
 type Script = fn(&mut Stage) -> Result<(), String>;
 
-/// Each trouble, with the number of its nodes. Seeds take them in turn.
+/// Each scripted scenario: its name, the number of its nodes, and its function. Consecutive seeds take them in turn.
 const TROUBLES: [(&str, usize, Script); 18] = [
     ("far nodes", 3, slowness::far_nodes),
     ("slow disks", 3, slowness::slow_disks),
@@ -61,18 +67,18 @@ const TROUBLES: [(&str, usize, Script); 18] = [
     ("an eventual keyspace at its bound", 3, bounds::eventual),
 ];
 
-/// Seeds that cover each trouble once.
+/// The number of consecutive seeds that runs each scripted scenario once.
 pub const TROUBLE_COUNT: u64 = TROUBLES.len() as u64;
 
-/// Runs the trouble of one seed.
+/// Runs the scripted scenario that the seed selects.
 ///
 /// # Errors
-/// The trouble's name, and the promise that was broken.
+/// The trouble's name, and the guarantee that was violated.
 pub fn run_trouble(seed: u64, planted: Planted) -> Result<(), String> {
     play(seed, planted, false).0
 }
 
-/// The event log of one seed's trouble.
+/// The event log of the scripted scenario that the seed selects.
 #[must_use]
 pub fn trouble_journal(seed: u64, planted: Planted) -> Vec<String> {
     play(seed, planted, true).1
@@ -83,7 +89,7 @@ fn play(seed: u64, planted: Planted, keeps_journal: bool) -> (Result<(), String>
     let mut journal = None;
     let played = Stage::new(seed, nodes, stage::TUNING, planted).and_then(|mut stage| {
         stage.world.journal = keeps_journal.then(Vec::new);
-        let played = script(&mut stage).and(stage.finish());
+        let played = script(&mut stage).and(slowness::check_counter(&stage)).and(stage.finish());
         journal = stage.world.journal;
         played
     });

@@ -1,10 +1,12 @@
-//! Troubles that make a cluster slow or take a leader away. A hot key must be served through them, or soon after.
+//! Scenarios that make a cluster slow or take a leader away. A heavily used key must be served during them, or soon
+//! after.
 
-use super::stage::{Stage, command, get, transact, with_locks};
+use super::stage::{Made, Stage, command, get, transact, with_locks};
 use crate::insist;
-use gtstore_protocol::client::Call;
+use gtstore_protocol::client::{Answer, Call};
 use gtstore_protocol::limits::{REQUEST_TTL_MS, ROUND_TRIP_MS_MAX};
-use gtstore_protocol::wire::client::{Action, Condition, Op, Transaction};
+use gtstore_protocol::wire::client::{Action, Command, Condition, Op, Status, Transaction};
+use std::collections::BTreeSet;
 
 const HOT: &str = "hot";
 /// The time between two calls on the hot key.
@@ -12,9 +14,9 @@ const GAP_MS: u64 = 20;
 /// One in this many calls is a transaction.
 const TRANSACTION_EVERY: usize = 10;
 const IN_TIME_MS: u64 = REQUEST_TTL_MS as u64;
-/// The longest call of a cluster that is well.
+/// The longest that a call may take on a healthy cluster.
 const QUICK_MS: u64 = 100;
-/// The longest call whose leader is lost.
+/// The longest that a call may take if its key's leader is lost.
 const FAILOVER_MS: u64 = 500;
 
 /// Mostly increments of the hot key, some reads of it, and a few transactions in its shard that share no key.
@@ -40,7 +42,7 @@ pub(super) fn slow_disks(stage: &mut Stage) -> Result<(), String> {
     serves_without_elections(stage, &format!("with syncs of {sync_ms} ms"))
 }
 
-/// Some disks or processes stand still under load.
+/// Some disks or processes stall under load. Calls must succeed again soon afterwards.
 pub(super) fn stall(stage: &mut Stage) -> Result<(), String> {
     let (sync_ms, stall_ms) = (stage.rng.range(1, 60), stage.rng.range(500, 5000));
     let (is_of_disks, victims) = (stage.rng.once_in(2), stage.rng.range(1, 7));
@@ -97,7 +99,7 @@ pub(super) fn rift(stage: &mut Stage) -> Result<(), String> {
     serves_without_elections(stage, "in a rift between two owners")
 }
 
-/// The leader reaches no other owner, but a node that owns nothing of its shard reaches all.
+/// The hot key's leader is cut off from the other owners, while a node that does not own the key reaches all of them.
 pub(super) fn stranded_leader(stage: &mut Stage) -> Result<(), String> {
     let owners = stage.owners(HOT);
     let bridge: Vec<usize> = (0..stage.nodes.len()).filter(|node| !owners.contains(node)).collect();
@@ -107,12 +109,14 @@ pub(super) fn stranded_leader(stage: &mut Stage) -> Result<(), String> {
     stage.all_succeed(calls, 2 * FAILOVER_MS, "through a node that hears all owners")
 }
 
-/// Transactions ask for one key many times as often as it can be locked. Plain writes meet their locks.
+/// Transactions contend for one key at many times the rate at which it can be locked, and plain writes run into their
+/// locks. No outcome may be unknown, and enough transactions must commit.
 pub(super) fn crowd(stage: &mut Stage) -> Result<(), String> {
     stage.allow_locks()?;
     let sync_ms = stage.rng.range(20, 80);
     stage.set_syncs(sync_ms);
-    // The hot key is the lower or the higher one, and others wait for a key that a waiting transaction holds.
+    // The name of each transaction's second key sorts either before or after the hot key. The plain writes go to those
+    // second keys, which a transaction may have locked while it waits for the hot key.
     let own = if stage.rng.once_in(2) { "account" } else { "user" };
     let calls = stage.load(10_000, GAP_MS, |number| match number % 5 {
         0 => command(&format!("{own}{}", (number - 1) % 100), Condition::Always, Action::Add(1)),
@@ -132,8 +136,8 @@ pub(super) fn crowd(stage: &mut Stage) -> Result<(), String> {
     stage.all_succeed(after, IN_TIME_MS, "after the crowd")
 }
 
-/// A few clients repeat transactions and increments on one key, while one with locks takes most of its timeout:
-/// up to eight syncs.
+/// A few clients repeat transactions and increments on one key. Syncs are so slow that a transaction with locks, which
+/// needs up to eight of them, takes most of its timeout.
 pub(super) fn rivals(stage: &mut Stage) -> Result<(), String> {
     let (sync_ms, own) =
         (stage.rng.range(150, IN_TIME_MS / 8), if stage.rng.once_in(2) { "account" } else { "user" });
@@ -174,7 +178,52 @@ pub(super) fn cut_off_contact(stage: &mut Stage) -> Result<(), String> {
     stage.all_succeed(calls, IN_TIME_MS, "with the client's node cut off")
 }
 
-/// Once the nodes have measured the trouble, every call succeeds and every leader keeps its term.
+/// Checks all answers about the hot key, which is a counter that only rises. No two increments return the same number,
+/// and no call sees less than an increment that had ended before it began.
+pub(super) fn check_counter(stage: &Stage) -> Result<(), String> {
+    let seen: Vec<Seen> = stage.calls.iter().filter_map(Seen::of).collect();
+    let mut numbers = BTreeSet::new();
+    for call in &seen {
+        insist(!call.is_increment || numbers.insert(call.number), || {
+            format!("two increments have returned {}", call.number)
+        })?;
+        let earlier = seen.iter().filter(|other| other.is_increment && other.ended_ms < call.began_ms);
+        let least = earlier.map(|other| other.number).max().unwrap_or(0) + i64::from(call.is_increment);
+        insist(call.number >= least, || format!("the counter must be at least {least} in {call:?}"))?;
+    }
+    Ok(())
+}
+
+/// A call that has returned the hot key's number.
+#[derive(Debug)]
+struct Seen {
+    began_ms: u64,
+    ended_ms: u64,
+    /// The number; 0 for a missing key, and -1 for a value that is no number.
+    number: i64,
+    is_increment: bool,
+}
+
+impl Seen {
+    fn of(call: &Made) -> Option<Self> {
+        let (ended_ms, Ok(answer)) = call.ended.as_ref()? else { return None };
+        let (number, is_increment) = match (&call.request, answer) {
+            (Call::Get { item }, Answer::Missing { .. }) if item.key == HOT => (0, false),
+            (Call::Get { item }, Answer::Found { values, .. }) if item.key == HOT => {
+                let number = values.first().and_then(|it| str::from_utf8(&it.value).ok()?.parse().ok());
+                (number.unwrap_or(-1), false)
+            }
+            (Call::Put { item, value, .. }, _) if item.key == HOT => {
+                let effect = answer.effect().filter(|effect| effect.status == Status::Applied)?;
+                (effect.number, matches!(Command::decode(value.clone()).ok()?.action, Action::Add(1)))
+            }
+            _ => return None,
+        };
+        Some(Self { began_ms: call.began_ms, ended_ms: *ended_ms, number, is_increment })
+    }
+}
+
+/// Checks that once the nodes have had three seconds to adapt to a fault, every call succeeds and there is no election.
 fn serves_without_elections(stage: &mut Stage, when: &str) -> Result<(), String> {
     stage.pass(3000);
     let before = stage.elections();

@@ -1,4 +1,5 @@
-//! A cluster on a fair network with a strong keyspace, a client at each node, and the record of their calls.
+//! The test fixture of the scripted scenarios: a cluster on a reliable network with a strong keyspace, a client at each
+//! node, and the record of their calls.
 
 use crate::climate::Climate;
 use crate::insist;
@@ -7,11 +8,13 @@ use crate::swarm::{Setup, Tuning};
 use crate::workload::{create_keyspace, put};
 use crate::world::{Outside, World};
 use gtstore_engine::testing::Rng;
-use gtstore_protocol::client::{Call, CallId, ErrorKind, Item, Outcome, Target};
+use gtstore_protocol::client::{Answer, Call, CallId, ErrorKind, Item, Outcome, Target};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings};
 use gtstore_protocol::types::{KeyspaceId, Shard};
-use gtstore_protocol::wire::client::{Action, Command, Condition, Op, Status, Transaction, TransactionCall};
+use gtstore_protocol::wire::client::{
+    Action, Command, Condition, Op, Payload, Status, Transaction, TransactionCall,
+};
 use std::ops::Range;
 
 pub(super) const KEYSPACE: &str = "strong";
@@ -23,22 +26,31 @@ pub(super) struct Stage {
     pub(super) rng: Rng,
     pub(super) nodes: Vec<ProcId>,
     /// The client of each node.
-    clients: Vec<ProcId>,
+    pub(super) clients: Vec<ProcId>,
     /// The client of the manager.
     admin: ProcId,
-    calls: Vec<Made>,
-    /// Restarts and deeds of the operator that have come due. A script that causes them carries them out.
+    pub(super) calls: Vec<Made>,
+    /// Restarts and operator actions that have come due. A script that causes them must carry them out.
     pub(super) orders: Vec<Outside>,
 }
 
-/// A call.
+/// The record of one call.
 pub(super) struct Made {
+    pub(super) request: Call,
     pub(super) began_ms: u64,
-    /// When it ended, and how.
+    /// When the call ended, in milliseconds, and its outcome.
     pub(super) ended: Option<(u64, Outcome)>,
 }
 
-/// A run of consecutive calls.
+/// A call that has ended.
+struct Ended<'a> {
+    took_ms: u64,
+    outcome: &'a Outcome,
+    /// Why the call has not done its work; `None` if it has.
+    failure: Option<String>,
+}
+
+/// A range of indexes into the record of calls.
 pub(super) type Calls = Range<usize>;
 
 impl Stage {
@@ -107,7 +119,7 @@ impl Stage {
     /// Begins a call at the client of the node with this index.
     pub(super) fn call(&mut self, client: usize, request: Call) -> usize {
         let call = CallId(self.calls.len() as u64);
-        self.calls.push(Made { began_ms: self.now_ms(), ended: None });
+        self.calls.push(Made { request: request.clone(), began_ms: self.now_ms(), ended: None });
         self.world.call(self.clients[client], call, request);
         self.calls.len() - 1
     }
@@ -145,7 +157,7 @@ impl Stage {
         self.load_through(&all, ms, gap_ms, make)
     }
 
-    /// Does [`load`](Self::load) with some of the clients.
+    /// Like [`load`](Self::load), but uses only these clients.
     pub(super) fn load_through(
         &mut self,
         clients: &[usize],
@@ -175,24 +187,28 @@ impl Stage {
         first..self.calls.len()
     }
 
-    /// The calls, once all have ended.
-    pub(super) fn ended(&mut self, calls: Calls) -> impl Iterator<Item = (u64, &Outcome)> {
+    /// Waits until these calls have ended, and returns them.
+    fn ended(&mut self, calls: Calls) -> impl Iterator<Item = Ended<'_>> {
         while self.calls[calls.clone()].iter().any(|call| call.ended.is_none()) {
             self.pass(100);
         }
-        self.calls[calls]
-            .iter()
-            .filter_map(|call| call.ended.as_ref().map(|(at, it)| (at - call.began_ms, it)))
+        self.calls[calls].iter().filter_map(|call| {
+            let (ended_ms, outcome) = call.ended.as_ref()?;
+            Some(Ended {
+                took_ms: ended_ms - call.began_ms,
+                outcome,
+                failure: failure(&call.request, outcome),
+            })
+        })
     }
 
-    /// Insists that all these calls succeed, each within `within_ms`.
+    /// Checks that all these calls succeed, each within `within_ms`.
     pub(super) fn all_succeed(&mut self, calls: Calls, within_ms: u64, when: &str) -> Result<(), String> {
         let count = calls.len();
-        let is_bad =
-            |(took_ms, outcome): &(u64, &Outcome)| failure(outcome).is_some() || *took_ms > within_ms;
-        let bad: Vec<_> = self.ended(calls).filter(is_bad).collect();
+        let bad: Vec<_> =
+            self.ended(calls).filter(|it| it.failure.is_some() || it.took_ms > within_ms).collect();
         insist(bad.is_empty(), || {
-            let (took_ms, error) = (bad[0].0, failure(bad[0].1).unwrap_or_else(|| "it succeeded".to_owned()));
+            let (took_ms, error) = (bad[0].took_ms, bad[0].failure.as_deref().unwrap_or("it succeeded"));
             format!(
                 "{when}, {} of {count} calls failed or were late; the first after {took_ms} ms: {error}",
                 bad.len()
@@ -202,8 +218,8 @@ impl Stage {
 
     /// How many of these calls have succeeded, and how many have an unknown outcome.
     pub(super) fn count(&mut self, calls: Calls) -> (usize, usize) {
-        self.ended(calls).fold((0, 0), |(done, unknown), (_, outcome)| match outcome {
-            Ok(_) => (done + usize::from(failure(outcome).is_none()), unknown),
+        self.ended(calls).fold((0, 0), |(done, unknown), call| match call.outcome {
+            Ok(_) => (done + usize::from(call.failure.is_none()), unknown),
             Err(error) => (done, unknown + usize::from(error.kind == ErrorKind::Unknown)),
         })
     }
@@ -213,10 +229,10 @@ impl Stage {
         self.world.nodes().map(|(_, node)| node.strong_counts().elections).sum()
     }
 
-    /// The most keys that a node holds in the strong keyspace or the default one, dead or alive.
+    /// The most keys that any node stores in the strong keyspace or the default one, deleted and expired keys included.
     pub(super) fn keys_held(&self, keyspace: &str) -> u64 {
         let is_wanted = |shard: &Shard| shard.0.is_strong() == (keyspace == KEYSPACE);
-        let held = |node: &gtstore_cluster::node::Node| {
+        let held = |node: &gtstore_node::Node| {
             let shards = node.engine().places(Shard::default()).filter(is_wanted);
             shards.map(|shard| node.engine().walk(shard, None).count() as u64).sum()
         };
@@ -234,10 +250,10 @@ impl Stage {
 
     /// Stops a node's process for a while.
     pub(super) fn pause(&mut self, node: usize, ms: u64) {
-        self.world.procs[self.nodes[node].0].paused_until = self.world.now_us + ms * 1000;
+        self.world.pause(self.nodes[node], ms * 1000);
     }
 
-    /// Gives every sync on every disk this length.
+    /// Makes every sync on every disk take this long.
     pub(super) fn set_syncs(&mut self, ms: u64) {
         self.world.procs.iter_mut().for_each(|process| process.sync_us = Some(ms * 1000));
     }
@@ -262,16 +278,26 @@ impl Stage {
     }
 }
 
-/// Why a call has not done its work. A command or transaction that was not applied also has an answer.
-fn failure(outcome: &Outcome) -> Option<String> {
+/// Why a call has not done its work; `None` if it has. The answer must be of the request's kind, and a command or
+/// transaction can be answered without having been applied.
+pub(super) fn failure(request: &Call, outcome: &Outcome) -> Option<String> {
     let answer = match outcome {
         Ok(answer) => answer,
         Err(error) => return Some(error.text.clone()),
     };
-    match answer.effect() {
-        Some(effect) => (effect.status != Status::Applied).then(|| effect.status.to_string()),
-        None => answer.transaction().ok()?.results().err().map(|error| error.text),
-    }
+    let is_right = match request {
+        Call::Get { .. } => matches!(answer, Answer::Found { .. } | Answer::Missing { .. }),
+        Call::Delete { .. } => matches!(answer, Answer::Stored { .. }),
+        Call::Ask { .. } => matches!(answer, Answer::Told(_)),
+        Call::Put { item, value, .. } => match Payload::of(item.quorum, Some(&value[..])) {
+            Payload::Value(_) | Payload::Tombstone => matches!(answer, Answer::Stored { .. }),
+            Payload::Command(_) => answer.effect().is_some_and(|effect| effect.status == Status::Applied),
+            Payload::Transaction(_) => {
+                return answer.transaction().and_then(|reply| reply.results()).err().map(|error| error.text);
+            }
+        },
+    };
+    (!is_right).then(|| format!("it was answered {answer:?}"))
 }
 
 /// A command on a strong key.
@@ -297,7 +323,8 @@ pub(super) fn transaction_call(call: TransactionCall) -> Call {
     call.call(KEYSPACE).unwrap_or_else(|_| get(""))
 }
 
-/// Adds a read of a key of its own in another keyspace, so that a transaction cannot run in one round.
+/// Adds a read of a unique key in another keyspace. The transaction then cannot commit in one Paxos round, and must
+/// lock its keys.
 pub(super) fn with_locks(transaction: Transaction, number: usize) -> Transaction {
     transaction.then(Op::get(format!("far{number}")).in_keyspace(FAR))
 }

@@ -1,4 +1,5 @@
-//! Observes the members that reaping has excluded: when they did not know it yet, and when they dropped data.
+//! Observes the members that were away while the others removed tombstones (reaping): for how long they did not know
+//! that, and when they dropped their outdated data.
 
 use super::World;
 use crate::process::{ProcId, Running};
@@ -7,7 +8,8 @@ use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub(crate) struct Absences {
-    /// The highest fence that a node enforced when it reaped.
+    /// The highest fence at which any node has removed a tombstone. The fence is a cluster-wide counter by which
+    /// replicas refuse data that was read before such a removal.
     reaped: Fence,
     nodes: BTreeMap<ProcId, Observed>,
 }
@@ -15,21 +17,23 @@ pub(crate) struct Absences {
 #[derive(Debug, Default)]
 struct Observed {
     adopted: Fence,
-    /// The periods in which its fence was below one behind which keys were reaped.
+    /// The periods, in microseconds, in which this node did not know that other nodes had removed tombstones without
+    /// it.
     unaware: Vec<(u64, u64)>,
     discarded: u64,
-    /// When it last dropped data, and as which node.
+    /// When the process last dropped data, in microseconds, and the node id that it had then.
     discarded_at: Option<(u64, NodeId)>,
 }
 
 impl Absences {
-    /// The number of nodes that had missed a reaping, and did not know it, at some time in this period.
+    /// The number of nodes that, at some time in this period, had missed a removal of tombstones and did not know it.
     pub(crate) fn unaware_during(&self, from_us: u64, until_us: u64) -> usize {
         let overlaps = |&(from, until): &(u64, u64)| from <= until_us && from_us <= until;
         self.nodes.values().filter(|node| node.unaware.iter().any(overlaps)).count()
     }
 
-    /// The nodes other than `spared` that have dropped data on their return since then.
+    /// The nodes other than `spared` that have dropped data since `since_us`, because they learned that tombstones were
+    /// removed while they were away.
     pub(super) fn discarders_since(
         &self,
         since_us: u64,
@@ -54,7 +58,7 @@ impl Observed {
 }
 
 impl World {
-    /// A node has handled an input.
+    /// Updates the observations of a node after it has handled an input.
     pub(super) fn notice_fence(&mut self, proc: ProcId) {
         let Running::Node(node) = &self.procs[proc.0].running else { return };
         let id = self.node_id(proc).unwrap_or_default();
@@ -66,7 +70,8 @@ impl World {
         }
     }
 
-    /// A node has reaped a key.
+    /// Records that a node has removed a tombstone. Every node whose fence (its count of such removal rounds) is lower
+    /// is out of date from now on.
     pub(super) fn notice_reaping(&mut self, proc: ProcId) {
         let Running::Node(node) = &self.procs[proc.0].running else { return };
         let Absences { reaped, nodes } = &mut self.seen.absences;

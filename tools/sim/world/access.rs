@@ -1,14 +1,15 @@
-//! What a secure cluster adds to the world: the servers' certificates, and the file of each one's access list.
+//! Simulates what only a cluster with TLS has: the servers' certificates, and each server's file of users and rights.
 
 use super::{MANAGER, What, World};
 use crate::process::{ProcId, Running};
 use bytes::Bytes;
-use gtstore_cluster::access::admin::AccessRequest;
-use gtstore_cluster::access::copy::NodeCopy;
-use gtstore_cluster::access::{
+use gtstore_access::admin::AccessRequest;
+use gtstore_access::copy::NodeCopy;
+use gtstore_access::{
     ADMIN, AccessList, Asked, Exposure, Line, ManagerInput, NodeInput, Output, Principal, Requester,
 };
-use gtstore_cluster::{manager, node};
+use gtstore_manager as manager;
+use gtstore_node as node;
 use gtstore_protocol::certificate::{Certificate, Fingerprint, Holder, Proof, Signer};
 use gtstore_protocol::types::{ConnId, RequestId, WallMs};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -35,7 +36,7 @@ fn certificate(proc: ProcId) -> Arc<Certificate> {
     })
 }
 
-/// What a server shows in a handshake.
+/// The TLS evidence, with a member's certificate, that a server presents in a handshake.
 pub(super) fn proof(proc: ProcId) -> Proof {
     Proof { peer: PEER, is_encrypted: true, certificate: Some(certificate(proc)) }
 }
@@ -55,7 +56,7 @@ impl World {
             running = Running::Node(Box::new(machine.with_access(access)));
         }
         self.begin(proc, running);
-        self.tell_door(proc);
+        self.tell_auth(proc);
         Ok(())
     }
 
@@ -90,17 +91,17 @@ impl World {
     pub(super) fn carry_out_access(&mut self, proc: ProcId, output: Output) {
         match output {
             Output::Store(list) => self.write_list(proc, list.to_file().into()),
-            Output::InForce => self.tell_door(proc),
+            Output::InForce => self.tell_auth(proc),
             Output::Node { conn, message } => self.send(conn.0, true, RequestId(0), &message),
             Output::Manager { conn, message } => self.send(conn.0, false, RequestId(0), &message),
             Output::Audit(entry) => self.audited.push(entry),
-            // Nobody applies for a certificate.
+            // No simulated process applies for a certificate.
             Output::Applicant { .. } | Output::Sign { .. } => {}
         }
     }
 
-    fn tell_door(&mut self, proc: ProcId) {
-        self.procs[proc.0].list.at_door = self.list_of(proc).cloned();
+    fn tell_auth(&mut self, proc: ProcId) {
+        self.procs[proc.0].list.in_auth = self.list_of(proc).cloned();
     }
 
     fn write_list(&mut self, proc: ProcId, bytes: Bytes) {
@@ -116,7 +117,7 @@ impl World {
         let process = &mut self.procs[proc.0];
         let Some(bytes) = process.list.draft.take_if(|_| process.life == life) else { return };
         let is_durable = process.list.full_until_us <= self.now_us;
-        // A write can also fail after its rename.
+        // A write that reports failure may still have renamed its file into place, so the new list is sometimes kept.
         if is_durable || self.rng.once_in(4) {
             process.list.durable = Some(bytes);
         }

@@ -5,8 +5,8 @@
 
 use super::World;
 use crate::process::{ProcId, Running};
-use gtstore_cluster::node::is_accounted_for;
 use gtstore_engine::{Engine, EngineSettings};
+use gtstore_node::is_accounted_for;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{Durability, Table};
 use gtstore_protocol::types::{Dot, Key, KeyspaceId, SectorId};
@@ -31,7 +31,7 @@ impl World {
         }
     }
 
-    /// A coordinator says that a write is stored: W disks must account for it now.
+    /// Checks, when a coordinator acknowledges a write, that W disks hold it or a later write that replaces it.
     pub(super) fn audit(&mut self, proc: ProcId, reply: &DataReply) {
         let DataResult::Stored { context } = &reply.result else { return };
         if self.node_id(proc) != Some(reply.by.coordinator) {
@@ -66,7 +66,7 @@ impl World {
     }
 
     /// Reopens a node's engine after the worst fault that `durability` must survive: a power loss or a process crash.
-    /// Returns `None` for `memory`, and if the log cannot be opened. A damaged log can.
+    /// Returns `None` for `memory`, and if the log cannot be opened. Damage alone does not prevent opening it.
     pub(super) fn engine_after_loss(&self, proc: ProcId, durability: Durability) -> Option<Engine> {
         let settings = EngineSettings {
             garbage_bytes: 0,
@@ -90,20 +90,22 @@ impl World {
         Engine::open(&mut disk, settings).ok().map(|opened| opened.0)
     }
 
-    /// How many nodes account for a write just now.
+    /// How many nodes now hold a write or a later one that replaces it, as a replica or as a hint.
     pub(crate) fn copies_held(&self, dot: Dot) -> Option<usize> {
         self.copies_of(dot, usize::MAX, |_| true, Durability::Memory)
     }
 
-    /// How many current owners account for a write. Copies elsewhere do not count, because they are never read.
+    /// How many of the key's current owners hold a write or a later one that replaces it. Copies on other nodes do not
+    /// count, because they are never read.
     pub(crate) fn copies_of_owners(&self, dot: Dot, table: &Table) -> Option<usize> {
         let &(keyspace, sector, ..) =
             self.written.get(&dot).filter(|at| table.keyspaces.contains_key(&at.0))?;
         self.copies_of(dot, usize::MAX, |proc| self.owns(proc, table, (keyspace, sector)), Durability::Memory)
     }
 
-    /// Counts the selected nodes that account for a write, up to `enough`, and still would after the worst fault that
-    /// `durability` must survive. A node that is down is assumed to. Returns `None` for an unknown or reaped write.
+    /// Counts the selected nodes that hold a write or its replacement, and still would after the worst fault that
+    /// `durability` must survive. Counting stops at `enough`. A node that is down is assumed to hold it. Returns `None`
+    /// for an unknown write, and for one whose tombstone was removed.
     fn copies_of(
         &self,
         dot: Dot,

@@ -2,12 +2,13 @@
 
 use super::{Outside, What, World};
 use crate::process::{ProcId, Running};
-use gtstore_cluster::{manager, node};
 use gtstore_engine::testing::{DiskCall, carry_out_read};
 use gtstore_engine::{DiskEvent, DiskRequest, ReadRequest, is_full};
+use gtstore_manager as manager;
+use gtstore_node as node;
 use std::io::ErrorKind;
 
-/// Retry interval on a full disk, as in the shell.
+/// Retry interval on a full disk, as in the real server.
 const RETRY_US: u64 = 100_000;
 /// Sync latency during a slow-disk fault.
 const SLOW_SYNC_US: (u64, u64) = (50_000, 500_000);
@@ -71,7 +72,7 @@ impl World {
                     process.disk_full = true;
                     break;
                 }
-                // A file that is replaced is synced, too.
+                // Replacing a file includes a sync, so an injected sync failure can also surface here.
                 Err(_) if process.sync_fails => return self.sync_failed(proc),
                 Err(error) => self.fatal.push(format!("{}: {error}", process.name)),
             }

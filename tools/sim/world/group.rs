@@ -1,15 +1,15 @@
-//! The managers of the world: starting their seats, their links, and how nodes find the one that acts.
+//! The simulated managers: how they start, the links between them, and how nodes find the acting one.
 
 use super::{MANAGER, World};
 use crate::process::{LinkKey, ProcId, Running};
 use bytes::Bytes;
-use gtstore_cluster::access::Exposure;
-use gtstore_cluster::access::admin::Reach;
-use gtstore_cluster::manager::group::io::{Input, Output};
-use gtstore_cluster::manager::group::messages::GroupMessage;
-use gtstore_cluster::manager::group::record::Decree;
-use gtstore_cluster::manager::group::{self, Bootstrap, Seat};
-use gtstore_cluster::manager::{self, access};
+use gtstore_access::Exposure;
+use gtstore_access::admin::Reach;
+use gtstore_manager::group::io::{Input, Output};
+use gtstore_manager::group::messages::GroupMessage;
+use gtstore_manager::group::record::Decree;
+use gtstore_manager::group::{self, Bootstrap, GroupMember};
+use gtstore_manager::{self as manager, access};
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::types::{ConnId, DiskUuid, Epoch, RequestId};
 use gtstore_protocol::version::new_cluster_id;
@@ -20,16 +20,18 @@ use gtstore_protocol::wire::{Message, decode_table, table_sum};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What the world knows of its managers.
+/// The simulator's record of the managers: how they are started, and what they have decided and published.
 #[derive(Debug, Default)]
 pub(crate) struct Managers {
-    /// The flags of each; empty in a world with one manager.
+    /// Each manager's bootstrap options. The map is empty if the cluster has a single manager.
     pub(crate) flags: BTreeMap<ProcId, Bootstrap>,
-    /// The successor of each decree.
+    /// For each decree number, the decree that was chosen next, to check that there is only one. A decree is one
+    /// version of the state that the managers agree on by Paxos.
     chosen: BTreeMap<u64, Arc<Decree>>,
-    /// The checksum of each table that a node was sent. A node would not store the second of one epoch.
+    /// The checksum of the table that nodes were sent for each epoch. It is checked when sent, because a node would not
+    /// store a second table of the same epoch.
     told: BTreeMap<Epoch, u32>,
-    /// The manager to which a standby has sent each node.
+    /// For each node, the address of the manager to which a standby has redirected it.
     referred: BTreeMap<ProcId, String>,
 }
 
@@ -61,35 +63,43 @@ impl World {
             process.list.durable = Some(Bytes::copy_from_slice(bytes));
             Ok(())
         };
-        Seat::open(now, &mut process.disk, options, || list, store)
-            .map(|seat| Running::Manager(Box::new(seat)))
+        GroupMember::open(now, &mut process.disk, options, || list, store)
+            .map(|group_member| Running::Manager(Box::new(group_member)))
     }
 
-    /// The seat that a process runs, if it is up.
-    pub(crate) fn seat(&self, proc: ProcId) -> Option<&Seat> {
-        if let Running::Manager(seat) = &self.procs[proc.0].running { Some(seat) } else { None }
+    /// The member of the manager group that a process runs, if it is up.
+    pub(crate) fn group_member(&self, proc: ProcId) -> Option<&GroupMember> {
+        if let Running::Manager(group_member) = &self.procs[proc.0].running {
+            Some(group_member)
+        } else {
+            None
+        }
     }
 
-    /// The manager with the latest decree among those that act, or else the first.
+    /// The manager that currently leads its group and has the newest state, or the first manager if none leads.
     pub(crate) fn manager(&self) -> ProcId {
         let acting = self
             .managers
             .flags
             .keys()
-            .filter_map(|&proc| Some((proc, self.seat(proc).filter(|it| it.acts())?)));
+            .filter_map(|&proc| Some((proc, self.group_member(proc).filter(|it| it.acts())?)));
         acting
-            .max_by_key(|(_, seat)| seat.decree().map(|decree| decree.number))
+            .max_by_key(|(_, group_member)| group_member.decree().map(|decree| decree.number))
             .map_or(MANAGER, |(proc, _)| proc)
     }
 
-    pub(super) fn tell_seat(&mut self, proc: ProcId, input: Input) {
+    pub(super) fn tell_group_member(&mut self, proc: ProcId, input: Input) {
         let (now, mut out) = (self.procs[proc.0].now(self.now_us), Vec::new());
-        if let Running::Manager(seat) = &mut self.procs[proc.0].running {
-            let before = seat.decree().map(|decree| decree.number);
-            seat.handle(now, input, &mut out);
-            if let Some(decree) = seat.decree().filter(|decree| Some(decree.number) != before).cloned() {
+        if let Running::Manager(group_member) = &mut self.procs[proc.0].running {
+            let before = group_member.decree().map(|decree| decree.number);
+            group_member.handle(now, input, &mut out);
+            let checked = group_member.check_invariants();
+            if let Some(decree) =
+                group_member.decree().filter(|decree| Some(decree.number) != before).cloned()
+            {
                 self.notice_decree(decree);
             }
+            self.note_invariants(proc, checked);
         }
         for output in out {
             if let Output::Manager(manager::io::Output::Node { message, .. }) = &output
@@ -101,7 +111,8 @@ impl World {
                 Output::Manager(output) => self.carry_out_manager(proc, output),
                 Output::Dial(addrs) => self.dial_managers(proc, &addrs),
                 Output::Peer { conn, message } => {
-                    // Both ends of a link to itself are in one process, so the dialing end has an id of its own.
+                    // If a manager dials itself, both ends of the link are in one process, so the dialing end has a
+                    // distinct id.
                     self.send(conn.0 & !DIALED, conn.0 & DIALED == 0, RequestId(0), &message);
                 }
                 Output::Close(conn) => self.break_conn(conn.0 & !DIALED, 0),
@@ -111,7 +122,7 @@ impl World {
         self.after(proc);
     }
 
-    pub(super) fn deliver_to_seat(
+    pub(super) fn deliver_to_group_member(
         &mut self,
         proc: ProcId,
         conn: ConnId,
@@ -119,18 +130,18 @@ impl World {
         body: Bytes,
     ) -> Result<(), DecodeError> {
         GroupMessage::decode(kind, body)
-            .map(|message| self.tell_seat(proc, Input::Peer { conn, message, issuer: None }))
+            .map(|message| self.tell_group_member(proc, Input::Peer { conn, message, issuer: None }))
     }
 
-    /// Whether a manager refuses a node's Hello because it does not act.
+    /// Whether a manager refuses a node's Hello because it is a standby. Records the redirect, if the refusal has one.
     pub(super) fn stands_by(&mut self, manager: ProcId, node: ProcId) -> bool {
-        let Some(text) = self.seat(manager).and_then(Seat::refusal) else { return false };
+        let Some(text) = self.group_member(manager).and_then(GroupMember::refusal) else { return false };
         self.managers.referred.extend(v1::acting_in(&text).map(|addr| (node, addr.to_owned())));
         true
     }
 
-    /// Has a node dial the manager that it was sent to, or else the next of those that its table names. One without a
-    /// table has been given all addresses.
+    /// Points a node's manager link at the manager that it was redirected to, or else at the next one in its table. A
+    /// node without a table uses the addresses of all managers.
     pub(super) fn turn_to_next_manager(&mut self, proc: ProcId) {
         let addrs = match self.node(proc).and_then(|node| node.table()) {
             Some(table) if table.managers.addrs.is_empty() => vec![self.name_of(MANAGER).to_owned()],
@@ -174,7 +185,8 @@ impl World {
         }
     }
 
-    /// A manager that is alone may repeat a number after a restore. What it tells the nodes is checked all the same.
+    /// Checks that only one decree (a version of the managers' replicated state) follows each decree. A sole manager is
+    /// exempt, since it may reuse a number after a restore. The tables that it sends to nodes are still checked.
     fn notice_decree(&mut self, decree: Arc<Decree>) {
         let is_solitary = decree.group.len() == 1 && decree.number == decree.after + 1;
         if decree.after > 0
@@ -186,7 +198,7 @@ impl World {
     }
 }
 
-/// Marks the dialer's id of a link between managers.
+/// The bit that is set in a connection's id at the dialing end of a link between managers.
 const DIALED: u64 = 1 << 62;
 
 pub(super) fn dialed_end(conn: u64) -> ConnId {

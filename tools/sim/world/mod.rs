@@ -2,36 +2,45 @@
 //!
 //! Every message passes through the real codec. Connections behave like TCP where nodes rely on it: a request on a
 //! broken connection gets no reply. Otherwise they are worse, and may lose, duplicate and reorder messages.
+//!
+//! Every node has its real `ports`. A scenario's clients of Redis, HTTP and watches reach them through `sockets`.
 
 mod absences;
 mod access;
 mod audit;
 mod disks;
 mod group;
+mod losses;
 mod network;
 mod outputs;
+mod ports;
 mod rot;
 mod seen;
+mod sockets;
 mod upgrade;
 
+pub(super) use ports::{Intercepted, PortOptions, Ports};
 pub(super) use rot::Rot;
 pub(super) use seen::{Harm, Seen};
+pub(super) use sockets::{Received, peer_of};
 
 use super::climate::Climate;
 use super::legs::Model;
 use super::process::{LinkKey, ProcId, Process, Running};
 use super::swarm::Setup;
 use bytes::Bytes;
-use gtstore_cluster::access::admin::AccessReply;
-use gtstore_cluster::access::audit::Entry;
-use gtstore_cluster::node::Node;
-use gtstore_cluster::{manager, node};
+use gtstore_access::admin::AccessReply;
+use gtstore_access::audit::Entry;
 use gtstore_engine::testing::{Rng, SimDisk};
 use gtstore_engine::{DiskRequest, FileName, ReadRequest};
+use gtstore_manager as manager;
+use gtstore_node as node;
+use gtstore_node::Node;
 use gtstore_protocol::client;
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::ring::{Change, Durability, MemberState, Table};
 use gtstore_protocol::types::{ConnId, NodeId, RequestId, Shard};
+use gtstore_protocol::wire::backup::BackupReply;
 use gtstore_protocol::wire::client::{ClientRequest, ClusterCommand, DATA_REQUEST};
 use gtstore_protocol::wire::hello::{Hello, Server, Welcome};
 use gtstore_protocol::wire::manager::ManagerToNode;
@@ -58,8 +67,10 @@ enum What {
     Broken { conn: u64 },
     /// A process dials again.
     Redial { proc: ProcId, life: u64, link: LinkKey },
-    /// A machine's deadline.
+    /// A state machine's deadline has come.
     Tick { proc: ProcId, life: u64 },
+    /// A deadline of a node's ports has come.
+    PortsDue { proc: ProcId, life: u64 },
     /// The end of a turn of a process's loop.
     TurnEnd { proc: ProcId, life: u64 },
     /// The log thread writes what is queued.
@@ -119,7 +130,7 @@ pub(super) struct Snapshot {
     pub(super) was_running: bool,
 }
 
-/// The connection on which an operator speaks to the manager.
+/// The id of the connection on which the simulated operator sends commands to the manager.
 const OPERATOR: ConnId = ConnId(u64::MAX);
 
 /// A connection between two processes.
@@ -145,9 +156,9 @@ pub(super) struct World {
     pub(super) rng: Rng,
     pub(super) climate: Climate,
     pub(super) setup: Setup,
-    /// If set, overrides the climate's latency for read and write messages.
+    /// If set, replicas' read and write messages take their latency from this measured model instead of `climate`.
     pub(super) legs: Option<Model>,
-    /// What a message between two nodes takes beyond the climate's latency.
+    /// The extra latency of a message between two nodes, in addition to that of `climate`.
     pub(super) between_nodes_us: u64,
     /// A node's processing time per message sent; 0 makes work instantaneous.
     pub(super) work_us: u64,
@@ -160,18 +171,21 @@ pub(super) struct World {
     pub(super) blocked: BTreeSet<(ProcId, ProcId)>,
     /// Completed client calls that the run has not processed yet.
     pub(super) done: Vec<(ProcId, client::CallId, client::Outcome)>,
-    /// Nodes' replies to their Redis ports that the run has not passed on yet.
-    pub(super) local: Vec<(ProcId, node::io::Output)>,
-    /// Connections that the run serves itself. Replies on them go to `local` too.
-    pub(super) served: BTreeSet<ConnId>,
+    /// The nodes' replies to the requests of a backup, which the scenario has not processed yet.
+    pub(super) told_backup: Vec<(RequestId, BackupReply)>,
+    pub(super) port_options: PortOptions,
+    /// While this is set, the requests of the Redis port and the watches are added to it instead of reaching their
+    /// nodes.
+    pub(super) intercepted: Option<Vec<Intercepted>>,
+    sockets: sockets::Sockets,
     /// Whether the servers show certificates, so that the access list passes between them.
     pub(super) is_secure: bool,
     pub(super) managers: group::Managers,
-    /// The manager's replies about access that the run has not processed yet.
+    /// The manager's replies to requests about users and rights, which the scenario has not processed yet.
     pub(super) told_admin: Vec<(RequestId, AccessReply)>,
     /// The manager's audit trail.
     pub(super) audited: Vec<Entry>,
-    /// What fails any run: a process that has ended by itself, or a violation such as a dot given to two writes.
+    /// Errors that fail any run: a process that has exited by itself, or a violation such as a dot given to two writes.
     pub(super) fatal: Vec<String>,
     /// Nodes that are never started again: they have left, or are dead with their disks.
     pub(super) gone: BTreeMap<ProcId, NodeId>,
@@ -182,11 +196,12 @@ pub(super) struct World {
     /// Processes that were turned away as duplicates, and began again as new members.
     pub(super) displaced: BTreeSet<ProcId>,
     pub(super) events: u64,
-    /// `None` if the cluster began with the newest release.
+    pub(super) acceptances: losses::Acceptances,
+    /// The state of the rolling upgrade, or `None` if the cluster began with the newest release.
     upgrade: Option<upgrade::Upgrade>,
     conns: BTreeMap<u64, Conn>,
     addrs: BTreeMap<String, ProcId>,
-    /// By time, and then in the order of scheduling.
+    /// The pending events, ordered by time and then by when they were scheduled.
     queue: BTreeMap<(u64, u64), What>,
     serial: u64,
     trace: XxHash3_64,
@@ -213,7 +228,7 @@ impl World {
 
     /// The table of the acting manager, if there is one.
     pub(super) fn table(&self) -> Option<&Table> {
-        self.seat(self.manager()).filter(|seat| seat.acts())?.table()
+        self.group_member(self.manager()).filter(|group_member| group_member.acts())?.table()
     }
 
     /// A member's state in the manager's table.
@@ -238,6 +253,12 @@ impl World {
     /// The nodes that are up.
     pub(super) fn nodes(&self) -> impl Iterator<Item = (ProcId, &Node)> {
         self.all().filter_map(|proc| Some((proc, self.node(proc)?)))
+    }
+
+    /// The nodes that are up, and whose table has this keyspace.
+    pub(super) fn nodes_with(&self, keyspace: &str) -> Vec<ProcId> {
+        let has_it = |node: &Node| node.table().is_some_and(|table| table.keyspace(keyspace).is_some());
+        self.nodes().filter(|(_, node)| has_it(node)).map(|(proc, _)| proc).collect()
     }
 
     /// The process that runs `node`, if it is up.
@@ -294,6 +315,13 @@ impl World {
         self.blocked.extend([(one, other), (other, one)]);
     }
 
+    /// Stops a process for a time. A longer pause that has begun is not cut short, because the process's timers and
+    /// messages have already been put off until its end.
+    pub(super) fn pause(&mut self, proc: ProcId, us: u64) {
+        let paused_until = &mut self.procs[proc.0].paused_until;
+        *paused_until = (self.now_us + us).max(*paused_until);
+    }
+
     pub(super) fn order(&mut self, after_us: u64, event: Outside) {
         self.at(self.now_us + self.stretched(after_us, event), What::Outside(event));
     }
@@ -303,7 +331,7 @@ impl World {
         self.queue.insert((time_us, self.serial), what);
     }
 
-    /// Lets time pass, and ignores the events from outside.
+    /// Lets simulated time pass, and discards the faults and client calls that come due meanwhile.
     pub(super) fn pass(&mut self, us: u64) {
         let until_us = self.now_us + us;
         while self.now_us < until_us {
@@ -314,12 +342,14 @@ impl World {
     /// Processes the next event. Returns it if the caller must handle it.
     pub(super) fn step(&mut self) -> Option<Outside> {
         self.follow_course();
+        self.accept_losses();
         let ((time_us, _), what) = self.queue.pop_first()?;
         self.now_us = self.now_us.max(time_us);
         if let Some(proc) = self.whose(&what) {
             let paused_until = self.procs[proc.0].paused_until;
             if paused_until > self.now_us {
-                // A busy node, unlike a paused one, reads client requests last. Disconnects must stay behind them.
+                // A busy node, unlike a paused one, reads client requests after all other input, so they are delayed by
+                // one more microsecond. So are disconnects, which must not overtake those requests.
                 let is_new_work = matches!(
                     what,
                     What::Message { kind: DATA_REQUEST, .. } | What::Closed { at_dialer: false, .. }
@@ -344,6 +374,7 @@ impl World {
             What::Broken { conn } => self.break_conn(conn, 0),
             What::Redial { proc, life, link } => self.redial(proc, life, link),
             What::Tick { proc, life } => self.tick(proc, life),
+            What::PortsDue { proc, life } => self.ports_due(proc, life),
             What::TurnEnd { proc, life } => self.turn_end(proc, life),
             What::DiskWrite { proc, life } => self.disk_write(proc, life),
             What::DiskDone { proc, life } => self.disk_done(proc, life),
@@ -370,7 +401,10 @@ impl World {
             What::Answered { conn, .. } => end(conn, true),
             What::Message { conn, to_dialer, .. } => end(conn, *to_dialer),
             What::Closed { conn, at_dialer } => end(conn, *at_dialer),
-            What::Redial { proc, .. } | What::Tick { proc, .. } | What::TurnEnd { proc, .. } => Some(*proc),
+            What::Redial { proc, .. }
+            | What::Tick { proc, .. }
+            | What::PortsDue { proc, .. }
+            | What::TurnEnd { proc, .. } => Some(*proc),
         }
     }
 
@@ -418,13 +452,14 @@ impl World {
                     self.seen.note_told(self.now_us, image_of.unwrap_or(proc));
                 }
             }
-            // The peer has accepted it on a link of its own, which tells this node nothing.
+            // A peer that asks for a Paxos vote treats this node as a voter, although the node was restored from a
+            // snapshot and the peer has not reported that to it.
             node::io::Input::Peer { message: PeerRequest::Propose(_), .. }
                 if self.seen.unasked.remove(&proc) =>
             {
                 self.seen.harms.push((proc, Harm::Introduced { is_told: false }));
             }
-            // The node goes on from this directory, which may lack what was written to the other one.
+            // The node continues from this clone's directory, which may lack what was written to the original.
             node::io::Input::Manager(ManagerToNode::Joined { .. }) if let Some(node) = image_of => {
                 self.seen.note_put_back(self.now_us, node);
                 self.seen.note_restored(proc);
@@ -498,7 +533,7 @@ impl World {
     }
 
     fn tell_manager(&mut self, proc: ProcId, input: manager::io::Input) {
-        self.tell_seat(proc, manager::group::io::Input::Manager(input));
+        self.tell_group_member(proc, manager::group::io::Input::Manager(input));
     }
 
     /// Begins a call at a client. Its outcome is added to `done`.
@@ -518,7 +553,7 @@ impl World {
         self.after(proc);
     }
 
-    /// After each input: the end of the turn and the next deadline are put on the queue.
+    /// Schedules a process's next deadline and, for a node, the end of its turn. It is called after each input.
     pub(super) fn after(&mut self, proc: ProcId) {
         self.watch_level();
         let process = &self.procs[proc.0];
@@ -561,7 +596,31 @@ impl World {
         if self.procs[proc.0].life != life {
             return;
         }
-        self.tell_node(proc, node::io::Input::TurnEnd { is_calm: true });
+        self.hear_clients(proc);
+        self.advance_ports(proc);
+        loop {
+            self.tell_node(proc, node::io::Input::TurnEnd { is_calm: true });
+            if !self.advance_ports(proc) {
+                break;
+            }
+        }
+        self.flush_ports(proc);
         self.procs[proc.0].turn_open = false;
+        let checked = self.node(proc).map_or(Ok(()), Node::check_invariants);
+        self.note_invariants(proc, checked);
+    }
+
+    /// Fails the run if a machine of the process has broken an invariant. Only the first is reported, because the
+    /// state usually stays broken in every later turn.
+    pub(super) fn note_invariants(&mut self, proc: ProcId, checked: Result<(), String>) {
+        if let Err(broken) = checked
+            && self.fatal.is_empty()
+        {
+            self.fatal.push(format!(
+                "{} breaks an invariant at {} us: {broken}",
+                self.name_of(proc),
+                self.now_us
+            ));
+        }
     }
 }

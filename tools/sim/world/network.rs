@@ -6,11 +6,12 @@ use super::{Conn, MANAGER, What, World};
 use crate::legs::Leg;
 use crate::process::{Link, LinkKey, ProcId, Running, Traffic};
 use bytes::Bytes;
-use gtstore_cluster::access::sync::{ToManager, ToNode};
-use gtstore_cluster::access::{ManagerInput, NodeInput};
-use gtstore_cluster::manager::group;
-use gtstore_cluster::node::io::Lane;
-use gtstore_cluster::{manager, node};
+use gtstore_access::sync::{ToManager, ToNode};
+use gtstore_access::{ManagerInput, NodeInput};
+use gtstore_manager as manager;
+use gtstore_manager::group;
+use gtstore_node as node;
+use gtstore_node::io::Lane;
 use gtstore_protocol::client;
 use gtstore_protocol::types::{ClientId, ConnId, RequestId};
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DATA_REQUEST};
@@ -78,7 +79,7 @@ impl World {
         if let Some(wanted) = self.procs[proc.0].links.get_mut(&link) {
             wanted.conn = Some(id);
         }
-        // A node with a choice gives a manager a second to answer.
+        // If there are several managers, a node gives up on one that does not answer within a second.
         let is_given_up = link == LinkKey::Manager
             && !self.managers.flags.is_empty()
             && self.procs[listener.0].paused_until > self.now_us + 1_000_000;
@@ -135,7 +136,7 @@ impl World {
         self.at(arrives, What::Answered { conn: id, welcome });
         if matches!(link, LinkKey::Group(_)) && welcome.is_some() {
             self.conns.entry(id).and_modify(|conn| conn.last[0] = arrives);
-            self.tell_seat(listener, group::io::Input::Linked { conn: ConnId(id), addr: None });
+            self.tell_group_member(listener, group::io::Input::Linked { conn: ConnId(id), addr: None });
         }
     }
 
@@ -159,7 +160,7 @@ impl World {
             }
             LinkKey::Group(other) => {
                 let addr = Some(self.name_of(other).to_owned());
-                self.tell_seat(proc, group::io::Input::Linked { conn: dialed_end(id), addr });
+                self.tell_group_member(proc, group::io::Input::Linked { conn: dialed_end(id), addr });
             }
             LinkKey::Manager => {
                 if self.is_secure {
@@ -315,7 +316,7 @@ impl World {
                 let message = PeerReply::decode(kind, body)?;
                 self.tell_node(proc, node::io::Input::PeerReply { from, request, message });
             }
-            LinkKey::Group(_) => self.deliver_to_seat(proc, dialed_end(conn.0), kind, body)?,
+            LinkKey::Group(_) => self.deliver_to_group_member(proc, dialed_end(conn.0), kind, body)?,
             LinkKey::Manager if ToNode::rows_of(kind) > 0 => {
                 let message = ToNode::decode(kind, body)?;
                 self.tell_node(proc, node::io::Input::Access(NodeInput::Manager { conn, message }));
@@ -358,7 +359,7 @@ impl World {
                 let message = PeerRequest::decode(kind, body)?;
                 self.tell_node(proc, node::io::Input::Peer { conn, from, request, message });
             }
-            Role::Manager => self.deliver_to_seat(proc, conn, kind, body)?,
+            Role::Manager => self.deliver_to_group_member(proc, conn, kind, body)?,
             Role::Applicant => return Err(DecodeError::Invalid("role")),
             Role::Member(_) if ToManager::rows_of(kind) > 0 => {
                 let message = ToManager::decode(kind, body)?;
@@ -373,7 +374,7 @@ impl World {
     }
 }
 
-/// Whether a message has a transaction that is to write in one round.
+/// Whether a message carries a whole transaction that writes, to be run in a single round.
 fn writes_whole(kind: u8, body: &Bytes) -> bool {
     let Ok(PeerRequest::Steps(steps)) = PeerRequest::decode(kind, body.clone()) else { return false };
     steps.iter().any(|it| matches!(&it.step, Step::Whole { plan, .. } if plan.ops().any(PartOp::writes)))

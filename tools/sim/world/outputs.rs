@@ -3,28 +3,38 @@
 use super::access::ADMINISTRATOR;
 use super::{OPERATOR, World};
 use crate::process::{LinkKey, ProcId};
-use gtstore_cluster::access::admin::AccessReply;
-use gtstore_cluster::{manager, node};
+use gtstore_access::admin::AccessReply;
+use gtstore_manager as manager;
+use gtstore_node as node;
+use gtstore_ports::service::Service;
 use gtstore_protocol::client;
 use gtstore_protocol::types::RequestId;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
-use gtstore_protocol::wire::local;
 use gtstore_protocol::wire::peer::PeerReply;
 
 impl World {
     pub(super) fn carry_out_node(&mut self, proc: ProcId, output: node::io::Output) {
         use node::io::Output;
         match output {
-            Output::Reply { conn: local::CONN, .. }
-            | Output::Page { .. }
-            | Output::Channels(_)
-            | Output::Woken(_)
-            | Output::Names { .. }
-            | Output::Flushed { .. }
-            | Output::Backup { .. } => {
-                self.local.push((proc, output));
+            Output::Reply { conn, request, message } if Service::is_own(conn) => {
+                self.call_service(proc, |service, cx| service.told(cx, conn, request, &message));
             }
-            Output::Reply { conn, .. } if self.served.contains(&conn) => self.local.push((proc, output)),
+            Output::Page { request, page } => {
+                self.use_ports(proc).into_iter().for_each(|ports| ports.pages += 1);
+                self.call_service(proc, |service, cx| service.listed(cx.now.mono, request, page));
+            }
+            Output::Names { request, names } => {
+                self.call_service(proc, |service, cx| service.named(cx.now.mono, request, &names));
+            }
+            Output::Channels(events) => _ = self.call_service(proc, |service, _| service.heard(events)),
+            Output::Woken(waiters) => _ = self.call_service(proc, |service, _| service.woken(&waiters)),
+            Output::Flushed { request, outcome } => {
+                self.call_service(proc, |service, _| service.flushed(request, outcome));
+            }
+            Output::Backup { request, message, .. } => self.told_backup.push((request, message)),
+            Output::Reply { conn, message, .. } if self.sockets.get(conn).is_some() => {
+                self.reply_to_socket(conn, message);
+            }
             Output::Reply { conn, request, message } => {
                 if let ClientReply::Data(reply) = &message {
                     self.audit(proc, reply);
@@ -37,7 +47,7 @@ impl World {
                 }
                 self.send(conn.0, true, request, &message);
             }
-            // The network delays any message.
+            // `may_wait` is ignored, since the simulated network may delay any message.
             Output::Peer { to, lane, request, message, may_wait: _ } => {
                 self.notice_request(proc, &message);
                 self.note_write(&message);
@@ -80,8 +90,8 @@ impl World {
             Output::Left => self.end_for_good(proc),
             Output::Stopped => self.stopped_in_order(proc),
             Output::Taken(_) => self.turned_away(proc),
-            // A clone of a running machine exits, and the operator gives it an empty directory. A process that its
-            // clone displaced while it was silent is restarted.
+            // A node that exits because it was started from a clone of a running machine is given an empty directory,
+            // as an operator would do. An original that its clone has displaced while it was silent is restarted.
             Output::Fatal(text) if self.images.contains_key(&proc) && text.contains("--data-dir") => {
                 self.turned_away(proc);
             }

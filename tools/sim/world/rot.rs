@@ -7,7 +7,7 @@ use gtstore_engine::{FileName, Kind, Manifest, Outline, SEGMENT_HEADER_BYTES};
 use gtstore_protocol::ring::{Durability, Slot};
 use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard};
 
-/// Candidate values to try before skipping the fault.
+/// The number of candidate values to try before the fault is skipped.
 const TRIES: usize = 4;
 
 /// The kind of corruption.
@@ -19,7 +19,7 @@ pub(crate) enum Rot {
     Log,
 }
 
-/// A value in a sealed segment.
+/// The location of a value in a log segment that is no longer written to.
 struct Found {
     place: Shard,
     key: Key,
@@ -114,14 +114,16 @@ impl World {
         found
     }
 
-    /// Whether an owner in another slot would hold the same version of the key after a power loss.
+    /// Whether another owner of the key, with which this node is not exchanging the sector, would hold the same version
+    /// of the key after a power loss.
     fn is_whole_elsewhere(&self, proc: ProcId, place: Shard, key: &Key) -> bool {
         let Some(node) = self.node(proc) else { return false };
         let (Some(table), Some(held)) = (node.table(), node.engine().outline(place, key)) else {
             return false;
         };
         let Some(keyspace) = table.keyspaces.get(&place.0) else { return false };
-        // It must be another slot: one of a moving slot's two nodes will soon drop its copy.
+        // A slot is one of the sector's N replica positions. While a slot moves it has two nodes, and one of them will
+        // soon drop its copy. So the other copy must be in another slot.
         let me = self.node_id(proc);
         let slots = table.slots(place.1, keyspace.settings.n).iter();
         let others = slots.filter(|slot| slot.nodes().all(|node| Some(node) != me));

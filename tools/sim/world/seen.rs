@@ -1,4 +1,5 @@
-//! Observes the cluster for the checkers: dots, tables, retries, losses and reaping.
+//! Records what happens inside the cluster, for the checkers: write ids (dots), routing tables, retries, data losses,
+//! and the removal of tombstones (reaping).
 
 use super::World;
 use super::absences::Absences;
@@ -16,42 +17,44 @@ use twox_hash::XxHash3_64;
 /// The observations of one run.
 #[derive(Debug, Default)]
 pub(crate) struct Seen {
-    /// A hash of each dot's content. A dot must never name two writes.
+    /// A hash of the content written under each dot, which is a write's unique id. A dot must never name two writes.
     pub(crate) dots: BTreeMap<(u16, Bytes, Dot), u64>,
     /// Writes that were retried.
     pub(crate) retried: BTreeSet<OpId>,
-    /// Writes that a process has forwarded. Storing one itself afterwards counts as a retry.
+    /// Writes that a process has forwarded to another node. If it later coordinates such a write itself, that is a
+    /// retry.
     forwarded: BTreeSet<(OpId, ProcId)>,
     /// Each client's latest write, and the context it carried.
     pub(crate) last_op: BTreeMap<ClientId, (OpId, Context)>,
-    /// Each epoch's table, by a hash.
+    /// A hash of the routing table of each epoch, to check that an epoch never has two tables.
     pub(crate) tables: BTreeMap<u64, u64>,
-    /// Events that the watch over the strong keyspace has not taken yet.
+    /// Events that the checker of the strong keyspace has not processed yet.
     pub(crate) harms: Vec<(ProcId, Harm)>,
-    /// Restored processes that no peer has asked for a vote since.
+    /// Processes that were restored from a disk snapshot, and that no peer has asked for a Paxos vote since.
     pub(super) unasked: BTreeSet<ProcId>,
     /// The log positions at which bits have flipped.
     pub(super) flipped: Vec<(ProcId, u64)>,
     /// Data losses so far.
     losses: Vec<Loss>,
-    /// Reap events, by keyspace and key.
+    /// When tombstones were removed or version vectors trimmed, by keyspace and key.
     reaped: BTreeMap<(KeyspaceId, Key), Vec<Reaped>>,
-    /// Members that reaping has excluded.
+    /// The members that were away, so that the others removed tombstones without waiting for them.
     pub(crate) absences: Absences,
 }
 
 /// An event that bears on whether a node has lost its copies of strong keys.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Harm {
-    /// Its unsynced writes may be gone.
+    /// The node's unsynced writes may be gone.
     Unsynced,
-    /// A bit has flipped on its disk.
+    /// A bit has flipped on the node's disk.
     Rot,
-    /// It has died with its disk.
+    /// The node has died, and its disk is lost.
     Dead,
-    /// It goes on from a snapshot or a clone.
+    /// The node continues from a snapshot or a clone.
     Restored,
-    /// A peer has answered its introduction or asked for its vote, and has told it of a restore or not.
+    /// A peer has answered the node's introduction or asked for its vote. `is_told` says whether the peer has reported
+    /// that the node was restored.
     Introduced { is_told: bool },
 }
 
@@ -61,13 +64,13 @@ struct Loss {
     at_us: u64,
     node: ProcId,
     of: Durability,
-    /// Its directory was restored from a snapshot, so it is unaware of the loss.
+    /// The node's directory was restored from a snapshot, so the node is unaware of the loss.
     is_put_back: bool,
-    /// When a peer told it about the restore.
+    /// When a peer reported the restore to the node, or `u64::MAX` if none has.
     told_us: u64,
 }
 
-/// A key that was reaped, or whose context was trimmed.
+/// One removal of a key's tombstone, or one trimming of the key's version vector.
 #[derive(Debug)]
 struct Reaped {
     at_us: u64,
@@ -90,7 +93,7 @@ impl Seen {
         left: Vec<Dot>,
     ) {
         let known = self.reaped.entry(of).or_default();
-        // Every owner reaps. Record only the first.
+        // Every owner of the key reports the same removal. Only the first report is recorded.
         if !known.iter().any(|reaped| reaped.context == context && reaped.left == left) {
             known.push(Reaped { at_us, context, left });
         }
@@ -106,13 +109,14 @@ impl Seen {
         self.losses.push(Loss { at_us, node, of: Durability::Sync, is_put_back: true, told_us: u64::MAX });
     }
 
-    /// Records that a node has learned of its restore.
+    /// Records that a node has learned that its directory was restored from a snapshot.
     pub(crate) fn note_told(&mut self, at_us: u64, node: ProcId) {
         let is_its = |loss: &&mut Loss| loss.node == node && loss.is_put_back;
         self.losses.iter_mut().filter(is_its).for_each(|loss| loss.told_us = loss.told_us.min(at_us));
     }
 
-    /// Records that a node crashed with its identity unwritten, which is where it notes its latest restore.
+    /// Records that a node no longer knows that it was restored from a snapshot. It crashed before it had written that
+    /// fact to its identity file.
     pub(crate) fn note_untold(&mut self, node: ProcId) {
         if let Some(loss) = self.losses.iter_mut().rfind(|loss| loss.node == node && loss.is_put_back) {
             loss.told_us = u64::MAX;
@@ -129,7 +133,9 @@ impl Seen {
         self.note_loss(u64::MAX, node, Durability::Sync);
     }
 
-    /// The nodes that may have lost a write started at `since_us` to a fault. Exclusion is no excuse for `spared`.
+    /// The nodes that may have lost, to a fault, a write started at `since_us`. That includes nodes that dropped data
+    /// because tombstones were removed while they were away. `spared`, the write's coordinator, is not excused in that
+    /// way, because it must keep its own writes.
     pub(crate) fn losers_since(
         &self,
         since_us: u64,
@@ -150,7 +156,8 @@ impl Seen {
         losers.chain(self.absences.discarders_since(since_us, spared)).collect()
     }
 
-    /// Whether a node may have lost such a write without a trace. Corruption does not count, because it is detected.
+    /// Whether a node may have lost all trace of a write started at `since_us`. Corruption does not count, because it
+    /// is detected.
     pub(crate) fn is_forgotten_since(&self, since_us: u64, durability: Durability) -> bool {
         let of_this = |of: Durability| match durability {
             Durability::Sync => false,
@@ -166,7 +173,8 @@ impl Seen {
         all.filter(move |reaped| reaped.context.covers(dot) && !reaped.left.contains(&dot))
     }
 
-    /// Whether a write was reaped by `by_us`, so that no node needs to remember it.
+    /// Whether all owners were allowed to forget a write by `by_us`, because its tombstone was removed or its key's
+    /// version vector trimmed.
     pub(crate) fn is_reaped(&self, keyspace: KeyspaceId, key: &Key, dot: Dot, by_us: u64) -> bool {
         self.reaped_of(keyspace, key, dot).any(|reaped| reaped.at_us <= by_us)
     }
@@ -177,12 +185,17 @@ impl Seen {
         gone.map(|reaped| reaped.at_us).filter(|&at_us| at_us <= by_us).max()
     }
 
-    /// Whether a node was restored in this time.
+    /// The node that was restored from a snapshot. A run has at most one.
+    pub(crate) fn restored(&self) -> Option<ProcId> {
+        self.losses.iter().find(|loss| loss.is_put_back).map(|loss| loss.node)
+    }
+
+    /// Whether any node was restored from a snapshot between `from_us` and `until_us`.
     pub(crate) fn was_restored(&self, from_us: u64, until_us: u64) -> bool {
         self.losses.iter().any(|loss| loss.is_put_back && (from_us..=until_us).contains(&loss.at_us))
     }
 
-    /// The numbers of keys reaped and of contexts trimmed.
+    /// How many times a deleted key was removed for good, and how many times a key's version vector was trimmed.
     pub(crate) fn reaped(&self) -> (usize, usize) {
         let all = || self.reaped.values().flatten();
         let gone = all().filter(|reaped| reaped.left.is_empty()).count();
@@ -275,7 +288,8 @@ impl World {
     pub(super) fn notice_object(&mut self, keyspace: u16, key: &Bytes, object: &Object) {
         for sibling in object.siblings() {
             if sibling.expiry.is_some() && sibling.content == Content::Tombstone {
-                // Emptied on expiry, so its content legitimately differs from other copies.
+                // This sibling's value was dropped when it expired, so its content may differ from that of other
+                // copies.
                 continue;
             }
             // Hash only the content, because the timestamp may be raised.

@@ -1,16 +1,17 @@
-//! A rolling upgrade beside any scenario: the operator's steps, servers of the older release, and the checks.
+//! A rolling upgrade that runs alongside any scenario: the operator's steps, servers of the older release, and the
+//! checks.
 //!
 //! ```text
 //! Waiting --begin_upgrade--> Trying: servers go up and back, one node stays old, and every finish must be refused
 //!         --its time is up--> Finishing: the rest go up, and the operator finishes --all have the level--> Done
 //! ```
-//! An old server runs today's machine, with the older level in its handshakes. That is sound because of the checks:
-//! until the level is raised, no server may send or store what the older release cannot read.
+//! An old server runs the current state machine, but announces the older level in its handshakes. That is sound because
+//! of the checks: until the level is raised, no server may send or store what the older release cannot read.
 
 use super::{MANAGER, OPERATOR, What, World};
 use crate::process::{ProcId, Running};
-use gtstore_cluster::manager::io::{Input, UpgradeInput};
 use gtstore_engine::{FileName, Manifest, Storage, replace};
+use gtstore_manager::io::{Input, UpgradeInput};
 use gtstore_protocol::ring::{Level, Table};
 use gtstore_protocol::types::{ConnId, RequestId};
 use gtstore_protocol::version::new_cluster_id;
@@ -21,12 +22,17 @@ use std::collections::BTreeSet;
 /// Time between the operator's steps, and how long a restart takes.
 const STEP_US: (u64, u64) = (100_000, 800_000);
 
+/// The message kinds between servers that were added in level 10. A level is a cluster-wide version of the formats.
+const LEVEL_10_KINDS: [u8; 10] = [0xa8, 0xa9, 0xaa, 0xab, 0xac, 0xc8, 0xc9, 0xca, 0xf8, 0xf9];
+
 #[derive(Debug)]
 pub(super) struct Upgrade {
     phase: Phase,
+    /// The compatibility level (the version of the wire and disk formats) of the older release.
+    from: Level,
     /// The servers that have the newer release. All others have the older one until the level is raised.
     upgraded: BTreeSet<ProcId>,
-    /// A manager has made a table of the new level, although it may have lost it again.
+    /// A manager has made a table with the new compatibility level, although it may have lost that table again.
     is_raised: bool,
 }
 
@@ -38,31 +44,40 @@ enum Phase {
     Done,
 }
 
-/// Whether servers of level 9 know a kind of message among themselves.
-fn is_old_kind(kind: u8) -> bool {
+/// Whether servers of `level`, which is 9 or 10, understand this kind of message between servers.
+fn is_known_at(level: Level, kind: u8) -> bool {
     let of_peers = matches!(kind, 0x41..=0x69 | 0x6d..=0x73 | 0x75..=0x7f)
         || matches!(kind, 0xd1 | 0xd4 | 0xd6 | 0xd7 | 0xd9 | 0xdd | 0xdf);
-    of_peers || matches!(kind, 0x81..=0x8e | 0x91..=0x9a | 0xa1 | 0xa2 | 0xb1 | 0xb2)
+    let of_managers = matches!(kind, 0x81..=0x8e | 0x91..=0x9a | 0xa1 | 0xa2 | 0xb1 | 0xb2);
+    of_peers || of_managers || (level >= Level::TEN && LEVEL_10_KINDS.contains(&kind))
 }
 
 impl World {
-    /// Makes this a cluster of the older release. Call it before the manager's first start.
-    pub(crate) fn use_old_release(&mut self) {
-        self.upgrade = Some(Upgrade { phase: Phase::Waiting, upgraded: BTreeSet::new(), is_raised: false });
+    /// Makes the cluster begin with the older release whose compatibility level is `from`. Call it before the manager's
+    /// first start.
+    pub(crate) fn use_old_release(&mut self, from: Level) {
+        self.upgrade =
+            Some(Upgrade { phase: Phase::Waiting, from, upgraded: BTreeSet::new(), is_raised: false });
+    }
+
+    /// Whether the cluster has begun with an older release.
+    pub(crate) fn began_at_old_level(&self) -> bool {
+        self.upgrade.is_some()
     }
 
     /// Gives the first manager the table that the older release would make at its first start.
     pub(crate) fn found_at_old_level(&mut self, proc: ProcId, fresh: u128) -> Result<(), String> {
-        if self.upgrade.is_none() || proc != MANAGER || self.procs[proc.0].life > 0 {
+        let is_founder = proc == MANAGER && self.procs[proc.0].life == 0;
+        let Some(level) = self.upgrade.as_ref().map(|upgrade| upgrade.from).filter(|_| is_founder) else {
             return Ok(());
-        }
+        };
         let table = Table::new(new_cluster_id(fresh), self.setup.n, self.setup.sectors);
-        let bytes = encode_table(&Table { level: Level::OLDEST, ..table });
+        let bytes = encode_table(&Table { level, ..table });
         replace(&mut self.procs[proc.0].disk, FileName::Table, &bytes).map_err(|error| error.to_string())
     }
 
-    /// Starts the operator, if the cluster is of the older release. Servers go up and back for at most `trying_us`.
-    /// The scenario must carry out each `Outside::Restart`.
+    /// Starts the simulated operator, if the cluster is of the older release. Servers are upgraded and rolled back for
+    /// at most `trying_us`. The scenario must carry out each `Outside::Restart`.
     pub(crate) fn begin_upgrade(&mut self, trying_us: u64) {
         let nodes: Vec<ProcId> = self.nodes().map(|(proc, _)| proc).collect();
         let Some(upgrade) = &mut self.upgrade else { return };
@@ -116,7 +131,7 @@ impl World {
         }
     }
 
-    /// Tells a manager what the Hello of a member says.
+    /// Passes a manager the highest level that a member's Hello announces.
     pub(super) fn tell_level(&mut self, listener: ProcId, conn: ConnId, hello: Hello) {
         if self.upgrade.is_some() && matches!(hello.role, Role::Member(_)) {
             let speaks = UpgradeInput::Speaks { conn, level: Level(hello.versions.1) };
@@ -124,31 +139,33 @@ impl World {
         }
     }
 
-    /// A Hello with the versions of the dialer's release.
+    /// Returns the handshake message as the dialing process would send it: an old server announces its older versions.
     pub(super) fn in_release_of(&self, dialer: ProcId, hello: Hello) -> Hello {
-        let is_old = hello.role.is_between_servers() && self.is_old(dialer);
-        if is_old { Hello { versions: (Level::OLDEST.0, Level::OLDEST.0), ..hello } } else { hello }
+        let old = self.upgrade.as_ref().filter(|_| hello.role.is_between_servers() && self.is_old(dialer));
+        old.map_or(hello, |upgrade| Hello { versions: (Level::OLDEST.0, upgrade.from.0), ..hello })
     }
 
-    /// Checks a message between servers. Returns false if one of them has closed the connection for the other's level.
+    /// Checks that a message between servers is allowed at the cluster's compatibility level. Returns false if one
+    /// server is at the new level and the other runs the older release, so that they would not stay connected.
     pub(super) fn passes_level(&mut self, from: ProcId, to: ProcId, kind: u8) -> bool {
         let Some(upgrade) = &self.upgrade else { return true };
-        let is_raised = |proc| self.identity(proc).is_some_and(|identity| identity.level > Level::OLDEST);
+        let is_raised = |proc| self.identity(proc).is_some_and(|identity| identity.level > upgrade.from);
         if (is_raised(from) && self.is_old(to)) || (is_raised(to) && self.is_old(from)) {
             return false;
         }
-        if !is_old_kind(kind) && (self.is_old(to) || !(upgrade.is_raised || is_raised(from))) {
+        if !is_known_at(upgrade.from, kind) && (self.is_old(to) || !(upgrade.is_raised || is_raised(from))) {
             self.fatal
                 .push(format!("{} sends kind {kind:#04x} before the level allows it", self.name_of(from)));
         }
         true
     }
 
-    /// Notices the first table of the new level, and checks that no member was left behind.
+    /// Notices when a manager first raises the compatibility level, and checks that no member was still on the old
+    /// release.
     pub(super) fn watch_level(&mut self) {
-        let Some(Upgrade { phase, is_raised: false, .. }) = self.upgrade else { return };
-        let Some(table) = self.table().filter(|table| table.level > Level::OLDEST) else { return };
-        // A clone or a new machine may have taken its place.
+        let Some(Upgrade { phase, from, is_raised: false, .. }) = self.upgrade else { return };
+        let Some(table) = self.table().filter(|table| table.level > from) else { return };
+        // The node that stays old is exempt if a clone or a new machine may have taken its place.
         if let Phase::Trying { laggard, .. } = phase
             && !self.images.contains_key(&laggard)
             && !self.gone.contains_key(&laggard)
@@ -161,11 +178,12 @@ impl World {
         self.upgrade.iter_mut().for_each(|upgrade| upgrade.is_raised = true);
     }
 
-    /// Checks that the older release would accept a directory before the finish, and refuse it with a newer table.
+    /// Checks that the older release would accept a server's directory until the upgrade is finished, and would refuse
+    /// it once it has a newer table.
     pub(super) fn check_stored_level(&mut self, proc: ProcId) {
-        let Some(Upgrade { is_raised, .. }) = self.upgrade else { return };
+        let Some(Upgrade { from, is_raised, .. }) = self.upgrade else { return };
         let (table, manifest) = self.stored_levels(proc);
-        if !is_raised && table.max(manifest.unwrap_or_default()) > Level::OLDEST {
+        if !is_raised && table.max(manifest.unwrap_or_default()) > from {
             self.fatal.push(format!("{} cannot step back before the finish", self.name_of(proc)));
         } else if manifest.is_some_and(|manifest| manifest < table) {
             self.fatal

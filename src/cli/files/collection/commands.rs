@@ -6,21 +6,21 @@ use crate::files::lifetime::Lifetime;
 use crate::limits::{SLICE_BYTES, SLICE_ELEMENTS_MAX};
 use bytes::Bytes;
 use gtstore_client::{Answer, Call, Command, Condition, Error, ErrorKind, Item, Store};
-use gtstore_cluster::limits::FIELD_EXPIRY_MS_MAX;
-use gtstore_cluster::values::batch::{Head, decode_replies};
-use gtstore_cluster::values::call::Call as RedisCall;
-use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::types::WallMs;
 use gtstore_protocol::wire::client::KeyResult;
+use gtstore_values::batch::{Head, decode_replies};
+use gtstore_values::call::Call as RedisCall;
+use gtstore_values::limits::FIELD_EXPIRY_MS_MAX;
+use gtstore_values::reply::Reply;
 
-/// Elements that the first read asks for, before anything is known of their size.
+/// How many elements the first read asks for, before anything is known of their size.
 const FIRST_COUNT: usize = 64;
 /// From one read to the next, the count changes by at most this factor.
 const COUNT_FACTOR: usize = 8;
 /// Redis refuses an expiry beyond `i64`, which no clock reaches.
 const EXPIRY_MS_MAX: u64 = 1 << 62;
 
-/// What a key holds that was a collection a moment ago.
+/// What a key turns out to hold when it is read. It was a collection a moment ago, but may have changed since.
 pub(in crate::files) enum Found {
     Nothing,
     String(Bytes, Option<WallMs>),
@@ -31,17 +31,17 @@ pub(in crate::files) enum Found {
 pub(in crate::files) struct Scan {
     pub(in crate::files) kind: Kind,
     pub(in crate::files) expiry: Option<WallMs>,
-    /// A cursor, or an index in a list. `None` at the end.
+    /// Where the next read starts: a scan cursor, or an index in a list. `None` at the end.
     position: Option<u64>,
     /// A list's length at the first read. Later pushes are not followed, since they may never end.
     length: u64,
-    /// Elements that a read asks for.
+    /// How many elements the next read asks for.
     count: usize,
-    /// It is a hash, and the server tells the expiries of its fields. An earlier release has none.
+    /// True if the collection is a hash and the server reports the expiries of its fields, which older releases do not.
     has_expiries: bool,
     /// The reply to the first read, until it is taken.
     first: Option<Reply>,
-    /// A stream is read by this alone.
+    /// The reader of a stream. If it is set, the other reading state is unused.
     stream: Option<Reading>,
 }
 
@@ -84,7 +84,8 @@ pub(super) fn unexpected(reply: Option<&Reply>) -> Error {
     }
 }
 
-/// The commands that add elements: one, or one for each row of fields with the same expiry or each element of a stream.
+/// The commands that add these elements. A hash needs one for each run of fields with the same expiry, a stream one for
+/// each element, and any other collection just one.
 fn adds(key: &[u8], kind: Kind, elements: Vec<Element>) -> Vec<Words> {
     let name = match kind {
         Kind::Hash => "HSET",
@@ -109,10 +110,10 @@ fn adds(key: &[u8], kind: Kind, elements: Vec<Element>) -> Vec<Words> {
     rows.into_iter().map(add).collect()
 }
 
-/// The call that stores a slice, which must have elements. The first one replaces the key.
+/// The call that stores a slice, which must have elements. The first slice of a collection replaces the key.
 pub(in crate::files) fn write(store: &Store, key: &[u8], slice: Slice, lifetime: Option<Lifetime>) -> Call {
     let expire = match lifetime {
-        // With every slice, or one that comes after the expiry would bring back a part.
+        // Sent with every slice. Otherwise a slice that arrives after the expiry would recreate part of the key.
         Some(Lifetime::Until(at)) => Some(words("PEXPIREAT", key, &[&at.0.min(EXPIRY_MS_MAX)])),
         Some(Lifetime::For(ms)) if !slice.has_more => Some(words("PEXPIRE", key, &[&ms.min(EXPIRY_MS_MAX)])),
         Some(Lifetime::For(_)) | None => None,
@@ -127,15 +128,7 @@ pub(in crate::files) fn write(store: &Store, key: &[u8], slice: Slice, lifetime:
     )
 }
 
-/// The call that stores a string which is too long for a put.
-pub(super) fn write_string(store: &Store, key: &[u8], value: Bytes, expiry: Option<WallMs>) -> Call {
-    let mut set = words("SET", key, &[]);
-    set.push(value);
-    set.extend(expiry.into_iter().flat_map(|at| ["PXAT".into(), at.0.min(EXPIRY_MS_MAX).to_string().into()]));
-    batch(store, key, [set])
-}
-
-/// Checks the answer to [`write()`] or [`write_string`].
+/// Checks the answer to [`write()`].
 pub(in crate::files) fn written(answer: Answer) -> Result<(), Error> {
     let replies = replies(answer)?;
     let wrong = replies.iter().find(|reply| reply.fate().is_some());
@@ -144,8 +137,8 @@ pub(in crate::files) fn written(answer: Answer) -> Result<(), Error> {
 
 /// Begins to read keys, all at once. The results are in their order.
 ///
-/// Each batch has the read for every kind, of which one succeeds. So a small collection takes one round trip, and is
-/// read in one atomic step with its expiry.
+/// Each key's batch has a read for every kind of collection, of which one succeeds. So a small collection takes one
+/// round trip, and is read in one atomic step with its expiry.
 pub(in crate::files) fn open<'a>(
     store: &mut Store,
     keys: impl IntoIterator<Item = &'a [u8]>,
@@ -189,7 +182,8 @@ fn read(key: &[u8], (kind, has_expiries): (Kind, bool), position: u64, count: us
         Kind::List => return words("LRANGE", key, &[&position, &(position + count as u64 - 1)]),
         Kind::Hash => "HSCAN",
         Kind::Set => "SSCAN",
-        // An earlier release would refuse the whole batch for a command on streams.
+        // Streams are only probed with EXISTS, because a server of an earlier release would refuse the whole batch if
+        // it had a stream command.
         Kind::Stream => return words("EXISTS", key, &[]),
         Kind::SortedSet => "ZSCAN",
     };
@@ -220,7 +214,7 @@ impl Scan {
             if reply == Reply::SYNTAX && std::mem::take(&mut self.has_expiries) {
                 continue;
             }
-            // The elements are too large for so many in one reply.
+            // The elements may be too large for this many to fit in one reply, so ask for fewer.
             if reply.fate().is_some() && reply != Reply::WRONG_TYPE && self.count > 1 {
                 self.count = self.count.div_ceil(COUNT_FACTOR);
                 continue;
@@ -230,7 +224,8 @@ impl Scan {
         Ok(None)
     }
 
-    /// Takes the reply to a read at `position`. `None` if it has another form.
+    /// Extracts the elements from the reply to a read at `position`, and prepares the next read. Returns `None` if the
+    /// reply has an unexpected form.
     fn advance(&mut self, position: u64, reply: &Reply) -> Option<Vec<Element>> {
         let Reply::Array(items) = reply else { return None };
         let (items, next) = match (self.kind, items.as_slice()) {

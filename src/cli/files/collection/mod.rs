@@ -1,17 +1,16 @@
 //! Redis' collections on their way between a file and the cluster. They travel in slices of bounded size, so that none
-//! is ever held whole. `commands` reads and writes them, with `stream` for streams, and `copy` joins the two.
+//! is ever held whole. `commands` reads and writes them, with `stream` for streams.
 
 pub(super) mod commands;
-pub(crate) mod copy;
 pub(super) mod stream;
 
-use gtstore_cluster::values::commands::Kind as StoredKind;
-use gtstore_cluster::values::reply::double_text;
 use gtstore_protocol::text::counted;
 use gtstore_protocol::types::WallMs;
+use gtstore_values::commands::Kind as StoredKind;
+use gtstore_values::reply::double_text;
 use std::fmt::{self, Display};
 
-/// What an element weighs beside its bytes, so that short ones fill the queues of an import too.
+/// Bytes that are counted for each element on top of its data, so that short elements also fill an import's queues.
 const ELEMENT_OVERHEAD_BYTES: usize = 64;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -27,9 +26,10 @@ pub(super) enum Kind {
 pub(super) struct Element {
     /// A field, an element of a list, or a member.
     pub(super) name: Vec<u8>,
-    /// A field's value, or a score as Redis prints it. Lists and sets have none. A stream has further words.
+    /// A field's value, or a score as Redis prints it. Lists and sets have none. For a stream, this holds the element's
+    /// remaining words.
     pub(super) value: Option<Vec<u8>>,
-    /// Only a field can have one.
+    /// When the element expires. Only a hash's field can have an expiry.
     pub(super) expiry: Option<WallMs>,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct Slice {
 impl Kind {
     pub(super) const ALL: [Self; 5] = [Kind::Hash, Kind::List, Kind::Set, Kind::SortedSet, Kind::Stream];
 
-    /// What TYPE answers, and what files call it.
+    /// The kind's name, as TYPE returns it and as files spell it.
     pub(super) fn name(self) -> &'static str {
         StoredKind::name(match self {
             Kind::Hash => StoredKind::Hash,
@@ -62,7 +62,7 @@ impl Kind {
         Self::ALL.into_iter().find(|kind| kind.name().as_bytes() == name)
     }
 
-    /// Whether its elements have a value beside their name.
+    /// Whether elements of this kind have a value as well as a name.
     pub(super) fn has_pairs(self) -> bool {
         matches!(self, Kind::Hash | Kind::SortedSet)
     }
@@ -100,12 +100,12 @@ impl Slice {
         self.offset.saturating_add(self.elements.len() as u64)
     }
 
-    /// About the bytes that it takes in memory.
+    /// The approximate size of the slice in memory, in bytes.
     pub(super) fn weight(&self) -> usize {
         self.elements.iter().map(Element::weight).sum()
     }
 
-    /// What the slices up to this one tell of their collection.
+    /// Describes the collection's kind and size, as far as they are known from the slices up to this one.
     pub(super) fn describe(&self) -> String {
         let more = if self.has_more { "more than " } else { "" };
         format!("a {} of {more}{}", self.kind, counted(self.end(), "element"))

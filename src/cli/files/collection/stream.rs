@@ -1,4 +1,5 @@
-//! A stream as elements, each of which is some words and is restored by one Redis command. They come in this order:
+//! Represents a Redis stream as elements. Each is a list of words, and is restored by one Redis command. They come in
+//! this order:
 //!
 //! ```text
 //! id, field, value, ...                                       each entry
@@ -14,30 +15,30 @@ use super::commands::{Words, batch, replies, unexpected};
 use crate::limits::SLICE_ELEMENTS_MAX;
 use bytes::Bytes;
 use gtstore_client::{Error, Store};
-use gtstore_cluster::values::reply::Reply;
 use gtstore_net::clock;
+use gtstore_values::reply::Reply;
 use std::collections::VecDeque;
 
-/// A stream that is being read. It ends with the entries and groups that it had at the first read.
+/// A stream that is being read. Entries and groups that are added after the first read are left out.
 pub(super) struct Reading {
     last: (u64, u64),
     steps: VecDeque<Step>,
 }
 
 enum Step {
-    /// The ids and the groups.
+    /// Read the stream's ids and its list of groups.
     Begin,
-    /// The entries behind an id.
+    /// Read the entries after this id.
     Entries(Bytes),
     Known(Element),
-    /// Those of a group.
+    /// Read the consumers of this group.
     Consumers(Bytes),
-    /// Those of a group, from a bound on.
+    /// Read the pending entries of this group, starting at this bound.
     Pending(Bytes, Bytes),
 }
 
 impl Element {
-    /// The element of a stream with these words. The first is its name.
+    /// Packs a list of words into a stream's element. The first word becomes the element's name.
     pub(in crate::files) fn of_words(words: &[impl AsRef<[u8]>]) -> Self {
         let (mut words, mut rest) = (words.iter().map(AsRef::as_ref), Vec::new());
         let name = words.next().unwrap_or_default().to_vec();
@@ -48,7 +49,7 @@ impl Element {
         Self { name, value: Some(rest), expiry: None }
     }
 
-    /// What [`Element::of_words`] was given.
+    /// Unpacks the words that [`Element::of_words`] has packed.
     pub(in crate::files) fn words(&self) -> Vec<&[u8]> {
         let mut rest = self.value.as_deref().unwrap_or_default();
         let next = || {
@@ -59,7 +60,7 @@ impl Element {
     }
 }
 
-/// The command that restores an element; `None` if that has none of the forms.
+/// The command that restores a stream's element; `None` if the element has none of the forms listed for this module.
 pub(in crate::files) fn restore(key: &[u8], element: &Element) -> Option<Words> {
     Some(match element.words()[..] {
         [b"ids", last, added, deleted] => {
@@ -134,7 +135,8 @@ impl Reading {
         self.take(step, &reply).map(Some).ok_or_else(|| unexpected(Some(&reply)))
     }
 
-    /// Takes the replies to XINFO STREAM and XINFO GROUPS. `None` if they have another form.
+    /// Plans the remaining steps from the replies to XINFO STREAM and XINFO GROUPS. Returns `None` if a reply has an
+    /// unexpected form.
     fn begin(&mut self, stream: &Reply, groups: &Reply) -> Option<()> {
         let [last, added, deleted] =
             fields(stream, ["last-generated-id", "entries-added", "max-deleted-entry-id"])?;
@@ -153,7 +155,7 @@ impl Reading {
         Some(())
     }
 
-    /// Takes the reply to a step's read. `None` if it has another form.
+    /// Extracts the elements from the reply to a step's read. Returns `None` if the reply has an unexpected form.
     fn take(&mut self, step: Step, reply: &Reply) -> Option<Vec<Element>> {
         let mut elements = Vec::new();
         match (step, reply) {
@@ -230,7 +232,7 @@ fn fields<const N: usize>(map: &Reply, names: [&'static str; N]) -> Option<[Byte
     names.into_iter().map(value).collect::<Option<Vec<_>>>()?.try_into().ok()
 }
 
-/// A count that is not known becomes -1.
+/// Converts a reply to a word. Nil, which stands for an unknown count, becomes -1.
 fn word(reply: &Reply) -> Option<Bytes> {
     match reply {
         Reply::Bulk(bytes) => Some(bytes.clone()),

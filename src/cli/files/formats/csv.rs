@@ -2,9 +2,10 @@
 //!
 //! `csv_core` accepts any input. This file adds the check that quotes are closed, and closed at the end of a cell.
 //!
-//! An export puts an apostrophe before a cell that would run as a formula. Other files have such apostrophes too, so it
-//! marks the row by quotes around its third cell, which never needs them. Other programs see no difference in that.
-//! In a marked row, an apostrophe at the start of the key or value is always an added one.
+//! An export puts an apostrophe before a cell that a spreadsheet would run as a formula. Other files have such
+//! apostrophes too, so the export marks the row by quoting its third cell, which never needs quotes. The mark makes no
+//! difference to other programs. In a marked row, an apostrophe at the start of the key or value is always one that the
+//! export has added.
 
 use super::formula::is_formula;
 use super::input::{Input, check_length};
@@ -75,7 +76,7 @@ impl Reader {
         self.raw.starts_with(b"\"")
     }
 
-    /// The next cell, and whether it ends the row that began on `line` and has `row_bytes` so far.
+    /// Reads the next cell, and returns whether it ends its row. The row began on `line` and has `row_bytes` so far.
     fn next_cell(
         &mut self,
         input: &mut Input,
@@ -121,7 +122,8 @@ pub(crate) fn write_header(out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "{}", HEADER.join(","))
 }
 
-/// Writes one row. Unless it `is_raw`, formulas are made text. Returns whether there was one.
+/// Writes one row. Unless `is_raw` is set, a cell that would run as a formula is escaped. Returns whether any cell was
+/// escaped.
 ///
 /// # Errors
 /// The key or value is not UTF-8: CSV has no escapes, and other programs would misread the whole file.

@@ -38,7 +38,8 @@ fn without_comment(text: &str) -> &str {
     [" #", "\t#"].iter().filter_map(|start| text.find(start)).min().map_or(text, |at| &text[..at])
 }
 
-/// The value that begins after an opening quote. Only double quotes have escapes.
+/// Reads a quoted value, from after its opening quote and over as many lines as needed. Only double quotes allow
+/// escapes.
 fn quoted<'a>(
     first: &'a str,
     more: &mut impl Iterator<Item = &'a str>,

@@ -1,7 +1,8 @@
 //! INI files: `name = value` below `[section]`, stored as `section.name`.
 //!
-//! Programs disagree about comments after a value, so only whole lines are comments here, and a note tells of others.
-//! Lines that are indented deeper than a name continue its value, as in Python's `configparser`.
+//! Programs disagree about comments after a value, so only whole lines are comments here. What looks like a trailing
+//! comment stays in the value, with a note to the user. Lines that are indented deeper than a name continue its value,
+//! as in Python's `configparser`.
 
 use crate::files::record::{Record, Sink, refusal_at};
 use gtstore_protocol::limits::KEY_BYTES_MAX;
@@ -68,7 +69,8 @@ fn indent_of(line: &str) -> &str {
 /// Takes the lines that continue a value, and returns them trimmed, each after a line feed.
 fn continuation<'a>(indent: &str, lines: &mut Peekable<impl Iterator<Item = (u64, &'a str)>>) -> String {
     let continues = |&(_, whole): &(u64, &str)| {
-        // A tab and spaces may be meant as the same depth, so a deeper line must begin like the name's.
+        // A tab and spaces may be meant as the same depth, so a deeper line must begin with the name's exact
+        // indentation.
         let is_deeper = indent_of(whole).strip_prefix(indent).is_some_and(|more| !more.is_empty());
         let line = whole.trim();
         line.is_empty()

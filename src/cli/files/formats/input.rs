@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind};
 
 /// Windows programs start a file with this mark. Joined files have it at the start of later lines too.
 pub(super) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
-/// Lines of a sample that decide on a layout.
+/// How many lines of a sample are used to detect the layout.
 pub(super) const SAMPLE_LINES: usize = 1000;
 
 /// The bytes of a file, piece by piece.
@@ -27,12 +27,12 @@ pub(crate) struct Input {
     gap_bytes: usize,
 }
 
-/// The start of a text.
+/// The start of a text file, from which its format is detected.
 pub(crate) struct Sample<'a> {
-    /// Whole lines, unless there is no line end.
+    /// The sample, cut after its last line end if the file goes on. Without any line end it is not cut.
     pub(super) text: &'a [u8],
     pub(crate) line_end: u8,
-    /// Whether it is all of the file.
+    /// Whether the sample is the whole file.
     pub(crate) is_whole: bool,
     /// Whether a refusal leads to another try with a longer sample.
     pub(super) may_grow: bool,
@@ -43,7 +43,7 @@ impl Input {
         Self { chunks: Box::new(chunks.fuse()), chunk: Vec::new(), taken: 0, line: 1, line_end, gap_bytes: 0 }
     }
 
-    /// Some of the next bytes; none only at the end.
+    /// Returns some of the next bytes without consuming them. The result is empty only at the end of the input.
     pub(super) fn peek(&mut self) -> io::Result<&[u8]> {
         while self.taken == self.chunk.len() {
             match self.chunks.next() {
@@ -62,7 +62,8 @@ impl Input {
         Ok(&self.chunk[self.taken..])
     }
 
-    /// Says that a record was found. Input without any is refused in the end, since it may be endless.
+    /// Notes that a record was found. Input that goes on for too long without a record is refused, since it may be
+    /// endless.
     pub(super) fn end_gap(&mut self) {
         self.gap_bytes = 0;
     }
@@ -114,8 +115,9 @@ impl Input {
         Ok(Some(line))
     }
 
-    /// Appends to `text` until `end` finds an offset in the bytes that it is shown. False if the input ends first.
-    /// A text that is too long is [cut](is_cut), and refused if that is by more than `skipped_max` bytes.
+    /// Appends input to `text` up to the offset that `end` finds in the bytes passed to it. Returns false if the input
+    /// ends first. A text that is too long is [cut](is_cut), and refused if it exceeds the limit by more than
+    /// `skipped_max` bytes.
     pub(super) fn read_until(
         &mut self,
         text: &mut Vec<u8>,
@@ -144,7 +146,7 @@ impl Input {
         }
     }
 
-    /// Shows exactly `length` bytes to `take`, in pieces. False if the input ends first.
+    /// Consumes exactly `length` bytes, and passes them to `take` in pieces. Returns false if the input ends first.
     pub(super) fn read_exact(&mut self, mut length: u64, mut take: impl FnMut(&[u8])) -> io::Result<bool> {
         while length > 0 {
             let bytes = self.peek()?;
@@ -165,7 +167,7 @@ impl Input {
     }
 }
 
-/// Whether a record was too long, so that this may be only its start.
+/// Whether a record exceeded the length limit, so that `text` may hold only its start.
 pub(super) fn is_cut(text: &[u8]) -> bool {
     text.len() > IMPORT_LINE_BYTES_MAX
 }

@@ -1,6 +1,6 @@
 //! Finds the layout of a table in its first rows: separator, quotes, title, header, and the columns to import.
 //!
-//! Where two readings are likely it refuses, and names the options that choose one.
+//! If two interpretations are plausible, it refuses the file and names the options that choose between them.
 
 use super::input::{SAMPLE_LINES, Sample};
 use super::table::{Dialect, Rows, Table, field_names, is_empty};
@@ -13,11 +13,11 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-/// The header is among this many first rows.
+/// How many of the first rows are searched for the header.
 const TITLE_ROWS_MAX: usize = 20;
 /// Column names that mean the key, the best first. Names match in any case.
 const KEY_NAMES: [&str; 7] = ["key", "name", "id", "setting", "variable", "property", "parameter"];
-/// Those for `--row`. A `name` among many columns is seldom unique.
+/// Column names that mean the key under `--row`. They exclude `name`, which is seldom unique in a wide table.
 const ROW_KEY_NAMES: [&str; 2] = ["key", "id"];
 const VALUE_NAMES: [&str; 2] = ["value", "val"];
 
@@ -82,7 +82,8 @@ pub(crate) fn plan(sample: &Sample<'_>, choices: &Choices) -> io::Result<Table> 
     })
 }
 
-/// Two tab-separated columns are keys and values from the first line on, unless it names them so.
+/// Whether a table has exactly two tab-separated columns. Its first line is then taken for data, unless it has the
+/// usual column names.
 fn is_pairs(dialect: Dialect, width: usize) -> bool {
     matches!(dialect, Dialect::Tabs(_)) && width == 2
 }
@@ -125,7 +126,8 @@ fn separator_of(sample: &Sample<'_>, choices: &Choices) -> Option<u8> {
     if tsv::has_tabs(sample) {
         return Some(b'\t');
     }
-    // The separator that splits most rows alike. In a tie the earliest in the row: keys seldom contain one.
+    // Choose the separator that gives the most rows the same width. In a tie, take the one that comes first in the row,
+    // since keys seldom contain a separator.
     let score = |(separator, rows): &(u8, Vec<Row>)| {
         let rows = &rows[title_rows(rows)..];
         let (_, alike) = usual_width(rows)?;
@@ -189,7 +191,7 @@ fn title_rows(rows: &[Row]) -> usize {
         cells => is_empty(cells),
     };
     let single = rows.iter().take(TITLE_ROWS_MAX).take_while(|row| filled_cells(row) <= 1).count();
-    // Keys with empty values are single cells too, so a title has a table below it.
+    // Rows with one cell may also be keys with empty values, so they count as a title only if wider rows follow.
     let last = rows[..single].iter().rposition(ends_title).filter(|_| single < rows.len());
     let title = last.map_or(0, |last| last + 1);
     title + rows[title..].iter().take_while(|row| is_empty(&row.cells)).count()
@@ -199,7 +201,7 @@ fn filled_cells(row: &Row) -> usize {
     row.cells.iter().filter(|cell| !cell.trim_ascii().is_empty()).count()
 }
 
-/// The values of `--key` and `--value` that are not numbers.
+/// The values of `--key` and `--value` that are column names rather than column numbers.
 fn chosen_names(choices: &Choices) -> impl Iterator<Item = &String> {
     [&choices.key, &choices.value].into_iter().flatten().filter(|choice| choice.parse::<usize>().is_err())
 }
@@ -224,7 +226,8 @@ fn position(header: &[Vec<u8>], name: &str) -> Option<usize> {
     exact.or_else(|| header.iter().position(|cell| cell.trim_ascii().eq_ignore_ascii_case(name.as_bytes())))
 }
 
-/// Whether a row consists of words, and either begins with a usual name or stands above cells of another kind.
+/// Whether the first row looks like a header: all its cells are words, and either it begins with a usual name for a
+/// key, or some column below it has no words.
 fn is_header_like(first: &Row, below: &[Row]) -> bool {
     let is_word = |cell: &[u8]| {
         cell.iter().all(|byte| byte.is_ascii_alphabetic() || *byte >= 0x80 || b" _-".contains(byte))
@@ -237,7 +240,7 @@ fn is_header_like(first: &Row, below: &[Row]) -> bool {
         && (is_usual && !below.is_empty() || below.len() > 1 && (0..first.cells.len()).any(has_no_words))
 }
 
-/// The columns of key and value. There is none for the value if that is the whole row.
+/// The indexes of the key and value columns. The value's index is `None` if the whole row is the value.
 fn columns(
     first: &Row,
     has_header: bool,
@@ -262,7 +265,7 @@ fn columns(
         return Ok((find(&choices.key, &ROW_KEY_NAMES)?.ok_or_else(why)?, None));
     }
     let (key, value) = (find(&choices.key, &KEY_NAMES)?, find(&choices.value, &VALUE_NAMES)?);
-    // A usual name yields to a choice of the same column.
+    // A column that was found by its usual name is dropped if the user has chosen it for the other role.
     let key = key.filter(|_| choices.key.is_some() || key != value);
     let value = value.filter(|_| choices.value.is_some() || key != value);
     match (key, value) {

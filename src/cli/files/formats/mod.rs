@@ -1,4 +1,5 @@
-//! The formats, one to a file. Each recognises its own in a `Sample`, and reads an `Input` into a `Sink`.
+//! The readers of the import formats, one per file. Each recognises its format in a `Sample`, and reads an `Input` into
+//! a `Sink`.
 //!
 //! A reader fails a single record where the next one can still be found, and otherwise refuses the file. It holds one
 //! record at a time, except that settings files are read whole.

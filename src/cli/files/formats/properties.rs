@@ -29,7 +29,7 @@ pub(super) fn read(text: &str, sink: &mut Sink<'_>) -> io::Result<()> {
     Ok(())
 }
 
-/// The name ends at the first separator that is not escaped.
+/// The length in bytes of the name that begins a line. The name ends at the first separator that is not escaped.
 fn name_bytes(line: &str) -> usize {
     let mut is_escaped = false;
     let is_end = |letter: char| {

@@ -1,7 +1,7 @@
 //! Commands of Redis, as `redis-cli --pipe` takes them: in its protocol (RESP), or as lines of words.
 //!
-//! Only commands that set strings and their lifetimes are read. A command that changes or deletes a key refuses the
-//! file, since the result would need Redis to compute.
+//! Only commands that set strings and their TTLs are read. A command that changes or deletes a key refuses the file,
+//! since only Redis could compute the result.
 
 use super::input::{Input, Sample, check_length};
 use crate::files::lifetime::{Lifetime, Unit};
@@ -12,11 +12,7 @@ use gtstore_protocol::text::quoted;
 use gtstore_protocol::types::WallMs;
 use std::io;
 
-/// The note for keys from several databases.
-pub(super) const OTHER_DATABASE: &str =
-    "a database of Redis other than 0 went into the same keyspace, where equal keys replace each other";
-
-/// Why a key of another type than string fails. Such commands add to a key, where an import replaces it.
+/// The error for a command on a collection. Such commands add to a key, whereas an import replaces the key.
 fn not_a_string(key: &[u8]) -> String {
     let way_out = "send such commands to a node's Redis port, with redis-cli --pipe";
     format!("{} is a list, set or hash of Redis, not a string; {way_out}", quoted(key))
@@ -40,18 +36,26 @@ pub(crate) fn is_commands(sample: &Sample<'_>) -> bool {
     }
 }
 
-/// The last key that was set. It is held back, because the next command may give it a lifetime.
+/// The last key that was set. It is held back, because the next command may give it a TTL.
 type Held = Option<(Vec<u8>, Parsed)>;
 
 pub(super) fn read(input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
     let (mut held, mut count) = (None, 0u64);
+    sink.select(Some(0));
     while let Some(words) = next_command(input)? {
         if let Some((name, arguments)) = words.split_first() {
             input.end_gap();
             count += 1;
             let name = name.to_ascii_uppercase();
             let wrong = |why: String| refusal(format!("command {count}, {}: {why}", quoted(&name)));
-            for set in apply(&name, arguments, &mut held, sink).map_err(wrong)? {
+            if let (b"SELECT", [number]) = (&name[..], arguments) {
+                let database = String::from_utf8_lossy(number).parse();
+                let database = database.map_err(|_| wrong("the database is not a number".to_owned()))?;
+                held.take().map_or(Ok(()), |(_, parsed)| sink.push(parsed))?;
+                sink.select(Some(database));
+                continue;
+            }
+            for set in apply(&name, arguments, &mut held).map_err(wrong)? {
                 held.replace(set).map_or(Ok(()), |(_, parsed)| sink.push(parsed))?;
             }
         }
@@ -60,12 +64,7 @@ pub(super) fn read(input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
 }
 
 /// The keys that a command sets.
-fn apply(
-    name: &[u8],
-    arguments: &[Vec<u8>],
-    held: &mut Held,
-    sink: &mut Sink<'_>,
-) -> Result<Vec<(Vec<u8>, Parsed)>, String> {
+fn apply(name: &[u8], arguments: &[Vec<u8>], held: &mut Held) -> Result<Vec<(Vec<u8>, Parsed)>, String> {
     let set = |key: &[u8], value: &[u8], lifetime| {
         (key.to_vec(), Ok(Record { lifetime, ..Record::new(key, value) }))
     };
@@ -88,12 +87,6 @@ fn apply(
         (b"RPUSH" | b"LPUSH" | b"SADD" | b"ZADD" | b"HSET" | b"HMSET" | b"XADD", [key, ..]) => {
             if is_held(key) { Vec::new() } else { vec![(key.clone(), Err(not_a_string(key)))] }
         }
-        (b"SELECT", [database]) => {
-            if database != b"0" {
-                sink.note(OTHER_DATABASE);
-            }
-            Vec::new()
-        }
         (b"MULTI" | b"EXEC" | b"PING", []) => Vec::new(),
         _ => return Err(UNSUPPORTED.to_owned()),
     })
@@ -102,7 +95,7 @@ fn apply(
 const UNSUPPORTED: &str = "only SET, SETEX, PSETEX, MSET, and EXPIRE right after its SET are read. Give the commands \
                            to Redis, and import what redis-cli --rdb FILE writes";
 
-/// The lifetime that a command or an option of SET gives. One that is not positive is over.
+/// The expiry that a command or an option of SET gives. A time that is not positive means that the key has expired.
 fn lifetime(word: &[u8], time: &[u8]) -> Result<Option<Lifetime>, String> {
     let unit = match word {
         b"EX" | b"SETEX" | b"EXPIRE" => Unit::Seconds,
@@ -144,7 +137,7 @@ fn next_command(input: &mut Input) -> io::Result<Option<Vec<Vec<u8>>>> {
     Ok(Some(words))
 }
 
-/// The words of a line. `None` if a quote is not closed, or they are too many.
+/// Splits a line into words. Returns `None` if a quote is not closed, or if there are too many words.
 fn split(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     inline::split(line, IMPORT_COLUMNS_MAX)
 }

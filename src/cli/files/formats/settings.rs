@@ -16,7 +16,7 @@ enum Shape {
     Section,
     /// `NAME=value`
     Variable,
-    /// `name = value`, or a name that no variable has.
+    /// `name = value`, or `name=value` with a name that is not valid for an environment variable.
     Assignment,
     /// `name: value`, `name:` or `---`
     Mapping,
@@ -50,11 +50,11 @@ fn outer_lines<'a>(sample: &Sample<'a>) -> impl Iterator<Item = &'a [u8]> + use<
     sample.lines().filter(|line| !matches!(line, [b'#' | b';' | b'!' | b' ' | b'\t', ..]))
 }
 
-/// Whether the content bears out the language that a file's name gives.
+/// Whether the sample's first line fits `syntax`, which the file's name suggests.
 pub(crate) fn begins_like(sample: &Sample<'_>, syntax: Syntax) -> bool {
     let Some(first) = outer_lines(sample).next() else { return true };
     match (syntax, shape_of(first)) {
-        // These allow nearly any line, so only a table of tabs speaks against them.
+        // These languages allow nearly any line, so only a tab-separated line rules them out.
         (Syntax::Properties | Syntax::Yaml, _) => !first.contains(&b'\t') || first.contains(&b'='),
         (Syntax::Env | Syntax::Ini | Syntax::Toml, Shape::Variable | Shape::Assignment) => true,
         (Syntax::Ini | Syntax::Toml, Shape::Section) => true,
@@ -84,7 +84,7 @@ pub(crate) fn guess(sample: &Sample<'_>) -> Option<Syntax> {
 pub(super) fn read(syntax: Syntax, input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
     let (mut text, mut line) = (String::new(), Vec::new());
     while let Some(number) = input.read_line(&mut line)? {
-        // None of the languages has them, and the YAML parser takes one for the end of the text.
+        // No settings language allows NUL bytes, and the YAML parser would take one for the end of the text.
         if line.contains(&0) {
             return Err(refusal_at(
                 number,

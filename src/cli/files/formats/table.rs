@@ -16,12 +16,12 @@ pub(crate) struct Table {
     pub(super) dialect: Dialect,
     /// The first line after the title.
     pub(super) first_line: u64,
-    /// The cells of the header. Joined files repeat it.
+    /// The cells of the header. Rows that equal it are skipped, since concatenated files repeat the header.
     pub(super) header: Option<Vec<Vec<u8>>>,
     /// The number of columns. Any further cells must be empty.
     pub(super) width: usize,
     pub(super) key: usize,
-    /// `None` if the whole row is the value.
+    /// The value's column; `None` if the whole row is the value.
     pub(super) value: Option<usize>,
     pub(super) lifetime: Option<(usize, (&'static str, Unit))>,
 }
@@ -86,7 +86,8 @@ pub(super) fn field_names(header: &[Vec<u8>]) -> impl Iterator<Item = String> {
     })
 }
 
-/// Removes the apostrophes that an export has added to a row with the mark that `csv` describes.
+/// Removes the apostrophes that an export has put before cells that look like spreadsheet formulas. An export marks
+/// such a row by quoting its last cell.
 fn remove_guards(cells: &mut [Vec<u8>], ended_in_quotes: bool, sink: &mut Sink<'_>) {
     let [key, value, _] = cells else { return };
     let is_guarded = |cell: &[u8]| {
@@ -119,13 +120,14 @@ impl Dialect {
 }
 
 impl Table {
-    /// Key, tab and value, as `export` writes them.
+    /// The layout that `export` writes: key, tab and value.
     pub(crate) fn exported() -> Self {
         let dialect = Dialect::Pairs(Backslash::Escapes);
         Self { dialect, first_line: 1, header: None, width: 2, key: 0, value: Some(1), lifetime: None }
     }
 
-    /// Reads an export exactly, but makes notes of what another program may have meant otherwise.
+    /// The layout for a file that may be an export. It is read like one, with notes about cells that another program
+    /// may have meant differently.
     pub(crate) fn perhaps_exported() -> Self {
         Self { dialect: Dialect::Pairs(Backslash::MayEscape), ..Self::exported() }
     }
@@ -135,7 +137,7 @@ impl Table {
         let (mut is_export, mut first_empty) = (false, None);
         while let Some((line, mut cells)) = rows.next_row(input)? {
             match &mut cells {
-                // Programs that put every cell in quotes do so in the header too.
+                // A quoted header is not an export's. It comes from a program that quotes every cell.
                 Ok(cells) if csv::is_exported_header(cells) => is_export = !rows.ended_in_quotes(),
                 Ok(cells) if is_export => remove_guards(cells, rows.ended_in_quotes(), sink),
                 Ok(_) | Err(_) => {}
@@ -206,13 +208,14 @@ impl Table {
         Ok(json.to_string().into_bytes())
     }
 
-    /// The bytes that a cell stands for. Where that is a guess, it makes a note.
+    /// Decodes a cell to the bytes that it stands for, and adds a note for the user where that is a guess.
     fn text_of(&self, cell: &[u8], sink: &mut Sink<'_>) -> Result<Vec<u8>, String> {
         let backslash = match self.dialect {
             Dialect::Tabs(backslash) | Dialect::Pairs(backslash) => Some(backslash),
             Dialect::Quoted { .. } => None,
         };
-        // An export writes no second tab, so this is a guess in every format.
+        // An export writes only one tab per line, so keeping a further tab in the value is a guess that the user should
+        // know of.
         if backslash.is_some() && cell.contains(&b'\t') {
             sink.note("a line has more columns than two, and the value is all after the first tab");
         }

@@ -9,7 +9,7 @@ use gtstore_server::config::toml::{Cause, Fault, parse};
 use serde_json::Value;
 use std::io;
 
-/// Whether a text is TOML, perhaps too deep to be read.
+/// Whether a text is valid TOML, even if it is nested too deeply to be imported.
 pub(super) fn is_valid(text: &str) -> bool {
     !matches!(parse(text), Err(Fault { cause: Cause::Syntax(_), .. }))
 }

@@ -10,13 +10,14 @@ use gtstore_protocol::ring::{sector_of, tag_of};
 use gtstore_protocol::text::{escaped, is_bidi_control, push_hex, unescaped};
 use std::io::{self, Write};
 
-/// With this many keys a file is in the order of an export by chance less than once in a thousand times.
+/// How many keys must be in sector order to identify an export. With this many, the order arises by chance less than
+/// once in a thousand files.
 const TELLING_KEYS: usize = 8;
 
 /// What a backslash means.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Backslash {
-    /// It begins an escape, as the user or the order of the keys says.
+    /// A backslash begins an escape. The user has said so, or the order of the keys identifies an export.
     Escapes,
     /// Every backslash of the sample began an escape, which may be chance.
     MayEscape,
@@ -27,12 +28,13 @@ pub(super) enum Backslash {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Likeness {
     Export,
-    /// It could have, but there are too few keys to be sure.
+    /// The file could be an export, but has too few keys to be sure.
     ShortExport,
     Other,
 }
 
-/// An export has no mark of its own. It has two fields a line, escaped in one way only, in the order of sectors.
+/// Judges whether a sample is from an export. An export has no marker, but it has two fields per line, escaped in
+/// exactly one way, and its keys are in sector order.
 pub(crate) fn likeness(sample: &Sample<'_>) -> Likeness {
     let key_of = |line: &[u8]| {
         let (key, value) = line.split_at(line.iter().position(|&byte| byte == b'\t')?);
@@ -53,7 +55,8 @@ pub(crate) fn likeness(sample: &Sample<'_>) -> Likeness {
     }
 }
 
-/// Whether an export writes a field so. Earlier releases left bidirectional controls as they were.
+/// Whether a field is escaped exactly as an export would write it. Unescaped bidirectional control characters are
+/// accepted, because earlier releases did not escape them.
 fn is_canonical(field: &[u8]) -> bool {
     let Ok(field) = str::from_utf8(field) else { return false };
     let mut current = String::with_capacity(field.len());
@@ -68,7 +71,8 @@ fn is_canonical(field: &[u8]) -> bool {
     current == raw || as_text(&raw).is_some_and(|guarded| current == guarded)
 }
 
-/// An escaped field with its first character escaped too, if a spreadsheet would run it. That takes quotes away first.
+/// If a spreadsheet would run this escaped field as a formula, returns it with its first character escaped too. Leading
+/// quotes are ignored, since a spreadsheet removes them first.
 fn as_text(field: &str) -> Option<String> {
     let cell = field.trim_start_matches(['"', ' ']);
     // After a quote that stays open, the cell goes on with the next fields, which may hold anything.
@@ -98,7 +102,7 @@ pub(super) fn backslash_of(sample: &Sample<'_>) -> Backslash {
     }
 }
 
-/// PostgreSQL and MySQL write this for NULL.
+/// Whether a field is `\N`, which PostgreSQL and MySQL write for NULL.
 pub(super) fn is_null(field: &[u8]) -> bool {
     field == b"\\N"
 }
@@ -114,7 +118,8 @@ pub(super) fn has_only_escapes(mut field: &[u8]) -> bool {
     true
 }
 
-/// Writes one line. Unless it `is_raw`, formulas are made text. Returns whether there was one.
+/// Writes one line. Unless `is_raw` is set, a field that would run as a formula is escaped. Returns whether any field
+/// was escaped.
 pub(crate) fn write_line(out: &mut dyn Write, key: &[u8], value: &[u8], is_raw: bool) -> io::Result<bool> {
     let mut has_formula = false;
     for (bytes, end) in [(key, '\t'), (value, '\n')] {

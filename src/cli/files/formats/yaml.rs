@@ -23,7 +23,7 @@ struct Document<'a> {
     depth: usize,
     /// The text's last line, if it has no line end.
     open_line: &'a str,
-    /// Scalars that are still to come. They are counted only if there is such a line.
+    /// How many scalars are still to come. They are counted only if `open_line` is not empty.
     scalars_left: usize,
 }
 
@@ -167,8 +167,8 @@ impl Document<'_> {
         Ok(event)
     }
 
-    /// Gives a tagged scalar the style that means the same. Other tags, such as `!!binary` or `!Join`, say that the
-    /// text is not the value.
+    /// Replaces a scalar's core tag with the style that has the same meaning. Other tags, such as `!!binary` or
+    /// `!Join`, are refused, because they mean that the text is not the value itself.
     fn resolve_tag(&self, event: &mut Event) -> io::Result<()> {
         let is_known = match event {
             Event::Scalar(_, style, _, Some(tag)) => {
@@ -187,7 +187,8 @@ impl Document<'_> {
         if is_known { Ok(()) } else { Err(self.unsupported("a tag")) }
     }
 
-    /// Removes the line end that the parser adds to a block which ends with the text (YAML 1.2, 8.1.1.2).
+    /// Removes the line feed that the parser adds to a block scalar at the end of a file that has no final line feed
+    /// (YAML 1.2, 8.1.1.2).
     fn end_last_block(&mut self, event: &mut Event) {
         let Event::Scalar(text, style, ..) = event else { return };
         let is_last = self.scalars_left == 1;

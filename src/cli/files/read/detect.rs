@@ -8,7 +8,8 @@ use crate::files::record::refusal;
 use crate::options::{Choices, FileFormat};
 use std::io;
 
-/// The plan for a file that is not text, if it is one.
+/// Decides how to read a Redis snapshot or RESP commands. Refuses other known binary formats, and returns `None` for
+/// anything else.
 pub(super) fn binary(head: &[u8], choices: &Choices) -> io::Result<Option<Plan>> {
     if let Some(server) = rdb::server_of(head) {
         fitting(Plan::RedisSnapshot(server), choices).map(Some)
@@ -19,7 +20,7 @@ pub(super) fn binary(head: &[u8], choices: &Choices) -> io::Result<Option<Plan>>
     }
 }
 
-/// The plan for a text. `hint` is what the file's name suggests.
+/// Decides how to read a text file. `hint` is the format that the file's name suggests.
 pub(super) fn text(sample: &Sample<'_>, hint: Option<FileFormat>, choices: &Choices) -> io::Result<Plan> {
     if sample.lines().next().is_none() {
         return if sample.is_whole {
@@ -78,7 +79,7 @@ fn guess(sample: &Sample<'_>, hint: Option<FileFormat>, choices: &Choices) -> io
     syntax.map_or_else(|| layout::plan(sample, choices).map(Plan::Table), |syntax| Ok(Plan::Settings(syntax)))
 }
 
-/// Refuses options that the plan would ignore.
+/// Refuses options that do not apply to the detected format.
 fn fitting(plan: Plan, choices: &Choices) -> io::Result<Plan> {
     let options = match &plan {
         Plan::Table(_) => return Ok(plan),

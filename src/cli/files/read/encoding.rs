@@ -43,7 +43,7 @@ pub(super) fn choose(head: &[u8], is_whole: bool, choices: &Choices) -> io::Resu
     }
 }
 
-/// UTF-16 without a byte order mark: in mostly ASCII text every other byte is zero.
+/// Detects UTF-16 without a byte order mark. In mostly ASCII text, every other byte is then zero.
 fn unmarked_utf16(head: &[u8]) -> Option<&'static Encoding> {
     let encoding_of = |unit: &[u8]| match unit {
         [1..0x80, 0] => Some(UTF_16LE),
@@ -65,8 +65,8 @@ fn is_western(head: &[u8]) -> bool {
     })
 }
 
-/// A note that shows some words with accents, if Windows-1252 is a guess. The code pages of central Europe and Turkey
-/// pass for it, and only a person sees that `Dvoøák` is wrong.
+/// If Windows-1252 is only a guess, returns a note that shows some words with accents. The code pages of central Europe
+/// and Turkey look like Windows-1252, and only a person can see that `Dvoøák` is wrong.
 pub(super) fn doubt(head: &[u8], charset: Charset, choices: &Choices) -> Option<String> {
     const SHOWN: usize = 3;
     if charset != Charset::Text(WINDOWS_1252) || choices.charset.is_some() {
@@ -90,7 +90,7 @@ pub(super) fn doubt(head: &[u8], charset: Charset, choices: &Choices) -> Option<
     ))
 }
 
-/// The head as UTF-8, to tell the format from. Malformed bytes are found later, by [`decoded`].
+/// Converts the file's first bytes to UTF-8, for detecting the format. Malformed bytes are found later, by [`decoded`].
 pub(super) fn sample(head: &[u8], charset: Charset) -> Cow<'_, [u8]> {
     match charset {
         Charset::Bytes => Cow::Borrowed(head),
@@ -100,7 +100,8 @@ pub(super) fn sample(head: &[u8], charset: Charset) -> Cow<'_, [u8]> {
     }
 }
 
-/// Converts chunks to UTF-8. Each ends with a whole character. An error follows the last good character.
+/// Converts chunks to UTF-8. Each output chunk ends with a whole character. Malformed input yields an error after the
+/// last good character.
 pub(super) fn decoded(chunks: Chunks, charset: Charset) -> Chunks {
     let Charset::Text(encoding) = charset else { return chunks };
     let mut decoder = encoding.new_decoder_with_bom_removal();

@@ -1,8 +1,8 @@
-//! Kinds of files that are not imported: their names, and what to do with each.
+//! Recognises kinds of files that cannot be imported, and says what to do with each.
 
 use crate::files::formats::input::Sample;
 
-/// By offset and magic number.
+/// Known binary formats: the offset of the magic number, the magic number, and the advice for the user.
 const BINARY: [(usize, &[u8], &str); 13] = [
     (0, b"\xfd7zXZ\0", "it is compressed with xz; use: xz -dc FILE | gtstore import -"),
     (4, b"1AY&SY", "it is compressed with bzip2; use: bzip2 -dc FILE | gtstore import -"),
@@ -36,7 +36,7 @@ const BINARY: [(usize, &[u8], &str); 13] = [
     ),
 ];
 
-/// Names a binary file by its magic number.
+/// The advice for a binary file that has a known magic number.
 pub(super) fn binary(head: &[u8]) -> Option<&'static str> {
     // A key may begin with the letters of a magic number.
     let is_text = |bytes: &[u8]| !bytes.iter().any(is_control) && std::str::from_utf8(bytes).is_ok();
@@ -47,7 +47,7 @@ pub(super) fn binary(head: &[u8]) -> Option<&'static str> {
     (!is_text(lines)).then_some(why)
 }
 
-/// Whether the bytes are no text in any encoding of single bytes. A value may contain a few control characters.
+/// Whether the bytes have too many control characters to be text. A few are allowed, since a value may contain them.
 pub(super) fn is_binary(head: &[u8]) -> bool {
     let controls = |bytes: &[u8]| bytes.iter().filter(|byte| is_control(byte)).count();
     let first_line = head.split(|&byte| byte == b'\n').next().unwrap_or_default();
@@ -55,12 +55,14 @@ pub(super) fn is_binary(head: &[u8]) -> bool {
     controls(first_line) * 4 > first_line.len() || (!is_utf8 && controls(head) * 50 > head.len())
 }
 
-/// Escape begins colour codes, and DOS ends a text with 0x1a.
+/// Whether a byte is a control character that text does not contain. ESC is allowed because it begins colour codes, and
+/// 0x1a because DOS ends a text with it.
 fn is_control(byte: &u8) -> bool {
     *byte < b' ' && !matches!(byte, b'\t' | b'\n' | b'\r' | 0x1a | 0x1b)
 }
 
-/// Names text that is not imported, although lines of it might pass for a table or for settings.
+/// The advice for a known kind of text that cannot be imported, although its lines might pass for a table or for
+/// settings.
 pub(super) fn text(sample: &Sample<'_>) -> Option<&'static str> {
     let first = sample.lines().next()?.trim_ascii();
     let starts = |starts: &[&str]| starts.iter().any(|start| first.starts_with(start.as_bytes()));

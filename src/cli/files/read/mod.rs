@@ -1,7 +1,9 @@
 //! Turns a file or pipe into records. It blocks, and knows nothing of the cluster.
 //!
-//! What can be read twice is checked to its end first, so that a file that is refused yields no record. That holds
-//! for regular files, and for pipes that end within their first megabyte.
+//! Input that can be read twice is checked to its end first, so that a refused file yields no record. That applies to
+//! regular files, and to pipes that end within their first megabyte. A longer Redis snapshot in a pipe is copied to a
+//! temporary file, unless the user has said where its databases go, because the keyspace then depends on how many
+//! databases it has.
 
 mod detect;
 mod encoding;
@@ -13,24 +15,28 @@ mod tests;
 pub(super) use source::Origin;
 
 use super::compression::Compression;
+use super::databases::remember;
 use super::formats::Plan;
 use super::formats::input::{Chunks, Input, Sample};
-use super::record::{Parsed, Place, Sink};
-use crate::options::{Charset, Choices, FileFormat};
+use super::record::{Found, Sink};
+use crate::options::{Charset, Choices, Databases, FileFormat};
 use crate::output::joined;
 use source::Source;
+use std::collections::BTreeSet;
 use std::io;
 
 /// Receives what is found in a file, in the order of these methods. An error ends the reading.
 pub(super) trait Listener {
-    /// What the file is taken for, in a line.
+    /// Called with a one-line description of the detected format.
     fn recognised(&mut self, description: String) -> io::Result<()>;
     /// Called for each record while the file is checked.
     fn checking(&mut self) -> io::Result<()>;
-    fn found(&mut self, place: Place, parsed: Parsed) -> io::Result<()>;
+    /// Called when the file has passed the check, with the Redis databases in which it has keys.
+    fn checked(&mut self, databases: BTreeSet<u64>) -> io::Result<()>;
+    fn found(&mut self, found: Found) -> io::Result<()>;
 }
 
-/// All that is needed to read a file's bytes.
+/// The detected format, encoding and line ending with which a file is parsed.
 struct Reading {
     plan: Plan,
     charset: Charset,
@@ -48,28 +54,50 @@ pub(super) fn read(
     listener: &mut dyn Listener,
 ) -> io::Result<Vec<String>> {
     let mut source = origin.open()?;
-    let hint = FileFormat::of_name(Compression::of_name(name).0);
-    let reading = loop {
-        source.read_head()?;
-        match Reading::choose(&source, hint, choices) {
-            // A slow writer may not have come to what tells the format yet.
-            Err(_) if source.may_grow() => {}
-            chosen => break chosen?,
-        }
-    };
+    let reading = Reading::detect(&mut source, name, choices)?;
     listener.recognised(reading.describe(source.compression))?;
     let doubt = encoding::doubt(&source.head, reading.charset, choices);
+    let needs_check =
+        matches!(reading.plan, Plan::RedisSnapshot(_)) && choices.databases == Databases::Unsaid;
     if source.is_whole() {
-        reading.run(Box::new(std::iter::once(Ok(source.head.clone()))), &mut |_, _| listener.checking())?;
+        reading.check(Box::new(std::iter::once(Ok(source.head.clone()))), listener)?;
     } else if origin.is_file() {
-        reading.run(source.into_chunks(), &mut |_, _| listener.checking())?;
+        reading.check(source.into_chunks(), listener)?;
         source = origin.open()?;
+    } else if needs_check {
+        let (chunks, mut copy) = source.into_copied_chunks()?;
+        reading.check(chunks, listener)?;
+        source = copy.open()?;
     }
-    let notes = reading.run(source.into_chunks(), &mut |place, parsed| listener.found(place, parsed))?;
+    let notes = reading.run(source.into_chunks(), &mut |found| listener.found(found))?;
     Ok(doubt.into_iter().chain(notes).collect())
 }
 
+/// The Redis databases in which a file has keys. Only a format that can name a database is read to its end.
+pub(super) fn databases_in(mut origin: Origin, name: &str, choices: &Choices) -> io::Result<BTreeSet<u64>> {
+    let mut source = origin.open()?;
+    let reading = Reading::detect(&mut source, name, choices)?;
+    if matches!(reading.plan, Plan::RedisSnapshot(_) | Plan::RedisCommands | Plan::Json(_)) {
+        reading.scan(source.into_chunks(), &mut || Ok(()))
+    } else {
+        Ok(BTreeSet::new())
+    }
+}
+
 impl Reading {
+    /// Reads the head of the input until its format is known.
+    fn detect(source: &mut Source, name: &str, choices: &Choices) -> io::Result<Self> {
+        let hint = FileFormat::of_name(Compression::of_name(name).0);
+        loop {
+            source.read_head()?;
+            match Self::choose(source, hint, choices) {
+                // A slow writer may not yet have sent enough bytes to detect the format.
+                Err(_) if source.may_grow() => {}
+                chosen => return chosen,
+            }
+        }
+    }
+
     fn choose(source: &Source, hint: Option<FileFormat>, choices: &Choices) -> io::Result<Self> {
         let head = source.head.as_slice();
         if let Some(plan) = detect::binary(head, choices)? {
@@ -81,11 +109,27 @@ impl Reading {
         Ok(Self { plan: detect::text(&sample, hint, choices)?, charset, line_end: sample.line_end })
     }
 
-    fn run(
+    /// Reads the file to its end to check it, without passing on any record.
+    fn check(&self, chunks: Chunks, listener: &mut dyn Listener) -> io::Result<()> {
+        let databases = self.scan(chunks, &mut || listener.checking())?;
+        listener.checked(databases)
+    }
+
+    /// Returns the Redis databases in which the file has keys. `checking` is called for each record.
+    fn scan(
         &self,
         chunks: Chunks,
-        take: &mut dyn FnMut(Place, Parsed) -> io::Result<()>,
-    ) -> io::Result<Vec<String>> {
+        checking: &mut dyn FnMut() -> io::Result<()>,
+    ) -> io::Result<BTreeSet<u64>> {
+        let mut databases = BTreeSet::new();
+        self.run(chunks, &mut |found| {
+            remember(&mut databases, found.database);
+            checking()
+        })?;
+        Ok(databases)
+    }
+
+    fn run(&self, chunks: Chunks, take: &mut dyn FnMut(Found) -> io::Result<()>) -> io::Result<Vec<String>> {
         let mut sink = Sink::new(take);
         self.plan.read(&mut Input::new(encoding::decoded(chunks, self.charset), self.line_end), &mut sink)?;
         sink.end_collection()?;

@@ -3,8 +3,9 @@
 use crate::files::compression::{Compression, unpack};
 use crate::files::formats::input::Chunks;
 use crate::limits::{IMPORT_HEAD_BYTES, IMPORT_HEAD_WAIT_MS, IMPORT_LINE_BYTES_MAX};
+use crate::spool::Spool;
 use std::fs::File;
-use std::io::{self, ErrorKind, Read, Seek};
+use std::io::{self, ErrorKind, Read, Seek, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -17,18 +18,18 @@ const CHUNK_BYTES: usize = 64 << 10;
 pub(crate) enum Origin {
     /// A regular file, and a counter of the bytes read since it was last opened.
     File(File, Arc<AtomicU64>),
-    /// What can be read only once.
+    /// A pipe or other input that can be read only once.
     Stream(Box<dyn Read + Send>),
 }
 
-/// An origin, being read.
+/// An open file or pipe whose first bytes are buffered, and whose rest a thread reads.
 pub(super) struct Source {
-    /// The first bytes, which tell the format.
+    /// The first bytes of the input, from which the format is detected.
     pub(super) head: Vec<u8>,
     pub(super) compression: Option<Compression>,
     /// The bytes after `head`; `None` if there are none.
     rest: Option<Receiver<io::Result<Vec<u8>>>>,
-    /// Whether the writer may pause for long.
+    /// True for a pipe or terminal, whose writer may pause for a long time.
     is_stream: bool,
     has_line: bool,
 }
@@ -38,7 +39,7 @@ impl Origin {
         matches!(self, Origin::File(..))
     }
 
-    /// Starts to read. A file starts anew, so its last source must have been read to the end.
+    /// Starts reading. A file is rewound, so the previous `Source` for it must have been read to the end.
     pub(super) fn open(&mut self) -> io::Result<Source> {
         let (input, compression) = match self {
             Origin::File(file, position) => {
@@ -102,6 +103,21 @@ impl Source {
     /// All bytes, the head included.
     pub(super) fn into_chunks(self) -> Chunks {
         Box::new(std::iter::once(Ok(self.head)).chain(self.rest.into_iter().flatten()))
+    }
+
+    /// Like [`into_chunks`](Self::into_chunks). Each chunk is also written to a temporary file without a name, which is
+    /// returned.
+    pub(super) fn into_copied_chunks(self) -> io::Result<(Chunks, Origin)> {
+        let failed = |error: io::Error| {
+            io::Error::other(format!("{error}. With --database or --merge-databases no copy is needed"))
+        };
+        let mut spool = Spool::new().map_err(failed)?;
+        let file = spool.reader()?;
+        let chunks = self.into_chunks().map(move |chunk| {
+            let chunk = chunk?;
+            spool.write_all(&chunk).map_err(failed).map(|()| chunk)
+        });
+        Ok((Box::new(chunks), Origin::File(file, Arc::default())))
     }
 }
 

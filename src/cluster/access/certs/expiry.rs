@@ -10,9 +10,9 @@ use gtstore_protocol::wire::layout::structs;
 /// The time until a server's certificate ends, or the first in its chain that ends earlier.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Expiry {
-    /// By the server's own clock; 0 once it has ended.
+    /// Seconds left, by the server's own clock; 0 once the certificate has expired.
     pub left_s: u64,
-    /// Whether somebody should act.
+    /// Whether the expiry is near enough that an operator should act.
     pub is_near: bool,
     /// The holder and the fingerprint of the certificate in use, if the cluster's authority renews it.
     pub renewable: Option<(Holder, Fingerprint)>,
@@ -22,12 +22,12 @@ structs! {
     Expiry { left_s, is_near, renewable }
 }
 
-/// A certificate in a server's chain that somebody should look after.
+/// A certificate in a server's chain that needs an operator's attention.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Concern {
     /// The name of the CA; `None` if it is the server's own certificate.
     pub issuer: Option<String>,
-    /// The time until it expires, by the server's own clock; `None` if it is not valid yet.
+    /// Seconds until the certificate expires, by the server's own clock; `None` if it is not valid yet.
     pub left_s: Option<u64>,
 }
 
@@ -36,7 +36,7 @@ structs! {
 }
 
 impl Expiry {
-    /// That of a server with this certificate, and this chain above it.
+    /// The expiry of a server's certificate `own`, and of the chain of `issuers` above it.
     #[must_use]
     pub fn of(own: &Certificate, issuers: &[Certificate], now: WallMs) -> Self {
         let chain = || std::iter::once(own).chain(issuers);
@@ -49,7 +49,7 @@ impl Expiry {
 }
 
 impl Concern {
-    /// The most urgent one of a server with this certificate, and this chain above it.
+    /// The most urgent concern about a server's certificate `own` and the chain of `issuers` above it.
     #[must_use]
     pub fn of(own: &Certificate, issuers: &[Certificate], now: WallMs) -> Option<Self> {
         let chain = std::iter::once((None, own)).chain(issuers.iter().map(|it| (Some(it.name.clone()), it)));
@@ -64,8 +64,8 @@ fn left_ms(certificate: &Certificate, now: WallMs) -> u64 {
     certificate.ends.0.saturating_sub(now.0)
 }
 
-/// Whether a certificate has expired, or soon will. Short-lived ones are renewed with a third left, so that is no cause
-/// for alarm.
+/// Whether a certificate has expired, or soon will. A short-lived one is renewed when a third of its lifetime is left,
+/// so it counts only once a sixth is left.
 #[must_use]
 pub fn is_near(certificate: &Certificate, now: WallMs) -> bool {
     left_ms(certificate, now) <= ENDS_SOON_MS.min(left_ms(certificate, certificate.begins) / 6)

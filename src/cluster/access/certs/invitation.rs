@@ -18,11 +18,11 @@ const PREFIX: &str = "gtsi_";
 /// An invitation, as the invited party has it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Invitation {
-    /// Whether it is for a node.
+    /// Whether the invitation is for a node, and not for a user.
     pub is_member: bool,
-    /// Whether it is for several nodes, each of which names itself.
+    /// Whether the invitation is for several nodes, each of which names itself.
     pub is_shared: bool,
-    /// The fingerprint of the authority that has signed the manager's certificate.
+    /// The fingerprint of the CA that has signed the manager's certificate.
     pub authority: Fingerprint,
     /// Where the manager is; several addresses are tried in turn.
     pub managers: Vec<String>,
@@ -48,13 +48,13 @@ impl Invitation {
         digest_of(&self.secret)
     }
 
-    /// Its id. Unless it is shared, also the holder in the certificate that it is good for.
+    /// The invitation's id. Unless the invitation is shared, this is also the holder in the certificate that it yields.
     #[must_use]
     pub fn holder(&self) -> Holder {
         Holder::of(self.digest())
     }
 
-    /// The text to hand over.
+    /// The text that is handed to the invited party.
     #[must_use]
     pub fn text(&self) -> Secret {
         let secret = from_hex(self.secret.expose().as_bytes()).unwrap_or_default();
@@ -99,7 +99,7 @@ impl FromStr for Invitation {
     }
 }
 
-/// A secret has 256 random bits, so a fast hash is enough.
+/// The digest of an invitation's secret. A secret has 256 random bits, so a fast hash is enough.
 pub(super) fn digest_of(secret: &Secret) -> Fingerprint {
     Fingerprint::of(secret.expose().as_bytes())
 }

@@ -1,4 +1,4 @@
-//! The manager's `--tls` directory. The operator may replace its files at any time, so the shell reads them for each
+//! The manager's `--tls` directory. The operator may replace its files at any time, so the server reads them for each
 //! request about certificates.
 
 use gtstore_protocol::certificate::{Certificate, Fingerprint};
@@ -11,7 +11,7 @@ pub struct Issuer {
     pub ca: Result<Fingerprint, String>,
     /// The certificate that the manager shows.
     pub own: Arc<Certificate>,
-    /// The certificates of the connected managers of its group.
+    /// The certificates of the other managers of the group that are connected.
     pub group: Vec<Arc<Certificate>>,
     /// The certificate that `certs init` has made for the first administrator, if it is still there.
     pub admin: Option<Certificate>,

@@ -8,8 +8,8 @@
 //! An invitation for several nodes is one record for each, so a use is counted by the same write that records its
 //! certificate. Each node is a holder of its own, which outlasts the invitation.
 //!
-//! A certificate need not be recorded to be valid: `certs init` and other authorities sign without the manager.
-//! Ended holders and revocations are removed only to make room, so that a clock that jumps ahead revives nothing.
+//! A certificate need not be recorded to be valid: `certs init` and other CAs sign without the manager. Expired holders
+//! and revocations are removed only to make room, so that a clock that jumps ahead revives nothing.
 
 use super::invitation::digest_of;
 use crate::limits::{DROPPED_MAX, USER_RENEWALS_PER_DAY_MAX};
@@ -48,16 +48,16 @@ structs! {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Grant {
     pub holder: Holder,
-    /// What an administrator has chosen for it to say.
+    /// The contents of the certificate that an administrator has chosen.
     pub terms: Terms,
-    /// The further hosts that its server has asked for.
+    /// The further host names that the server itself has asked for.
     pub own_hosts: Vec<String>,
-    /// The id of the invitation that it is made for; `None` for a renewal.
+    /// The id of the invitation that is being used; `None` for a renewal.
     pub invitation: Option<Holder>,
 }
 
 impl Grant {
-    /// The successor of a certificate: the same holder, names and lifetime. `None` if another authority has made it.
+    /// The successor of a certificate: the same holder, names and lifetime. `None` if another CA has issued it.
     #[must_use]
     pub fn after(old: &Certificate) -> Option<Self> {
         let valid_ms = old.ends.0.saturating_sub(old.begins.0).saturating_sub(BACKDATE_MS);
@@ -76,7 +76,8 @@ impl Grant {
         if self.terms.is_member && !asked.is_empty() {
             self.own_hosts.clear();
             for host in asked.iter().filter(|host| check_host(host).is_ok()).take(HOSTS_MAX) {
-                // The member name divides the two kinds of hosts, and the manager name is not for the asking.
+                // In a certificate, the member name separates the two kinds of hosts. No server may ask for the manager
+                // name.
                 let is_known = self.terms.hosts.contains(host) || self.own_hosts.contains(host);
                 if !is_known
                     && ![MEMBER_NAME, MANAGER_NAME].iter().any(|name| host.eq_ignore_ascii_case(name))
@@ -161,7 +162,8 @@ impl Ledger {
         let before = if issued.signed.0 == today { issued.signed.1 } else { 0 };
         (issued.signed, issued.must_renew) = ((today, before.saturating_add(1)), false);
         let (id, key) = (grant.invitation.unwrap_or(grant.holder), Fingerprint::of(&application.public_key));
-        // Records are used in order, so the key's own comes before any free one.
+        // An invitation for several nodes has one record for each, and they are used in order. So if this key applies
+        // again, the record that it has used is found before any free one.
         let is_its =
             |invited: &&mut Invited| invited.holder() == id && invited.used_by.is_none_or(|it| it == key);
         if let Some(invited) = self.invited.iter_mut().find(is_its) {
@@ -179,7 +181,8 @@ impl Ledger {
         if let Ok(issued) = self.record(&grant, certificate.ends, now)
             && is_later
         {
-            // The manager's last certificate is replaced, and must not pass for one of a wrong clock.
+            // This certificate replaces the last one that the manager signed, so `was_signed_behind` must not match
+            // that.
             issued.signed = (0, 0);
         }
     }
@@ -280,7 +283,8 @@ impl Ledger {
         if self.is_revoked(certificate.id()) {
             return Some("the certificate is revoked");
         }
-        // Dropping a user removes its holders, so a holder that is recorded is of the present user.
+        // Dropping a user removes the records of its certificates, so a recorded certificate belongs to the present
+        // user of that name.
         if let Some(issued) = certificate.holder.and_then(|holder| self.holder(holder)) {
             let is_its = issued.name == certificate.name && issued.is_member == certificate.is_member;
             return (!is_its).then_some("the certificate has the id of another holder");
@@ -288,15 +292,16 @@ impl Ledger {
         if certificate.is_member {
             return None;
         }
-        // The dates count only for another authority's, since a wrong clock may have signed it.
+        // A certificate is refused if its user was dropped. Only for a certificate of another CA does its start date
+        // matter, since the cluster's own CA may have signed under a wrong clock.
         let ends_it = |(name, at): &(String, WallMs)| {
             *name == certificate.name && (certificate.holder.is_some() || certificate.begins <= *at)
         };
         self.dropped.iter().any(ends_it).then_some("the certificate is of a user that was dropped")
     }
 
-    /// Until when a connection may last that was made with this certificate. A server's outlasts the certificate if
-    /// that was renewed, so that its links do not all break at one moment.
+    /// Until when a connection may last that was made with this certificate. A server's connection outlasts the
+    /// certificate if that was renewed, so that its links do not all break at one moment.
     #[must_use]
     pub fn lasts_until(&self, certificate: &Certificate) -> WallMs {
         let issued =
@@ -318,7 +323,8 @@ impl Ledger {
         CertsReply { authority, issued: self.issued.clone(), invited, revoked: self.revoked.clone() }
     }
 
-    /// One that is not valid yet may be renewed: it would be accepted later anyway.
+    /// Decides on the renewal of `old`. A certificate that is not valid yet may be renewed, since it would be accepted
+    /// later anyway.
     fn decide_renewal(&self, old: &Certificate, now: WallMs) -> Result<Grant, &'static str> {
         if let Some(why) = self.refusal(old) {
             return Err(why);
@@ -334,7 +340,8 @@ impl Ledger {
     }
 
     /// Whether a certificate has expired only because the manager's clock was behind: it is its holder's latest, and
-    /// has replaced one that was signed on a later day and is valid now. The key of any other may have leaked.
+    /// has replaced one that was signed on a later day and is valid now. No other expired certificate is renewed, since
+    /// its key may have leaked.
     fn was_signed_behind(&self, old: &Certificate, grant: &Grant, now: WallMs) -> bool {
         let Some(Issued { ends, signed: (day, 1..), .. }) = self.holder(grant.holder) else { return false };
         let is_latest = old.begins.0.saturating_add(BACKDATE_MS) / DAY_MS == *day;
@@ -349,7 +356,7 @@ impl Ledger {
         now: WallMs,
     ) -> Result<Grant, String> {
         let (digest, key) = (digest_of(secret), Fingerprint::of(&application.public_key));
-        // The time that this search takes can only betray a hash.
+        // The search is not in constant time, but its timing can only reveal a hash.
         let records = || self.invited.iter().filter(|invited| invited.digest == digest);
         let invited =
             records().next().ok_or("the invitation is not known: it was revoked, or has expired")?;
@@ -398,7 +405,7 @@ impl Ledger {
     }
 }
 
-/// Whether one more record fits, after removing those that have ended if none did.
+/// Whether one more record fits. If the list is full, the records that have ended are removed first.
 fn has_room<T>(records: &mut Vec<T>, max: usize, has_ended: impl Fn(&T) -> bool) -> bool {
     if records.len() >= max {
         records.retain(|record| !has_ended(record));

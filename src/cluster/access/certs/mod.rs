@@ -1,4 +1,4 @@
-//! The rules about certificates: who gets one, and which are no longer valid. The shell has the keys.
+//! The rules about certificates: who gets one, and which are no longer valid. The server crate holds the private keys.
 
 mod expiry;
 mod invitation;

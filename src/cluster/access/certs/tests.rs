@@ -1,4 +1,4 @@
-//! Who gets a certificate, and which certificates end.
+//! Tests of who is issued a certificate, and of which certificates stop being valid.
 
 use super::*;
 use crate::limits::USER_RENEWALS_PER_DAY_MAX;

@@ -1,8 +1,8 @@
 //! Patterns, changes, encodings, and which list a server starts with.
 
-use crate::access::admin::{AccessReply, AccessRequest, Change, Link, Refusal, UserEdit, UserInfo};
-use crate::access::file::Start;
-use crate::access::{ADMIN, AccessList, Digest, Mode, PasswordHash, Pattern, Rights, Token, User};
+use crate::admin::{AccessReply, AccessRequest, Change, Link, Refusal, UserEdit, UserInfo};
+use crate::file::Start;
+use crate::{ADMIN, AccessList, Digest, Mode, PasswordHash, Pattern, Rights, Token, User};
 use gtstore_protocol::limits::access::{ACCESS_REQUEST_BYTES_MAX, PATTERNS_MAX};
 use gtstore_protocol::limits::{CARRIED_BYTES_MAX, KEY_BYTES_MAX};
 use gtstore_protocol::secret::Secret;
@@ -53,7 +53,7 @@ fn list_with_ann() -> AccessList {
     list
 }
 
-/// A user with as many and as long patterns as there can be.
+/// A user with the maximum number of patterns, each of the maximum length.
 fn largest(id: u128) -> User {
     let patterns = vec![pattern(&format!("{}/{}", "s".repeat(64), "k".repeat(KEY_BYTES_MAX))); PATTERNS_MAX];
     User::new(id, &format!("u{id}"), Rights { read: patterns.clone(), write: patterns, roles: Vec::new() })
@@ -209,7 +209,8 @@ fn a_server_starts_closed_unless_its_directory_says_otherwise() {
     };
     let of = |mode| Some(AccessList::first(CLUSTER, mode, 1));
     let foreign = Some(AccessList::first(ClusterId(8), Mode::CLOSED, 1));
-    // The stored list and `--tls`; then a node, a manager with members, and one without.
+    // Each row has the stored list, whether `--tls` is given, and the expected mode of a node, of a manager with
+    // members, and of a manager without members.
     for (stored, has_tls, expected) in [
         (None, false, ["open", "open", "open"]),
         (None, true, ["awaited", "awaited", "closed"]),

@@ -10,13 +10,13 @@
 //! | all servers come to hold one list | at the end |
 
 use super::proof;
-use crate::access::admin::{Change, Link};
-use crate::access::copy::NodeCopy;
-use crate::access::file::Start;
-use crate::access::registry::{Input, Output, Registry};
-use crate::access::sync::{ToManager, ToNode};
-use crate::access::{self, ADMIN, AccessList, Exposure, Mode, NodeInput, Rights, User, Version};
+use crate::admin::{Change, Link};
+use crate::copy::NodeCopy;
+use crate::file::Start;
 use crate::limits::{ACCESS_RECOVERY_MS, ACCESS_STORE_RETRY_MS};
+use crate::registry::{Input, Output, Registry};
+use crate::sync::{ToManager, ToNode};
+use crate::{ADMIN, AccessList, Exposure, Mode, NodeInput, Rights, User, Version};
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::limits::access::ACCESS_ROLL_CALL_MS;
 use gtstore_protocol::mutant::{Mutant, Planted};
@@ -70,15 +70,15 @@ struct Node {
 }
 
 impl Node {
-    fn carry_out(&mut self, output: access::Output) -> Checked {
+    fn carry_out(&mut self, output: crate::Output) -> Checked {
         match output {
-            access::Output::Store(list) => {
+            crate::Output::Store(list) => {
                 ensure(self.disk.writing.replace(list).is_none(), "two writes at once")?;
             }
-            access::Output::Manager { message, .. } => {
+            crate::Output::Manager { message, .. } => {
                 self.wire.iter_mut().for_each(|wire| wire.up.push_back(message.clone()));
             }
-            other => assert_eq!(other, access::Output::InForce),
+            other => assert_eq!(other, crate::Output::InForce),
         }
         Ok(())
     }
@@ -89,15 +89,15 @@ struct World {
     planted: Planted,
     now: Instant,
     conns: u64,
-    /// A waiter is the name of the user that its change adds, if it adds one.
+    /// The manager's registry. Each request that waits in it is tagged with the name of the user that it adds, if any.
     registry: Registry<Option<String>>,
     disk: Disk,
     backup: Option<AccessList>,
     nodes: Vec<Node>,
-    /// The users that this start of the manager has acknowledged, and that not all nodes have confirmed yet.
+    /// The users that the manager has acknowledged since it last started, and that not all nodes have confirmed yet.
     acknowledged: Vec<(Version, String)>,
     confirmed: BTreeSet<String>,
-    /// Whether a node has stored a closed list.
+    /// Whether some node has stored an access list in the secure mode.
     is_closed: bool,
     /// When the manager started, and the nodes that have confirmed its list since.
     started: (Instant, BTreeSet<NodeId>),
@@ -149,7 +149,7 @@ impl World {
             self.step()?;
             self.note_confirmed()?;
         }
-        // Only a start lets the manager take a list that a node has got from an earlier manager.
+        // The manager adopts a list that a node got from an earlier manager only at startup, so restart it.
         self.restart_manager();
         self.settle(0..NODES)?;
         let list = self.registry.list();
@@ -207,7 +207,8 @@ impl World {
     }
 
     /// The manager's directory is lost, or restored from a backup. Its last change may have reached only the node
-    /// `away`, which sometimes stays away until the manager has taken changes again. Then one history is lost.
+    /// `away`. Sometimes that node stays disconnected until the manager has made new changes, so the lists diverge and
+    /// one line of changes is lost.
     fn lose_manager(&mut self, away: usize) -> Checked {
         if self.rng.once_in(2) {
             (0..NODES).filter(|&at| at != away).try_for_each(|at| self.cut(at))?;
@@ -238,7 +239,8 @@ impl World {
         self.started = (self.now, BTreeSet::new());
     }
 
-    /// A stranger offers a list of its own: without a certificate, or with a stolen one once all nodes were heard.
+    /// An attacker offers a forged access list: without a certificate, or with a stolen one once all nodes have
+    /// reported their versions.
     fn offer_forged(&mut self) -> Checked {
         let (conn, is_certified) = (self.next_conn(), self.started.1.len() == NODES);
         self.now = self.now.after_ms(if is_certified { ACCESS_ROLL_CALL_MS } else { 0 });

@@ -4,33 +4,33 @@
 //! ```text
 //! Applied --the list grants it--> Sign ... Signed --the latest list still grants it--> recorded --durable--> Issued
 //! ```
-//! A certificate leaves the manager only once its record is durable. One whose applicant has gone, or whose grant has
-//! ended meanwhile, is discarded, and does not use its invitation up. Anybody may apply, so the door has checked
-//! nothing of an application. It has checked the right of every other request.
+//! A certificate leaves the manager only once its record is durable. It is discarded, and does not use its invitation
+//! up, if its applicant has gone or its grant has ended meanwhile. Anybody may apply, so the authenticator has checked
+//! nothing of an application. It has checked the caller's right for every other request.
 
 use super::{Access, Answer, Effect, ReplyTo, Waiter};
-use crate::access::admin::Refusal;
-use crate::access::audit::Entry;
-use crate::access::certs::{Grant, Issuer};
-use crate::access::registry::{AWAITED, NO_USERS};
-use crate::access::{AccessList, Asked, Output, Requester};
+use gtstore_access::admin::Refusal;
+use gtstore_access::audit::Entry;
+use gtstore_access::certs::{Grant, Issuer};
+use gtstore_access::registry::{AWAITED, NO_USERS};
+use gtstore_access::{AccessList, Asked, Output, Requester};
 use gtstore_protocol::certificate::{Certificate, Holder, Proof};
 use gtstore_protocol::text::utc;
 use gtstore_protocol::types::{ConnId, Instant, Now, WallMs};
 use gtstore_protocol::wire::certs::{Application, Applying, CertsRequest, Terms};
 
-/// An application, and who has sent it.
+/// An application for a certificate, and the connection that sent it.
 #[derive(Debug)]
 pub(super) struct Applicant {
     pub(super) to: ReplyTo,
     pub(super) proof: Proof,
     pub(super) application: Application,
-    /// When it has arrived. It is judged as of then, and the certificate's dates follow from that.
+    /// When the application arrived. It is judged as of that time, from which the certificate's dates also follow.
     pub(super) at: WallMs,
 }
 
 impl Applicant {
-    /// The reply to a refusal, after its entry for the audit unless a later attempt may pass.
+    /// The outputs that refuse this application: an audit entry, unless a retry may succeed, and the reply.
     fn refuse(&self, refusal: &Refusal) -> Vec<Output> {
         let mut entry = self.attribute(Entry::refused(self.action(), refusal.text()));
         if let Some(shown) = &self.proof.certificate {
@@ -40,7 +40,7 @@ impl Applicant {
         entry.into_iter().chain([self.to.applicant(refused(refusal))]).collect()
     }
 
-    /// Records the certificate that was signed for a grant, and returns its entry for the audit.
+    /// Records a signed certificate in the access list, and returns its entry for the audit log.
     fn record(&self, list: &mut AccessList, signed: &Grant) -> Result<Entry, Refusal> {
         let shown = self.proof.certificate.as_deref();
         let grant = list.certs.grant(&self.application, shown, self.at).map_err(Refusal::Conflict)?;
@@ -69,7 +69,7 @@ impl Applicant {
 }
 
 impl Access {
-    /// Has a certificate signed, or refuses its applicant.
+    /// Requests the signing of a certificate for an applicant, or refuses the application.
     pub(super) fn apply(&mut self, now: Instant, applicant: Applicant) -> Vec<Output> {
         let grant = match self.decide(now, &applicant) {
             Ok(grant) => grant,
@@ -81,7 +81,8 @@ impl Access {
         vec![sign]
     }
 
-    /// A stranger must not cost a signature, or a copy of the list.
+    /// Decides whether to grant an application. This comes before the signing, so that a stranger cannot make the
+    /// manager compute a signature or copy the access list.
     fn decide(&self, now: Instant, applicant: &Applicant) -> Result<Grant, Refusal> {
         let Applicant { to, proof, application, at } = applicant;
         if !proof.is_encrypted {
@@ -197,7 +198,8 @@ fn carry_out(
     })
 }
 
-/// Nodes would end their links to the manager, and never hear from it again.
+/// Refuses to revoke the manager's own certificate. Nodes would close their links to the manager, and never hear from
+/// it again.
 fn check_not_own(own: &Certificate, id: Holder) -> Result<(), Refusal> {
     if own.id() != id {
         return Ok(());

@@ -7,14 +7,14 @@ mod issuer;
 mod requests;
 
 use super::{Manager, State, io};
-use crate::access::admin::{AccessReply, Reach, Refusal};
-use crate::access::audit::Entry;
-use crate::access::certs::Grant;
-use crate::access::file::Start;
-use crate::access::names::NodeName;
-use crate::access::registry::{self, AWAITED, Registry};
-use crate::access::{AccessList, Exposure, ManagerInput, Mode, Output, Version};
 use crate::limits::NAME_AGAIN_MS;
+use gtstore_access::admin::{AccessReply, Reach, Refusal};
+use gtstore_access::audit::Entry;
+use gtstore_access::certs::Grant;
+use gtstore_access::file::Start;
+use gtstore_access::names::NodeName;
+use gtstore_access::registry::{self, AWAITED, Registry};
+use gtstore_access::{AccessList, Exposure, ManagerInput, Mode, Output, Version};
 use gtstore_protocol::limits::certs::COMMON_NAME_BYTES_MAX;
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::{MemberState, Table};
@@ -25,13 +25,13 @@ use issuer::Applicant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What the list needs to know of the manager's process.
+/// What the access list needs to know about the manager's process.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// A random number for this start.
+    /// A random number that identifies this start of the manager as the author of the access lists that it writes.
     pub author: u64,
     pub exposure: Exposure,
-    /// Where applicants reach the manager.
+    /// The address at which those who apply for a certificate reach the manager.
     pub reach: Reach,
     pub has_tls: bool,
 }
@@ -46,7 +46,7 @@ pub(super) struct Access {
     signing: BTreeMap<ConnId, (Applicant, Grant)>,
     /// The epoch of the table whose members the registry knows.
     epoch: Epoch,
-    /// Nodes whose certificates the list may not have yet, and when to try next to add them.
+    /// Nodes whose certificate names may be missing from the access list. `name_at` is the next attempt to add them.
     unnamed: Vec<NodeName>,
     name_at: Instant,
 }
@@ -56,7 +56,7 @@ type Effect = registry::Output<Waiter>;
 /// What is left to do once a change is durable, or has failed.
 #[derive(Debug)]
 struct Waiter {
-    /// Audited only if the change is durable.
+    /// The audit entry, which is written only if the change becomes durable.
     entry: Option<Entry>,
     answer: Answer,
 }
@@ -146,7 +146,8 @@ impl Manager {
         self.access = Access::new(now, list, setup, &self.table, self.planted);
     }
 
-    /// Whether the list's roll call is over. In the mixed mode there may be no node that is sent a list.
+    /// Whether the nodes have had time to report a newer access list. In the mixed security mode, it may be that no
+    /// node has a certificate and receives lists, so no answer is required.
     pub(super) fn has_heard_of_lists(&self, now: Instant) -> bool {
         let (registry, mode) = (&self.access.registry, self.access_list().mode);
         mode == Mode::Open
@@ -187,7 +188,8 @@ impl Manager {
             }
         }
         self.carry_out_access(effects, out);
-        // Last, so that a node is sent the list that revokes it before its link is closed.
+        // This comes last, so that a node is sent the access list that revokes its certificate before its link is
+        // closed.
         if self.access.exposure.note_change(&before, self.access_list()) {
             out.push(io::Output::Access(Output::InForce));
         }
@@ -200,7 +202,7 @@ impl Manager {
         self.carry_out_access(effects, out);
     }
 
-    /// Tells the list of a new table, and of the nodes that `out[first..]` admits.
+    /// Informs the registry of a new table, and of the nodes that the outputs from index `first` on admit.
     pub(super) fn follow_members(&mut self, now: Instant, first: usize, out: &mut Vec<io::Output>) {
         let (access, table, mut effects) = (&mut self.access, &self.table, Vec::new());
         if std::mem::replace(&mut access.epoch, table.epoch) != table.epoch {
@@ -243,7 +245,7 @@ impl Manager {
 }
 
 impl Access {
-    /// The placeholder until [`Manager::open_access`].
+    /// A placeholder that lets nobody in, used until [`Manager::open_access`] is called.
     pub(super) fn awaited(table: &Table) -> Self {
         let setup = Setup { author: 0, exposure: Exposure::default(), reach: Reach::Unnamed, has_tls: false };
         Self::new(Instant(0), AccessList::awaited(), setup, table, Planted::NONE)
@@ -261,7 +263,7 @@ impl Access {
         }
     }
 
-    /// A node has been admitted. If the cluster's CA has made its certificate, that gives it its name.
+    /// Queues the name of a node that has just been admitted, if the cluster's CA has issued its certificate.
     fn note_name(&mut self, now: Instant, conn: ConnId, node: NodeId) {
         self.unnamed.retain(|named| named.node != node);
         if let Some(shown) = self.registry.proof(conn).and_then(|proof| proof.certificate.as_ref())
@@ -274,7 +276,7 @@ impl Access {
         }
     }
 
-    /// Adds the names that the list lacks, and forgets them once they are durable.
+    /// Adds the nodes' certificate names that the access list lacks, and stops tracking them once they are durable.
     fn name_nodes(&mut self, now: Instant, table: &Table, out: &mut Vec<Effect>) {
         self.unnamed.retain(|named| !self.registry.list().names().contains(named));
         if self.unnamed.is_empty() || now < self.name_at || !self.registry.has_heard_all(now) {

@@ -1,10 +1,11 @@
-//! Answers an [`AccessRequest`]. The door has checked its right; a server without `--tls` has no door, and no users.
+//! Answers an [`AccessRequest`]. The authenticator has checked the caller's right. A server without `--tls` has no
+//! authenticator, and no users.
 
 use super::{Access, Answer, Effect, ReplyTo, Waiter};
-use crate::access::admin::{AccessReply, AccessRequest, Change, Logins, Refusal, UserEdit};
-use crate::access::audit::Entry;
-use crate::access::registry::NO_USERS;
-use crate::access::{AccessList, Asked, PasswordHash, Requester, names};
+use gtstore_access::admin::{AccessReply, AccessRequest, Change, Logins, Refusal, UserEdit};
+use gtstore_access::audit::Entry;
+use gtstore_access::registry::NO_USERS;
+use gtstore_access::{AccessList, Asked, PasswordHash, Requester, names};
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::Now;
 use gtstore_protocol::wire::certs::CertsRequest;
@@ -20,7 +21,8 @@ impl Access {
         out: &mut Vec<Effect>,
     ) -> Option<AccessReply> {
         let list = Arc::clone(self.registry.list());
-        // Clients cannot work out the names of the hosts if they are given other addresses.
+        // The manager supplies the nodes' host names. A client that is given other addresses for the nodes could not
+        // derive them itself.
         let names =
             || names::all(list.names(), table.present().map(|(node, member)| (node, member.addr.as_str())));
         let request = match asked.common(list.mode, self.exposure.is_exposed(list.mode), names) {
@@ -31,7 +33,7 @@ impl Access {
         let changed = match (request, &asked.caller) {
             (
                 AccessRequest::WhoAmI
-                | AccessRequest::Posture
+                | AccessRequest::SecurityStatus
                 | AccessRequest::Report
                 | AccessRequest::Clients
                 | AccessRequest::Standing,
@@ -95,8 +97,8 @@ impl Access {
     }
 }
 
-/// The change of a caller's own password. It must have shown the old one: a token must not yield a login that outlasts
-/// the token.
+/// The change that sets a caller's own password. The caller must have logged in with the old password: a token must not
+/// yield a login that outlasts the token.
 fn own_password(caller: &Requester, hash: PasswordHash) -> Result<Change, Refusal> {
     let Some(user) = caller.principal.user().filter(|_| caller.proved_by == "password") else {
         return Err(Refusal::Failed(

@@ -1,14 +1,14 @@
-//! Runs the [`Manager`] while this seat acts, and turns its writes into proposals.
+//! Runs the [`Manager`] while this group member is the acting one, and turns its writes into proposals.
 //!
-//! The manager tells nobody of a table or an access list before its write is confirmed, and here that is when the
-//! decree is chosen. It is built anew at each takeover, as after a restart.
+//! The manager publishes no table or access list before its write is confirmed. In a group, a write is confirmed when
+//! its decree is chosen. The manager is built anew at each takeover, as after a restart.
 
-use super::Seat;
+use super::GroupMember;
 use super::io::Output;
 use super::messages::{GroupMessage, Packed};
 use super::record::{Decree, Member};
-use crate::access::{self, AccessList, ManagerInput};
-use crate::manager::{Manager, io};
+use crate::{Manager, io};
+use gtstore_access::{self as access, AccessList, ManagerInput};
 use gtstore_engine::{DiskEvent, DiskRequest, Ticket};
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::mutant::Mutant;
@@ -17,7 +17,7 @@ use gtstore_protocol::types::{ConnId, Epoch, Instant, Now};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The manager of a seat that acts, and what waits for a decree.
+/// The manager logic that the group's leader runs, and its changes that wait to be chosen by Paxos.
 #[derive(Debug)]
 pub(super) struct Acting {
     pub(super) manager: Manager,
@@ -26,7 +26,7 @@ pub(super) struct Acting {
     pub(super) group: Option<Vec<Member>>,
     /// The epoch of a chosen table that names the present group.
     pub(super) named_at: Option<Epoch>,
-    /// The connections of the nodes and clients that it has heard.
+    /// The connections of the nodes and clients that this manager has served. They are closed when it stops acting.
     pub(super) served: BTreeSet<ConnId>,
 }
 
@@ -35,7 +35,7 @@ impl Acting {
         Self { manager, table: None, list: None, group: None, named_at: None, served: BTreeSet::new() }
     }
 
-    /// The decree with all that waits, if anything does.
+    /// The next Paxos proposal after `last`, with all waiting changes; `None` if there are none.
     fn next(&self, last: &Decree) -> Option<Decree> {
         if self.table.is_none() && self.list.is_none() && self.group.is_none() {
             return None;
@@ -47,15 +47,15 @@ impl Acting {
     }
 }
 
-impl Seat {
-    /// Gives the manager an input, if this seat acts.
+impl GroupMember {
+    /// Passes an input to the manager logic, if this group member is the leader and runs it.
     pub(super) fn feed(&mut self, now: Now, input: io::Input, out: &mut Vec<Output>) {
         let Some(acting) = &mut self.acting else { return };
-        let (mut outputs, has_decree) = (Vec::new(), self.council.record.decree.is_some());
-        let council = &self.council;
+        let (mut outputs, has_decree) = (Vec::new(), self.paxos.record.decree.is_some());
+        let paxos = &self.paxos;
         let is_silent =
-            |member: &Member| member.id != council.record.id && council.heartbeat_of(member).is_none();
-        acting.manager.is_group_short = council.group().iter().any(is_silent);
+            |member: &Member| member.id != paxos.record.id && paxos.heartbeat_of(member).is_none();
+        acting.manager.is_group_short = paxos.group().iter().any(is_silent);
         acting.manager.handle(now, input, &mut outputs);
         self.list = Arc::clone(acting.manager.access_list());
         for output in outputs {
@@ -64,7 +64,7 @@ impl Seat {
                     acting.table = Some((ticket, Arc::new(acting.manager.table.clone())));
                 }
                 io::Output::Access(access::Output::Store(list)) if has_decree => acting.list = Some(list),
-                io::Output::Reply { conn, request: id, message } if self.council.links.has(conn) => {
+                io::Output::Reply { conn, request: id, message } if self.paxos.links.has(conn) => {
                     out.push(Output::Peer {
                         conn,
                         message: GroupMessage::Reply { id, reply: Packed::of(&message) },
@@ -78,15 +78,16 @@ impl Seat {
         }
     }
 
-    /// Starts or ends the manager as the council's state demands, and confirms its writes.
-    pub(super) fn follow_council(&mut self, now: Now, out: &mut Vec<Output>) -> Result<(), String> {
-        let Some(latest) = self.council.record.decree.clone() else { return Ok(()) };
-        if !self.council.acts() {
+    /// Starts or stops the manager logic when this member gains or loses the leadership, and confirms its writes once
+    /// Paxos has chosen them.
+    pub(super) fn follow_paxos(&mut self, now: Now, out: &mut Vec<Output>) -> Result<(), String> {
+        let Some(latest) = self.paxos.record.decree.clone() else { return Ok(()) };
+        if !self.paxos.acts() {
             self.stand_down(out);
             return self.adopt_list(&latest, out);
         }
-        let unchosen = self.council.record.vote.as_ref().filter(|_| self.is_planted(Mutant::TellUnchosen));
-        let Some(decree) = unchosen.map(|vote| &vote.decree).or(self.council.synced.decree.as_ref()).cloned()
+        let unchosen = self.paxos.record.vote.as_ref().filter(|_| self.is_planted(Mutant::TellUnchosen));
+        let Some(decree) = unchosen.map(|vote| &vote.decree).or(self.paxos.synced.decree.as_ref()).cloned()
         else {
             return Ok(());
         };
@@ -115,22 +116,24 @@ impl Seat {
         Ok(())
     }
 
-    /// Proposes what waits. A new leader proposes a decree in any case, which shuts out the proposals of earlier ones.
+    /// Proposes the waiting changes. A new leader makes a proposal even without changes, which shuts out the proposals
+    /// of earlier leaders.
     pub(super) fn propose(&mut self) {
-        let Some(last) = self.council.prepared() else { return };
+        let Some(last) = self.paxos.prepared() else { return };
         let next = match &self.acting {
             Some(acting) => acting.next(last),
             None => Some(Decree { list: Arc::clone(&self.list), ..last.next(last.group.clone()) }),
         };
-        next.into_iter().for_each(|next| self.council.propose(next));
+        next.into_iter().for_each(|next| self.paxos.propose(next));
     }
 
-    /// Ends the manager. Its nodes dial again, and the outcome of its clients' commands is unknown.
+    /// Stops the manager logic when the leadership is lost, and closes its connections. The nodes dial again, and the
+    /// outcome of clients' open commands is unknown.
     pub(super) fn stand_down(&mut self, out: &mut Vec<Output>) {
         out.extend(self.acting.take().into_iter().flat_map(|acting| acting.served).map(Output::Close));
     }
 
-    /// Puts a decree's access list in force at a seat that does not act, as far as `--tls` allows.
+    /// Makes a standby use the access list that Paxos has chosen, adjusted to whether this process runs with `--tls`.
     fn adopt_list(&mut self, decree: &Decree, out: &mut Vec<Output>) -> Result<(), String> {
         if self
             .list_source
@@ -150,8 +153,8 @@ impl Seat {
 }
 
 impl Manager {
-    /// Has the next table name these managers. Several of them keep the access list safe without the nodes, so a stolen
-    /// certificate of a node gets no chance to replace it.
+    /// Makes the next table name these managers. A group of several keeps the access list safe without the nodes, so it
+    /// accepts no list from a node. A stolen node certificate then cannot be used to replace the list.
     fn set_managers(&mut self, managers: Managers) {
         if managers.addrs.len() > 1 {
             self.take_no_list();
@@ -159,7 +162,7 @@ impl Manager {
         self.managers = managers;
     }
 
-    /// Whether the table is durable, and the nodes have had their chance to show a newer one, or a newer list.
+    /// Whether the table is durable, and the nodes have had time to report a newer table or a newer access list.
     pub(super) fn is_at_rest(&self, now: Instant) -> bool {
         self.storing.is_none()
             && self.behind.is_none()

@@ -1,14 +1,14 @@
-//! A seat's writes: the file `decree`, and the files `table` and `access`.
+//! The disk writes of a group member: the file `decree`, and the files `table` and `access`.
 //!
-//! Without a decree those two hold the manager's state. With one they are copies for tools and for recovery, and are
-//! written after it.
+//! A manager that has never been in a group keeps its state in `table` and `access`. In a group, the file `decree` has
+//! the Paxos state. The other two are then copies for tools and for recovery, and are written after it.
 
 use super::io::Output;
 use super::record::Record;
-use crate::access::{self, AccessList};
+use crate::io;
 use crate::limits::GROUP_STALL_MS;
-use crate::manager::io;
 use bytes::Bytes;
+use gtstore_access::{self as access, AccessList};
 use gtstore_engine::{DiskEvent, DiskRequest, FileName, Ticket};
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::Instant;
@@ -18,18 +18,18 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub(super) struct Disk {
     last_ticket: u64,
-    /// The record that is being written, and since when.
+    /// The Paxos state that is being written, with the write's ticket and its start time.
     writing: Option<(Ticket, Record, Instant)>,
     is_full: bool,
     /// A write of `access` is outstanding.
     pub(super) is_storing_list: bool,
-    /// What the copies were last written with.
+    /// The table and the access list that were last written to the files `table` and `access`.
     table: Option<Arc<Table>>,
     list: Option<Arc<AccessList>>,
 }
 
 impl Disk {
-    /// Notes a write of a manager without a decree, which is passed on as it is.
+    /// Tracks a disk write of a manager that is in no group. Such a write goes to the disk unchanged, without Paxos.
     pub(super) fn pass(&mut self, output: &io::Output) {
         if let io::Output::Disk(DiskRequest::Replace { ticket, .. }) = output {
             self.last_ticket = ticket.0;
@@ -57,7 +57,7 @@ impl Disk {
         }
     }
 
-    /// Returns the record that this event has made durable.
+    /// Handles a disk event. Returns the Paxos state that it has made durable, if any.
     pub(super) fn on(&mut self, event: DiskEvent) -> Option<Record> {
         match event {
             DiskEvent::Synced(done) => return self.writing.take_if(|it| it.0 <= done).map(|it| it.1),

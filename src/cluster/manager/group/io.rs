@@ -1,15 +1,15 @@
-//! The inputs and outputs of a [`Seat`](super::Seat).
+//! The inputs and outputs of a [`GroupMember`](super::GroupMember).
 
 use super::messages::GroupMessage;
-use crate::access::certs::Issuer;
-use crate::manager::io;
+use crate::io;
+use gtstore_access::certs::Issuer;
 use gtstore_protocol::types::ConnId;
 use std::collections::BTreeSet;
 
-/// An event that a seat handles.
+/// An event that a group member handles.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Input {
-    /// An event that a manager without a group has too. `Gone` also ends a connection to another manager.
+    /// An input of the manager itself. `Gone` also reports the end of a connection to another manager.
     Manager(io::Input),
     /// A connection to a manager is open, and its certificate has been checked. It has an address if it was dialed.
     Linked { conn: ConnId, addr: Option<String> },
@@ -19,10 +19,10 @@ pub enum Input {
     Peer { conn: ConnId, message: GroupMessage, issuer: Option<Box<Issuer>> },
 }
 
-/// An effect that a seat requests. Effects are carried out in order.
+/// An effect that a group member requests. Effects are carried out in order.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Output {
-    /// An effect that a manager without a group has too.
+    /// An output of the manager itself.
     Manager(io::Output),
     /// Keep a connection to each of these addresses, and close those to others. No event follows for the closed ones.
     Dial(BTreeSet<String>),

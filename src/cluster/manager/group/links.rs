@@ -1,4 +1,4 @@
-//! The connections to other managers: what each has last said, and what it has been sent.
+//! The connections to other managers, with the last heartbeat received on each and what has been sent on it.
 //!
 //! Two managers usually have two connections, since each dials the other. Heartbeats go on both, and decrees and votes
 //! on one, so a large table does not make its sender seem silent. A manager also dials its own address, which is how it
@@ -7,7 +7,8 @@
 use super::io::Output;
 use super::messages::{GroupMessage, Heartbeat};
 use super::record::{Ballot, Mark, Record};
-use crate::limits::{GROUP_LINK_IDLE_MS, GROUP_SILENT_MS};
+use crate::limits::GROUP_LINK_IDLE_MS;
+use gtstore_protocol::limits::members::GROUP_SILENT_MS;
 use gtstore_protocol::types::{ConnId, DiskUuid, Instant};
 use gtstore_protocol::wire::hello::clusters_meet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,11 +24,11 @@ pub(super) struct Links {
 struct Link {
     /// The address, if this side has dialed.
     addr: Option<String>,
-    /// `None` before the first heartbeat, and after a silence.
+    /// The peer's latest heartbeat; `None` before its first, and once it has fallen silent.
     heartbeat: Option<Heartbeat>,
     heard_at: Instant,
-    told: Option<Heartbeat>,
-    /// The newest decree and vote that were sent.
+    sent_heartbeat: Option<Heartbeat>,
+    /// The number of the newest chosen value, and the ballot of the newest proposal, that were sent on this link.
     sent: (u64, Ballot),
 }
 
@@ -38,7 +39,7 @@ impl Links {
         }
         self.open.insert(
             conn,
-            Link { addr, heartbeat: None, heard_at: now, told: None, sent: Default::default() },
+            Link { addr, heartbeat: None, heard_at: now, sent_heartbeat: None, sent: Default::default() },
         );
     }
 
@@ -58,7 +59,7 @@ impl Links {
         }
     }
 
-    /// Has exactly these addresses dialed.
+    /// Makes `addrs` the set of dialed addresses, and drops the links that were dialed to any other.
     pub(super) fn dial(&mut self, addrs: BTreeSet<String>, out: &mut Vec<Output>) {
         if self.dialed.keys().eq(&addrs) {
             return;
@@ -70,10 +71,10 @@ impl Links {
         out.push(Output::Dial(addrs));
     }
 
-    /// Forgets the heartbeats of silent managers, closes dead connections, and has the own heartbeat sent again.
+    /// Forgets the heartbeats of silent managers, closes dead connections, and schedules this manager's next heartbeat.
     pub(super) fn beat(&mut self, now: Instant, out: &mut Vec<Output>) {
         self.open.retain(|&conn, link| {
-            link.told = None;
+            link.sent_heartbeat = None;
             link.heartbeat.take_if(|_| now >= link.heard_at.after_ms(GROUP_SILENT_MS));
             let is_dead = now >= link.heard_at.after_ms(GROUP_LINK_IDLE_MS);
             out.extend(is_dead.then_some(Output::Close(conn)));
@@ -81,8 +82,9 @@ impl Links {
         });
     }
 
-    /// Sends each manager what it lacks of a synced record, and then the heartbeat that describes the record.
-    pub(super) fn tell(&mut self, record: &Record, own: Heartbeat, out: &mut Vec<Output>) {
+    /// Sends each manager what it lacks of this manager's synced Paxos state, and then the heartbeat that describes
+    /// that state.
+    pub(super) fn send_state(&mut self, record: &Record, own: Heartbeat, out: &mut Vec<Output>) {
         let (Mark { number, voted, .. }, mut served) = (own.mark, vec![own.start]);
         for (&conn, link) in &mut self.open {
             let mut send = |message| out.push(Output::Peer { conn, message });
@@ -100,7 +102,7 @@ impl Links {
                 }
                 link.sent = (number, voted);
             }
-            if link.told.replace(own) != Some(own) {
+            if link.sent_heartbeat.replace(own) != Some(own) {
                 send(GroupMessage::Heartbeat(own));
             }
         }
@@ -126,7 +128,7 @@ impl Links {
             .map(|it| it.1)
     }
 
-    /// Whether another process than the author of this heartbeat runs on a copy of its directory.
+    /// Whether a process other than the sender of this heartbeat runs on a copy of the sender's data directory.
     pub(super) fn has_twin(&self, of: &Heartbeat) -> bool {
         self.heartbeats().any(|(_, heartbeat, _)| heartbeat.id == of.id && heartbeat.start != of.start)
     }

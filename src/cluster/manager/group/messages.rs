@@ -1,12 +1,12 @@
 //! The messages between managers. Both ends of a connection send the same ones, with request id 0.
 //!
-//! Consensus has no requests and replies. Each manager says what its disk holds, whenever that changes and with each
-//! beat, and first sends the decree or vote that the other lacks.
+//! Consensus has no requests and replies. Each manager reports what its disk holds, whenever that changes and with each
+//! heartbeat. Before that it sends the chosen value (decree) or the proposal (vote) that the receiver lacks.
 
 use super::record::{Decree, Mark, Vote};
-use crate::access::Version;
-use crate::access::admin::AccessRequest;
 use bytes::Bytes;
+use gtstore_access::Version;
+use gtstore_access::admin::AccessRequest;
 use gtstore_protocol::limits::{ADDR_BYTES_MAX, GROUP_BODY_BYTES_MAX};
 use gtstore_protocol::types::{ClusterId, DiskUuid, RequestId};
 use gtstore_protocol::wire::Message;
@@ -20,27 +20,27 @@ use std::sync::Arc;
 pub enum GroupMessage {
     /// The sender's state.
     Heartbeat(Heartbeat),
-    /// A chosen decree.
+    /// A version of the managers' state that Paxos has chosen.
     Decree(Arc<Decree>),
-    /// The proposal on the sender's disk.
+    /// The Paxos proposal that the sender has stored on its disk.
     Vote(Vote),
     /// A client's request, from a standby to the acting manager. The standby has checked the client's rights by
     /// this version of the access list.
     Relay { id: RequestId, judged_by: Version, request: Relayed },
-    /// The `ClientReply` to it.
+    /// The `ClientReply` to a relayed request.
     Reply { id: RequestId, reply: Packed },
 }
 
-/// What a manager says of itself.
+/// The state that a manager reports to the other managers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Heartbeat {
-    /// The id of its data directory.
+    /// The id of the sender's data directory.
     pub id: DiskUuid,
-    /// Random for each start.
+    /// A random number that identifies this start of the sender's process.
     pub start: u64,
-    /// 0 if its directory is empty.
+    /// The sender's cluster; 0 if its directory is empty.
     pub cluster_id: ClusterId,
-    /// What it has synced.
+    /// A summary of the Paxos state that the sender has synced to its disk.
     pub mark: Mark,
     pub stance: Stance,
 }
@@ -48,17 +48,17 @@ pub struct Heartbeat {
 /// A manager's part in the group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Stance {
-    /// It does not vote: it has yet to hear what it may have forgotten.
+    /// The manager does not vote yet: it must first learn from the others what it may have forgotten.
     Starting,
-    /// It does not vote: its disk is full or stalled.
+    /// The manager does not vote, because its disk is full or stalled.
     Stalled,
-    /// It hears no leader.
+    /// The manager hears no leader.
     Free,
-    /// It hears a leader.
+    /// The manager hears a leader.
     Follows,
-    /// It leads, and waits for its first decree.
+    /// The manager has become leader, and waits for its first proposal to be chosen.
     Contends,
-    /// It leads, and serves nodes and clients.
+    /// The manager leads, and serves nodes and clients.
     Acts,
 }
 
@@ -74,10 +74,10 @@ pub enum Relayed {
 /// The client of a relayed request, for the audit and for changes of its own login.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Sender {
-    /// The id of its user.
+    /// The id of the client's user.
     pub user: Option<u128>,
     pub has_shown_password: bool,
-    /// Its `IP:PORT`.
+    /// The client's `IP:PORT`.
     pub peer: String,
     pub is_encrypted: bool,
 }

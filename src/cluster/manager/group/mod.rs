@@ -1,26 +1,28 @@
-//! One, three or five managers. A [`Seat`] is the machine of one manager's process.
+//! One, three or five managers. A [`GroupMember`] is the machine of one manager's process.
 //!
-//! The managers agree on a series of *decrees*, each with the group, the table and the access list. One of them *acts*:
+//! The managers agree on a series of *decrees*, each with the group, the table and the access list. One manager *acts*:
 //! it runs the [`Manager`](super::Manager). The others *stand by*. A *sole* manager has never had a group: it has no
-//! decree, and its seat only passes inputs and outputs on. See `docs/design/managers.md`.
+//! decree, and its `GroupMember` only passes inputs and outputs on. See `docs/design/managers.md`.
 //!
 //! | module | owns |
 //! |---|---|
 //! | `record`, `disk` | decrees, promises and votes; writing them |
-//! | `messages`, `links` | what managers tell each other; their connections |
-//! | `council` | choosing decrees, and who leads |
+//! | `messages`, `links` | the messages between managers; their connections |
+//! | `paxos` | choosing decrees, and who leads |
 //! | `open` | what a directory starts as |
-//! | `acting` | the manager inside the seat that acts |
+//! | `acting` | the manager inside the member that acts |
 //! | `regroup` | changes of the group |
 //! | `relay`, `view` | clients' requests; the group as they are shown it |
+//! | `invariants` | checks of the state, for the simulator and the tests |
 
 mod acting;
-mod council;
 mod disk;
+mod invariants;
 pub mod io;
 mod links;
 pub mod messages;
 mod open;
+mod paxos;
 pub mod record;
 mod regroup;
 mod relay;
@@ -32,12 +34,11 @@ pub use open::{Bootstrap, Options};
 pub use view::check_addrs;
 
 use super::io::{self as manager, UpgradeInput};
-use crate::access::certs::Issuer;
-use crate::access::{AccessList, ManagerInput, Version};
 use crate::limits::GROUP_BEAT_MS;
 use acting::Acting;
-use council::Council;
 use disk::Disk;
+use gtstore_access::certs::Issuer;
+use gtstore_access::{AccessList, ManagerInput, Version};
 use gtstore_engine::DiskEvent;
 use gtstore_protocol::certificate::{Certificate, manager_name};
 use gtstore_protocol::machine::Machine;
@@ -50,33 +51,37 @@ use gtstore_protocol::wire::hello::{Identity, Server};
 use gtstore_protocol::wire::manager::NodeToManager;
 use io::{Input, Output};
 use messages::GroupMessage;
+use paxos::Paxos;
 use record::Decree;
 use regroup::{Invited, Lone};
 use relay::{Question, Relay, Subject};
 use std::sync::Arc;
 
-/// A manager's place among the managers of its cluster.
+/// The state machine of a manager's process: a member of the Paxos group, which runs the manager logic while it is the
+/// leader.
 #[derive(Debug)]
-pub struct Seat {
+pub struct GroupMember {
     options: Options,
-    council: Council,
+    paxos: Paxos,
     disk: Disk,
     acting: Option<Acting>,
     relay: Relay,
-    /// The access list in force, and the decree's list from which a standby has last derived it.
+    /// `list` is the access list in force. `list_source` is the list, chosen by Paxos, from which a standby has last
+    /// derived it.
     list: Arc<AccessList>,
     list_source: Option<Arc<AccessList>>,
-    /// The managers that a table names, while this seat lacks their decree.
+    /// The addresses of the managers that a table names, while this member has not learned their Paxos state yet.
     sought: Vec<String>,
     invited: Option<Invited>,
     lone: Option<Lone>,
-    /// When the loop's turn began, and the list then. The door judges all requests of a turn before any is handled.
+    /// When the event loop's turn began, and the version of the access list at that time. The authenticator checks all
+    /// requests of a turn before any is handled.
     turn: (Instant, Version),
     beat_at: Instant,
     is_stopping: bool,
 }
 
-impl Seat {
+impl GroupMember {
     /// Takes reloaded settings; see [`Manager::set_eviction`](super::Manager::set_eviction).
     pub fn set_eviction(&mut self, now: Instant, after_ms: Option<u64>, evicts_single_copies: bool) {
         let options = &mut self.options.manager;
@@ -90,26 +95,27 @@ impl Seat {
     #[must_use]
     pub fn identity(&self) -> Identity {
         let (cluster_id, level) =
-            (self.council.cluster_id, self.table().map_or(Level::TEN, |table| table.level));
+            (self.paxos.cluster_id, self.table().map_or(Level::TEN, |table| table.level));
         Identity { cluster_id, server: Server::Manager, incarnation: Incarnation(0), level }
     }
 
-    /// Whether this is the manager that acts.
+    /// Whether this manager is the leader, which serves nodes and clients.
     #[must_use]
     pub fn acts(&self) -> bool {
         self.acting.is_some()
     }
 
-    /// The text with which the Hello of a node or an applicant is refused, unless this manager acts.
+    /// The text with which this manager refuses the handshake of a node or of an applicant for a certificate; `None` if
+    /// it is the leader.
     #[must_use]
     pub fn refusal(&self) -> Option<String> {
         let acts =
             |member: &&record::Member| self.actors().any(|(_, heartbeat, _)| heartbeat.id == member.id);
-        let elsewhere = || self.council.group().iter().find(acts).map(|member| v1::stands_by(&member.addr));
+        let elsewhere = || self.paxos.group().iter().find(acts).map(|member| v1::stands_by(&member.addr));
         (!self.acts()).then(|| elsewhere().unwrap_or_else(|| self.why_none_acts()))
     }
 
-    /// Checks the other side of a link between managers, which is sent the access list and has a say in it.
+    /// Checks the peer of a link between managers. The peer is sent the access list, and votes on changes of it.
     ///
     /// # Errors
     /// This manager has `--tls`, and the other has not shown a manager's certificate.
@@ -134,7 +140,7 @@ impl Seat {
             .or(self.decree().map(|decree| &*decree.table))
     }
 
-    /// The nodes as this manager sees them, if it acts.
+    /// The status of the nodes as this manager sees them; `None` unless it is the leader.
     #[must_use]
     pub fn status(&self, now: Now) -> Option<ClusterStatus> {
         self.acting.as_ref().map(|acting| acting.manager.status(now))
@@ -143,13 +149,13 @@ impl Seat {
     /// The latest decree that this manager knows to be chosen.
     #[must_use]
     pub fn decree(&self) -> Option<&Arc<Decree>> {
-        self.council.record.decree.as_ref()
+        self.paxos.record.decree.as_ref()
     }
 
     /// The connections to the members of the group.
     pub fn member_links(&self) -> impl Iterator<Item = ConnId> {
-        let is_member = |id| self.council.group().iter().any(|member| member.id == id);
-        self.council
+        let is_member = |id| self.paxos.group().iter().any(|member| member.id == id);
+        self.paxos
             .links
             .heartbeats()
             .filter(move |(_, heartbeat, _)| is_member(heartbeat.id))
@@ -162,7 +168,7 @@ impl Seat {
         &self.list
     }
 
-    /// Whether anybody beyond loopback gets in, and that is not known to be meant.
+    /// Whether clients beyond loopback get in without a login, and the operator is not known to intend that.
     #[must_use]
     pub fn is_exposed(&self) -> bool {
         self.options.access.exposure.is_exposed(self.list.mode)
@@ -172,7 +178,7 @@ impl Seat {
         self.options.manager.planted.is(mutant)
     }
 
-    /// Takes what concerns the seat from an input, and gives the manager the rest.
+    /// Handles the part of an input that concerns the group, and passes the rest to the manager.
     fn on_manager(&mut self, now: Now, input: manager::Input, out: &mut Vec<Output>) {
         let (has_decree, (_, judged_by)) = (self.decree().is_some(), self.turn);
         match input {
@@ -206,7 +212,7 @@ impl Seat {
                 None => out.push(Output::Close(conn)),
             },
             manager::Input::Gone { conn } => {
-                self.council.links.close(conn);
+                self.paxos.links.close(conn);
                 self.relay.forget(conn);
                 if let Some(acting) = &mut self.acting {
                     acting.served.remove(&conn);
@@ -220,7 +226,7 @@ impl Seat {
             }
             manager::Input::Disk(event) => {
                 if let Some(record) = self.disk.on(event) {
-                    self.council.synced = record;
+                    self.paxos.synced = record;
                 }
                 if has_decree && matches!(event, DiskEvent::Synced(_)) {
                     return;
@@ -249,17 +255,17 @@ impl Seat {
         out: &mut Vec<Output>,
     ) {
         match message {
-            _ if !self.council.links.has(conn) => {}
-            GroupMessage::Heartbeat(heartbeat) => self.council.links.hear(now.mono, conn, heartbeat),
-            // Flags that do not fit the cluster would otherwise stop only the next start.
+            _ if !self.paxos.links.has(conn) => {}
+            GroupMessage::Heartbeat(heartbeat) => self.paxos.links.hear(now.mono, conn, heartbeat),
+            // Check the flags now. Otherwise flags that do not fit the cluster would fail only at the next start.
             GroupMessage::Decree(decree)
                 if self.table().is_none()
                     && let Err(why) = self.options.manager.check(&decree.table) =>
             {
                 out.push(Output::Fatal(why));
             }
-            GroupMessage::Decree(decree) => self.council.learn(decree),
-            GroupMessage::Vote(vote) => self.council.consider(vote),
+            GroupMessage::Decree(decree) => self.paxos.learn(decree),
+            GroupMessage::Vote(vote) => self.paxos.consider(vote),
             GroupMessage::Relay { id, judged_by, request } => {
                 match self.unwrap_relayed((conn, id), judged_by, request, issuer) {
                     Some(question) => self.ask_if_current(now, question, out),
@@ -272,48 +278,49 @@ impl Seat {
 
     fn tick(&mut self, now: Instant, out: &mut Vec<Output>) {
         self.relay.tick(now);
-        self.council.tick(now);
+        self.paxos.tick(now);
         if now < self.beat_at {
             return;
         }
         self.beat_at = now.after_ms(GROUP_BEAT_MS);
-        self.council.beat(now, out);
+        self.paxos.beat(now, out);
         self.invited.take_if(|invited| now >= invited.until);
         self.lone.iter_mut().for_each(|lone| lone.beats += 1);
     }
 
-    /// Does whatever the state calls for.
+    /// Runs after every input: advances Paxos, relays requests, and issues the writes, dials and messages that are due.
     fn work(&mut self, now: Now, out: &mut Vec<Output>) -> Result<(), String> {
-        self.council.is_stalled = self.disk.is_stalled(now.mono);
-        self.council.advance(now.mono);
-        self.follow_council(now, out)?;
+        self.paxos.is_stalled = self.disk.is_stalled(now.mono);
+        self.paxos.advance(now.mono);
+        self.follow_paxos(now, out)?;
         self.pass_on(now, out);
         self.regroup_unasked(now)?;
         self.propose();
-        self.disk.write(now.mono, &self.council.record, &self.council.synced, out);
+        self.disk.write(now.mono, &self.paxos.record, &self.paxos.synced, out);
         self.dial(out);
-        self.council.tell(out);
+        self.paxos.send_state(out);
         Ok(())
     }
 
     fn dial(&mut self, out: &mut Vec<Output>) {
-        if self.decree().is_some_and(|decree| decree.number >= self.council.floor) {
+        if self.decree().is_some_and(|decree| decree.number >= self.paxos.floor) {
             self.sought.clear();
         }
-        let proposed = self.council.record.vote.iter().flat_map(|vote| &vote.decree.group);
-        let members = self.council.group().iter().chain(proposed).map(|member| &member.addr);
+        let proposed = self.paxos.record.vote.iter().flat_map(|vote| &vote.decree.group);
+        let members = self.paxos.group().iter().chain(proposed).map(|member| &member.addr);
         let invited = self.invited.iter().flat_map(|invited| &invited.addrs);
         let addrs = members.chain(invited).chain(&self.sought).chain(self.named()).cloned().collect();
-        self.council.links.dial(addrs, out);
+        self.paxos.links.dial(addrs, out);
     }
 
-    /// The managers that the flags name. Below their level no link to them may be opened.
+    /// The addresses of the managers that the flags name. Empty below the cluster's feature level 10, where no link
+    /// between managers may be opened.
     fn named(&self) -> &[String] {
         if self.identity().level >= Level::TEN { self.options.bootstrap.addrs() } else { &[] }
     }
 }
 
-impl Machine for Seat {
+impl Machine for GroupMember {
     type Input = Input;
     type Output = Output;
 
@@ -323,8 +330,8 @@ impl Machine for Seat {
         }
         match input {
             Input::Manager(input) => self.on_manager(now, input, out),
-            Input::Linked { conn, addr } => self.council.links.open(now.mono, conn, addr),
-            Input::Unreachable { addr, why } => self.council.links.fail(&addr, why),
+            Input::Linked { conn, addr } => self.paxos.links.open(now.mono, conn, addr),
+            Input::Unreachable { addr, why } => self.paxos.links.fail(&addr, why),
             Input::Peer { conn, message, issuer } => {
                 self.on_peer(now, conn, message, issuer.map(|it| *it), out);
             }
@@ -338,9 +345,9 @@ impl Machine for Seat {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let has_peers = !self.acts() || !self.council.links.is_empty() || !self.named().is_empty();
+        let has_peers = !self.acts() || !self.paxos.links.is_empty() || !self.named().is_empty();
         let manager = self.acting.as_ref().and_then(|acting| acting.manager.deadline());
         let beat = has_peers.then_some(self.beat_at);
-        [manager, self.relay.deadline(), self.council.contends_at(), beat].into_iter().flatten().min()
+        [manager, self.relay.deadline(), self.paxos.contends_at(), beat].into_iter().flatten().min()
     }
 }

@@ -8,12 +8,12 @@
 //! | anything else | a candidate: it has no vote until a decree names its new id |
 
 use super::acting::Acting;
-use super::council::Council;
+use super::paxos::Paxos;
 use super::record::{Decree, Record};
-use super::{Seat, disk::Disk, regroup::Lone, relay::Relay};
-use crate::access::AccessList;
-use crate::manager::access::Setup;
-use crate::manager::{self, Manager, read_table};
+use super::{GroupMember, disk::Disk, regroup::Lone, relay::Relay};
+use crate::access::Setup;
+use crate::{Manager, read_table};
+use gtstore_access::AccessList;
 use gtstore_engine::{FileName, Storage, replace};
 use gtstore_protocol::types::{ConnId, DiskUuid, Instant};
 use std::sync::Arc;
@@ -21,14 +21,14 @@ use std::sync::Arc;
 /// The settings of a manager's process.
 #[derive(Clone, Debug)]
 pub struct Options {
-    pub manager: manager::Options,
+    pub manager: crate::Options,
     pub access: Setup,
     pub bootstrap: Bootstrap,
-    /// Its address as far as it knows, for as long as no decree names one.
+    /// This manager's address as far as it knows. It is used until the group's agreed state names one.
     pub addr: String,
     /// A random id, used if the directory has none.
     pub fresh_id: DiskUuid,
-    /// The connection of this process's HTTP port, which needs a status even while no manager acts.
+    /// The connection of this process's HTTP port, which needs a status even while no manager is the leader.
     pub gateway: Option<ConnId>,
 }
 
@@ -39,9 +39,9 @@ pub enum Bootstrap {
     Unnamed,
     /// `--join`: managers of the cluster for which this one is a candidate.
     Join(Vec<String>),
-    /// `--managers`: the group that the first of them founds.
+    /// `--managers`: the addresses of a new group. The first manager in the list founds it.
     Found(Vec<String>),
-    /// `--alone`: the majority is gone for good.
+    /// `--alone`: the majority of the group is gone for good, so this manager goes on by itself.
     Alone,
 }
 
@@ -54,7 +54,7 @@ impl Bootstrap {
     }
 }
 
-impl Seat {
+impl GroupMember {
     /// Opens a data directory. `read_list` reads its file `access`, and `store_list` replaces that durably.
     ///
     /// # Errors
@@ -69,14 +69,15 @@ impl Seat {
         let stored = read_record(storage)?;
         let is_new = stored.is_none();
         let record = stored.unwrap_or(Record { id: options.fresh_id, ..Record::default() });
-        let mut seat = Self::new(record, options);
-        let (options, council) = (&seat.options, &mut seat.council);
-        if let Some(decree) = &council.record.decree {
+        let mut group_member = Self::new(record, options);
+        let (options, paxos) = (&group_member.options, &mut group_member.paxos);
+        if let Some(decree) = &paxos.record.decree {
             options.manager.check(&decree.table)?;
-            seat.list = Arc::new(options.access.fit(&decree.table, Some(AccessList::clone(&decree.list)))?);
-            options.access.exposure.warn(seat.list.mode);
-            seat.list_source = Some(Arc::clone(&decree.list));
-            return Ok(seat);
+            group_member.list =
+                Arc::new(options.access.fit(&decree.table, Some(AccessList::clone(&decree.list)))?);
+            options.access.exposure.warn(group_member.list.mode);
+            group_member.list_source = Some(Arc::clone(&decree.list));
+            return Ok(group_member);
         }
         let table = read_table(storage)?.map(|(table, _)| table);
         let is_sole =
@@ -84,33 +85,34 @@ impl Seat {
         if is_new && is_sole {
             let mut manager = Manager::open(storage, options.manager.clone())?;
             manager.open_access(now, read_list()?, options.access.clone(), store_list)?;
-            (council.cluster_id, seat.list) = (manager.table.cluster_id, Arc::clone(manager.access_list()));
-            (seat.acting, seat.lone) = (Some(Acting::new(manager)), None);
-            return Ok(seat);
+            (paxos.cluster_id, group_member.list) =
+                (manager.table.cluster_id, Arc::clone(manager.access_list()));
+            (group_member.acting, group_member.lone) = (Some(Acting::new(manager)), None);
+            return Ok(group_member);
         }
         if let Some(table) = table {
             options.manager.check(&table)?;
-            (council.cluster_id, seat.sought) = (table.cluster_id, table.managers.addrs.clone());
-            if let Some(lone) = &mut seat.lone {
+            (paxos.cluster_id, group_member.sought) = (table.cluster_id, table.managers.addrs.clone());
+            if let Some(lone) = &mut group_member.lone {
                 let list = Arc::new(options.access.fit(&table, read_list()?)?);
                 lone.rest = Some(Decree::salvaged(table, list));
             }
-        } else if seat.lone.is_some() {
+        } else if group_member.lone.is_some() {
             return Err(
                 "--alone needs the directory of a manager, or one with a copy of a node's file `table`"
                     .to_owned(),
             );
         }
         if is_new {
-            replace(storage, FileName::Decree, &council.record.to_file())
+            replace(storage, FileName::Decree, &paxos.record.to_file())
                 .map_err(|error| format!("the file `decree` cannot be written: {error}"))?;
         }
-        Ok(seat)
+        Ok(group_member)
     }
 
     fn new(record: Record, options: Options) -> Self {
         Self {
-            council: Council::new(record, options.access.author, options.manager.planted),
+            paxos: Paxos::new(record, options.access.author, options.manager.planted),
             disk: Disk::default(),
             acting: None,
             relay: Relay::default(),
@@ -130,7 +132,7 @@ impl Seat {
 fn read_record(storage: &mut impl Storage) -> Result<Option<Record>, String> {
     let unreadable = |error| format!("the file `decree`: {error}");
     let Some(bytes) = storage.read(FileName::Decree).map_err(unreadable)? else { return Ok(None) };
-    // Others will rely on it, and a crash may have come between its rename and this sync.
+    // Other managers will rely on this record, and a crash may have come between its rename and the directory's sync.
     storage.sync_directory().map_err(unreadable)?;
     Ok(Some(Record::from_file(&bytes)?))
 }

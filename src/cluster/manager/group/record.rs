@@ -1,12 +1,14 @@
-//! Decrees, and what one manager has promised and voted: the contents of its file `decree`.
+//! The Paxos state of one manager, which is the contents of its file `decree`: the last chosen value (a *decree*), its
+//! promise, and the proposal that it has accepted.
 //!
 //! ```text
 //! "GTSDEC01" | id | decree | promise | vote | CRC-32C of all that
 //! ```
-//! Each part of a record only ever rises, so another manager's can be merged in at any time, and any number of times.
+//! Each part of this state only ever rises, so another manager's state can be merged in at any time, and any number of
+//! times.
 
-use crate::access::AccessList;
 use bytes::Bytes;
+use gtstore_access::AccessList;
 use gtstore_protocol::limits::{ADDR_BYTES_MAX, MANAGER_BODY_BYTES_MAX, MANAGERS_MAX};
 use gtstore_protocol::ring::{Managers, Table};
 use gtstore_protocol::types::DiskUuid;
@@ -20,16 +22,17 @@ const MAGIC: &[u8] = b"GTSDEC01";
 const DAMAGED: &str = "the file `decree` is damaged. Remove it and start again, and the other managers take this one \
                        back. If there are none, start it with --alone";
 const TOO_NEW: &str = "the file `decree` is of an unknown format: start the newer release that wrote it";
-/// Each change of the group begins a new era of this many numbers. So a manager that goes on by itself from an old copy
-/// of its directory never outranks a later group.
+/// Each change of the group makes the decree (Paxos instance) numbers jump to the next multiple of this number, which
+/// begins a new *era*. So a manager that goes on by itself from an old copy of its directory never outranks a later
+/// group.
 pub(super) const ERA: u64 = 1_000_000_000;
 
-/// One version of everything that the managers hold.
+/// A value that Paxos chooses: one version of the managers' whole state, with the group, the table and the access list.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Decree {
-    /// Its era, and its place in that. It is never 0.
+    /// The era, a multiple of `ERA`, plus the decree's position within the era. It is never 0.
     pub number: u64,
-    /// The number of the decree before it; 0 if no group has chosen it.
+    /// The number of the preceding decree; 0 if this decree was not chosen by a group.
     pub after: u64,
     /// The managers that decide the next decree.
     pub group: Vec<Member>,
@@ -40,13 +43,13 @@ pub struct Decree {
 /// A manager of the group.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Member {
-    /// The id of its data directory, to which the vote belongs.
+    /// The id of the manager's data directory. The vote belongs to the directory, not to the address.
     pub id: DiskUuid,
-    /// Where managers and nodes reach it.
+    /// The address at which managers and nodes reach this manager.
     pub addr: String,
 }
 
-/// Orders the attempts to lead.
+/// A Paxos ballot, which orders the attempts to lead.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Ballot {
     pub round: u64,
@@ -65,26 +68,28 @@ pub struct Vote {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Record {
     pub(super) id: DiskUuid,
-    /// The latest decree that it knows to be chosen.
+    /// The latest decree that the manager knows to be chosen.
     pub(super) decree: Option<Arc<Decree>>,
-    /// The highest ballot that it has seen, for this or an earlier decree.
+    /// The highest ballot that the manager has seen, for this or an earlier decree.
     pub(super) promise: Ballot,
-    /// The proposal with the highest ballot that it has seen. It has accepted that only if the ballot is its promise.
+    /// The proposal with the highest ballot that the manager has seen. It counts as accepted only if its ballot equals
+    /// `promise`.
     pub(super) vote: Option<Vote>,
 }
 
-/// A record without its contents. What it lacks is zero.
+/// A summary of a manager's Paxos state, for heartbeats. A missing chosen value or accepted proposal appears as zero.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Mark {
-    /// The number of its decree.
+    /// The number of the latest Paxos instance that the manager knows to be decided.
     pub number: u64,
     pub promise: Ballot,
-    /// The ballot of its vote.
+    /// The ballot of the proposal that the manager has stored.
     pub voted: Ballot,
 }
 
 impl Decree {
-    /// What a table and a list tell of a decree that is lost.
+    /// Reconstructs the managers' state after the Paxos file was lost, from a table and an access list. Its list of
+    /// managers is empty.
     pub(super) fn salvaged(table: Table, list: Arc<AccessList>) -> Self {
         Self { number: table.managers.since, after: 0, group: Vec::new(), table: Arc::new(table), list }
     }
@@ -105,12 +110,12 @@ impl Decree {
         }
     }
 
-    /// The number of the first decree of its group.
+    /// The number of the first decree that has this decree's group.
     pub(super) fn since(&self) -> u64 {
         self.number - self.number % ERA
     }
 
-    /// The group as the table repeats it.
+    /// This decree's group, in the form in which the table stores it.
     pub(super) fn managers(&self) -> Managers {
         Managers { since: self.since(), addrs: self.group.iter().map(|member| member.addr.clone()).collect() }
     }
@@ -122,7 +127,7 @@ impl Record {
         Mark { number: self.decree.as_ref().map_or(0, |decree| decree.number), promise: self.promise, voted }
     }
 
-    /// Takes a chosen decree. Returns whether it is news.
+    /// Stores a value that Paxos has chosen. Returns whether it is newer than the one held.
     pub(super) fn learn(&mut self, decree: Arc<Decree>) -> bool {
         let is_news = decree.number > self.mark().number;
         if is_news {
@@ -162,7 +167,7 @@ structs! {
     Mark { number, promise, voted }
 }
 
-/// The form of a value in its own encoding, behind a length.
+/// Marks a field that is stored in the value's own encoding, after a length prefix.
 struct Enclosed;
 
 impl Field<Enclosed> for Table {

@@ -1,25 +1,27 @@
-//! Changes of the group: founding it, an operator's new one, a member with a new disk, and going on alone.
+//! Changes to the group of managers: creating it, changing it at an operator's request, taking back a member with a new
+//! disk, and going on with one manager after the majority is lost.
 //!
 //! All managers of a new group must answer before it is proposed. A mistyped address would otherwise count toward a
 //! majority that never forms.
 
-use super::Seat;
+use super::GroupMember;
 use super::io::Output;
 use super::messages::{Heartbeat, Stance};
 use super::open::Bootstrap;
 use super::record::{Decree, ERA, Member};
 use super::view::check_addrs;
-use crate::access::admin::{Reach, Refusal};
-use crate::access::names::is_loopback;
 use crate::limits::{GROUP_BEAT_MS, GROUP_INVITED_MS, GROUP_ROLL_CALL_MS};
 use bytes::Bytes;
+use gtstore_access::admin::{Reach, Refusal};
+use gtstore_access::names::is_loopback;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ClusterId, ConnId, Instant, Now};
 use gtstore_protocol::wire::decode_table;
 use std::sync::Arc;
 
-/// How many eras `--alone` skips at least: more than the lost managers may have begun.
+/// Each change of the group begins a new range (era) of Paxos instance numbers. A start with `--alone` skips at least
+/// this many eras, which is more than the lost managers can have begun.
 const ALONE_ERAS: u64 = 100;
 const HOUR_MS: u64 = 3_600_000;
 
@@ -31,15 +33,15 @@ pub(super) struct Invited {
     pub(super) until: Instant,
 }
 
-/// A start with `--alone`, while it listens for other managers.
+/// The state of a manager that was started with `--alone`, while it first listens for other managers.
 #[derive(Debug, Default)]
 pub(super) struct Lone {
     pub(super) beats: u64,
-    /// What the files `table` and `access` hold, in a directory without a decree.
+    /// The state recovered from the files `table` and `access`, if the directory has no Paxos state.
     pub(super) rest: Option<Decree>,
 }
 
-impl Seat {
+impl GroupMember {
     /// Takes one step toward the group at these addresses. Returns whether it has begun the change.
     ///
     /// # Errors
@@ -48,7 +50,7 @@ impl Seat {
         check_addrs(addrs).map_err(Refusal::Invalid)?;
         self.identity().level.permit(Level::TEN, "a group of managers").map_err(Refusal::Conflict)?;
         let wanted = self.acting.as_ref().and_then(|acting| acting.group.as_deref());
-        let present = wanted.unwrap_or(self.council.group());
+        let present = wanted.unwrap_or(self.paxos.group());
         if present.len() == addrs.len() && present.iter().all(|member| addrs.contains(&member.addr)) {
             return Ok(false);
         }
@@ -61,16 +63,18 @@ impl Seat {
         self.begin_change(now, self.gather(addrs, since)?).map(|()| true)
     }
 
-    /// Makes the changes that need no command.
+    /// Makes the changes of the group that need no operator's command: going on alone, creating the first group, and
+    /// taking back a member with a new directory or address.
     pub(super) fn regroup_unasked(&mut self, now: Now) -> Result<(), String> {
         if let Some(lone) = self.lone.take_if(|lone| lone.beats * GROUP_BEAT_MS >= GROUP_ROLL_CALL_MS) {
             return self.go_alone(now, lone);
         }
-        // A sole manager's first decree names it alone, and it may have stopped before it proposed the group.
+        // A single manager first records a group of only itself, and may have stopped before it proposed the full
+        // group. So try again in that state too.
         if self.decree().is_none_or(|decree| decree.since() == ERA && decree.group.len() == 1) {
             self.found(now.mono)?;
         }
-        let group = self.council.group();
+        let group = self.paxos.group();
         if let Some((at, new)) =
             group.iter().enumerate().find_map(|(at, old)| Some((at, self.successor(old)?)))
             && let Some(acting) = self.acting.as_mut().filter(|acting| acting.group.is_none())
@@ -81,8 +85,9 @@ impl Seat {
         Ok(())
     }
 
-    /// Looks at a table that a node offers. If that names a later group, this manager's directory is out of date: it
-    /// asks that group, and sends the node away. Returns whether it has, in which case the table must not be adopted.
+    /// Examines a table that a node offers. If the table names a later group, this manager's directory is out of date:
+    /// the manager dials that group, and closes the node's connection. Returns true in that case, and the table must
+    /// then not be adopted.
     pub(super) fn yield_to(
         &mut self,
         now: Instant,
@@ -94,13 +99,13 @@ impl Seat {
             return false;
         }
         let Ok(table) = decode_table(offered.clone()) else { return false };
-        let is_later = table.managers.since > self.council.record.mark().number;
-        if !is_later || table.cluster_id != self.council.cluster_id || self.is_planted(Mutant::NoNodeRollCall)
-        {
+        let is_later = table.managers.since > self.paxos.record.mark().number;
+        if !is_later || table.cluster_id != self.paxos.cluster_id || self.is_planted(Mutant::NoNodeRollCall) {
             return false;
         }
-        // Several managers yield only to a decree. A node must not be able to depose them all.
-        if self.council.group().len() > 1 {
+        // A group of several managers steps down only for state that Paxos has chosen. A node's table must not be able
+        // to depose them all.
+        if self.paxos.group().len() > 1 {
             log::error!(
                 "a node follows the later managers {}, and is sent away. If those have replaced this one, stop it",
                 table.managers.addrs.join(", ")
@@ -118,7 +123,7 @@ impl Seat {
              gone for good, start it with --alone",
             table.managers.addrs.join(", ")
         );
-        (self.council.floor, self.sought) = (table.managers.since, table.managers.addrs.clone());
+        (self.paxos.floor, self.sought) = (table.managers.since, table.managers.addrs.clone());
         if self.options.bootstrap == Bootstrap::Alone {
             self.lone = Some(Lone { beats: 0, rest: Some(Decree::salvaged(table, Arc::clone(&self.list))) });
         }
@@ -126,7 +131,8 @@ impl Seat {
         true
     }
 
-    /// Refuses a group that would work now, and fail later.
+    /// Refuses a new group that would work now but fail later: while this manager runs with `--alone`, or with a
+    /// loopback address that remote nodes cannot reach.
     fn check_fits(&self, addrs: &[String]) -> Result<(), Refusal> {
         if self.options.bootstrap == Bootstrap::Alone {
             let text = "the manager runs with --alone, and could discard the group at its next start: restart it \
@@ -145,7 +151,7 @@ impl Seat {
 
     /// The managers that answer at these addresses. A heartbeat from before `since` may be of one that is gone.
     fn gather(&self, addrs: &[String], since: Instant) -> Result<Vec<Member>, Refusal> {
-        let (links, mut group) = (&self.council.links, Vec::<Member>::new());
+        let (links, mut group) = (&self.paxos.links, Vec::<Member>::new());
         for addr in addrs {
             let absent = || {
                 Refusal::NotYet(format!(
@@ -169,14 +175,12 @@ impl Seat {
 
     /// Why a manager cannot become a member now.
     fn objection(&self, heartbeat: &Heartbeat) -> Option<&'static str> {
-        let is_follower = heartbeat.cluster_id == self.council.cluster_id && heartbeat.mark.number > 0;
+        let is_follower = heartbeat.cluster_id == self.paxos.cluster_id && heartbeat.mark.number > 0;
         if heartbeat.stance == Stance::Stalled {
             Some("has a full or stalled disk")
-        } else if self.council.links.has_twin(heartbeat) {
+        } else if self.paxos.links.has_twin(heartbeat) {
             Some("runs on a copy of another manager's directory")
-        } else if heartbeat.id != self.council.record.id
-            && heartbeat.cluster_id != ClusterId(0)
-            && !is_follower
+        } else if heartbeat.id != self.paxos.record.id && heartbeat.cluster_id != ClusterId(0) && !is_follower
         {
             Some("has a table of its own; start it with --join and an empty directory")
         } else {
@@ -184,20 +188,20 @@ impl Seat {
         }
     }
 
-    /// Has the acting manager propose a group. A sole manager first writes a decree that names it alone.
+    /// Makes the leader propose a new group. A manager that has had no group first records one of only itself.
     fn begin_change(&mut self, now: Instant, group: Vec<Member>) -> Result<(), Refusal> {
         let busy =
             || Refusal::NotYet("the manager is storing another change, or waits for its nodes".to_owned());
         let acting = self.acting.as_mut().ok_or_else(busy)?;
-        // A manager that is alone may have an old directory, and only the nodes can tell it.
-        if self.council.group().len() <= 1 && (!acting.manager.is_at_rest(now) || self.disk.is_storing_list) {
+        // A manager that is alone may have an old directory, which only the nodes can reveal.
+        if self.paxos.group().len() <= 1 && (!acting.manager.is_at_rest(now) || self.disk.is_storing_list) {
             return Err(busy());
         }
-        if self.council.record.decree.is_none() {
-            let own = Member { id: self.council.record.id, addr: self.options.addr.clone() };
+        if self.paxos.record.decree.is_none() {
+            let own = Member { id: self.paxos.record.id, addr: self.options.addr.clone() };
             let own = group.iter().find(|member| member.id == own.id).cloned().unwrap_or(own);
             let (table, list) = (Arc::new(acting.manager.table.clone()), Arc::clone(&self.list));
-            self.council.inaugurate(Decree { number: ERA, after: 0, group: vec![own], table, list });
+            self.paxos.inaugurate(Decree { number: ERA, after: 0, group: vec![own], table, list });
         }
         let addrs: Vec<&str> = group.iter().map(|member| member.addr.as_str()).collect();
         log::info!("proposing the managers {}", addrs.join(", "));
@@ -205,41 +209,41 @@ impl Seat {
         Ok(())
     }
 
-    /// With `--managers`, forms the first group once all others have said that they are empty. A sole manager brings
-    /// its cluster along. Otherwise the first of the list makes a new one.
+    /// With `--managers`, forms the first group once all other managers have reported an empty directory. A sole
+    /// manager brings its cluster along. Otherwise the first manager of the list creates a new cluster.
     fn found(&mut self, now: Instant) -> Result<(), String> {
-        let (Bootstrap::Found(addrs), me) = (&self.options.bootstrap, self.council.record.id) else {
+        let (Bootstrap::Found(addrs), me) = (&self.options.bootstrap, self.paxos.record.id) else {
             return Ok(());
         };
-        // The others follow a sole manager's first decree.
-        let followed = self.decree().map(|_| self.council.cluster_id);
+        // Once a single manager has recorded its group of one, the others adopt its cluster id. They still count as
+        // empty.
+        let followed = self.decree().map(|_| self.paxos.cluster_id);
         let is_empty =
             |it: Heartbeat| it.id == me || it.cluster_id == ClusterId(0) || Some(it.cluster_id) == followed;
-        if !addrs.iter().all(|addr| self.council.links.at(addr).is_some_and(is_empty)) {
+        if !addrs.iter().all(|addr| self.paxos.links.at(addr).is_some_and(is_empty)) {
             return Ok(());
         }
         let Ok(group) = self.gather(addrs, Instant(0)) else { return Ok(()) };
-        if group == self.council.group() || self.acting.as_ref().is_some_and(|acting| acting.group.is_some())
-        {
+        if group == self.paxos.group() || self.acting.as_ref().is_some_and(|acting| acting.group.is_some()) {
             return Ok(());
         }
         let place = group.iter().position(|member| member.id == me);
-        if self.council.cluster_id == ClusterId(0) && place == Some(0) {
+        if self.paxos.cluster_id == ClusterId(0) && place == Some(0) {
             let table = Arc::new(self.options.manager.new_cluster());
             let list = Arc::new(self.options.access.fit(&table, None)?);
             log::info!("founding cluster {} with the managers {}", table.cluster_id, addrs.join(", "));
-            self.council.learn(Arc::new(Decree { number: ERA, after: 0, group, table, list }));
+            self.paxos.learn(Arc::new(Decree { number: ERA, after: 0, group, table, list }));
         } else if place.is_some() && self.identity().level >= Level::TEN {
-            // A refusal passes, and the next input tries again.
+            // A refusal is temporary, and the next input tries again.
             let _ = self.begin_change(now, group);
         }
         Ok(())
     }
 
-    /// What takes the place of a member that is not at its address: the same directory at an address of `--managers`,
-    /// or a new directory at the same address.
+    /// The replacement for a member that no longer answers at its address: the same directory at an address of
+    /// `--managers`, or a new directory at the same address.
     fn successor(&self, old: &Member) -> Option<Member> {
-        let (links, group) = (&self.council.links, self.council.group());
+        let (links, group) = (&self.paxos.links, self.paxos.group());
         let is_at = |addr: &&String| links.at(addr).is_some_and(|heartbeat| heartbeat.id == old.id);
         if let Bootstrap::Found(addrs) = &self.options.bootstrap
             && !addrs.contains(&old.addr)
@@ -251,14 +255,14 @@ impl Seat {
         }
         let heartbeat =
             links.at(&old.addr).filter(|heartbeat| group.iter().all(|member| member.id != heartbeat.id))?;
-        let is_due = self.council.heartbeat_of(old).is_none() && self.objection(&heartbeat).is_none();
+        let is_due = self.paxos.heartbeat_of(old).is_none() && self.objection(&heartbeat).is_none();
         is_due.then(|| Member { id: heartbeat.id, addr: old.addr.clone() })
     }
 
     /// Makes this manager the whole group, without a vote. It keeps an open proposal, which may have been chosen.
     fn go_alone(&mut self, now: Now, lone: Lone) -> Result<(), String> {
-        let (record, group) = (&self.council.record, self.council.group());
-        if group.iter().any(|member| member.id != record.id) && self.council.has_majority(|_| true) {
+        let (record, group) = (&self.paxos.record, self.paxos.group());
+        if group.iter().any(|member| member.id != record.id) && self.paxos.has_majority(|_| true) {
             return Err(
                 "a majority of the managers answers, so --alone is refused: start without it, and see \
                         `gtstore cluster managers`"
@@ -268,18 +272,19 @@ impl Seat {
         let voted = record.vote.as_ref().map(|vote| &*vote.decree);
         let Some(last) = voted.or(record.decree.as_deref()).or(lone.rest.as_ref()) else { return Ok(()) };
         let is_own =
-            |addr: &&String| self.council.links.at(addr).is_some_and(|heartbeat| heartbeat.id == record.id);
+            |addr: &&String| self.paxos.links.at(addr).is_some_and(|heartbeat| heartbeat.id == record.id);
         let addr = group.iter().map(|member| &member.addr).chain(&self.sought).find(is_own);
         let own = Member { id: record.id, addr: addr.unwrap_or(&self.options.addr).clone() };
-        // The clock also outranks an earlier start with --alone, of which this directory may know nothing.
-        let number = (last.number.max(self.council.floor) / ERA + ALONE_ERAS)
+        // Deriving the number from the clock also outranks an earlier start with --alone, of which this directory may
+        // know nothing.
+        let number = (last.number.max(self.paxos.floor) / ERA + ALONE_ERAS)
             .max(now.wall.0 / HOUR_MS)
             .saturating_mul(ERA);
         log::warn!(
             "going on alone from epoch {}; start neither the former managers nor --alone again",
             last.table.epoch
         );
-        self.council.learn(Arc::new(Decree { number, group: vec![own], after: 0, ..last.clone() }));
+        self.paxos.learn(Arc::new(Decree { number, group: vec![own], after: 0, ..last.clone() }));
         Ok(())
     }
 }

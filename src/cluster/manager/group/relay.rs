@@ -1,23 +1,24 @@
-//! Clients' requests at a seat. A standby passes them to the acting manager, so that any manager's address serves.
+//! Clients' requests at a group member. A standby relays them to the acting manager, so that a client may use any
+//! manager's address.
 //!
 //! ```text
 //! held --an acting manager is heard--> sent --its reply--> answered
 //!   |                                    '--it stops acting--> the client's connection is closed: outcome unknown
 //!   '--no majority, or no takeover in time--> refused: nothing was changed
 //! ```
-//! A request that only reads is held again in place of the closing. Contacts are answered at once, so that clients find
-//! the nodes without a majority.
+//! If the acting manager stops, a read-only request is held again, and its connection stays open. Contact requests are
+//! answered at once, so that clients find the nodes without a majority of managers.
 
-use super::Seat;
+use super::GroupMember;
 use super::io::Output;
 use super::messages::{GroupMessage, Heartbeat, Packed, Relayed, Sender, Stance};
 use super::record::Ballot;
-use crate::access::admin::{AccessReply, AccessRequest, Refusal};
-use crate::access::audit::Entry;
-use crate::access::certs::Issuer;
-use crate::access::{self, Asked, Line, ManagerInput, Principal, Requester, Version, names};
-use crate::limits::{RELAY_DELAY_MS, RELAY_HEARD_MS, RELAY_HOLD_MS, WISHES_MAX};
-use crate::manager::{Manager, io};
+use crate::limits::{QUEUED_CHANGES_MAX, RELAY_DELAY_MS, RELAY_HEARD_MS, RELAY_HOLD_MS};
+use crate::{Manager, io};
+use gtstore_access::admin::{AccessReply, AccessRequest, Refusal};
+use gtstore_access::audit::Entry;
+use gtstore_access::certs::Issuer;
+use gtstore_access::{self as access, Asked, Line, ManagerInput, Principal, Requester, Version, names};
 use gtstore_protocol::clock::HybridClock;
 use gtstore_protocol::ring::{ChangeError, Table};
 use gtstore_protocol::types::{ConnId, Instant, Now, RequestId};
@@ -38,10 +39,10 @@ pub(super) struct Relay {
 #[derive(Debug)]
 struct Waiting {
     question: Question,
-    /// See [`RELAY_DELAY_MS`].
+    /// The request is not relayed before this time; see [`RELAY_DELAY_MS`].
     not_before: Option<Instant>,
     until: Instant,
-    /// The connection on which it was sent, and the ballot of the manager there.
+    /// The connection on which the request was relayed, and the ballot of the manager at its other end.
     sent: Option<(ConnId, Ballot)>,
 }
 
@@ -51,7 +52,7 @@ pub(super) struct Question {
     pub(super) conn: ConnId,
     pub(super) id: RequestId,
     pub(super) subject: Subject,
-    /// The version of the access list by which a door has let it pass.
+    /// The version of the access list against which an authenticator has checked the request.
     pub(super) judged_by: Version,
 }
 
@@ -62,7 +63,8 @@ pub(super) enum Subject {
 }
 
 impl Relay {
-    /// Ends the delays that are over. Only a tick does, since it comes after all that a turn has read from the sockets.
+    /// Releases the held requests whose delay is over. This happens only on a tick, which comes after everything that
+    /// the event loop has read from the sockets, so a closed client connection has been noticed by then.
     pub(super) fn tick(&mut self, now: Instant) {
         for waiting in self.waiting.values_mut() {
             waiting.not_before.take_if(|at| *at <= now);
@@ -71,6 +73,15 @@ impl Relay {
 
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.waiting.values().filter_map(|waiting| waiting.not_before).min()
+    }
+
+    /// Checks that the waiting requests are within their cap.
+    pub(super) fn check_cap(&self) -> Result<(), String> {
+        let count = self.waiting.len();
+        if count > QUEUED_CHANGES_MAX {
+            return Err(format!("{count} requests wait to be relayed, but the cap is {QUEUED_CHANGES_MAX}"));
+        }
+        Ok(())
     }
 
     pub(super) fn forget(&mut self, conn: ConnId) {
@@ -100,10 +111,11 @@ impl Subject {
     }
 }
 
-impl Seat {
-    /// Answers a request, gives it to the manager, or holds it for the one that acts.
+impl GroupMember {
+    /// Answers a request, passes it to the manager logic if this member is the leader, or holds it to relay it to the
+    /// leader.
     pub(super) fn ask(&mut self, now: Now, question: Question, out: &mut Vec<Output>) {
-        let (conn, request, is_relayed) = (question.conn, question.id, self.council.links.has(question.conn));
+        let (conn, request, is_relayed) = (question.conn, question.id, self.paxos.links.has(question.conn));
         if let Some(reply) = self.own_answer(now, &question.subject, out) {
             self.reply(&question, reply, out);
         } else if let Some(acting) = &mut self.acting {
@@ -113,7 +125,7 @@ impl Seat {
                 Subject::Access(asked) => io::Input::Access(ManagerInput::Asked(asked)),
             };
             self.feed(now, input, out);
-        } else if is_relayed || self.relay.waiting.len() >= WISHES_MAX {
+        } else if is_relayed || self.relay.waiting.len() >= QUEUED_CHANGES_MAX {
             self.decline(now, &question, out);
         } else {
             self.relay.last_id += 1;
@@ -124,8 +136,8 @@ impl Seat {
         }
     }
 
-    /// Like [`ask`](Self::ask), for a request that has been held or relayed. Its user may have lost a right since, so
-    /// after a change of the access list it is declined, and its repeat passes a door again.
+    /// Like [`ask`](Self::ask), for a request that has been held or relayed. Its user may have lost a right since. So
+    /// it is declined if the access list has changed, and the client's retry is checked by an authenticator again.
     pub(super) fn ask_if_current(&mut self, now: Now, question: Question, out: &mut Vec<Output>) {
         match question.judged_by == self.list.version || question.subject.only_reads() {
             true => self.ask(now, question, out),
@@ -159,7 +171,7 @@ impl Seat {
         }
     }
 
-    /// Moves each waiting request on.
+    /// Relays, handles or declines each waiting request, or keeps it waiting.
     pub(super) fn pass_on(&mut self, now: Now, out: &mut Vec<Output>) {
         if self.relay.waiting.is_empty() {
             return;
@@ -196,20 +208,21 @@ impl Seat {
         }
     }
 
-    /// The connections to other managers that say that they act.
+    /// The connections to other managers that claim to be the serving leader.
     pub(super) fn actors(&self) -> impl Iterator<Item = (ConnId, Heartbeat, Instant)> {
         let acts = |heartbeat: &Heartbeat| {
-            heartbeat.stance == Stance::Acts && heartbeat.cluster_id == self.council.cluster_id
+            heartbeat.stance == Stance::Acts && heartbeat.cluster_id == self.paxos.cluster_id
         };
-        self.council
+        self.paxos
             .links
             .heartbeats()
-            .filter(move |(_, heartbeat, _)| acts(heartbeat) && heartbeat.id != self.council.record.id)
+            .filter(move |(_, heartbeat, _)| acts(heartbeat) && heartbeat.id != self.paxos.record.id)
     }
 
-    /// Where requests go now. A standby that lacks a decree first catches up.
+    /// The connection and ballot of the leader, if requests may be relayed to it now. A standby that lacks the latest
+    /// chosen state first catches up.
     fn route(&self, now: Instant) -> Option<(ConnId, Ballot)> {
-        let own = self.council.record.mark();
+        let own = self.paxos.record.mark();
         let is_current = |heartbeat: &Heartbeat| {
             heartbeat.mark.number <= own.number && heartbeat.mark.promise == own.promise
         };
@@ -219,7 +232,7 @@ impl Seat {
         found.map(|(conn, heartbeat, _)| (conn, heartbeat.mark.promise))
     }
 
-    /// The reply to a request that is not for the manager.
+    /// The reply to a request that the group member answers itself; `None` if it is for the acting manager.
     fn own_answer(&mut self, now: Now, subject: &Subject, out: &mut Vec<Output>) -> Option<ClientReply> {
         let asked = match subject {
             Subject::Plain(request) => {
@@ -254,7 +267,8 @@ impl Seat {
         Some(reply.message())
     }
 
-    /// Round robin over all members: a standby does not know which are up.
+    /// The storage nodes for a client to contact. The list rotates over all members, since a standby does not know
+    /// which are up.
     fn contact(&mut self, now: Now) -> ClientReply {
         let members = self.table().into_iter().flat_map(Table::present);
         let mut nodes: Vec<_> = members.map(|(id, member)| (id, member.addr.clone())).collect();
@@ -265,7 +279,7 @@ impl Seat {
         ClientReply::Contact(ContactInfo { client_number: self.relay.contacts, stamp, nodes })
     }
 
-    /// Answers a request that no acting manager will get.
+    /// Refuses a request because there is no leader to relay it to.
     fn decline(&self, now: Now, question: &Question, out: &mut Vec<Output>) {
         let why = self.why_none_acts();
         let reply = match &question.subject {
@@ -278,8 +292,9 @@ impl Seat {
         self.reply(question, reply, out);
     }
 
-    /// The table or status by the own decree, for metrics and health. A client must not get them: it names keyspaces by
-    /// the ids in a manager's table, and with an old one might delete the wrong keyspace through another manager.
+    /// The table or status from the latest chosen state that this manager knows, for metrics and health. A client must
+    /// not get them: it names keyspaces by the ids in a manager's table, and with an old table might delete the wrong
+    /// keyspace through another manager.
     fn last_known(&self, now: Now, request: &ClientRequest) -> Option<ClientReply> {
         if matches!(request, ClientRequest::Table { .. }) {
             return Some(ClientReply::Table(client_table(&encode_table(self.table()?))));
@@ -293,8 +308,8 @@ impl Seat {
     }
 
     pub(super) fn why_none_acts(&self) -> String {
-        let group = self.council.group();
-        if self.council.is_outdated() {
+        let group = self.paxos.group();
+        if self.paxos.is_outdated() {
             format!("{NO_MAJORITY}: this one's directory is out of date; see its log")
         } else if group.is_empty() {
             format!("{NO_MAJORITY}: this one is still a candidate; see `gtstore help cluster managers`")
@@ -302,18 +317,18 @@ impl Seat {
             format!("{TAKING_OVER}{}", ChangeError::TRY_AGAIN)
         } else {
             let heard: Vec<Heartbeat> =
-                group.iter().filter_map(|member| self.council.heartbeat_of(member)).collect();
+                group.iter().filter_map(|member| self.paxos.heartbeat_of(member)).collect();
             let able = heard.iter().filter(|heartbeat| heartbeat.stance != Stance::Stalled).count();
             let others = if able < heard.len() { " without a full or stalled disk" } else { "" };
             format!("{NO_MAJORITY}: only {able} of {}{others}; see `gtstore cluster managers`", group.len())
         }
     }
 
-    /// Whether enough managers can vote, now or after their roll calls.
+    /// Whether a majority of the managers can vote, now or once those that have just restarted have heard the others.
     fn may_soon_act(&self) -> bool {
         self.acts()
-            || (!self.council.is_outdated()
-                && self.council.has_majority(|heartbeat| heartbeat.stance != Stance::Stalled))
+            || (!self.paxos.is_outdated()
+                && self.paxos.has_majority(|heartbeat| heartbeat.stance != Stance::Stalled))
     }
 
     fn requester(&self, sender: &Sender) -> Option<Requester> {
@@ -330,7 +345,7 @@ impl Seat {
     }
 
     fn reply(&self, &Question { conn, id, .. }: &Question, message: ClientReply, out: &mut Vec<Output>) {
-        out.push(match self.council.links.has(conn) {
+        out.push(match self.paxos.links.has(conn) {
             true => Output::Peer { conn, message: GroupMessage::Reply { id, reply: Packed::of(&message) } },
             false => Output::Manager(io::Output::Reply { conn, request: id, message }),
         });

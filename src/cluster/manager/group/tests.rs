@@ -1,14 +1,15 @@
-//! Scenarios that seeds seldom meet: three councils, whose messages and syncs the test orders.
+//! Scenarios that random simulation seldom reaches: three Paxos instances, whose messages and disk syncs the test
+//! orders.
 
-use super::council::Council;
 use super::io::{Input, Output};
 use super::messages::{GroupMessage, Relayed};
+use super::paxos::Paxos;
 use super::record::{Decree, ERA, Member, Record};
-use super::{Bootstrap, Options, Seat};
-use crate::access::AccessList;
-use crate::access::admin::{AccessReply, AccessRequest, Reach, Refusal};
+use super::{Bootstrap, GroupMember, Options};
+use crate::access::Setup;
 use crate::limits::GROUP_BEAT_MS;
-use crate::manager::{self, access::Setup};
+use gtstore_access::AccessList;
+use gtstore_access::admin::{AccessReply, AccessRequest, Reach, Refusal};
 use gtstore_engine::testing::SimDisk;
 use gtstore_engine::{FileName, replace};
 use gtstore_protocol::certificate::{Certificate, MANAGER_NAME, MEMBER_NAME};
@@ -33,64 +34,71 @@ fn first_record(of: usize) -> Record {
 }
 
 struct Three {
-    councils: Vec<Council>,
+    paxos_states: Vec<Paxos>,
     planted: Planted,
     now: Instant,
-    /// The one whose disk syncs nothing.
+    /// The index of the manager whose disk completes no sync.
     stuck: Option<usize>,
-    /// The epoch of the table that a leader proposes as the second decree.
+    /// The epoch of the table that a leader proposes as the group's second Paxos value.
     wanted: Option<u64>,
-    /// The epochs of all second decrees that were chosen.
+    /// The table epochs of all values that were chosen as the second one. More than one would break consensus.
     chosen: BTreeSet<u64>,
 }
 
 impl Three {
-    /// `A` leads, and has proposed nothing.
+    /// Three managers, of which `A` is the leader and has proposed nothing yet.
     fn new(planted: Planted) -> Self {
-        let councils = (0..3).map(|at| Council::new(first_record(at), at as u64, planted)).collect();
-        let mut three =
-            Self { councils, planted, now: Instant(0), stuck: None, wanted: None, chosen: BTreeSet::new() };
+        let paxos_states = (0..3).map(|at| Paxos::new(first_record(at), at as u64, planted)).collect();
+        let mut three = Self {
+            paxos_states,
+            planted,
+            now: Instant(0),
+            stuck: None,
+            wanted: None,
+            chosen: BTreeSet::new(),
+        };
         three.meet(&[(A, B), (A, C), (B, C)], 1);
-        assert!(three.councils[A].prepared().is_some());
+        assert!(three.paxos_states[A].prepared().is_some());
         three
     }
 
-    /// Only these pairs hear each other, for some beats. A connection's id is the council at its other end.
+    /// Runs this many heartbeat rounds, in which only these pairs of managers hear each other. A connection's id is the
+    /// index of the manager at its other end.
     fn meet(&mut self, pairs: &[(usize, usize)], beats: usize) {
-        for (at, council) in self.councils.iter_mut().enumerate() {
+        for (at, paxos) in self.paxos_states.iter_mut().enumerate() {
             for (other, conn) in (0..3).map(|other| (other, ConnId(other as u64))) {
                 if !pairs.contains(&(at, other)) && !pairs.contains(&(other, at)) {
-                    council.links.close(conn);
-                } else if !council.links.has(conn) {
-                    council.links.open(self.now, conn, None);
+                    paxos.links.close(conn);
+                } else if !paxos.links.has(conn) {
+                    paxos.links.open(self.now, conn, None);
                 }
             }
         }
         for _ in 0..beats {
             self.now = self.now.after_ms(GROUP_BEAT_MS);
-            self.councils.iter_mut().for_each(|council| council.beat(self.now, &mut Vec::new()));
+            self.paxos_states.iter_mut().for_each(|paxos| paxos.beat(self.now, &mut Vec::new()));
             (0..30).for_each(|turn| self.step(turn % 3));
         }
     }
 
     fn step(&mut self, at: usize) {
-        let (council, mut out) = (&mut self.councils[at], Vec::new());
-        council.advance(self.now);
-        council.tick(self.now);
-        if let (Some(last), Some(epoch)) = (council.prepared().filter(|last| last.number == ERA), self.wanted)
-        {
+        let (paxos, mut out) = (&mut self.paxos_states[at], Vec::new());
+        paxos.advance(self.now);
+        paxos.tick(self.now);
+        if let (Some(last), Some(epoch)) = (paxos.prepared().filter(|last| last.number == ERA), self.wanted) {
             let table = Arc::new(Table { epoch: Epoch(epoch), ..Table::clone(&last.table) });
-            council.propose(Decree { table, ..last.next(last.group.clone()) });
+            paxos.propose(Decree { table, ..last.next(last.group.clone()) });
         }
         self.chosen
-            .extend(council.record.decree.iter().filter(|it| it.after == ERA).map(|it| it.table.epoch.0));
+            .extend(paxos.record.decree.iter().filter(|it| it.after == ERA).map(|it| it.table.epoch.0));
         if self.stuck != Some(at) {
-            council.synced = council.record.clone();
+            paxos.synced = paxos.record.clone();
         }
-        council.tell(&mut out);
+        paxos.check_invariants().unwrap();
+        paxos.send_state(&mut out);
         for output in out {
             let Output::Peer { conn, message } = output else { continue };
-            let receiver = &mut self.councils[conn.0 as usize];
+            let receiver = &mut self.paxos_states[conn.0 as usize];
             match message {
                 GroupMessage::Heartbeat(heartbeat) => {
                     receiver.links.hear(self.now, ConnId(at as u64), heartbeat);
@@ -104,7 +112,7 @@ impl Three {
 
     fn restart(&mut self, at: usize, record: Record) {
         self.meet(&[], 0);
-        self.councils[at] = Council::new(record, self.now.0, self.planted);
+        self.paxos_states[at] = Paxos::new(record, self.now.0, self.planted);
     }
 }
 
@@ -122,7 +130,7 @@ fn a_restored_manager_gets_its_forgotten_vote_back_before_it_votes_again() {
         three.meet(&[(B, C)], 4);
         three.meet(&[(A, B)], 1);
         three.meet(&[(B, C)], 16);
-        assert_eq!(three.councils[C].record.mark().number, ERA + 1);
+        assert_eq!(three.paxos_states[C].record.mark().number, ERA + 1);
         Vec::from_iter(three.chosen)
     };
     assert_eq!(chosen(Planted::NONE), [1]);
@@ -136,7 +144,7 @@ fn a_proposal_that_its_leader_has_not_synced_is_not_chosen() {
         let mut three = Three::new(planted);
         (three.stuck, three.wanted) = (Some(A), Some(1));
         three.meet(&[(A, B)], 1);
-        three.restart(A, three.councils[A].synced.clone());
+        three.restart(A, three.paxos_states[A].synced.clone());
         (three.stuck, three.wanted) = (None, Some(2));
         three.meet(&[(A, C)], 16);
         Vec::from_iter(three.chosen)
@@ -148,44 +156,44 @@ fn a_proposal_that_its_leader_has_not_synced_is_not_chosen() {
 #[test]
 fn one_bad_link_deposes_nobody_and_decrees_go_around_it() {
     let mut three = Three::new(Planted::NONE);
-    let ballot = three.councils[A].record.promise;
+    let ballot = three.paxos_states[A].record.promise;
     three.wanted = Some(1);
     three.meet(&[(A, B), (B, C)], 40);
-    let mark = three.councils[C].record.mark();
-    assert_eq!((three.councils[A].acts(), mark.promise, mark.number), (true, ballot, ERA + 1));
+    let mark = three.paxos_states[C].record.mark();
+    assert_eq!((three.paxos_states[A].acts(), mark.promise, mark.number), (true, ballot, ERA + 1));
 }
 
 #[test]
 fn heartbeats_that_have_queued_up_during_a_pause_depose_nobody() {
     let mut three = Three::new(Planted::NONE);
     three.meet(&[], 1);
-    let vacant = three.councils[B].heartbeat();
+    let vacant = three.paxos_states[B].heartbeat();
     three.wanted = Some(1);
     three.meet(&[(B, C)], 4);
-    let (filled, promise) = (three.councils[B].heartbeat(), three.councils[A].record.promise);
+    let (filled, promise) = (three.paxos_states[B].heartbeat(), three.paxos_states[A].record.promise);
     let all = [(A, B), (A, C), (B, C)];
     three.meet(&all, 0);
     for (heartbeat, expected) in [(vacant, promise), (filled, filled.mark.promise)] {
-        three.councils[A].links.hear(three.now, ConnId(B as u64), heartbeat);
-        three.councils[A].advance(three.now);
-        assert_eq!(three.councils[A].record.promise, expected);
+        three.paxos_states[A].links.hear(three.now, ConnId(B as u64), heartbeat);
+        three.paxos_states[A].advance(three.now);
+        assert_eq!(three.paxos_states[A].record.promise, expected);
     }
     three.meet(&all, 8);
-    assert!(three.councils[B].acts());
+    assert!(three.paxos_states[B].acts());
 }
 
 #[test]
 fn two_processes_on_copies_of_one_directory_have_no_vote() {
     let mut three = Three::new(Planted::NONE);
-    three.restart(C, three.councils[B].synced.clone());
+    three.restart(C, three.paxos_states[B].synced.clone());
     three.wanted = Some(1);
-    // The copy dials the address of its original, like that of any member.
+    // C now runs on a copy of B's directory. It connects to B as to any other member, so the two notice each other.
     three.meet(&[(A, B), (A, C), (B, C)], 40);
     assert_eq!(three.chosen.len(), 0);
 }
 
-fn open_secure(disk: &mut SimDisk, planted: Planted) -> Result<Seat, String> {
-    let manager = manager::Options {
+fn open_secure(disk: &mut SimDisk, planted: Planted) -> Result<GroupMember, String> {
+    let manager = crate::Options {
         n: None,
         sectors: None,
         profile: None,
@@ -204,7 +212,7 @@ fn open_secure(disk: &mut SimDisk, planted: Planted) -> Result<Seat, String> {
         fresh_id: DiskUuid(9),
         gateway: None,
     };
-    Seat::open(Instant(0), disk, options, || Ok(None), |_| Ok(()))
+    GroupMember::open(Instant(0), disk, options, || Ok(None), |_| Ok(()))
 }
 
 #[test]
@@ -235,9 +243,9 @@ fn only_a_certificate_that_was_given_the_managers_name_opens_a_link() {
         issuer: Default::default(),
     };
     let admitted = |planted| {
-        let seat = open_secure(&mut SimDisk::default(), planted).unwrap();
+        let group_member = open_secure(&mut SimDisk::default(), planted).unwrap();
         [Some(shown(1, 0)), Some(shown(0, 0)), Some(shown(0, 1)), None]
-            .map(|it| seat.check_link(it.as_ref(), MEMBER_NAME).is_ok())
+            .map(|it| group_member.check_link(it.as_ref(), MEMBER_NAME).is_ok())
     };
     assert_eq!(admitted(Planted::NONE), [true, false, false, false]);
     assert_eq!(admitted(Planted::one(Mutant::MemberVotes)), [true, true, true, false]);
@@ -245,14 +253,15 @@ fn only_a_certificate_that_was_given_the_managers_name_opens_a_link() {
 
 #[test]
 fn a_request_that_a_standby_has_judged_by_another_access_list_is_declined() {
-    let mut seat = open_secure(&mut SimDisk::default(), Planted::NONE).unwrap();
+    let mut group_member = open_secure(&mut SimDisk::default(), Planted::NONE).unwrap();
     let (now, conn, current) =
-        (Now { mono: Instant(1), wall: WallMs(1) }, ConnId(1), seat.access_list().version);
-    seat.handle(now, Input::Linked { conn, addr: None }, &mut Vec::new());
+        (Now { mono: Instant(1), wall: WallMs(1) }, ConnId(1), group_member.access_list().version);
+    group_member.handle(now, Input::Linked { conn, addr: None }, &mut Vec::new());
     let mut answer = |judged_by| {
         let request = Relayed::Access { request: Box::new(AccessRequest::Standing), sender: None };
         let (message, mut out) = (GroupMessage::Relay { id: RequestId(1), judged_by, request }, Vec::new());
-        seat.handle(now, Input::Peer { conn, message, issuer: None }, &mut out);
+        group_member.handle(now, Input::Peer { conn, message, issuer: None }, &mut out);
+        group_member.check_invariants().unwrap();
         let Output::Peer { message: GroupMessage::Reply { reply, .. }, .. } = out.remove(0) else { panic!() };
         AccessReply::of(&reply.unpack().unwrap()).unwrap()
     };
@@ -262,12 +271,26 @@ fn a_request_that_a_standby_has_judged_by_another_access_list_is_declined() {
 
 #[test]
 fn a_restored_manager_yields_to_the_later_group_whichever_node_shows_it_first() {
-    let mut seat = open_secure(&mut SimDisk::default(), Planted::NONE).unwrap();
-    let own = seat.table().unwrap().clone();
+    let mut group_member = open_secure(&mut SimDisk::default(), Planted::NONE).unwrap();
+    let own = group_member.table().unwrap().clone();
     let managers = first_record(A).decree.unwrap().managers();
     let later = Table { epoch: Epoch(9), managers, ..own };
-    seat.acting.as_mut().unwrap().manager.behind = Some((ConnId(2), later.epoch));
-    let offer = manager::Input::Node { conn: ConnId(1), message: NodeToManager::Table(encode_table(&later)) };
-    seat.handle(Now { mono: Instant(1), wall: WallMs(1) }, Input::Manager(offer), &mut Vec::new());
-    assert!(!seat.acts());
+    group_member.acting.as_mut().unwrap().manager.behind = Some((ConnId(2), later.epoch));
+    let offer = crate::Input::Node { conn: ConnId(1), message: NodeToManager::Table(encode_table(&later)) };
+    group_member.handle(Now { mono: Instant(1), wall: WallMs(1) }, Input::Manager(offer), &mut Vec::new());
+    assert!(!group_member.acts());
+}
+
+#[test]
+fn a_table_that_counts_as_durable_before_it_is_chosen_is_noticed() {
+    let mut group_member = open_secure(&mut SimDisk::default(), Planted::NONE).unwrap();
+    let record = first_record(A);
+    (group_member.paxos.record, group_member.paxos.synced) = (record.clone(), record);
+    assert_eq!(group_member.check_invariants(), Ok(()));
+    let manager = &mut group_member.acting.as_mut().unwrap().manager;
+    (manager.table.epoch, manager.durable.0) = (Epoch(2), Epoch(2));
+    assert_eq!(
+        group_member.check_invariants(),
+        Err("epoch 2 counts as durable, but only epoch 1 is chosen".to_owned())
+    );
 }

@@ -1,9 +1,9 @@
 //! The group as one manager sees it, for `gtstore cluster managers`, health and metrics.
 
-use super::Seat;
+use super::GroupMember;
 use super::messages::Stance;
 use super::record::Member;
-use crate::access::names::is_loopback;
+use gtstore_access::names::is_loopback;
 use gtstore_protocol::limits::MANAGERS_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::Instant;
@@ -28,12 +28,12 @@ pub fn check_addrs(addrs: &[String]) -> Result<(), String> {
     }
 }
 
-impl Seat {
+impl GroupMember {
     /// The group as this manager sees it.
     #[must_use]
     pub fn view(&self, now: Instant) -> GroupView {
-        let Some(decree) = &self.council.record.decree else {
-            let (addr, id) = (self.options.addr.clone(), self.council.record.id);
+        let Some(decree) = &self.paxos.record.decree else {
+            let (addr, id) = (self.options.addr.clone(), self.paxos.record.id);
             let sole =
                 self.acts().then(|| ManagerView { addr, id, state: State::Acting, why: String::new() });
             return GroupView {
@@ -44,7 +44,8 @@ impl Seat {
             };
         };
         let is_settled = self.acting.as_ref().is_some_and(|acting| {
-            // The table that repeats the group is a later decree, so most of the group has synced this one.
+            // The table that names the new group is chosen after the change of the group itself. So once the nodes have
+            // that table, a majority of the new group has synced the change.
             let is_handed_over = acting.group.is_none()
                 && acting
                     .named_at
@@ -52,12 +53,12 @@ impl Seat {
             is_handed_over || self.is_planted(Mutant::RetireBeforeHandover)
         });
         let managers = decree.group.iter().map(|member| self.view_of(member)).collect();
-        GroupView { observer: self.council.record.id, decree: decree.number, managers, is_settled }
+        GroupView { observer: self.paxos.record.id, decree: decree.number, managers, is_settled }
     }
 
     fn view_of(&self, member: &Member) -> ManagerView {
-        let links = &self.council.links;
-        let (state, why) = match self.council.heartbeat_of(member).map(|heartbeat| heartbeat.stance) {
+        let links = &self.paxos.links;
+        let (state, why) = match self.paxos.heartbeat_of(member).map(|heartbeat| heartbeat.stance) {
             Some(Stance::Acts) => (State::Acting, ""),
             Some(Stance::Free | Stance::Follows | Stance::Contends) => (State::Standby, ""),
             Some(Stance::Starting) => {

@@ -10,13 +10,13 @@ use gtstore_protocol::wire::manager::{Arrived, NodeToManager};
 
 pub(super) const SECTORS: u16 = 64;
 
-/// A manager of clusters with two copies, and its clock.
+/// A manager under test and its simulated clock. By default its cluster keeps two copies of each sector.
 pub(super) struct Bench {
     pub(super) manager: Manager,
     pub(super) now_ms: u64,
-    /// Nodes that report, by their connections.
+    /// The nodes that send reports to the manager. A node's number is also the id of its connection.
     pub(super) up: BTreeSet<u32>,
-    /// Nodes that answer the others, whether they report or not.
+    /// The nodes that their peers can reach, whether or not they report to the manager.
     pub(super) heard: BTreeSet<u32>,
     /// Per node, the reported numbers of damaged copies and of copies that may lack writes.
     pub(super) incomplete: BTreeMap<u32, (u16, u32)>,
@@ -82,6 +82,7 @@ impl Bench {
             let now = Now { mono: Instant(self.now_ms * 1000), wall: WallMs(self.now_ms) };
             let start = said.len();
             self.manager.handle(now, input, &mut said);
+            self.manager.check_invariants().unwrap();
             inputs.extend(said[start..].iter().filter_map(|output| match output {
                 Output::Disk(DiskRequest::Replace { ticket, .. }) => {
                     Some(Input::Disk(DiskEvent::Synced(*ticket)))
@@ -167,7 +168,7 @@ impl Bench {
         self.ask(command).unwrap()
     }
 
-    /// The plan, or why it is refused.
+    /// Sends an operator's command. Returns the resulting plan, or the text of the refusal.
     pub(super) fn ask(&mut self, command: ClusterCommand) -> Result<ClusterPlan, String> {
         self.pass(1000);
         let message = ClientRequest::Cluster(command);

@@ -340,7 +340,8 @@ fn an_arrival_that_is_not_settled_yet_is_void_once_its_source_is_in_the_minority
     bench.command(ClusterCommand::Stage(Change::Leave(NodeId(1))));
     bench.apply();
     let moves = bench.manager.table().moves();
-    // The manager may make no table for a moment after the last.
+    // The manager keeps a minimum interval between tables, so the next report arrives before it can complete these
+    // moves.
     bench.deliver();
     let message = NodeToManager::Report { vitals: Vitals::default(), silent: [3, 4, 5].map(NodeId).to_vec() };
     bench.tell(Input::Node { conn: ConnId(1), message });
@@ -396,5 +397,45 @@ fn a_member_gives_up_every_copy_although_a_move_is_applied_with_its_change() {
             bench.pass(10_000);
             assert_eq!(bench.copies(5), 0, "{change:?} with a move to {to}");
         }
+    }
+}
+
+#[test]
+fn an_arrival_does_not_count_for_a_later_move_to_the_same_node() {
+    for (planted, keeps_its_copy) in [(Planted::NONE, true), (Planted::one(Mutant::UnboundArrivals), false)] {
+        let mut bench = Bench::of(Options { n: Some(1), planted, ..Bench::options() }, 2, |_| "");
+        let holder = |bench: &Bench| bench.manager.table().sectors[0].slots[0].holder();
+        let begin_move = |bench: &mut Bench, to| {
+            bench.command(ClusterCommand::Stage(Change::Move { to, first: SectorId(0), last: SectorId(0) }));
+            bench.apply();
+        };
+        let home = holder(&bench);
+        let away = NodeId(3 - home.0);
+        for to in [away, home] {
+            begin_move(&mut bench, to);
+            bench.deliver();
+            bench.pass(10_000);
+            assert_eq!(holder(&bench), to);
+        }
+        // No data is transferred for the third move.
+        begin_move(&mut bench, away);
+        bench.pass(10_000);
+        assert_eq!(holder(&bench) == home, keeps_its_copy);
+    }
+}
+
+#[test]
+fn an_empty_disk_at_the_address_of_a_dead_member_holds_none_of_its_copies() {
+    for (planted, holds_copies) in [(Planted::NONE, false), (Planted::one(Mutant::KnowByAddress), true)] {
+        let mut bench = Bench::of(Options { planted, ..Bench::options() }, 3, |_| "");
+        bench.die(3);
+        bench.pass(10_000);
+        let join = Join { disk_uuid: DiskUuid(77), addr: "n3:1".to_owned(), ..newcomer() };
+        bench.tell(Input::Node { conn: ConnId(77), message: NodeToManager::Join(join) });
+        bench.pass(10_000);
+        let table = bench.manager.table();
+        let (&id, _) = table.members.iter().find(|(_, member)| member.disk_uuid == DiskUuid(77)).unwrap();
+        let mut slots = table.sectors.iter().flat_map(|sector| &sector.slots);
+        assert_eq!(slots.any(|slot| slot.holder() == id), holds_copies);
     }
 }

@@ -1,4 +1,5 @@
-//! A deleted strong keyspace stays in the table until no owner can hold an open verdict in it.
+//! Tests that a deleted strong keyspace stays in the table until no owner can hold an unfinished transaction's decision
+//! in it.
 
 use super::bench::Bench;
 use super::*;
@@ -6,7 +7,7 @@ use gtstore_protocol::ring::{Durability, Edit};
 
 const DELETED: KeyspaceId = KeyspaceId::FIRST_STRONG;
 
-/// Three nodes, of which the third is away, and strong keyspaces of which the first has just been deleted.
+/// A cluster of three nodes, of which the third is down, with these strong keyspaces. The first has just been deleted.
 fn draining(names: &[&str]) -> Bench {
     let mut bench = Bench::new(3);
     let settings = KeyspaceSettings::strong(2, Durability::Sync);
@@ -21,7 +22,8 @@ fn draining(names: &[&str]) -> Bench {
     bench
 }
 
-/// Nodes report that the keyspace has drained under this epoch. Returns whether it is deleted then.
+/// Has these nodes report that the deleted keyspace holds no open transaction as of this epoch. Returns whether it is
+/// then gone from the table.
 fn report(bench: &mut Bench, nodes: &[u64], epoch: Epoch) -> bool {
     for &node in nodes {
         let message = NodeToManager::Drained { epoch, keyspaces: vec![DELETED] };

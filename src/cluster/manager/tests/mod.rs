@@ -1,10 +1,12 @@
-//! The manager, input by input.
+//! Unit tests of the manager, which feed it one input at a time.
 
 mod bench;
 mod changes;
 mod eviction;
 mod flush;
+mod invariants;
 mod keyspaces;
+mod losses;
 mod resize;
 mod rivals;
 mod room;
@@ -133,11 +135,12 @@ fn a_keyspace_that_is_there_already_is_answered_at_once() {
     let mut tell = |at_ms: u64, input| {
         let mut out = Vec::new();
         manager.handle(Now { mono: Instant(at_ms * 1000), wall: WallMs(at_ms) }, input, &mut out);
+        manager.check_invariants().unwrap();
         out
     };
     tell(0, Input::Node { conn: ConnId(1), message: NodeToManager::Join(newcomer()) });
     tell(1, Input::Disk(DiskEvent::Synced(Ticket(1))));
-    // After the first plan, so that there is nothing else to make a table for.
+    // Let the first placement of sectors finish, so that nothing else causes a new table.
     tell(500, Input::Tick);
     tell(501, Input::Disk(DiskEvent::Synced(Ticket(2))));
     let vitals = Vitals { epoch: Epoch(3), ..Vitals::default() };
@@ -160,6 +163,7 @@ fn while_a_member_holds_a_newer_table_no_other_connection_that_ends_makes_the_ma
     let mut tell = |input| {
         let mut out = Vec::new();
         manager.handle(Now { mono: Instant(1_000_000), wall: WallMs(1_000) }, input, &mut out);
+        manager.check_invariants().unwrap();
         out
     };
     let join = Join {
@@ -190,6 +194,7 @@ fn what_waits_for_a_disk_that_stores_nothing_is_capped_and_ends_with_its_asker()
     let mut tell = |at_ms: u64, input| {
         let mut out = Vec::new();
         manager.handle(Now { mono: Instant(at_ms * 1000), wall: WallMs(at_ms) }, input, &mut out);
+        manager.check_invariants().unwrap();
         out
     };
     let make = |conn, name: &str| {
@@ -209,7 +214,7 @@ fn what_waits_for_a_disk_that_stores_nothing_is_capped_and_ends_with_its_asker()
     assert_eq!(tell(0, cancel(3)), []);
     assert_eq!(tell(0, Input::Gone { conn: ConnId(2) }), []);
     let now_ms = u64::from(REQUEST_TTL_MS_MAX) + 1;
-    (2..WISHES_MAX).for_each(|_| assert_eq!(tell(now_ms, make(4, "patient")), []));
+    (2..QUEUED_CHANGES_MAX).for_each(|_| assert_eq!(tell(now_ms, make(4, "patient")), []));
     for full in [make(5, "more"), cancel(5)] {
         let out = tell(now_ms, full);
         assert!(matches!(out[..], [Output::Reply { message: ClientReply::Error(_), .. }]), "{out:?}");
@@ -232,6 +237,7 @@ fn a_keyspace_is_not_said_to_be_made_before_it_is_stored_however_long_that_takes
     let mut tell = |at_ms: u64, input| {
         let mut out = Vec::new();
         manager.handle(Now { mono: Instant(at_ms * 1000), wall: WallMs(at_ms) }, input, &mut out);
+        manager.check_invariants().unwrap();
         (out, manager.deadline())
     };
     let message =
@@ -255,6 +261,10 @@ struct Restarted {
 
 impl Restarted {
     fn new() -> Self {
+        Self::with(Planted::NONE)
+    }
+
+    fn with(planted: Planted) -> Self {
         let mut table = options().new_cluster();
         table.epoch = Epoch(50);
         for id in 1..=3u32 {
@@ -271,12 +281,16 @@ impl Restarted {
         table.sectors[0].slots = vec![gtstore_protocol::ring::Slot::Settled(NodeId(1))];
         let mut disk = SimDisk::default();
         replace(&mut disk, FileName::Table, &encode_table(&table)).unwrap();
-        Self { manager: Manager::open(&mut disk, options()).unwrap(), table }
+        Self { manager: Manager::open(&mut disk, Options { planted, ..options() }).unwrap(), table }
     }
 
     fn tell(&mut self, at_ms: u64, input: Input) -> Vec<Output> {
         let mut out = Vec::new();
         self.manager.handle(Now { mono: Instant(at_ms * 1000), wall: WallMs(at_ms) }, input, &mut out);
+        // A planted bug may break an invariant. Its test goes on, to show what the nodes would see.
+        if self.manager.planted == Planted::NONE {
+            self.manager.check_invariants().unwrap();
+        }
         out
     }
 
@@ -333,11 +347,34 @@ fn a_manager_started_from_an_old_copy_makes_nothing_before_it_has_what_most_memb
     restarted.tell(300 + EPOCH_GAP_MS, Input::Tick);
     assert_eq!(restarted.keyspaces(), ["default", "carts", "orders"]);
 
-    // Another manager, also started from an old copy, did not wait.
+    // A node offers a conflicting table, made by another manager that also started from an old copy and did not wait
+    // for the nodes. It must not be adopted.
     let orders = later(&restarted.table, 90, "orders");
     restarted.tell(600, Input::Disk(DiskEvent::Synced(Ticket(2))));
     restarted.offer(700, &orders);
     assert_eq!(restarted.keyspaces(), ["default", "carts", "orders"]);
+}
+
+#[test]
+fn a_power_cut_takes_back_no_table_that_a_node_has_been_sent() {
+    for (planted, epoch) in [(Planted::NONE, 50), (Planted::one(Mutant::TellBeforeDurable), 51)] {
+        let mut restarted = Restarted::with(planted);
+        let mut out = Vec::from_iter((1..=3).flat_map(|node| restarted.join(0, node, Epoch(50))));
+        out.extend(restarted.tell(EPOCH_GAP_MS, Input::Tick));
+        // The table of epoch 51 never reaches the disk. After a power loss the manager would make a different table 51,
+        // so this one must not be sent to any node.
+        out.extend(restarted.make(2 * EPOCH_GAP_MS, "carts"));
+        assert_eq!(restarted.manager.table().epoch, Epoch(51));
+        assert!(out.iter().any(|output| matches!(output, Output::Disk(_))));
+        let sent = out.into_iter().filter_map(|output| match output {
+            Output::Node { message: ManagerToNode::Table(bytes), .. } => {
+                Some(decode_table(bytes).unwrap().epoch)
+            }
+            Output::Node { message: ManagerToNode::Changes(changes), .. } => Some(changes.epoch),
+            _ => None,
+        });
+        assert_eq!(sent.max(), Some(Epoch(epoch)));
+    }
 }
 
 #[test]
@@ -367,6 +404,7 @@ fn a_node_that_connects_is_let_in_though_the_table_of_that_moment_is_dropped() {
     let tell = |manager: &mut Manager, at_ms: u64, input| {
         let mut out = Vec::new();
         manager.handle(Now { mono: Instant(at_ms * 1000), wall: WallMs(at_ms) }, input, &mut out);
+        manager.check_invariants().unwrap();
         out
     };
     let join = |conn| Input::Node { conn: ConnId(conn), message: NodeToManager::Join(newcomer()) };

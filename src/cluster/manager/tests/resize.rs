@@ -1,4 +1,4 @@
-//! A change of the number of copies ends only on the present word of every owner.
+//! Tests that a change of the number of copies ends only when every owner's latest report says that it is done.
 
 use super::bench::Bench;
 use super::*;
@@ -11,7 +11,8 @@ fn ask_for_three(bench: &mut Bench) {
     bench.pass(1000);
 }
 
-/// Nodes report on the change of this epoch. Returns whether the keyspace has three copies then.
+/// Has these nodes report whether they have finished the change of copies that began in epoch `since`. Returns whether
+/// the keyspace then has three complete copies.
 fn report(bench: &mut Bench, nodes: &[u64], since: Epoch, is_done: bool) -> bool {
     for &node in nodes {
         bench.tell(Input::Node { conn: ConnId(node), message: NodeToManager::Resizing { since, is_done } });

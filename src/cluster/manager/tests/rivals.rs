@@ -3,12 +3,12 @@
 use super::*;
 
 /// A manager whose disk is slow, and its clock.
-struct Door {
+struct SlowManager {
     manager: Manager,
     now_ms: u64,
 }
 
-impl Door {
+impl SlowManager {
     fn new() -> Self {
         Self { manager: Manager::open(&mut SimDisk::default(), options()).unwrap(), now_ms: 0 }
     }
@@ -17,6 +17,7 @@ impl Door {
         let now = Now { mono: Instant(self.now_ms * 1000), wall: WallMs(self.now_ms) };
         let mut out = Vec::new();
         self.manager.handle(now, input, &mut out);
+        self.manager.check_invariants().unwrap();
         out
     }
 
@@ -74,71 +75,71 @@ fn taken(life: u32) -> ManagerToNode {
 fn a_copy_of_a_directory_that_had_no_number_yet_is_turned_away_while_the_first_answers() {
     // Three cases: the first process is a member, its table is being stored, or its join is still queued.
     for passed in 0..3 {
-        let mut door = Door::new();
+        let mut slow = SlowManager::new();
         if passed == 2 {
             let other = Join { disk_uuid: DiskUuid(9), ..newcomer() };
-            door.say(9, NodeToManager::Join(other));
+            slow.say(9, NodeToManager::Join(other));
         }
-        let mut said = door.join(11);
+        let mut said = slow.join(11);
         if passed == 0 {
-            said.extend(door.sync());
-            door.pass(EPOCH_GAP_MS);
+            said.extend(slow.sync());
+            slow.pass(EPOCH_GAP_MS);
         }
-        said.extend(door.join(12));
+        said.extend(slow.join(12));
         for _ in 0..4 {
-            said.extend(door.sync());
-            said.extend(door.pass(EPOCH_GAP_MS));
+            said.extend(slow.sync());
+            said.extend(slow.pass(EPOCH_GAP_MS));
         }
         said.retain(|told| told.0 != 9);
         let node = NodeId(if passed == 2 { 2 } else { 1 });
         let joined = ManagerToNode::Joined { node, cluster_id: ClusterId(7) };
         assert_eq!(sorted(said), [(11, joined), (11, contested(12))], "{passed}");
-        let said = door.say(11, NodeToManager::Here { rival: Incarnation(12) });
+        let said = slow.say(11, NodeToManager::Here { rival: Incarnation(12) });
         assert_eq!(said, [(12, taken(11))], "{passed}");
     }
 }
 
 #[test]
 fn of_several_copies_one_is_let_in_when_the_first_is_gone() {
-    let mut door = Door::new();
-    assert_eq!(door.join(11), []);
-    assert_eq!(door.sync(), [(11, joined())]);
-    assert_eq!(door.join(12), [(11, contested(12))]);
-    assert_eq!(door.join(13), [(11, contested(13))]);
-    door.tell(Input::Gone { conn: ConnId(11) });
-    let mut said = door.pass(EPOCH_GAP_MS);
-    said.extend(door.sync());
+    let mut slow = SlowManager::new();
+    assert_eq!(slow.join(11), []);
+    assert_eq!(slow.sync(), [(11, joined())]);
+    assert_eq!(slow.join(12), [(11, contested(12))]);
+    assert_eq!(slow.join(13), [(11, contested(13))]);
+    slow.tell(Input::Gone { conn: ConnId(11) });
+    let mut said = slow.pass(EPOCH_GAP_MS);
+    said.extend(slow.sync());
     assert_eq!(sorted(said), [(12, joined()), (12, contested(13))]);
-    assert_eq!(door.say(12, NodeToManager::Here { rival: Incarnation(13) }), [(13, taken(12))]);
+    assert_eq!(slow.say(12, NodeToManager::Here { rival: Incarnation(13) }), [(13, taken(12))]);
 }
 
 #[test]
 fn a_process_that_answers_keeps_its_place_though_it_could_not_be_heard_before() {
     // Three cases: a slow table write, or a manager stall before or after it sends `Contested`.
     for (storing_ms, still_ms, still_after_ms) in [(5000, 0, 0), (0, 5000, 0), (0, 0, 5000)] {
-        let mut door = Door::new();
-        door.join(11);
-        (0..storing_ms / 100).for_each(|_| assert_eq!(door.pass(100), []));
-        door.now_ms += still_ms;
-        let mut said = door.join(12);
-        door.now_ms += still_after_ms;
-        said.extend(door.pass(0));
+        let mut slow = SlowManager::new();
+        slow.join(11);
+        (0..storing_ms / 100).for_each(|_| assert_eq!(slow.pass(100), []));
+        slow.now_ms += still_ms;
+        let mut said = slow.join(12);
+        slow.now_ms += still_after_ms;
+        said.extend(slow.pass(0));
         assert_eq!(said, [(11, contested(12))]);
-        assert_eq!(door.say(11, NodeToManager::Here { rival: Incarnation(12) }), [(12, taken(11))]);
+        assert_eq!(slow.say(11, NodeToManager::Here { rival: Incarnation(12) }), [(12, taken(11))]);
     }
 }
 
 #[test]
 fn one_that_is_silent_is_told_so_once_another_has_its_place() {
-    let mut door = Door::new();
-    door.join(11);
-    door.sync();
-    assert_eq!(door.join(12), [(11, contested(12))]);
+    let mut slow = SlowManager::new();
+    slow.join(11);
+    slow.sync();
+    assert_eq!(slow.join(12), [(11, contested(12))]);
     let mut said = Vec::new();
     for _ in 0..REPORT_STALE_MS / 100 {
         assert_eq!(said, [], "it may answer yet");
-        said.extend(door.pass(100));
-        said.extend(door.sync());
+        said.extend(slow.pass(100));
+        said.extend(slow.sync());
     }
     let [(11, ManagerToNode::Rejected { text }), (12, ManagerToNode::Joined { .. })] = &sorted(said)[..]
     else {
@@ -149,19 +150,19 @@ fn one_that_is_silent_is_told_so_once_another_has_its_place() {
 
 #[test]
 fn a_process_is_told_that_its_place_is_taken_though_the_table_of_that_moment_is_dropped() {
-    let mut door = Door::new();
-    door.join(11);
-    door.sync();
-    door.join(12);
+    let mut slow = SlowManager::new();
+    slow.join(11);
+    slow.sync();
+    slow.join(12);
     // Make validation fail for the table that admits the second process and assigns the sector.
-    door.manager.table.sectors[0].conf_epoch = Epoch(99);
-    door.manager.plan_at = Some(Instant(REPORT_STALE_MS * 1000));
+    slow.manager.table.sectors[0].conf_epoch = Epoch(99);
+    slow.manager.plan_at = Some(Instant(REPORT_STALE_MS * 1000));
     for _ in 0..REPORT_STALE_MS / 100 {
-        assert_eq!(door.pass(100), []);
+        assert_eq!(slow.pass(100), []);
     }
-    assert!(door.manager.storing.is_none(), "it was dropped");
-    let mut said = door.pass(EPOCH_GAP_MS);
-    said.extend(door.sync());
+    assert!(slow.manager.storing.is_none(), "it was dropped");
+    let mut said = slow.pass(EPOCH_GAP_MS);
+    said.extend(slow.sync());
     let said = sorted(said);
     assert!(
         matches!(said[..], [(11, ManagerToNode::Rejected { .. }), (12, ManagerToNode::Joined { .. })]),
@@ -172,28 +173,28 @@ fn a_process_is_told_that_its_place_is_taken_though_the_table_of_that_moment_is_
 #[test]
 fn a_new_node_gets_the_address_of_a_member_only_if_that_one_is_silent() {
     for is_alive in [true, false] {
-        let mut door = Door::new();
-        door.join(1);
-        // It comes before the first is admitted, or even stored.
+        let mut slow = SlowManager::new();
+        slow.join(1);
+        // A second node joins with the same address before the first node's admission is even stored.
         let second = Join {
             disk_uuid: DiskUuid(77),
             incarnation: Incarnation(2),
             addr: "node1".to_owned(),
             ..newcomer()
         };
-        let mut said = door.say(2, NodeToManager::Join(second));
-        said.extend(door.sync());
+        let mut said = slow.say(2, NodeToManager::Join(second));
+        said.extend(slow.sync());
         assert!(said.contains(&(1, ManagerToNode::Contested { rival: Incarnation(2) })), "{said:?}");
         if is_alive {
-            let said = door.say(1, NodeToManager::Here { rival: Incarnation(2) });
+            let said = slow.say(1, NodeToManager::Here { rival: Incarnation(2) });
             assert!(
                 matches!(&said[..], [(2, ManagerToNode::Rejected { text })] if text.contains("--advertise"))
             );
         }
         for _ in 0..10 {
-            door.pass(1000);
-            door.sync();
+            slow.pass(1000);
+            slow.sync();
         }
-        assert_eq!(door.manager.table().members.len(), if is_alive { 1 } else { 2 });
+        assert_eq!(slow.manager.table().members.len(), if is_alive { 1 } else { 2 });
     }
 }

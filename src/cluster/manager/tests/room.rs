@@ -7,14 +7,15 @@ use gtstore_protocol::wire::manager::DiskSpace;
 
 const MIB: u64 = 1 << 20;
 
-/// A node reports 1 MiB for each of its copies, and this much room.
+/// Has a node report 1 MiB of data for each of its sector copies, and `room_mib` of free space.
 fn report(bench: &mut Bench, node: u32, room_mib: u64) {
     let data_bytes = bench.copies(node) as u64 * MIB;
     let space = DiskSpace { data_bytes, room_bytes: room_mib * MIB };
     bench.tell(Input::Node { conn: ConnId(node.into()), message: NodeToManager::Space(space) });
 }
 
-/// Four nodes with 32 copies each, and room for nine more. Without one of them, the others get ten or eleven.
+/// Four nodes with 32 sector copies each, and disk space for nine more. If one node is removed, each of the others
+/// would get ten or eleven more.
 fn nearly_full(evict_after_ms: Option<u64>) -> Bench {
     let mut bench = Bench::evicting(4, evict_after_ms, |_| "");
     (1..=4).for_each(|node| report(&mut bench, node, 9));

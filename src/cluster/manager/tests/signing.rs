@@ -1,20 +1,41 @@
-//! Whatever happens while a certificate is being signed, it is handed out only if the list records it.
+//! Tests that a certificate is handed out only if the access list records it, whatever happens while it is being
+//! signed.
 
 use super::bench::Bench;
-use crate::access::admin::{AccessRequest, Reach};
-use crate::access::certs::{Invitation, Issuer};
-use crate::access::tests::proof;
-use crate::access::{self, ADMIN, Asked, Exposure, Line, ManagerInput, Principal, Requester};
-use crate::manager::Manager;
-use crate::manager::access::Setup;
-use crate::manager::io::{Input, Output};
+use crate::Manager;
+use crate::access::Setup;
+use crate::io::{Input, Output};
+use gtstore_access::admin::{AccessRequest, Reach};
+use gtstore_access::certs::{Invitation, Issuer};
+use gtstore_access::{self as access, ADMIN, Asked, Exposure, Line, ManagerInput, Principal, Requester};
 use gtstore_engine::testing::SimDisk;
-use gtstore_protocol::certificate::{Fingerprint, Holder};
+use gtstore_protocol::certificate::{Certificate, Fingerprint, Holder, Proof, Signer};
 use gtstore_protocol::limits::certs::DAY_MS;
 use gtstore_protocol::machine::Machine;
-use gtstore_protocol::types::{ConnId, Instant, Now, RequestId};
+use gtstore_protocol::types::{ConnId, Instant, Now, RequestId, WallMs};
 use gtstore_protocol::wire::certs::{Application, Applying, CertsRequest, Terms};
 use std::sync::Arc;
+
+/// A connection with TLS, on which no certificate was shown.
+fn anonymous() -> Proof {
+    Proof { peer: ([192, 0, 2, 1], 1).into(), is_encrypted: true, certificate: None }
+}
+
+fn managers_certificate() -> Certificate {
+    Certificate {
+        name: "server".to_owned(),
+        holder: Some(Holder(1)),
+        is_member: true,
+        hosts: Vec::new(),
+        own_hosts: Vec::new(),
+        subject: Signer::default(),
+        issuer: Signer::default(),
+        begins: WallMs(0),
+        ends: WallMs(1 << 32),
+        fingerprint: Fingerprint::default(),
+        key: Fingerprint::default(),
+    }
+}
 
 /// The manager of a new secure cluster, which has invited one node.
 struct Ca(Manager);
@@ -46,8 +67,8 @@ impl Ca {
 
     fn administer(&mut self, request: CertsRequest) {
         let principal = Principal::User(Arc::clone(self.0.access_list().user(ADMIN).unwrap()));
-        let line = Line { peer: proof(false).peer, protocol: "native", is_encrypted: true };
-        let own = proof(true).certificate.unwrap();
+        let line = Line { peer: anonymous().peer, protocol: "native", is_encrypted: true };
+        let own = Arc::new(managers_certificate());
         self.tell(ManagerInput::Asked(Box::new(Asked {
             conn: ConnId(99),
             id: RequestId(1),
@@ -65,7 +86,8 @@ impl Ca {
         })));
     }
 
-    /// Returns whether a certificate is to be signed. Each connection asks for a name of its own.
+    /// Applies for a node's certificate, with a different name on each connection. Returns whether the manager requests
+    /// its signing.
     fn apply(&mut self, conn: u64, key: u8) -> bool {
         let application = Application {
             invitation: Some(invitation().secret().clone()),
@@ -74,18 +96,18 @@ impl Ca {
             public_key: vec![key; 65].into(),
             name: Some(format!("db{conn}")),
         };
-        let (conn, request, proof) = (ConnId(conn), RequestId(1), proof(false));
+        let (conn, request, proof) = (ConnId(conn), RequestId(1), anonymous());
         let out = self.tell(ManagerInput::Applied { conn, request, proof, application });
         matches!(out[..], [access::Output::Sign { .. }])
     }
 
-    /// Returns the reply to the applicant, if it gets one at once.
+    /// Completes the signing of a certificate. Returns the reply to the applicant, if it gets one at once.
     fn signed(&mut self, conn: u64) -> Option<Applying> {
         let outcome = Ok(("certificate".to_owned(), "authorities".to_owned()));
         reply(self.tell(ManagerInput::Signed { conn: ConnId(conn), outcome }))
     }
 
-    /// Ends the write of the list. Returns whether a certificate is handed out.
+    /// Completes the write of the access list. Returns whether a certificate is then handed out.
     fn store(&mut self) -> bool {
         matches!(reply(self.tell(ManagerInput::Stored(Ok(())))), Some(Applying::Issued { .. }))
     }

@@ -3,9 +3,9 @@
 //! A channel sets the bit of its name's hash, and a pattern that of the letters before its first wildcard. The hash is
 //! FNV-1a, which yields the hashes of all prefixes in one pass. It is part of the protocol between nodes.
 
-use crate::values::commands::glob;
 use gtstore_protocol::limits::channels::FILTER_BYTES;
 use gtstore_protocol::wire::peer::{Audience, Publication, Topic};
+use gtstore_values::commands::glob;
 
 /// The longest prefix of a pattern that the filter uses. Each byte is one more bit to test for every message.
 const PREFIX_BYTES_MAX: usize = 24;
@@ -44,7 +44,7 @@ impl Bit {
         filter.get(usize::from(self.0 / 8)).is_some_and(|byte| byte & self.mask() != 0)
     }
 
-    /// Sets or clears it. An empty filter grows to its full size.
+    /// Sets or clears this bit in a filter. An empty filter grows to its full size.
     pub fn put(self, filter: &mut Vec<u8>, is_set: bool) {
         filter.resize(FILTER_BYTES.0 + FILTER_BYTES.1, 0);
         let byte = &mut filter[usize::from(self.0 / 8)];

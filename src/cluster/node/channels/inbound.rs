@@ -2,8 +2,8 @@
 
 use super::filter::passes;
 use super::outbound::{ms_before, ms_since};
-use crate::node::base::{Asker, Base};
-use crate::node::io::Output;
+use crate::base::{Base, Requester};
+use crate::io::Output;
 use gtstore_protocol::limits::channels::WINDOW_BYTES;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Incarnation, Instant, NodeId};
@@ -15,14 +15,15 @@ use std::collections::VecDeque;
 pub(super) struct Inbound {
     pub(super) life: Incarnation,
     pub(super) starts: u32,
-    /// Where receipts go; none for this node's stream to itself.
-    pub(super) asker: Option<Asker>,
+    /// Where receipts are sent; none for this node's stream to itself.
+    pub(super) requester: Option<Requester>,
     pub(super) interest: Option<Interest>,
-    /// When a message was last withheld from the sender before that came.
+    /// When this node had last left out a message for the sender because the sender's subscription filter did not
+    /// match. Recorded when a new filter arrives.
     withheld_at: Option<Instant>,
     /// The number of the next new item.
     next: u64,
-    /// The items that the port has not answered.
+    /// The numbers of the items that the Redis port has not answered yet.
     open: VecDeque<u64>,
     tallies: Vec<(u64, Tally)>,
     tally_bytes: usize,
@@ -31,12 +32,24 @@ pub(super) struct Inbound {
 
 impl Inbound {
     pub(super) fn new(life: Incarnation) -> Self {
-        let (starts, asker, interest, withheld_at, next, open, tallies, tally_bytes, owes_receipt) =
+        let (starts, requester, interest, withheld_at, next, open, tallies, tally_bytes, owes_receipt) =
             Default::default();
-        Self { life, starts, asker, interest, withheld_at, next, open, tallies, tally_bytes, owes_receipt }
+        Self {
+            life,
+            starts,
+            requester,
+            interest,
+            withheld_at,
+            next,
+            open,
+            tallies,
+            tally_bytes,
+            owes_receipt,
+        }
     }
 
-    /// Takes a post. `filter` is this node's own, and `withheld_at` is when it last withheld a message from the sender.
+    /// Handles a batch of pub/sub items from a peer. `filter` describes this node's subscriptions, and `withheld_at` is
+    /// when this node last left out a message for that peer.
     pub(super) fn on_post(
         &mut self,
         (node, post): (NodeId, Post),
@@ -60,7 +73,7 @@ impl Inbound {
             self.next = self.next.max(post.first);
         }
         for (number, (age_ms, item)) in (post.first..u64::MAX).zip(post.items) {
-            // Behind a lost post it waits for the sender to repeat them all.
+            // An item that follows a lost batch is skipped. The sender repeats all items from the lost one on.
             if number != self.next && !base.is_planted(Mutant::TakePostTwice) {
                 continue;
             }
@@ -74,7 +87,8 @@ impl Inbound {
         base.out.extend((!events.is_empty()).then_some(Output::Channels(events)));
     }
 
-    /// Takes the port's answer to the oldest open item. Returns whether the receipt is full.
+    /// Records the Redis port's answer to the oldest unanswered item. Returns whether the acknowledgement for the
+    /// sender is full.
     pub(super) fn on_tally(&mut self, number: u64, tally: Tally) -> bool {
         if self.open.pop_front_if(|open| *open == number).is_some() {
             self.tally_bytes += match &tally {

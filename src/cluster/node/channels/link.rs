@@ -1,10 +1,10 @@
-//! All that pub/sub keeps for one node: both streams, the orders that wait for it, and what may have been missed.
+//! The pub/sub state for one peer: both streams, the local operations that wait for it, and what may have been missed.
 
 use super::inbound::{Inbound, is_for};
 use super::outbound::{Outbound, ms_before};
 use super::waits::{Queue, Wait, Waits};
+use crate::base::Base;
 use crate::limits::CHANNELS_WAIT_MS;
-use crate::node::base::Base;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::Instant;
 use gtstore_protocol::wire::local::ChannelEvent;
@@ -14,31 +14,34 @@ use gtstore_protocol::wire::peer::{Item, Receipt};
 pub(super) struct Link {
     pub(super) outbound: Outbound,
     pub(super) inbound: Option<Inbound>,
-    /// When a message was last not sent to the node, because of its interest.
+    /// When a message was last withheld from the node, because its filter did not pass it.
     pub(super) withheld_at: Option<Instant>,
-    /// The waits for items, and for versions of this node's interest.
+    /// The Redis port's operations that wait for the peer to acknowledge an item. Those in `told` wait for it to
+    /// acknowledge a version of this node's subscription filter.
     pub(super) asked: Queue,
     pub(super) told: Queue,
     late: Option<Late>,
 }
 
-/// Subscriptions that were confirmed although the node had not acknowledged them.
+/// Subscriptions that were confirmed to their clients although the node had not acknowledged them.
 #[derive(Clone, Copy, Debug)]
 struct Late {
-    /// When the first was made, and when it was confirmed.
+    /// When the first of these subscriptions was made. `confirmed` is when it was confirmed.
     since: Instant,
     confirmed: Instant,
-    /// The interest that has them all.
+    /// The version of this node's subscription filter that includes all of these subscriptions.
     version: u64,
 }
 
 impl Link {
-    /// The link to a node that has been sent nothing of what was published until then.
-    pub(super) fn new(withheld_at: Option<Instant>) -> Self {
-        Self { withheld_at, ..Self::default() }
+    /// A new link. Messages that were published up to `withheld_at` count as withheld from the node. If this node has
+    /// subscriptions already, `filter_version` includes them, and they count as confirmed without the node.
+    pub(super) fn new(withheld_at: Option<Instant>, filter_version: Option<u64>) -> Self {
+        let late = filter_version.map(|version| Late { since: Instant(0), confirmed: Instant(0), version });
+        Self { withheld_at, late, ..Self::default() }
     }
 
-    /// Whether an item is to be sent. Until the node has told its interest, all are.
+    /// Whether an item is to be sent to the node. Until the node has reported its subscription filter, every item is.
     pub(super) fn wants(&self, item: &Item) -> bool {
         let interest = self.inbound.as_ref().and_then(|inbound| inbound.interest.as_ref());
         interest.is_none_or(|interest| is_for(&interest.filter, item))

@@ -1,5 +1,5 @@
-//! Carries the messages of Redis' pub/sub from node to node (`docs/design/pubsub.md`). The subscribers are in the port,
-//! and this room knows them only as a filter. It sends nothing until pub/sub is used.
+//! Carries the messages of Redis' pub/sub from node to node (`docs/design/pubsub.md`). The subscribers are in the Redis
+//! port, and this module knows them only as a filter. It sends nothing until pub/sub is used.
 //!
 //! ```text
 //! port --order--> outbound --Post--> inbound --event--> port        at each node whose filter passes the message
@@ -22,10 +22,10 @@ mod waits;
 
 pub use filter::Bit;
 
-use super::base::{Asker, Base};
+use super::base::{Base, Requester};
 use super::env::Env;
 use super::io::{Lane, Output};
-use crate::limits::{CHANNELS_KEPT_MS, CHANNELS_LOOK_MS};
+use crate::limits::{CHANNELS_AWAITED_LOOK_MS, CHANNELS_IDLE_LOOK_MS, CHANNELS_KEPT_MS};
 use bytes::Bytes;
 use gtstore_protocol::types::{Epoch, Health, Incarnation, Instant, NodeId};
 use gtstore_protocol::wire::codec::SHARED_BYTES_MIN;
@@ -36,30 +36,30 @@ use link::Link;
 use std::collections::BTreeMap;
 use waits::{Wait, Waits};
 
-/// This node among the links. Its own messages take the same way as all others, without the network.
+/// The key of this node itself in `links`. Its own messages take the same way as all others, without the network.
 const HERE: NodeId = NodeId(0);
 
 #[derive(Debug)]
 pub(super) struct Channels {
-    /// Names this process's streams.
+    /// The incarnation that identifies this process's streams.
     life: Incarnation,
-    /// Of this node's subscribers.
+    /// The filter of this node's subscribers, with its version.
     interest: Interest,
-    /// One for each member, under the table of `epoch`.
+    /// A link for each member of the table of `epoch`.
     links: BTreeMap<NodeId, Link>,
     epoch: Option<Epoch>,
     waits: Waits,
     /// When a message was last published here.
     published_at: Option<Instant>,
-    /// Since when this node has subscribers, and is cut off from nodes that may publish.
-    cut_off_since: Option<Instant>,
+    /// Since when this node has subscribers, and is out of reach of a node that may publish.
+    unreached_since: Option<Instant>,
     look_at: Option<Instant>,
 }
 
 impl Channels {
     pub(super) fn new(life: Incarnation) -> Self {
-        let (interest, links, epoch, waits, published_at, cut_off_since, look_at) = Default::default();
-        Self { life, interest, links, epoch, waits, published_at, cut_off_since, look_at }
+        let (interest, links, epoch, waits, published_at, unreached_since, look_at) = Default::default();
+        Self { life, interest, links, epoch, waits, published_at, unreached_since, look_at }
     }
 
     pub(super) fn on_orders(&mut self, orders: Vec<ChannelOrder>, env: &mut Env) {
@@ -83,12 +83,13 @@ impl Channels {
         self.flush(env);
     }
 
-    /// A post of a node that is not in the table yet is dropped. It comes again.
-    pub(super) fn on_post(&mut self, asker: Asker, from: NodeId, post: Post, env: &mut Env) {
+    /// Handles a peer's batch of pub/sub items. If the peer is not in the table yet, the batch is dropped, and the peer
+    /// will repeat it.
+    pub(super) fn on_post(&mut self, requester: Requester, from: NodeId, post: Post, env: &mut Env) {
         self.follow_table(env);
         post.interest.iter().for_each(|interest| self.adopt(interest.notify, env));
         if let Some(link) = self.links.get_mut(&from).filter(|_| from != HERE) {
-            take_post(link, (from, post), Some(asker), &self.interest.filter, &mut env.base);
+            take_post(link, (from, post), Some(requester), &self.interest.filter, &mut env.base);
             self.flush(env);
         }
     }
@@ -100,7 +101,7 @@ impl Channels {
         }
     }
 
-    /// No more receipts will come for what a peer has been sent.
+    /// Handles the loss of the link to a peer: no more receipts will come for what it has been sent.
     pub(super) fn lose(&mut self, peer: NodeId, env: &mut Env) {
         if let Some(link) = self.links.get_mut(&peer) {
             link.outbound.start_over();
@@ -120,15 +121,16 @@ impl Channels {
             }
             link.outbound.tick(now, hears(node, env));
         }
-        self.notice_isolation(env);
+        self.notice_missed_messages(env);
         self.flush(env);
     }
 
-    /// Sends all that can be sent, and tells the port what is over.
+    /// Sends all items and acknowledgements that can be sent, and reports finished operations to the Redis port.
     pub(super) fn flush(&mut self, env: &mut Env) {
         let (now, stream, mut is_busy) = (env.now(), (self.life, env.replica.identity.starts), false);
         for (&node, link) in &mut self.links {
-            // A node that has never had a subscriber tells that only to those that send it messages.
+            // A node that has never had a subscriber sends its empty subscription filter only to nodes that send it
+            // messages.
             let is_told = node != HERE && (self.interest.version > 0 || link.inbound.is_some());
             let (interest, is_heard) = (is_told.then_some(&self.interest), hears(node, env));
             let is_linked = node == HERE || env.peers.has_link(node, Lane::Foreground);
@@ -141,8 +143,10 @@ impl Channels {
                     Some(post) => env.base.notify(node, Lane::Foreground, PeerRequest::Post(Box::new(post))),
                     None => {}
                 }
-                match link.inbound.as_mut().and_then(|it| Some((it.asker, it.take_receipt(now)?))) {
-                    Some((Some(asker), receipt)) => env.base.reply(asker, ClusterReply::Posted(receipt)),
+                match link.inbound.as_mut().and_then(|it| Some((it.requester, it.take_receipt(now)?))) {
+                    Some((Some(requester), receipt)) => {
+                        env.base.reply(requester, ClusterReply::Posted(receipt));
+                    }
                     Some((None, receipt)) => link.on_receipt(receipt, &mut self.waits, &env.base),
                     None => break,
                 }
@@ -154,8 +158,11 @@ impl Channels {
             env.base.out.push(Output::Channels(std::mem::take(&mut self.waits.events)));
         }
         if is_busy || !self.interest.filter.is_empty() {
-            let at =
-                now.after_ms(if self.waits.is_empty() { CHANNELS_LOOK_MS.1 } else { CHANNELS_LOOK_MS.0 });
+            let at = now.after_ms(if self.waits.is_empty() {
+                CHANNELS_IDLE_LOOK_MS
+            } else {
+                CHANNELS_AWAITED_LOOK_MS
+            });
             self.look_at = Some(self.look_at.map_or(at, |planned| planned.min(at)));
         }
     }
@@ -183,7 +190,8 @@ impl Channels {
         ticket.into_iter().for_each(|ticket| self.waits.begin(ticket, nodes));
     }
 
-    /// This node's interest has changed.
+    /// Gives this node's changed subscription filter or notification setting a new version. The operation with
+    /// `ticket`, if there is one, waits until the peers have that version.
     fn tell(&mut self, ticket: Option<u64>, env: &Env) {
         self.interest.version += 1;
         let Some(ticket) = ticket else { return };
@@ -203,21 +211,30 @@ impl Channels {
         for (_, mut link) in self.links.extract_if(.., |&node, _| node != HERE && !env.peers.is_peer(node)) {
             link.give_up(env.now(), false, &mut self.waits);
         }
+        let filter_version = (!self.interest.filter.is_empty()).then_some(self.interest.version);
         for node in env.peers.all().chain([HERE]) {
-            // A new member may have had subscribers before this node knew of it.
-            self.links.entry(node).or_insert_with(|| Link::new(self.published_at));
+            // A new member may have had subscribers before this node knew of it. It may also have published, by the
+            // filter of an earlier process of this node.
+            self.links.entry(node).or_insert_with(|| Link::new(self.published_at, filter_version));
         }
     }
 
-    /// The others have dropped their messages for this node by now, and cannot say so. Its subscribers are better off
-    /// at another node.
-    fn notice_isolation(&mut self, env: &Env) {
+    /// Reports missed messages to the Redis port if this node has left or has long been out of reach of a node that may
+    /// publish, so that its subscribers move to another node. Peers send nothing to a node that has left. For one that
+    /// they cannot reach they have dropped their messages by now, and cannot say so.
+    ///
+    /// This is wider than [`Isolation::CutOff`](crate::Isolation::CutOff), which needs most members to be out of reach.
+    /// One broken link to a live peer loses messages, but is no reason to refuse commands.
+    fn notice_missed_messages(&mut self, env: &Env) {
+        if env.has_left() && !self.interest.filter.is_empty() {
+            self.waits.events.push(ChannelEvent::Missed { from: Instant(0), to: env.now() });
+        }
         let (now, reached) = (env.now(), 1 + env.peers.all().filter(|&peer| env.reaches(peer)).count());
-        let is_cut_off = !self.interest.filter.is_empty()
+        let lacks_publisher = !self.interest.filter.is_empty()
             && (2 * reached < self.links.len()
                 || env.peers.all().any(|it| env.peers.health(it) == Health::CutOff));
-        self.cut_off_since = is_cut_off.then(|| self.cut_off_since.unwrap_or(now));
-        if let Some(to) = self.cut_off_since.take_if(|since| since.after_ms(CHANNELS_KEPT_MS) <= now) {
+        self.unreached_since = lacks_publisher.then(|| self.unreached_since.unwrap_or(now));
+        if let Some(to) = self.unreached_since.take_if(|since| since.after_ms(CHANNELS_KEPT_MS) <= now) {
             self.waits.events.push(ChannelEvent::Missed { from: Instant(0), to });
         }
     }
@@ -227,11 +244,12 @@ fn hears(node: NodeId, env: &Env) -> bool {
     node == HERE || env.hears(node)
 }
 
-/// Gives a post to its stream. One of a later process begins a new stream, and one of an earlier process is dropped.
+/// Passes a post to the sender's inbound stream. A post from a later process of the sender begins a new stream, and one
+/// from an earlier process is dropped.
 fn take_post(
     link: &mut Link,
     (from, post): (NodeId, Post),
-    asker: Option<Asker>,
+    requester: Option<Requester>,
     filter: &[u8],
     base: &mut Base,
 ) {
@@ -240,12 +258,12 @@ fn take_post(
     }
     let inbound = link.inbound.get_or_insert_with(|| Inbound::new(post.life));
     if inbound.life == post.life {
-        inbound.asker = asker;
+        inbound.requester = requester;
         inbound.on_post((from, post), filter, link.withheld_at, base);
     }
 }
 
-/// A short slice would keep a whole receive buffer alive while its item waits.
+/// Copies a short message out of its receive buffer. As a slice it would keep the whole buffer alive while it waits.
 fn detach(item: &mut Item) {
     if let Item::Message(message) = item
         && !matches!(message.audience, Audience::Readers { .. })

@@ -1,26 +1,27 @@
-//! Keyspace notifications: the setting that the nodes tell each other, and the messages for committed events.
+//! Keyspace notifications: the setting that the nodes pass to each other, and the messages for committed events.
 
 use super::Channels;
-use crate::node::env::Env;
-use crate::register::is_reserved;
-use crate::values::batch::EMPTY_KEY;
-use crate::values::events::Classes;
+use crate::env::Env;
 use bytes::Bytes;
 use gtstore_protocol::wire::peer::{Audience, Item, Notify, Publication};
+use gtstore_values::batch::EMPTY_KEY;
+use gtstore_values::events::Classes;
+use gtstore_values::register::is_reserved;
 
-/// What the keyspaces of Redis' numbered databases begin with.
+/// The prefix of the names of the keyspaces that hold Redis' numbered databases.
 const NUMBERED: &str = "redis-";
 
 impl Channels {
-    /// A client has set the classes. It is later than all settings that this node knows, whatever the clocks say.
+    /// Applies a client's setting of `notify-keyspace-events`. It is stamped above the latest known setting, whatever
+    /// the clocks say.
     pub(super) fn configure(&mut self, ticket: u64, classes: u16, env: &mut Env) {
         let stamp = env.base.now.wall.0.max(self.interest.notify.stamp.saturating_add(1));
         (self.interest.notify, env.base.classes) = (Notify { stamp, classes }, Classes(classes));
         self.tell(Some(ticket), env);
     }
 
-    /// Takes a peer's setting if it is later, and passes it on: its origin may end before all have heard of it.
-    pub(in crate::node) fn adopt(&mut self, notify: Notify, env: &mut Env) {
+    /// Takes a peer's setting if it is later, and passes it on: the node where it was set may die before all have it.
+    pub(crate) fn adopt(&mut self, notify: Notify, env: &mut Env) {
         if notify > self.interest.notify {
             self.follow_table(env);
             (self.interest.notify, env.base.classes) = (notify, Classes(notify.classes));
@@ -30,13 +31,13 @@ impl Channels {
     }
 
     /// The latest setting by a client; the default if there has been none.
-    pub(in crate::node) fn notify(&self) -> Notify {
+    pub(crate) fn notify(&self) -> Notify {
         self.interest.notify
     }
 
     /// Publishes the events that this turn has committed.
     #[inline]
-    pub(in crate::node) fn end_turn(&mut self, env: &mut Env) {
+    pub(crate) fn end_turn(&mut self, env: &mut Env) {
         if !env.base.events.is_empty() {
             self.publish_events(env);
         }
@@ -47,7 +48,7 @@ impl Channels {
         let classes = env.base.classes;
         for (keyspace, key, event) in std::mem::take(&mut env.base.events) {
             let keyspace = env.table().and_then(|table| table.keyspaces.get(&keyspace));
-            // A deleted keyspace has an empty name, which rights would take for `default`.
+            // Skip a deleted keyspace: its name is empty, which the access check would take for `default`.
             let keyspace = keyspace.filter(|it| !it.is_draining());
             let (Some(keyspace), Some(event)) = (keyspace.map(|it| &it.name), event.name()) else { continue };
             let Some(shown) = shown(&key) else { continue };
@@ -59,7 +60,7 @@ impl Channels {
                 (b'E', b"__keyevent@", event.as_bytes(), shown),
             ] {
                 if classes.has(letter) {
-                    // A slice would keep its whole batch alive.
+                    // Copy the key, since a slice would keep the buffer of its whole batch alive.
                     let (keyspace, key) = (keyspace.clone(), Bytes::copy_from_slice(shown));
                     let message = Publication {
                         audience: Audience::Readers { keyspace, key },
@@ -74,7 +75,7 @@ impl Channels {
     }
 }
 
-/// A key as clients name it; none for one of the store's own.
+/// A key as clients name it; `None` for an internal key of the store.
 fn shown(key: &[u8]) -> Option<&[u8]> {
     if key == EMPTY_KEY { Some(&[]) } else { (!is_reserved(key)).then_some(key) }
 }

@@ -1,11 +1,13 @@
-//! The stream from this node to one other: the items that it has not acknowledged, and which interest it has been told.
+//! The stream from this node to one peer: the unacknowledged items, and which version of our interest the peer has.
 //!
 //! ```text
 //! floor            floor + sent
 //!   | sent, in the window | waiting |        without progress, all from the floor on are sent again
 //! ```
 
-use crate::limits::{CHANNELS_KEPT_BYTES_MAX, CHANNELS_KEPT_MS, CHANNELS_RESEND_MS};
+use crate::limits::{
+    CHANNELS_KEPT_BYTES_MAX, CHANNELS_KEPT_MS, CHANNELS_RESEND_MS_MAX, CHANNELS_RESEND_MS_MIN,
+};
 use gtstore_protocol::limits::channels::WINDOW_BYTES;
 use gtstore_protocol::types::{Incarnation, Instant};
 use gtstore_protocol::wire::peer::{Interest, Item, Post, Receipt};
@@ -13,20 +15,21 @@ use std::collections::VecDeque;
 
 #[derive(Debug, Default)]
 pub(super) struct Outbound {
-    /// Each with the time at which it was published.
+    /// The unacknowledged items, each with the time at which it was published.
     items: VecDeque<(Instant, Item)>,
     bytes: usize,
-    /// The number of the first.
+    /// The number of the first item in `items`.
     floor: u64,
     sent: usize,
     sent_bytes: usize,
-    /// When the latest dropped message was published, until the receiver knows of it.
+    /// When the latest dropped message was published. Cleared once the receiver knows of the drop.
     dropped_at: Option<Instant>,
     is_drop_sent: bool,
-    /// The version of this node's interest that the receiver has, and the one that is on its way.
+    /// The version of this node's subscription filter that the receiver has acknowledged. `telling` is the version in
+    /// flight.
     told: Option<u64>,
     telling: Option<u64>,
-    /// When what is in flight is sent again, and how often that has happened without progress.
+    /// When everything in flight is sent again. `resends` counts how often that has happened without progress.
     resend_at: Option<Instant>,
     resends: u32,
 }
@@ -42,8 +45,8 @@ impl Outbound {
         self.floor + self.items.len() as u64 - 1
     }
 
-    /// The next post, if there is anything to send. `interest` is this node's, if the receiver is to know it. One
-    /// that is not heard gets nothing else.
+    /// The next batch to send, if there is one. `interest` is this node's subscription filter, if the receiver is to
+    /// know it. A receiver that answers no probes gets the filter, but no items.
     pub(super) fn post(
         &mut self,
         now: Instant,
@@ -92,7 +95,7 @@ impl Outbound {
         }
     }
 
-    /// Drops the items that are too old, and prepares to send again what a receiver that is heard has not acknowledged.
+    /// Drops the items that are too old. If the receiver is heard but has not acknowledged in time, prepares a resend.
     pub(super) fn tick(&mut self, now: Instant, is_heard: bool) {
         while self.items.front().is_some_and(|(at, _)| at.after_ms(CHANNELS_KEPT_MS) <= now) {
             self.drop_first();
@@ -103,13 +106,14 @@ impl Outbound {
         }
     }
 
-    /// The receiver may have lost all that was in flight, and may have restarted.
+    /// Prepares to send everything again: the receiver may have lost all that was in flight, and may have restarted.
     pub(super) fn start_over(&mut self) {
         self.rewind();
         (self.told, self.resends) = (None, 0);
     }
 
-    /// Whether the receiver has all that it should, with this version of the interest.
+    /// Whether the receiver has acknowledged all items, the notice of any dropped items, and this version of the
+    /// subscription filter.
     pub(super) fn is_idle(&self, interest: Option<&Interest>) -> bool {
         self.items.is_empty()
             && self.dropped_at.is_none()
@@ -126,7 +130,7 @@ impl Outbound {
     }
 
     fn await_receipt(&mut self, now: Instant) {
-        let pause_ms = (CHANNELS_RESEND_MS.0 << self.resends.min(8)).min(CHANNELS_RESEND_MS.1);
+        let pause_ms = (CHANNELS_RESEND_MS_MIN << self.resends.min(8)).min(CHANNELS_RESEND_MS_MAX);
         self.resend_at.get_or_insert(now.after_ms(pause_ms));
     }
 
@@ -150,7 +154,7 @@ impl Outbound {
     }
 }
 
-/// Rounded down, so that the receiver takes the event for later than it was.
+/// The milliseconds since `at`. They are rounded down, so that the receiver never dates an event too early.
 pub(super) fn ms_since(now: Instant, at: Instant) -> u32 {
     u32::try_from(now.micros_since(at) / 1000).unwrap_or(u32::MAX)
 }

@@ -1,4 +1,5 @@
-//! The port's orders that wait for other nodes, and the answers that have come for them.
+//! Tracks the Redis port's pub/sub operations (`ChannelOrder`) that wait for other nodes to acknowledge them, and
+//! collects those nodes' answers.
 
 use gtstore_protocol::types::Instant;
 use gtstore_protocol::wire::local::ChannelEvent;
@@ -7,18 +8,18 @@ use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Debug, Default)]
 pub(super) struct Waits {
-    /// By ticket: the nodes that are awaited, and the answers of the others.
+    /// For each ticket: the number of nodes that are still awaited, and the answers so far.
     open: BTreeMap<u64, (usize, Vec<Tally>)>,
-    /// For the caller to take.
+    /// The events for the Redis port, which the caller takes.
     pub(super) events: Vec<ChannelEvent>,
 }
 
-/// What one node is awaited for, in the order of the numbers.
+/// The waits for one node, in the order of their numbers.
 pub(super) type Queue = VecDeque<Wait>;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Wait {
-    /// An item's number, or an interest's version.
+    /// What the peer must acknowledge: an item's sequence number, or a version of this node's subscription filter.
     pub(super) number: u64,
     pub(super) ticket: u64,
     pub(super) since: Instant,
@@ -40,7 +41,8 @@ impl Waits {
         }
     }
 
-    /// Ends the first waits of a queue, as long as they are over.
+    /// Ends the waits at the front of a queue for which `is_over` holds, and reports each of the Redis port's
+    /// operations that is then complete.
     pub(super) fn end(&mut self, queue: &mut Queue, mut is_over: impl FnMut(&Wait) -> bool) {
         while let Some(Wait { ticket, .. }) = queue.pop_front_if(|wait| is_over(wait)) {
             let Some((nodes, tallies)) = self.open.get_mut(&ticket) else { continue };

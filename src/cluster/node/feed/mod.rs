@@ -1,5 +1,5 @@
-//! Tells watches which keys have changed in this node's copies (`docs/design/watch.md`). It names keys and never reads
-//! them, and it keeps nothing for a watch but a poll that waits.
+//! Reports to watches which keys have changed in this node's copies (`docs/design/watch.md`). It names keys and never
+//! reads their values. The only state that it keeps for a watch is a waiting poll.
 //!
 //! | file | owns |
 //! |---|---|
@@ -9,7 +9,7 @@
 mod pages;
 mod parked;
 
-use super::base::Asker;
+use super::base::Requester;
 use super::env::Env;
 use super::io::{Lane, Output};
 use super::replica::Replica;
@@ -24,11 +24,11 @@ use std::collections::BTreeMap;
 pub(super) struct Feed {
     pages: Pages,
     parked: Parked,
-    /// The waiting polls have been held against the names below this number.
+    /// The waiting polls have been matched against all changes with a number below this.
     matched: u64,
-    /// The pages of walks that were asked for in this turn.
+    /// How many pages watches have requested in this turn that need a scan of the key index.
     walks: usize,
-    /// The keyspaces that the engine follows, and until when.
+    /// The keyspaces whose changed keys the engine records, and until when.
     followed: BTreeMap<KeyspaceId, Instant>,
     /// How often the link to each peer has been lost, and with it the polls that were sent there.
     losses: BTreeMap<NodeId, u32>,
@@ -37,7 +37,7 @@ pub(super) struct Feed {
 /// A poll, and where its reply goes: to a peer, or else to a watch in this process.
 #[derive(Debug)]
 pub(super) struct Asked {
-    pub(super) peer: Option<Asker>,
+    pub(super) peer: Option<Requester>,
     pub(super) ticket: RequestId,
     pub(super) poll: Poll,
 }
@@ -95,7 +95,7 @@ impl Feed {
                 .names_since(from)
                 .for_each(|name| self.parked.take_for(name.keyspace, name.key, &mut woken));
         } else {
-            // The ring has a break, so each poll must look for itself.
+            // The engine's ring of changed keys has a gap, so wake all polls and let each find its own changes.
             woken.extend(std::iter::from_fn(|| self.parked.take_due(Instant(u64::MAX))));
         }
         woken.into_iter().for_each(|asked| self.wake(asked, from, env));
@@ -111,7 +111,7 @@ impl Feed {
         }
     }
 
-    /// Replies to a poll that has waited. None of the names below `matched` was for it.
+    /// Replies to a poll that has waited. None of the changes numbered below `matched` concerned it.
     fn wake(&mut self, mut asked: Asked, matched: u64, env: &mut Env) {
         if let Since::Bookmark(bookmark) = &mut asked.poll.since {
             bookmark.number = bookmark.number.max(matched);

@@ -1,21 +1,22 @@
-//! One page of names: from the ring, or else from a walk of the index, if either can tell all that has changed.
+//! Builds one page of changed keys for a poll. The keys come from the engine's ring of recent changes, or else from a
+//! walk of the index. If neither covers all changes since the poll's bookmark, the reply reports a gap.
 
+use crate::env::Env;
 use crate::limits::FEED_LOOKED_MAX;
-use crate::node::env::Env;
-use crate::node::replica::Replica;
-use crate::register::is_reserved;
+use crate::replica::Replica;
 use gtstore_protocol::limits::watch::NAMES_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Incarnation, Key, Lived, SectorId};
 use gtstore_protocol::wire::peer::{Bookmark, Names, Poll, Since, Walk};
+use gtstore_values::register::is_reserved;
 
-/// What this process knows of the bookmarks that its directory has given out.
+/// What this process needs to validate bookmarks, the positions in the stream of changes from which watches resume.
 #[derive(Debug)]
 pub(super) struct Pages {
-    /// The incarnations in this process's bookmarks.
+    /// The incarnations that this process has named in the bookmarks that it has given to watches.
     lives: Vec<Incarnation>,
-    /// The last incarnation of the process before, unless that may have lost written records.
+    /// The last incarnation of the previous process, unless that process may have lost written records.
     former: Option<Lived>,
     has_stopped_in_order: bool,
     is_first_process: bool,
@@ -52,7 +53,8 @@ impl Pages {
             Since::Start if self.is_first_process => 0,
             Since::Start | Since::Bookmark(_) | Since::Walk(_) => return Names::Gap,
         };
-        // Its first page is asked for like the others, so that it counts against the turn.
+        // Return an empty page. The watch then polls again for the first page of the index scan, which so counts
+        // against the cap on such pages per turn.
         let walk = Walk { log, sector: SectorId(0), is_valueless: false, after: None, then: end };
         match can_walk(poll, log, env) {
             true => Names::Page { keys: Vec::new(), next: Since::Walk(walk), has_more: true },
@@ -60,13 +62,13 @@ impl Pages {
         }
     }
 
-    /// The bookmark behind all changes so far.
+    /// The bookmark that follows all changes so far.
     fn end(&mut self, env: &Env) -> Bookmark {
         let (engine, life) = (&env.replica.engine, env.replica.identity.incarnation);
         if self.lives.last() != Some(&life) {
             self.lives.push(life);
         }
-        // After a crash, the positions behind the durable one are used again.
+        // Use the durable position, since later positions are used again after a crash.
         Bookmark { life, number: engine.next_name(), log: engine.durable_position() }
     }
 
@@ -98,13 +100,15 @@ fn from_ring(poll: &Poll, from: Bookmark, end: Bookmark, env: &Env) -> Names {
     Names::Page { keys, next: Since::Bookmark(end), has_more: false }
 }
 
-/// Whether a walk would find every change from this log position on. One key is read sooner than it is searched for.
+/// Whether a walk would find every change from this log position on. There is no walk for a single key, since reading
+/// it is cheaper.
 fn can_walk(poll: &Poll, log: u64, env: &Env) -> bool {
     let is_logged = env.base.view.durability(poll.keyspace) != Durability::Memory;
     poll.keys.is_prefix && is_logged && env.replica.engine.has_traces(poll.keyspace, log)
 }
 
-/// The next part of a walk. Keys that change meanwhile are in the ring.
+/// The next page of a scan of the index for changed keys. Keys that change during the scan are found afterwards in the
+/// engine's ring buffer of recent changes.
 fn walk_on(poll: &Poll, mut walk: Walk, env: &Env) -> Names {
     let engine = &env.replica.engine;
     if !can_walk(poll, walk.log, env) {

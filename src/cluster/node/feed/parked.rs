@@ -1,4 +1,4 @@
-//! The polls that wait for a change, indexed so that a changed key finds its own without a look at the others.
+//! The polls that wait for a change, indexed so that the polls for a changed key are found without scanning the others.
 
 use super::Asked;
 use gtstore_protocol::types::{Instant, KeyspaceId};
@@ -9,11 +9,11 @@ use twox_hash::XxHash3_64;
 
 #[derive(Debug, Default)]
 pub(super) struct Parked {
-    /// By their deadlines.
+    /// The polls, ordered by their deadlines.
     polls: BTreeMap<Id, Asked>,
-    /// By the hash of what they watch. A collision only ends a wait early.
+    /// The polls by the hash of the key or prefix that they watch. A collision only ends a wait early.
     by_hash: BTreeSet<(u64, Id)>,
-    /// How many watch a prefix of each length.
+    /// How many polls watch a prefix of each length.
     prefix_lengths: BTreeMap<usize, usize>,
     last: u64,
 }

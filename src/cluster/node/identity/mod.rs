@@ -35,7 +35,7 @@ use std::io;
 use twox_hash::XxHash3_64;
 
 const MAGIC: u64 = u64::from_le_bytes(*b"GTSID002");
-/// Format 1 counted incarnations from 1, had a 16-byte boot id, and listed no former incarnations.
+/// The magic of format 1, which counted incarnations from 1, had a 16-byte boot id, and listed no former incarnations.
 const MAGIC_1: u64 = u64::from_le_bytes(*b"GTSID001");
 const SLOT_BYTES: usize = 68;
 /// At least the disk's unit of writing, so that a torn write damages only one block.
@@ -62,27 +62,29 @@ pub struct Identity {
     pub incarnation: Incarnation,
     /// The number of incarnations so far, including this one. It orders them.
     pub starts: u32,
-    /// The machine's last boot in which no shard was in doubt. Until a reboot, even unsynced writes are intact.
+    /// The machine's last boot in which no shard was in doubt. While the machine stays up, even unsynced writes are
+    /// intact.
     pub boot_id: u64,
     /// Even synced writes may be missing, until the shards have been compared with all other owners.
     pub lacks_synced: Option<Lack>,
     /// Former incarnations, the latest first.
     pub former: Vec<Lived>,
-    /// The node has stopped in order, with no shard in doubt, and its log synced at least up to this position.
+    /// Set after an orderly stop with no shard in doubt: the log was synced at least up to this position.
     pub stopped_at: Option<u64>,
 }
 
 /// Which synced writes a directory may lack.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Lack {
-    /// Those that this node lacked when it sent `sync` shards that were in doubt.
+    /// The writes that the named node lacked when it sent this one `sync` shards that were in doubt.
     InheritedFrom(NodeId),
-    /// Any: the directory was restored from a snapshot, or several nodes have sent it such shards.
+    /// Any write may be missing: the directory was restored from a snapshot, or several nodes have sent it shards that
+    /// were in doubt.
     Any,
 }
 
 impl Lack {
-    /// Earlier releases read every number but 0 as `Any`.
+    /// The number for the identity file. Earlier releases read every number but 0 as `Any`.
     fn encode(lack: Option<Self>) -> u32 {
         lack.map_or(0, |lack| match lack {
             Self::InheritedFrom(node) => node.0.checked_add(1).unwrap_or(1),
@@ -123,7 +125,7 @@ impl Raised {
     ) -> Result<(), String> {
         let unread = self.identity.former.iter_mut().filter(|lived| lived.until == UNREAD);
         unread.for_each(|lived| lived.until = end);
-        // A log that ends before the mark was copied at another time than the identity.
+        // If the log ends before the stop mark's position, it was copied at another time than the identity file.
         let is_short = self.identity.stopped_at.is_some_and(|stopped_at| end < stopped_at);
         self.identity.stopped_at.take_if(|_| !self.planted.is(Mutant::KeepStopMark));
         self.lost_unsynced |= !is_whole || is_short;
@@ -227,7 +229,7 @@ impl Identity {
             let checked = out.into_bytes();
             return [&checked[..], &stop_sum(&checked)].concat().into();
         }
-        // The zeros overwrite an earlier mark.
+        // The zeros overwrite the mark of an earlier orderly stop.
         out.raw(&[0; STOP_BYTES]);
         out.into_bytes()
     }
@@ -333,7 +335,8 @@ impl Identity {
         position: u64,
     ) -> io::Result<()> {
         let file = storage.read(FileName::Identity)?.filter(|file| !is_worn(file));
-        // Under another boot id, shards are still in doubt from before this start.
+        // If the stored boot id is not the current one, some shards may still lack writes from before this start.
+        // `stopped_at` is then not written, because it would make the next start trust the log to be complete.
         let is_sound = |stored: &Self| stored.boot_id == boot_id && lives.contains(&stored.incarnation);
         match file.and_then(|file| Self::decode(&file).ok()).filter(is_sound) {
             Some(stored) => Self { stopped_at: Some(position), ..stored }.overwrite(storage),
@@ -379,8 +382,9 @@ impl Identity {
         let lost_unsynced = before.as_ref().is_some_and(|old| !is_intact(old));
         let mut identity = match before {
             None => Self { disk_uuid: DiskUuid(chance), boot_id, ..Self::default() },
-            // If the process dies during recovery, the next start must doubt the log, unless the mark vouches for it.
-            // The old boot id must go, too: the directory may return to that machine after writes on this one.
+            // If the process dies during recovery, the next start must doubt the log, unless the stop mark shows that
+            // it is complete. The old boot id must go, too: the directory may return to that machine after writes on
+            // this one.
             Some(old) => Self { boot_id: !boot_id, stopped_at: old.stopped_at.filter(|_| !is_worn), ..old },
         };
         if planted.is(Mutant::CountLives) {
@@ -420,7 +424,8 @@ fn decode_stop(block: &Bytes, at: usize) -> Option<u64> {
     (*sum == stop_sum(checked)).then_some(position)
 }
 
-/// Not a CRC: over parts that end with their own CRCs, that would be the same for every slot.
+/// The checksum of the stop mark. A CRC would not do: over parts that end with their own CRCs, it would be the same for
+/// every slot.
 fn stop_sum(checked: &[u8]) -> [u8; 4] {
     (XxHash3_64::oneshot(checked) as u32).to_le_bytes()
 }

@@ -5,22 +5,23 @@
 //! answers at the table's address decides: other incarnations lose their links, and get no new one until they answer
 //! there. Nothing of this is stored.
 
-use crate::node::io::Output;
+use crate::io::Output;
 use gtstore_protocol::limits::MEMBERS_MAX;
 use gtstore_protocol::types::{ConnId, Incarnation, NodeId};
 use std::collections::BTreeMap;
 
-/// The links, and the replaced incarnations, that are kept of one peer. All but the latest have usually ended.
+/// Most links, and most replaced incarnations, that are remembered for one peer. All but the latest have usually ended.
 const KEPT_MAX: usize = 8;
 
-/// A peer may dial before this node's table has it, so these are kept apart from the other state of peers.
+/// The dialed-in links of each peer. A peer may dial before this node's table has it, so these are kept apart from the
+/// other state of peers.
 #[derive(Debug, Default)]
 pub struct Callers(BTreeMap<NodeId, Caller>);
 
-/// Both lists have the oldest first.
+/// One peer's links to this node, and its replaced incarnations. Both lists have the oldest first.
 #[derive(Debug, Default)]
 struct Caller {
-    /// Its foreground links, with the incarnations that it has named on them.
+    /// The peer's foreground links, each with the incarnation that it has named on that link.
     links: Vec<(ConnId, Incarnation)>,
     replaced: Vec<Incarnation>,
 }
@@ -40,7 +41,8 @@ impl Callers {
         }
     }
 
-    /// A new link to the peer's address has reached this incarnation. It replaces the others.
+    /// Records that a new link to the peer's address has reached `life`. Closes the links of its other incarnations,
+    /// which count as replaced.
     pub fn meet(&mut self, peer: NodeId, life: Incarnation, out: &mut Vec<Output>) {
         self.hear(peer, life);
         let Some(Caller { links, replaced }) = self.0.get_mut(&peer) else { return };
@@ -52,7 +54,7 @@ impl Callers {
         replaced.drain(..replaced.len().saturating_sub(KEPT_MAX));
     }
 
-    /// This incarnation has answered at the peer's address.
+    /// Records that `life` has answered at the peer's address, so it no longer counts as replaced.
     pub fn hear(&mut self, peer: NodeId, life: Incarnation) {
         self.0.entry(peer).and_modify(|caller| caller.replaced.retain(|&other| other != life));
     }

@@ -1,17 +1,18 @@
 //! The cluster's time, by which strong keys expire: the median of the clocks of all nodes, or of a
 //! [panel](super::panel) of them.
 //!
-//! The same readings show which clocks are wrong. Each is kept as two bounds on its distance from this node's monotonic
-//! clock, so a slow reply widens the bounds and does not shift them, and a node that has died still counts for a while.
-//! The manager's clock breaks the tie among an even number. It does not count otherwise, since it is often a node's.
+//! The same readings show which clocks are wrong. Each reading is kept as two bounds on the clock's offset from this
+//! node's monotonic clock. So a slow reply widens the bounds and does not shift them, and a node that has died still
+//! counts for a while. The manager's clock breaks the tie among an even number. It does not count otherwise, since the
+//! manager often shares a node's machine.
 
 use super::Source;
 use crate::limits::{
     CLOCK_PANEL, CLOCK_READING_KEPT_MS, CLOCK_RELAY_TURNS_MAX, CLOCK_REPLY_MS_MAX, CLOCK_STEP_MS,
     CLOCK_WATCH_MS, CLOCKS_AGREE_MS,
 };
-use crate::register::ClusterTime;
 use gtstore_protocol::types::{Instant, NodeId, Now, WallMs};
+use gtstore_values::register::ClusterTime;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
@@ -19,18 +20,18 @@ pub struct Clocks {
     source: Source,
     /// The cluster's time as a relay last gave it.
     relayed: Option<Reading>,
-    /// Turns in a row without that.
+    /// How many times in a row the relays were asked while none had given the time.
     unrelayed_turns: u8,
-    /// The manager is node 0.
+    /// The latest reading of each other clock. The manager's is under node 0.
     readings: BTreeMap<NodeId, Reading>,
     /// The readings from before this node's clock last jumped. They count again once a peer shows that the monotonic
     /// clock has kept running.
     suspect: BTreeMap<NodeId, Reading>,
-    /// This node's wall clock minus its monotonic one, at the last look.
+    /// This node's wall clock minus its monotonic clock, when the clocks were last asked.
     own_ms: i64,
-    /// When that last jumped. Replies to earlier questions are ignored.
+    /// When this node's wall clock last jumped. Replies to earlier requests are ignored.
     stepped_at: Instant,
-    /// What `own_ms` was before that jump.
+    /// What [`Self::trusted_ms`] gave when the wall clock last jumped.
     before_step_ms: Option<i64>,
     /// Bounds on the median minus the monotonic clock; none while one wrong clock could decide it.
     median_ms: Option<(i64, i64)>,
@@ -49,7 +50,8 @@ impl Clocks {
     pub fn take_turn(&mut self, now: Now, every_ms: u64) -> bool {
         if self.has_stepped(now) {
             // The machine may have been suspended, which stops the monotonic clock and makes every reading wrong.
-            let (suspect, before_step_ms) = (std::mem::take(&mut self.readings), self.last_own_ms());
+            let before_step_ms = self.trusted_ms(now.mono);
+            let suspect = std::mem::take(&mut self.readings);
             let source = std::mem::take(&mut self.source);
             *self = Self { source, stepped_at: now.mono, suspect, before_step_ms, ..Self::default() };
         }
@@ -65,7 +67,7 @@ impl Clocks {
         true
     }
 
-    /// Goes by this source from now on.
+    /// Takes the cluster's time from this source from now on.
     pub fn follow(&mut self, source: Source, now: Instant) {
         if self.source != source {
             // The time stays known until a relay has replied.
@@ -91,11 +93,11 @@ impl Clocks {
             && self.unrelayed_turns < CLOCK_RELAY_TURNS_MAX
     }
 
-    /// A relay had these bounds on the cluster's time at some time between `asked` and now.
+    /// Records a relay's bounds on the cluster's time, which held at some moment between `asked` and now.
     pub fn note_relayed(&mut self, asked: Instant, (earliest, latest): (WallMs, WallMs), now: Instant) {
         if self.is_timely(asked, now) && matches!(self.source, Source::Relays(_)) {
             let bounds_ms = (distance_ms(earliest, now), distance_ms(latest, asked));
-            // Of the replies to one turn's questions, the first has had the shortest way.
+            // Of the replies to one round of requests, keep the first: it has had the shortest round trip.
             if self.relayed.is_none_or(|known| known.at <= asked) {
                 self.relayed = Some(Reading { bounds_ms, at: now });
                 self.find_median(now);
@@ -103,12 +105,12 @@ impl Clocks {
         }
     }
 
-    /// Has the clocks asked in this turn, because another one can be reached.
+    /// Makes the next reading of the clocks due at once, because a further clock has become reachable.
     pub fn ask_now(&mut self) {
         self.asked_at = None;
     }
 
-    /// A clock showed `wall` at some time between `asked` and now.
+    /// Records that a node's clock showed `wall` at some time between `asked` and now.
     pub fn note(&mut self, node: NodeId, asked: Instant, wall: WallMs, now: Instant) {
         if self.is_timely(asked, now) {
             let bounds_ms = (distance_ms(wall, now), distance_ms(wall, asked));
@@ -131,12 +133,12 @@ impl Clocks {
     }
 
     /// What stands in for the cluster's time while that is unknown: this node's clock, without a jump ahead that the
-    /// other clocks have had no time to confirm.
+    /// other clocks have had no time to confirm, or that another node's clock contradicts.
     pub fn own_time(&self, now: Now) -> WallMs {
         let before_ms = if self.has_stepped(now) {
-            self.last_own_ms()
+            self.trusted_ms(now.mono)
         } else {
-            self.before_step_ms.filter(|_| !self.is_complete(now.mono))
+            self.before_doubted_step_ms(now.mono)
         };
         before_ms.map_or(now.wall, |before_ms| now.wall.min(wall_at(before_ms, now.mono)))
     }
@@ -153,7 +155,8 @@ impl Clocks {
         self.offset_ms(low.midpoint(high), now)
     }
 
-    /// Two clocks that differ and have no third share the difference.
+    /// A clock's offset from the median, given its distance from the monotonic clock. If there are only two clocks,
+    /// each gets half of their difference.
     fn offset_ms(&self, distance_ms: i64, now: Now) -> Option<i64> {
         let (count, low, high) = self.median(now.mono);
         let is_known = count > 1 && self.is_complete(now.mono) && !self.has_stepped(now);
@@ -182,7 +185,8 @@ impl Clocks {
         let counts = |node| panel.is_none_or(|panel| panel.contains(node));
         let nodes =
             self.readings.range(NodeId(1)..).filter(|&(node, _)| counts(node)).map(|(_, reading)| reading);
-        // A tie is not one before all nodes have had the time to reply.
+        // The manager's clock breaks the tie among an even number of nodes, but only once all have had the time to
+        // reply.
         let is_tie = self.is_complete(now) && nodes.clone().count() % 2 == 1;
         let manager = self.readings.get(&NodeId(0)).filter(|_| is_tie);
         let all = nodes.chain(manager).map(|reading| reading.bounds_ms).chain([(self.own_ms, self.own_ms)]);
@@ -195,14 +199,28 @@ impl Clocks {
         (self.stepped_at..=now).contains(&asked) && now <= asked.after_ms(CLOCK_REPLY_MS_MAX)
     }
 
-    /// Whether all clocks have had the time to reply since this node's last jumped.
+    /// Whether all clocks have had the time to reply since this node's clock last jumped.
     fn is_complete(&self, now: Instant) -> bool {
         now >= self.stepped_at.after_ms(CLOCK_REPLY_MS_MAX)
     }
 
-    /// None before the first look.
-    fn last_own_ms(&self) -> Option<i64> {
-        Some(self.own_ms).filter(|&own_ms| own_ms != 0)
+    /// The best known time minus the monotonic clock, or `None` before the clocks were first asked. This node's own
+    /// clock comes last, because a clock that jumps may have been wrong before.
+    fn trusted_ms(&self, now: Instant) -> Option<i64> {
+        let median_ms = self.median_ms.map(|(_, high)| high);
+        median_ms.or(self.before_doubted_step_ms(now)).or(Some(self.own_ms).filter(|&own_ms| own_ms != 0))
+    }
+
+    /// `before_step_ms`, while the last jump of this node's clock is unconfirmed or contradicted.
+    fn before_doubted_step_ms(&self, now: Instant) -> Option<i64> {
+        self.before_step_ms.filter(|_| !self.is_complete(now) || self.is_contradicted())
+    }
+
+    /// Whether another node's clock is clearly behind this node's.
+    fn is_contradicted(&self) -> bool {
+        let is_behind =
+            |high_ms: i64| high_ms < self.own_ms && high_ms.abs_diff(self.own_ms) > CLOCKS_AGREE_MS;
+        self.readings.range(NodeId(1)..).any(|(_, reading)| is_behind(reading.bounds_ms.1))
     }
 
     fn has_stepped(&self, now: Now) -> bool {
@@ -306,6 +324,27 @@ mod tests {
         assert_eq!(clocks.own_time(at(47)), WallMs(NOON + 47));
         let late = at(1 + CLOCK_REPLY_MS_MAX);
         assert_eq!(clocks.own_time(late), late.wall);
+    }
+
+    #[test]
+    fn a_jump_ahead_is_not_believed_while_the_only_living_peer_contradicts_it() {
+        let (mut clocks, _) = time_with(NOON, &[NOON]);
+        let at = |later_ms| Now { mono: START.after_ms(later_ms), wall: WallMs(NOON + HOUR + later_ms) };
+        assert!(clocks.take_turn(at(1), CLOCK_ASK_MS));
+        clocks.note(NodeId(1), at(1).mono, WallMs(NOON + 1), at(1).mono);
+        let late_ms = 1 + CLOCK_REPLY_MS_MAX;
+        assert_eq!((clocks.time(at(late_ms)), clocks.own_time(at(late_ms))), (None, WallMs(NOON + late_ms)));
+    }
+
+    #[test]
+    fn a_clock_that_was_ahead_and_jumps_again_falls_back_on_the_time_of_the_cluster() {
+        let (mut clocks, _) = time_with(NOON + HOUR, &[NOON, NOON]);
+        for jumps in 1..=2 {
+            let now = Now { mono: START.after_ms(jumps), wall: WallMs(NOON + (1 + jumps) * HOUR) };
+            assert_eq!(clocks.own_time(now), WallMs(NOON + jumps));
+            assert!(clocks.take_turn(now, CLOCK_ASK_MS));
+            assert_eq!(clocks.own_time(now), WallMs(NOON + jumps));
+        }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The round trip to a peer, measured by the questions for its clock, and whether it is too far away to be served.
+//! The round trip to a peer, measured by the requests for its clock, and whether the peer is too far away to be served.
 
 use crate::limits::{PEER_SILENT_MS, ROUND_TRIP_ALLOWED_MS_MAX};
 use gtstore_protocol::limits::ROUND_TRIP_MS_MAX;
@@ -10,12 +10,12 @@ const SLOW_TRIPS_MIN: u8 = 3;
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Distance {
     slow_trips: u8,
-    /// The newest first.
+    /// The last three round trips in microseconds, the newest first.
     latest_us: [u32; 3],
 }
 
 impl Distance {
-    /// Records a round trip. One that is long enough to count as silence tells of an outage, not of a distance.
+    /// Records a round trip. One that is long enough to count as silence means an outage, and does not count as slow.
     pub(super) fn note(&mut self, took_us: u32) {
         let is_slow = (ROUND_TRIP_MS_MAX + 1..=PEER_SILENT_MS).contains(&u64::from(took_us / 1000));
         self.slow_trips = if is_slow { self.slow_trips.saturating_add(1) } else { 0 };
@@ -32,7 +32,7 @@ impl Distance {
         u64::from(self.median_us() / 1000).min(ROUND_TRIP_ALLOWED_MS_MAX)
     }
 
-    /// 0 until the peer has been timed.
+    /// The median of the last three round trips, in microseconds; 0 until the peer has been timed.
     pub(super) fn median_us(self) -> u32 {
         let [one, two, three] = self.latest_us;
         three.clamp(one.min(two), one.max(two))

@@ -3,28 +3,28 @@
 //! ```text
 //! closed --a message, a visit or a rumour--> opening --introduced, or found silent--> kept --idle and well--> closed
 //! ```
-//! A peer whose link is closed or opening counts as up. So the other rooms send to it as to any peer, and their
-//! messages are held here until the nodes have introduced themselves. A peer that is silent is never let go: it is
-//! dialed and probed like a neighbour until it replies.
+//! A peer whose link is closed or opening counts as up. So the rest of the node sends to it as to any peer, and those
+//! messages are held here until the nodes have introduced themselves. The link to a silent peer is never closed: that
+//! peer is dialed and probed like a neighbour until it replies.
 
 use super::neighbours::Tie;
 use super::{Peer, Peers};
+use crate::base::Base;
+use crate::io::{Lane, Output};
 use crate::limits::{
     FEED_WAIT_MS, HELD_MESSAGES_MAX, LINK_IDLE_MS, PROBE_MS, RUMOUR_WATCH_MS, VISIT_AGAIN_MS, VISITS_AT_ONCE,
 };
-use crate::node::base::Base;
-use crate::node::io::{Lane, Output};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Incarnation, Instant, NodeId};
 use gtstore_protocol::wire::peer::PeerRequest;
 
-/// What the shell has been told about a peer's foreground link.
+/// The state of a peer's foreground link, as this node has requested it from the server.
 #[derive(PartialEq, Debug)]
 pub(super) enum Line {
     Closed,
-    /// It is dialed, and these messages wait for it.
+    /// The link is being dialed, and these messages wait for it.
     Opening(Vec<Output>),
-    /// It is open, or is dialed until it is.
+    /// The link is open, or is redialed until it is.
     Kept,
 }
 
@@ -35,12 +35,12 @@ impl Peer {
         !matches!(self.line, Line::Kept)
     }
 
-    /// Whether it is probed even if nothing is asked of it.
+    /// Whether the peer is probed even while no request is sent to it.
     pub(super) fn is_watched(&self, now: Instant) -> bool {
         self.tie != Tie::Distant || now < self.watched_until || !self.foreground_up
     }
 
-    /// Has the link opened, and expects a reply from `since` on.
+    /// Opens the link if it is closed, and counts the peer's silence from `since` on.
     pub(super) fn call(&mut self, node: NodeId, since: Instant, out: &mut Vec<Output>) {
         self.liveness.watch(since);
         if self.line == Line::Closed {
@@ -75,7 +75,7 @@ impl Peers {
         let is_brief = is_about_the_cluster(message) || base.is_planted(Mutant::CloseBusyLink);
         peer.used_until = peer.used_until.max(now.after_ms(if is_brief { PROBE_MS } else { LINK_IDLE_MS }));
         if matches!(message, PeerRequest::Poll { .. }) {
-            // A watch takes any reply as proof that its poll has had nothing to name.
+            // A waiting poll has no timeout until it is due, so only probes show a watch that the peer has died.
             peer.watched_until = now.after_ms(FEED_WAIT_MS.into());
         }
         let has_no_reply = matches!(message, PeerRequest::Usage { .. });
@@ -125,13 +125,14 @@ impl Peers {
         }
     }
 
-    /// Records the incarnation that a peer names. Returns whether it may have restarted without a link to break.
+    /// Records the incarnation that a peer names. Returns whether the peer has restarted while no link was open, so
+    /// that no broken link has shown it.
     pub fn note_life(&mut self, node: NodeId, life: Incarnation) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else { return false };
         peer.last_life.replace(life).is_some_and(|last| last != life) && peer.is_presumed()
     }
 
-    /// Has every distant peer visited soon.
+    /// Begins a survey: every distant peer is probed soon.
     pub fn survey(&mut self, now: Instant) {
         if self.is_large {
             self.survey_at = now;
@@ -139,7 +140,7 @@ impl Peers {
         }
     }
 
-    /// Begins a survey whose links stay open, because more are likely to follow.
+    /// Begins a survey and keeps its links open, because more surveys are likely to follow.
     pub fn survey_and_stay(&mut self, now: Instant) {
         self.peers.values_mut().for_each(|peer| peer.used_until = now.after_ms(LINK_IDLE_MS));
         self.survey(now);
@@ -149,7 +150,7 @@ impl Peers {
     /// turn, the one that was visited longest ago.
     pub fn take_visits(&mut self, me: NodeId, is_routine: bool, now: Instant) -> Vec<NodeId> {
         let distant = self.peers.iter().filter(|(_, peer)| peer.tie == Tie::Distant);
-        // Each node begins behind its own id, so that they do not all visit the same one.
+        // Each node begins after its own id, so that the nodes do not all probe the same peer.
         let ranked = distant.map(|(&node, peer)| (peer.visited_at, node.0.wrapping_sub(me.0), node));
         let mut due: Vec<_> = ranked.clone().filter(|visit| visit.0 < Some(self.survey_at)).collect();
         due.sort_unstable();
@@ -164,8 +165,8 @@ impl Peers {
         due.into_iter().map(|(.., node)| node).collect()
     }
 
-    /// Closes the links to distant peers that rest and have not been used lately, and the bulk links to
-    /// former co-owners. Returns the latter, whose requests in flight are lost.
+    /// Closes the links to distant peers from which no reply is expected and which have not been used lately, and the
+    /// bulk links to former co-owners. Returns the latter, whose requests in flight are lost.
     pub fn close_idle(&mut self, base: &mut Base) -> Vec<NodeId> {
         let mut former = Vec::new();
         for (&node, peer) in &mut self.peers {
@@ -185,7 +186,7 @@ impl Peers {
     }
 }
 
-/// Whether a message only keeps nodes in touch. Its reply takes one round trip, and then the link may close.
+/// Whether a message only keeps nodes in touch. Its reply takes one round trip, after which the link may close.
 fn is_about_the_cluster(message: &PeerRequest) -> bool {
     matches!(
         message,

@@ -6,16 +6,16 @@
 //! Maintenance", 1987; indirect probes after Das et al., "SWIM", 2002.)
 
 use super::Peers;
+use crate::base::Base;
+use crate::io::Lane;
 use crate::limits::PEERS_ASKED;
-use crate::node::base::Base;
-use crate::node::io::Lane;
 use gtstore_protocol::limits::GOSSIP_RUMORS_MAX;
 use gtstore_protocol::types::{Actor, Epoch, NodeId};
 use gtstore_protocol::wire::peer::{Heartbeat, PeerRequest};
 use std::hash::Hasher;
 use twox_hash::XxHash3_64;
 
-/// For how many heartbeats a further witness is tried: four rounds.
+/// For how many heartbeats one extra node is asked about a silent peer, before another is tried: four rounds.
 const WITNESS_BEATS: u32 = 8;
 
 impl Peers {
@@ -70,7 +70,8 @@ impl Peers {
         others.rotate_left(first);
         let further = others.split_off(PEERS_ASKED.min(others.len()));
         if self.is_large {
-            // Those may all be cut off from it, too. So one more is tried for a few rounds, and kept if it hears it.
+            // Those nodes may all be cut off from the silent peer, too. So one more is asked for a few rounds, and is
+            // kept if it hears the peer.
             let known =
                 self.peers.get(&silent).and_then(|peer| peer.witness).filter(|it| further.contains(it));
             let tried = further.get(draw(self.beat / WITNESS_BEATS, me, silent, further.len()));

@@ -3,7 +3,7 @@
 //! A directory restored from a snapshot or backup lacks the writes acknowledged since, and has keys that were deleted
 //! and reaped since. The node cannot see that on its own disk, but its peers can. Each remembers the node's last
 //! incarnation and the durable log position that it reported. The directory lists its [former
-//! incarnations](crate::node::identity) with their final log positions.
+//! incarnations](crate::identity) with their final log positions.
 //!
 //! ```text
 //! a link opens   dialer --Introduce(lives)--> listener            the present incarnation first
@@ -25,8 +25,8 @@
 //! peer | node u32 | its incarnation u32 | log position u64 | ours that it met u32 | count u32 | a former one u32 ... |
 //! ```
 
+use crate::identity::{Identity, goes_on, sealed};
 use crate::limits::LIVES_KEPT_EVERY_MS;
-use crate::node::identity::{Identity, goes_on, sealed};
 use bytes::Bytes;
 use gtstore_engine::{FileName, Storage};
 use gtstore_protocol::limits::{FORMER_LIVES_MAX, MEMBERS_MAX};
@@ -37,8 +37,10 @@ use gtstore_protocol::wire::codec::{DecodeError, Reader, Writer};
 use std::collections::BTreeMap;
 
 const MAGIC: u64 = u64::from_le_bytes(*b"GTSLIV02");
-/// The first format has no count, and this many former incarnations of each peer; 0 where there were fewer.
-const FIRST_FORMAT: (u64, usize) = (u64::from_le_bytes(*b"GTSLIV01"), 8);
+/// The magic of format 1, which has no count of each peer's former incarnations.
+const MAGIC_1: u64 = u64::from_le_bytes(*b"GTSLIV01");
+/// The fixed number of former incarnations of each peer in format 1. Unused entries are 0.
+const FORMER_LIVES_1: usize = 8;
 
 /// The known incarnations of all peers.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -49,16 +51,17 @@ pub struct Incarnations {
     /// A log position has advanced since the file was written. That alone is not saved before `keep_at`.
     is_older: bool,
     keep_at: Instant,
-    /// The fence that this node had adopted at the last look.
+    /// The fence that this node had adopted at the last call of `note_fence`.
     fence: Fence,
 }
 
 /// The record of one peer.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Known {
-    /// Its latest incarnation that continued the known history, and its last reported durable log position.
+    /// The peer's latest incarnation that continued the known history, and its last reported durable log position.
     theirs: Lived,
-    /// The incarnations before that one, the latest first: all that it has named, since a snapshot may be of any.
+    /// The peer's earlier incarnations, the latest first. All that it has named are kept, since a snapshot may be of
+    /// any.
     former: Vec<Incarnation>,
     /// This directory's latest incarnation that the peer is known to have met.
     met: Incarnation,
@@ -101,7 +104,7 @@ impl Incarnations {
         }
         let mut reader = Reader::new(bytes.slice(..checked));
         let magic = reader.u64()?;
-        if magic != MAGIC && magic != FIRST_FORMAT.0 {
+        if magic != MAGIC && magic != MAGIC_1 {
             return Err(DecodeError::Invalid("format"));
         }
         let count = reader.count("nodes", MEMBERS_MAX, 24)?;
@@ -110,7 +113,7 @@ impl Incarnations {
             let theirs = Lived { life: Incarnation(reader.u32()?), until: reader.u64()? };
             let met = Incarnation(reader.u32()?);
             let count =
-                if magic == MAGIC { reader.count("lives", FORMER_LIVES_MAX, 4)? } else { FIRST_FORMAT.1 };
+                if magic == MAGIC { reader.count("lives", FORMER_LIVES_MAX, 4)? } else { FORMER_LIVES_1 };
             let former = (0..count).map(|_| reader.u32().map(Incarnation)).collect::<Result<_, _>>()?;
             Ok((node, Known { theirs, former, met }))
         });
@@ -151,8 +154,8 @@ impl Incarnations {
         self.known.get(&node).map(|known| known.met)
     }
 
-    /// Returns the peer's last known incarnation if the ones that it names do not continue it. Otherwise the first
-    /// of them becomes the known one.
+    /// Returns the peer's last known incarnation if the `named` ones do not continue it. Otherwise the first of `named`
+    /// becomes the known one.
     pub(super) fn find_missed(&mut self, node: NodeId, named: &[Lived], planted: Planted) -> Option<Lived> {
         let present = named.first()?.life;
         let known = self.known.entry(node).or_default();
@@ -170,8 +173,8 @@ impl Incarnations {
         None
     }
 
-    /// Makes the log positions due if the fence is new, and returns whether it is. Keys are about to be reaped, so a
-    /// peer that is restored to an earlier position must be detected even after a restart here.
+    /// Makes the peers' log positions due to be saved if the fence is new, and returns whether it is. Keys are about to
+    /// be reaped, so a peer that is restored to an earlier position must be detected even after a restart here.
     pub fn note_fence(&mut self, fence: Fence) -> bool {
         let is_new = std::mem::replace(&mut self.fence, fence) != fence;
         self.is_changed |= is_new && self.is_older;
@@ -220,7 +223,7 @@ mod tests {
     #[test]
     fn a_file_of_the_first_format_is_read() {
         let mut out = Writer::default();
-        out.u64(FIRST_FORMAT.0);
+        out.u64(MAGIC_1);
         [1, PEER.0, 3].into_iter().for_each(|number| out.u32(number));
         out.u64(77);
         [5, 2, 1, 0, 0, 0, 0, 0, 0].into_iter().for_each(|number| out.u32(number));

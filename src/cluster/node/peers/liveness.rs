@@ -29,11 +29,11 @@ use gtstore_protocol::types::{Health, Instant};
 pub struct Liveness {
     heard: Instant,
     has_replied: bool,
-    /// Its last reply, or the end of its rest if that is later; none while it rests.
+    /// The time of the peer's last reply, or the end of its rest if that is later; none while it rests.
     quiet_since: Option<Instant>,
     /// When the peer was last probed.
     probed: Instant,
-    /// When it was first probed since its last reply.
+    /// When the peer was first probed since its last reply.
     unanswered: Option<Instant>,
     silence: Option<Silence>,
 }
@@ -83,12 +83,12 @@ impl Liveness {
         self.silence.take().is_some()
     }
 
-    /// Expects no further reply from a peer that is not silent.
+    /// Stops counting the peer's silence, because it has replied and no further reply is expected.
     pub fn rest(&mut self) {
         self.quiet_since = None;
     }
 
-    /// Ends a rest.
+    /// Counts the peer's silence again, from `since` on, if [`rest`](Self::rest) has stopped that.
     pub fn watch(&mut self, since: Instant) {
         self.quiet_since.get_or_insert(since.max(self.heard));
     }
@@ -102,7 +102,7 @@ impl Liveness {
         self.silence = Some(Silence { rounds: 3, next_round: now, hears: false, heard_before: false });
     }
 
-    /// Whether it has replied since this node started.
+    /// Whether the peer has replied since this node started.
     pub fn has_replied(&self) -> bool {
         self.has_replied
     }
@@ -152,7 +152,7 @@ impl Liveness {
         }
     }
 
-    /// A request waits for the peer. Returns whether it is to be probed now.
+    /// Called while a request waits for the peer. Returns whether the peer is to be probed now.
     pub fn hurry(&mut self, now: Instant, round_trip_ms: u64) -> bool {
         let is_due = now >= self.heard.after_ms(FORWARD_LOOK_MS + round_trip_ms)
             && now >= self.probed.after_ms(AWAIT_LOOK_MS);
@@ -210,12 +210,12 @@ impl Liveness {
 }
 
 impl Silence {
-    /// There is a verdict once the second round has ended.
+    /// Whether the peer has been declared down or cut off, which happens after the second round of indirect probes.
     fn is_decided(&self) -> bool {
         self.rounds > 2
     }
 
-    /// Begins the next round. Returns whether the verdict has just been reached.
+    /// Begins the next round of indirect probes. Returns whether the peer has just been declared down or cut off.
     fn next(&mut self, now: Instant) -> bool {
         self.rounds = self.rounds.saturating_add(1);
         self.heard_before = std::mem::take(&mut self.hears);

@@ -65,12 +65,12 @@ pub struct Peers {
     peers: BTreeMap<NodeId, Peer>,
     /// The number of this node's own heartbeat.
     beat: u32,
-    /// Peers can be distant under the present table, or could under an earlier one.
+    /// Whether the cluster is large enough to have distant peers. `was_large` stays set once it has been.
     is_large: bool,
     was_large: bool,
-    /// Requests could be sent under the last table.
+    /// Whether the last table was serving, so that requests may have been sent under it.
     was_serving: bool,
-    /// Distant peers that were last visited before then are due for a visit.
+    /// When the last survey began. Distant peers that were last probed before this time are due for a probe.
     survey_at: Instant,
     tiers: Tiers,
     pub incarnations: Incarnations,
@@ -87,28 +87,28 @@ struct Peer {
     addr: String,
     tie: Tie,
     line: Line,
-    /// Its bulk link is dialed. Otherwise the foreground link carries both lanes.
+    /// Whether the peer's bulk link is dialed. Otherwise the foreground link carries both lanes.
     has_bulk: bool,
-    /// Although it is distant, its link stays open until `used_until`, and it is probed until `watched_until`.
+    /// Even if the peer is distant, its link stays open until `used_until`, and it is probed until `watched_until`.
     used_until: Instant,
     watched_until: Instant,
     visited_at: Option<Instant>,
-    /// Until then a rumour of its death is not passed on again.
+    /// Until this time a rumour of the peer's death is not passed on again.
     rumoured_until: Instant,
     foreground_up: bool,
     bulk_up: bool,
-    /// When it last left a request unanswered: see [`Peers::pass_over`].
+    /// When the peer last left a request unanswered: see [`Peers::pass_over`].
     passed_over: Option<Instant>,
-    /// Until then it is expected to refuse writes, because it has just done so.
+    /// Until this time the peer is expected to refuse writes, because it has just refused one.
     refuses_until: Instant,
     liveness: Liveness,
     distance: Distance,
-    /// Another node that has lately said that it hears this one.
+    /// Another node that has lately reported hearing this peer.
     witness: Option<NodeId>,
     heartbeat: Heartbeat,
     /// The incarnation on the foreground link, once the peer has introduced itself.
     life: Option<Incarnation>,
-    /// The incarnation that it named last, on any link.
+    /// The incarnation that the peer named last, on any link.
     last_life: Option<Incarnation>,
     /// The last incarnation that was logged as restored, so that the warning appears once.
     restored: Option<Incarnation>,
@@ -175,7 +175,7 @@ impl Peer {
         }
     }
 
-    /// Whether messages can be sent to it: its link is open, or will be opened for them.
+    /// Whether messages can be sent to the peer: its link is open, or will be opened for them.
     #[inline]
     fn is_reachable(&self) -> bool {
         self.foreground_up || self.is_presumed()
@@ -223,7 +223,7 @@ impl Peers {
         }
     }
 
-    /// A read begins. Returns how long it waits before it asks one owner more.
+    /// Notes that a read begins. Returns how many microseconds it waits before it hedges by asking one more owner.
     pub fn hedge_delay_us(&mut self, now: Instant) -> u64 {
         self.hedges.read_begins();
         self.hedges.delay_us(now, |node| self.peers.get(&node).is_some_and(Peer::is_well))
@@ -234,7 +234,8 @@ impl Peers {
         let ties = neighbours::ties(table, me);
         self.is_large = neighbours::is_large(table);
         if self.is_large && !self.was_large && self.was_serving {
-            // The use of links has not been noted so far, and requests may be in flight on any.
+            // The cluster has just become large enough to close idle links. Their use was not tracked so far, so any
+            // may have requests in flight.
             self.peers.values_mut().for_each(|peer| peer.used_until = now.after_ms(LINK_IDLE_MS));
         }
         self.was_large |= self.is_large;
@@ -298,6 +299,11 @@ impl Peers {
         true
     }
 
+    /// The incarnation with which a peer has last introduced itself.
+    pub fn life_of(&self, node: NodeId) -> Option<Incarnation> {
+        self.peers.get(&node).and_then(|peer| peer.life.or(peer.last_life))
+    }
+
     /// Whether a peer's foreground link is open and awaits its introduction.
     pub fn is_unmet(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.is_unmet)
@@ -353,13 +359,13 @@ impl Peers {
     /// Records what a peer's clock showed when it got a question that was sent at `asked`.
     pub fn note_clock(&mut self, node: NodeId, asked: Instant, wall: WallMs, now: Instant) {
         self.note_round_trip(node, asked, now);
-        // A clock that is read only at a visit would go stale.
+        // A distant peer's clock is read only when it is probed, so its reading would go stale.
         if self.is_asked_the_time(node) {
             self.clocks.note(node, asked, wall, now);
         }
     }
 
-    /// Whether a peer is asked in every turn of the clocks.
+    /// Whether a peer's clock is read in every round of clock readings.
     pub fn is_asked_the_time(&self, node: NodeId) -> bool {
         !self.is_distant(node) || self.clocks.source().nodes().contains(&node)
     }
@@ -523,7 +529,7 @@ impl Peers {
         self.peers.iter().filter(|entry| entry.1.foreground_up).map(|entry| *entry.0)
     }
 
-    /// Whether a peer's foreground link is open, and not just to be had.
+    /// Whether a peer's foreground link is actually open, as opposed to being opened on demand.
     pub fn is_linked(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.foreground_up)
     }
@@ -552,7 +558,7 @@ impl Peers {
     }
 
     /// Every peer, in id order.
-    pub fn all(&self) -> impl Iterator<Item = NodeId> + '_ {
+    pub fn all(&self) -> impl Iterator<Item = NodeId> + Clone + '_ {
         self.peers.keys().copied()
     }
 }

@@ -1,9 +1,10 @@
-//! Chooses the peers to which a node keeps links, and which it probes all the time. No messages here.
+//! Chooses the peers to which a node keeps links, and which it probes all the time. It sends no messages.
 //!
-//! In a small cluster those are all. In a large one they are its co-owners, the next members by id, so that every
+//! In a small cluster those are all peers. In a large one they are its co-owners, the next members by id, so that every
 //! member is watched, and a few picked by hash, so that a rumour reaches all in few hops.
 
-use crate::limits::{MESH_MEMBERS_MAX, NEIGHBOURS_NEXT, NEIGHBOURS_PICKED};
+use crate::limits::{NEIGHBOURS_NEXT, NEIGHBOURS_PICKED};
+use gtstore_protocol::limits::members::MESH_MEMBERS_MAX;
 use gtstore_protocol::ring::{Level, Table};
 use gtstore_protocol::types::NodeId;
 use std::collections::BTreeMap;
@@ -12,7 +13,7 @@ use twox_hash::XxHash3_64;
 /// How closely a node keeps in touch with a peer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Tie {
-    /// It is dialed when there is a message for it.
+    /// The peer is dialed only when there is a message for it.
     Distant,
     /// The foreground link is kept.
     Neighbour,
@@ -20,7 +21,8 @@ pub(super) enum Tie {
     CoOwner,
 }
 
-/// Whether some peers are distant. Nodes of level 9 wait for a link from every member.
+/// Whether the cluster is large enough for some peers to be distant. It never is at level 9, whose nodes wait for a
+/// link from every member.
 pub(super) fn is_large(table: &Table) -> bool {
     table.level >= Level::TEN && table.present().count() > MESH_MEMBERS_MAX
 }
@@ -52,7 +54,7 @@ pub(super) mod tests {
     use std::collections::BTreeSet;
 
     /// Members in zones of a hundred, which own nothing.
-    pub(in crate::node::peers) fn table_of(members: u32) -> Table {
+    pub(in crate::peers) fn table_of(members: u32) -> Table {
         let mut table = Table::new(ClusterId(1), 3, 4);
         for id in 1..=members {
             let (addr, zone, disk_uuid) =

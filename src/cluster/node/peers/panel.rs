@@ -1,4 +1,4 @@
-//! Says from whom a node of a large cluster gets the cluster's time. No messages here.
+//! Decides from which nodes a node of a large cluster gets the cluster's time. This module sends no messages.
 //!
 //! ```text
 //! 9 members, the panel: read each other's clocks  <--  the next 72 ask two of those  <--  the next 576  <-- ...
@@ -20,7 +20,7 @@ pub enum Source {
     Neighbours,
     /// The median of this node's clock and those of the panel's other members.
     Panel(Vec<NodeId>),
-    /// What these nodes, which are nearer to the panel, take it to be.
+    /// The time as these nodes report it, which are nearer to the panel.
     Relays(Vec<NodeId>),
 }
 
@@ -29,7 +29,7 @@ pub enum Source {
 pub(super) struct Tiers(Vec<NodeId>);
 
 impl Source {
-    /// The nodes that must be reached for it.
+    /// The nodes that must be reached to get the time from this source.
     pub fn nodes(&self) -> &[NodeId] {
         match self {
             Source::Neighbours => &[],
@@ -49,7 +49,8 @@ impl Tiers {
         Self(order.into_iter().map(|(_, node)| node).collect())
     }
 
-    /// A node that hears too little of the panel goes by its neighbours, so that keys still expire.
+    /// The source of the time for the node `me`. A node that hears too few of the panel goes by its neighbours' clocks,
+    /// so that keys still expire.
     pub(super) fn source(&self, me: NodeId, answers: impl Fn(NodeId) -> bool) -> Source {
         let panel = || self.0.iter().copied().take(CLOCK_PANEL);
         let is_heard = panel().filter(|&node| node == me || answers(node)).count() >= CLOCK_PANEL_MIN;

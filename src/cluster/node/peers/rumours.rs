@@ -5,20 +5,21 @@
 
 use super::Peers;
 use super::neighbours::Tie;
+use crate::base::Base;
+use crate::io::Lane;
 use crate::limits::{PROBE_MS, RUMOUR_HOPS_MAX, RUMOUR_WATCH_MS};
-use crate::node::base::Base;
-use crate::node::io::Lane;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Health, Instant, NodeId};
 use gtstore_protocol::wire::peer::PeerRequest;
 
 impl Peers {
-    /// This node has found a peer to be down or cut off.
+    /// Spreads the news that this node has found a peer to be down or cut off.
     pub fn spread_verdict(&mut self, node: NodeId, base: &mut Base) {
         if self.health(node) == Health::Down {
             self.hear_of_deaths(vec![node], RUMOUR_HOPS_MAX, base);
         } else if self.is_large {
-            // The peer may never call this node, and must learn of the cut too: its subscribers miss messages.
+            // The peer may never dial this node, but must learn of the cut too, since its subscribers miss messages. A
+            // rumour about this node makes it probe this node.
             self.pass_on(&[base.view.me()], RUMOUR_HOPS_MAX, base);
         }
         // A node that is cut off hears no rumours, and must not go on taking its distant peers to be up.
@@ -29,7 +30,7 @@ impl Peers {
         }
     }
 
-    /// Checks on nodes that are said to be down, and passes on what is news.
+    /// Probes the nodes that a rumour reports as down, and passes the rumour on for those that are news here.
     pub fn hear_of_deaths(&mut self, mut nodes: Vec<NodeId>, hops: u8, base: &mut Base) {
         let now = base.now.mono;
         for &node in &nodes {

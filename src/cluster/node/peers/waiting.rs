@@ -1,15 +1,17 @@
-//! What requests that wait for a peer ask of it: is it still there, and if only others hear it, who can pass them on.
+//! What a request that waits for a peer needs to know: whether the peer is still there, and which node can relay the
+//! request if only others hear the peer.
 
 use super::{Peer, Peers};
+use crate::base::Base;
+use crate::io::Lane;
 use crate::limits::{AWAIT_LOOK_MS, DIAL_ROUND_TRIPS, PEER_SILENT_MS};
-use crate::node::base::Base;
-use crate::node::io::Lane;
 use gtstore_protocol::types::{Health, Instant, NodeId};
 use gtstore_protocol::wire::Vitals;
 use gtstore_protocol::wire::peer::PeerRequest;
 
 impl Peers {
-    /// A request has waited for a peer for a while. Probes it if it is silent, and returns when to look again.
+    /// Called when a request has waited for a peer for a while. Probes the peer if it is silent, and returns when to
+    /// check again.
     pub fn expect(&mut self, node: NodeId, base: &mut Base) -> Instant {
         let now = base.now.mono;
         let look_at = now.after_ms(AWAIT_LOOK_MS);
@@ -40,13 +42,13 @@ impl Peers {
         self.peers.get(&node).is_some_and(|peer| peer.is_responsive(now))
     }
 
-    /// The node through which a peer is reached that is cut off from this one.
+    /// The node that can relay requests to a peer which is cut off from this node.
     pub fn relay_to(&self, node: NodeId) -> Option<NodeId> {
         self.peers.get(&node).and_then(|peer| self.relay_of(peer))
     }
 
-    /// The vitals of a peer that is well or can be reached through a relay. With `now`, it must be responsive too.
-    /// Without, it counts while its link is up and there is no verdict on it.
+    /// The vitals of a peer that is well or can be reached through a relay. With `now`, a peer without a relay must
+    /// also be responsive. Without `now`, a suspected peer counts too, while its link is up.
     pub fn vitals_if_serving(&self, node: NodeId, now: Option<Instant>) -> Option<&Vitals> {
         let peer = self.peers.get(&node)?;
         let is_undecided = peer.is_reachable() && peer.liveness.health() == Health::Suspected;

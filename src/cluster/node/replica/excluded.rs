@@ -1,4 +1,4 @@
-//! The return of a member that rounds have excluded (`docs/design/replication.md`, "Reaping without a member").
+//! The return of a member that fence rounds have excluded (`docs/design/replication.md`, "Reaping without a member").
 //!
 //! ```text
 //! current --another node enforces a fence that this one has not adopted--> outdated: all hints are dropped
@@ -11,8 +11,8 @@
 use super::Replica;
 use super::fences::Standing;
 use super::hints::FIRST_SHELF;
-use crate::node::base::Base;
-use crate::node::view::View;
+use crate::base::Base;
+use crate::view::View;
 use gtstore_engine::{Outline, Stored};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Dot, Fence, Key, NodeId, Shard, Stamp};
@@ -48,7 +48,8 @@ impl Replica {
         Some(self.trust.unreaped.iter().copied().collect())
     }
 
-    /// Goes on after a restart. Which shards had caught up or were in doubt is not recorded, so all are.
+    /// After a restart, resumes catching up with the reaping that this node has missed. The progress of each shard is
+    /// not stored, so all count as outdated or in doubt again.
     pub(super) fn resume_return(&mut self) {
         self.trust.lost_eventual = self.fences.standing != Standing::Current;
         if self.outdated_since().is_some() {
@@ -56,7 +57,8 @@ impl Replica {
         }
     }
 
-    /// While shards are outdated by missed rounds: the last fence that this node had adopted before.
+    /// The last fence that this node had adopted before it missed rounds of reaping; `None` unless shards are still
+    /// outdated by that.
     pub fn outdated_since(&self) -> Option<Fence> {
         match self.fences.standing {
             Standing::Outdated { since } => Some(since),
@@ -64,20 +66,21 @@ impl Replica {
         }
     }
 
-    /// An upper bound on the fences behind which keys of a shard were reaped. A returning member that has adopted that
-    /// fence drops nothing: what is missing here was lost or never received.
+    /// An upper bound on the fences under which this node has reaped keys of a shard. A returning member that had
+    /// already adopted this fence drops nothing, since a key that is missing here was then lost or never received.
     pub fn reaped_behind(&self, shard: Shard) -> Fence {
         self.reaped_behind.get(&shard).copied().unwrap_or(Fence(u32::MAX))
     }
 
-    /// Keys of these shards are about to be reaped, behind `fence` or a later one.
+    /// Notes that keys of these shards are about to be reaped, behind `fence` or a later one.
     pub fn note_reaping(&mut self, places: &[(Place, Vec<ReapCandidate>)], fence: Fence) {
         for (place, _) in places {
             self.reaped_behind.entry(place.shard()).and_modify(|known| *known = fence.max(*known));
         }
     }
 
-    /// Bounds what was reaped in new shards, and in all shards at the start, by the enforced fence.
+    /// Forgets the shards that this node no longer owns. For a new shard, and for all at the start, assumes that keys
+    /// may have been reaped up to the enforced fence.
     pub(super) fn follow_ownership(&mut self, view: &View) {
         self.reaped_behind.retain(|&shard, _| view.owns(shard));
         for shard in view.owned().filter(|shard| !shard.0.is_strong()) {
@@ -85,7 +88,8 @@ impl Replica {
         }
     }
 
-    /// Drops the siblings of a key that may have been reaped. The key differs in a complete copy, which is merged next.
+    /// Drops the siblings of a key that may have been reaped. Called for a key that differs in a complete copy, whose
+    /// version is merged next.
     pub fn drop_reaped(&mut self, shard: Shard, key: &Key, view: &View) {
         let Some(held) = self.engine.outline(shard, key) else { return };
         let stale = self.stale_dots(&held, view.me());
@@ -97,7 +101,8 @@ impl Replica {
         }
     }
 
-    /// Records the progress of the return, behind all that was dropped and fetched for it.
+    /// Stores how far this node has caught up with missed rounds of reaping. That becomes durable after the keys that
+    /// were dropped and fetched for it.
     pub fn record_return(&mut self, base: &mut Base) {
         let standing = match self.fences.standing {
             Standing::Outdated { .. } if self.trust.unreaped.is_empty() => Standing::InDoubt,
@@ -113,8 +118,9 @@ impl Replica {
         self.trust.unreaped.extend(stored.filter(|shard| !shard.0.is_strong()));
     }
 
-    /// A sibling cannot have been reaped if this node coordinated it, or if its stamp is above all reaped ones. Earlier
-    /// siblings of the same actor then stay too: the later dot covers them, and would replace them on other owners.
+    /// The dots of a key's siblings that may have been reaped. A sibling cannot have been reaped if this node
+    /// coordinated it, or if its stamp is above all reaped ones. Earlier siblings of the same actor then stay too: the
+    /// later dot covers them, and would replace them on other owners.
     fn stale_dots(&self, held: &Outline, me: NodeId) -> Vec<Dot> {
         let is_own = |dot: Dot| dot.actor.node == me && !self.planted.is(Mutant::ReturnWithoutOwn);
         let is_safe = |sibling: &&Sibling<Stored>| is_own(sibling.dot) || sibling.stamp > self.reaped_stamp();

@@ -8,8 +8,8 @@
 //! that another node enforces has missed a round, and must [catch up](super::excluded).
 
 use super::Replica;
-use crate::node::base::Base;
-use crate::node::identity::sealed;
+use crate::base::Base;
+use crate::identity::sealed;
 use bytes::Bytes;
 use gtstore_engine::{FileName, Storage, Ticket};
 use gtstore_protocol::mutant::Mutant;
@@ -18,13 +18,13 @@ use gtstore_protocol::wire::codec::{DecodeError, Reader, Writer};
 use gtstore_protocol::wire::peer::Refusal;
 
 const MAGIC: u64 = u64::from_le_bytes(*b"GTSFEN02");
-/// Format 1 had neither promise nor standing, and a table's epoch in their place.
+/// The magic of format 1, which had a table's epoch in place of the fields `promised` and `standing`.
 const MAGIC_1: u64 = u64::from_le_bytes(*b"GTSFEN01");
 
 /// The content of the `fence` file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Fences {
-    /// No step of a round with a lower fence is taken here.
+    /// The fence of the latest round of reaping that this node has joined. It refuses rounds with a lower fence.
     pub(super) promised: Fence,
     /// Objects read here are marked with this fence.
     pub(super) adopted: Fence,
@@ -43,7 +43,7 @@ pub(super) enum Standing {
     Current,
     /// Some shards may hold keys that were reaped under a later fence than this one.
     Outdated { since: Fence },
-    /// None does any more, but some have dropped values that another owner may still hold.
+    /// No shard holds reaped keys any more, but some have dropped values that another owner may still hold.
     InDoubt,
 }
 
@@ -159,7 +159,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Writes the fence file. With the ticket all earlier writes to the log are durable, too.
+    /// Writes the fence file. Once the returned ticket is synced, all earlier writes to the log are durable, too.
     pub(super) fn store_fences(&mut self, base: &mut Base) -> Ticket {
         self.fences_ticket = self.replace_file(FileName::Fence, self.fences.encode(), base);
         self.fences_ticket

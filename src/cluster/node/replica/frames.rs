@@ -8,8 +8,9 @@
 //! Slots are used again, because the log remembers each key that it was told to forget.
 
 use super::Replica;
+use crate::base::Base;
+use crate::invariants::ensure;
 use crate::limits::{FRAME_OVERDUE_MS, FRAMES_REPLY_BYTES};
-use crate::node::base::Base;
 use bytes::Bytes;
 use gtstore_engine::{
     Engine, Fetched, HashedKey, Loaded, ReadDone, ReadRequest, Storage, Ticket, read_stretch,
@@ -21,21 +22,22 @@ use gtstore_protocol::wire::peer::{Entry, Frame, FrameId, PeerReply};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-/// No keyspace and no shelf of hints has this number.
+/// The pseudo-shard in which the engine stores held frames (logged multi-key proposals). No keyspace and no hints use
+/// this number.
 pub const FRAME_SHELF: Shard = (KeyspaceId(0xe000), SectorId(0));
-/// Part of the log's format: the chunks of a frame are forgotten by their number.
+/// The size of a chunk. It is part of the log's format, because a frame's chunks are removed by their number.
 const CHUNK_BYTES: usize = (2 << 20) + (64 << 10);
-/// A chunk is forgotten before its key is written again, so all have one version.
+/// The version of every chunk. One suffices, because a chunk is removed before its key is written again.
 const VERSION: Ballot = Ballot(1);
 
 #[derive(Debug, Default)]
 pub struct Frames {
     held: BTreeMap<(KeyspaceId, FrameId), Held>,
-    /// Slots that are free, below the number of those and the held frames together.
+    /// The free slots. With the slots of the held frames they are all numbers from 0 up to the highest in use so far.
     free: Vec<u32>,
-    /// Some could not be read at the start.
+    /// Whether some frames could not be read from the log at the start.
     pub(super) are_lost: bool,
-    /// How many have been held since the start.
+    /// The number of frames that this node has held since it started.
     pub arrivals: u64,
 }
 
@@ -44,10 +46,17 @@ struct Held {
     frame: Frame,
     slot: u32,
     is_merged: bool,
-    /// When it came, or its leader was last reminded of it.
+    /// When the frame arrived, or when its leader was last reminded of it.
     since: Instant,
-    /// See [`Frame::ballots`].
+    /// The cached result of [`Frame::ballots`].
     ballots: OnceCell<Vec<(SectorId, Ballot)>>,
+}
+
+/// A piece of a frame, as it is read from the log.
+struct Chunk {
+    /// The bytes of the whole frame.
+    frame_length: u64,
+    bytes: Bytes,
 }
 
 impl Held {
@@ -65,19 +74,20 @@ impl Held {
 }
 
 impl Frames {
-    /// Reads the frames of a recovered log. One that lacks a chunk was never voted for, or was being dropped.
+    /// Reads the frames of a recovered log. A frame that lacks a chunk was never voted for, or was being dropped.
     pub(super) fn read(engine: &mut Engine, storage: &mut impl Storage) -> Self {
         let (mut frames, mut chunks) = (Self::default(), BTreeMap::new());
         for (name, outline) in engine.walk(FRAME_SHELF, None).collect::<Vec<_>>() {
             let chunk = read_chunk(&name, engine, storage);
             frames.are_lost |= chunk.is_none();
-            chunks.insert(name, (outline.highest_stamp(), chunk.unwrap_or_default()));
+            let Stamp(frame_length) = outline.highest_stamp();
+            chunks.insert(name, Chunk { frame_length, bytes: chunk.unwrap_or_default() });
         }
         let chunks: Vec<_> = chunks.into_iter().collect();
         for of_slot in chunks.chunk_by(|a, b| a.0.first_chunk::<4>() == b.0.first_chunk()) {
-            let bytes: Bytes = of_slot.iter().flat_map(|(_, (_, chunk))| chunk).copied().collect();
-            let (name, (Stamp(length), _)) = &of_slot[0];
-            let whole = Some(bytes).filter(|bytes| bytes.len() as u64 == *length);
+            let bytes: Bytes = of_slot.iter().flat_map(|(_, chunk)| &chunk.bytes).copied().collect();
+            let (name, first) = &of_slot[0];
+            let whole = Some(bytes).filter(|bytes| bytes.len() as u64 == first.frame_length);
             match whole.and_then(|bytes| Frame::decode(bytes).ok()).zip(name.first_chunk()) {
                 Some((frame, &slot)) => {
                     let held = Held::new(frame, u32::from_be_bytes(slot), Instant(0));
@@ -106,8 +116,8 @@ impl Frames {
         self.held.get(&(keyspace, id)).is_some_and(|held| held.is_merged)
     }
 
-    /// Whether one has keys of a shard.
-    pub(super) fn touch(&self, (keyspace, sector): Shard) -> bool {
+    /// Whether any held frame has keys of a shard.
+    pub(super) fn has_keys_of(&self, (keyspace, sector): Shard) -> bool {
         self.of(keyspace).any(|(_, held)| held.ballot_in(sector).is_some())
     }
 
@@ -118,13 +128,13 @@ impl Frames {
             .flat_map(|(&(keyspace, _), held)| held.frame.entries().map(move |entry| (keyspace, entry)))
     }
 
-    /// The changes to a keyspace that may be chosen, and that the engine does not show.
+    /// A keyspace's changes in proposals that are logged here and may be chosen, but are not applied to the engine yet.
     pub fn unmerged(&self, keyspace: KeyspaceId) -> impl Iterator<Item = Entry<'_>> {
         let frames = self.of(keyspace).filter(|(_, held)| !held.is_merged);
         frames.flat_map(|(_, held)| held.frame.entries()).filter(|entry| entry.envelope.is_some())
     }
 
-    /// The shards of all frames that may be chosen, and that the engine does not show.
+    /// The shards of all proposals that are logged here and may be chosen, but are not applied to the engine yet.
     pub fn unmerged_shards(&self) -> impl Iterator<Item = Shard> {
         let frames = self.held.iter().filter(|(_, held)| !held.is_merged);
         frames.flat_map(|(&(keyspace, _), held)| {
@@ -132,7 +142,7 @@ impl Frames {
         })
     }
 
-    /// The reply to a new leader that has the `known` ones, and asks for the others with keys in these sectors.
+    /// The reply to a new leader that asks for the frames with keys in these sectors, apart from the `known` ones.
     pub fn page(&self, keyspace: KeyspaceId, sectors: &[SectorId], known: &[FrameId]) -> PeerReply {
         let mut wanted = self.of(keyspace).filter(|(id, held)| {
             known.binary_search(id).is_err() && sectors.iter().any(|&sector| held.ballot_in(sector).is_some())
@@ -147,7 +157,7 @@ impl Frames {
         PeerReply::Frames { frames, has_more: wanted.next().is_some() }
     }
 
-    /// A frame whose registers are about to be stored, all of them if `is_whole`.
+    /// Returns a frame whose registers are about to be stored. If all of them are (`is_whole`), it counts as merged.
     pub(super) fn take_to_merge(
         &mut self,
         keyspace: KeyspaceId,
@@ -157,6 +167,18 @@ impl Frames {
         let held = self.held.get_mut(&(keyspace, id))?;
         held.is_merged |= is_whole;
         Some(held.frame.clone())
+    }
+
+    /// Checks that each slot is either free or has one frame. Two frames in a slot would overwrite each other's chunks.
+    pub fn check_invariants(&self) -> Result<(), String> {
+        if self.held.is_empty() {
+            return Ok(());
+        }
+        let mut slots: Vec<u32> =
+            self.held.values().map(|held| held.slot).chain(self.free.iter().copied()).collect();
+        slots.sort_unstable();
+        ensure!(slots.iter().zip(0..).all(|(&slot, at)| slot == at), "the slots of frames are {slots:?}");
+        Ok(())
     }
 
     fn of(&self, keyspace: KeyspaceId) -> impl Iterator<Item = (FrameId, &Held)> {
@@ -196,7 +218,7 @@ impl Replica {
         ticket
     }
 
-    /// Drops a frame. That needs no sync: one that comes back after a crash is only settled again.
+    /// Drops a logged proposal. That needs no sync: if it comes back after a crash, a leader only finishes it again.
     pub fn drop_frame(&mut self, keyspace: KeyspaceId, id: FrameId) {
         let Some(Held { frame, slot, .. }) = self.frames.held.remove(&(keyspace, id)) else { return };
         for at in 0..frame.bytes().len().div_ceil(CHUNK_BYTES) {
@@ -219,7 +241,7 @@ impl Replica {
         self.engine.drop_shelf(FRAME_SHELF);
     }
 
-    /// Asks the leaders of frames that have been held for long to settle them, and drops those that nobody needs.
+    /// Asks the leaders to finish the proposals that have been held here for long, and drops those that nobody needs.
     pub fn tend_frames(&mut self, base: &Base) {
         let (view, now, mut unneeded) = (&base.view, base.now.mono, Vec::new());
         let Some(table) = view.durable_table() else { return };
@@ -249,7 +271,7 @@ fn forget_chunk(name: &Key, engine: &mut Engine) {
     engine.forget(FRAME_SHELF, name, &VERSION.dot().into(), Durability::Os);
 }
 
-/// Reads a chunk at once, which only the start may do.
+/// Reads a chunk with blocking I/O, which is allowed only while the node starts.
 fn read_chunk(name: &[u8], engine: &mut Engine, storage: &mut impl Storage) -> Option<Bytes> {
     match engine.read(FRAME_SHELF, name, |_| true, &Loaded::new()) {
         Fetched::Whole(object) => match &object.winner()?.content {

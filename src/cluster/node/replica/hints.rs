@@ -12,9 +12,9 @@
 
 use super::Replica;
 use super::ledger::Weight;
+use crate::base::Base;
 use crate::limits::HINT_OVERHEAD_BYTES;
-use crate::node::base::Base;
-use crate::node::view::View;
+use crate::view::View;
 use gtstore_engine::{Engine, Fetched, HashedKey, Loaded, Outline, Prefetch, Ticket};
 use gtstore_protocol::limits::PREFETCHED_KEYS;
 use gtstore_protocol::mutant::Mutant;
@@ -24,16 +24,18 @@ use gtstore_protocol::version::{Few, Object, ObjectRef, VersionVector};
 use gtstore_protocol::wire::peer::Record;
 use smallvec::SmallVec;
 
-/// The bits of a keyspace number that mark shelves of copies and of debts. Real keyspaces have far lower numbers.
+/// The bits of a keyspace number that mark the pseudo-shards of hints: `COPIES` for hints with the object, and `DEBTS`
+/// for hints that only name a key. Real keyspaces have far lower numbers.
 const COPIES: u16 = 0x8000;
 const DEBTS: u16 = 0x4000;
 
-/// The lowest shelf of hints, in the engine's order.
+/// The first of the pseudo-shards ("shelves") in which the engine stores hints. All real shards sort before it.
 pub const FIRST_SHELF: Shard = (KeyspaceId(DEBTS), SectorId(0));
-/// The lowest shelf of copies. They follow all debts.
+/// The first of the pseudo-shards that hold hints with a copy of the object. They sort after all those of debts, which
+/// are the hints that only name a key.
 const FIRST_COPY_SHELF: Shard = (KeyspaceId(COPIES), SectorId(0));
 
-/// How a hint stands for its write: as a copy of the object, or as a debt.
+/// What a hint stores: a copy of the object, or only the key (a debt), whose object is read from this node's own data.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum HintKind {
     Copy,
@@ -41,7 +43,7 @@ pub enum HintKind {
 }
 
 impl HintKind {
-    /// The shelf for a shard's hints of this kind.
+    /// The pseudo-shard in which the engine stores a shard's hints of this kind.
     fn shelf(self, (keyspace, sector): Shard) -> Shard {
         let mark = match self {
             HintKind::Copy => COPIES,
@@ -51,7 +53,7 @@ impl HintKind {
     }
 }
 
-/// The kind of hints on a shelf, and the shard of their keys; none for a shelf of the node's own data.
+/// The kind of hints in a pseudo-shard, and the real shard of their keys; none if the argument is a real shard.
 pub fn kind_of((keyspace, sector): Shard) -> Option<(HintKind, Shard)> {
     let shard = (KeyspaceId(keyspace.0 & !(COPIES | DEBTS)), sector);
     match keyspace.0 & (COPIES | DEBTS) {
@@ -99,7 +101,7 @@ impl Replica {
         }
     }
 
-    /// Keeps a copy for an absent owner; none if it does not fit under the cap.
+    /// Keeps a copy for an absent owner, and returns its disk ticket; `None` if it does not fit under the cap.
     pub(super) fn keep_copy(
         &mut self,
         shard: Shard,
@@ -116,8 +118,9 @@ impl Replica {
 
     /// Notes that another owner lacks these writes.
     ///
-    /// A debt that exists covers them, because its delivery will read the object as it is then. It is rewritten only
-    /// during a delivery, which may have read the object already and must not remove the debt.
+    /// An existing hint that names the key covers the new write, because its delivery will read the object as it is
+    /// then. The hint is rewritten only during a delivery, which may have read the object already and must not remove
+    /// the hint.
     pub fn keep_debts<'a>(
         &mut self,
         records: impl Iterator<Item = Record<'a>>,
@@ -144,7 +147,8 @@ impl Replica {
         }
     }
 
-    /// Notes that another owner lacks this node's object of a key. Beyond the cap only the shard is noted.
+    /// Stores a hint that another owner lacks this node's object of a key. If the hints for that owner are at their
+    /// cap, only the shard is noted, for anti-entropy.
     pub fn keep_debt(
         &mut self,
         shard: Shard,
@@ -163,7 +167,8 @@ impl Replica {
         }
     }
 
-    /// Removes a delivered hint, unless its context or stamp has grown since it was sent. Then it is sent again.
+    /// Removes a delivered hint, unless its context or stamp has grown since it was sent. A hint that has grown is sent
+    /// again.
     pub fn remove_delivered(&mut self, shelf: Shard, name: &Key, sent: &Outline, view: &View) {
         let Some(hint) = self.engine.outline(shelf, name) else { return };
         let seen = match self.planted.is(Mutant::HintForgottenThoughGrown) {
@@ -234,7 +239,7 @@ impl Replica {
         self.engine.places(shelf).next() == Some(shelf)
     }
 
-    /// Whether copies are kept of a shard that this node owns itself, so that two copies share one disk.
+    /// Whether this node has hints with objects for a shard that it owns itself, so that two copies share one disk.
     pub fn has_hinted_copies_of_own(&self, view: &View) -> bool {
         self.engine.places(FIRST_COPY_SHELF).filter_map(kind_of).any(|(_, shard)| view.owns(shard))
     }

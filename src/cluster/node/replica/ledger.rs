@@ -9,16 +9,16 @@ use std::collections::BTreeMap;
 pub struct Ledger {
     owed: BTreeMap<NodeId, Owed>,
     engine_bytes: u64,
-    /// Shards of other owners that lack a write whose debt had no room, until anti-entropy takes them over.
+    /// Other owners' shards that lack a write for which no hint is kept, until anti-entropy takes them from this list.
     pub unhinted: Vec<(NodeId, Shard)>,
 }
 
-/// The hints for one node. The last three are counted since this process started.
+/// The counts of the hints for one node. `missed`, `delivered` and `dropped` count since this process started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Owed {
     /// Hints kept now.
     pub hints: u64,
-    /// Their bytes, as counted against the cap.
+    /// The bytes of the hints kept now, as counted against the cap.
     pub bytes: u64,
     /// Keys that needed a hint, those found at start included. Each is kept, delivered or dropped.
     pub missed: u64,
@@ -28,7 +28,7 @@ pub struct Owed {
     pub dropped: u64,
 }
 
-/// What one hint counts for: against the cap, and in the engine's bytes.
+/// The size of one hint: `counted` against the cap, and `bytes` in the engine's total.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Weight {
     counted: u64,
@@ -85,7 +85,7 @@ impl Ledger {
         }
     }
 
-    /// A hint was added, changed or removed.
+    /// Updates the counts for a hint that was added, changed or removed.
     pub(super) fn recount(&mut self, node: NodeId, before: Option<Weight>, after: Option<Weight>) {
         let owed = self.owed.entry(node).or_default();
         owed.missed += u64::from(before.is_none() && after.is_some());

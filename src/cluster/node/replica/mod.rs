@@ -40,7 +40,7 @@ pub use reap::is_dead;
 pub use recent::WriteName;
 pub use vote::ballot_of;
 
-use super::base::{Asker, Base};
+use super::base::{Base, Requester};
 use super::identity::Identity;
 use super::io::Output;
 use super::options::Options;
@@ -77,7 +77,7 @@ pub struct Replica {
     pub trust: Trust,
     pub voter: Voter,
     pub frames: Frames,
-    /// The process before this one has synced its log and marked that.
+    /// Whether the previous process synced its log and marked its stop as orderly.
     pub has_stopped_in_order: bool,
     /// The disk request that last wrote `identity`.
     identity_ticket: Ticket,
@@ -91,7 +91,8 @@ pub struct Replica {
     /// The disk request that last wrote `fences`.
     fences_ticket: Ticket,
     joined: Joined,
-    /// See [`reaped_behind`](Self::reaped_behind).
+    /// For each shard, an upper bound on the fences behind which keys were reaped: see
+    /// [`reaped_behind`](Self::reaped_behind).
     reaped_behind: BTreeMap<Shard, Fence>,
     /// Keys and hints dropped since the start because they may have been reaped without this node.
     pub discarded: u64,
@@ -102,13 +103,13 @@ pub struct Replica {
     planted: Planted,
 }
 
-/// What waits at the sync gate.
+/// An acknowledgement that waits until its write is durable.
 #[derive(Debug)]
 enum Ack {
-    /// A row of this node, for its local write.
+    /// The local write of a request that this node coordinates.
     Own(RowId),
     /// A reply to a peer.
-    Peer(Asker, PeerReply),
+    Peer(Requester, PeerReply),
 }
 
 impl Replica {
@@ -157,7 +158,7 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Names a new write. The dot is above all that the held object and the client's context claim of this actor: a
+    /// The dot for a new write. It is above all that the held object and the client's context claim of this actor: a
     /// forged context could otherwise cover writes not made yet. Such a claim affects only its own key.
     pub fn next_dot(&mut self, held: &VersionVector, seen: &VersionVector) -> Dot {
         let actor = self.identity.actor();
@@ -166,7 +167,8 @@ impl Replica {
         Dot { actor, seq: self.seq.max(claimed.saturating_add(1)) }
     }
 
-    /// Returns whether a row's local write is durable already. If it is not, the row gets an event once it is.
+    /// Returns whether a pending request's local write is durable already. If not, the request gets `Event::Durable`
+    /// later.
     pub fn await_durable(&mut self, row: RowId, ticket: Ticket, durability: Durability, base: &Base) -> bool {
         self.hold(Ack::Own(row), ticket, durability, base).is_some()
     }
@@ -174,7 +176,7 @@ impl Replica {
     /// Replies to a peer once a write is durable.
     pub fn reply_when_durable(
         &mut self,
-        to: Asker,
+        to: Requester,
         reply: PeerReply,
         (ticket, durability): (Ticket, Durability),
         base: &mut Base,
@@ -189,7 +191,8 @@ impl Replica {
         self.space.on_disk(event);
     }
 
-    /// Sends the replies whose writes have become durable, up to the next row whose write has, which it returns.
+    /// Sends the peers' replies whose writes have become durable. Stops at the first of this node's own pending
+    /// requests whose write has become durable, and returns its id.
     pub fn release(&mut self, base: &mut Base) -> Option<RowId> {
         loop {
             match self.gate.release(&self.engine)? {
@@ -256,7 +259,7 @@ impl Replica {
         self.digest_under(object, XxHash3_64::oneshot(key))
     }
 
-    /// Makes the marks that bind a context to its key and to this cluster.
+    /// Makes the hashes that bind a client's causal context to its key and to this cluster.
     pub fn key_marks(&self, keyspace: KeyspaceId) -> KeyMarks {
         KeyMarks::new(self.identity.cluster_id, keyspace)
     }
@@ -304,7 +307,7 @@ fn malformed(error: DecodeError) -> Refusal {
     Refusal::Unreadable
 }
 
-/// What recovery found, for the operator.
+/// Logs what recovery has found, for the operator.
 fn log_recovery(found: &Recovered, unsettled: &[Damage]) {
     log::info!("read {} log records back", found.records);
     if found.cut_bytes > 0 {

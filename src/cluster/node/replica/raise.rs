@@ -10,9 +10,9 @@
 
 use super::Replica;
 use super::hints::{HintKind, kind_of};
+use crate::base::Base;
 use crate::limits::FENCE_STEP_MAX;
-use crate::node::base::Base;
-use crate::node::view::View;
+use crate::view::View;
 use gtstore_engine::Ticket;
 use gtstore_protocol::limits::STRAY_SHARDS_MAX;
 use gtstore_protocol::mutant::Mutant;
@@ -20,18 +20,18 @@ use gtstore_protocol::types::{Fence, Instant, Shard};
 use gtstore_protocol::wire::peer::{FenceReply, FenceRequest, FenceStep, FenceVerdict, RoundId};
 use std::collections::BTreeSet;
 
-/// The round that has this node's promise. It is forgotten at a restart, which therefore ends it.
+/// The round that has this node's promise. The round is forgotten at a restart, which therefore ends it.
 #[derive(Debug, Default)]
 pub(super) struct Joined {
     round: RoundId,
     stray: BTreeSet<Shard>,
-    /// When its leader last asked for a step; none once it is finished.
+    /// When the round's leader last asked for a step; none once the round is finished.
     asked_at: Option<Instant>,
 }
 
 impl Replica {
-    /// Takes a step of a round. The reply must wait until the ticket is durable. `is_vetoed`: a member that the round
-    /// excludes is up.
+    /// Takes a step of a round. The reply must wait until the ticket is durable. `is_vetoed` says that a member which
+    /// the round excludes is up.
     pub fn raise_fence(
         &mut self,
         request: &FenceRequest,
@@ -56,12 +56,13 @@ impl Replica {
         self.joined.asked_at
     }
 
-    /// The round with this fence is over.
+    /// Notes that the round with this fence is over.
     pub fn end_round(&mut self, fence: Fence) {
         self.joined.asked_at.take_if(|_| fence == self.fences.promised);
     }
 
-    /// A hint arrives that was read under `fence`. It will be delivered under this node's, which may be later.
+    /// Notes the arrival of a hint that was read under `fence`. The hint will be delivered under this node's fence. If
+    /// that is later, the hint would pass the fence, so its shard must not be reaped in this round.
     pub(super) fn note_hint(&mut self, shard: Shard, fence: Fence) {
         if fence < self.fences.adopted {
             self.joined.stray.insert(shard);
@@ -125,7 +126,7 @@ impl Replica {
     fn stray_shards(&self, view: &View) -> BTreeSet<Shard> {
         let stray = self.engine.places(Shard::default()).filter_map(|shelf| match kind_of(shelf) {
             Some((HintKind::Copy, shard)) => Some(shard).filter(|_| !self.planted.is(Mutant::ReapWithHints)),
-            // A debt's object is read when it is delivered.
+            // A hint that only names a key holds no old value: its object is read when it is delivered.
             Some((HintKind::Debt, _)) => None,
             None => Some(shelf).filter(|&shard| !view.owns(shard) || self.is_incomplete(shard)),
         });

@@ -1,9 +1,9 @@
 //! Serves a coordinator's reads: from this node's own copy, or, as a fallback, from its hints.
 
 use super::{Replica, decode_batch};
-use crate::node::base::{Asker, Base};
-use crate::node::disk_wait::DiskWait;
-use crate::node::pending::{Event, Owner, RowId};
+use crate::base::{Base, Requester};
+use crate::disk_wait::DiskWait;
+use crate::pending::{Event, Owner, RowId};
 use gtstore_engine::{Fetched, Found, HashedKey, Loaded, Prefetch, StoredSibling, Wanted};
 use gtstore_protocol::limits::PREFETCHED_KEYS;
 use gtstore_protocol::mutant::Mutant;
@@ -14,12 +14,12 @@ use gtstore_protocol::wire::peer::{PeerReply, Place, Question, Questions, ReadRe
 /// A peer's read of one key.
 #[derive(Debug)]
 pub struct PeerRead {
-    pub from: Asker,
+    pub from: Requester,
     pub place: Place,
     pub key: Key,
     /// The digest of the coordinator's copy. An equal object is not sent.
     pub digest: Option<u64>,
-    /// This node is asked as a fallback.
+    /// Whether this node is asked as a fallback, and so answers from its hints.
     pub of_hints: bool,
     /// The fence under which the coordinator will pass the object on.
     pub fence: Fence,
@@ -63,10 +63,10 @@ impl Replica {
         Ok(PeerReply::Confirmed { except })
     }
 
-    /// A digest of a key's object or of its absence. None if a value is lost, or the absence proves nothing.
+    /// A digest of a key's object or of its absence. `None` if a value is lost, or the absence proves nothing.
     ///
-    /// That of a strong key includes the promised term, so an equal one is also a vote that no later term has begun.
-    /// A learner has none.
+    /// The digest of a strong key includes the promised term, so an equal digest is also a vote that no later term has
+    /// begun. A learner has no digest.
     #[inline(always)]
     pub fn certain_digest(
         &self,
@@ -78,7 +78,7 @@ impl Replica {
         let digest = match &found.outline {
             Some(outline) if outline.siblings().iter().any(|sibling| sibling.is_lost(wall)) => return None,
             Some(outline) => self.digest_under(outline, key.hash),
-            None => self.vouches(key.shard, durability).then_some(0)?,
+            None => self.proves_absence(key.shard, durability).then_some(0)?,
         };
         if !key.shard.0.is_strong() || self.planted.is(Mutant::ConfirmAcrossTerms) {
             return Some(digest);
@@ -116,7 +116,8 @@ impl Replica {
         }
     }
 
-    /// If either side has missed a round, its copy may hold a reaped value that the other's absence cannot contradict.
+    /// Refuses a read if either side has missed a fence round. That side's copy may hold a reaped value, which the
+    /// other side's absence cannot contradict.
     fn check_rounds(&self, read: &PeerRead) -> Result<(), Refusal> {
         if read.place.keyspace.is_strong() || self.planted.is(Mutant::ReadAcrossFence) {
             return Ok(());
@@ -131,10 +132,10 @@ impl Replica {
             return Err(Refusal::Unreadable);
         }
         let Some(outline) = self.engine.outline(shard, &read.key) else {
-            return Ok(Lookup::Reply(ReadReply::Absent { vouched: self.vouches(shard, durability) }));
+            return Ok(Lookup::Reply(ReadReply::Absent { vouched: self.proves_absence(shard, durability) }));
         };
         if outline.siblings().iter().any(|sibling| sibling.is_lost(base.now.wall)) {
-            // Even if the digests are equal, so that the coordinator sends the missing value.
+            // Refuse even if the digests are equal, so that the coordinator sends the missing value.
             return Err(Refusal::Unreadable);
         }
         if read.digest == Some(self.digest(&outline, &read.key)) {
@@ -149,7 +150,7 @@ impl Replica {
 
     fn find_hinted(&mut self, read: &PeerRead, loaded: &Loaded, base: &Base) -> Result<Lookup, Refusal> {
         if read.fence > self.fence() {
-            // The hints may have been read before that fence.
+            // The hints may have been read before the coordinator's fence, under which it would pass them on.
             return Err(Refusal::Overloaded);
         }
         base.view.check_place(read.place, Some(&read.key))?;

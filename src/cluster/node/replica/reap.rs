@@ -6,13 +6,13 @@
 //! all clocks removes a value.
 
 use super::Replica;
-use crate::node::base::Base;
-use crate::node::io::Output;
+use crate::base::Base;
+use crate::io::Output;
 use gtstore_engine::{Outline, StoredSibling};
 use gtstore_protocol::types::{Fence, NodeId, Shard, WallMs};
 use gtstore_protocol::wire::peer::{Place, ReapCandidate, ReapReply, Tenure};
 
-/// Least time between two warnings that clocks differ.
+/// Least time between two warnings that clocks differ, in milliseconds.
 const CLOCK_WARNING_EVERY_MS: u64 = 600_000;
 
 /// Whether every sibling of a key is a tombstone or has expired by `wall`.
@@ -21,7 +21,7 @@ pub fn is_dead(outline: &Outline, wall: WallMs) -> bool {
 }
 
 impl Replica {
-    /// Finds the candidates that this node cannot confirm. The next round makes the others durable.
+    /// Replies with the candidates that this node cannot confirm. The next round makes the confirmed ones durable.
     pub fn confirm_candidates(
         &mut self,
         leader: NodeId,
@@ -60,8 +60,8 @@ impl Replica {
         count
     }
 
-    /// Whether this node's copy of a shard can take part in reaping. None can while it catches up with missed rounds,
-    /// so that [`outdated_since`](Self::outdated_since) holds for all its shards.
+    /// Whether this node's copy of a shard can take part in reaping. No copy can while the node catches up with missed
+    /// rounds, so that [`outdated_since`](Self::outdated_since) holds for all its shards.
     pub fn may_reap(&self, shard: Shard) -> bool {
         !self.is_incomplete(shard) && self.outdated_since().is_none()
     }
@@ -99,7 +99,7 @@ impl Replica {
         held.filter(|held| held.context() == context && self.digest(held, key) == *digest)
     }
 
-    /// A value is alive by this node's clock, and long expired by that of the sector's leader.
+    /// Warns that a value is alive by this node's clock, but long expired by that of the sector's leader.
     fn warn_of_clocks(&mut self, leader: NodeId, base: &Base) {
         if base.now.mono >= self.clock_warning_at {
             self.clock_warning_at = base.now.mono.after_ms(CLOCK_WARNING_EVERY_MS);

@@ -1,7 +1,7 @@
 //! The dots of the most recent client writes, so that a retry is recognised and not applied twice.
 
 use crate::limits::REPLY_TABLE_MAX;
-use crate::node::pending::RowId;
+use crate::pending::RowId;
 use gtstore_engine::HashedKey;
 use gtstore_engine::lookup::Lookup;
 use gtstore_protocol::types::{Dot, OpId};
@@ -15,7 +15,7 @@ pub struct RecentWrites(Lookup<WriteName, Applied>);
 /// the second write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct WriteName {
-    /// In halves, because a `u128` would pad every entry of the table.
+    /// The client's id in two halves, because a `u128` would pad every entry of the table.
     client: [u64; 2],
     seq: u64,
     key_hash: u64,
@@ -25,7 +25,7 @@ pub struct WriteName {
 #[derive(Clone, Copy, Debug)]
 pub struct Applied {
     pub dot: Dot,
-    /// Its row, if this node is the coordinator.
+    /// The write's pending row, if this node is the coordinator.
     pub row: Option<RowId>,
 }
 
@@ -37,7 +37,7 @@ impl WriteName {
 }
 
 impl Hash for WriteName {
-    /// One word, because every write is hashed on every owner.
+    /// Hashes just one word, because every write is hashed on every owner.
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write_u64(self.key_hash ^ self.seq ^ (self.client[0] ^ self.client[1]).rotate_left(32));
     }

@@ -26,11 +26,11 @@ const INDEX_RECORD_BYTES: u64 = 48;
 /// A node's disk in bytes, for monitoring.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DiskFigures {
-    /// What the node can still write; `None` if the disk has no size.
+    /// The bytes that the node can still write; `None` if the disk's size is unknown.
     pub free: Option<u64>,
     /// The size of the disk or of the node's quota.
     pub size: Option<u64>,
-    /// What puts must leave free.
+    /// The bytes that puts must leave free.
     pub reserve: u64,
 }
 
@@ -39,7 +39,7 @@ pub struct DiskFigures {
 pub(super) struct Space {
     figures: DiskFigures,
     is_low: bool,
-    /// Less than half of the reserve is free; less than an eighth is free.
+    /// Whether less than half of the reserve is free. `is_last` means less than an eighth.
     is_scarce: bool,
     is_last: bool,
     is_full: bool,

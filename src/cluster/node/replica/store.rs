@@ -5,8 +5,8 @@
 
 use super::recent::WriteName;
 use super::{Replica, decode_batch, malformed};
-use crate::node::base::{Asker, Base};
-use crate::node::pending::RowId;
+use crate::base::{Base, Requester};
+use crate::pending::RowId;
 use gtstore_engine::{HashedKey, Outline, Prefetch, Ticket};
 use gtstore_protocol::limits::PREFETCHED_KEYS;
 use gtstore_protocol::mutant::Mutant;
@@ -21,7 +21,7 @@ use gtstore_protocol::wire::peer::{Exception, PeerReply, Place, Record, Records,
 struct Outcome {
     records: u16,
     exceptions: Vec<(u16, Exception)>,
-    /// The disk request that makes the stored ones durable.
+    /// The disk request that makes the stored records durable.
     ticket: Ticket,
     /// Rows in which this node coordinates other attempts at these writes.
     attempts: Vec<(RowId, WriteName)>,
@@ -36,7 +36,7 @@ impl Outcome {
         self.records += 1;
     }
 
-    /// The acknowledgement, or the refusal that all records met.
+    /// The acknowledgement of the batch, or one refusal if all its records were refused for the same reason.
     fn reply(&mut self) -> Result<PeerReply, Refusal> {
         if let Some(&(_, first @ Exception::Refused(refusal))) = self.exceptions.first()
             && self.exceptions.iter().filter(|entry| entry.1 == first).count() == usize::from(self.records)
@@ -50,10 +50,10 @@ impl Outcome {
 impl Replica {
     /// Merges a batch of writes into shards that this node owns, and acknowledges them together.
     ///
-    /// Returns the rows in which this node coordinates other attempts at the same writes.
+    /// Returns the pending batches in which this node coordinates other attempts at the same writes.
     pub fn store(
         &mut self,
-        to: Asker,
+        to: Requester,
         fence: Fence,
         records: &Records,
         base: &mut Base,
@@ -84,7 +84,7 @@ impl Replica {
     /// Keeps a batch of writes as hints for an absent owner.
     pub fn store_hints(
         &mut self,
-        to: Asker,
+        to: Requester,
         fence: Fence,
         records: &Records,
         owed_to: NodeId,
@@ -110,7 +110,7 @@ impl Replica {
     /// Stores bulk data: part of a moving sector, delivered hints, a repair, or hints that a fallback passes on.
     pub fn store_bulk(
         &mut self,
-        to: Asker,
+        to: Requester,
         (place, fence): (Place, Fence),
         entries: &[(Key, Object)],
         role: TransferRole,
@@ -121,11 +121,12 @@ impl Replica {
             return self.merge_bulk(to, place, entries, role, base);
         };
         if self.is_hinted_for_another(place.shard(), entries, owed_to) {
-            // The sender would drop its copy, and the write would be on one disk fewer.
+            // This node already keeps one of the writes for another owner. If it accepted, the sender would drop its
+            // copy, and the write would be on one disk fewer.
             return Err(Refusal::Full);
         }
         self.admit_hints(place, fence, base)?;
-        // They may be owed to a former owner, and are then kept until the present ones can take them.
+        // The hints may be owed to a former owner, and are then kept until the present owners can take them.
         let mut ticket = Ticket::default();
         for (key, object) in entries {
             ticket = self.keep_hint(place, (key, &object.borrowed()), owed_to, base)?;
@@ -134,11 +135,11 @@ impl Replica {
         Ok(())
     }
 
-    /// Tells another owner which of its shards differ here. The others are confirmed once they are synced, in an `os`
-    /// keyspace too, because the sender may drop its copy.
+    /// Tells another owner which of its shards differ here. The equal shards are confirmed only once they are synced,
+    /// even in an `os` keyspace, because the sender may drop its copy.
     pub fn answer_offer(
         &mut self,
-        to: Asker,
+        to: Requester,
         roots: &[(Place, u64)],
         enforced: Fence,
         base: &mut Base,
@@ -206,7 +207,8 @@ impl Replica {
         })
     }
 
-    /// A record's object. Its checksum goes to the log as it is, so a wrong one would become damage on this disk.
+    /// A record's object, after verifying its checksum. The checksum goes to the log as it is, so a wrong one would
+    /// become damage on this disk.
     #[inline(always)]
     fn verify<'a>(&self, record: &Record<'a>) -> Result<ObjectRef<'a>, Refusal> {
         if !record.body.is_intact() && !self.planted.is(Mutant::LogUnverified) {
@@ -217,7 +219,7 @@ impl Replica {
 
     fn merge_bulk(
         &mut self,
-        to: Asker,
+        to: Requester,
         place: Place,
         entries: &[(Key, Object)],
         role: TransferRole,
@@ -237,7 +239,8 @@ impl Replica {
         let is_unlogged = usual == Durability::Memory || self.planted.is(Mutant::ChunkBeforeDurable);
         let durability = if is_unlogged { Durability::Memory } else { Durability::Sync };
         let (mut ticket, mut outcome) = (Ticket::default(), Ok(()));
-        // The old owners have named these changes. An eventual one may have been on too few of them to be read then.
+        // The old owners have already reported these changes to watches. In an eventual keyspace they are reported
+        // again, since a write may have been on too few owners to be read then.
         self.engine.mute_changes(role == TransferRole::NewOwner && shard.0.is_strong());
         for (key, object) in entries {
             if self.takes_copy(object, usual) {
@@ -281,7 +284,7 @@ impl Replica {
 
     fn acknowledge_hints(
         &mut self,
-        to: Asker,
+        to: Requester,
         reply: PeerReply,
         (ticket, keyspace): (Ticket, KeyspaceId),
         base: &mut Base,

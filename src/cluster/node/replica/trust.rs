@@ -1,23 +1,23 @@
 //! How far this node's shards can be trusted. Anti-entropy heals all three states by comparing with the other owners.
 //!
-//! | state | cause | serves reads | takes writes | vouches for "not found" |
+//! | state | cause | serves reads | takes writes | can confirm "not found" |
 //! |---|---|---|---|---|
 //! | in doubt | writes may be lost: a restart (`memory`), power loss or failed sync (`os`) | yes | yes | no |
 //! | quarantined | the log is damaged | no | yes | no |
 //! | outdated | the directory was restored from a snapshot, or others have reaped without this node | no | no | no |
 //!
-//! A shard in doubt must not say "nothing here", or it would complete a quorum that has forgotten a write. It may again
-//! once it was compared with every other owner, even if all of them lost theirs. When no shard is in doubt any more
-//! the identity file records that, so that the next start in this boot of the machine doubts nothing.
+//! A shard in doubt must not report a key as absent, or it would complete a quorum that has forgotten a write. The
+//! doubt ends once the shard was compared with every other owner, even if all of them lost theirs. When no shard is in
+//! doubt any more the identity file records that, so that the next start in this boot of the machine doubts nothing.
 //!
 //! A new owner inherits the doubt with the shard. Waiting for the comparison before streaming would not do: owners that
 //! change at the same time would wait for each other.
 
 use super::hints::kind_of;
 use super::{FRAME_SHELF, Replica};
-use crate::node::base::{Asker, Base};
-use crate::node::identity::{Lack, Raised};
-use crate::node::view::View;
+use crate::base::{Base, Requester};
+use crate::identity::{Lack, Raised};
+use crate::view::View;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Epoch, KeyspaceId, Lived, NodeId, SectorId, Shard};
@@ -27,17 +27,17 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The shards that are in doubt or outdated. The engine knows the quarantined ones.
 #[derive(Debug, Default)]
 pub struct Trust {
-    /// What earlier incarnations may have lost, by durability.
+    /// Whether earlier incarnations may have lost writes. There is one flag for each durability.
     lost_memory: bool,
     lost_unsynced: bool,
     lost_synced: bool,
-    /// Writes of any eventual keyspace, dropped while catching up with missed rounds.
+    /// Whether writes of any eventual keyspace may have been dropped while catching up with missed rounds.
     pub(super) lost_eventual: bool,
-    /// None before there is a table.
+    /// The shards in doubt; `None` before there is a table.
     doubted: Option<BTreeSet<Shard>>,
-    /// Strong shards that have come into doubt, until this node is a learner in them.
+    /// Strong shards that may have lost writes, and in which this node has yet to stop voting.
     pub(super) newly_doubted: Vec<Shard>,
-    /// Shards that are outdated by a restore, and by missed rounds.
+    /// The shards that are outdated by a restore. Those in `unreaped` are outdated by missed fence rounds.
     outdated: BTreeSet<Shard>,
     pub unreaped: BTreeSet<Shard>,
     /// How often shards have become outdated since the start.
@@ -48,7 +48,8 @@ pub struct Trust {
     restored: BTreeSet<Shard>,
     /// Peers that know a later state of this directory.
     missed: BTreeMap<NodeId, Missed>,
-    /// The latest table that one of them has. An earlier one does not tell which shards are shared with them.
+    /// The newest epoch that a peer in `missed` has. An older table does not show which shards are shared with those
+    /// peers.
     awaited_epoch: Epoch,
     /// No shard is outdated any more, and the data fetched for that is being synced.
     is_syncing: bool,
@@ -75,8 +76,8 @@ impl Trust {
         }
     }
 
-    /// A peer knows a later state of this directory. All shards are in doubt, and if the peer is ahead those shared
-    /// with it are outdated. Returns these; none if all this was known.
+    /// Records that a peer knows a later state of this directory. All shards come into doubt, and if the peer is ahead,
+    /// the shards shared with it become outdated. Returns the outdated shards, or `None` if this was known already.
     pub fn fall_behind(
         &mut self,
         peer: NodeId,
@@ -97,7 +98,7 @@ impl Trust {
         Some(shared)
     }
 
-    /// A peer that knows a later state of this directory has the table of this epoch.
+    /// Records the epoch of a peer that knows a later state of this directory. Catching up waits for that table.
     pub fn await_table(&mut self, epoch: Epoch) {
         self.awaited_epoch = self.awaited_epoch.max(epoch);
     }
@@ -107,7 +108,8 @@ impl Trust {
         view.epoch() < self.awaited_epoch
     }
 
-    /// An outdated shard was compared with an owner that is ahead, or has no such owner any more. It is now in doubt.
+    /// Moves a shard from outdated to in doubt. It was compared with an owner that is ahead, or has no such owner any
+    /// more.
     pub fn catch_up(&mut self, shard: Shard) {
         if self.outdated.remove(&shard) {
             self.doubt(shard);
@@ -181,8 +183,8 @@ impl Trust {
         self.owned.is_some()
     }
 
-    /// A restored directory has an old table, too. It lacks the shards that the node has gained since the snapshot, and
-    /// the peers that have become owners of its other shards.
+    /// Adjusts the doubts of a restored directory to a newer table. Its old table lacked the shards that the node has
+    /// gained since the snapshot, and the peers that have become owners of its other shards.
     fn doubt_gained(&mut self, view: &View) {
         let Some(before) = self.owned.take() else { return };
         for shard in view.owned() {
@@ -246,10 +248,10 @@ impl Replica {
         self.trust.owned = self.trust.lost_synced.then(|| view.owned().collect());
     }
 
-    /// A shard that is being streamed here is in doubt at its source, and so is here.
+    /// Puts a shard in doubt that is being streamed here from a source where it is in doubt.
     pub fn inherit_doubt(
         &mut self,
-        to: Asker,
+        to: Requester,
         source: NodeId,
         place: Place,
         base: &mut Base,
@@ -274,7 +276,7 @@ impl Replica {
         Ok(())
     }
 
-    /// A shard has all that its other owners have, or is no longer this node's.
+    /// Ends all distrust of a shard that has all that its other owners have, or is no longer this node's.
     pub fn mark_healed(&mut self, shard: Shard) {
         self.engine.lift(shard);
         self.trust.outdated.remove(&shard);
@@ -282,7 +284,7 @@ impl Replica {
     }
 
     /// Records the progress of a restored directory. Once no shard is outdated and that is durable, returns the peers
-    /// that knew better, to which the node must introduce itself again.
+    /// that knew a later state, to which the node must introduce itself again.
     pub fn record_catch_up(&mut self, base: &mut Base) -> Vec<NodeId> {
         let trust = &mut self.trust;
         if trust.missed.is_empty() || self.next_identity.is_some() {
@@ -301,7 +303,7 @@ impl Replica {
         Vec::new()
     }
 
-    /// Once no shard is in doubt, records that in the identity, behind all data fetched meanwhile.
+    /// Once no shard is in doubt, records that in the identity file, after all data fetched meanwhile is durable.
     pub fn record_end_of_doubts(&mut self, base: &mut Base) {
         let is_over =
             self.trust.doubted.as_ref().is_some_and(BTreeSet::is_empty) && self.trust.missed.is_empty();
@@ -326,7 +328,7 @@ impl Replica {
     }
 
     /// Whether a key's absence from a shard proves that this node never acknowledged it.
-    pub fn vouches(&self, shard: Shard, durability: Durability) -> bool {
+    pub fn proves_absence(&self, shard: Shard, durability: Durability) -> bool {
         let is_doubted = match &self.trust.doubted {
             Some(doubted) => doubted.contains(&shard),
             None => self.trust.has_lost(durability),
@@ -334,7 +336,7 @@ impl Replica {
         !is_doubted || self.planted.is(Mutant::VouchAfterLoss)
     }
 
-    /// The shards that must be compared with every other owner. One may come more than once.
+    /// The shards that must be compared with every other owner. A shard may appear more than once.
     pub fn unhealed(&self) -> impl Iterator<Item = Shard> {
         let Trust { doubted, outdated, unreaped, .. } = &self.trust;
         self.engine.rebuilding().chain(doubted.iter().flatten().chain(outdated).chain(unreaped).copied())
@@ -358,8 +360,8 @@ impl Replica {
         named
     }
 
-    /// A frame is a vote in any strong shard, so a node that may have lost one becomes a learner in all. That is logged
-    /// before the damage counts as handled.
+    /// Makes this node a learner in all strong shards if it may have lost a frame, since a frame can be a vote in any
+    /// of them. That is written to the log before the damage counts as handled.
     fn abstain_if_frames_are_lost(&mut self, view: &View) {
         if (self.frames.are_lost || self.engine.is_concerned(FRAME_SHELF)) && view.table().is_some() {
             if !self.planted.is(Mutant::VoteWithoutFrames) {

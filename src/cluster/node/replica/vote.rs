@@ -6,7 +6,9 @@
 //! that a later, chosen checkpoint has removed.
 
 use super::Replica;
-use crate::node::base::{Asker, Base};
+use crate::base::{Base, Requester};
+use crate::invariants::ensure;
+use crate::view::View;
 use gtstore_engine::{HashedKey, Outline, Prefetch, Ticket, Votes};
 use gtstore_protocol::limits::{PREFETCHED_KEYS, REAPED_AT_ONCE, SECTORS_MAX};
 use gtstore_protocol::mutant::Mutant;
@@ -22,26 +24,27 @@ use std::sync::Arc;
 
 const AGREED: Vote = Vote::Agreed { is_learner: false, report: Report::Nothing };
 
-/// What is kept of strong shards in memory alone.
+/// An owner's state of strong shards that is kept only in memory.
 #[derive(Debug, Default)]
 pub struct Voter {
-    /// The disk requests that carry the latest records of strong shards: the synced ones, and all.
+    /// The disk request with the latest synced record of a strong shard. `written` has the latest, synced or not.
     synced: Ticket,
     written: Ticket,
     /// The disk request with the last checkpoint that was its shard's first in a term.
     pub first_checkpoint: Ticket,
-    /// For shards that move here or change their N: the configuration under which a checkpoint was last accepted.
+    /// For shards that move here or change their N: the configuration under which this node last accepted a checkpoint,
+    /// which proves its copy complete.
     arrived: BTreeMap<Shard, Epoch>,
     /// Shards that a move or a repair has changed since this node last had them compared.
     pub repaired: BTreeSet<Shard>,
     /// The shards in which this node is a learner.
     pub learning: BTreeSet<Shard>,
-    /// Those that moved away while it was one.
+    /// The shards that have moved away while this node was a learner in them.
     pub left_learning: BTreeSet<Shard>,
-    /// Shards that need their leader's attention, each with the keys that it must write again.
+    /// Shards for which the leader must be asked for a checkpoint or, if keys are listed, to write those again.
     pub untended: BTreeMap<Shard, Vec<Key>>,
-    /// For the sweep to take: the keyspaces in which this node has voted.
-    pub stirred: BTreeSet<KeyspaceId>,
+    /// The keyspaces in which this node has voted since the sweep last visited them.
+    pub voted_in: BTreeSet<KeyspaceId>,
 }
 
 /// A set of sectors.
@@ -80,6 +83,31 @@ impl Voter {
         stale.extend((stale.len() < REAPED_AT_ONCE).then(|| Key::copy_from_slice(key)));
     }
 
+    /// Checks the order of the disk requests, and the cap on stale keys. If `written` fell behind, a vote could be
+    /// sent before its record is on the disk.
+    pub fn check_invariants(&self) -> Result<(), String> {
+        let Self { synced, written, first_checkpoint, .. } = *self;
+        ensure!(synced <= written, "the last synced vote, {synced:?}, is after the last vote, {written:?}");
+        ensure!(
+            first_checkpoint <= written,
+            "a checkpoint, {first_checkpoint:?}, is after the last vote, {written:?}"
+        );
+        for (shard, stale) in &self.untended {
+            ensure!(stale.len() <= REAPED_AT_ONCE, "{} stale keys are queued for {shard:?}", stale.len());
+        }
+        // Strong keyspaces have the highest ids, so if the first shard of a set is strong, all are.
+        let firsts = [
+            self.learning.first(),
+            self.left_learning.first(),
+            self.repaired.first(),
+            self.arrived.keys().next(),
+        ];
+        for shard in firsts.into_iter().flatten() {
+            ensure!(shard.0.is_strong(), "the voter has state of {shard:?}, which is not strong");
+        }
+        Ok(())
+    }
+
     fn note(&mut self, ticket: Ticket, durability: Durability) {
         self.written = ticket;
         if durability == Durability::Sync {
@@ -90,10 +118,10 @@ impl Voter {
 
 impl Replica {
     /// Votes on a leader's proposals, which are of one keyspace, and replies once the votes are durable.
-    pub fn vote_all(&mut self, to: Asker, proposals: &[Proposal], base: &mut Base) {
+    pub fn vote_all(&mut self, to: Requester, proposals: &[Proposal], base: &mut Base) {
         let votings: Vec<_> = proposals.iter().map(|proposal| self.vote(proposal, base)).collect();
-        // Refusals do not wait, or they would pile up behind a disk that hangs.
-        // "Promised" does: it may answer a repeated election, and must not overtake the first vote.
+        // Refusals do not wait for the disk, or they would pile up behind a disk that hangs. `Promised` does wait: it
+        // may answer a repeated election, and must not overtake the first vote.
         let waits = |(proposal, voting): &(&Proposal, &Voting)| {
             !matches!(proposal.motion, Motion::Confirm | Motion::Release(_))
                 && voting.votes().any(|vote| !matches!(vote, Vote::Refused(_)))
@@ -115,7 +143,7 @@ impl Replica {
         let room = match motion {
             Motion::Confirm => Ok(()),
             &Motion::Release(id) => {
-                // Until it is merged here, listings must find its keys in it.
+                // An unmerged frame is kept, because listings must still find its keys in it.
                 if self.frames.is_merged(keyspace, id) || self.planted.is(Mutant::ReleaseUnmerged) {
                     self.drop_frame(keyspace, id);
                 }
@@ -127,7 +155,7 @@ impl Replica {
                 let is_meant = if frame.keyspace == keyspace { Ok(()) } else { Err(Refusal::Unreadable) };
                 is_meant.and(self.check_space_for_vote(adds_value, durability))
             }
-            // A slow disk has no more to write than it has agreed to hold.
+            // A merge is allowed even if the disk is behind: it writes no more than this node has agreed to hold.
             Motion::Merge(_) if self.room() != Room::Full => Ok(()),
             Motion::Elect(_)
             | Motion::Compare { .. }
@@ -149,7 +177,7 @@ impl Replica {
         if agreed.count == 0 || *motion == Motion::Confirm {
             return voting;
         }
-        self.voter.stirred.insert(keyspace);
+        self.voter.voted_in.insert(keyspace);
         match motion {
             Motion::Accept(frame) | Motion::Learn(frame) => self.accept(frame, &agreed, durability),
             Motion::Hold(frame) | Motion::Adopt(frame) => {
@@ -177,7 +205,7 @@ impl Replica {
         voting
     }
 
-    /// Whether this node counts as a vote that no later term was promised in any of these shards.
+    /// Whether this node votes, as a full member, that no later term was promised in any of these shards.
     pub fn confirms(&mut self, keyspace: KeyspaceId, shards: Arc<Vec<Led>>, base: &Base) -> bool {
         let proposal = Proposal { keyspace, shards, motion: Motion::Confirm };
         proposal.shards.iter().all(|&led| self.vote_in(led, &proposal, Ok(()), base) == Ok(AGREED))
@@ -190,7 +218,7 @@ impl Replica {
     }
 
     /// Merges an object from a move, a hint or a repair. A register may be learned at any time, whatever was promised.
-    /// One below the floor is stale, and its sender can only be corrected by the leader.
+    /// A register below the floor is stale, and only the leader can correct its sender.
     pub fn merge_copy(
         &mut self,
         shard: Shard,
@@ -207,7 +235,7 @@ impl Replica {
             // An equal ballot may heal a damaged value.
             Some(ballot) if self.is_above_floor(shard, ballot) || held == Some(ballot) => {
                 self.promise(shard, ballot, durability);
-                self.voter.stirred.insert(shard.0);
+                self.voter.voted_in.insert(shard.0);
                 let merged = self.engine.merge(shard, key, object, durability);
                 if merged.changed {
                     self.voter.repaired.insert(shard);
@@ -220,8 +248,8 @@ impl Replica {
         self.voter.ticket(durability)
     }
 
-    /// Removes keys that are absent in a chosen checkpoint, although this node has not accepted it. Every majority has
-    /// an owner that did, and that outranks whatever this one reports of them.
+    /// Removes keys that a chosen checkpoint lacks, although this node has not accepted the checkpoint. That is safe:
+    /// every majority has an owner that did accept it, whose report on these keys outranks this node's.
     pub fn forget_dead(&mut self, shard: Shard, floor: Ballot, dead: &[Key], base: &Base) {
         let is_behind =
             shard.0.is_strong() && base.view.owns(shard) && self.engine.votes(shard).floor <= floor;
@@ -234,9 +262,14 @@ impl Replica {
         }
     }
 
-    /// Acknowledges that these shards, which are moving here, have each accepted a checkpoint during the move.
-    /// Otherwise their leaders are asked for one, and the sender must ask again.
-    pub fn confirm_arrival(&mut self, to: Asker, places: &[Place], base: &mut Base) -> Result<(), Refusal> {
+    /// Acknowledges that these shards, which are moving here, are complete: each has accepted a leader's checkpoint
+    /// during the move. Otherwise their leaders are asked for one, and the sender must ask again.
+    pub fn confirm_arrival(
+        &mut self,
+        to: Requester,
+        places: &[Place],
+        base: &mut Base,
+    ) -> Result<(), Refusal> {
         let mut outcome = Ok(());
         for &place in places {
             base.view.check_owner(place, None)?;
@@ -250,7 +283,7 @@ impl Replica {
         })
     }
 
-    /// Makes this node a learner in the strong shards that have come into doubt.
+    /// Makes this node a learner in the strong shards in which it may have lost data since the last call.
     pub fn stop_voting_in_doubt(&mut self) {
         for shard in std::mem::take(&mut self.trust.newly_doubted) {
             self.voter.arrived.remove(&shard);
@@ -258,7 +291,16 @@ impl Replica {
         }
     }
 
-    /// Votes in one shard, and does what concerns that alone. `room` says whether the disk would take the proposal.
+    /// Checks that the engine's votes agree with [`Voter::learning`] in the shards that this node owns.
+    pub fn check_learners(&self, view: &View) -> Result<(), String> {
+        for &shard in self.voter.learning.iter().filter(|&&shard| view.owns(shard)) {
+            ensure!(self.engine.votes(shard).is_learner, "{shard:?} is listed as a learner's, but votes");
+        }
+        Ok(())
+    }
+
+    /// Votes in one shard, and applies the effects on that shard alone. `room` says whether the disk would take the
+    /// proposal.
     #[inline]
     fn vote_in(
         &mut self,
@@ -294,7 +336,8 @@ impl Replica {
             | Motion::Merge(_)
             | Motion::Release(_) => {}
             Motion::Elect(root) => {
-                let (is_same, holds_frame) = (root == self.engine.tree_root(shard), self.frames.touch(shard));
+                let (is_same, holds_frame) =
+                    (root == self.engine.tree_root(shard), self.frames.has_keys_of(shard));
                 report = Report::Shard { is_same, reaped, holds_frame };
             }
             Motion::Compare { root, settled } => {
@@ -325,7 +368,7 @@ impl Replica {
                 }
                 if is_new {
                     let ends_move = follows || self.planted.is(Mutant::ArriveByFirstCheckpoint);
-                    self.accept_checkpoint((place, ends_move), dead, votes, base);
+                    self.accept_checkpoint(place, ends_move, dead, votes, base);
                 }
             }
         }
@@ -376,16 +419,11 @@ impl Replica {
         }
     }
 
-    fn accept_checkpoint(
-        &mut self,
-        (place, ends_move): (Place, bool),
-        dead: &[Key],
-        votes: Votes,
-        base: &Base,
-    ) {
+    fn accept_checkpoint(&mut self, place: Place, ends_move: bool, dead: &[Key], votes: Votes, base: &Base) {
         let (shard, durability) = (place.shard(), base.view.durability(place.keyspace));
         let is_first = self.engine.votes(shard).floor.term() < votes.floor.term();
-        // The floor is logged first: without it, a removed key would look as if it had never been written.
+        // The checkpoint's ballot (the floor) is logged before the removals. Without it, a removed key would look as if
+        // it had never been written.
         let is_awaited = base.view.is_resizing(shard.0) || base.view.is_arriving(shard, base.view.me());
         if ends_move && is_awaited && !votes.is_learner {
             // Synced in an `os` keyspace, too, because the old owner will drop its copy.
@@ -400,7 +438,7 @@ impl Replica {
         self.remove(shard, dead, votes.floor, base);
     }
 
-    /// Removes those of these keys whose registers are not above `floor`.
+    /// Removes those of these keys that were last written at or below the ballot `floor`.
     fn remove(&mut self, shard: Shard, dead: &[Key], floor: Ballot, base: &Base) {
         let durability = base.view.durability(shard.0);
         for key in dead {
@@ -419,7 +457,7 @@ impl Replica {
     fn store_votes(&mut self, shard: Shard, votes: Votes, durability: Durability) {
         let ticket = self.engine.store_votes(shard, votes, durability);
         self.voter.note(ticket, durability);
-        self.voter.stirred.insert(shard.0);
+        self.voter.voted_in.insert(shard.0);
         match votes.is_learner {
             true => self.voter.learning.insert(shard),
             false => self.voter.learning.remove(&shard),
@@ -435,4 +473,21 @@ impl Replica {
 pub fn ballot_of<C: Clone>(object: &Object<C>) -> Option<Ballot> {
     let [sibling] = object.siblings() else { return None };
     Some(Ballot(sibling.dot.seq)).filter(|ballot| ballot.dot() == sibling.dot)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_request_out_of_order_or_an_eventual_learner_breaks_an_invariant() {
+        let mut voter = Voter::default();
+        voter.note(Ticket(5), Durability::Sync);
+        voter.learning.insert((KeyspaceId::FIRST_STRONG, SectorId(0)));
+        assert_eq!(voter.check_invariants(), Ok(()));
+        voter.learning.insert((KeyspaceId(0), SectorId(0)));
+        assert!(voter.check_invariants().unwrap_err().ends_with("which is not strong"));
+        voter.note(Ticket(4), Durability::Os);
+        assert!(voter.check_invariants().unwrap_err().starts_with("the last synced vote"));
+    }
 }

@@ -1,17 +1,13 @@
 //! Validates a request against the table, and finds its shard and quorum. It changes nothing.
 
+use crate::env::Env;
 use crate::limits::{CLAIMED_SEQ_MAX, CLAIMED_STAMP_MS_MAX, HISTORY_ACTORS_DELETED_MAX};
-use crate::node::env::Env;
-use crate::node::routes::Route;
-use crate::quorum::{Quorum, Tally, select};
-use crate::register::is_reserved;
-use crate::values::pages::PageName;
-use crate::values::runs::is_address;
-use crate::values::scripts::is_script_key;
+use crate::routes::Route;
 use gtstore_engine::HashedKey;
 use gtstore_protocol::limits::{BESIDE_VALUE_BYTES, KEY_BYTES_MAX, REPLICAS_MAX};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::{Copies, KeyspaceSettings, Profile, Slot, Table};
+use gtstore_protocol::quorum::{Quorum, Tally, select};
+use gtstore_protocol::ring::{Copies, KeyspaceSettings, Level, Profile, Slot, Table};
 use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, Stamp, WallMs};
 use gtstore_protocol::version::Context;
 use gtstore_protocol::wire::backup::RESTORING;
@@ -19,6 +15,10 @@ use gtstore_protocol::wire::client::{
     Command, DataReply, DataResult, Provenance, Rejection, RequestRef, Terms, WriteRef,
 };
 use gtstore_protocol::wire::peer::Place;
+use gtstore_values::pages::PageName;
+use gtstore_values::register::is_reserved;
+use gtstore_values::runs::is_address;
+use gtstore_values::scripts::is_script_key;
 
 /// What is known of a valid request.
 #[derive(Clone, Copy, Debug)]
@@ -28,12 +28,13 @@ pub struct Checked {
     /// R or W: the request's own, or the keyspace's.
     pub(super) quorum: Quorum,
     pub(super) asked: Asked,
-    /// Only owners count toward the quorum.
+    /// Whether only owners count toward the quorum, and no fallbacks.
     pub(super) strict: bool,
     pub(super) deadline: Instant,
-    /// A strong write that may have run in another keyspace. It is answered from its receipt, and never applied.
+    /// Whether this is the retry of a strong write that may have run in another keyspace. It is answered from its
+    /// receipt, and never applied.
     pub(super) only_recalls: bool,
-    /// A strong read whose forwarder adds the vote that the leader's lacks for a majority.
+    /// Whether this is a strong read whose forwarder adds its own vote to the leader's, to make a majority.
     pub(super) forwarder_confirms: bool,
     /// The key's hash and its sector's route. Both serve only to begin the request.
     pub(super) key_hash: u64,
@@ -70,8 +71,8 @@ impl Asked {
 }
 
 impl Checked {
-    /// Only a request that `is_internal`, from this process or a peer, may be a batch of Redis runs, or use the
-    /// key of a script.
+    /// Validates a request. Only a request that `is_internal`, from this process or a peer, may be a batch of Redis
+    /// commands, or use the key of a script.
     #[inline(always)]
     pub(crate) fn new(
         request: &RequestRef<'_>,
@@ -101,7 +102,7 @@ impl Checked {
             (0, Some(_)) => Asked::W,
             // A read of one copy is the only alternative to a strong keyspace's majority.
             (1, None) if settings.r > 1 => Asked::Own(1),
-            _ if keyspace.is_strong() => Asked::W,
+            _ if keyspace.is_strong() || request.is_mirrored() => Asked::W,
             _ if request.is_command() => return Err(Rejection::NotStrong),
             (count, _) if count > settings.n => return Err(Rejection::BadQuorum { n: settings.n }),
             (count, _) => Asked::Own(count),
@@ -109,6 +110,9 @@ impl Checked {
         let (quorum, sector) = (asked.quorum(keyspace, settings, env), table.sector_of(request.key));
         let route = env.base.view.route(sector, quorum.copies);
         let place = Place { keyspace, sector, conf_epoch: route.conf_epoch };
+        if !matches!(asked, Asked::Own(_)) && env.refuses(place.shard()) {
+            return Err(Rejection::MajorityLost);
+        }
         let key_hash = HashedKey::new(place.shard(), request.key).hash;
         // A restored copy may hold keys that were reaped since, and a fallback could not contradict it.
         let trust = &env.replica.trust;
@@ -128,7 +132,7 @@ impl Checked {
         })
     }
 
-    /// Checks a request again, or at another node. Its keyspace's name must not have passed on.
+    /// Checks a request again, or at another node. Its keyspace's name must still mean the given keyspace.
     pub(super) fn in_keyspace(
         (keyspace, only_recalls): (KeyspaceId, bool),
         request: &RequestRef<'_>,
@@ -139,7 +143,7 @@ impl Checked {
         if checked.place.keyspace == keyspace {
             Ok(Self { only_recalls, ..checked })
         } else if env.table().is_some_and(|table| table.is_draining(keyspace) || table.is_deleted(keyspace)) {
-            // It was flushed, so the client's next attempt finds the keyspace that has its name now.
+            // The keyspace was flushed, so the client's next attempt finds the keyspace that has the name now.
             Err(Rejection::Contended)
         } else {
             Err(Rejection::UnknownKeyspace)
@@ -151,13 +155,14 @@ impl Checked {
         self.place = env.base.view.place(self.place.shard());
         let entry = env.table().and_then(|table| table.keyspaces.get(&self.place.keyspace));
         if let Some(entry) = entry.filter(|_| !env.is_planted(Mutant::KeepQuorumOverResize)) {
-            // A write is logged already, under its earlier durability.
+            // A write is in the log already, so it keeps its earlier durability.
             self.settings = KeyspaceSettings { durability: self.settings.durability, ..entry.settings };
             self.quorum = self.asked.quorum(self.place.keyspace, self.settings, env);
         }
     }
 
-    /// Whether it is a retry of a strong write whose first attempt may have meant another keyspace by this name.
+    /// Whether the request is a retry of a strong write whose first attempt may have meant another keyspace by this
+    /// name.
     pub(super) fn may_have_run_elsewhere(&self, request: &RequestRef<'_>, env: &Env) -> bool {
         let is_older = |write: &WriteRef<'_>| env.is_renamed_since(self.place.keyspace, write.stamp);
         request.write.as_ref().is_some_and(|write| write.attempt > 0 && self.is_strong() && is_older(write))
@@ -168,7 +173,7 @@ impl Checked {
         now.micros_since(started) >= self.deadline.micros_since(now)
     }
 
-    /// The terms of a strong request to a key, to send it again; none if its keyspace has been deleted.
+    /// The keyspace name and key with which to send a strong request again; none if its keyspace has been deleted.
     pub(super) fn terms(&self, key: Key, env: &Env) -> Option<Terms> {
         let entry = env.table()?.keyspaces.get(&self.place.keyspace).filter(|entry| !entry.is_draining())?;
         Some(Terms { keyspace: entry.name.clone(), key, ..Terms::default() })
@@ -194,7 +199,7 @@ impl Checked {
         matches!(self.asked, Asked::Own(_))
     }
 
-    /// Whether only its shard's leader can serve it.
+    /// Whether only the leader of its shard can serve the request.
     pub(super) fn needs_leader(&self) -> bool {
         self.is_strong() && !self.is_local()
     }
@@ -204,7 +209,7 @@ impl Checked {
         self.needs_leader().then(|| env.acting_leader_of(self.place.shard()))?
     }
 
-    /// The owners that must vouch for "not found".
+    /// The quorum of owners that must confirm a key's absence before a read answers "not found".
     pub(super) fn witnesses(&self, env: &Env) -> Quorum {
         Asked::Witnesses.quorum(self.place.keyspace, self.settings, env)
     }
@@ -214,8 +219,8 @@ impl Checked {
         if self.can_reach_quorum(env, |_, _| true) { Ok(()) } else { Err(Rejection::NoQuorum) }
     }
 
-    /// The first reachable slot that was not asked and replies promptly. Under load all may have been late: then the
-    /// one that was heard last, because a stalled node is silent for longest.
+    /// The next replica to ask: the first reachable one that was not asked and replies promptly. Under load all may
+    /// have been late. The one that was heard last is then chosen, because a stalled node is silent for longest.
     pub(super) fn next_slot(&self, asked: &[NodeId], env: &Env) -> Option<Slot> {
         let open = self.slots(env).iter().copied().filter(|slot| {
             slot.nodes().any(|node| !asked.contains(&node)) && slot.nodes().all(|node| env.reaches(node))
@@ -229,7 +234,7 @@ impl Checked {
         env.base.view.slots(self.place.sector, self.quorum.copies.stored())
     }
 
-    /// The nodes that may coordinate it.
+    /// The nodes that may coordinate the request.
     pub(super) fn holders(&self, env: &Env) -> impl Iterator<Item = NodeId> + Clone {
         env.base.view.slots(self.place.sector, self.settings.n).iter().map(Slot::holder)
     }
@@ -287,11 +292,20 @@ impl Checked {
     }
 }
 
+/// Checks that a mirror's command may run in this cluster, and that it has come to the keyspace that it `meant`.
+pub(super) fn check_mirror(meant: KeyspaceId, checked: &Checked, env: &Env) -> Result<(), Rejection> {
+    if env.serving_table()?.level < Level::ELEVEN {
+        return Err(Rejection::BadCommand);
+    }
+    let is_meant = meant == checked.place.keyspace || env.is_planted(Mutant::MirrorByName);
+    if is_meant { Ok(()) } else { Err(Rejection::UnknownKeyspace) }
+}
+
 fn is_batch(request: &RequestRef<'_>) -> bool {
     request.is_command() && (is_address(request.key) || is_script_key(request.key))
 }
 
-/// Whether it may restore a page. The call refuses any other action on that key.
+/// Whether the request may be one that restores a page. The leader refuses any other action on a page's key.
 fn is_page(request: &RequestRef<'_>) -> bool {
     request.is_command()
         && request.keyspace.ends_with(RESTORING)

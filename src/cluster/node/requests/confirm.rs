@@ -9,24 +9,24 @@
 //! changes neither. Nothing is merged or repaired here: [`Read`](super::read::Read) does that, and a property test
 //! compares the two.
 //!
-//! Gets of a strong keyspace use the same batches, by the rule in `strong/copy.rs`. The leader is always asked, and a
-//! get that leaves its batch goes to the leader.
+//! Gets of a strong keyspace use the same batches, by the rule in `strong/jobs/copy.rs`. The leader is always asked,
+//! and a get that leaves its batch goes to the leader.
 
 use super::check::Checked;
 use super::noting::About;
 use super::request::{ReplyTo, Request, Step, answer_all};
 use super::strong::{Strong, write_register};
 use super::trace::Trace;
+use crate::env::Env;
+use crate::io::Lane;
 use crate::limits::{BATCH_BYTES_MAX, BATCHED_VALUE_BYTES_MAX, FORWARD_LOOK_MS, HEDGE_DELAY_US};
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::pending::{Event, Owner, RowId, Wait};
-use crate::node::traffic::Served;
-use crate::quorum::Tally;
+use crate::pending::{Event, Owner, RowId, Wait};
+use crate::traffic::Served;
 use bytes::Bytes;
 use gtstore_engine::{Found, Outline, Stored, StoredSibling};
 use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
 use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::quorum::Tally;
 use gtstore_protocol::ring::Conflict;
 use gtstore_protocol::types::{Epoch, Fence, Instant, Key, NodeId, SectorId};
 use gtstore_protocol::version::{Context, KeyMarks, Sibling};
@@ -40,7 +40,8 @@ use std::ops::Range;
 #[derive(Debug, Default)]
 pub(super) struct Drafts {
     open: Vec<Draft>,
-    /// The reads, and the bytes of questions and results, of the last batch. The next one starts with that much room.
+    /// The size of the last batch: its reads, and the bytes of its questions and results. The next batch preallocates
+    /// that much.
     last_size: (usize, usize, usize),
 }
 
@@ -48,7 +49,7 @@ pub(super) struct Drafts {
 #[derive(Debug)]
 struct Draft {
     checked: Checked,
-    /// The leader of their shards; none in an eventual keyspace.
+    /// The leader of the reads' shards; none in an eventual keyspace.
     leader: Option<NodeId>,
     members: Vec<Member>,
     /// The low half of each key's hash.
@@ -59,22 +60,22 @@ struct Draft {
     marks: KeyMarks,
 }
 
-/// One read of a batch, in the order of the questions.
+/// One read of a batch. The reads are in the order in which the other owners are asked about them.
 #[derive(Debug)]
 struct Member {
-    /// None once it has started again alone.
+    /// Where the answer goes; `None` once the read has left the batch to start again alone.
     to: Option<ReplyTo>,
     sector: SectorId,
     deadline: Instant,
     result: Range<usize>,
 }
 
-/// What became of a read that was offered to the drafts.
+/// What became of a read that was offered to the open batches.
 pub(super) enum Added {
     Collected,
-    /// It has filled its batch, which must be sent now.
+    /// The read has filled its batch, which must be sent now.
     Full(Box<Confirm>),
-    /// Equal copies would not settle it, or its values are large or not in memory.
+    /// The read cannot be batched: equal copies would not settle it, or its values are large or not in memory.
     Unfit,
 }
 
@@ -82,14 +83,14 @@ pub(super) enum Added {
 #[derive(Debug)]
 pub(super) struct Confirm {
     id: RowId,
-    /// The first member's place, and the earliest deadline.
+    /// The validated request of the batch's first read, with the earliest deadline of all.
     checked: Checked,
-    /// That of the table in which the keyspace's name was looked up.
+    /// The epoch of the table in which the keyspace's name was looked up.
     epoch: Epoch,
     /// The leader of a strong keyspace, until it has replied. No other owner can stand in for it.
     awaited_leader: Option<NodeId>,
     members: Vec<Member>,
-    /// The number of members that have not left.
+    /// The number of reads that have not left the batch.
     waiting: usize,
     questions: Questions,
     results: Bytes,
@@ -98,7 +99,7 @@ pub(super) struct Confirm {
     asked: SmallVec<[NodeId; 4]>,
     tally: Tally,
     started: Instant,
-    /// When one more owner is asked, and the delay that led there.
+    /// When the next hedge asks one more owner. `hedge_delay_us` is the delay that led to that time.
     hedge_at: Instant,
     hedge_delay_us: u64,
     is_hedged: bool,
@@ -107,7 +108,8 @@ pub(super) struct Confirm {
 }
 
 impl Drafts {
-    /// Encodes a read's answer and question into the draft for its owners.
+    /// Adds a read to the open batch for its owners. Encodes its answer, and the digest that the other owners are to
+    /// confirm.
     #[inline]
     pub(super) fn add(
         &mut self,
@@ -121,7 +123,8 @@ impl Drafts {
         let mut leader = None;
         if open.is_none() {
             checked.check_readable(env)?;
-            // Counting the slots that were asked does not tell whether they meet two quorums.
+            // While the number of copies changes, a count of the asked slots does not show whether they meet both
+            // quorums.
             if checked.quorum.copies.is_changing() {
                 return Ok(Added::Unfit);
             }
@@ -155,7 +158,7 @@ impl Drafts {
         Ok(if is_full { Added::Full(self.seal(at, env)) } else { Added::Collected })
     }
 
-    /// Whether a draft may hold a read of this request's key.
+    /// Whether a batch that is not sent yet may have a read of this request's key.
     #[inline]
     pub(super) fn has_key(&self, checked: &Checked) -> bool {
         let mut same_keyspace =
@@ -163,7 +166,7 @@ impl Drafts {
         same_keyspace.any(|draft| draft.hashes.contains(&(checked.key_hash as u32)))
     }
 
-    /// Seals the oldest draft.
+    /// Closes the oldest open batch, and returns it to be sent.
     pub(super) fn seal_next(&mut self, env: &mut Env) -> Option<Box<Confirm>> {
         (!self.open.is_empty()).then(|| self.seal(0, env))
     }
@@ -196,7 +199,7 @@ impl Drafts {
 }
 
 impl Draft {
-    /// Returns none if the read is unfit for a batch.
+    /// Encodes a read's answer and question. Returns `None` if the read is unfit for a batch.
     #[inline]
     fn push(
         &mut self,
@@ -233,7 +236,7 @@ impl Draft {
         Some(())
     }
 
-    /// Encodes the answer for an eventual key, unless equal copies would not settle it.
+    /// Encodes the answer for an eventual key, unless R equal copies would not be enough to answer it.
     #[inline]
     fn write_siblings(&mut self, key: &[u8], found: &Found, checked: &Checked, env: &mut Env) -> Option<()> {
         let (wall, absent) = (env.base.now.wall, Outline::default());
@@ -285,7 +288,7 @@ impl Request for Confirm {
             Event::Reply(from, PeerReply::Confirmed { except }) => {
                 let is_leader = self.awaited_leader.take_if(|leader| *leader == from).is_some();
                 if self.checked.is_strong() && !is_leader && except.len() == self.members.len() {
-                    // It lags or is a learner, and would cost each get another round trip.
+                    // That owner lags or is a learner. Asking it again would cost each get another round trip.
                     env.peers.pass_over(from, env.base.now.mono);
                 }
                 if !self.is_hedged {
@@ -326,7 +329,7 @@ impl Request for Confirm {
 }
 
 impl Confirm {
-    /// Returns false if no slot is left to ask.
+    /// Asks the owners of the next slot. Returns false if no slot is left to ask.
     fn ask_one_more(&mut self, env: &mut Env) -> bool {
         let Some(slot) = self.checked.next_slot(&self.asked, env) else { return false };
         for owner in slot.nodes() {
@@ -344,20 +347,20 @@ impl Confirm {
             return self.next_step();
         }
         if self.checked.is_strong() {
-            // Not earlier, because the leader counts a get that leaves the batch.
+            // The sectors' load is counted only now, because a get that leaves the batch is counted by the leader.
             let answered = self.members.iter().filter(|member| member.to.is_some());
             answered.for_each(|member| env.traffic.heat.count(env.base.now.mono, member.sector));
         }
-        if env.traffic.sieve.may_pick(env.now().micros_since(self.started)) {
+        if env.traffic.sampler.may_pick(env.now().micros_since(self.started)) {
             self.note(env);
         }
         let by = Trace::new(env.me(), self.started, false).provenance(&self.tally);
-        let askers = self.members.iter().filter_map(|member| Some((member.to?, member.result.clone())));
-        answer_all((Served::Read, self.started), &by, std::mem::take(&mut self.results), askers, env);
+        let requesters = self.members.iter().filter_map(|member| Some((member.to?, member.result.clone())));
+        answer_all((Served::Read, self.started), &by, std::mem::take(&mut self.results), requesters, env);
         Step::Done
     }
 
-    /// Offers the remaining members to the sieve.
+    /// Offers the remaining reads to the sampler.
     #[cold]
     fn note(&self, env: &mut Env) {
         let mut questions = self.questions.iter().flatten().enumerate();
@@ -383,8 +386,8 @@ impl Confirm {
         self.wait_longer(env)
     }
 
-    /// Asks one more owner without a budget, as a leader's rounds do, but none in the place of the leader. The batch
-    /// stays with slow owners, and ends when one no longer answers probes.
+    /// Hedges a batch of strong gets: asks one more owner without a budget, as a leader's rounds do, but never in place
+    /// of the leader. The batch keeps waiting for slow owners, and is dissolved when one no longer answers probes.
     fn hedge_strong(&mut self, env: &mut Env) -> Step {
         if self.awaited_leader.is_none() {
             env.peers.pass_over_silent(self.awaited(), self.started, env.now());
@@ -416,7 +419,7 @@ impl Confirm {
         Step::Done
     }
 
-    /// Has the clients try again. Only they know the name that they have asked for.
+    /// Refuses all reads so that their clients retry. Only the clients know the keyspace name that they have asked for.
     fn refuse(&mut self, env: &mut Env) -> Step {
         for to in self.members.iter_mut().filter_map(|member| member.to.take()) {
             to.send(self.checked.refusal(Rejection::NoQuorum, env), env);
@@ -424,7 +427,7 @@ impl Confirm {
         Step::Done
     }
 
-    /// Has members start again alone. `leaves` picks them by index and deadline.
+    /// Takes reads out of the batch, to start again alone. `leaves` picks them by index and deadline.
     fn split_off(&mut self, leaves: impl Fn(u16, Instant) -> bool, env: &Env) {
         for ((member, question), index) in
             self.members.iter_mut().zip(self.questions.iter().flatten()).zip(0..)

@@ -38,7 +38,6 @@ use super::io::Output;
 use super::pending::{Event, Owner, RowId};
 use super::replica::WriteName;
 use crate::limits::PENDING_BYTES_MAX;
-use crate::register::is_reserved;
 use bounds::Bounds;
 use confirm::{Added, Confirm};
 use forward::Forward;
@@ -49,6 +48,7 @@ use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId, RequestI
 use gtstore_protocol::wire::client::{DataRequest, Rejection, RequestRef, WriteRef};
 use gtstore_protocol::wire::local;
 use gtstore_protocol::wire::peer::{Scan, StepId, StepReply, StepRequest};
+use gtstore_values::register::is_reserved;
 use noting::{About, command_of};
 use read::Read;
 use request::{NotBegun, Request, Step};
@@ -56,11 +56,11 @@ use scan::{Gather, Lister};
 use std::collections::BTreeMap;
 use strong::Strong;
 use transaction::Transactions;
-use write::{Member, Write};
+use write::{Member, Mirrored, Write};
 
 #[derive(Debug, Default)]
 pub struct Requests {
-    /// By [`RowId::index`].
+    /// The requests in flight, indexed by [`RowId::index`].
     rows: Vec<Option<Row>>,
     writes: write::Drafts,
     reads: confirm::Drafts,
@@ -123,8 +123,8 @@ impl Requests {
         }
     }
 
-    /// Begins a request that a peer has forwarded, or passes it on to the leader if it `relays`. `meant` is what the
-    /// forwarder has checked: the keyspace that its name must still mean, and whether it only recalls.
+    /// Begins a request that a peer has forwarded, or passes it on to the leader if `relays` is set. `meant` is what
+    /// the forwarder has checked: the keyspace that the request's name must still mean, and `Checked::only_recalls`.
     pub fn begin_forwarded(
         &mut self,
         to: ReplyTo,
@@ -196,7 +196,7 @@ impl Requests {
         true
     }
 
-    /// Begins a get again that has left its batch.
+    /// Restarts a get that has left its batch.
     fn begin_alone(&mut self, (to, key, checked): (ReplyTo, Key, Checked), env: &mut Env) {
         if !checked.is_strong() {
             return self.start(Row::Read(Box::new(Read::new(to, (&key, false), &checked, env))), env);
@@ -255,7 +255,7 @@ impl Requests {
         deadline: Result<Instant, Rejection>,
         env: &mut Env,
     ) {
-        let is_of_redis = matches!(to, ReplyTo::Client { asker, .. } if asker.conn == local::CONN);
+        let is_of_redis = matches!(to, ReplyTo::Client { requester, .. } if requester.conn == local::CONN);
         let limits = env.table().filter(|_| is_of_redis).map(|table| table.limits_named(request.keyspace));
         let bytes_max = limits.map_or(VALUE_BYTES_MAX, |limits| limits.command_bytes_max());
         let begun = deadline.and_then(|deadline| match request.transaction() {
@@ -263,7 +263,9 @@ impl Requests {
                 Err(Rejection::Overloaded)
             }
             Some((_, value)) if value.len() > bytes_max => Err(Rejection::TransactionTooLarge),
-            Some(call) => self.transactions.begin(to, call, deadline, &mut self.strong, env),
+            Some((write, value)) => {
+                self.transactions.begin(to, write, value, deadline, &mut self.strong, env)
+            }
             None => Err(Rejection::BadCommand),
         });
         if let Err(reason) = begun {
@@ -310,7 +312,7 @@ impl Requests {
         while let Some(confirm) = self.reads.seal_next(env) {
             self.start(Row::Confirm(confirm), env);
         }
-        // Steps for this node go first, so that they share the rounds of this turn.
+        // Queue the transactions' steps for this node first, so that they share this turn's Paxos messages.
         self.transactions.exchange(&mut self.strong, env);
         self.strong.seal(env);
         while self.transactions.exchange(&mut self.strong, env) {
@@ -351,7 +353,8 @@ impl Requests {
         }
     }
 
-    /// A peer coordinates another attempt at the write in this row.
+    /// Notes that a peer coordinates another attempt at a write of the batch `id`. That write's stamp must then not be
+    /// raised.
     pub fn note_other_attempt(&mut self, id: RowId, name: WriteName, env: &mut Env) {
         if let Some(write) = self.unanswered(id, name, env) {
             write.forbid_raise();
@@ -389,13 +392,18 @@ impl Requests {
             _ if checked.is_strong() => {
                 self.strong.begin(to, request, checked, loaded, env).map(|()| None)?
             }
+            Some(_) if env.is_sealed(checked.place.keyspace) => return Err(Rejection::Sealed.into()),
+            Some(command) if request.is_command() => {
+                let mirrored = Mirrored::admit(request.key, command, checked, env)?;
+                self.write(to, (request, &mirrored.write(command)), checked, loaded, env)?.map(Row::Write)
+            }
             Some(write) => self.write(to, (request, write), checked, loaded, env)?.map(Row::Write),
             None => self.read(to, request, checked, env)?,
         };
         if let Some(row) = ready {
             self.start(row, env);
         }
-        // A batch of Redis runs is counted by its keys.
+        // A batch of Redis commands is counted by its own keys instead.
         if !(checked.is_strong() && is_reserved(request.key)) {
             env.traffic.heat.count(env.now(), checked.place.sector);
         }
@@ -412,7 +420,8 @@ impl Requests {
         env: &mut Env,
     ) -> Result<Option<Box<Write>>, NotBegun> {
         if self.reads.has_key(checked) {
-            // The other owners must see the earlier read first. It would start again otherwise, and return this write.
+            // The other owners must see the earlier read first. Otherwise that read would start again, and return this
+            // write.
             self.seal(env);
         }
         let name = WriteName::new(write.op, checked.key(request.key));
@@ -464,7 +473,7 @@ impl Requests {
         self.start(Row::Forward(forward), env);
     }
 
-    /// Keeps a request beyond this turn.
+    /// Copies a request so that it outlives this turn, and counts its bytes.
     fn hold(&mut self, request: &RequestRef<'_>) -> DataRequest {
         let request = request.owned();
         self.held_bytes += request.payload_bytes();
@@ -524,7 +533,7 @@ impl Requests {
         step
     }
 
-    /// Where a request is kept; none once its id has ended.
+    /// The entry of `rows` in which a request is kept; `None` once the request has ended.
     fn slot(&mut self, id: RowId, env: &Env) -> Option<&mut Option<Row>> {
         env.base.pending.owner(id).and(self.rows.get_mut(id.index()))
     }

@@ -1,8 +1,8 @@
-//! Offers clients' requests to the node's [sieve](crate::node::Sieve) as they are answered.
+//! Offers clients' requests to the node's [sampler](crate::Sampler) as they are answered.
 
 use super::request::ReplyTo;
-use crate::node::env::Env;
-use crate::node::traffic::Note;
+use crate::env::Env;
+use crate::traffic::Note;
 use bytes::Bytes;
 use gtstore_protocol::types::{KeyspaceId, NodeId};
 use gtstore_protocol::wire::activity::{KeyName, Timed};
@@ -15,7 +15,7 @@ pub(super) struct About<'a> {
     pub(super) command: &'static str,
     pub(super) key: Option<(KeyspaceId, &'a [u8])>,
     pub(super) refusal: Option<Rejection>,
-    /// `None` for this node.
+    /// The coordinator of the request; `None` for this node.
     pub(super) coordinator: Option<NodeId>,
     pub(super) batch: usize,
 }
@@ -49,14 +49,14 @@ pub(super) fn command_of(payload: Option<Payload<'_>>) -> &'static str {
 }
 
 impl ReplyTo {
-    /// Whether the sieve may want it. Only the node that the client has asked notes a request.
+    /// Whether the sampler may want this request. Only the node that the client has asked notes a request.
     #[inline]
     pub(super) fn is_notable(&self, env: &Env) -> bool {
         let ReplyTo::Client { asked_at, .. } = *self else { return false };
-        env.traffic.sieve.may_pick(env.now().micros_since(asked_at))
+        env.traffic.sampler.may_pick(env.now().micros_since(asked_at))
     }
 
-    /// `about` is called only for a request that is picked.
+    /// Offers this request to the sampler. `about` is called only if the request is picked.
     #[inline]
     pub(super) fn note<'a>(&self, env: &mut Env, about: impl FnOnce() -> About<'a>) {
         if self.is_notable(env) {
@@ -67,21 +67,21 @@ impl ReplyTo {
     #[cold]
     #[inline(never)]
     fn offer<'a>(&self, env: &mut Env, about: impl FnOnce() -> About<'a>) {
-        let ReplyTo::Client { asker, asked_at } = *self else { return };
+        let ReplyTo::Client { requester, asked_at } = *self else { return };
         let (now, me, traffic) = (env.base.now, env.me(), &mut env.traffic);
         let (took_us, awaited) = (now.mono.micros_since(asked_at), traffic.awaited);
-        if asker.conn == local::CONN {
+        if requester.conn == local::CONN {
             // The Redis port notes its own commands.
             if traffic.local_wait.0 != now.wall || traffic.local_wait.1 < took_us {
                 traffic.local_wait = (now.wall, took_us, awaited);
             }
             return;
         }
-        let Some(mut pick) = traffic.sieve.pick(took_us) else { return };
+        let Some(mut pick) = traffic.sampler.pick(took_us) else { return };
         let About { command, key, refusal, coordinator, batch } = about();
         let named = key.and_then(|(id, key)| Some((&*env.base.view.table()?.keyspaces.get(&id)?.name, key)));
         let (keyspace, key) = named.unwrap_or_default();
-        if traffic.sieve.keeps(&mut pick, keyspace, key) {
+        if traffic.sampler.keeps(&mut pick, keyspace, key) {
             let timed = Timed {
                 at: now.wall,
                 took_us,
@@ -93,9 +93,9 @@ impl ReplyTo {
                 batch: batch.max(1) as u32,
                 ..Timed::default()
             };
-            traffic.sieve.notes.push(Note {
+            traffic.sampler.notes.push(Note {
                 pick,
-                asker: (asker.conn, asker.request),
+                requester: (requester.conn, requester.request),
                 writes: !matches!(command, "get" | "read"),
                 timed,
             });

@@ -1,10 +1,10 @@
 //! What all kinds of request have in common: how they are driven, and how they answer.
 
-use crate::node::base::Asker;
-use crate::node::env::Env;
-use crate::node::io::{Answer, Answers, Output};
-use crate::node::pending::{Event, RowId, Wait};
-use crate::node::traffic::Served;
+use crate::base::Requester;
+use crate::env::Env;
+use crate::io::{Answer, Answers, Output};
+use crate::pending::{Event, RowId, Wait};
+use crate::traffic::Served;
 use bytes::Bytes;
 use gtstore_engine::Wanted;
 use gtstore_protocol::types::Instant;
@@ -22,10 +22,10 @@ pub(super) trait Request {
     /// Handles an event. It must expect replies that are late, duplicated, or of the wrong kind.
     fn on(&mut self, event: Event, env: &mut Env) -> Step;
 
-    /// Its row. A request takes a new one when replies to its earlier messages must no longer count.
+    /// The request's pending row. A request takes a new one when replies to its earlier messages must no longer count.
     fn id(&self) -> RowId;
 
-    /// What it waits for after [`Step::Wait`].
+    /// What the request waits for after [`Step::Wait`].
     fn wait(&self) -> Wait;
 }
 
@@ -48,8 +48,8 @@ pub(super) enum NotBegun {
 /// Who awaits the answer to a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReplyTo {
-    Client { asker: Asker, asked_at: Instant },
-    Forwarder(Asker),
+    Client { requester: Requester, asked_at: Instant },
+    Forwarder(Requester),
 }
 
 impl From<Rejection> for NotBegun {
@@ -62,7 +62,7 @@ impl ReplyTo {
     /// Sends the answer. It is counted on the node that the client asked, so once in the cluster.
     pub fn send(self, reply: DataReply, env: &mut Env) {
         match self {
-            ReplyTo::Client { asker: Asker { conn, request }, asked_at } => {
+            ReplyTo::Client { requester: Requester { conn, request }, asked_at } => {
                 let now = env.base.now;
                 env.traffic.statistics.answered(
                     now.wall,
@@ -75,7 +75,7 @@ impl ReplyTo {
                 }
                 env.base.out.push(Output::Reply { conn, request, message: ClientReply::Data(reply) });
             }
-            ReplyTo::Forwarder(asker) => env.base.reply(asker, PeerReply::Forwarded(reply)),
+            ReplyTo::Forwarder(requester) => env.base.reply(requester, PeerReply::Forwarded(reply)),
         }
     }
 
@@ -85,30 +85,30 @@ impl ReplyTo {
     }
 }
 
-/// Sends the answers of a batch that began at `started`. Each asker comes with its part of the encoded `results`.
+/// Sends the answers of a batch that began at `started`. Each requester comes with its range of the encoded `results`.
 pub(super) fn answer_all(
     (served, started): (Served, Instant),
     by: &Provenance,
     results: Bytes,
-    askers: impl Iterator<Item = (ReplyTo, Range<usize>)>,
+    requesters: impl Iterator<Item = (ReplyTo, Range<usize>)>,
     env: &mut Env,
 ) {
     let (now, traffic) = (env.base.now, &mut env.traffic);
-    let mut to = Vec::with_capacity(askers.size_hint().1.unwrap_or(0));
+    let mut to = Vec::with_capacity(requesters.size_hint().1.unwrap_or(0));
     // Clients that asked at the same time are counted together.
     let (mut since, mut clients) = (started, 0);
-    for (asker, result) in askers {
+    for (requester, result) in requesters {
         traffic.quorum_answered(now, started);
-        let (Asker { conn, request }, kind) = match asker {
-            ReplyTo::Client { asker, asked_at } => {
+        let (Requester { conn, request }, kind) = match requester {
+            ReplyTo::Client { requester, asked_at } => {
                 if asked_at != since {
                     traffic.statistics.answered(now.wall, now.mono.micros_since(since), served, clients);
                     (since, clients) = (asked_at, 0);
                 }
                 clients += 1;
-                (asker, DATA_REPLY)
+                (requester, DATA_REPLY)
             }
-            ReplyTo::Forwarder(asker) => (asker, FORWARDED),
+            ReplyTo::Forwarder(requester) => (requester, FORWARDED),
         };
         to.push(Answer { conn, request, kind, result });
     }

@@ -1,7 +1,7 @@
 //! The provenance that a coordinator sends with its reply: how many copies answered and, if the client asked for a
 //! trace, each node's role and timing.
 
-use crate::quorum::Tally;
+use gtstore_protocol::quorum::Tally;
 use gtstore_protocol::types::{Dot, Instant, NodeId};
 use gtstore_protocol::wire::client::{Provenance, TraceRole, TraceStep};
 

@@ -3,7 +3,7 @@
 use super::hints::{four, place_in};
 use super::*;
 
-/// What was in the key once, and cannot be read any more.
+/// Two objects without a live value: a tombstone, and a value that has expired.
 fn over() -> [Object; 2] {
     let actor = Actor { node: NodeId(2), incarnation: Incarnation(1) };
     let expired = (Some(WallMs(500)), Content::Value(Bytes::from_static(b"old")));
@@ -16,7 +16,7 @@ fn over() -> [Object; 2] {
     })
 }
 
-/// Node 1, which holds this, beside two other owners and node 4.
+/// Starts node 1 with `object` stored under the key. Nodes 2 and 3 are the other owners, and node 4 is their fallback.
 fn holding(object: &Object) -> Stage {
     let mut stage = Stage::with(&four());
     let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
@@ -40,7 +40,7 @@ fn what_is_over_for_one_owner_is_not_said_to_be_missing_while_the_others_may_hav
         for peer in [2, 3] {
             stage.tell(Input::LinkDown { peer: NodeId(peer), lane: Lane::Foreground });
         }
-        // Node 4 stands in for one of them, and keeps nothing.
+        // Node 4 is asked as the fallback for an absent owner, and has no hint for the key.
         stage.ask(get());
         let (request, _) = stage.asked(4).pop().unwrap();
         stage.answer(4, request, PeerReply::Read(ReadReply::Absent { vouched: false }));

@@ -21,7 +21,7 @@ fn a_turn_that_gets_the_values_of_a_page_begins_no_other() {
     }
     let wanted = stage.wanted();
     let done = carry_out_read(&mut stage.disk, &wanted[0]);
-    // Past any rest for clients.
+    // Skip the pause that a backup takes in favour of clients.
     stage.now_us += 100_000;
     stage.tell(Input::Read(done));
     assert_eq!((stage.wanted().len(), pages(&stage)), (0, 1));

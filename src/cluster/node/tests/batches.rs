@@ -26,7 +26,7 @@ impl Stage {
         }
         packer.close(&mut out);
         decoder.extend(&out.into_bytes());
-        // Short packs stay whole, and longer ones are taken apart.
+        // A pack of a few requests is passed on as one frame, and a longer pack is split into its requests.
         let frames = std::iter::from_fn(|| decoder.next_frames(1 << 20, Some((DATA_REQUEST, 12))).unwrap());
         self.tell(Input::Requests(frames.map(|frame| (CLIENT, frame)).collect()));
     }
@@ -65,7 +65,7 @@ impl Stage {
         batches.collect()
     }
 
-    /// Node 2 sends these records.
+    /// Delivers these records to node 1 as one batch of writes from node 2.
     fn receive(&mut self, records: &[Records]) {
         let bytes: Bytes = records.iter().flat_map(|one| one.bytes.clone()).collect();
         let (time_left, records) = (TimeLeft::default(), Records { bytes, ..records[0] });
@@ -102,7 +102,7 @@ fn get_at(key: u8) -> DataRequest {
     DataRequest::Get { terms: Terms { key: vec![key].into(), ..terms() } }
 }
 
-/// Node 2's attempt at [`put_at`].
+/// The record of the client's write [`put_at`], as node 2 sends it when it coordinates that write.
 fn record_at(key: u8) -> Records {
     let object = object_of(2, Stamp(7));
     let write = (OpId { client: ClientId(5), seq: 1 }, object.siblings()[0].dot);
@@ -410,7 +410,7 @@ fn agree(stage: &mut Stage) -> Vec<(u64, DataReply)> {
 }
 
 proptest! {
-    /// A traced request travels alone, and a traced read takes the general way.
+    /// Tracing forces the unbatched path: a traced write is sent alone, and a traced read runs a full quorum read.
     #[test]
     fn batches_answer_and_store_what_single_requests_do(
         writes in writes(),

@@ -14,7 +14,7 @@ fn actor(node: u32, incarnation: u32) -> Actor {
     Actor { node: NodeId(node), incarnation: Incarnation(incarnation) }
 }
 
-/// The answer to a put that our own copy is enough for.
+/// Sends a put with W = 1, so that node 1 needs no peer, and returns its result.
 fn ask(stage: &mut Stage, client: u128, context: Option<Context>) -> DataResult {
     let mut request = put(client, context, "value");
     request.terms_mut().quorum = 1;

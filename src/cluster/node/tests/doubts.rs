@@ -1,4 +1,4 @@
-//! A node that may have lost unsynced writes: when its "nothing here" counts again.
+//! Tests of when a node that may have lost unsynced writes can confirm again that a key is absent.
 
 use super::*;
 use gtstore_engine::{FileName, Storage};
@@ -14,7 +14,7 @@ fn unsynced() -> Table {
 }
 
 impl Stage {
-    /// Whether this node vouches for the absence of a key that nobody wrote.
+    /// Whether node 1 confirms that an unwritten key is absent, which it must not while it may have lost writes.
     fn vouches(&mut self) -> bool {
         self.vouches_for(place())
     }
@@ -42,13 +42,13 @@ fn absence_counts_again_when_every_other_owner_has_been_compared_with() {
     assert!(!stage.vouches(), "the machine was started again");
     stage.equal(2);
     assert!(!stage.vouches(), "node 3 may have what this node has lost");
-    // Another life in the same boot knows no more than this one.
+    // A restart of the process without a reboot does not end the doubt.
     let mut stage = Stage::booted(stage.disk, &table, 2);
     assert!(!stage.vouches());
     stage.equal(2);
     stage.equal(3);
     assert!(stage.vouches());
-    // That much stays known, until the power is lost again.
+    // The end of the doubt is stored, so it survives restarts until the machine loses power again.
     stage.now_us += 10_000_000;
     stage.tell(Input::Tick);
     stage.sync();
@@ -58,7 +58,8 @@ fn absence_counts_again_when_every_other_owner_has_been_compared_with() {
     assert!(!stage.vouches());
 }
 
-/// In the simulator copies are compared so soon after a start that it takes thousands of runs.
+/// The simulator needs thousands of runs to find this bug, because its nodes compare their copies very soon after a
+/// start.
 #[test]
 fn vouching_for_an_absence_after_a_loss_is_caught() {
     let table = unsynced();
@@ -105,7 +106,7 @@ fn what_lives_in_memory_is_acknowledged_once_the_table_that_makes_this_node_an_o
     let mut stage = Stage::with(&in_memory(1, settled(&[2, 3, 4])));
     let owners = in_memory(2, settled(&[1, 2, 3]));
     stage.adopt(&owners);
-    // One write of another coordinator, one of its own.
+    // Node 1 stores one write for another coordinator, and coordinates one write itself.
     let place = Place { conf_epoch: Epoch(2), ..place() };
     let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
     let (key, object) = (Key::from_static(b"theirs"), object_of(3, Stamp::at(WallMs(900))));
@@ -135,7 +136,7 @@ fn what_lives_in_memory_is_acknowledged_once_the_table_that_makes_this_node_an_o
     assert!(!Stage::on(stage.disk, &owners).vouches_for(place));
 }
 
-/// The same, with the first copy on its way from one node to another.
+/// The table of `unsynced` at epoch 2, in which each sector's first slot is moving from node `old` to node `new`.
 fn handing_over(old: u32, new: u32) -> Table {
     let mut table = unsynced();
     table.epoch = Epoch(2);
@@ -177,7 +178,7 @@ fn who_gets_such_a_copy_vouches_for_no_absence_before_it_has_compared_it_either(
     let told = stage.asked_by_peer(PeerRequest::Doubt { place });
     assert_eq!(told, PeerReply::STORED);
     assert!(!stage.vouches_for(place));
-    // Nor does its next life, although the machine has been up all the time.
+    // The inherited doubt survives a restart of the process, although the machine has not rebooted.
     let mut stage = Stage::booted(stage.disk, &table, 1);
     assert!(!stage.vouches_for(place));
     [2, 3].into_iter().for_each(|owner| stage.equal(owner));

@@ -1,7 +1,9 @@
-//! The return of a member that has missed a round: what it serves, drops and keeps.
+//! Tests of what a member serves, drops and keeps when it returns after the others have reaped tombstones without it.
 
 use super::reaping::{SHARD, request, store, value_of_node};
 use super::*;
+use gtstore_protocol::ring::{Durability, KeyspaceSettings};
+use gtstore_protocol::types::{Ballot, Term};
 use gtstore_protocol::wire::Vitals;
 use gtstore_protocol::wire::peer::Heartbeat;
 use twox_hash::XxHash3_64;
@@ -28,7 +30,8 @@ fn three_owners() -> Table {
     table(1, settled(&[1, 2, 3]))
 }
 
-/// Node 1 with an old value of another node, one of its own, both as siblings, and a recent one.
+/// Starts node 1 with four keys: "old" has an old write of node 2, "own" a write of node 1, "both" has both as
+/// siblings, and "recent" has a write that is later than all reaped ones.
 fn stage_with(planted: Planted) -> Stage {
     let mut stage =
         Stage::opened(SimDisk::default(), &three_owners(), Options { planted, ..options("node1") });
@@ -52,7 +55,8 @@ fn compare_with_empty(stage: &mut Stage, offered: &[&'static str]) {
     compare(stage, offered, Fence(5));
 }
 
-/// The same, if node 2 has last reaped in the shard behind this fence.
+/// Answers anti-entropy comparisons as node 2, which has none of node 1's keys but lists `offered`. Node 2 has last
+/// reaped the shard's tombstones behind the fence `reaped`.
 fn compare(stage: &mut Stage, offered: &[&'static str], reaped: Fence) {
     for _ in 0..10 {
         stage.now_us += 10_000;
@@ -121,7 +125,8 @@ fn nothing_is_dropped_for_an_owner_that_has_reaped_nothing_of_the_shard_since() 
     assert_eq!(writers(&stage), [vec![2], vec![1], vec![1, 2], vec![60]]);
 }
 
-/// The simulator needs a write that only its coordinator has, and that is old when the coordinator returns.
+/// The simulator rarely finds this bug: it needs a write that only its coordinator has, and that is old when the
+/// coordinator returns.
 #[test]
 fn a_member_that_drops_its_own_writes_is_caught() {
     let mut stage = stage_with(Planted::one(Mutant::ReturnWithoutOwn));
@@ -147,7 +152,8 @@ fn an_old_value_is_served_to_no_peer_before_during_or_after_the_return() {
     assert_eq!(read(&mut stage, 0), Some(Refusal::Fenced.into()), "that coordinator has missed the round");
 }
 
-/// Whether node 1 serves a shard again by itself, if its other owners have missed the rounds since these fences.
+/// Whether node 1, which has missed a round of reaping, serves its shard again without comparing it. `second` and
+/// `third` are the last fences that nodes 2 and 3 had adopted, if they have missed rounds too.
 fn serves_alone(second: Option<u32>, third: Option<u32>) -> bool {
     let mut stage = Stage::with(&three_owners());
     stage.answer(2, NO_ROW, enforcing(3, None));
@@ -165,7 +171,8 @@ fn of_owners_that_were_all_excluded_the_latest_goes_first() {
     assert!(!serves_alone(Some(2), None));
 }
 
-/// An owner that has joined since the last round would otherwise send objects that the others refuse.
+/// Without the present fence, an owner that has joined since the last round of reaping would send objects that the
+/// others refuse as too old.
 #[test]
 fn a_node_that_joins_takes_the_fence_from_any_heartbeat_however_high() {
     let mut stage = Stage::with(&three_owners());
@@ -193,15 +200,69 @@ fn a_member_that_returns_drops_its_hints() {
     assert!(!keeps_hint(Planted::NONE));
 }
 
-/// The excluded member must be the fallback of a key that is deleted and reaped while it is away.
+/// This bug shows only if the excluded member has a hint for a key that is deleted and reaped while the member is away.
 #[test]
 fn a_member_that_returns_with_its_hints_is_caught() {
     assert!(keeps_hint(Planted::one(Mutant::ReturnWithHints)));
 }
 
-/// The read must reach the member before the first heartbeat does.
+/// This bug shows only if a read reaches the returning member before any heartbeat has told it of the reaping that it
+/// has missed.
 #[test]
 fn a_member_that_serves_a_read_from_behind_a_missed_fence_is_caught() {
     let reply = read(&mut stage_with(Planted::one(Mutant::ReadAcrossFence)), 5);
     assert!(matches!(reply, Some(PeerReply::Read(ReadReply::Held(_)))), "{reply:?}");
+}
+
+#[test]
+fn two_returning_owners_do_not_wait_for_a_damaged_third_that_waits_for_them() {
+    for (damaged, serves) in [(0, false), (1, true)] {
+        let mut stage = Stage::with(&three_owners());
+        stage.answer(2, NO_ROW, enforcing(3, None));
+        store(&mut stage, "old", &value_of_node(2, None), Fence(3));
+        stage.answer(2, NO_ROW, enforcing(5, Some(Fence(2))));
+        let vitals = Vitals { epoch: Epoch(1), damaged, ..Vitals::default() };
+        let third = Heartbeat { starts: 1, beat: 5, enforced: Fence(5), vitals, ..Heartbeat::default() };
+        stage.answer(3, NO_ROW, ClusterReply::Alive(third).into());
+        stage.tell(Input::Tick);
+        assert_eq!(read(&mut stage, 5) != Some(Refusal::Unreadable.into()), serves);
+    }
+}
+
+#[test]
+fn registers_are_fetched_from_a_peer_whose_fence_is_older() {
+    let mut table = three_owners();
+    table.create_keyspace("strong", KeyspaceSettings::strong(3, Durability::Sync)).unwrap();
+    let strong = Place { keyspace: KeyspaceId::FIRST_STRONG, ..place() };
+    let mut stage = Stage::with(&table);
+    stage.answer(3, NO_ROW, enforcing(5, None));
+    // A strong shard that may lack writes makes node 1 a learner, which votes again only after it has fetched the
+    // missing keys.
+    stage.asked_by_peer(PeerRequest::Doubt { place: strong });
+    let dot = Ballot::after(Term(0)).dot();
+    let sibling = Sibling { dot, stamp: Stamp(8), expiry: None, content: Content::Value("register".into()) };
+    let register = Object::from_parts(dot.into(), vec![sibling]);
+    for _ in 0..100 {
+        stage.now_us += 10_000;
+        stage.tell(Input::Tick);
+        for (id, message) in stage.asked(2) {
+            let reply = match message {
+                PeerRequest::Compare { places, .. } => {
+                    let (compared, places) = (places.len() as u16, vec![(strong, vec![77; 256])]);
+                    CompareReply::Differ { compared, apart: Vec::new(), places }
+                }
+                PeerRequest::List { leaves, .. } => {
+                    let (done, offered) = (leaves.len() as u16, vec![terms().key]);
+                    CompareReply::Listing { done, offered, wanted: Vec::new(), reaped: Fence(0) }
+                }
+                PeerRequest::Fetch { .. } => {
+                    let entries = vec![(terms().key, register.clone())];
+                    CompareReply::Objects { taken: 1, lacking: 0, fence: Fence(0), entries }
+                }
+                _ => continue,
+            };
+            stage.answer(2, id, reply.into());
+        }
+    }
+    assert_eq!(stage.node.engine().count(strong.shard()), 1);
 }

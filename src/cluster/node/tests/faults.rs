@@ -1,9 +1,9 @@
-//! Faults on purpose: what is dropped, and that nothing is without leave.
+//! Tests of fault injection: which messages are dropped, and that none are unless the operator allows it.
 
 use super::*;
-use crate::node::faults::Faults;
+use crate::faults::Faults;
 
-/// What the node says to a client's wish to drop messages of these peers.
+/// Asks the node, as a client, to drop the messages of these peers. Returns its reply.
 fn wish(stage: &mut Stage, drop_from: &[u32]) -> ClientReply {
     let drop_from = drop_from.iter().copied().map(NodeId).collect();
     let message = ClientRequest::Faults { drop_from };

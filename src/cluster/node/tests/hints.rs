@@ -1,8 +1,8 @@
-//! Owners that are away: who stands in for them, what is owed to them, and how they get it.
+//! Tests of hinted handoff: which nodes stand in for absent owners, which hints they keep, and how those are delivered.
 
 use super::*;
 use crate::limits::KEEPER_FULL_MS;
-use crate::node::replica::Owed;
+use crate::replica::Owed;
 
 /// Two sectors of four members: the key's is held by 1, 2 and 3, and 4 may stand in for them.
 pub(super) fn four() -> Table {
@@ -27,7 +27,7 @@ impl Stage {
         }
     }
 
-    /// A peer is back, and answers.
+    /// Reopens the links to a peer, and has it answer a probe.
     fn regain(&mut self, peer: u32) {
         self.link(peer);
         self.answer(peer, NO_ROW, PeerReply::Cluster(ClusterReply::Alive(Default::default())));
@@ -45,7 +45,7 @@ impl Stage {
         self.node.env.replica.ledger.of(NodeId(peer))
     }
 
-    /// The one hint that was sent to this peer: the request's name and the object.
+    /// The request id and the object of the only hint that was delivered to this peer.
     fn handed(&mut self, peer: u32) -> (RequestId, Object) {
         let mut asked = self.asked(peer);
         asked.retain(|(_, message)| matches!(message, PeerRequest::Transfer { .. }));
@@ -76,7 +76,7 @@ fn a_fallback_stands_in_for_an_owner_that_is_away_and_the_answer_says_so() {
     let told = stage.told_by().expect("two of three slots have it");
     assert_eq!((told.by.answered, told.by.fallbacks), (2, 1));
     assert!(matches!(told.result, DataResult::Stored { .. }));
-    // The owner's own answer is still waited for, and then counts as its own.
+    // The coordinator needs no hint of its own for the absent owner.
     assert_eq!(stage.owed(3).hints, 0, "it is kept by the fallback");
 }
 
@@ -89,7 +89,7 @@ fn a_strict_quorum_is_refused_before_anything_is_done_when_owners_are_too_few() 
     request.terms_mut().strict = true;
     stage.ask(request);
     assert_eq!(stage.node.engine().size(), (0, 0));
-    // The same, sloppily, goes to the fallback.
+    // Without `strict` the quorum is sloppy, so the same put goes to the fallback.
     stage.ask(put(6, None, "value"));
     let asked = stage.asked(4);
     assert_eq!(asked.len(), 1, "{asked:?}");
@@ -100,7 +100,7 @@ fn a_write_that_needs_a_fallback_without_room_is_refused_before_anything_is_done
     let mut stage = Stage::with(&four());
     stage.lose(2);
     stage.lose(3);
-    // What node 4 says when it is asked to keep something for these two: each has a limit of its own.
+    // `says` has node 4's replies when it is asked to keep hints for nodes 2 and 3. Each absent owner has its own cap.
     let ask = |stage: &mut Stage, op, says: [PeerReply; 2]| {
         stage.ask(put(op, None, "value"));
         for (owner, reply) in [2, 3].into_iter().zip(says) {
@@ -124,7 +124,7 @@ fn a_write_that_needs_a_fallback_without_room_is_refused_before_anything_is_done
     );
     let keys = stage.node.engine().size();
     stage.ask(put(6, None, "another value"));
-    // Owners are tried a few times.
+    // Wait until the node has used up its retries.
     stage.pass(500);
     assert_eq!(stage.told(), Some(DataResult::Refused(Reason::HintsFull)));
     assert_eq!(stage.node.engine().size(), keys, "something was written");
@@ -141,7 +141,7 @@ fn a_write_that_needs_a_fallback_without_room_is_refused_before_anything_is_done
     stage.ask(delete(8));
     stage.pass(500);
     assert_eq!(stage.told(), Some(DataResult::Refused(Reason::HintsFull)), "now there is known to be none");
-    // There may be room again.
+    // After this time the fallback no longer counts as full, and is asked again.
     stage.now_us += KEEPER_FULL_MS * 1000;
     assert!(matches!(
         ask(&mut stage, 9, [PeerReply::Refused(Refusal::Full), STORED]),
@@ -199,7 +199,7 @@ fn an_owner_is_compared_with_first_that_lacks_what_hints_had_no_room_for() {
         (1, 0)
     );
     stage.regain(3);
-    // Beside the hints that there are.
+    // Waits for the next anti-entropy comparison with node 3, and acknowledges the hints that are delivered meanwhile.
     let compared = |stage: &mut Stage| loop {
         match stage.compared_with(3) {
             (request, PeerRequest::Compare { places, .. }) => return (request, places.len()),
@@ -210,7 +210,7 @@ fn an_owner_is_compared_with_first_that_lacks_what_hints_had_no_room_for() {
     let (request, places) = compared(&mut stage);
     assert_eq!(places, 1, "the other sector can wait");
     assert_eq!(stage.node.upkeep.anti_entropy.gaps_of(NodeId(3)), 1, "it is not there yet");
-    // It is busy, and asked once more.
+    // Node 3 refuses the comparison as overloaded, so node 1 repeats it.
     stage.answer(3, request, PeerReply::Refused(Refusal::Overloaded));
     assert_eq!(stage.node.upkeep.anti_entropy.gaps_of(NodeId(3)), 1);
     let (request, _) = compared(&mut stage);
@@ -243,7 +243,7 @@ fn hint(stage: &mut Stage, place: Place, object: &Object) -> Vec<PeerReply> {
     reply.collect()
 }
 
-/// The same table with node 1 for node 4: node 1 is the one that may stand in.
+/// The table of `four`, with nodes 2, 3 and 4 as the owners of the key `k`, so that node 1 is its fallback.
 fn as_fallback() -> Table {
     let mut table = four();
     let at = usize::from(table.sector_of(b"k").0);
@@ -309,8 +309,8 @@ fn hints_beyond_their_cap_are_refused_and_counted_and_those_of_others_are_not() 
     assert_eq!(stage.owed(2), Owed::default());
 }
 
-/// Node 1 in a second life, to which its first has left a debt to node 3, and this table; and what its
-/// disk is asked for when node 3 is back.
+/// Node 1 stores a write with a hint for the absent node 3, and restarts with `table`. Returns the node, and the disk
+/// read by which it loads the value when node 3 is back.
 fn indebted(table: &Table) -> (Stage, ReadRequest) {
     let mut stage = Stage::with(&four());
     stage.lose(3);
@@ -336,7 +336,7 @@ fn a_debt_whose_copy_cannot_be_read_waits_for_it_to_be_mended_and_ends_where_nob
     let (mut stage, wanted) = indebted(&four());
     stage.tell(unreadable(&wanted));
     assert_eq!((stage.owed(3).hints, stage.owed(3).dropped), (1, 0), "other owners mend the copy");
-    // A former owner's copy is compared with nobody's.
+    // Once node 1 no longer owns the shard, anti-entropy does not repair its copy.
     let mut table = four();
     let at = usize::from(table.sector_of(b"k").0);
     table.epoch = Epoch(2);
@@ -397,7 +397,7 @@ fn to_own_beside_kept(planted: Planted) -> (Stage, Place, Object) {
     (stage, Place { conf_epoch: Epoch(2), ..place_in(&table) }, object)
 }
 
-/// The answer to a copy of that write that comes in such a role.
+/// Sends `object` to node 1 as bulk data in the given role, and returns the reply.
 fn transfer(stage: &mut Stage, role: TransferRole, place: Place, object: &Object) -> PeerReply {
     let entries = vec![(Key::from_static(b"k"), object.clone())];
     let message = PeerRequest::Transfer { role, place, fence: Fence(0), entries };
@@ -410,7 +410,8 @@ fn transfer(stage: &mut Stage, role: TransferRole, place: Place, object: &Object
     reply.expect("no answer")
 }
 
-/// The simulator rarely meets it: two owners must be lost while a third node keeps a write and becomes one.
+/// The simulator rarely finds this bug: two owners must be lost while a third node has a hint for a write and becomes
+/// an owner itself.
 #[test]
 fn a_node_that_takes_a_copy_beside_what_it_keeps_is_caught() {
     let planted = Planted::one(gtstore_protocol::mutant::Mutant::OwnBesideKept);
@@ -429,8 +430,8 @@ fn a_keeper_takes_no_write_that_it_keeps_for_another_owner() {
     assert_eq!((keep(4), keep(3)), (PeerReply::Refused(Refusal::Full), STORED));
 }
 
-/// Node 1 leaves, and keeps two writes for node 3. Of their owners only node 4 is there; nodes 5 and 6 may
-/// keep them, but for those that each refuses. How many are left after some seconds.
+/// Node 1 leaves the cluster with two hints for node 3. Node 4 is the only reachable owner, and nodes 5 and 6 are
+/// fallbacks, which reject the keys for which `refused` holds. Returns the number of hints left after some seconds.
 fn left_with(refused: impl Fn(u32, &[u8]) -> bool) -> u64 {
     let mut table = as_fallback();
     for id in [5, 6] {
@@ -481,7 +482,7 @@ fn left_with(refused: impl Fn(u32, &[u8]) -> bool) -> u64 {
 fn what_one_keeper_refuses_goes_to_another_and_holds_up_nothing_else() {
     assert_eq!(left_with(|_, _| false), 0);
     assert_eq!(left_with(|keeper, _| keeper == 5), 0, "node 6 is free");
-    // Each of them keeps one of the writes for node 2 already.
+    // Each fallback refuses one of the two writes, as it would if it already had a hint of that write for node 2.
     assert_eq!(left_with(|keeper, key| key == if keeper == 5 { b"{k}a" } else { b"{k}b" }), 0);
     assert_eq!(left_with(|_, key| key == b"{k}a"), 1, "the other write is not refused");
 }
@@ -491,7 +492,7 @@ fn a_node_takes_no_copy_of_a_sector_beside_what_it_keeps_of_it_for_another() {
     let (mut stage, place, object) = to_own_beside_kept(Planted::NONE);
     let chunk = |stage: &mut Stage| transfer(stage, TransferRole::NewOwner, place, &object);
     assert_eq!(chunk(&mut stage), PeerReply::Refused(Refusal::Full), "two copies on one disk");
-    // The owners that are up get what was kept, and the move goes on, whenever node 3 comes back.
+    // Node 1 delivers its hint to the owners that are up, so the move need not wait for node 3 to come back.
     stage.pass(200);
     let (second, _) = stage.handed(2);
     let (fourth, _) = stage.handed(4);
@@ -501,7 +502,7 @@ fn a_node_takes_no_copy_of_a_sector_beside_what_it_keeps_of_it_for_another() {
     assert_eq!(chunk(&mut stage), STORED);
 }
 
-/// Node 1 keeps a write for node 3, which is away when the table changes so for the write's sector.
+/// Node 1 keeps a hint for the absent node 3. Then `change` alters the table, given the index of the hint's sector.
 fn keeping_while(change: impl FnOnce(&mut Table, usize)) -> Stage {
     let mut table = as_fallback();
     let mut stage = Stage::with(&table);
@@ -519,7 +520,7 @@ fn keeping_while(change: impl FnOnce(&mut Table, usize)) -> Stage {
 
 #[test]
 fn what_an_owner_to_be_keeps_for_a_former_one_goes_to_a_keeper_where_owners_are_too_few() {
-    // Its keyspace has two copies, of which one is on its way here and the other is given up.
+    // The sector has two replicas: one is moving to node 1, and the other's node is evicted.
     let mut stage = keeping_while(|table, at| {
         table.members.entry(NodeId(4)).and_modify(|member| member.state = MemberState::Lost);
         table.sectors[at].slots =
@@ -538,8 +539,25 @@ fn what_an_owner_to_be_keeps_for_a_former_one_goes_to_a_keeper_where_owners_are_
 }
 
 #[test]
+fn a_hint_goes_to_the_last_living_owner_if_no_fallback_is_left_so_that_the_sector_can_move() {
+    let mut stage = keeping_while(|table, at| {
+        for evicted in [3, 4] {
+            table.members.entry(NodeId(evicted)).and_modify(|member| member.state = MemberState::Lost);
+        }
+        table.sectors[at].slots =
+            vec![Slot::Moving { old: NodeId(2), new: NodeId(1), since: Epoch(2) }, Slot::Settled(NodeId(3))];
+    });
+    stage.pass(200);
+    let (request, _) = stage.handed(2);
+    stage.answer(2, request, STORED);
+    stage.sync();
+    assert_eq!(stage.owed(3).hints, 0);
+}
+
+#[test]
 fn what_is_owed_to_a_node_that_is_given_up_stays_with_its_keeper_until_owners_can_have_it() {
-    // Both copies of a keyspace's two were acknowledged, one of them here; another node could keep it as well.
+    // The keyspace has two copies. The write was acknowledged by one owner and by node 1 as a fallback, and another
+    // fallback is available.
     let mut stage = keeping_while(|table, at| {
         table.members.entry(NodeId(3)).and_modify(|member| member.state = MemberState::Lost);
         table.sectors[at].slots = settled(&[2, 3]);

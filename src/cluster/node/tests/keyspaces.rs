@@ -2,12 +2,13 @@
 
 use super::*;
 use crate::limits::{DELETED_LOOK_MS, TABLE_CHECK_MS};
+use gtstore_protocol::limits::members::FENCE_GRACE_MS;
 use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings};
 use gtstore_protocol::wire::local::{Flushed, LocalRequest};
 
 const CARTS: KeyspaceId = KeyspaceId(1);
 
-/// A table with the keyspace "carts", which needs one reply.
+/// A table with the keyspace "carts", which has R = W = 1.
 fn with_carts(durability: Durability) -> Table {
     let mut table = table(1, settled(&[1, 2, 3]));
     let settings = KeyspaceSettings { r: 1, w: 1, durability, ..KeyspaceSettings::majority(3) };
@@ -50,7 +51,7 @@ impl Stage {
         matches!(self.told(), Some(DataResult::Found { .. }))
     }
 
-    /// Starts again with its stored table, and hears from nobody.
+    /// Restarts the node with its stored table, and opens no links.
     fn restarted(self, options: Options) -> Self {
         let mut disk = self.disk.synced_alone();
         let node = Node::open(&mut disk, options).unwrap();
@@ -135,14 +136,62 @@ fn writes_from_before_a_change_to_sync_are_doubted_after_a_power_loss() {
 }
 
 #[test]
-fn a_flush_that_the_manager_may_yet_carry_out_is_not_repeated_key_by_key() {
-    let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
-    let flush = || Input::Local(LocalRequest::Flush(RequestId(1), KeyspaceId::FIRST_STRONG));
+fn a_replacement_does_not_answer_a_flush_that_came_after_the_request_for_the_seal() {
+    let (mut stage, keyspace) = (Stage::with(&table(1, settled(&[1, 2, 3]))), KeyspaceId::FIRST_STRONG);
+    let flush = |request| {
+        Input::Local(LocalRequest::Flush {
+            request: RequestId(request),
+            keyspace,
+            name: "redis-0".to_owned(),
+        })
+    };
     let time = Input::Manager(ManagerToNode::Time { asked: Instant(stage.now_us), wall: WallMs(1_000) });
-    for input in [flush(), Input::ManagerUp, time, flush(), Input::ManagerDown, Input::Tick, flush()] {
+    let sealed = Input::Manager(ManagerToNode::Sealed { keyspace, seal: Some(Epoch(2)) });
+    let replaced = Input::Manager(ManagerToNode::Flushed { keyspace, is_replaced: true });
+    for input in [Input::ManagerUp, time, flush(1), flush(2), sealed, flush(3), replaced] {
         stage.tell(input);
     }
     let outcome = |it: &Output| if let Output::Flushed { outcome, .. } = it { Some(*outcome) } else { None };
     let outcomes: Vec<_> = stage.out.iter().filter_map(outcome).collect();
-    assert_eq!(outcomes, [Flushed::Declined, Flushed::Unknown, Flushed::Unknown]);
+    assert_eq!(outcomes, [Flushed::Replaced, Flushed::Declined, Flushed::Declined]);
+}
+
+#[test]
+fn a_flush_is_ordered_only_under_a_seal_and_while_its_client_waits() {
+    let (mut stage, keyspace) = (Stage::with(&table(1, settled(&[1, 2, 3]))), KeyspaceId::FIRST_STRONG);
+    let flush =
+        || Input::Local(LocalRequest::Flush { request: RequestId(1), keyspace, name: "redis-0".to_owned() });
+    let time = Input::Manager(ManagerToNode::Time { asked: Instant(stage.now_us), wall: WallMs(1_000) });
+    let sealed = |epoch| Input::Manager(ManagerToNode::Sealed { keyspace, seal: Some(Epoch(epoch)) });
+    let never_heard = [flush()];
+    let lost_before_the_seal =
+        [Input::ManagerUp, time, flush(), Input::ManagerDown, Input::ManagerUp, sealed(2)];
+    let lost_after_the_order = [flush(), sealed(3), Input::ManagerDown];
+    for input in never_heard.into_iter().chain(lost_before_the_seal).chain(lost_after_the_order) {
+        stage.tell(input);
+    }
+    let outcome = |it: &Output| if let Output::Flushed { outcome, .. } = it { Some(*outcome) } else { None };
+    let outcomes: Vec<_> = stage.out.iter().filter_map(outcome).collect();
+    assert_eq!(outcomes, [Flushed::Declined, Flushed::Declined, Flushed::Unknown]);
+    let order = |it: &Output| match it {
+        Output::Manager(NodeToManager::Flush { seal, .. }) => Some(*seal),
+        _ => None,
+    };
+    assert_eq!(stage.out.iter().filter_map(order).collect::<Vec<_>>(), [Epoch(3)]);
+}
+
+#[test]
+fn an_owner_stores_nothing_for_a_coordinator_that_has_missed_a_seal() {
+    let table = with_carts(Durability::Sync);
+    let mut stage = Stage::with(&table);
+    stage.adopt(&edited(&table, &Edit::Seal(table.keyspaces[&CARTS].name.clone())));
+    let (place, object) = (Place { keyspace: CARTS, ..place() }, object_of(3, Stamp::at(WallMs(900))));
+    for (key, is_stored) in [("in flight", true), ("later", false)] {
+        let (time_left, key) = (TimeLeft { ttl_ms: 2000, sent_us: stage.now_us }, Key::from(key));
+        let records = Records::one(place, None, &key, &object);
+        let message = PeerRequest::Store { time_left, fence: Fence(0), owed_to: None, records };
+        stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(3), request: RequestId(3), message });
+        assert_eq!(stage.node.engine().outline(place.shard(), &key).is_some(), is_stored, "{key:?}");
+        stage.now_us += FENCE_GRACE_MS * 1000;
+    }
 }

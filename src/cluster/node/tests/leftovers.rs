@@ -1,4 +1,4 @@
-//! A sector that node 1 gives up, and that comes back to it in the same life.
+//! Tests of a sector that moves away from node 1, and comes back to it without a restart in between.
 
 use super::*;
 use crate::limits::LEFTOVERS_LOOK_MS;
@@ -8,7 +8,7 @@ use gtstore_protocol::wire::Vitals;
 use gtstore_protocol::wire::peer::Heartbeat;
 
 impl Stage {
-    /// Node 1 writes the key, and the others store it; gives back what they were sent.
+    /// Node 1 coordinates a put, and the other owners acknowledge it. Returns the object that they were sent.
     fn write(&mut self, client: u128, value: &'static str) -> Object {
         self.ask(put(client, None, value));
         self.sync();
@@ -25,14 +25,14 @@ impl Stage {
         sent.unwrap()
     }
 
-    /// All others have this table as well.
+    /// Has node 1 adopt a table, and hear that all other nodes have adopted it too.
     fn all_adopt(&mut self, table: &Table) {
         self.adopt(table);
         self.hear_all();
         self.sync();
     }
 
-    /// All others say how they are.
+    /// Delivers a heartbeat from each other node, with the same table epoch as node 1's.
     fn hear_all(&mut self) {
         let vitals = Vitals { epoch: self.node.heartbeat().vitals.epoch, ..Vitals::default() };
         let beat = (self.now_us / 1000) as u32 + vitals.epoch.0 as u32;
@@ -44,7 +44,8 @@ impl Stage {
         self.tell(Input::Tick);
     }
 
-    /// Once to raise the incarnation, once to let go of the copies.
+    /// Runs the search for shards that have moved away twice: first it begins a new incarnation, and then it drops the
+    /// shards.
     fn look_for_leftovers(&mut self) {
         for _ in 0..2 {
             self.now_us += LEFTOVERS_LOOK_MS * 1000;
@@ -54,8 +55,8 @@ impl Stage {
     }
 }
 
-/// Whether a write from before a sector went away outlives one from after it came back, from an owner
-/// that had missed the first.
+/// Node 1 writes a key, loses its sector, gets it back empty, and writes again. Returns whether the first write
+/// survives as a sibling at node 2. It must, since the second write has not seen it.
 fn outlives_a_write_after_the_return(planted: Planted) -> bool {
     let here = table(1, settled(&[1, 2, 3]));
     let mut stage = Stage::opened(SimDisk::default(), &here, Options { planted, ..options("node1") });
@@ -113,7 +114,7 @@ fn a_table_made_from_an_old_copy_is_refused_and_takes_nothing_away() {
 fn what_there_is_of_an_unknown_keyspace_stays() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     stage.write(5, "value");
-    // Its own table is lost, and the one that is told was made from an old copy.
+    // The node loses its table file, and is then given a table that was made from an old copy and lacks the keyspace.
     let mut disk = stage.disk;
     disk.remove(FileName::Table).unwrap();
     let mut told = table(2, settled(&[1, 2, 3]));

@@ -1,4 +1,4 @@
-//! Values on their way from the disk, and to their end.
+//! Tests of values that are read from the disk, and of values that expire.
 
 use super::*;
 use gtstore_engine::{Kind, index_file, read_stretch};
@@ -44,7 +44,7 @@ impl Stage {
         sent.unwrap()
     }
 
-    /// Another owner sends its copy.
+    /// Has node 2 send node 1 this object to store.
     pub(super) fn take_copy(&mut self, key: &'static str, object: Object) {
         let time_left = TimeLeft { ttl_ms: 2000, sent_us: self.now_us };
         let (place, key) = (place(), Key::from_static(key.as_bytes()));
@@ -58,7 +58,7 @@ impl Stage {
         self.sync();
     }
 
-    /// A tenth of a second passes, the wall clock shows this, and the disk does all that it is asked for.
+    /// Runs one turn of the event loop 100 ms later, with the wall clock at `wall_ms`, and completes all disk requests.
     fn turn_at(&mut self, wall_ms: u64) {
         self.now_us += 100_000;
         let now = Now { mono: Instant(self.now_us), wall: WallMs(wall_ms) };
@@ -86,7 +86,7 @@ impl Stage {
                 }
             };
             self.node.handle(now, Input::Read(ReadDone { id, result }), &mut self.out);
-            // What was read for one key has left memory when the next one's value comes.
+            // End the turn after each read, so that one key's value has left memory when the next key's value arrives.
             self.node.handle(now, Input::TurnEnd { is_calm: true }, &mut self.out);
         }
     }
@@ -144,7 +144,7 @@ fn a_new_owner_is_sent_each_keys_own_value_even_if_two_writes_have_one_name() {
 fn a_clock_that_is_ahead_for_a_moment_empties_nothing() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     KEYS.iter().for_each(|key| drop(stage.store_everywhere(put_of(key))));
-    // For two seconds of the three after which it would be believed, again and again.
+    // The clock repeatedly jumps ahead for two seconds. The node would trust it only after three.
     for _ in 0..10 {
         (0..20).for_each(|_| stage.turn_at(5 * HOUR_MS));
         (0..5).for_each(|_| stage.turn_at(2000));
@@ -182,7 +182,7 @@ fn a_value_is_there_again_once_a_clock_that_was_ahead_for_long_is_right() {
         .into_iter()
         .for_each(|peer| stage.answer(peer, RequestId(0), PeerReply::Cluster(ClusterReply::Alive(said))));
     stage.ask(DataRequest::Get { terms: terms_of("a") });
-    // One after the other: this copy does not count.
+    // Node 1's own copy does not count toward the quorum, so it asks both peers, one after the other.
     for peer in [2, 3, 2] {
         for (request, message) in stage.asked(peer) {
             let PeerRequest::Read { digest, .. } = message else { continue };
@@ -201,7 +201,7 @@ fn a_value_that_another_owner_has_emptied_stays_here() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     let sent = stage.store_everywhere(put_of("a"));
     let whole = sent.siblings()[0].clone();
-    // Its stamp was raised meanwhile.
+    // The peer's copy has lost its value, and has a higher stamp because the coordinator has raised that meanwhile.
     let emptied = Sibling { content: Content::Tombstone, stamp: Stamp(whole.stamp.0 + 1), ..whole };
     let object = Object::from_parts(sent.context().clone(), vec![emptied]);
     stage.take_copy("a", object);

@@ -1,17 +1,18 @@
-//! Directories that were put back to an earlier state, as the nodes tell each other of it.
+//! Tests of how nodes detect that a peer's data directory was restored from a snapshot, and how that peer catches up.
 
 use super::*;
 use gtstore_protocol::ring::{Level, Managers};
 use gtstore_protocol::wire::peer::Heartbeat;
 
-/// Node 1 hears that a node's log is durable up to here in its first life.
+/// Gives node 1 a heartbeat which says that the log of `node` is durable up to `until` in its first incarnation.
 fn log_of(stage: &mut Stage, node: u32, beat: u32, until: u64) {
     let lived = Lived { life: Incarnation(1), until };
     let said = Heartbeat { starts: 1, beat, lived, ..Heartbeat::default() };
     stage.answer(node, NO_ROW, PeerReply::Cluster(ClusterReply::Alive(said)));
 }
 
-/// What node 1 answers a node that has begun another life after so much of its first one.
+/// Has `node` introduce itself after a restart, with its first incarnation's log ending at `until`. Returns the
+/// incarnation that node 1 reports as missed, if any.
 fn met(stage: &mut Stage, node: u32, until: u64) -> Option<Lived> {
     stage.tell(Input::LinkDown { peer: NodeId(node), lane: Lane::Foreground });
     stage.out.clear();
@@ -76,7 +77,8 @@ fn a_process_that_was_put_back_with_its_memory_ends() {
     assert!(hears(9), "it has not said so much yet");
 }
 
-/// Node 1 is told that its directory was put back, by a node that lacks nothing or by one that does.
+/// Node 2 tells node 1 that node 1's directory was restored from a snapshot. `is_sound` says that node 2 itself lacks
+/// no writes.
 fn behind(is_sound: bool) -> Stage {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     let lived = Lived { life: Incarnation(1), until: u64::MAX };
@@ -100,10 +102,10 @@ fn a_node_that_was_put_back_goes_by_those_that_lack_nothing() {
     let at = (KeyspaceId(0), SectorId(0));
     let stage = behind(true);
     assert!(stage.node.env.replica.trust.is_outdated(at) && stage.node.env.replica.trust.is_in_doubt(at));
-    // One that lacks something itself may know less.
+    // A peer that lacks writes itself may have less than node 1, so its copy must not replace node 1's.
     let mut stage = behind(false);
     assert!(!stage.node.env.replica.trust.is_outdated(at) && stage.node.env.replica.trust.is_in_doubt(at));
-    // Both go on, each with what the other one knew among its former lives.
+    // Node 1 goes on all the same, and lists the incarnation that node 2 knew among its former ones.
     stage.sync();
     stage.now_us += 1_000_000;
     stage.tell(Input::Tick);
@@ -123,7 +125,7 @@ fn a_node_that_was_put_back_goes_by_those_that_lack_nothing() {
 fn a_restored_node_has_not_caught_up_with_a_peer_before_it_has_that_ones_table() {
     for (planted, is_outdated) in [(Planted::NONE, true), (Planted::one(Mutant::CatchUpUnderOldTable), false)]
     {
-        // By its restored table it shares nothing with node 2, which has since taken node 4's place.
+        // By its restored table node 1 shares no shard with node 2, which has since taken node 4's place.
         let options = Options { planted, ..options("node1") };
         let mut stage = Stage::opened(SimDisk::default(), &table(1, settled(&[1, 3, 4])), options);
         let lives = vec![Lived { life: Incarnation(1), until: u64::MAX }];
@@ -178,7 +180,8 @@ fn catch_up_without_the_key(stage: &mut Stage) {
 
 #[test]
 fn a_copy_that_is_still_arriving_replaces_no_restored_one() {
-    // Node 2 is ahead, and is being sent the shard. The other holder knows of no restore.
+    // Node 2 knows a later state of node 1, but is still being sent the shard. Node 3, if it is an owner, knows of no
+    // restore.
     for holders in [&[][..], &[3]] {
         let moving = Slot::Moving { old: NodeId(1), new: NodeId(2), since: Epoch(1) };
         let mut stage = Stage::with(&table(1, [vec![moving], settled(holders)].concat()));
@@ -478,4 +481,16 @@ fn managers_that_have_been_replaced_are_not_followed_and_are_shown_the_table() {
     stage.adopt(&named(5, 1));
     assert_eq!(stage.node.table().unwrap().epoch, Epoch(1));
     assert!(stage.out.iter().any(|it| matches!(it, Output::Manager(NodeToManager::Table(_)))));
+}
+
+#[test]
+fn a_table_that_gives_a_member_another_disk_is_refused() {
+    shows(Mutant::KnowByAddress, ["epoch 1"], ["epoch 2"], |planted| {
+        let options = Options { planted, ..options("node1") };
+        let mut stage = Stage::opened(SimDisk::default(), &table(1, settled(&[1, 2, 3])), options);
+        let mut next = table(2, settled(&[1, 2, 3]));
+        next.members.get_mut(&NodeId(2)).unwrap().disk_uuid = DiskUuid(77);
+        stage.adopt(&next);
+        [format!("epoch {}", stage.node.table().unwrap().epoch.0)]
+    });
 }

@@ -1,10 +1,13 @@
-//! One node among peers that are played by hand: interleavings too narrow to be met by chance.
+//! Tests of one node whose peers' messages are scripted by hand. They cover interleavings that random simulation is
+//! unlikely to produce.
 
 mod absence;
 mod backups;
 mod batches;
+mod cluster;
 mod contexts;
 mod doubts;
+mod eventual;
 mod excluded;
 mod faults;
 mod hints;
@@ -51,7 +54,19 @@ use gtstore_protocol::wire::peer::{
 const CLUSTER: ClusterId = ClusterId(7);
 const CLIENT: ConnId = ConnId(1);
 
-/// Node 1, and everything it asked for that was not looked at yet.
+/// Clients get the `right` answers in a scenario, and the `wrong` ones if the bug is planted.
+#[track_caller]
+fn shows<const N: usize>(
+    bug: Mutant,
+    right: [&str; N],
+    wrong: [&str; N],
+    scenario: impl Fn(Planted) -> [String; N],
+) {
+    assert_eq!(scenario(Planted::NONE), right);
+    assert_eq!(scenario(Planted::one(bug)), wrong, "with {bug:?}");
+}
+
+/// The node under test (node 1) with its disk, its clock, and the outputs that the test has not taken yet.
 struct Stage {
     node: Node,
     disk: SimDisk,
@@ -66,12 +81,12 @@ impl Stage {
         Self::on(SimDisk::default(), table)
     }
 
-    /// The same on a disk of an earlier life.
+    /// Starts node 1 with this table on an existing disk, as after a restart of its process.
     fn on(disk: SimDisk, table: &Table) -> Self {
         Self::booted(disk, table, 1)
     }
 
-    /// The same in this boot of the machine.
+    /// Starts node 1 on an existing disk. A `boot_id` that differs from the last start's simulates a reboot.
     fn booted(disk: SimDisk, table: &Table, boot_id: u64) -> Self {
         Self::opened(disk, table, Options { boot_id, ..options("node1") })
     }
@@ -90,7 +105,7 @@ impl Stage {
         stage
     }
 
-    /// Both links to a peer open, and it says who it is.
+    /// Opens both links to a peer, and delivers the peer's introduction.
     fn link(&mut self, peer: u32) {
         for lane in [Lane::Foreground, Lane::Bulk] {
             self.tell(Input::LinkUp { peer: NodeId(peer), lane });
@@ -103,6 +118,7 @@ impl Stage {
         let now = Now { mono: Instant(self.now_us), wall: WallMs(1_000) };
         self.node.handle(now, input, &mut self.out);
         self.seal();
+        self.node.check_invariants().unwrap();
     }
 
     fn seal(&mut self) {
@@ -150,7 +166,7 @@ impl Stage {
         self.tell(Input::PeerReply { from: NodeId(from), request, message });
     }
 
-    /// What node 1 asked this peer since this was last called for it, probes left out.
+    /// Takes the requests that node 1 has sent to this peer since the last call, without probes and gossip.
     fn asked(&mut self, peer: u32) -> Vec<(RequestId, PeerRequest)> {
         let mut asked = Vec::new();
         self.out.retain(|output| match output {
@@ -186,12 +202,12 @@ impl Stage {
         wanted
     }
 
-    /// What the client was told, if it was.
+    /// Takes the result of the next reply to the client, if the node has sent one.
     fn told(&mut self) -> Option<DataResult> {
         self.told_by().map(|reply| reply.result)
     }
 
-    /// The same, and by whom.
+    /// Takes the next reply to the client, which also names its coordinator.
     fn told_by(&mut self) -> Option<DataReply> {
         let at = self.out.iter().position(|output| matches!(output, Output::Reply { .. }))?;
         match self.out.remove(at) {
@@ -201,7 +217,7 @@ impl Stage {
     }
 }
 
-/// What a peer says that has lived once, and knows no earlier state of node 1.
+/// The introduction of a peer that is in its first incarnation, and does not report node 1 as restored.
 pub(super) fn introduced() -> PeerReply {
     let present = Lived { life: Incarnation(1), until: u64::MAX };
     PeerReply::Cluster(ClusterReply::Introduced(Introduction {
@@ -223,7 +239,7 @@ fn forward(time_left: TimeLeft, keyspace: KeyspaceId, request: DataRequest) -> P
     }
 }
 
-/// Options of a node that is played with.
+/// The options of the node under test, which listens at `addr`.
 pub(super) fn options(addr: &str) -> Options {
     Options {
         addr: addr.to_owned(),
@@ -237,8 +253,8 @@ pub(super) fn options(addr: &str) -> Options {
         cache_bytes: 1 << 20,
         segment_bytes: 64 << 10,
         scrub_bytes_per_second: 0,
-        classes: crate::values::events::Classes::default(),
-        page_bytes: crate::limits::PAGE_BYTES,
+        classes: gtstore_values::events::Classes::default(),
+        page_bytes: gtstore_values::limits::PAGE_BYTES,
         runs_scripts: true,
         script_clock: None,
         hint_bytes_max: 4096,
@@ -254,7 +270,7 @@ pub(super) fn options(addr: &str) -> Options {
     }
 }
 
-/// One sector of these slots, at this epoch, of four members.
+/// A table of this epoch with four members and one sector, which has these replica slots.
 pub(super) fn table(epoch: u64, slots: Vec<Slot>) -> Table {
     let mut table = Table::new(CLUSTER, 3, 1);
     table.epoch = Epoch(epoch);
@@ -274,7 +290,7 @@ pub(super) fn table(epoch: u64, slots: Vec<Slot>) -> Table {
     table
 }
 
-/// Where the key lies, at the first epoch.
+/// The shard of the test's key, under the configuration of epoch 1.
 fn place() -> Place {
     Place { keyspace: KeyspaceId(0), sector: SectorId(0), conf_epoch: Epoch(1) }
 }
@@ -294,12 +310,12 @@ fn terms() -> Terms {
     }
 }
 
-/// A traced get, which no batch takes.
+/// A get with tracing, which keeps it out of batches.
 fn get() -> DataRequest {
     DataRequest::Get { terms: Terms { trace: true, ..terms() } }
 }
 
-/// The acknowledgement of one write that a concurrent one outranks.
+/// A replica's acknowledgement of one write, which reports a concurrent write with the higher `stamp`.
 fn below(stamp: Stamp) -> PeerReply {
     PeerReply::Stored { exceptions: vec![(0, Exception::Below(stamp))] }
 }
@@ -333,7 +349,7 @@ fn object_of(node: u32, stamp: Stamp) -> Object {
 fn every_asker_for_a_write_that_is_being_stored_is_answered() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
-    // The client's second attempt comes first: the other one was held up on its way.
+    // Two attempts at the same write arrive on different connections. The client may be waiting for either.
     for (conn, request) in [(ConnId(2), RequestId(20)), (ConnId(3), RequestId(30))] {
         let message = forward(time_left, KeyspaceId(0), put(5, None, "once"));
         stage.tell(Input::Peer { conn, from: NodeId(4), request, message });
@@ -364,7 +380,7 @@ fn what_a_node_said_while_it_was_being_filled_is_asked_again_once_it_owns_alone(
     // Everything has arrived at node 4, and the slot is its own.
     stage.adopt(&table(2, settled(&[1, 2, 4])));
     assert_eq!(stage.told(), None, "an absence from before everything had arrived was counted");
-    // Nor does a late copy of that answer count.
+    // A late duplicate of node 4's earlier "absent" must not count either.
     stage.answer(4, early[0].0, PeerReply::Read(ReadReply::Absent { vouched: true }));
     assert_eq!(stage.told(), None);
     let again = stage.asked(4);
@@ -378,7 +394,7 @@ fn a_write_that_may_have_been_applied_is_never_told_as_failed_by_a_forwarder_tha
     let mut stage = Stage::with(&table(1, settled(&[2, 3, 4])));
     stage.ask(put(5, None, "mine"));
     assert_eq!(stage.asked(2).len(), 1);
-    // Node 2 may have applied it; nobody else can be asked just now.
+    // Node 2 may have applied the put. Then the links to all owners break.
     for peer in [3, 4, 2] {
         stage.tell(Input::LinkDown { peer: NodeId(peer), lane: Lane::Foreground });
     }
@@ -439,7 +455,7 @@ fn an_owner_that_stood_still_takes_the_writes_that_were_answered_without_it() {
         Input::Peer { conn: ConnId(50), from: NodeId(3), request: RequestId(3), message }
     };
     stage.tell(store(b"k"));
-    // The next one waits in the socket for longer than its coordinator does.
+    // The next write waits in the socket until its coordinator's deadline has passed.
     stage.now_us += 3_000_000;
     stage.tell(store(b"late"));
     assert!(stage.node.engine().outline(at, b"late").is_some(), "nobody owes it to this node");
@@ -450,8 +466,8 @@ fn is_replaced_late(planted: Planted) -> bool {
     let table = table(1, settled(&[1, 2, 3]));
     let mut stage = Stage::opened(SimDisk::default(), &table, Options { planted, ..options("node1") });
     stage.tell(Input::Opened { conn: CLIENT, sent_us: stage.now_us });
-    // Nothing was asked there until the node stood still. The client has long asked elsewhere, and written anew;
-    // that comes from the other owners by way of hints, which do not say whose write it was.
+    // The put waits in the socket while the node is paused for three seconds. Meanwhile its client has retried
+    // elsewhere and written a newer value. That value arrives as a hint, which carries no client's write id.
     let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us + 100_000 };
     stage.now_us += 3_000_000;
     let (key, since) = (Key::from_static(b"k"), object_of(3, Stamp::at(WallMs(1500))));
@@ -504,7 +520,7 @@ fn below_the_reserve_a_put_goes_to_another_owner_and_is_refused_before_it_has_a_
         (0, (0, 0)),
         "something was begun"
     );
-    // A delete is taken, and so is a put once there is room again.
+    // With little disk space a delete is still accepted. A put is accepted once there is room again.
     stage.ask(delete(6));
     assert!(is_store(&stage.asked(2)) && is_store(&stage.asked(3)));
     stage.tell(Input::Disk(DiskEvent::Free(1250)));
@@ -552,7 +568,7 @@ fn below_the_reserve_a_replica_refuses_values_and_takes_tombstones_and_transfers
     assert_eq!(ask(low, &store(&tombstone, write)), [true], "a delete");
     assert_eq!(ask(low, &store(&tombstone, None)), [true], "a delete for repair");
     assert_eq!(ask(low, &transfer), [true], "a transfer");
-    // Of a full disk nothing is asked, not even deletes.
+    // A full disk refuses everything, even deletes.
     for message in [store(&tombstone, write), transfer] {
         assert_eq!(ask(DiskEvent::Full, &message), [false]);
     }
@@ -586,7 +602,7 @@ fn a_replica_whose_disk_is_far_behind_takes_no_more_until_it_has_caught_up() {
         });
         reply.collect::<Vec<_>>()
     };
-    // The others make the quorum without this one, and go on.
+    // Node 1's disk hangs. The other owners make the quorum without it, so writes keep arriving.
     let mut refused = Vec::new();
     let taken = (1..).take_while(|&seq| {
         store(&mut stage, seq);
@@ -595,7 +611,7 @@ fn a_replica_whose_disk_is_far_behind_takes_no_more_until_it_has_caught_up() {
     });
     let taken = taken.count();
     assert_eq!(refused, [PeerReply::Refused(Refusal::Overloaded)], "nothing is written yet");
-    // Segments that were begun have manifests that wait, too.
+    // Slightly fewer writes may fit, because each new log segment also queues a write of the manifest.
     assert!((WAITING_REQUESTS_MAX * 9 / 10..=WAITING_REQUESTS_MAX + 1).contains(&taken), "{taken}");
     stage.ask(put(5, None, "value"));
     assert_eq!(stage.told(), Some(DataResult::Refused(Reason::Overloaded)));
@@ -606,8 +622,8 @@ fn a_replica_whose_disk_is_far_behind_takes_no_more_until_it_has_caught_up() {
     assert_eq!(replies(&mut stage), [PeerReply::STORED]);
 }
 
-/// Node 1 in a second life, with a write on its disk and nothing in memory, asked for it; and what
-/// its disk is asked for.
+/// Restarts node 1 with a value on its disk and none in memory, and sends it a get. Returns the node, and the disk read
+/// that it requests.
 fn read_after_a_restart(table: &Table) -> (Stage, ReadRequest) {
     let mut stage = Stage::with(table);
     stage.ask(put(5, None, "value"));
@@ -626,7 +642,7 @@ fn read_id(request: &ReadRequest) -> gtstore_engine::ReadId {
     }
 }
 
-/// The write of node 1's first life, as another owner holds it.
+/// The write that node 1 coordinated before its restart, as another owner stores it.
 fn first_write() -> Object {
     let mut identity = Identity { node: NodeId(1), ..Identity::default() };
     identity.begin_life(options("").chance);
@@ -673,7 +689,7 @@ fn an_owner_that_holds_the_same_as_a_copy_that_cannot_be_read_is_asked_for_all_o
     let done = ReadDone { id: read_id(&wanted), result: Err(ReadFault::Failed) };
     stage.tell(Input::Read(done));
     stage.asked(3);
-    // It was asked while ours was still to be read.
+    // Node 2 was sent the digest before the local disk read failed, so it replies "the same" without a value.
     stage.answer(2, request, PeerReply::Read(ReadReply::Same));
     let again = stage.asked(2);
     assert!(matches!(again[..], [(_, PeerRequest::Read { digest: None, .. })]), "{again:?}");
@@ -695,7 +711,7 @@ fn of_owners_that_were_all_late_the_one_that_was_heard_last_is_asked() {
     }
     let late = read(3, &mut stage).expect("one owner more is asked");
     stage.answer(3, late, PeerReply::Read(ReadReply::Absent { vouched: true }));
-    // Node 2 stands still: it comes first in the sector's order, and says nothing to anybody.
+    // Node 2 comes first in the sector's order, but has stalled. The next get must skip it.
     stage.ask(get());
     assert_eq!(read(2, &mut stage), None);
     assert!(read(3, &mut stage).is_some());
@@ -724,7 +740,7 @@ fn what_a_put_holds_while_it_waits_for_the_disk_is_counted() {
     stage.ask(put(5, None, "value"));
     stage.sync();
     let mut stage = Stage::on(stage.disk, &table);
-    // A further attempt: what is held stays beside it, and has to be read.
+    // A retry keeps the stored value as a sibling, so that value has to be read from the disk.
     let mut request = put(6, None, "second");
     if let DataRequest::Put { write, .. } = &mut request {
         write.attempt = 1;

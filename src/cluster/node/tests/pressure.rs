@@ -1,16 +1,16 @@
-//! What a node does of itself while clients ask for more than it gets done.
+//! Tests of a node's background work while it is overloaded by clients.
 
 use super::*;
 use crate::limits::{OWED_BYTES_MAX, REQUESTS_BEFORE_REPAIR};
 use gtstore_protocol::limits::PINNED_BYTES_OVER;
 use gtstore_protocol::ring::Durability;
 
-/// More writes than work in the background gives way to.
+/// Begins more than `REQUESTS_BEFORE_REPAIR` writes, which makes anti-entropy yield to clients.
 fn press(stage: &mut Stage) {
     (0..=REQUESTS_BEFORE_REPAIR as u128).for_each(|client| stage.ask(put(client, None, "value")));
 }
 
-/// Whether a peer is asked such a thing within one and a half seconds, all of whose requests wait.
+/// Whether node 1 sends `peer` a request that matches `what` within 1.5 s, while many clients' writes stay unanswered.
 fn is_asked(stage: &mut Stage, peer: u32, what: impl Fn(&PeerRequest) -> bool) -> bool {
     press(stage);
     (0..15).any(|_| {
@@ -94,14 +94,14 @@ fn large() -> Content {
 }
 
 impl Stage {
-    /// Whether it takes a copy that node 2 brings.
+    /// Whether node 1 stores a copy that node 2 transfers to it.
     fn takes(&mut self, entry: (Key, Object)) -> bool {
         let (role, place, fence) = (TransferRole::Owner, place(), Fence(0));
         let answer = self.asked_by_peer(PeerRequest::Transfer { role, place, fence, entries: vec![entry] });
         matches!(answer, PeerReply::Stored { .. })
     }
 
-    /// Brings it copies of ever more keys until it takes no more. How many it has taken.
+    /// Transfers large values of new keys until node 1 refuses one. Returns the number that it has stored.
     fn fill(&mut self) -> u64 {
         (1..100).take_while(|&seq| self.takes(copy(seq, seq, large()))).count() as u64
     }
@@ -147,6 +147,6 @@ fn a_node_without_memory_for_what_it_lacks_does_not_have_all_of_it_sent_in_every
         PeerReply::Compare(CompareReply::Objects { taken: 1, lacking: 0, fence: Fence(0), entries }),
     );
     let (_, message) = stage.compared_with(2);
-    // That one may have been deleted, which would make room.
+    // Node 1 still fetches a key that it already holds: the peer may have its tombstone, which would free memory.
     assert!(matches!(&message, PeerRequest::Fetch { keys, .. } if keys[..] == ["key1"]), "{message:?}");
 }

@@ -1,9 +1,9 @@
-//! A write that an older one would win over is given a higher stamp before it is acknowledged, and stays
-//! one write.
+//! Tests of raising a write's stamp. If an older write has a higher stamp and would win, the coordinator raises the new
+//! write's stamp before it acknowledges it. The write keeps its dot.
 
 use super::*;
 
-/// An older write than any here, which wins over them all by its stamp.
+/// The stamp of a write that came before all writes of these tests, but would win over them because it is higher.
 const HIGHER: Stamp = Stamp(950 << 16);
 
 fn key() -> Key {
@@ -18,7 +18,7 @@ fn held(stage: &mut Stage) -> Object {
     }
 }
 
-/// What a peer is asked to store, and the name of the question.
+/// The id of the next request to a peer, and the object that it asks the peer to store.
 fn stored(stage: &mut Stage, peer: u32) -> (RequestId, Object) {
     match stage.asked(peer).remove(0) {
         (request, PeerRequest::Store { records, .. }) => (request, object_in(&records)),
@@ -26,7 +26,7 @@ fn stored(stage: &mut Stage, peer: u32) -> (RequestId, Object) {
     }
 }
 
-/// A copy somewhere else in which a reader has replaced what was there.
+/// The object that results when a client reads `copy` and then deletes it through `node`.
 fn replaced(copy: &Object, node: u32) -> Object {
     let dot = Dot { actor: Actor { node: NodeId(node), incarnation: Incarnation(1) }, seq: 1 };
     let stamp = copy.highest_stamp().next();
@@ -41,7 +41,7 @@ fn a_write_is_raised_above_an_older_one_and_a_copy_that_has_replaced_it_is_not_c
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     stage.ask(put(5, None, "first"));
     let (request, first) = stored(&mut stage, 2);
-    // Node 2 has it, and there somebody reads and deletes it before it is acknowledged.
+    // Node 2 has stored the write, and a client reads and deletes it there before it is acknowledged.
     let theirs = replaced(&first, 2);
     stage.answer(3, request, below(HIGHER));
     stage.sync();
@@ -58,7 +58,7 @@ fn a_write_is_raised_above_an_older_one_and_a_copy_that_has_replaced_it_is_not_c
     assert!(matches!(stage.told(), Some(DataResult::Stored { .. })));
 }
 
-/// Another node brings what it holds.
+/// Has node 2 send node 1 this object to store.
 fn bring(stage: &mut Stage, object: &Object) {
     let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
     let (object, fence) = (object.clone(), Fence(0));
@@ -77,8 +77,8 @@ fn pass(stage: &mut Stage, ms: u64) {
     stage.tell(Input::Tick);
 }
 
-/// Node 2 has replaced a write that node 1 coordinates, and node 3 has a higher one than both; and what
-/// node 2 holds.
+/// Node 1 coordinates a write. Node 2 replaces it with a delete, and node 3 reports a write with a higher stamp than
+/// both. Returns node 1, and node 2's object.
 fn overtaken() -> (Stage, Object) {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     stage.ask(put(5, None, "first"));
@@ -103,7 +103,7 @@ fn what_has_replaced_a_write_is_not_raised_for_it_above_what_may_have_come_later
 #[test]
 fn a_write_that_was_replaced_is_acknowledged_when_a_quorum_has_what_is_above_the_older_one() {
     let (mut stage, theirs) = overtaken();
-    // The coordinator of what has replaced it was told of the older one as well.
+    // The delete's coordinator has also learned of the older write, and has raised the delete above it.
     let mut raised = theirs.clone();
     raised.raise(theirs.siblings()[0].dot, HIGHER.next());
     bring(&mut stage, &raised);
@@ -171,7 +171,7 @@ fn a_write_whose_quorum_comes_with_a_change_of_owners_is_raised_first_all_the_sa
     assert_eq!(stage.asked(5).len(), 1, "nobody stands in for node 2");
     let (request, _) = stored(&mut stage, 4);
     stage.answer(4, request, below(HIGHER));
-    // Node 3 says nothing, and need not any more.
+    // Node 3 never replies, and the next table removes it from the owners.
     stage.adopt(&with_five(2, settled(&[1, 2, 4])));
     stage.sync();
     assert_eq!(stage.told(), None, "a reader may still be given the older write");
@@ -189,7 +189,7 @@ fn a_raised_stamp_outlives_the_node() {
     stage.ask(put(5, None, "first"));
     let (request, _) = stored(&mut stage, 2);
     stage.answer(2, request, below(HIGHER));
-    // Once for the write, and once for its new stamp.
+    // One sync is for the write, and the other for its raised stamp.
     stage.sync();
     stage.sync();
     let at = (place().keyspace, place().sector);

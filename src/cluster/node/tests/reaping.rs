@@ -32,7 +32,7 @@ fn stage_at(slots: Vec<Slot>, planted: Planted) -> Stage {
     stage
 }
 
-/// Written by node 2 at the beginning of time: old enough for any clock.
+/// A tombstone by node 2 with a timestamp near 0, so that it is old enough to be reaped by any clock.
 fn tombstone(seq: u64) -> Object {
     let dot = Dot { actor: Actor { node: NodeId(2), incarnation: Incarnation(1) }, seq };
     let mut object = Object::default();
@@ -123,7 +123,8 @@ fn what_every_owner_holds_goes_behind_a_fence_that_every_member_has() {
     assert_eq!(agreement_asked(&mut stage, 4), None, "it owns nothing of it");
     let (id, told) = agreement_asked(&mut stage, 3).unwrap();
     assert_eq!(told.len(), KEYS.len());
-    // Whatever the one has said, the other's numbers are those of what it was asked.
+    // Each owner rejects one key by its index in the original request. Node 3's reply must not shift the indexes for
+    // node 2's.
     stage.answer(3, id, agreed(&[0]));
     stage.answer(2, id, agreed(&[2]));
     play(&mut stage, &[2, 3, 4], |peer, request| match (peer, request.step) {
@@ -140,7 +141,7 @@ fn what_every_owner_holds_goes_behind_a_fence_that_every_member_has() {
     assert!(reaped.iter().all(|key| stage.node.engine().outline(SHARD, key).is_none()));
 }
 
-/// What the leader holds after a round in which one member has replied so.
+/// The keys that the leader still holds after a round of reaping in which `change` has altered node 3's replies.
 fn held_after(planted: Planted, change: impl Fn(FenceReply) -> FenceReply) -> Vec<&'static str> {
     let mut stage = stage_with(planted);
     play(
@@ -170,13 +171,14 @@ fn nothing_is_reaped_after_a_refusal_a_stray_copy_or_an_owners_loss() {
     );
 }
 
-/// Harm comes of it only if that owner has lost the tombstone, and is sent the old value in time.
+/// This bug does harm only if the restarted owner has lost the tombstone, and is then sent the deleted value in time.
 #[test]
 fn a_leader_that_reaps_after_an_owners_restart_is_caught() {
     assert_eq!(held_after(Planted::one(Mutant::ReapAfterRestart), restarted), [""; 0]);
 }
 
-/// Node 2 leads a round. Node 1's owners agree before it, or else after its first step.
+/// The keys that node 1 still holds after a fence round that node 2 leads. The other owners agree to reap them before
+/// the round if `agrees_first`, and otherwise after its first step.
 fn held_after_round_of_another(planted: Planted, agrees_first: bool) -> Vec<&'static str> {
     let mut stage = stage_with(planted);
     tick(&mut stage);
@@ -217,7 +219,8 @@ fn another_nodes_round_serves_the_keys_that_were_agreed_on_before_it() {
     assert_eq!(held_after_round_of_another(Planted::NONE, false), KEYS);
 }
 
-/// An old value must be read between that round's fence and the agreement, and arrive after the reaping.
+/// This bug does harm only if a deleted value is read after the fence was raised but before the owners agree on its
+/// tombstone, and arrives after the reaping.
 #[test]
 fn a_leader_that_reaps_behind_an_earlier_fence_is_caught() {
     assert_eq!(held_after_round_of_another(Planted::one(Mutant::ReapBehindEarlierFence), false), [""; 0]);
@@ -289,7 +292,7 @@ fn nobody_is_asked_while_a_member_cannot_write_anything_down() {
     assert!(is_asked(DiskEvent::Room, Room::Low));
 }
 
-/// What a leader holds in the end, if everybody else agrees to all, while a copy is on its way to node 4.
+/// The keys that the leader still holds if all members agree to reap them while a replica is moving to node 4.
 fn held_while_moving(planted: Planted) -> Vec<&'static str> {
     let moving = Slot::Moving { old: NodeId(3), new: NodeId(4), since: Epoch(1) };
     let mut stage = stage_at([settled(&[1, 2]), vec![moving]].concat(), planted);
@@ -302,7 +305,8 @@ fn nothing_is_let_go_while_a_copy_is_on_its_way() {
     assert_eq!(held_while_moving(Planted::NONE), KEYS);
 }
 
-/// So narrow that few seeds of the simulator meet it: what the tombstone replaced must be on its way still.
+/// Few seeds of the simulator find this bug: the deleted value must still be in transit to the new owner when its
+/// tombstone is reaped.
 #[test]
 fn a_leader_that_lets_go_while_a_copy_is_on_its_way_is_caught() {
     assert_eq!(held_while_moving(Planted::one(Mutant::ReapWhileMoving)), [""; 0]);
@@ -323,13 +327,15 @@ fn a_copy_from_before_the_fence_brings_nothing_back() {
     assert!(is_back_with_a_late_copy(Planted::NONE, Fence(1)));
 }
 
-/// The copy has to be on its way for as long as a whole round takes: few seeds have that.
+/// Few seeds of the simulator find this bug: a copy of the deleted value has to be in transit for a whole round of
+/// reaping.
 #[test]
 fn an_owner_that_takes_copies_from_before_the_fence_is_caught() {
     assert!(is_back_with_a_late_copy(Planted::one(Mutant::AcceptOldFence), Fence(0)));
 }
 
-/// A leader whose members are all behind the fence, and the read that it began before.
+/// Begins a get at node 1, and then has all members agree to a round of reaping. Returns the node, and the get's
+/// unanswered requests to peers.
 fn with_a_read_in_hand(planted: Planted) -> (Stage, Vec<(u32, RequestId, PeerRequest)>) {
     let mut stage = stage_with(planted);
     stage.ask(DataRequest::Get { terms: Terms { direct: true, trace: true, ..terms() } });
@@ -339,8 +345,8 @@ fn with_a_read_in_hand(planted: Planted) -> (Stage, Vec<(u32, RequestId, PeerReq
     (stage, reads)
 }
 
-/// So narrow that the simulator does not meet it: a copy read before the fence must come back while all
-/// owners let go of what had replaced it.
+/// The simulator does not find this bug: a copy that was read before the fence must arrive just while all owners reap
+/// the tombstone that replaced it.
 #[test]
 fn a_leader_that_does_not_wait_for_what_it_has_in_hand_is_caught() {
     let (stage, _) = with_a_read_in_hand(Planted::one(Mutant::ReapWithOldRows));
@@ -359,7 +365,7 @@ fn a_leader_with_a_request_of_its_own_in_hand_goes_on_when_that_is_over() {
     assert_eq!(held(&stage), [""; 0]);
 }
 
-/// A key as node 1 holds it.
+/// Describes node 1's copy of a key as a candidate for reaping.
 fn candidate(stage: &Stage, key: &'static str, stays: bool) -> Vec<(Place, Vec<ReapCandidate>)> {
     let outline = stage.node.engine().outline(SHARD, key.as_bytes()).unwrap();
     let digest = stage.node.env.replica.digest(&outline, key.as_bytes());
@@ -412,7 +418,7 @@ fn the_leader_alone_decides_between_forgetting_a_key_and_trimming_its_context() 
 #[test]
 fn a_value_is_agreed_to_be_over_only_once_it_has_been_by_our_clock_for_long() {
     let mut stage = stage();
-    // The stage's clock says 1,000 ms, and for how many seconds it does decides.
+    // The wall clock stays at 1,000 ms. An expiry counts only after the clock has been past it for several seconds.
     for (seconds, key, expiry, is_agreed) in
         [(1, "early", 999, false), (3, "over", 999, true), (1, "alive", 1001, false)]
     {

@@ -1,4 +1,4 @@
-//! A node whose copy is in quarantine: what it gives to nobody, and when it is whole again.
+//! Tests of a node whose damaged copy is in quarantine: what it refuses to serve, and when the quarantine ends.
 
 use super::*;
 use gtstore_engine::{FileName, Storage};
@@ -6,7 +6,7 @@ use gtstore_protocol::wire::peer::Listed;
 
 const AT: (KeyspaceId, SectorId) = (KeyspaceId(0), SectorId(0));
 
-/// Node 1 in a second life, one of three owners, which finds a value of its first life rotten.
+/// Node 1, one of three owners, after a restart at which it has found a corrupt value in its log.
 fn stage() -> Stage {
     let table = table(1, settled(&[1, 2, 3]));
     let mut stage = Stage::with(&table);
@@ -24,7 +24,7 @@ fn stage() -> Stage {
 }
 
 impl Stage {
-    /// What the next comparison asks of this peer. The last message to it, some time from now.
+    /// Advances time until node 1 sends this peer a request, normally one of anti-entropy, and returns that request.
     pub(super) fn compared_with(&mut self, peer: u32) -> (RequestId, PeerRequest) {
         for _ in 0..30 {
             self.now_us += 100_000;
@@ -43,14 +43,14 @@ impl Stage {
         panic!("node {peer} is not asked");
     }
 
-    /// A peer's answer when its copy is as this node's.
+    /// Answers the next anti-entropy comparison with `peer`: no shard differs.
     pub(super) fn equal(&mut self, peer: u32) {
         let (request, message) = self.compared_with(peer);
         assert!(matches!(message, PeerRequest::Compare { .. }), "{message:?}");
         self.answer(peer, request, differ(Vec::new(), Vec::new()));
     }
 
-    /// Once it has come to the end of a comparison, and that is on its disk.
+    /// Whether the shard is still quarantined after the node has had time to finish a comparison and sync it.
     fn is_quarantined(&mut self) -> bool {
         self.now_us += 10_000;
         self.tell(Input::Tick);
@@ -135,11 +135,11 @@ fn a_copy_is_whole_again_when_every_other_owner_has_told_all_that_it_holds() {
         request,
         PeerReply::Compare(CompareReply::Objects { taken: 1, lacking: 0, fence: Fence(0), entries }),
     );
-    // Node 3's own copy is in quarantine: it tells nothing.
+    // Node 3's own copy is in quarantine, so it cannot compare the shard.
     let (request, _) = stage.compared_with(3);
     stage.answer(3, request, differ(vec![0], Vec::new()));
     assert!(stage.is_quarantined(), "of what node 3 alone holds nothing is known");
-    // Now it is whole, and equal.
+    // Now node 3's copy is healed, and equals node 1's.
     stage.equal(3);
     assert!(!stage.is_quarantined());
     stage.ask(get());
@@ -147,7 +147,7 @@ fn a_copy_is_whole_again_when_every_other_owner_has_told_all_that_it_holds() {
     let is_read =
         |(_, message): &(_, PeerRequest)| matches!(message, PeerRequest::Read { digest: Some(_), .. });
     assert!(asked.iter().any(is_read), "{asked:?}");
-    // A further life finds it whole.
+    // The quarantine does not come back after a restart.
     let stage = Stage::on(stage.disk, &table(1, settled(&[1, 2, 3])));
     assert!(!stage.node.engine().is_quarantined(AT));
 }
@@ -207,7 +207,8 @@ fn a_sector_that_waits_to_be_filled_before_it_moves_does_not_count_as_work_in_ha
     slots[0] = Slot::Moving { old: NodeId(1), new: NodeId(4), since: Epoch(2) };
     stage.adopt(&table(2, slots));
     stage.sync();
-    // With hundreds of them the node would be too busy, for ever, to have them filled.
+    // The waiting stream must take no pending row. With hundreds of such rows the node would always be too busy to
+    // repair the sectors.
     assert_eq!(stage.node.env.base.pending.rows(), 0);
     assert!(stage.node.upkeep.transfers.wake().is_some(), "it is not tried again");
     let sent = stage.asked(4);
@@ -242,7 +243,7 @@ fn a_leaf_with_more_keys_than_one_answer_takes_is_offered_bit_by_bit() {
         assert_eq!(wanted, [0; 0]);
         told.push((done, offered.len()));
         leaves.drain(..usize::from(done));
-        // What was offered is fetched, and is held then.
+        // Act as a peer that has fetched the offered keys: its next request lists them as keys that it has.
         let objects = stage.node.engine().tree_leaf(AT, 9).filter(|(key, _)| offered.contains(key));
         listed.extend(
             objects.map(|(key, object)| Listed { key: twox_hash::XxHash3_64::oneshot(&key), object }),

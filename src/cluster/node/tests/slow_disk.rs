@@ -13,7 +13,7 @@ fn a_read_that_waits_for_our_own_disk_asks_another_owner_for_the_value_itself() 
     let PeerRequest::Store { records, .. } = message else { panic!("{message:?}") };
     let object = object_in(&records);
     stage.answer(2, request, PeerReply::STORED);
-    // In the next life it is on the disk alone.
+    // After a restart the value is on the disk, and not in memory.
     let mut stage = Stage::on(stage.disk, &table);
     stage.ask(get());
     assert_eq!(stage.wanted().len(), 1);

@@ -6,19 +6,19 @@ use gtstore_protocol::ring::Durability;
 use std::collections::BTreeSet;
 
 const SECTORS: u16 = 8;
-/// Three such values are more than a chunk: a sector takes two.
+/// The keys in each sector. Three values exceed one chunk, so a sector is sent in two chunks.
 const KEYS_EACH: usize = 3;
 const VALUE: &str = match std::str::from_utf8(&[b'x'; 24_000]) {
     Ok(value) => value,
     Err(_) => "",
 };
 
-/// Node 1 is an owner of every sector, or gives it to one of these nodes by turns.
+/// A table in which node 1 owns every sector. If `is_moving`, its replicas are moving to the nodes in `to`, in turn.
 fn sectors(epoch: u64, to: &[u32], is_moving: bool) -> Table {
     let mut table = Table { sectors: Table::new(CLUSTER, 3, SECTORS).sectors, ..table(epoch, Vec::new()) };
     for (sector, &new) in table.sectors.iter_mut().zip(to.iter().cycle()) {
         sector.conf_epoch = Epoch(epoch);
-        // Nodes 3 and 4: one gets the sector, the other has it.
+        // `new` is node 3 or 4, and the other of these two is an owner already.
         sector.slots = settled(&[1, 2, 7 - new]);
         if is_moving {
             sector.slots[0] = Slot::Moving { old: NodeId(1), new: NodeId(new), since: Epoch(epoch) };
@@ -63,7 +63,7 @@ impl Stage {
         self.tell(Input::Tick);
     }
 
-    /// Copies that have arrived at a node.
+    /// The number of sectors that node 1 has completely streamed to node `at`.
     fn arrived(&self, at: u32) -> usize {
         self.node.upkeep.transfers.streamed().iter().filter(|copy| copy.to == NodeId(at)).count()
     }
@@ -73,7 +73,7 @@ fn stored() -> PeerReply {
     PeerReply::STORED
 }
 
-/// Nodes that copies are compared with in half a minute.
+/// The peers with which node 1 begins an anti-entropy comparison within 30 seconds.
 fn compared_with(stage: &mut Stage) -> BTreeSet<u32> {
     let mut compared = BTreeSet::new();
     for _ in 0..300 {

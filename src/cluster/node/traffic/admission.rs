@@ -3,7 +3,7 @@
 //! The only signal is how long a request waited before it was read. That works for open-loop and closed-loop clients
 //! alike, and needs no model of request cost or machine speed.
 //!
-//! The queue is in the clients' sockets. The shell reads new requests last, and a limited number per turn
+//! The queue is in the clients' sockets. The event loop reads new requests last, and a limited number per turn
 //! (`limits::CLIENT_REQUESTS_PER_TURN`), so requests in flight do not queue. A request that waited too long is refused
 //! before any work is done, which shortens the wait of those behind it. So queueing delay stays within the limit, and
 //! admitted requests finish in time.
@@ -66,8 +66,8 @@ impl Admission {
         refuses
     }
 
-    /// Counts a refusal for overload. The first second of a run is ignored: after a stall the node refuses its backlog
-    /// although it is not overloaded.
+    /// Counts a refusal for overload. The first second of a series of refusals is ignored: after a stall the node
+    /// refuses its backlog although it is not overloaded.
     pub fn count(&mut self, now: Instant) {
         if now >= self.series.1.after_ms(ADMISSION_BURST_MS) {
             self.series.0 = now;

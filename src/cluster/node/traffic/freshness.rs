@@ -24,11 +24,11 @@ use gtstore_protocol::types::{ConnId, Instant};
 use gtstore_protocol::wire::peer::TimeLeft;
 
 const WINDOW_US: u64 = 60_000_000;
-/// Long enough that a network delay does not affect all of a window's messages.
+/// The window for calm messages, in microseconds. Long enough that a network delay does not affect all of them.
 const CALM_WINDOW_US: u64 = 2_000_000;
 /// A loop that wakes this much later than planned was stalled.
 const OVERSLEPT_MS: u64 = 100;
-/// The backlog of a stall counts as read after this time, even if the sockets are never drained.
+/// The backlog of a stall counts as read after this many milliseconds, even if the sockets are never drained.
 const BEHIND_MS_MAX: u64 = 10_000;
 /// How long a rise in offset between two consecutive messages is remembered.
 const STEP_WINDOW_US: u64 = 10_000_000;
@@ -43,13 +43,13 @@ const FAR_US: u64 = 1 << 60;
 #[derive(Debug)]
 pub struct Freshness {
     links: Lookup<ConnId, Offsets>,
-    /// The last turn drained all sockets, so messages read now have not queued here.
+    /// Whether the last turn drained all sockets, so that messages read now have not queued here.
     is_calm: bool,
     /// If the loop wakes after this time, it was stalled.
     awake_until: Instant,
     /// Until this time, messages may belong to the backlog of a stall.
     behind_until: Instant,
-    /// The last request. Pipelined requests mostly have the same times.
+    /// The last request's times and the result for them. A cache, since pipelined requests mostly have the same times.
     last: Option<((ConnId, Instant, TimeLeft), Arrival)>,
 }
 
@@ -86,11 +86,11 @@ impl Default for Freshness {
 /// A request's timing at the moment it is read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Arrival {
-    /// How long it has waited since it was sent, in microseconds.
+    /// How long the request has waited since it was sent, in microseconds.
     pub waited_us: u64,
-    /// Its time limit when it was sent, in microseconds.
+    /// The request's time limit when it was sent, in microseconds.
     pub ttl_us: u64,
-    /// Its deadline by this node's clock; `None` if that has passed.
+    /// The request's deadline by this node's clock; `None` if that has passed.
     pub deadline: Option<Instant>,
 }
 
@@ -100,8 +100,8 @@ impl Freshness {
         self.waited_us(conn, now, sent_us);
     }
 
-    /// Ends a turn of the loop. `is_calm`: it was short and drained all sockets. The next turn begins by `wake`, unless
-    /// the process stalls.
+    /// Ends a turn of the loop. `is_calm` says that the turn was short and drained all sockets. The next turn begins by
+    /// `wake`, unless the process stalls.
     pub fn turn_ended(&mut self, now: Instant, is_calm: bool, wake: Option<Instant>) {
         self.look_at_clock(now);
         self.is_calm = is_calm;

@@ -2,24 +2,26 @@
 //! failure, and is given no work twice.
 
 use crate::limits::{
-    BULK_TIMED_MAX, BULK_WAIT_MS, LATENCY_KEPT_MS, LATENCY_WINDOW_MS, RESERVE_MARGIN_MS_MAX,
+    BULK_TIMED_MAX, BULK_WAIT_MS_MAX, BULK_WAIT_MS_MIN, LATENCY_KEPT_MS, LATENCY_WINDOW_MS,
+    RESERVE_MARGIN_MS_MAX,
 };
 use gtstore_protocol::types::{Instant, RequestId};
 
 /// The kinds of work that are timed.
 #[derive(Debug, Default)]
 pub struct Latencies {
-    /// A proposal for a strong shard, until a majority has it on disk.
+    /// The latency of a proposal for a strong shard, until a majority has it on disk.
     pub rounds: Longest,
-    /// A phase of a transaction that waits for no lock.
+    /// The latency of a transaction's phase that waits for no lock.
     pub phases: Longest,
-    /// A transaction's verdict, which waits for no other request.
+    /// The latency of a transaction's verdict, which waits for no other request.
     pub verdicts: Longest,
-    /// A forwarded request to an eventual keyspace.
+    /// The latency of a forwarded request to an eventual keyspace.
     pub forwards: Longest,
-    /// A message of a move, a hint delivery or a repair.
+    /// The latency of a message of a move, a hint delivery or a repair.
     bulk: Longest,
-    /// Bulk messages that await a reply. They stay after their timeout, because a late reply tells most.
+    /// Bulk messages that await a reply. They stay after their timeout, because a late reply shows that the timeout is
+    /// too short.
     bulk_sent: Vec<(RequestId, Instant)>,
 }
 
@@ -34,15 +36,14 @@ pub struct Longest {
 }
 
 impl Latencies {
-    /// A bulk message is sent. Returns how long to wait for its reply, in milliseconds.
+    /// Notes that a bulk message is sent. Returns how long to wait for its reply, in milliseconds.
     pub fn bulk_sent(&mut self, request: RequestId, now: Instant) -> u64 {
-        let (least_ms, most_ms) = BULK_WAIT_MS;
-        self.bulk_sent.retain(|&(_, sent)| now < sent.after_ms(most_ms));
+        self.bulk_sent.retain(|&(_, sent)| now < sent.after_ms(BULK_WAIT_MS_MAX));
         self.bulk_sent.extend((self.bulk_sent.len() < BULK_TIMED_MAX).then_some((request, now)));
-        (2 * self.bulk.ms(now)).clamp(least_ms, most_ms)
+        (2 * self.bulk.ms(now)).clamp(BULK_WAIT_MS_MIN, BULK_WAIT_MS_MAX)
     }
 
-    /// A peer has replied to a request of any kind.
+    /// Notes a peer's reply to a request of any kind, and records its latency if the request was a timed bulk message.
     pub fn replied(&mut self, request: RequestId, now: Instant) {
         if let Some(at) = self.bulk_sent.iter().position(|sent| sent.0 == request) {
             self.bulk.note(self.bulk_sent.swap_remove(at).1, now);
@@ -63,7 +64,7 @@ impl Longest {
         self.usual_us = if self.usual_us == 0 { took_us } else { (3 * self.usual_us + took_us) / 4 };
     }
 
-    /// In milliseconds; 0 if there was no such work lately.
+    /// The longest recent latency in milliseconds; 0 if there was no such work lately.
     pub fn ms(&self, now: Instant) -> u64 {
         if self.is_stale(now) { 0 } else { self.current_ms.max(self.previous_ms) }
     }
@@ -73,9 +74,9 @@ impl Longest {
         (self.usual_us / 1000).min(self.ms(now))
     }
 
-    /// The end of a request's timeout in which such work is no longer begun, in milliseconds: its outcome would be
-    /// unknown at the deadline. A sync may wait for the one before it, so the next can be slower than the
-    /// latest. It is at most half, so that new requests are always tried, and are measured.
+    /// The last part of a request's timeout, in milliseconds, in which such work is no longer begun because its outcome
+    /// would be unknown at the deadline. It exceeds the latest latency, since a sync may wait for the one before it. It
+    /// is at most half of the timeout, so that new requests are always tried, and are measured.
     pub fn reserve_ms(&self, timeout_ms: u64, now: Instant) -> u64 {
         (self.ms(now) * 3 / 2 + (timeout_ms / 10).min(RESERVE_MARGIN_MS_MAX)).min(timeout_ms / 2)
     }

@@ -7,7 +7,7 @@
 //! | [`latencies`] | how long does work take just now, and so when has it failed? |
 //! | [`pace`] | how fast may sectors be streamed without slowing clients down? |
 //! | [`statistics`], [`heat`] | how many requests were served, how fast, and of which sectors? |
-//! | [`sieve`] | is this request slow, a sample, or followed? |
+//! | [`sampler`] | is this request slow, a sample, or followed? |
 //! | [`usage`] | how full is a keyspace with a bound? |
 //!
 //! None of them sends a message or knows of the rest of the node.
@@ -17,7 +17,7 @@ mod freshness;
 mod heat;
 mod latencies;
 mod pace;
-mod sieve;
+mod sampler;
 mod statistics;
 mod usage;
 
@@ -30,7 +30,7 @@ use gtstore_protocol::wire::activity::Awaited;
 use heat::Heat;
 use latencies::Latencies;
 use pace::Pace;
-pub use sieve::{Interest, Note, Pick, Sieve};
+pub use sampler::{Interest, Note, Pick, Sampler};
 use statistics::Statistics;
 pub use statistics::{Served, StrongCounts};
 use std::collections::BTreeMap;
@@ -44,19 +44,20 @@ pub struct Traffic {
     pub latencies: Latencies,
     pub statistics: Statistics,
     pub strong: StrongCounts,
-    /// For each directory that this node leads: its prepared transactions, and the age of the oldest in milliseconds.
+    /// For each keyspace whose list of prepared transactions this node leads: their number, and the age of the oldest
+    /// in milliseconds.
     pub prepared: BTreeMap<KeyspaceId, (u64, u64)>,
-    /// Dead keys of the strong shards that this node leads, which were due and could not be removed.
+    /// The number of dead keys in the strong shards that this node leads which were due and could not be removed.
     pub strong_backlog: u64,
     pub heat: Heat,
-    pub sieve: Sieve,
-    /// The input that is being handled.
+    pub sampler: Sampler,
+    /// The kind of the input that is being handled, which is what the requests answered now have waited for.
     pub awaited: Awaited,
     /// The last millisecond with a notable answer to the Redis port, its longest wait in microseconds, and its cause.
     pub local_wait: (WallMs, u64, Awaited),
     pub usage: Usage,
     pub pace: Pace,
-    /// Sectors are being streamed from here. Only then does `pace` measure latencies.
+    /// Whether sectors are being streamed from this node. Only then does `pace` measure latencies.
     pub is_streaming: bool,
 }
 
@@ -71,7 +72,7 @@ impl Traffic {
             prepared: BTreeMap::new(),
             strong_backlog: 0,
             heat: Heat::default(),
-            sieve: Sieve::default(),
+            sampler: Sampler::default(),
             awaited: Awaited::Unknown,
             local_wait: Default::default(),
             usage: Usage::default(),

@@ -19,7 +19,8 @@ use crate::limits::TRANSFER_REST_MS;
 use gtstore_protocol::limits::TRANSFER_BYTES_PER_SECOND;
 use gtstore_protocol::types::{Instant, Now};
 
-/// Requests that begin this early in a rest are not counted, because chunks are still in flight.
+/// Requests that begin in the first this many milliseconds of a rest are not counted, because chunks are still in
+/// flight.
 const DRAIN_MS: u64 = 50;
 /// Samples from rests that are needed to compare mean latencies.
 const MEASURED_MIN: u64 = 10;
@@ -39,9 +40,11 @@ const BUCKETS: usize = 192;
 const ONE: u32 = 256;
 /// The minimum time between rests, in case the wall clock is adjusted.
 const REST_EVERY_MS_MIN: u64 = 500;
-/// How much lost time a sender may make up, for the adaptive rate and for the operator's limit. The first allows for
-/// timers that fire a millisecond or two late, the second also for rests.
-const CREDIT_US: (u64, u64) = (10_000, 2 * TRANSFER_REST_MS * 1000);
+/// How much lost time a sender may make up under the adaptive rate, in microseconds. It allows for timers that fire a
+/// millisecond or two late.
+const RATE_CREDIT_US: u64 = 10_000;
+/// How much lost time a sender may make up under the operator's limit, in microseconds. It also allows for rests.
+const LIMIT_CREDIT_US: u64 = 2 * TRANSFER_REST_MS * 1000;
 
 #[derive(Debug)]
 pub struct Pace {
@@ -49,16 +52,18 @@ pub struct Pace {
     bytes_per_second: u64,
     /// When the next chunk is due by the adaptive rate, and by the operator's limit.
     paid_at: (Instant, Instant),
-    /// The end of the latest rest.
+    /// The end of the latest pause in streaming, in which latency is measured without chunks.
     rested_at: Instant,
     /// The wall-clock second being measured, and the bytes sent in it.
     second: u64,
     sent: u64,
-    /// Latencies in recent rests at any rate, and while sending at the present rate for `seconds`.
+    /// Request latencies in recent pauses of the streaming. `sending` has those while streaming at the present rate,
+    /// which has lasted for `seconds`.
     resting: Took,
     sending: Took,
     seconds: u32,
-    /// The size of the last step, whether it went down, and the number of consecutive steps in that direction.
+    /// The size of the last change of the rate. `was_noticed` says that it went down, and `steps` counts the
+    /// consecutive changes in that direction.
     step_percent: u64,
     was_noticed: bool,
     steps: u32,
@@ -161,7 +166,7 @@ impl Pace {
             self.judge();
         }
         let rest_ms = TRANSFER_REST_MS.saturating_sub(now.wall.0 % 1000);
-        // No rest is needed without clients. A wall clock that stops or is set back must not cause an endless rest.
+        // Without clients no pause is needed. A wall clock that stops or is set back must not cause an endless pause.
         let is_due = now.mono >= self.rested_at.after_ms(REST_EVERY_MS_MIN);
         if rest_ms > 0 && is_due && self.has_clients {
             self.rested_at = now.mono.after_ms(rest_ms);
@@ -177,8 +182,8 @@ impl Pace {
             let from = paid_at.max(Instant(now.0.saturating_sub(credit_us)));
             (bytes * 1_000_000).checked_div(bytes_per_second).map_or(paid_at, |us| from.after_us(us))
         };
-        self.paid_at.0 = pay(self.paid_at.0, CREDIT_US.0, self.bytes_per_second);
-        self.paid_at.1 = pay(self.paid_at.1, CREDIT_US.1, allowed_per_second);
+        self.paid_at.0 = pay(self.paid_at.0, RATE_CREDIT_US, self.bytes_per_second);
+        self.paid_at.1 = pay(self.paid_at.1, LIMIT_CREDIT_US, allowed_per_second);
     }
 
     /// Cancels the wait that the operator's limit has caused.

@@ -39,15 +39,18 @@ pub struct StrongCounts {
     pub checkpoints: u64,
     /// Tombstones and expired values in those checkpoints.
     pub reaped: u64,
+    /// Elections after which a shard went on although most of its copies were lost.
+    pub losses: u64,
     /// The shards in which the node does not vote now, because it may have lost data.
     pub learners: u64,
-    /// Transactions that it has coordinated to their commit, or has prepared.
+    /// Transactions that the node has coordinated to their commit, or has prepared.
     pub transactions: u64,
     /// Runs of transactions that another node aborted because they held a key for too long.
     pub runs_aborted: u64,
-    /// The prepared transactions of the keyspaces whose list this node leads. One node reports each, a second late.
+    /// The prepared transactions of the keyspaces whose list this node leads. Each is reported by one node, a second
+    /// late.
     pub prepared: u64,
-    /// The age of the oldest of them.
+    /// The age of the oldest of those prepared transactions, in milliseconds.
     pub prepared_age_ms: u64,
 }
 

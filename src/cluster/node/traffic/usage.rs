@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub struct Usage {
-    /// One for each keyspace with a bound.
+    /// A gauge for each keyspace with a bound.
     pub gauges: BTreeMap<KeyspaceId, Gauge>,
-    /// The engine's size when the shards were last weighed.
+    /// The engine's size when the bytes of the shards were last summed.
     weighed: (u64, u64),
 }
 
@@ -23,7 +23,7 @@ pub struct Usage {
 #[derive(Debug)]
 pub struct Gauge {
     pub limits: KeyspaceLimits,
-    /// By sector.
+    /// The leader of each sector.
     leaders: Vec<Option<NodeId>>,
     /// The sectors that this node leads, in order.
     pub led: Vec<SectorId>,
@@ -31,9 +31,10 @@ pub struct Gauge {
     peers: BTreeMap<NodeId, Share>,
     /// The bytes of the whole keyspace.
     pub used: u64,
-    /// This node finds nothing to evict.
+    /// Whether this node is over its share and finds nothing to evict.
     pub is_stuck: bool,
-    /// The keys that were read here, for the nodes that lead them.
+    /// The keys that were read here and are yet to be reported to their leaders, by leader. Each is a sector and a
+    /// hash.
     pub read: BTreeMap<NodeId, Vec<(SectorId, u32)>>,
 }
 
@@ -41,13 +42,13 @@ pub struct Gauge {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Level {
     Room,
-    /// It must wait for evictions, or until the writes before it can be weighed.
+    /// The write must wait for evictions, or until the writes before it can be weighed.
     Behind,
     Full,
 }
 
 impl Usage {
-    /// Weighs this node's shards again, if any key has changed its size.
+    /// Sums the bytes of this node's shards again, if the engine's size has changed.
     #[inline]
     pub fn weigh(&mut self, engine: &Engine) {
         if !self.gauges.is_empty() && std::mem::replace(&mut self.weighed, engine.size()) != self.weighed {
@@ -63,7 +64,7 @@ impl Usage {
         }
     }
 
-    /// A client has read a key. If it can be evicted, the node that would do that must know.
+    /// Notes that a client has read a key. If the keyspace evicts, the key's leader must learn of the read.
     #[inline]
     pub fn note_read(&mut self, (keyspace, sector): Shard, key: &[u8], me: NodeId, engine: &mut Engine) {
         let Some(gauge) = self.gauges.get_mut(&keyspace).filter(|it| it.limits.when_full == WhenFull::Evict)
@@ -122,7 +123,7 @@ impl Gauge {
         }
     }
 
-    /// The level for a write. `coming_bytes` are in flight, and not weighed yet.
+    /// Whether a write may go on, must wait, or is refused. `coming_bytes` are in flight, and not counted yet.
     pub fn level(&self, coming_bytes: u64) -> Level {
         let bound = self.limits.bytes_max;
         let high = bound.saturating_add(bound / 100 * BOUND_SLACK_PERCENT);
@@ -149,8 +150,8 @@ impl Gauge {
         self.add_up();
     }
 
-    /// While leaders change, some sectors are reported twice or not at all. The sum must then err on the low side,
-    /// because keys are evicted by it, and may crowd in one sector.
+    /// Computes `used`. While leaders change, some sectors are reported twice or not at all. The sum must then err on
+    /// the low side, because keys are evicted by it, and may crowd in one sector.
     fn add_up(&mut self) {
         let bytes = self.shares().map(|share| share.bytes);
         let sectors: u64 = self.shares().map(|share| u64::from(share.sectors)).sum();

@@ -2,11 +2,11 @@
 //!
 //! The receiver merges, so sending a batch twice is harmless. Each caller decides what to send and when to retry.
 
-use crate::limits::BULK_WAIT_MS;
-use crate::node::disk_wait::DiskWait;
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::pending::{Owner, RowId, Task, Wait};
+use crate::disk_wait::DiskWait;
+use crate::env::Env;
+use crate::io::Lane;
+use crate::limits::{BULK_WAIT_MS_MAX, BULK_WAIT_MS_MIN};
+use crate::pending::{Owner, RowId, Task, Wait};
 use gtstore_engine::{Fetched, Loaded, Outline, Wanted};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Key, NodeId, Shard};
@@ -42,7 +42,8 @@ impl Batch {
             Fetched::Whole(object) => self.entries.push((key.clone(), object)),
             Fetched::OnDisk(wanted) => self.on_disk.extend(wanted),
             Fetched::Absent => {}
-            // If the other owners have reaped the key, none of them has a copy to heal it with.
+            // Have the leader write the unreadable key again. If the other owners have reaped it, anti-entropy has no
+            // copy to heal it with.
             Fetched::Unreadable if shelf.0.is_strong() => {
                 env.replica.voter.ask_rewrite(shelf, name);
                 return false;
@@ -57,15 +58,15 @@ impl Batch {
         !self.on_disk.is_empty()
     }
 
-    /// The number of those values.
+    /// The number of values that must be read from the disk.
     pub(super) fn reads(&self) -> usize {
         self.on_disk.len()
     }
 
-    /// Waits for those values. The task gets them in an event for the returned row.
+    /// Waits for the values that are on the disk. The task gets them in an event for the returned row.
     pub(super) fn load(&self, task: Task, loaded: &Loaded, env: &mut Env) -> RowId {
-        // No read is lost, and a slow disk that is asked again only gets slower.
-        let deadline = env.now().after_ms(BULK_WAIT_MS.1);
+        // Wait as long as allowed: no disk read is lost, and a slow disk that is asked again only gets slower.
+        let deadline = env.now().after_ms(BULK_WAIT_MS_MAX);
         env.base.wait_for_disk(DiskWait::new(Owner::Upkeep(task), loaded, &self.on_disk, deadline))
     }
 
@@ -80,7 +81,7 @@ impl Batch {
 pub(super) fn send(task: Task, to: &[NodeId], message: PeerRequest, env: &mut Env) -> RowId {
     let id = env.base.pending.begin(Owner::Upkeep(task));
     let measured_ms = env.traffic.latencies.bulk_sent(id.into(), env.base.now.mono);
-    let timeout_ms = if env.is_planted(Mutant::FixedBulkTimeout) { BULK_WAIT_MS.0 } else { measured_ms };
+    let timeout_ms = if env.is_planted(Mutant::FixedBulkTimeout) { BULK_WAIT_MS_MIN } else { measured_ms };
     env.base.pending.wait(id, Wait::until(env.now().after_ms(timeout_ms)));
     for (&peer, message) in to.iter().zip(std::iter::repeat_n(message, to.len())) {
         env.base.send(peer, Lane::Bulk, id, message);

@@ -4,9 +4,9 @@
 //! is repeated, because a request that was in flight may leave a hint behind. No new incarnation is needed, as it is
 //! for [`leftovers`](super::leftovers): these shards never return.
 
+use crate::env::Env;
 use crate::limits::{DELETED_LOOK_MS, DELETED_SHARDS_PER_TURN, HINTS_WALKED_PER_TURN};
-use crate::node::env::Env;
-use crate::node::replica::kind_of;
+use crate::replica::kind_of;
 use gtstore_protocol::types::{Instant, KeyspaceId, SectorId};
 use std::collections::BTreeSet;
 
@@ -43,7 +43,7 @@ pub(super) fn undropped(env: &Env) -> BTreeSet<KeyspaceId> {
     table.draining().map(|(id, _)| id).chain(stored).collect()
 }
 
-/// The keyspace whose keys or hints the engine has under this number.
+/// The real keyspace behind a keyspace number of the engine, which may be that of a pseudo-keyspace for hints.
 fn keyspace_of(stored: KeyspaceId) -> KeyspaceId {
     kind_of((stored, SectorId(0))).map_or(stored, |(_, shard)| shard.0)
 }
@@ -57,7 +57,7 @@ fn next_deleted(env: &Env) -> Option<KeyspaceId> {
 
 fn drop_slice(stored: KeyspaceId, env: &mut Env) {
     let Env { base, replica, .. } = env;
-    // Hints are removed one by one, because the ledger counts them for their nodes.
+    // Hints are removed one by one, to keep the counts of hints for each node right.
     let shelves = replica.engine.places((stored, SectorId(0)));
     let shelves = shelves.take_while(|&shelf| shelf.0 == stored && kind_of(shelf).is_some());
     let hints = shelves.flat_map(|shelf| replica.engine.walk(shelf, None).map(move |hint| (shelf, hint)));

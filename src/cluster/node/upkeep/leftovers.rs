@@ -11,10 +11,10 @@
 //! The node forgets dots of its own with the shards. Later dots of the same actor would cover them, should the sector
 //! return: hence the new incarnation (`docs/design/replication.md`, "Versions"). Dropping a shard takes one record.
 
+use crate::env::Env;
+use crate::io::Output;
 use crate::limits::LEFTOVERS_LOOK_MS;
-use crate::node::env::Env;
-use crate::node::io::Output;
-use crate::node::replica::FIRST_SHELF;
+use crate::replica::FIRST_SHELF;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Epoch, Health, Instant, NodeId, Shard};
 
@@ -56,7 +56,8 @@ impl Leftovers {
     pub fn on_disk(&mut self, env: &mut Env) {
         if env.replica.begin_incarnation() {
             env.base.out.push(Output::IdentityChanged);
-            // Otherwise peers would take a link that is dialed later for a second process's.
+            // Announce the new incarnation. Otherwise peers would take a link that is dialed later for a second
+            // process's.
             let linked: Vec<NodeId> = env.peers.linked().collect();
             linked.into_iter().for_each(|peer| env.introduce(peer));
             self.drop_all(env);
@@ -81,7 +82,8 @@ impl Leftovers {
 
 /// Stored shards that other nodes own. Data of a keyspace that the table lacks is not a leftover: see `deleted`.
 ///
-/// A learner's shard counts without keys, too. It would return as a learner's, and its move would need every owner.
+/// A shard in which this node could not vote (a learner's) counts even if it is empty. If it were not dropped, the node
+/// would still be a learner when the shard returns, and that move would need every owner.
 fn leftovers(env: &Env) -> impl Iterator<Item = Shard> {
     let stored = env.replica.engine.places(Shard::default()).take_while(|&shard| shard < FIRST_SHELF);
     let is_known = |shard: &Shard| env.table().is_some_and(|table| table.keyspaces.contains_key(&shard.0));

@@ -53,7 +53,7 @@ pub struct Upkeep {
     pub deleted: Deleted,
     pub erasures: Erasures,
     pub backups: Backups,
-    /// The hints of a restored directory are gone. Those that came since are current.
+    /// Whether the hints of a restored directory have been dropped. Hints that came since are current.
     has_dropped_hints: bool,
 }
 
@@ -62,7 +62,7 @@ impl Upkeep {
         Self { backups: Backups::open(storage), ..Self::default() }
     }
 
-    /// Passes an event to the work that owns its row.
+    /// Passes an event to the background work that owns the entry `id` of the pending table.
     pub fn on(&mut self, task: Task, id: RowId, event: Event, env: &mut Env) {
         match task {
             Task::Transfer => self.transfers.on(id, event, env),
@@ -74,7 +74,8 @@ impl Upkeep {
         }
     }
 
-    /// A peer knows a later state of this node's directory: see [`restored`]. `is_ahead`: its copies are sound.
+    /// Handles the news that a peer knows a later state of this node's directory: see [`restored`]. `is_ahead` says
+    /// that the peer's copies are sound.
     pub fn fall_behind(&mut self, peer: NodeId, missed: Lived, is_ahead: bool, env: &mut Env) {
         if env.is_planted(Mutant::GoOnWhenPutBack) {
             return;
@@ -96,7 +97,8 @@ impl Upkeep {
         restored::record_progress(env);
     }
 
-    /// Another node enforces this fence. If this one has missed the round, its copies are outdated.
+    /// Handles the news that another node enforces this fence. If this node has missed the round, its copies are
+    /// outdated.
     pub fn learn_fence(&mut self, enforced: Fence, reaped: Stamp, env: &mut Env) {
         let Some(outdated) = env.replica.learn_fence(enforced, reaped, &mut env.base) else { return };
         if !outdated.is_empty() {

@@ -16,14 +16,14 @@
 //! If several nodes were restored, one that has not caught up replaces nobody's copy: a write that it lacks may be
 //! acknowledged and exist only here. Shards shared with it are merely in doubt, and a deleted key may return.
 
-use crate::node::env::Env;
+use crate::env::Env;
 use gtstore_engine::Outline;
 use gtstore_protocol::types::{Actor, Key, NodeId, Shard};
 
 /// Drops a stale key, if its shard is outdated and is being compared with a peer that is ahead.
 pub(super) fn drop_stale(shard: Shard, key: &Key, peer: NodeId, env: &mut Env) {
     let trust = &env.replica.trust;
-    // A stale register is harmless: it is below the floor of the other owners.
+    // A stale strong key is harmless: the other owners ignore it, because it is older than their last checkpoint.
     if shard.0.is_strong() || !trust.is_put_back(shard) || !trust.yields_to(peer, shard, &env.base.view) {
         return;
     }
@@ -32,7 +32,7 @@ pub(super) fn drop_stale(shard: Shard, key: &Key, peer: NodeId, env: &mut Env) {
     }
 }
 
-/// Makes the progress durable, and tells the peers that knew better once the directory has caught up.
+/// Makes the progress durable. Once the directory has caught up, tells the peers that knew a later state of it.
 pub(super) fn record_progress(env: &mut Env) {
     for peer in env.replica.record_catch_up(&mut env.base) {
         env.introduce(peer);

@@ -8,11 +8,11 @@ mod renames;
 pub use renames::Renames;
 
 use super::routes::{Route, Routes};
-use crate::register::Majority;
 use bytes::Bytes;
 use gtstore_engine::{Engine, FileName, Storage, Ticket};
 use gtstore_protocol::limits::COMPARE_PLACES_MAX;
 use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::quorum::Majority;
 use gtstore_protocol::ring::{Ages, Changes, Copies, Durability, Level, MemberState, Slot, Table};
 use gtstore_protocol::types::{Epoch, KeyspaceId, NodeId, SectorId, Shard};
 use gtstore_protocol::wire::peer::{Address, Place, Refusal};
@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 #[derive(Debug)]
 pub struct View {
-    /// 0 before the node has joined.
+    /// This node's id; 0 before it has joined.
     me: NodeId,
     adopted: Option<Adopted>,
     planted: Planted,
@@ -31,9 +31,9 @@ pub struct View {
 #[derive(Debug)]
 pub struct Adopted {
     pub table: Arc<Table>,
-    /// Its encoding, as it is stored and sent.
+    /// The table's encoding, as it is stored and sent.
     pub bytes: Bytes,
-    /// The disk request that makes it durable.
+    /// The disk request that makes the table durable.
     pub ticket: Ticket,
     ages: Ages,
     routes: Routes,
@@ -67,7 +67,7 @@ impl View {
         Ok(Self { me, adopted, planted })
     }
 
-    /// The node was given its id. Returns a table that came before that, which must be adopted again.
+    /// Sets the node's id when it has joined. Returns a table that came before that, which must be adopted again.
     pub fn join(&mut self, me: NodeId) -> Option<Adopted> {
         self.me = me;
         self.adopted.take()
@@ -174,8 +174,8 @@ impl View {
         leaders.into_iter().flatten()
     }
 
-    /// Whether these sectors of a strong keyspace have the same holders. A frame whose sectors have come apart was
-    /// settled before that.
+    /// Whether the same nodes have complete copies of all these sectors of a strong keyspace. If not, any multi-key
+    /// proposal across them was finished before their owners came to differ.
     pub fn have_same_holders(
         &self,
         keyspace: KeyspaceId,
@@ -275,7 +275,7 @@ impl View {
         self.holders(shard).any(|holder| self.is_living_peer(holder))
     }
 
-    /// All shards of the cluster in order, from one on.
+    /// All shards of the cluster in order, beginning at `from`.
     pub fn shards(&self, from: Shard) -> impl Iterator<Item = Shard> {
         self.table().into_iter().flat_map(move |table| {
             table.keyspaces.range(from.0..).flat_map(move |(&keyspace, _)| {

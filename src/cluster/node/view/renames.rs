@@ -1,26 +1,29 @@
-//! When this node learned that a name of a strong keyspace may have passed on.
+//! When this node learned that the name of a strong keyspace may have passed to another keyspace.
 //!
-//! A client names keyspaces, and its receipts and records are kept under their ids. So a retry whose first attempt is
-//! older than such a change may not find them, and must not be applied. Without them its outcome is unknown.
+//! A client addresses keyspaces by name, but its receipts and transaction records are kept under the keyspaces' ids. So
+//! a retry whose first attempt is older than such a change may not find them, and must not be applied. Without them its
+//! outcome is unknown.
 
-use crate::limits::{FLUSH_GRACE_MS, STRONG_STAMP_AHEAD_MS};
 use gtstore_protocol::limits::REQUEST_TTL_MS_MAX;
+use gtstore_protocol::limits::members::FENCE_GRACE_MS;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{Instant, KeyspaceId, Stamp, WallMs};
+use gtstore_values::limits::STRONG_STAMP_AHEAD_MS;
 use std::collections::BTreeMap;
 
-/// By strong keyspace: when it was new or changed in this node's table, or began to drain there.
+/// For each strong keyspace: when this node's table first showed it as new, changed or being deleted.
 #[derive(Debug, Default)]
 pub struct Renames(BTreeMap<KeyspaceId, Instant>);
 
 impl Renames {
-    /// The node goes from one table to the next, or starts with a table whose age it does not know. A change of
-    /// durability counts too, because it can move a transaction's record. One of N does not.
+    /// Follows the change from the table `before` to `table`. `before` is `None` at a start, when the table's age is
+    /// unknown. A change of durability counts like a renaming, because it can move a transaction's record. A change of
+    /// N does not.
     pub fn follow(&mut self, before: Option<&Table>, table: &Table, now: Instant) {
-        // No client repeats a write for longer.
+        // No client repeats a write for longer than this.
         self.0.retain(|_, seen| now < seen.after_ms(REQUEST_TTL_MS_MAX.into()));
         let Some((&first, _)) = table.revisions.range(KeyspaceId::FIRST_STRONG..).next() else { return };
-        // Ids rise, so a lower one has had its name since before any was given up.
+        // Ids rise, so a keyspace with a lower id than `first` has had its name since before any name was given up.
         for (&id, keyspace) in table.keyspaces.range(first..) {
             // A node that starts may have reported a deletion before, so it gives no new grace.
             let is_old = before.is_none() && keyspace.is_draining();
@@ -33,9 +36,9 @@ impl Renames {
         }
     }
 
-    /// Whether a keyspace that drains has done so for longer than the writes in flight are given.
+    /// Whether a keyspace has been marked for deletion for longer than the grace that writes in flight are given.
     pub fn is_past_grace(&self, keyspace: KeyspaceId, now: Instant) -> bool {
-        self.0.get(&keyspace).is_none_or(|seen| now >= seen.after_ms(FLUSH_GRACE_MS))
+        self.0.get(&keyspace).is_none_or(|seen| now >= seen.after_ms(FENCE_GRACE_MS))
     }
 
     /// Whether a write with this stamp may be older than the keyspace's name. `time` is the cluster's at `now`.

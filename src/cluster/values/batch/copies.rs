@@ -1,8 +1,8 @@
-//! What a node needs to run commands on copies of keys that others lead: it fetches each key with some of its pages,
-//! and commits the changes to both.
+//! The two requests to a key's leader by which another node runs commands on a snapshot. A *fetch* reads the key with
+//! some of its pages. A *commit* writes the changes to both, unless the key has changed since the fetch.
 
 use super::{Change, HEAD_BYTES, Head, Held, Order, Paging, Replies, Seen, Setting};
-use crate::values::pages::is_page_of;
+use crate::pages::is_page_of;
 use bytes::Bytes;
 use gtstore_protocol::limits::{CARRIED_BYTES_MAX, KEY_BYTES_MAX};
 use gtstore_protocol::wire::client::{Action, Status};
@@ -12,7 +12,7 @@ use gtstore_protocol::wire::layout::structs;
 
 /// Most pages that one batch asks for.
 pub const FETCHED_PAGES_MAX: usize = 512;
-/// Bytes of pages at which the leader leaves the others to the next batch.
+/// Bytes of pages at which the leader ends its reply. The remaining pages need another fetch.
 const FETCHED_BYTES: usize = 512 << 10;
 
 pub(super) type PageKeys = List<FETCHED_PAGES_MAX, Max<KEY_BYTES_MAX>>;
@@ -22,7 +22,7 @@ pub(super) type PageCopies = List<CARRIED_BYTES_MAX>;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PageCopy {
     pub key: Bytes,
-    /// None if it does not exist, or is to be deleted.
+    /// `None` if the page does not exist, or is to be deleted.
     pub bytes: Option<Bytes>,
 }
 
@@ -30,24 +30,26 @@ pub struct PageCopy {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Fetched {
     pub seen: Seen,
-    /// At least the first that was asked for.
+    /// A prefix of the requested pages, which has at least the first of them.
     pub pages: Vec<PageCopy>,
 }
 
-/// Orders the commands that compete for keys: the lower one has waited longer.
+/// The priority of commands that compete for keys. The commands with the lower number have waited longer, and win.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Ticket {
     pub number: u64,
 }
 
-/// What a batch says about claims, by which the leader keeps writers from a key that is being worked on.
+/// How a batch deals with a *claim*, which is a short reservation of a key. While a key is claimed, its leader makes
+/// other writers wait.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Claim {
-    /// It reads the key once no lower ticket has a claim.
+    /// The batch reads the key, once no request of higher priority (a lower ticket) has it reserved.
     Awaits(Ticket),
-    /// Likewise, and it claims the key for this many milliseconds.
+    /// The batch reads the key once no request of higher priority (a lower ticket) has it reserved, and then reserves
+    /// it for this many milliseconds.
     Takes(Ticket, u16),
-    /// It commits, and so ends its claim.
+    /// The batch is a commit, which ends the reservation of the key that was made with this ticket.
     Ends(Ticket),
 }
 
@@ -58,15 +60,16 @@ structs! {
 }
 
 impl Head {
-    /// Reads the key and these of its pages as a [`Fetched`]. It claims the key, unless `claim_ms` is 0.
+    /// Makes a batch that reads the key and these of its pages as a [`Fetched`]. It also reserves the key against other
+    /// writers for `claim_ms`, unless that is 0.
     #[must_use]
     pub fn fetch(self, ticket: Ticket, claim_ms: u16, pages: Vec<Bytes>) -> Action {
         let batch = self.begin(&Order::Fetch { ticket, claim_ms, pages }, 0).into_bytes();
         Action::Redis { batch, writes: false, grows: false }
     }
 
-    /// Changes a key together with its pages. Without a change it only tests its guard, which it must have.
-    /// A disk without room refuses a new value if it `grows`.
+    /// Makes a batch that changes a key together with its pages. `guard` must hold the key's expected version, and
+    /// without a change the batch only checks that. If `grows` is set, a full disk refuses a new value.
     #[must_use]
     pub fn commit(self, ticket: Ticket, change: Change, pages: Vec<PageCopy>, grows: bool) -> Action {
         let (writes, bytes) = (change.is_some(), change.iter().flatten().map(|it| it.bytes.len()).next());
@@ -83,7 +86,7 @@ impl Fetched {
 }
 
 impl Claim {
-    /// That of an action, if it is a batch for one key and has a ticket.
+    /// What an action does about the reservation of its key, if the action is a fetch or a commit for one key.
     #[must_use]
     pub fn of(action: &Action) -> Option<Self> {
         let Action::Redis { batch, .. } = action else { return None };
@@ -104,11 +107,11 @@ pub(super) fn fetch(
 ) -> Result<Replies, Status> {
     let (mut pages, mut bytes) = (Vec::new(), 0);
     for key in keys {
-        let Paging { book, .. } = paging.filter(|it| is_page_of(&key, it.key)).ok_or(Status::Unmet)?;
+        let Paging { page_cache, .. } = paging.filter(|it| is_page_of(&key, it.key)).ok_or(Status::Unmet)?;
         if bytes >= FETCHED_BYTES {
             break;
         }
-        let page = book.copy(&key);
+        let page = page_cache.copy(&key);
         bytes += key.len() + page.as_ref().map_or(0, Bytes::len);
         pages.push(PageCopy { key, bytes: page });
     }
@@ -117,17 +120,18 @@ pub(super) fn fetch(
     Ok(Replies { all: out.into_bytes(), kept: Bytes::new() })
 }
 
-/// Changes pages of the batch's own key. The guard has shown that they are as they were when they were fetched.
+/// Changes pages of the batch's own key. The key's version has been checked, so the pages have not changed since they
+/// were fetched.
 pub(super) fn store_pages(pages: Vec<PageCopy>, paging: Option<Paging<'_>>) -> Result<(), Status> {
     if pages.is_empty() {
         return Ok(());
     }
     let is_own = |it: &Paging<'_>| pages.iter().all(|page| is_page_of(&page.key, it.key));
-    let book = paging.filter(is_own).ok_or(Status::Unmet)?.book;
-    let mark = book.mark();
-    if pages.into_iter().all(|page| book.replace(page.key, page.bytes)) {
+    let page_cache = paging.filter(is_own).ok_or(Status::Unmet)?.page_cache;
+    let mark = page_cache.mark();
+    if pages.into_iter().all(|page| page_cache.replace(page.key, page.bytes)) {
         return Ok(());
     }
-    book.undo(mark);
+    page_cache.undo(mark);
     Err(Status::TooLarge)
 }

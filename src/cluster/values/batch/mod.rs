@@ -1,5 +1,5 @@
 //! A batch of Redis commands for one key, alone or in a transaction (`docs/design/redis.md`). It serves the commands
-//! that are in no [run](super::runs).
+//! that cannot be sent in a [pipelined batch](super::runs).
 //!
 //! ```text
 //! batch | time u64 | seed u64 | guard | order | for calls, until the end: count u32 | word ... |
@@ -18,7 +18,7 @@ pub use replies::{REPLY_LOST, Replies, decode_replies, take_reply};
 use super::call::{Access, Call};
 use super::commands::{KEYSPACE_FULL, Kind, Stored, TOO_MUCH_WORK, View};
 use super::events::Event;
-use super::pages::{Book, collection_id};
+use super::pages::{PageCache, collection_id};
 use super::reply::Reply;
 use super::table::Flags;
 use crate::limits::REDIS_WATCH_SLACK_MS;
@@ -35,96 +35,99 @@ use gtstore_protocol::wire::field::{Field, List, Max, NoneIsZero, Optional};
 use gtstore_protocol::wire::layout::{enums, structs};
 use replies::Collector;
 
-/// Stands for Redis' empty key, which the store does not have. It is not text in UTF-8.
+/// Stands for Redis' empty key, since the store has no empty keys. These bytes are not valid UTF-8.
 pub const EMPTY_KEY: &[u8] = b"\xff\xfe\0empty";
 
 /// The words of one command.
 type Words = List<CARRIED_BYTES_MAX, Max<LARGE_COMMAND_BYTES_MAX>>;
 
-/// A batch without its commands or its value, at most.
+/// Upper bound on the bytes of a batch without its commands or its value.
 const HEAD_BYTES: usize = 56;
 
 /// What every batch begins with.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Head {
-    /// The time at which its commands run; none for the leader's.
+    /// The time at which the batch's commands run; `None` means the leader's time.
     pub time: Option<WallMs>,
-    /// Decides what SPOP and the like choose.
+    /// The random seed, which decides what SPOP and the like choose.
     pub seed: u64,
-    /// It is refused as [`Status::Unmet`] if the key has changed since this mark.
+    /// The key's expected version and expiry. The batch is refused as [`Status::Unmet`] if the key has changed since.
     pub guard: Option<Mark>,
 }
 
-/// The state of a key, by which a later change is noticed.
+/// A key's version and expiry at one moment, which can be compared later to detect a change, as WATCH does.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mark {
-    /// It has a value.
+    /// The key has a value.
     Value {
         /// The value's version.
         version: u64,
-        /// Its expiry, which other protocols change without a new version.
+        /// The value's expiry. Other protocols change it without making a new version.
         expiry_ms: Option<u64>,
     },
-    /// It has none, and every later value will have a version above this one.
+    /// The key has no value, and every later value will have a version above this number.
     Absent(u64),
 }
 
-/// A key in its register.
+/// A key's value and version, as its register has them.
 #[derive(Clone, Debug)]
 pub struct Held {
-    /// Its value.
+    /// The value; `None` if the key is absent.
     pub stored: Option<Stored>,
-    /// The value's version. Without a value, an upper bound on that of the last one.
+    /// The value's version. For an absent key, an upper bound on the version of its last value.
     pub version: u64,
 }
 
 /// The reply to [`Head::look`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Seen {
-    /// For a guard.
+    /// The key's present version and expiry. A later batch can require that they are unchanged.
     pub mark: Mark,
-    /// The key's value. Its bytes are empty after a look.
+    /// The key's value. The reply to [`Head::look`] has only its kind and expiry, with empty bytes.
     pub stored: Option<Stored>,
 }
 
-/// What a batch depends on beside its key.
+/// The time and the limits on which a batch's result depends, besides its key.
 #[derive(Clone, Copy, Debug)]
 pub struct Setting {
     /// An upper bound on the cluster's time.
     pub now: WallMs,
-    /// The keyspace's limit on values.
+    /// The keyspace's limit on the size of a value, in bytes.
     pub value_bytes_max: usize,
-    /// The keyspace is at its bound, so commands may add no data.
+    /// The keyspace has reached its size limit, so commands may add no data.
     pub is_full: bool,
-    /// The batch was sent as a write, and so gets a receipt.
+    /// The batch was sent as a write, so its result is stored to answer a retry.
     pub writes: bool,
-    /// A planted bug, for the simulator.
+    /// The bugs that the simulator injects on purpose, to check that it finds them.
     pub planted: Planted,
 }
 
-/// A key with the pages of its shard.
+/// A batch's key, with the cache through which its collection's pages are read and written.
 #[derive(Clone, Copy, Debug)]
 pub struct Paging<'a> {
     pub key: &'a Bytes,
-    pub book: &'a Book<'a>,
+    pub page_cache: &'a PageCache<'a>,
 }
 
-/// What a batch does to its key: nothing, or a new value, or a delete.
+/// What a batch does to its key: `None` leaves it alone, `Some(None)` deletes it, and otherwise it gets a new value.
 pub type Change = Option<Option<Stored>>;
 
-/// What a batch asks.
+/// The operation that a batch requests.
 #[derive(Debug)]
 enum Order {
-    /// The commands of one MULTI for one key, with the number of [`sharers`].
+    /// Runs the commands of one MULTI on one key. The number is the divisor for this key's share of the limits; see
+    /// [`sharers`].
     All(u16),
-    /// One command. It is refused if it fails, or if its reply is not this string.
+    /// One conditional command. The batch is refused if the command fails, or if a string is given and the reply
+    /// differs from it.
     Insist(Option<Bytes>),
     Look,
-    /// Only earlier releases have sent one with a change, which a stored lock may still hold.
+    /// Stores a value. Only earlier releases have sent this with a change, but the lock of a transaction that they have
+    /// stored may still contain such a batch.
     Store(Change),
     Fetch {
         ticket: Ticket,
-        /// How long it claims the key; 0 if it does not.
+        /// How long other writers of the key must wait after the fetch, in milliseconds; 0 if they need not wait.
         claim_ms: u16,
         pages: Vec<Bytes>,
     },
@@ -155,28 +158,31 @@ enums! {
 }
 
 impl Head {
-    /// Runs all these commands in one step, as one of a transaction's `keys`, or of its [`sharers`]. With several, it
-    /// is refused as [`Status::TooLarge`] if its replies, its work or its value's growth exceed its share. So are
-    /// writes of which a limit would refuse only some. A single write whose reply is too large answers an error, and
-    /// changes nothing.
+    /// Makes a batch that runs all these commands in one step. `keys` is the number of keys in its transaction, or the
+    /// result of [`sharers`].
+    ///
+    /// If `keys` is above 1, the batch is refused as [`Status::TooLarge`] when its replies, its work or its value's
+    /// growth exceed its share. It is also refused if a limit would refuse only some of its writes. A single write
+    /// whose reply is too large answers an error, and changes nothing.
     #[must_use]
     pub fn run_all(self, calls: &[Call], keys: usize) -> Action {
         self.with_calls(&Order::All(keys.try_into().unwrap_or(u16::MAX)), calls.iter())
     }
 
-    /// Runs a command. It is refused as [`Status::Unmet`] if that fails, or answers anything but a given string.
+    /// Makes a batch of one conditional command. It is refused as [`Status::Unmet`] if the command fails, or if `reply`
+    /// is given and the command answers anything else.
     #[must_use]
     pub fn insist(self, call: &Call, reply: Option<Bytes>) -> Action {
         self.with_calls(&Order::Insist(reply), std::iter::once(call))
     }
 
-    /// Reads the key as a [`Seen`].
+    /// Makes a batch that reads the key as a [`Seen`].
     #[must_use]
     pub fn look(self) -> Action {
         Action::Redis { batch: self.begin(&Order::Look, 0).into_bytes(), writes: false, grows: false }
     }
 
-    /// Only tests its guard.
+    /// Makes a batch that only checks that the key is unchanged, by comparing it with `guard`.
     #[must_use]
     pub fn check(self) -> Action {
         Action::Redis { batch: self.begin(&Order::Store(None), 0).into_bytes(), writes: false, grows: false }
@@ -211,7 +217,9 @@ impl Seen {
 }
 
 impl Held {
-    /// An absent key's mark lies above the versions of keys that will soon be reaped, which raises its bound.
+    /// The key's present version and expiry, for detecting a later change. For an absent key the version is raised to a
+    /// recent time. Removing the tombstones of other keys will soon raise the version that is assumed for absent keys,
+    /// and that must not look like a change.
     fn mark(&self, now: WallMs) -> Mark {
         match &self.stored {
             Some(stored) => Mark::Value { version: self.version, expiry_ms: stored.expiry_ms },
@@ -232,15 +240,17 @@ impl Held {
     }
 }
 
-/// A key gets one in so many parts of a transaction's work and replies, if it has `own` of all its `calls`.
+/// The divisor for one key's share of a transaction's work and replies. The key has `own` of the transaction's `calls`
+/// commands.
 ///
-/// One half is shared equally among the `keys`, and the other by their calls.
+/// One half of the total is divided equally among the `keys`, and the other half by their numbers of commands.
 #[must_use]
 pub fn sharers(own: usize, calls: usize, keys: usize) -> usize {
     if calls == 0 || keys <= 1 { keys } else { (2 * keys * calls).div_ceil(calls + own * keys) }
 }
 
-/// Appends to a [commit](Head::commit) the events which have led to it. Its leader sends them after the commit.
+/// Appends the keyspace events of a [commit](Head::commit) to its batch. The key's leader publishes them after the
+/// commit.
 #[must_use]
 pub fn with_events(mut action: Action, events: &[Event]) -> Action {
     if let (Action::Redis { batch, .. }, [_, ..]) = (&mut action, events) {
@@ -252,9 +262,9 @@ pub fn with_events(mut action: Action, events: &[Event]) -> Action {
     action
 }
 
-/// Notes the events that follow an order.
+/// Reads the events that follow an order in a batch, and adds them to the journal.
 fn note_events(mut reader: Reader, paging: Option<Paging<'_>>) {
-    if let Some((key, journal)) = paging.and_then(|it| Some((it.key, it.book.journal()?))) {
+    if let Some((key, journal)) = paging.and_then(|it| Some((it.key, it.page_cache.journal()?))) {
         std::iter::from_fn(|| Event::read(&mut reader, "event").ok())
             .for_each(|event| journal.note(key, event));
     }
@@ -265,16 +275,17 @@ fn call_bytes(call: &Call) -> usize {
     4 + call.args.iter().map(|word| 4 + word.len()).sum::<usize>()
 }
 
-/// Whether a disk or a keyspace without room refuses a command.
+/// Whether a command is refused when the disk or the keyspace is full.
 pub(super) fn needs_room(call: &Call) -> bool {
     call.access() != Access::Read && !call.spec.flags.has(Flags::SHRINKS)
 }
 
-/// Runs a batch on its key. Its changes to pages are in the book. If that [is late](Book::is_late), nothing counts.
+/// Runs a batch on its key. Changes to the pages of a large collection are left in the page cache. If [a page was not
+/// in memory](PageCache::is_late), the result must be discarded.
 ///
 /// # Errors
-/// [`Status::Unmet`] if its guard does not hold or it is malformed, [`Status::Full`] if it would add data to a full
-/// keyspace, and as its order says.
+/// [`Status::Unmet`] if the guard does not hold or the batch is malformed, and [`Status::Full`] if it would add data to
+/// a full keyspace. The methods of [`Head`] name the refusals of each kind of batch.
 pub fn run(
     batch: &Bytes,
     held: Held,
@@ -291,12 +302,12 @@ pub fn run(
     }
     match order {
         Order::All(_) | Order::Insist(_) => {
-            let mark = paging.map(|it| (it.book, it.book.mark()));
+            let mark = paging.map(|it| (it.page_cache, it.page_cache.mark()));
             let ran = run_calls(reader, (head, &order), held.stored, setting, paging);
-            // Pages change only with their head.
+            // Pages may change only together with the key's value, so their changes are undone unless that is written.
             mark.filter(|_| !(setting.writes && matches!(ran, Ok((_, Some(_))))))
                 .into_iter()
-                .for_each(|(book, mark)| book.undo(mark));
+                .for_each(|(page_cache, mark)| page_cache.undo(mark));
             ran
         }
         Order::Look => {
@@ -309,7 +320,7 @@ pub fn run(
             if collection_id(kind, bytes).is_some()
                 && held.stored.as_ref().is_none_or(|held| (held.kind, &held.bytes) != (kind, bytes)) =>
         {
-            // Only its expiry can change without its pages.
+            // `Store` carries no pages, so of a collection that is stored in pages it may change only the expiry.
             Err(Status::Unmet)
         }
         Order::Store(Some(Some(ref stored)))
@@ -323,7 +334,7 @@ pub fn run(
         Order::Commit { .. } if head.guard.is_none() => Err(Status::Unmet),
         Order::Commit { .. } if setting.is_full => Err(Status::Full),
         Order::Commit { change, pages, .. } => {
-            // Pages change only with their head.
+            // Pages may change only together with the key's value.
             copies::store_pages(if setting.writes && change.is_some() { pages } else { Vec::new() }, paging)?;
             note_events(reader, paging.filter(|_| setting.writes && change.is_some()));
             Ok((Replies::default(), change))
@@ -348,7 +359,8 @@ fn run_calls(
     let reprieve = Reprieve::grant(&mut stored, now);
     let bytes_max = held_bytes + reader.left() + REDIS_TRIAL_BYTES_MAX / keys.max(1);
     view.work().share_among(keys);
-    // A batch with a time is in a transaction. Its commit has no limits, and would do what its trial has refused.
+    // A batch that names its time is part of a transaction. If a limit refuses one of its commands in the dry run, the
+    // whole batch must fail: the commit runs without limits, and would apply that command.
     let mut is_alone = keys == 1 && head.time.is_none();
     while reader.left() > 0 {
         let words = Field::<Words>::read(&mut reader, "words").map_err(|_| Status::Unmet)?;
@@ -357,9 +369,10 @@ fn run_calls(
             key = call.keys().next().cloned();
             view.load(key.clone().ok_or(Status::Unmet)?, stored.take());
             // The empty key is stored under another name, and so has no pages.
-            view = view.with_book(paging.filter(|it| Some(it.key) == key.as_ref()).map(|it| it.book));
+            view = view
+                .with_page_cache(paging.filter(|it| Some(it.key) == key.as_ref()).map(|it| it.page_cache));
         }
-        // Other keys and their pages are not the sender's to use.
+        // The sender may not use other keys or their pages.
         if call.keys().any(|named| Some(named) != key.as_ref()) {
             return Err(Status::Unmet);
         }
@@ -375,7 +388,7 @@ fn run_calls(
         let fits = collector.add(&reply);
         is_alone &= reader.left() == 0;
         let is_over_share = keys > 1 && (!fits || reply == TOO_MUCH_WORK || view.changed_bytes() > bytes_max);
-        // The commands on other keys may write.
+        // In a transaction, the batches for other keys may write even if this one only reads.
         let may_write = setting.writes || keys > 1;
         let is_cut = may_write && (!fits || view.over_limit().is_some());
         if !fits && matches!(order, Order::Insist(_)) {
@@ -392,20 +405,22 @@ fn run_calls(
     Ok((collector.finish(), change.map(|(_, stored)| reprieve.revoke(stored))))
 }
 
-/// Keeps a value alive in a view although its expiry is not above the view's time.
+/// Keeps a value visible to commands although its expiry has passed by the time that they use.
 ///
-/// That time is an upper bound, and only the key's register ends a value, by the lower one.
+/// Commands use an upper bound on the cluster's time. Only the key's register may expire a value, and it goes by the
+/// lower bound.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Reprieve(Option<(u64, u64)>);
 
 impl Reprieve {
-    /// Moves the value's expiry behind `now` if it is not there.
+    /// Moves the value's expiry to just after `now`, unless it is later already.
     pub fn grant(stored: &mut Option<Stored>, now: WallMs) -> Self {
         let due = stored.as_mut().and_then(|stored| stored.expiry_ms.as_mut()).filter(|at| **at <= now.0);
         Self(due.map(|at| (std::mem::replace(at, now.0.saturating_add(1)), *at)))
     }
 
-    /// Gives a changed value its true expiry back, unless it has got another. A busy key would never end otherwise.
+    /// Gives a changed value its true expiry back, unless a command has set another. Otherwise a busy key would never
+    /// expire.
     #[must_use]
     pub fn revoke(self, mut stored: Option<Stored>) -> Option<Stored> {
         if let (Some((true_ms, moved_ms)), Some(stored)) = (self.0, &mut stored)

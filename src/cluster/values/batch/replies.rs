@@ -1,11 +1,13 @@
-//! The replies to a batch, as bytes: all of them for the node that asked, and those that a retry needs for a receipt.
+//! Encodes the replies to a batch: all of them for the node that sent it, and those that a retry needs for the
+//! *receipt*, which is the result that the key's register keeps.
 //!
-//! Each is a tag, a number of seven bits a byte, and its bytes or its items. Receipts are written with every change of
-//! their key, so a count takes two bytes and an OK one.
+//! A reply is a tag, a number in LEB128, and then its bytes or its items. Receipts are written with every change of
+//! their key, so the encoding is short: a small count takes two bytes, and an OK one.
 
-use crate::limits::{REDIS_BATCH_REPLY_BYTES_MAX, REDIS_RECEIPT_BYTES_MAX, REDIS_REPLY_DEPTH_MAX};
-use crate::values::reply::{Fate, Reply};
+use crate::limits::{REDIS_BATCH_REPLY_BYTES_MAX, REDIS_REPLY_DEPTH_MAX};
+use crate::reply::{Fate, Reply};
 use bytes::{Buf, Bytes};
+use gtstore_protocol::leb128;
 use gtstore_protocol::limits::{BESIDE_VALUE_BYTES, REDIS_REPLY_BYTES_MAX, REDIS_TRIAL_BYTES_MAX};
 
 const STATUS: u8 = 1;
@@ -20,33 +22,34 @@ const ARRAY: u8 = 9;
 const SET: u8 = 10;
 const MAP: u8 = 11;
 const PAIRS: u8 = 12;
-/// These two have no number.
+/// This tag and [`LOST`] are not followed by a number.
 const OK: u8 = 13;
-/// In a receipt, in the place of a write's reply that is too long.
-pub(in crate::values) const LOST: u8 = 14;
+/// The tag that is kept for a retry in place of a write's reply that is too long, if the cluster cannot yet keep long
+/// replies in a separate register.
+pub(crate) const LOST: u8 = 14;
 const KEYED: u8 = 15;
 const LINE: u8 = 20;
 const BOOLEAN: u8 = 21;
 const PUBLISHING: u8 = 22;
 
-/// For a write that a retry has found applied, while its reply was too long to be kept.
+/// The error for a write that a retry has found applied, and whose reply is no longer kept.
 pub const REPLY_LOST: Reply = Fate::Unknown.fixed_error(
     "ERR outcome unknown: the reply was lost with a node; the command may have been applied; read the key before \
      repeating it",
 );
 
-/// The statuses of commands on keys. Their positions are stored.
+/// The status replies of commands on keys. A status is stored as its index here, so the order must not change.
 const STATUSES: [&str; 8] = ["OK", "none", "string", "hash", "list", "set", "zset", "stream"];
-pub(in crate::values) const TOO_LARGE: Reply =
+pub(crate) const TOO_LARGE: Reply =
     Reply::fixed_error("ERR the replies for one key would exceed 8 MiB; ask for less at a time");
 const _: () = assert!(REDIS_BATCH_REPLY_BYTES_MAX == 8 << 20);
 
 /// The encoded replies to a batch.
 #[derive(Clone, Debug, Default)]
 pub struct Replies {
-    /// For the first attempt.
+    /// All replies, which answer the first attempt.
     pub all: Bytes,
-    /// For a retry. They are empty if they would be too long.
+    /// The replies that are stored with the key, to answer a retry.
     pub kept: Bytes,
 }
 
@@ -54,13 +57,14 @@ pub struct Replies {
 #[derive(Debug)]
 pub(super) struct Collector {
     bytes_max: usize,
-    /// The memory that the replies take once they are decoded. The node that asked refuses those beyond its cap.
+    /// The bytes of memory that the replies take once they are decoded. The node that asked refuses replies beyond its
+    /// cap.
     weight: usize,
     all: Vec<u8>,
 }
 
 impl Collector {
-    /// For a batch of a transaction with this many keys, or with 1 for one that is alone.
+    /// `keys` is the number of keys in the batch's transaction, or 1 outside a transaction.
     pub(super) fn new(keys: usize, value_bytes_max: usize) -> Self {
         Self {
             bytes_max: match keys {
@@ -87,7 +91,7 @@ impl Collector {
 
     pub(super) fn finish(self) -> Replies {
         let all = Bytes::from(self.all);
-        Replies { kept: if all.len() <= REDIS_RECEIPT_BYTES_MAX { all.clone() } else { Bytes::new() }, all }
+        Replies { kept: all.clone(), all }
     }
 }
 
@@ -105,8 +109,8 @@ pub fn take_reply(encoded: &mut Bytes) -> Reply {
     })
 }
 
-/// Returns false, and stops, if a string would take `out` beyond `bytes_max`.
-pub(in crate::values) fn encode(reply: &Reply, out: &mut Vec<u8>, bytes_max: usize) -> bool {
+/// Appends a reply to `out`. Returns false, and stops, if a string would take `out` beyond `bytes_max`.
+pub(crate) fn encode(reply: &Reply, out: &mut Vec<u8>, bytes_max: usize) -> bool {
     let string = |tag, bytes: &[u8], out: &mut Vec<u8>| encode_string(tag, bytes, out, bytes_max);
     let (tag, number) = match reply {
         Reply::Status("OK") => {
@@ -118,7 +122,8 @@ pub(in crate::values) fn encode(reply: &Reply, out: &mut Vec<u8>, bytes_max: usi
             None => return string(BULK, text.as_bytes(), out),
         },
         Reply::Error(error) => {
-            // The fate is not sent. The decoder assumes a refusal, and a refused command may be run again.
+            // The encoding does not say whether the failed command may have had an effect. The decoder assumes that it
+            // had none, so that it may be run again.
             debug_assert_eq!(error.fate, Fate::Refused);
             return string(ERROR, error.text.as_bytes(), out);
         }
@@ -153,12 +158,12 @@ pub(in crate::values) fn encode(reply: &Reply, out: &mut Vec<u8>, bytes_max: usi
 
 /// Like [`encode`] for a [`Reply::Bulk`].
 #[inline]
-pub(in crate::values) fn encode_bulk(value: &[u8], out: &mut Vec<u8>, bytes_max: usize) -> bool {
+pub(crate) fn encode_bulk(value: &[u8], out: &mut Vec<u8>, bytes_max: usize) -> bool {
     encode_string(BULK, value, out, bytes_max)
 }
 
 /// Begins an array. Its items follow.
-pub(in crate::values) fn encode_array(items: usize, out: &mut Vec<u8>) {
+pub(crate) fn encode_array(items: usize, out: &mut Vec<u8>) {
     head(ARRAY, items as u64, out);
 }
 
@@ -173,16 +178,7 @@ fn encode_string(tag: u8, bytes: &[u8], out: &mut Vec<u8>, bytes_max: usize) -> 
 #[inline]
 fn head(tag: u8, number: u64, out: &mut Vec<u8>) {
     out.push(tag);
-    put_number(number, out);
-}
-
-#[inline]
-pub(in crate::values) fn put_number(mut number: u64, out: &mut Vec<u8>) {
-    while number >= 0x80 {
-        out.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push(number as u8);
+    leb128::write(out, number);
 }
 
 fn decode(rest: &mut Bytes, depth: u8) -> Option<Reply> {
@@ -222,16 +218,11 @@ fn decode(rest: &mut Bytes, depth: u8) -> Option<Reply> {
     })
 }
 
-pub(in crate::values) fn take_number(rest: &mut Bytes) -> Option<u64> {
-    let mut number = 0;
-    for shift in (0..64).step_by(7) {
-        let byte = rest.try_get_u8().ok()?;
-        number |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(number);
-        }
-    }
-    None
+pub(crate) fn take_number(rest: &mut Bytes) -> Option<u64> {
+    let (number, after) = leb128::split(rest)?;
+    let taken = rest.len() - after.len();
+    rest.advance(taken);
+    Some(number)
 }
 
 #[cfg(test)]
@@ -263,11 +254,5 @@ mod tests {
         assert!(
             (0..all.len()).all(|length| decode(&mut all.slice(..length), REDIS_REPLY_DEPTH_MAX).is_none())
         );
-    }
-
-    #[test]
-    fn a_receipt_keeps_nothing_rather_than_a_part() {
-        let replies = [Reply::OK, Reply::bulk(vec![0; REDIS_RECEIPT_BYTES_MAX])];
-        assert!(collected(&replies).kept.is_empty());
     }
 }

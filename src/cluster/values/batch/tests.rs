@@ -1,4 +1,4 @@
-//! Batches on a register: what a retry is told, and what any bytes can do.
+//! Tests of batches on a register: the replies to a retry, and arbitrary bytes as input.
 
 use super::*;
 use crate::limits::REDIS_RECEIPT_BYTES_MAX;
@@ -17,6 +17,7 @@ const RULES: Rules = Rules {
     value_bytes_max: VALUE_BYTES_MAX,
     redis_bytes_max: VALUE_BYTES_MAX,
     is_full: false,
+    has_reply_registers: false,
     planted: Planted::NONE,
 };
 
@@ -50,7 +51,7 @@ fn a_retry_gets_the_replies_and_changes_nothing() {
 }
 
 #[test]
-fn the_oldest_replies_make_room_and_their_commands_do_not_run_again() {
+fn without_reply_registers_the_oldest_replies_make_room_and_their_commands_do_not_run_again() {
     let (mut register, element) = (Register::default(), "x".repeat(REDIS_RECEIPT_BYTES_MAX / 3));
     run_as(9, &mut register, batch(&[&format!("RPUSH k{}", format!(" {element}").repeat(9))]));
     for client in 1..=3 {

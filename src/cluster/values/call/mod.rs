@@ -1,4 +1,4 @@
-//! One command with its arguments: found in the table, and asked what it needs before it is run.
+//! A parsed Redis command: its lookup in the command table, and what must be known about it before it runs.
 
 mod blocking;
 mod streams;
@@ -6,7 +6,7 @@ mod streams;
 use super::batch::needs_room;
 use super::commands::{self, View, sort};
 use super::events::Before;
-use super::pages::Book;
+use super::pages::PageCache;
 use super::reply::Reply;
 use super::table::{self, Class, Flags, Keys, Spec};
 use crate::limits::REDIS_CHANGED_BYTES_MAX;
@@ -19,20 +19,20 @@ const QUOTED_BYTES_MAX: usize = 128;
 /// A known command with a valid number of arguments.
 #[derive(Clone, Debug)]
 pub struct Call {
-    /// Its row of the table.
+    /// The command's row in the table of commands.
     pub spec: &'static Spec,
-    /// All its words, the command's name first.
+    /// All words of the command, beginning with its name.
     pub args: Vec<Bytes>,
 }
 
 /// What a command does with its keys.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Access {
-    /// It changes nothing.
+    /// The command changes nothing.
     Read,
-    /// Neither its reply nor its changes depend on what the keys hold, so it may run on an empty view.
+    /// Neither the reply nor the changes depend on what the keys hold, so their old values need not be loaded.
     Overwrite,
-    /// It must read and change its keys in one atomic step.
+    /// The command must read and change its keys in one atomic step.
     Update,
 }
 
@@ -48,7 +48,7 @@ impl Call {
     /// Like [`parse`](Self::parse).
     ///
     /// # Errors
-    /// The same, with the command's name if it is known.
+    /// The error of [`parse`](Self::parse), with the command's name if that is known.
     pub fn parse_or_name(args: Vec<Bytes>) -> Result<Self, (Reply, Option<&'static str>)> {
         let name = args.first().map_or(&[][..], |name| name);
         let mut spec =
@@ -66,7 +66,7 @@ impl Call {
         }
     }
 
-    /// The keys that it names, in order and with repetitions. A malformed command may name none.
+    /// The keys that the command names, in order and with repetitions. A malformed command may name none.
     pub fn keys(&self) -> impl Iterator<Item = &Bytes> + Clone {
         let words = self.args.len();
         let counted = |at: usize| {
@@ -91,14 +91,14 @@ impl Call {
         target.into_iter().chain(self.args.get(range).unwrap_or_default().iter().step_by(step))
     }
 
-    /// Whether it may use keys that it does not name.
+    /// Whether the command may use keys that it does not name, as a script or a SORT with patterns does.
     #[must_use]
     pub fn reaches(&self) -> bool {
         let flags = self.spec.flags;
         flags.has(Flags::REACHES) && (flags.has(Flags::SCRIPT) || sort::has_patterns(&self.args))
     }
 
-    /// What it does with its keys.
+    /// What the command does with its keys.
     #[must_use]
     pub fn access(&self) -> Access {
         match self.spec.flags {
@@ -111,7 +111,7 @@ impl Call {
         }
     }
 
-    /// For a blocking pop or read, how long it waits for an element, in milliseconds; `u64::MAX` is for ever.
+    /// For a blocking pop or read, how long it waits for an element, in milliseconds; `u64::MAX` means no timeout.
     ///
     /// [`Call::run`] never waits. Outside MULTI the caller runs it again while the reply is [`Reply::Nil`] or
     /// [`Reply::NilArray`], and answers [`Reply::NilArray`] when the time is over.
@@ -130,14 +130,14 @@ impl Call {
         commands::timeout_ms(seconds?).ok()
     }
 
-    /// Runs a command of [`Class::Keys`] on a view that has its [`Call::keys`]. After an error the view is unchanged,
-    /// unless the command is a script.
+    /// Runs a command of [`Class::Keys`]. Its [`Call::keys`] must have been loaded into `view`. After an error the keys
+    /// are unchanged, unless the command is a script.
     pub fn run(&self, view: &mut View<'_>) -> Reply {
         let Class::Keys(handler) = self.spec.class else {
             return Reply::error(format!("ERR '{}' is not a command on keys", self.spec.name));
         };
         if self.spec.flags.has(Flags::SCRIPT) {
-            // Each command that it calls comes here, too.
+            // Each command that the script calls passes through this function itself, and is checked then.
             return handler(view, &self.args).unwrap_or_else(|error| error);
         }
         let writes = self.writes();
@@ -152,9 +152,9 @@ impl Call {
                 "ERR the transaction has written too much; split it into several",
             ));
         }
-        let page_steps = |view: &View<'_>| view.book().map_or(0, Book::steps);
+        let page_steps = |view: &View<'_>| view.page_cache().map_or(0, PageCache::steps);
         let before = page_steps(view);
-        view.book().into_iter().for_each(Book::begin_command);
+        view.page_cache().into_iter().for_each(PageCache::begin_command);
         let noting = view.journal().filter(|_| writes).map(|journal| (Before::of(self, view), journal));
         let (Ok(reply) | Err(reply)) = view.work().reserve(0).and_then(|()| handler(view, &self.args));
         noting.into_iter().for_each(|(keys, journal)| keys.note(&reply, view, journal));

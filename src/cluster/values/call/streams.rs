@@ -1,17 +1,18 @@
 //! What a node needs to wait for an XREAD or an XREADGROUP, and to send one to the leaders of several streams.
 
 use super::Call;
-use crate::values::commands::streams::read::{ANCHOR, PROBE, Request};
-use crate::values::reply::Reply;
-use crate::values::table::Keys;
+use crate::commands::streams::read::{ANCHOR, PROBE, Request};
+use crate::reply::Reply;
+use crate::table::Keys;
 use bytes::Bytes;
 
-/// Most memory of the words before the keys, which a read that is split repeats for each stream.
+/// Most bytes of memory of the words before the keys. A read that is split by stream repeats them for each stream.
 const REPEATED_BYTES_MAX: usize = 1024;
 
 impl Call {
-    /// For an XREAD with `$` or `+`, a read whose reply is for [`Call::anchored`]. A wait must begin with it, or each
-    /// attempt would look behind the entries that it has waited for.
+    /// For an XREAD with the relative ids `$` or `+`: a read that resolves them to fixed ids. Pass its reply to
+    /// [`Call::anchored`]. A blocking XREAD must do this first, or each attempt would skip the entries that have
+    /// arrived since the last one.
     #[must_use]
     pub fn anchor(&self) -> Option<Self> {
         let request = self.stream_request().filter(|request| request.reader.is_none())?;
@@ -19,7 +20,8 @@ impl Call {
         is_relative.then(|| self.as_xread(&request, [ANCHOR.into()])).flatten()
     }
 
-    /// The command with the ids that its [`Call::anchor`] has answered. None if the reply has none, as an error.
+    /// This command with the ids that its [`Call::anchor`] has answered. `None` if the reply has no ids, as with an
+    /// error.
     #[must_use]
     pub fn anchored(&self, reply: &Reply) -> Option<Self> {
         let (Reply::Keyed(ids), keys) = (reply, self.stream_request()?.keys) else { return None };
@@ -29,8 +31,8 @@ impl Call {
         (args.len() == self.args.len()).then_some(Self { spec: self.spec, args })
     }
 
-    /// For an XREADGROUP, a read that answers its error, or [`Reply::NilArray`] if it would only note that the consumer
-    /// was seen. So a consumer that waits need not write.
+    /// For an XREADGROUP: a read-only command that answers the XREADGROUP's error, or [`Reply::NilArray`] if it would
+    /// only note that the consumer was seen. So a waiting consumer causes no writes.
     #[must_use]
     pub fn probe(&self) -> Option<Self> {
         let request = self.stream_request()?;
@@ -54,7 +56,7 @@ impl Call {
         Some(self.args[keys.clone()].iter().zip(&self.args[keys.end..]).map(piece).collect())
     }
 
-    /// None for other commands, and for a malformed one.
+    /// The parsed words of an XREAD or XREADGROUP. `None` for other commands, and for a malformed one.
     pub(super) fn stream_request(&self) -> Option<Request<'_>> {
         (self.spec.keys == Keys::Streams).then(|| Request::parse(&self.args).ok()).flatten()
     }

@@ -1,10 +1,10 @@
-//! What a comparison with Redis cannot show: the stored format, the bounds, time, chance, and damaged input.
+//! Tests of what a comparison with Redis cannot show: the stored format, limits, time, randomness, and damaged input.
 
 use super::{Access, Call};
+use crate::commands::{Kind, Stored, View, glob};
 use crate::limits::REDIS_PICKS_MAX;
-use crate::values::commands::{Kind, Stored, View, glob};
-use crate::values::reply::{Reply, double_text};
-use crate::values::table::{self, Class, Flags};
+use crate::reply::{Reply, double_text};
+use crate::table::{self, Class, Flags};
 use bytes::Bytes;
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
@@ -24,7 +24,7 @@ fn run(view: &mut View<'_>, line: &str) -> Reply {
     call(line).run(view)
 }
 
-/// A view after these commands, with no changes left to take.
+/// The keys in memory after these commands have run, with no key marked as changed.
 fn view_after(value_bytes_max: usize, lines: &[&str]) -> View<'static> {
     let mut view = View::new(NOW_MS, 1, value_bytes_max);
     lines.iter().for_each(|line| assert!(!is_error(&run(&mut view, line), ""), "{line}"));

@@ -5,8 +5,8 @@ use super::sorted;
 use super::view::View;
 use super::words::{Outcome, is, name, one_of};
 use super::work::SORTED_ENTRY;
-use crate::values::kind::Kind;
-use crate::values::reply::Reply;
+use crate::kind::Kind;
+use crate::reply::Reply;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -41,7 +41,7 @@ enum Use {
 /// One key of a command.
 struct Source<'a> {
     key: &'a Bytes,
-    /// Its place among the keys.
+    /// The key's position among the command's keys, which selects its weight.
     index: usize,
     kind: Kind,
     length: usize,
@@ -50,9 +50,9 @@ struct Source<'a> {
 /// What to compute.
 struct Query<'a> {
     operation: Operation,
-    /// In the order in which they are combined.
+    /// The keys, in the order in which they are combined.
     sources: Vec<Source<'a>>,
-    /// One for each key, or none.
+    /// The WEIGHTS, one for each key; empty if the option is absent.
     weights: Vec<f64>,
     aggregate: Aggregate,
     has_scores: bool,
@@ -60,7 +60,7 @@ struct Query<'a> {
 }
 
 impl<'a> Query<'a> {
-    /// The keys must be sets or of `kind`.
+    /// Each key must hold a set, or a collection of `kind`.
     fn open(view: &mut View<'_>, operation: Operation, keys: &'a [Bytes], kind: Kind) -> Result<Self, Reply> {
         let mut sources = Vec::with_capacity(keys.len());
         for (index, key) in keys.iter().enumerate() {
@@ -116,7 +116,8 @@ impl<'a> Query<'a> {
     fn run(&self, view: &mut View<'_>) -> Result<BTreeMap<Bytes, f64>, Reply> {
         let mut result = BTreeMap::new();
         let Some((first, others)) = self.sources.split_first() else { return Ok(result) };
-        // Unless it is a union, only the first key's members matter. They are looked up in a much larger one.
+        // Except in a union, only the first key's members matter. In a much larger key they are looked up, which is
+        // cheaper than reading all of it.
         let looks_up =
             |source: &Source<'_>| self.operation != Operation::Union && source.length / 8 > first.length;
         let entries = self.sources.iter().map(|it| if looks_up(it) { first.length } else { it.length });
@@ -148,8 +149,8 @@ impl<'a> Query<'a> {
         Ok(result)
     }
 
-    /// The members of one key, or those of `members` that it has, with their weighted scores. Zero times infinity
-    /// gives NaN.
+    /// The members of one key with their weighted scores. If `members` is given, only those are looked up. Zero times
+    /// infinity gives NaN.
     fn read(
         &self,
         view: &mut View<'_>,
@@ -210,7 +211,7 @@ fn of_sorted_sets(view: &mut View<'_>, args: &[Bytes], operation: Operation, use
     Ok(sorted::listing(entries, query.has_scores))
 }
 
-pub(in crate::values) fn sintercard(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn sintercard(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     const TOO_FEW: Reply = Reply::fixed_error("ERR Number of keys can't be greater than number of args");
     let count = at_least(1, &args[1], "ERR numkeys should be greater than 0")?;
     let (keys, options) = args[2..].split_at_checked(count).ok_or(TOO_FEW)?;
@@ -221,54 +222,54 @@ pub(in crate::values) fn sintercard(view: &mut View<'_>, args: &[Bytes]) -> Outc
     Ok(Reply::count(Query::open(view, Operation::Intersection, keys, Kind::Set)?.run(view)?.len().min(limit)))
 }
 
-pub(in crate::values) fn sunion(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn sunion(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     of_sets(view, args, Operation::Union, Use::List)
 }
 
-pub(in crate::values) fn sunionstore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn sunionstore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     of_sets(view, args, Operation::Union, Use::Store)
 }
 
-pub(in crate::values) fn sinter(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn sinter(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     of_sets(view, args, Operation::Intersection, Use::List)
 }
 
-pub(in crate::values) fn sinterstore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn sinterstore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     of_sets(view, args, Operation::Intersection, Use::Store)
 }
 
-pub(in crate::values) fn sdiff(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn sdiff(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     of_sets(view, args, Operation::Difference, Use::List)
 }
 
-pub(in crate::values) fn sdiffstore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn sdiffstore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     of_sets(view, args, Operation::Difference, Use::Store)
 }
 
-pub(in crate::values) fn zunion(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zunion(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     of_sorted_sets(view, args, Operation::Union, Use::List)
 }
 
-pub(in crate::values) fn zunionstore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zunionstore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     of_sorted_sets(view, args, Operation::Union, Use::Store)
 }
 
-pub(in crate::values) fn zinter(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zinter(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     of_sorted_sets(view, args, Operation::Intersection, Use::List)
 }
 
-pub(in crate::values) fn zinterstore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zinterstore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     of_sorted_sets(view, args, Operation::Intersection, Use::Store)
 }
 
-pub(in crate::values) fn zintercard(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zintercard(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     of_sorted_sets(view, args, Operation::Intersection, Use::Count)
 }
 
-pub(in crate::values) fn zdiff(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zdiff(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     of_sorted_sets(view, args, Operation::Difference, Use::List)
 }
 
-pub(in crate::values) fn zdiffstore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zdiffstore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     of_sorted_sets(view, args, Operation::Difference, Use::Store)
 }

@@ -1,12 +1,12 @@
 //! How many blocked pops a stored value could serve.
 
 use super::view::{Stored, View};
-use crate::values::kind::Kind;
-use crate::values::pages::Book;
+use crate::kind::Kind;
+use crate::pages::PageCache;
 use bytes::Bytes;
 use gtstore_protocol::wire::peer::Awaited;
 
-/// The length of a key's value; none if it is not of the awaited kind, or is damaged.
+/// The number of elements in a key's value; `None` if the value is not of the awaited kind, or is damaged.
 #[must_use]
 pub fn count_awaited(key: &Bytes, stored: Stored, awaited: Awaited) -> Option<usize> {
     let kind = match awaited {
@@ -14,9 +14,9 @@ pub fn count_awaited(key: &Bytes, stored: Stored, awaited: Awaited) -> Option<us
         Awaited::Member => Kind::SortedSet,
         Awaited::Change => return None,
     };
-    // A collection's head has its length, so no page is read.
-    let book = Book::blank();
-    let mut view = View::new(0, 0, usize::MAX).with_book(Some(&book));
+    // The key's own value records the collection's length, so no page is read.
+    let page_cache = PageCache::blank();
+    let mut view = View::new(0, 0, usize::MAX).with_page_cache(Some(&page_cache));
     view.load(key.clone(), Some(stored));
     view.len(key, kind).ok()
 }

@@ -4,7 +4,7 @@ use super::bits::BAD_OFFSET;
 use super::numbers::integer;
 use super::view::View;
 use super::words::{Outcome, is, one_of};
-use crate::values::reply::Reply;
+use crate::reply::Reply;
 use bytes::Bytes;
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ use std::ops::Range;
 #[derive(Clone, Copy, Debug)]
 struct Field {
     is_signed: bool,
-    /// From 1 to 64.
+    /// The width in bits, from 1 to 64.
     bits: usize,
     offset: usize,
 }
@@ -36,7 +36,8 @@ enum Operation {
 }
 
 impl Field {
-    /// From a type such as `u8`, and an offset in bits or, behind `#`, in such fields.
+    /// Parses a type such as `u8`, and an offset. The offset counts bits, or fields of this width if it begins with
+    /// `#`.
     fn parse(kind: &[u8], offset: &[u8]) -> Result<Self, Reply> {
         const BAD_TYPE: &str = "ERR Invalid bitfield type. Use something like i16 u8. \
             Note that u64 is not supported but i64 is.";
@@ -50,17 +51,17 @@ impl Field {
         Ok(Self { is_signed, bits: bits as usize, offset: offset.ok_or(BAD_OFFSET)? as usize })
     }
 
-    /// The bytes that hold it: at most nine.
+    /// The range of bytes that holds the field: at most nine bytes.
     fn bytes(self) -> Range<usize> {
         self.offset / 8..(self.offset + self.bits).div_ceil(8)
     }
 
-    /// Its bytes as one number. A string is followed by zeros.
+    /// The bytes that hold the field, as one number. Bytes beyond the end of the string count as zeros.
     fn window(self, value: &[u8]) -> i128 {
         self.bytes().fold(0, |window, at| window << 8 | i128::from(value.get(at).copied().unwrap_or(0)))
     }
 
-    /// The bits of its window that lie behind it.
+    /// The number of bits in the field's window that follow the field.
     fn shift(self) -> usize {
         8 * self.bytes().end - self.offset - self.bits
     }
@@ -77,7 +78,7 @@ impl Field {
         ((number - self.least()) & self.mask()) + self.least()
     }
 
-    /// The number that it holds in place of `wanted`; none if it is to stay as it is.
+    /// The number that the field gets for `wanted` under an overflow policy; `None` if the field stays unchanged.
     fn fit(self, wanted: i128, overflow: Overflow) -> Option<i128> {
         match overflow {
             Overflow::Wrap => Some(self.wrap(wanted)),
@@ -117,11 +118,11 @@ fn written_length(operations: &[(Field, Operation)]) -> Option<usize> {
     writes.map(|(field, _)| field.bytes().end).max()
 }
 
-pub(in crate::values) fn bitfield(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn bitfield(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     run(view, &args[1], &parse(&args[2..])?)
 }
 
-pub(in crate::values) fn bitfield_ro(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn bitfield_ro(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let operations = parse(&args[2..])?;
     if written_length(&operations).is_some() {
         return Err(Reply::fixed_error("ERR BITFIELD_RO only supports the GET subcommand"));

@@ -3,25 +3,25 @@
 use super::numbers::integer;
 use super::view::{Item, View};
 use super::words::{Outcome, Span, one_of};
-use crate::values::reply::Reply;
+use crate::reply::Reply;
 use bytes::Bytes;
 use std::ops::Range;
 
 pub(super) const BAD_OFFSET: Reply = Reply::fixed_error("ERR bit offset is not an integer or out of range");
 
-/// The byte of a bit, and its mask there.
+/// Parses a bit offset into the index of its byte, and the bit's mask in that byte.
 fn locate(word: &[u8]) -> Result<(usize, u8), Reply> {
     let offset = integer(word).ok().and_then(|offset| u32::try_from(offset).ok());
     let offset = offset.ok_or(BAD_OFFSET)?;
     Ok((offset as usize / 8, 0x80 >> (offset % 8)))
 }
 
-pub(in crate::values) fn getbit(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn getbit(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (at, mask) = locate(&args[2])?;
     Ok(view.string(&args[1])?.and_then(|value| value.get(at)).is_some_and(|byte| byte & mask != 0).into())
 }
 
-pub(in crate::values) fn setbit(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn setbit(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (at, mask) = locate(&args[2])?;
     let bit = one_of(&args[3], &[("0", 0), ("1", mask)]);
     let bit = bit.map_err(|_| Reply::fixed_error("ERR bit is not an integer or out of range"))?;
@@ -51,7 +51,7 @@ fn masked(value: &[u8], bits: Range<usize>) -> impl Iterator<Item = (usize, u8, 
     })
 }
 
-pub(in crate::values) fn bitcount(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn bitcount(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (span, unit_bits) = match &args[2..] {
         [] => (Span(0, -1), 8),
         [first, last] | [first, last, _] => (Span::parse(first, last)?, unit_bits(args.get(4))?),
@@ -66,7 +66,7 @@ pub(in crate::values) fn bitcount(view: &mut View<'_>, args: &[Bytes]) -> Outcom
     Ok(Reply::Integer(ones.map(i64::from).sum()))
 }
 
-pub(in crate::values) fn bitpos(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn bitpos(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let flip = match integer(&args[2])? {
         0 => 0xff,
         1 => 0,
@@ -83,7 +83,7 @@ pub(in crate::values) fn bitpos(view: &mut View<'_>, args: &[Bytes]) -> Outcome 
     };
     let bits = bits_of(Span(first, last.unwrap_or(-1)), unit_bits, value);
     view.work().charge(value.len());
-    // Without a last position, a string is followed by zeros.
+    // Without an end position, the string counts as followed by zero bits.
     let padding = (flip != 0 && last.is_none() && !bits.is_empty()).then_some(bits.end);
     let found = masked(value, bits).find_map(|(at, byte, mask)| {
         let wanted = (byte ^ flip) & mask;
@@ -96,14 +96,17 @@ pub(in crate::values) fn bitpos(view: &mut View<'_>, args: &[Bytes]) -> Outcome 
 #[derive(Clone, Copy)]
 struct Column {
     first: u8,
-    /// In all, in at least one, in an odd number, and in several of the sources after the first.
+    /// The bits that are set in all the sources after the first.
     all: u8,
+    /// The bits that are set in at least one source after the first.
     any: u8,
+    /// The bits that are set in an odd number of the sources after the first.
     odd: u8,
+    /// The bits that are set in more than one source after the first.
     several: u8,
 }
 
-/// The least number of sources of an operation, and its result.
+/// The least number of sources of a BITOP operation, and the function that computes one byte of its result.
 type Operation = (usize, fn(Column) -> u8);
 
 const OPERATIONS: &[(&str, Operation)] = &[
@@ -117,7 +120,7 @@ const OPERATIONS: &[(&str, Operation)] = &[
     ("one", (1, |column| (column.first ^ column.any) & !column.several)),
 ];
 
-pub(in crate::values) fn bitop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn bitop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (sources_min, result) = one_of(&args[1], OPERATIONS)?;
     let (name, keys) = (String::from_utf8_lossy(&args[1]).to_uppercase(), &args[3..]);
     if name == "NOT" && keys.len() > 1 {

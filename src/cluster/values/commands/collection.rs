@@ -1,4 +1,4 @@
-//! What commands can do with a collection, whether it is flat in its key's value or in [pages](crate::values::pages).
+//! What commands can do with a collection, whether it is flat in its key's value or in [pages](crate::pages).
 //!
 //! Each method is all or nothing. A position holds only until the next change: a hash and a set have no order.
 
@@ -7,14 +7,15 @@ use super::view::{DAMAGED, Item, NOT_PORTABLE, View};
 use super::work::{
     ELEMENT_TOO_LARGE, READ_ENTRY, SCANNED_ENTRY, SORTED_ENTRY, TOO_MANY_PAGES, TOO_MUCH_WORK, is_over_budget,
 };
+use crate::kind::Kind;
 use crate::limits::REBUILT_BYTES;
-use crate::values::kind::Kind;
-use crate::values::pages::{Fault, Paged};
-use crate::values::reply::Reply;
+use crate::pages::{Fault, Paged};
+use crate::reply::Reply;
 use bytes::Bytes;
 use std::ops::Range;
 
-/// The entries that a search reads first. Each further read has twice as many, so a cold search starts over seldom.
+/// The number of entries that a search reads first. Each further read takes twice as many, so a search whose pages are
+/// on disk seldom has to start over.
 const FIRST_READ: usize = 64;
 
 impl From<Fault> for Reply {
@@ -41,7 +42,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// The entries at positions below its length.
+    /// The entries at a range of positions, which must lie within the collection.
     pub(super) fn range(&mut self, key: &[u8], kind: Kind, range: Range<usize>) -> Result<Vec<Bytes>, Reply> {
         if let Some(mut hash) = self.expiring(key, kind)? {
             self.work().reserve(range.len().saturating_mul(2 * READ_ENTRY))?;
@@ -62,7 +63,7 @@ impl<'a> View<'a> {
         self.range(key, kind, 0..length)
     }
 
-    /// The entries at positions below its length, which may repeat.
+    /// The entries at these positions, which must lie within the collection and may repeat.
     pub(super) fn pick(&mut self, key: &[u8], kind: Kind, positions: &[usize]) -> Result<Vec<Bytes>, Reply> {
         let (expiring, paged) = (self.expiring(key, kind)?, self.paged(key, kind)?);
         if expiring.is_none() && paged.is_none() {
@@ -106,7 +107,8 @@ impl<'a> View<'a> {
         Ok(found)
     }
 
-    /// For each name that it has, a field's value, a member's score as it is stored, or no bytes in a set.
+    /// Looks up names. Each result is a field's value, a member's score as it is stored, or empty bytes in a set;
+    /// `None` if the name is absent.
     pub(super) fn find(
         &mut self,
         key: &[u8],
@@ -132,7 +134,7 @@ impl<'a> View<'a> {
         Ok(self.find(key, kind, &[name])?.pop().flatten())
     }
 
-    /// How many entries of a sorted set are below these bytes.
+    /// How many entries of a sorted set sort below `bound`.
     pub(super) fn rank(&mut self, key: &[u8], bound: &[u8]) -> Result<usize, Reply> {
         match self.paged(key, Kind::SortedSet)? {
             Some(mut paged) => Ok(paged.rank(bound)?),
@@ -140,7 +142,8 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Names with their values, and the next cursor. A flat collection gives all at once, as a small one does in Redis.
+    /// Names with their values, and the next cursor. A collection that is stored as one value returns all its entries
+    /// at once, as a small one does in Redis.
     pub(super) fn scan(
         &mut self,
         key: &[u8],
@@ -157,7 +160,8 @@ impl<'a> View<'a> {
         Ok((self.all(key, kind)?.iter().map(pair).collect(), 0))
     }
 
-    /// Gives distinct names a value as [`View::find`] returns it, or removes them. Returns how many it had.
+    /// Gives distinct names a value in the form that [`View::find`] returns, or removes them. Returns how many of the
+    /// names existed before.
     pub(super) fn update(
         &mut self,
         key: &Bytes,
@@ -200,7 +204,7 @@ impl<'a> View<'a> {
         Ok(had)
     }
 
-    /// Removes fields or members, which may repeat. Returns how many it had.
+    /// Removes fields or members, whose names may repeat. Returns how many were removed.
     pub(super) fn remove_names(&mut self, key: &Bytes, kind: Kind, names: &[Bytes]) -> Result<usize, Reply> {
         self.update(key, kind, &distinct(names, None))
     }
@@ -212,7 +216,8 @@ impl<'a> View<'a> {
         match self.paged(key, kind)? {
             Some(mut paged) if count > 0 => {
                 let (kept, (least, most)) = (paged.len() - count, REBUILT_BYTES);
-                // The old pages are then left to the sweep, as after a DEL.
+                // If most of the collection is removed, the rest is copied to new pages. The old pages are left to the
+                // background cleanup, as after a DEL.
                 if paged.bytes_of(count) > least.max(paged.bytes_of(kept)) && paged.bytes_of(kept) <= most {
                     let entries = paged.read(&gaps(&ranges, paged.len())).map_err(Reply::from);
                     match entries.and_then(|entries| self.put_in_pages(key, kind, &entries)) {
@@ -239,7 +244,8 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Puts elements into a list before the one that is `at` a position, and removes one that was there before.
+    /// Inserts elements into a list before position `at`, and removes the element at position `removed`. Both positions
+    /// refer to the list before the change.
     pub(super) fn insert(
         &mut self,
         key: &Bytes,
@@ -267,8 +273,9 @@ impl<'a> View<'a> {
         })
     }
 
-    /// What a key holds, in a form that another key or node can take. Pages belong to their key, so it is flat.
-    pub(in crate::values) fn portable(&mut self, key: &[u8]) -> Result<Option<Item>, Reply> {
+    /// A key's value in a form that another key or node can take. Pages belong to their key, so a large collection is
+    /// copied into one value.
+    pub(crate) fn portable(&mut self, key: &[u8]) -> Result<Option<Item>, Reply> {
         let Some(item) = self.item(key).cloned() else { return Ok(None) };
         if let Some(head) = self.stream_head(key) {
             return Ok(Some(Item::encoded(Kind::Stream, self.flat_stream(key, head)?, item.expiry_ms)));
@@ -295,7 +302,8 @@ impl<'a> View<'a> {
         Ok(Item::collection(item.kind, entries, item.expiry_ms))
     }
 
-    /// Deletes the pages of a key whose value is about to go. If the step has no room for that, the sweep does it.
+    /// Deletes the pages of a key whose value is about to be removed. If that exceeds the limits on one atomic write,
+    /// the background cleanup deletes them later.
     pub(super) fn delete_pages(&self, key: &[u8]) {
         if let Some(head) = self.stream_head(key) {
             let _ = self.paged_stream(key, head).map(|trees| self.change_pages(|| trees.delete()));
@@ -304,7 +312,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// About the bytes that a key's value takes, with its pages.
+    /// An estimate of the bytes that a key's value takes, with its pages.
     pub(super) fn size(&mut self, key: &[u8]) -> Result<Option<usize>, Reply> {
         let Some((kind, bytes)) = self.item(key).map(|item| (item.kind, item.bytes())) else {
             return Ok(None);
@@ -315,7 +323,8 @@ impl<'a> View<'a> {
         Ok(Some(bytes + self.paged(key, kind)?.map_or(0, |paged| paged.bytes_of(paged.len()))))
     }
 
-    /// Changes a flat collection by `growth` bytes. It is made if it is missing, and deleted if it ends up empty.
+    /// Applies a change to a collection that is stored as one value, which grows by `growth` bytes. A missing
+    /// collection is created, and one that ends up empty is deleted.
     fn edit(
         &mut self,
         key: &Bytes,
@@ -324,7 +333,7 @@ impl<'a> View<'a> {
         change: impl FnOnce(&mut Entries),
     ) -> Result<(), Reply> {
         let bytes = self.entries(key, kind)?.bytes().saturating_add_signed(growth);
-        if self.book_for(key).is_some_and(|book| bytes > book.page_bytes()) {
+        if self.page_cache_for(key).is_some_and(|page_cache| bytes > page_cache.page_bytes()) {
             let mut entries = self.entries(key, kind)?.clone();
             change(&mut entries);
             let entries: Vec<_> = (0..entries.len()).map(|at| entries.share(at)).collect();
@@ -341,9 +350,9 @@ impl<'a> View<'a> {
 
     /// Replaces a key's collection by a new one in pages. Its expiry stays.
     fn put_in_pages(&mut self, key: &Bytes, kind: Kind, entries: &[Bytes]) -> Result<(), Reply> {
-        let book = self.book_for(key).ok_or(DAMAGED)?;
+        let page_cache = self.page_cache_for(key).ok_or(DAMAGED)?;
         self.work().charge(entries.len() * if kind == Kind::List { SCANNED_ENTRY } else { 2 * SORTED_ENTRY });
-        let paged = self.change_pages(|| Paged::build(book, key, kind, entries))?;
+        let paged = self.change_pages(|| Paged::build(page_cache, key, kind, entries))?;
         self.put_head(key, kind, &paged);
         Ok(())
     }
@@ -353,10 +362,10 @@ impl<'a> View<'a> {
         self.put(key, paged.head().map(|head| Item::encoded(kind, head, expiry_ms)));
     }
 
-    /// Takes back what a change has done to pages if it fails.
+    /// Runs a change to pages, and undoes it if it fails.
     pub(super) fn change_pages<T>(&self, change: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
-        let mark = self.book().map(|book| (book, book.mark()));
-        change().inspect_err(|_| mark.into_iter().for_each(|(book, mark)| book.undo(mark)))
+        let mark = self.page_cache().map(|page_cache| (page_cache, page_cache.mark()));
+        change().inspect_err(|_| mark.into_iter().for_each(|(page_cache, mark)| page_cache.undo(mark)))
     }
 
     /// A key's collection, if it is in pages.
@@ -365,8 +374,8 @@ impl<'a> View<'a> {
             None => Ok(None),
             Some((held, _)) if held != kind => Err(Reply::WRONG_TYPE),
             Some((_, head)) => {
-                let book = self.book().ok_or_else(|| self.note_over_limit(NOT_PORTABLE))?;
-                Ok(Some(Paged::open(book, key, kind, head)?))
+                let page_cache = self.page_cache().ok_or_else(|| self.note_over_limit(NOT_PORTABLE))?;
+                Ok(Some(Paged::open(page_cache, key, kind, head)?))
             }
         }
     }
@@ -380,12 +389,12 @@ pub(super) fn distinct<'a>(names: &'a [Bytes], value: Option<&'a [u8]>) -> Vec<(
     changes
 }
 
-/// The ranges that ascending, distinct positions make.
+/// Joins ascending, distinct positions into ranges of consecutive ones.
 pub(super) fn runs(positions: &[usize]) -> Vec<Range<usize>> {
     positions.chunk_by(|a, b| a + 1 == *b).map(|run| run[0]..run[0] + run.len()).collect()
 }
 
-/// The ranges below `length` that lie between ascending ones.
+/// The ranges below `length` that the ascending `ranges` do not cover.
 fn gaps(ranges: &[Range<usize>], length: usize) -> Vec<Range<usize>> {
     let starts = [0].into_iter().chain(ranges.iter().map(|range| range.end));
     let ends = ranges.iter().map(|range| range.start).chain([length]);

@@ -10,8 +10,8 @@
 //! Decoding only notes where the entries are, and encoding copies unchanged runs of them in one piece.
 
 use super::work::{SCANNED_ENTRY, SORTED_ENTRY};
-use crate::values::kind::Kind;
-use crate::values::prefixed::{prefixed_bytes, split_prefixed, write_prefixed};
+use crate::kind::Kind;
+use crate::prefixed::{prefixed_bytes, split_prefixed, write_prefixed};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -23,12 +23,12 @@ const FEW: usize = 64;
 /// The entries of a missing key.
 pub(super) static NONE: Entries = Entries::new();
 
-/// A decoded collection. A position must be below its length.
+/// A decoded flat collection. Positions given to its methods must be below its length.
 #[derive(Clone, Debug)]
 pub(super) struct Entries {
     pool: Pool,
     places: VecDeque<Place>,
-    /// The length of its encoding.
+    /// The length of the collection's encoding.
     bytes: usize,
     members: Members,
 }
@@ -36,7 +36,7 @@ pub(super) struct Entries {
 /// How a member of a sorted set is found, whose entries are in the order of their scores.
 #[derive(Clone, Debug)]
 enum Members {
-    /// By a scan, as this many have been.
+    /// By a linear scan. The number counts the lookups so far.
     Scanned(usize),
     /// In an index, once the scans have cost as much as building it.
     Indexed(BTreeMap<Bytes, Place>),
@@ -58,8 +58,9 @@ enum Place {
 }
 
 impl Kind {
-    /// The name in an entry, and its value: a field's, or a member's score. Both may be empty if it is damaged.
-    pub(in crate::values) fn split(self, entry: &[u8]) -> (&[u8], &[u8]) {
+    /// Splits an entry into its name and its value: a field's value, or a member's score. Both may be empty if the
+    /// entry is damaged.
+    pub(crate) fn split(self, entry: &[u8]) -> (&[u8], &[u8]) {
         match self {
             Self::Hash => split_prefixed(entry).unwrap_or_default(),
             Self::SortedSet => (member(entry), entry.get(..size_of::<f64>()).unwrap_or_default()),
@@ -118,7 +119,7 @@ impl Entries {
         }
     }
 
-    /// None if the bytes are no collection.
+    /// `None` if the bytes are not an encoded collection.
     pub(super) fn decode(stored: Bytes) -> Option<Self> {
         let total = u32::try_from(stored.len()).ok()?;
         let mut rest = stored.strip_prefix(&[FORMAT]).filter(|rest| !rest.is_empty())?;
@@ -157,7 +158,7 @@ impl Entries {
         self.places[at] = self.pool.add(element);
     }
 
-    /// Adds entries to sorted ones.
+    /// Adds entries to a sorted collection, and keeps it sorted.
     pub(super) fn insert_sorted(&mut self, added: Vec<Bytes>) {
         let is_few = added.len() <= FEW;
         for entry in added {
@@ -185,7 +186,8 @@ impl Entries {
         self.places.retain(|_| at.next().and_then(|at| positions.next_if_eq(&at)).is_none());
     }
 
-    /// Prepares for this many calls of [`Entries::find`] in a sorted set. Returns the steps that this and they take.
+    /// Prepares for this many calls of [`Entries::find`] in a sorted set. Returns the steps of work for the preparation
+    /// and the calls together.
     pub(super) fn expect_lookups(&mut self, lookups: usize) -> usize {
         let Members::Scanned(scans) = &mut self.members else { return 0 };
         *scans += lookups;
@@ -240,7 +242,7 @@ impl Entries {
         self.pool.get(self.places[at])
     }
 
-    /// An entry that outlives the collection. It is not copied.
+    /// Like [`Entries::get`], but the result shares the bytes and may outlive the collection.
     pub(super) fn share(&self, at: usize) -> Bytes {
         self.pool.share(self.places[at])
     }
@@ -254,7 +256,7 @@ impl Entries {
         self.places.partition_point(|&place| is_before(self.pool.get(place)))
     }
 
-    /// The position of an entry among sorted ones.
+    /// The position of an entry in a sorted collection.
     fn position(&self, entry: &[u8]) -> Option<usize> {
         self.places.binary_search_by(|&place| self.pool.get(place).cmp(entry)).ok()
     }

@@ -1,13 +1,13 @@
-//! EXPIRE, TTL and their relatives, and the four ways to give a key's end.
+//! EXPIRE, TTL and their relatives, and the four ways to give an expiry.
 
 use super::numbers::integer;
 use super::view::View;
 use super::words::{Outcome, is, name};
 use crate::limits::FIELD_EXPIRY_MS_MAX;
-use crate::values::reply::Reply;
+use crate::reply::Reply;
 use bytes::Bytes;
 
-/// What a number that gives a key's end counts.
+/// How the number in an expiry is read: as seconds or milliseconds, and from now or from 1970.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Unit {
     ms: i64,
@@ -20,14 +20,15 @@ impl Unit {
     pub(super) const EXAT: Self = Self { ms: 1000, is_from_now: false };
     pub(super) const PXAT: Self = Self { ms: 1, is_from_now: false };
 
-    /// The end that the option of a command like SET gives. It must be positive.
+    /// The expiry that an option of SET or the like gives, in milliseconds since 1970. The option's number must be
+    /// positive.
     pub(super) fn positive_end_ms(self, view: &View<'_>, args: &[Bytes], word: &[u8]) -> Result<u64, Reply> {
         let number = integer(word)?;
         let end_ms = self.end_ms(view, number).filter(|_| number > 0);
         end_ms.map(i64::unsigned_abs).ok_or_else(|| invalid(args))
     }
 
-    /// The end that a command gives to fields of a hash. It may have passed.
+    /// The expiry that a command gives to fields of a hash, in milliseconds since 1970. It may lie in the past.
     pub(super) fn field_end_ms(self, view: &View<'_>, args: &[Bytes], word: &[u8]) -> Result<u64, Reply> {
         let number = integer(word)?;
         if number < 0 {
@@ -37,13 +38,13 @@ impl Unit {
         end_ms.filter(|&end_ms| end_ms <= FIELD_EXPIRY_MS_MAX).ok_or_else(|| invalid(args))
     }
 
-    /// The end of a field in this unit.
+    /// The reply that reports a field's expiry in this unit, rounded up.
     pub(super) fn rounded_up(self, view: &View<'_>, end_ms: u64) -> Reply {
         let units = end_ms.saturating_sub(self.origin_ms(view)).div_ceil(self.ms.unsigned_abs());
         Reply::Integer(units.cast_signed())
     }
 
-    /// Milliseconds since 1970, unless they overflow.
+    /// Converts a number in this unit to milliseconds since 1970; `None` on overflow.
     fn end_ms(self, view: &View<'_>, number: i64) -> Option<i64> {
         number.checked_mul(self.ms)?.checked_add_unsigned(self.origin_ms(view))
     }
@@ -57,19 +58,19 @@ fn invalid(args: &[Bytes]) -> Reply {
     Reply::error(format!("ERR invalid expire time in '{}' command", name(args)))
 }
 
-pub(in crate::values) fn expire(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn expire(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     set(view, args, Unit::EX)
 }
 
-pub(in crate::values) fn pexpire(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn pexpire(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     set(view, args, Unit::PX)
 }
 
-pub(in crate::values) fn expireat(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn expireat(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     set(view, args, Unit::EXAT)
 }
 
-pub(in crate::values) fn pexpireat(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn pexpireat(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     set(view, args, Unit::PXAT)
 }
 
@@ -98,7 +99,7 @@ fn set(view: &mut View<'_>, args: &[Bytes], unit: Unit) -> Outcome {
     Ok(is_allowed.into())
 }
 
-pub(in crate::values) fn persist(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn persist(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let had_expiry = view.expiry_ms(&args[1]).is_some();
     if had_expiry {
         view.expire(&args[1], None);
@@ -106,19 +107,19 @@ pub(in crate::values) fn persist(view: &mut View<'_>, args: &[Bytes]) -> Outcome
     Ok(had_expiry.into())
 }
 
-pub(in crate::values) fn ttl(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn ttl(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(tell(view, &args[1], Unit::EX))
 }
 
-pub(in crate::values) fn pttl(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn pttl(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(tell(view, &args[1], Unit::PX))
 }
 
-pub(in crate::values) fn expiretime(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn expiretime(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(tell(view, &args[1], Unit::EXAT))
 }
 
-pub(in crate::values) fn pexpiretime(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn pexpiretime(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(tell(view, &args[1], Unit::PXAT))
 }
 

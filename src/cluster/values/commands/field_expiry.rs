@@ -4,9 +4,9 @@ use super::expiry::Unit;
 use super::numbers::{at_least, integer};
 use super::view::View;
 use super::words::{Outcome, is, one_of};
-use crate::values::expiring::Field;
-use crate::values::kind::Kind;
-use crate::values::reply::Reply;
+use crate::expiring::Field;
+use crate::kind::Kind;
+use crate::reply::Reply;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ const NO_EXPIRY: Reply = Reply::Integer(-1);
 const UNITS: &[(&str, Unit)] =
     &[("ex", Unit::EX), ("px", Unit::PX), ("exat", Unit::EXAT), ("pxat", Unit::PXAT)];
 
-/// What becomes of a field's expiry. One that is not in the future removes the field.
+/// What becomes of a field's expiry. An expiry that is not in the future removes the field.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Lifetime {
     Keep,
@@ -34,7 +34,7 @@ impl Lifetime {
     }
 }
 
-/// The names of `key FIELDS count name ...`. A key of another kind is refused first.
+/// Parses `key FIELDS count name ...`, and returns the field names. A key that holds no hash is refused first.
 fn only_names<'a>(view: &View<'_>, args: &'a [Bytes]) -> Result<&'a [Bytes], Reply> {
     check_kind(view, &args[1])?;
     if !is(&args[2], "fields") {
@@ -48,9 +48,9 @@ fn only_names<'a>(view: &View<'_>, args: &'a [Bytes]) -> Result<&'a [Bytes], Rep
     }
 }
 
-/// How a command with options wants its fields.
+/// The syntax of the FIELDS list in a command that also has options.
 struct Listing {
-    /// The words for each field.
+    /// The number of words for each field.
     width: usize,
     /// The least number of words behind FIELDS, and the error for fewer.
     too_short: (usize, &'static str),
@@ -68,8 +68,8 @@ const OF_HEXPIRE: Listing = Listing {
 };
 
 impl Listing {
-    /// The words of the fields, which may stand anywhere among the options. `option` is given each other word, takes
-    /// its argument from the rest, and returns whether it knows the word.
+    /// Returns the words of the FIELDS list, which may stand anywhere among the options. `option` is called for each
+    /// other word. It takes its argument from the remaining words, and returns whether it knows the word.
     fn parse<'a>(
         &self,
         mut words: &'a [Bytes],
@@ -102,7 +102,8 @@ fn check_kind(view: &View<'_>, key: &[u8]) -> Result<(), Reply> {
     if view.item(key).is_none_or(|item| item.kind == Kind::Hash) { Ok(()) } else { Err(Reply::WRONG_TYPE) }
 }
 
-/// Reads EX and its relatives, or the command's `other` option about the expiry, if the word is one of them.
+/// Parses EX and its relatives, or the command's `other` expiry option, into `lifetime`. Returns whether the word is
+/// one of them.
 fn parse_lifetime(
     (view, args): (&View<'_>, &[Bytes]),
     (word, rest): (&[u8], &mut &[Bytes]),
@@ -127,7 +128,7 @@ fn parse_lifetime(
     Ok(true)
 }
 
-/// Answers for each name in turn, and gives its field the lifetime that `decide` says. A name may repeat.
+/// Builds a reply for each field name in turn, and gives the field the expiry that `decide` returns. A name may repeat.
 fn edit_each(
     view: &mut View<'_>,
     (key, names): (&Bytes, &[Bytes]),
@@ -150,19 +151,19 @@ fn edit_each(
     Ok(Reply::Array(replies))
 }
 
-pub(in crate::values) fn hexpire(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hexpire(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     set(view, args, Unit::EX)
 }
 
-pub(in crate::values) fn hpexpire(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hpexpire(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     set(view, args, Unit::PX)
 }
 
-pub(in crate::values) fn hexpireat(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hexpireat(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     set(view, args, Unit::EXAT)
 }
 
-pub(in crate::values) fn hpexpireat(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hpexpireat(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     set(view, args, Unit::PXAT)
 }
 
@@ -190,26 +191,26 @@ fn set(view: &mut View<'_>, args: &[Bytes], unit: Unit) -> Outcome {
     })
 }
 
-pub(in crate::values) fn hpersist(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hpersist(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let names = only_names(view, args)?;
     edit_each(view, (&args[1], names), &NO_FIELD, |field| {
         (field.expiry_ms.map_or(NO_EXPIRY, |_| true.into()), Lifetime::Persist)
     })
 }
 
-pub(in crate::values) fn httl(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn httl(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     tell(view, args, Unit::EX)
 }
 
-pub(in crate::values) fn hpttl(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hpttl(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     tell(view, args, Unit::PX)
 }
 
-pub(in crate::values) fn hexpiretime(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hexpiretime(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     tell(view, args, Unit::EXAT)
 }
 
-pub(in crate::values) fn hpexpiretime(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hpexpiretime(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     tell(view, args, Unit::PXAT)
 }
 
@@ -220,14 +221,14 @@ fn tell(view: &mut View<'_>, args: &[Bytes], unit: Unit) -> Outcome {
     Ok(Reply::Array(fields.into_iter().map(|field| field.map_or(NO_FIELD, told)).collect()))
 }
 
-pub(in crate::values) fn hgetdel(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hgetdel(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let names = only_names(view, args)?;
     edit_each(view, (&args[1], names), &Reply::Nil, |field| {
         (Reply::Bulk(field.value.clone()), Lifetime::End(0))
     })
 }
 
-pub(in crate::values) fn hgetex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hgetex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     check_kind(view, &args[1])?;
     let mut lifetime = None;
     let names = OF_HGETEX.parse(&args[2..], |word, rest| {
@@ -237,7 +238,7 @@ pub(in crate::values) fn hgetex(view: &mut View<'_>, args: &[Bytes]) -> Outcome 
     edit_each(view, (&args[1], names), &Reply::Nil, |field| (Reply::Bulk(field.value.clone()), lifetime))
 }
 
-pub(in crate::values) fn hsetex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hsetex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (mut lifetime, mut must_exist) = (None, None);
     let words =
         OF_HSETEX.parse(&args[2..], |word, rest| match one_of(word, &[("fnx", false), ("fxx", true)]) {
@@ -249,7 +250,7 @@ pub(in crate::values) fn hsetex(view: &mut View<'_>, args: &[Bytes]) -> Outcome 
     if must_exist.is_some_and(|wanted| held.iter().any(|field| field.is_some() != wanted)) {
         return Ok(false.into());
     }
-    // Of a repeated field the last value counts.
+    // If a field is repeated, its last value counts.
     let mut changes = BTreeMap::new();
     for ([name, value], held) in words.as_chunks().0.iter().zip(held) {
         let field = Field { value: value.clone(), expiry_ms: held.and_then(|held| held.expiry_ms) };

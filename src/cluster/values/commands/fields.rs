@@ -1,17 +1,18 @@
 //! What commands can do with a hash whose fields may expire, flat or in pages. They see only the fields that are alive.
 //!
-//! `collection` hands such a hash to this file. It has the form of [`expiring`] only while a field has an expiry, and a
-//! write that leaves none makes it an ordinary hash again. Reads change nothing: writes remove the expired fields.
+//! `collection` hands such a hash to this file. The hash has the format of [`expiring`] only while some field has an
+//! expiry. A write that leaves no such field makes it an ordinary hash again. Reads change nothing: expired fields are
+//! removed by writes.
 
 use super::collection::doubling;
 use super::entries::Entries;
 use super::view::{DAMAGED, Item, NOT_PORTABLE, View};
 use super::work::{SCANNED_ENTRY, SORTED_ENTRY};
+use crate::expiring::{self, Field, FieldChange, time_of};
+use crate::kind::Kind;
 use crate::limits::{PURGED_AT_ONCE, PURGED_FIELDS_MIN, PURGING_BYTES_MAX, REBUILT_BYTES};
-use crate::values::expiring::{self, Field, FieldChange, time_of};
-use crate::values::kind::Kind;
-use crate::values::pages::{Paged, PagedFields};
-use crate::values::reply::Reply;
+use crate::pages::{Paged, PagedFields};
+use crate::reply::Reply;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -32,7 +33,7 @@ impl Expiring<'_> {
         }
     }
 
-    /// The entries of an ordinary hash for the fields at ascending, disjoint ranges of positions.
+    /// The fields at ascending, disjoint ranges of positions, encoded as entries of an ordinary hash.
     pub(super) fn entries(&mut self, ranges: &[Range<usize>]) -> Result<Vec<Bytes>, Reply> {
         Ok(self.read(ranges)?.iter().map(|(name, field)| Kind::Hash.join(name, &field.value)).collect())
     }
@@ -69,13 +70,13 @@ impl Expiring<'_> {
     }
 }
 
-/// The name and the field in an entry of a flat hash of this form.
+/// The name and the field in an entry of a flat hash with expiries.
 fn decode(entry: &Bytes) -> (Bytes, Field) {
     let (name, field) = Kind::Hash.split(entry);
     (entry.slice_ref(name), Field::decode(&entry.slice_ref(field)))
 }
 
-/// The flat value for fields with distinct names; none if there are none.
+/// Encodes fields with distinct names as one value without pages; `None` if there are no fields.
 fn encode(fields: &[(Bytes, Field)]) -> Option<Bytes> {
     let expiries = || fields.iter().map(|(_, field)| field.expiry_ms);
     let (is_plain, mut entries) = (expiries().all(|it| it.is_none()), Entries::new());
@@ -91,7 +92,7 @@ fn encode(fields: &[(Bytes, Field)]) -> Option<Bytes> {
     })
 }
 
-/// All fields, as long as the bytes of their names and values pass a test.
+/// Reads all fields. `check` is given the bytes of the names and values so far, and ends the read with its error.
 fn read_while(
     hash: &mut PagedFields<'_>,
     check: impl Fn(usize) -> Result<(), Reply>,
@@ -107,7 +108,7 @@ fn read_while(
 }
 
 impl<'a> View<'a> {
-    /// Whether a hash is wanted, and the key has one in which some field has an expiry.
+    /// Whether `kind` is a hash, and the key holds a hash in which some field has an expiry.
     pub(super) fn is_expiring(&self, key: &[u8], kind: Kind) -> bool {
         kind == Kind::Hash && self.item(key).and_then(Item::expiring).is_some()
     }
@@ -127,7 +128,7 @@ impl<'a> View<'a> {
         Ok(Some(Expiring::Flat(entries)))
     }
 
-    /// The field of each name in any hash.
+    /// Looks up fields by name, in a hash with or without expiries.
     pub(super) fn fields(
         &mut self,
         key: &[u8],
@@ -141,7 +142,7 @@ impl<'a> View<'a> {
         hash.find(&Vec::from_iter(names.iter().map(AsRef::as_ref)))
     }
 
-    /// Changes fields with distinct names in any hash. A new expiry must lie in the future.
+    /// Changes fields with distinct names, in a hash with or without expiries. A new expiry must lie in the future.
     pub(super) fn put_fields(&mut self, key: &Bytes, changes: &[FieldChange]) -> Result<(), Reply> {
         if changes.is_empty() {
             return Ok(());
@@ -157,7 +158,7 @@ impl<'a> View<'a> {
             let mut hash = PagedFields::new(paged, self.now_ms());
             let value = self.change_pages(|| hash.update(changes).and_then(|()| hash.into_value()))?;
             self.put_hash(key, value);
-            // What is not removed now stays hidden, and is left to the next write.
+            // Expired fields that are not removed now stay hidden, and are left to the next write.
             let _ = self.purge(key, changes.len() + PURGED_FIELDS_MIN);
             return Ok(());
         }
@@ -194,7 +195,7 @@ impl<'a> View<'a> {
         Ok(Item::encoded(Kind::Hash, value, self.expiry_ms(key)))
     }
 
-    /// The fields of any flat hash.
+    /// The fields of a flat hash, with or without expiries.
     fn flat_fields(&mut self, key: &[u8]) -> Result<Vec<(Bytes, Field)>, Reply> {
         let Some(mut hash) = self.expiring(key, Kind::Hash)? else {
             let (pairs, _) = self.scan(key, Kind::Hash, (0, usize::MAX))?;
@@ -211,11 +212,12 @@ impl<'a> View<'a> {
         let mut value = encode(&fields);
         let bytes = value.as_ref().map_or(0, Bytes::len);
         self.work().charge(bytes + fields.len() * 4 * SORTED_ENTRY);
-        match self.book_for(key).filter(|book| bytes > book.page_bytes()) {
-            Some(book) => {
+        match self.page_cache_for(key).filter(|page_cache| bytes > page_cache.page_bytes()) {
+            Some(page_cache) => {
                 let changes = Vec::from_iter(fields.into_iter().map(|(name, field)| (name, Some(field))));
                 value = self.change_pages(|| {
-                    let mut hash = PagedFields::new(Paged::build(book, key, Kind::Hash, &[])?, self.now_ms());
+                    let mut hash =
+                        PagedFields::new(Paged::build(page_cache, key, Kind::Hash, &[])?, self.now_ms());
                     hash.update(&changes).and_then(|()| hash.into_value())
                 })?;
             }
@@ -225,18 +227,21 @@ impl<'a> View<'a> {
         Ok(())
     }
 
-    /// Removes up to `count` expired fields from pages, or all if few others are left.
+    /// Removes up to `count` expired fields from a hash in pages. If few live fields are left, it rebuilds the hash
+    /// without any expired ones.
     fn purge(&mut self, key: &Bytes, count: usize) -> Result<(), Reply> {
-        let (Some(book), Some(Expiring::Paged(mut hash))) = (self.book(), self.expiring(key, Kind::Hash)?)
+        let (Some(page_cache), Some(Expiring::Paged(mut hash))) =
+            (self.page_cache(), self.expiring(key, Kind::Hash)?)
         else {
             return Ok(());
         };
-        let (expired, has_room) = (hash.expired()?, || book.written_bytes() < PURGING_BYTES_MAX);
+        let (expired, has_room) = (hash.expired()?, || page_cache.written_bytes() < PURGING_BYTES_MAX);
         if expired == 0 || !has_room() {
             return Ok(());
         }
         let (alive, (least, most)) = (hash.len()?, REBUILT_BYTES);
-        // The old pages are then left to the sweep, as after a DEL. The sizes are averages, so this may fail.
+        // After a rebuild the old pages are left to the background cleanup, as after a DEL. The sizes are estimated
+        // from averages, so the rebuild may fail.
         if hash.bytes_of(expired) > least.max(hash.bytes_of(alive))
             && hash.bytes_of(alive) <= most
             && let Ok(fields) =
@@ -257,7 +262,7 @@ impl<'a> View<'a> {
         Ok(())
     }
 
-    /// The key's own expiry stays.
+    /// Stores a hash's new value, or deletes the key. The key's own expiry stays.
     fn put_hash(&mut self, key: &Bytes, value: Option<Bytes>) {
         let expiry_ms = self.expiry_ms(key);
         self.put(key, value.map(|value| Item::encoded(Kind::Hash, value, expiry_ms)));

@@ -1,9 +1,9 @@
 //! The patterns of KEYS and MATCH: `*`, `?`, `[a-c]`, `[^a]`, and `\` before a letter that stands for itself.
 
 use crate::limits::REDIS_PATTERN_BYTES_MAX;
-use crate::values::reply::Reply;
+use crate::reply::Reply;
 
-/// Passes a client's pattern if it may be given to [`matches`](fn@matches).
+/// Checks that a client's pattern is short enough for [`matches`](fn@matches), and returns it.
 ///
 /// # Errors
 /// It is longer than `REDIS_PATTERN_BYTES_MAX`.
@@ -15,7 +15,7 @@ pub fn checked<P: AsRef<[u8]>>(pattern: P) -> Result<P, Reply> {
 }
 
 /// The error for a pattern over the limit.
-pub(in crate::values) fn too_long() -> Reply {
+pub(crate) fn too_long() -> Reply {
     Reply::error(format!("ERR pattern too long: at most {REDIS_PATTERN_BYTES_MAX} bytes"))
 }
 
@@ -25,9 +25,10 @@ pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
     matches_within(pattern, text, &mut { usize::MAX }) == Some(true)
 }
 
-/// Likewise, but it takes one of the `steps` for each byte of the pattern that it reads. None if they run out.
+/// Like [`matches`](fn@matches), but takes one of the `steps` for each byte of the pattern that it reads. `None` if the
+/// steps run out.
 pub fn matches_within(mut pattern: &[u8], mut text: &[u8], steps: &mut usize) -> Option<bool> {
-    // What follows the last star, and the text from which that was last tried.
+    // The pattern after the last star, and the text against which that was last tried.
     let mut retry = None;
     loop {
         if let [b'*', rest @ ..] = pattern {

@@ -4,9 +4,9 @@ use super::numbers::{NOT_A_FLOAT, add_floats, add_integers, float, integer};
 use super::view::View;
 use super::words::{Outcome, wrong_arity};
 use super::{picks, scan};
-use crate::values::expiring::Field;
-use crate::values::kind::Kind;
-use crate::values::reply::Reply;
+use crate::expiring::Field;
+use crate::kind::Kind;
+use crate::reply::Reply;
 use bytes::Bytes;
 
 /// The field and the value of an entry.
@@ -24,7 +24,7 @@ fn named(view: &mut View<'_>, args: &[Bytes]) -> Result<Option<Bytes>, Reply> {
     view.find_one(&args[1], Kind::Hash, &args[2])
 }
 
-/// Writes fields, and returns how many are new. Of a repeated field the last value counts.
+/// Writes fields, and returns how many are new. If a field is repeated, its last value counts.
 fn write(view: &mut View<'_>, key: &Bytes, pairs: &[[Bytes; 2]]) -> Result<usize, Reply> {
     let mut fields: Vec<_> =
         pairs.iter().rev().map(|[field, value]| (&field[..], Some(&value[..]))).collect();
@@ -39,24 +39,24 @@ fn counter(view: &mut View<'_>, args: &[Bytes]) -> Result<Field, Reply> {
     Ok(held.unwrap_or(Field { value: Bytes::from_static(b"0"), expiry_ms: None }))
 }
 
-pub(in crate::values) fn hset(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hset(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (pairs, []) = args[2..].as_chunks() else { return Err(wrong_arity(args)) };
     write(view, &args[1], pairs).map(Reply::count)
 }
 
-pub(in crate::values) fn hmset(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hmset(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     hset(view, args).map(|_| Reply::OK)
 }
 
-pub(in crate::values) fn hsetnx(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hsetnx(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     if named(view, args)?.is_some() { Ok(false.into()) } else { hset(view, args) }
 }
 
-pub(in crate::values) fn hdel(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hdel(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     view.remove_names(&args[1], Kind::Hash, &args[2..]).map(Reply::count)
 }
 
-pub(in crate::values) fn hincrby(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hincrby(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let by = integer(&args[3])?;
     let held = counter(view, args)?;
     let number = integer(&held.value).map_err(|_| Reply::fixed_error("ERR hash value is not an integer"))?;
@@ -65,7 +65,7 @@ pub(in crate::values) fn hincrby(view: &mut View<'_>, args: &[Bytes]) -> Outcome
     Ok(Reply::Integer(sum))
 }
 
-pub(in crate::values) fn hincrbyfloat(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hincrbyfloat(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     if float(&args[3]).ok_or(NOT_A_FLOAT)?.is_infinite() {
         return Err(Reply::fixed_error("ERR value is NaN or Infinity"));
     }
@@ -76,42 +76,42 @@ pub(in crate::values) fn hincrbyfloat(view: &mut View<'_>, args: &[Bytes]) -> Ou
     Ok(Reply::Bulk(sum))
 }
 
-pub(in crate::values) fn hget(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hget(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(named(view, args)?.into())
 }
 
-pub(in crate::values) fn hmget(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hmget(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::Array(view.find(&args[1], Kind::Hash, &args[2..])?.into_iter().map(Reply::from).collect()))
 }
 
-pub(in crate::values) fn hexists(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hexists(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(named(view, args)?.is_some().into())
 }
 
-pub(in crate::values) fn hstrlen(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hstrlen(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(named(view, args)?.map_or(0, |value| value.len())))
 }
 
-pub(in crate::values) fn hlen(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hlen(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     view.len(&args[1], Kind::Hash).map(Reply::count)
 }
 
-pub(in crate::values) fn hgetall(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hgetall(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::Map(pairs(view, &args[1])?.collect()))
 }
 
-pub(in crate::values) fn hkeys(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hkeys(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::Array(pairs(view, &args[1])?.map(|(field, _)| field).collect()))
 }
 
-pub(in crate::values) fn hvals(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hvals(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::Array(pairs(view, &args[1])?.map(|(_, value)| value).collect()))
 }
 
-pub(in crate::values) fn hrandfield(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hrandfield(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     picks::random(view, args, Kind::Hash, Some("withvalues"), pair)
 }
 
-pub(in crate::values) fn hscan(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn hscan(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     scan::collection(view, args, Kind::Hash, Some)
 }

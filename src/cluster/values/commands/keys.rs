@@ -3,27 +3,28 @@
 use super::numbers::integer;
 use super::view::View;
 use super::words::{NO_SUCH_KEY, Outcome, is};
-use crate::values::kind::Kind;
-use crate::values::reply::Reply;
+use crate::kind::Kind;
+use crate::reply::Reply;
 use bytes::Bytes;
 
-pub(in crate::values) fn del(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn del(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(args[1..].iter().filter_map(|key| view.take(key)).count()))
 }
 
-pub(in crate::values) fn exists(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn exists(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(args[1..].iter().filter_map(|key| view.item(key)).count()))
 }
 
-pub(in crate::values) fn kind(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn kind(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::Status(view.item(&args[1]).map_or("none", |item| item.kind.name())))
 }
 
-pub(in crate::values) fn rename(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn rename(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     view.item(&args[1]).ok_or(NO_SUCH_KEY)?;
     if args[1] != args[2] {
         let flat = if view.is_paged(&args[1]) { view.portable(&args[1])? } else { None };
-        // Its pages bear the old name, so an erasure of the new one would not find them.
+        // The collection is copied and its pages are deleted. The pages' keys contain the old name, so if they were
+        // kept, erasing the new name would not find them.
         view.delete_pages(&args[1]);
         let item = flat.or(view.take(&args[1]));
         view.put(&args[2], item);
@@ -31,7 +32,7 @@ pub(in crate::values) fn rename(view: &mut View<'_>, args: &[Bytes]) -> Outcome 
     Ok(Reply::OK)
 }
 
-pub(in crate::values) fn renamenx(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn renamenx(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     view.item(&args[1]).ok_or(NO_SUCH_KEY)?;
     let is_free = view.item(&args[2]).is_none();
     if is_free {
@@ -40,7 +41,7 @@ pub(in crate::values) fn renamenx(view: &mut View<'_>, args: &[Bytes]) -> Outcom
     Ok(is_free.into())
 }
 
-pub(in crate::values) fn copy(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn copy(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     match args[3..].iter().position(|word| !is(word, "replace")).map(|at| &args[3 + at..]) {
         Some([word, _, ..]) if is(word, "db") => {
             return Err(Reply::fixed_error("ERR Copying to another database is not allowed in cluster mode"));
@@ -61,7 +62,7 @@ pub(in crate::values) fn copy(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
 }
 
 /// Answers the name that Redis has for the most similar encoding.
-pub(in crate::values) fn object_encoding(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn object_encoding(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     const EMBEDDED_BYTES_MAX: usize = 44;
     let Some(item) = view.item(&args[2]) else { return Ok(Reply::Nil) };
     Ok(Reply::bulk(match item.kind {
@@ -77,21 +78,21 @@ pub(in crate::values) fn object_encoding(view: &mut View<'_>, args: &[Bytes]) ->
     }))
 }
 
-pub(in crate::values) fn object_freq(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn object_freq(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     const UNTRACKED: &str = "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note \
         that when switching between policies at runtime LRU and LFU data will take some time to adjust.";
     view.item(&args[2]).map_or(Ok(Reply::Nil), |_| Err(Reply::fixed_error(UNTRACKED)))
 }
 
-pub(in crate::values) fn object_idletime(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn object_idletime(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(view.item(&args[2]).map_or(Reply::Nil, |_| Reply::Integer(0)))
 }
 
-pub(in crate::values) fn object_refcount(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn object_refcount(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(view.item(&args[2]).map_or(Reply::Nil, |_| Reply::Integer(1)))
 }
 
-pub(in crate::values) fn object_help(_: &mut View<'_>, _: &[Bytes]) -> Outcome {
+pub(crate) fn object_help(_: &mut View<'_>, _: &[Bytes]) -> Outcome {
     let lines = [
         "OBJECT <subcommand> <key>. Subcommands are:",
         "ENCODING <key>: the name of Redis' most similar encoding.",
@@ -103,7 +104,7 @@ pub(in crate::values) fn object_help(_: &mut View<'_>, _: &[Bytes]) -> Outcome {
 }
 
 /// Answers the bytes of the key and of its stored value. For pages that is an estimate.
-pub(in crate::values) fn memory_usage(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn memory_usage(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     for option in args[3..].chunks(2) {
         if !matches!(option, [word, samples] if is(word, "samples") && integer(samples)? >= 0) {
             return Err(Reply::SYNTAX);

@@ -4,8 +4,8 @@ use super::collection::runs;
 use super::numbers::{at_least, integer, pop_count, signed_count};
 use super::view::View;
 use super::words::{NO_SUCH_KEY, Outcome, Span, is, multi_pop, one_of, timeout_ms, wrong_arity};
-use crate::values::kind::Kind;
-use crate::values::reply::Reply;
+use crate::kind::Kind;
+use crate::reply::Reply;
 use bytes::Bytes;
 use std::ops::Range;
 
@@ -23,7 +23,7 @@ impl End {
         if self == Self::Left { 0..count.min(length) } else { length.saturating_sub(count)..length }
     }
 
-    /// Where a push goes.
+    /// The position at which a push at this end inserts.
     fn gap(self, length: usize) -> usize {
         self.span(length, 0).start
     }
@@ -45,19 +45,19 @@ fn push(view: &mut View<'_>, key: &Bytes, end: End, elements: &[Bytes]) -> Outco
     Ok(Reply::count(length + elements.len()))
 }
 
-pub(in crate::values) fn lpush(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn lpush(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     push(view, &args[1], End::Left, &args[2..])
 }
 
-pub(in crate::values) fn rpush(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn rpush(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     push(view, &args[1], End::Right, &args[2..])
 }
 
-pub(in crate::values) fn lpushx(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn lpushx(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     if view.item(&args[1]).is_some() { lpush(view, args) } else { Ok(Reply::Integer(0)) }
 }
 
-pub(in crate::values) fn rpushx(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn rpushx(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     if view.item(&args[1]).is_some() { rpush(view, args) } else { Ok(Reply::Integer(0)) }
 }
 
@@ -83,11 +83,11 @@ fn pop(view: &mut View<'_>, args: &[Bytes], end: End) -> Outcome {
     }
 }
 
-pub(in crate::values) fn lpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn lpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     pop(view, args, End::Left)
 }
 
-pub(in crate::values) fn rpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn rpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     pop(view, args, End::Right)
 }
 
@@ -100,21 +100,21 @@ fn pop_first(view: &mut View<'_>, args: &[Bytes], end: End) -> Outcome {
     Ok(Reply::bulks([key.clone()].into_iter().chain(take(view, key, end, 1)?)))
 }
 
-pub(in crate::values) fn blpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn blpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     pop_first(view, args, End::Left)
 }
 
-pub(in crate::values) fn brpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn brpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     pop_first(view, args, End::Right)
 }
 
-pub(in crate::values) fn lmpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn lmpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (keys, end, count) = multi_pop(&args[1..], ENDS)?;
     let Some(key) = keys.iter().find(|key| view.item(key).is_some()) else { return Ok(Reply::NilArray) };
     Ok(Reply::Array(vec![Reply::Bulk(key.clone()), Reply::bulks(take(view, key, end, count)?)]))
 }
 
-pub(in crate::values) fn blmpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn blmpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     multi_pop(&args[2..], ENDS)?;
     timeout_ms(&args[1])?;
     lmpop(view, &args[1..])
@@ -138,41 +138,41 @@ fn shift(view: &mut View<'_>, args: &[Bytes], from: End, to: End) -> Outcome {
     Ok(Reply::Bulk(element))
 }
 
-pub(in crate::values) fn lmove(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn lmove(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     shift(view, args, one_of(&args[3], ENDS)?, one_of(&args[4], ENDS)?)
 }
 
-pub(in crate::values) fn blmove(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn blmove(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (from, to) = (one_of(&args[3], ENDS)?, one_of(&args[4], ENDS)?);
     timeout_ms(&args[5])?;
     shift(view, args, from, to)
 }
 
-pub(in crate::values) fn rpoplpush(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn rpoplpush(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     shift(view, args, End::Right, End::Left)
 }
 
-pub(in crate::values) fn brpoplpush(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn brpoplpush(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     timeout_ms(&args[3])?;
     rpoplpush(view, args)
 }
 
-pub(in crate::values) fn llen(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn llen(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     view.len(&args[1], Kind::List).map(Reply::count)
 }
 
-pub(in crate::values) fn lindex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn lindex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let length @ 1.. = view.len(&args[1], Kind::List)? else { return Ok(Reply::Nil) };
     let Some(at) = position(length, integer(&args[2])?) else { return Ok(Reply::Nil) };
     Ok(view.range(&args[1], Kind::List, at..at + 1)?.pop().into())
 }
 
-pub(in crate::values) fn lrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn lrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let range = Span::parse(&args[2], &args[3])?.of_entries(view.len(&args[1], Kind::List)?);
     view.range(&args[1], Kind::List, range).map(Reply::bulks)
 }
 
-pub(in crate::values) fn lpos(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn lpos(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     const ZERO_RANK: &str = "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or \
         use negative to start from the end of the list";
     let (mut rank, mut count, mut compared) = (1, None, 0);
@@ -203,14 +203,14 @@ fn all_if_zero(count: usize) -> usize {
     if count == 0 { usize::MAX } else { count }
 }
 
-pub(in crate::values) fn lset(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn lset(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     view.item(&args[1]).ok_or(NO_SUCH_KEY)?;
     let length = view.len(&args[1], Kind::List)?;
     let at = position(length, integer(&args[2])?).ok_or(Reply::fixed_error("ERR index out of range"))?;
     view.insert(&args[1], at, &args[3..], Some(at)).map(|()| Reply::OK)
 }
 
-pub(in crate::values) fn linsert(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn linsert(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let offset = one_of(&args[2], &[("before", 0), ("after", 1)])?;
     let length = view.len(&args[1], Kind::List)?;
     let Some(pivot) = view.search(&args[1], &args[3], (false, length), 1)?.pop() else {
@@ -219,7 +219,7 @@ pub(in crate::values) fn linsert(view: &mut View<'_>, args: &[Bytes]) -> Outcome
     view.insert(&args[1], pivot + offset, &args[4..], None).map(|()| Reply::count(length + 1))
 }
 
-pub(in crate::values) fn lrem(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn lrem(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let count = signed_count(&args[2])?;
     let wanted = all_if_zero(count.unsigned_abs() as usize);
     let mut removed = view.search(&args[1], &args[3], (count < 0, usize::MAX), wanted)?;
@@ -227,12 +227,12 @@ pub(in crate::values) fn lrem(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     view.remove(&args[1], Kind::List, &runs(&removed)).map(|()| Reply::count(removed.len()))
 }
 
-pub(in crate::values) fn ltrim(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn ltrim(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let span = Span::parse(&args[2], &args[3])?;
     let length = view.len(&args[1], Kind::List)?;
     let kept = span.of_entries(length);
     view.remove(&args[1], Kind::List, &[0..kept.start, kept.end..length])?;
-    // It counts as a change even if it removes nothing.
+    // LTRIM counts as a change even if it removes nothing.
     view.expire(&args[1], view.expiry_ms(&args[1]));
     Ok(Reply::OK)
 }

@@ -1,6 +1,6 @@
 //! Numbers as Redis reads them from arguments and values, and the sums of INCRBY and INCRBYFLOAT.
 
-use crate::values::reply::Reply;
+use crate::reply::Reply;
 use bytes::Bytes;
 
 pub(super) const NOT_A_FLOAT: Reply = Reply::fixed_error("ERR value is not a valid float");
@@ -28,7 +28,7 @@ pub(super) fn signed_count(word: &[u8]) -> Result<i64, Reply> {
     Some(integer(word)?).filter(|&count| count != i64::MIN).ok_or(Reply::fixed_error(RANGE))
 }
 
-/// An integer of at least `least`. Anything else gets `error`.
+/// Parses an integer of at least `least`. Anything else gets the reply `error`.
 pub(super) fn at_least(least: usize, word: &[u8], error: &'static str) -> Result<usize, Reply> {
     let count = integer(word).ok().and_then(|count| usize::try_from(count).ok());
     count.filter(|&count| count >= least).ok_or(Reply::fixed_error(error))
@@ -54,7 +54,7 @@ pub(super) fn nearest_float(word: &[u8]) -> Option<f64> {
     text.parse().ok().filter(|number: &f64| !number.is_nan())
 }
 
-pub(in crate::values) fn add_integers(held: i64, by: i64) -> Result<i64, Reply> {
+pub(crate) fn add_integers(held: i64, by: i64) -> Result<i64, Reply> {
     held.checked_add(by).ok_or(Reply::fixed_error("ERR increment or decrement would overflow"))
 }
 
@@ -77,7 +77,7 @@ pub(super) fn add_floats(held: &[u8], by: &[u8]) -> Result<Bytes, Reply> {
     Ok(text.trim_end_matches('.').to_owned().into())
 }
 
-/// A valid float without an exponent, rounded to units of its last kept place.
+/// Converts a valid float without an exponent to an integer count of its last kept decimal place, with rounding.
 fn fixed_point(text: &str) -> Option<i128> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let is_plain = fraction.bytes().all(|digit| digit.is_ascii_digit());

@@ -4,9 +4,9 @@ use super::numbers::signed_count;
 use super::view::View;
 use super::words::{Outcome, is};
 use super::work::SORTED_ENTRY;
+use crate::kind::Kind;
 use crate::limits::REDIS_PICKS_MAX;
-use crate::values::kind::Kind;
-use crate::values::reply::Reply;
+use crate::reply::Reply;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 

@@ -4,8 +4,8 @@ use super::numbers::{integer, nearest_float};
 use super::sorted::{End, listing, ordered};
 use super::view::View;
 use super::words::{Outcome, Span, is};
-use crate::values::kind::Kind;
-use crate::values::reply::Reply;
+use crate::kind::Kind;
+use crate::reply::Reply;
 use bytes::Bytes;
 use std::ops::Range;
 
@@ -16,7 +16,8 @@ enum By {
     Member,
 }
 
-/// A place between the entries of a sorted set. The flag says whether equal entries come before it.
+/// A boundary between two entries of a sorted set. The flag says whether entries equal to the bound come before the
+/// boundary.
 #[derive(Clone, Copy, Debug)]
 enum Cut<'a> {
     Score(f64, bool),
@@ -67,7 +68,7 @@ enum Bounds<'a> {
 }
 
 impl<'a> Bounds<'a> {
-    /// `first` is the bound that is nearer to `end`.
+    /// `first` is the bound on the side of `end`, where the command begins to read.
     fn parse(by: By, end: End, first: &'a [u8], last: &'a [u8]) -> Result<Self, Reply> {
         let (min, max) = if end == End::Min { (first, last) } else { (last, first) };
         Ok(match by {
@@ -77,7 +78,7 @@ impl<'a> Bounds<'a> {
         })
     }
 
-    /// The ranks between them, counted from `end`.
+    /// The ranks between the bounds, counted from `end`.
     fn ranks(self, view: &mut View<'_>, key: &[u8], end: End) -> Result<Range<usize>, Reply> {
         let length = view.len(key, Kind::SortedSet)?;
         Ok(match self {
@@ -90,8 +91,8 @@ impl<'a> Bounds<'a> {
     }
 }
 
-/// The entries that `key first last [options]` selects, and whether scores are asked for. `fixed` is what an older
-/// command's name says, where ZRANGE has options.
+/// The entries that `key first last [options]` selects, and whether scores are asked for. `fixed` has the kind of range
+/// and the direction for older commands such as ZREVRANGE, whose name implies them. ZRANGE takes them from its options.
 fn select(
     view: &mut View<'_>,
     words: &[Bytes],
@@ -135,31 +136,31 @@ fn list(view: &mut View<'_>, args: &[Bytes], fixed: Option<(By, End)>) -> Outcom
     select(view, &args[1..], fixed, true).map(|(entries, has_scores)| listing(entries, has_scores))
 }
 
-pub(in crate::values) fn zrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     list(view, args, None)
 }
 
-pub(in crate::values) fn zrevrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zrevrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     list(view, args, Some((By::Rank, End::Max)))
 }
 
-pub(in crate::values) fn zrangebyscore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zrangebyscore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     list(view, args, Some((By::Score, End::Min)))
 }
 
-pub(in crate::values) fn zrevrangebyscore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zrevrangebyscore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     list(view, args, Some((By::Score, End::Max)))
 }
 
-pub(in crate::values) fn zrangebylex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zrangebylex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     list(view, args, Some((By::Member, End::Min)))
 }
 
-pub(in crate::values) fn zrevrangebylex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zrevrangebylex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     list(view, args, Some((By::Member, End::Max)))
 }
 
-pub(in crate::values) fn zrangestore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zrangestore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (entries, _) = select(view, &args[2..], None, false)?;
     view.store(&args[1], Kind::SortedSet, entries)
 }
@@ -170,11 +171,11 @@ fn positions(view: &mut View<'_>, args: &[Bytes], by: By) -> Result<Range<usize>
     bounds.ranks(view, &args[1], End::Min)
 }
 
-pub(in crate::values) fn zcount(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zcount(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(positions(view, args, By::Score)?.len()))
 }
 
-pub(in crate::values) fn zlexcount(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zlexcount(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(positions(view, args, By::Member)?.len()))
 }
 
@@ -184,14 +185,14 @@ fn remove(view: &mut View<'_>, args: &[Bytes], by: By) -> Outcome {
     Ok(Reply::count(removed.len()))
 }
 
-pub(in crate::values) fn zremrangebyrank(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zremrangebyrank(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     remove(view, args, By::Rank)
 }
 
-pub(in crate::values) fn zremrangebyscore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zremrangebyscore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     remove(view, args, By::Score)
 }
 
-pub(in crate::values) fn zremrangebylex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zremrangebylex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     remove(view, args, By::Member)
 }

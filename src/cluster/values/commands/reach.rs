@@ -1,38 +1,38 @@
-//! Keys that a command uses without naming them, as scripts and SORT do. A view gets them from its surroundings.
+//! Keys that a command uses without naming them, as scripts and SORT do. They are loaded on demand.
 
 use super::view::{Stored, View};
 use super::work::TOO_MUCH_WORK;
-use crate::values::call::Call;
-use crate::values::reply::Reply;
-use crate::values::scripts::Interpreter;
+use crate::call::Call;
+use crate::reply::Reply;
+use crate::scripts::Interpreter;
 use bytes::Bytes;
 use gtstore_protocol::limits::REDIS_TRANSACTION_KEYS_MAX;
 
-/// Steps to fetch one key.
+/// The work that is charged for fetching one key, in steps of about a nanosecond.
 const FETCH_STEPS: usize = 1500;
 
 const NO_SURROUNDINGS: Reply = Reply::fixed_error("ERR this command needs a strong keyspace");
-/// No client sees it, since the commands run again elsewhere.
+/// No client sees this error, since the commands then run again at another node.
 const OUT_OF_REACH: Reply = Reply::fixed_error("ERR the command needs a key of another group");
 
-/// The database around a view. What it does not have yet, it takes for absent or empty: it then drops the view's
-/// results, and has the commands run again.
+/// The source of keys that a command uses without naming them. If it lacks a key or a listing, it reports that as
+/// absent or empty. Its owner then discards the commands' results, and runs them again once the data is there.
 pub trait Surroundings: std::fmt::Debug {
-    /// What a key holds; none if the commands cannot run here.
+    /// What a key holds. The outer `None` means that the commands cannot run here.
     fn fetch(&self, key: &Bytes) -> Option<Option<Stored>>;
 
     /// The reply to a command that lists keys; none if the commands cannot run here.
     fn list(&self, call: &Call) -> Option<Reply>;
 
-    /// None if scripts cannot run here.
+    /// The Lua interpreter; `None` if scripts cannot run here.
     fn interpreter(&self) -> Option<&Interpreter>;
 }
 
 impl<'a> View<'a> {
-    /// Loads a key, unless it is loaded.
+    /// Loads a key that the command has not named, unless it is loaded already.
     ///
     /// # Errors
-    /// The command must end.
+    /// The key is not available at this node, or a limit is exceeded. The command must end with this error.
     pub fn reach(&mut self, key: &Bytes) -> Result<(), Reply> {
         if self.place(key).is_some() {
             return Ok(());
@@ -47,15 +47,15 @@ impl<'a> View<'a> {
         Ok(())
     }
 
-    /// Answers KEYS or the like. It does not see the view's changes.
-    pub(in crate::values) fn list(&self, call: &Call) -> Result<Reply, Reply> {
+    /// Answers KEYS or the like. The listing does not show the view's changes.
+    pub(crate) fn list(&self, call: &Call) -> Result<Reply, Reply> {
         let reply = self.surroundings().and_then(|it| it.list(call));
         reply
             .inspect(|reply| self.work().charge(reply.weight()))
             .ok_or_else(|| self.note_over_limit(OUT_OF_REACH))
     }
 
-    pub(in crate::values) fn interpreter(&self) -> Result<&'a Interpreter, Reply> {
+    pub(crate) fn interpreter(&self) -> Result<&'a Interpreter, Reply> {
         self.surroundings().and_then(Surroundings::interpreter).ok_or(NO_SURROUNDINGS)
     }
 }

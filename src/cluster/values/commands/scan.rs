@@ -4,25 +4,26 @@ use super::glob;
 use super::numbers::integer;
 use super::view::View;
 use super::words::{Outcome, is};
+use crate::kind::Kind;
 use crate::limits::SCANNED_ENTRIES_MAX;
-use crate::values::kind::Kind;
-use crate::values::reply::Reply;
+use crate::reply::Reply;
 use bytes::Bytes;
 
 /// The arguments of a scan.
 #[derive(Clone, Debug)]
 pub struct Scan {
-    /// Where it goes on; 0 is the start.
+    /// Where the scan continues; 0 is the start.
     pub cursor: u64,
-    /// MATCH.
+    /// The pattern of the option MATCH.
     pub pattern: Option<Bytes>,
-    /// COUNT: how much to look at, at least 1.
+    /// The option COUNT: how many items to look at, at least 1.
     pub count: usize,
-    /// TYPE, of a scan of keys.
+    /// The option TYPE, in a scan of keys.
     pub kind: Option<Bytes>,
-    /// NOVALUES, of a scan of a hash.
+    /// The option NOVALUES, in a scan of a hash.
     is_names_only: bool,
-    /// WITHEXPIRIES, of a scan of a hash. Redis lacks it: exports read each field in one step with its expiry.
+    /// The option WITHEXPIRIES, in a scan of a hash. Redis lacks it. With it, an export reads each field and its expiry
+    /// in one step.
     has_expiries: bool,
 }
 
@@ -30,7 +31,7 @@ impl Scan {
     /// Reads a cursor and its options, for a scan of keys or else of a collection.
     ///
     /// # Errors
-    /// Redis' reply to them.
+    /// Redis' error reply for a bad cursor or option.
     pub fn parse(words: &[Bytes], is_of_keys: bool) -> Result<Self, Reply> {
         let (cursor, options) = words.split_first().ok_or(Reply::SYNTAX)?;
         let cursor = parse_cursor(cursor)?;
@@ -114,7 +115,7 @@ pub(super) fn collection(
     Ok(Scan::reply(cursor, items.flatten().map(Reply::Bulk).collect()))
 }
 
-/// Each name and value, and behind them what HPEXPIRETIME would answer.
+/// The reply's items: each name, its value, and what HPEXPIRETIME would answer for it.
 fn with_expiries(view: &mut View<'_>, key: &[u8], pairs: Vec<[Bytes; 2]>) -> Result<Vec<Reply>, Reply> {
     let fields = match view.is_expiring(key, Kind::Hash) {
         true => view.fields(key, &Vec::from_iter(pairs.iter().map(|[name, _]| name)))?,

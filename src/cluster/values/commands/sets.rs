@@ -5,8 +5,8 @@ use super::numbers::pop_count;
 use super::view::View;
 use super::words::Outcome;
 use super::{picks, scan};
-use crate::values::kind::Kind;
-use crate::values::reply::Reply;
+use crate::kind::Kind;
+use crate::reply::Reply;
 use bytes::Bytes;
 
 fn add(view: &mut View<'_>, key: &Bytes, members: &[Bytes]) -> Result<usize, Reply> {
@@ -14,15 +14,15 @@ fn add(view: &mut View<'_>, key: &Bytes, members: &[Bytes]) -> Result<usize, Rep
     Ok(changes.len().saturating_sub(view.update(key, Kind::Set, &changes)?))
 }
 
-pub(in crate::values) fn sadd(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn sadd(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     add(view, &args[1], &args[2..]).map(Reply::count)
 }
 
-pub(in crate::values) fn srem(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn srem(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     view.remove_names(&args[1], Kind::Set, &args[2..]).map(Reply::count)
 }
 
-pub(in crate::values) fn smove(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn smove(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (source, target) = (&args[1], &args[2]);
     if view.item(source).is_none() {
         return Ok(false.into());
@@ -39,7 +39,7 @@ pub(in crate::values) fn smove(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(is_member.into())
 }
 
-pub(in crate::values) fn spop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn spop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let count = match &args[2..] {
         [] => None,
         [count] => Some(pop_count(count)?),
@@ -53,31 +53,31 @@ pub(in crate::values) fn spop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(if count.is_some() { Reply::Set(members) } else { members.pop().unwrap_or(Reply::Nil) })
 }
 
-pub(in crate::values) fn scard(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn scard(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     view.len(&args[1], Kind::Set).map(Reply::count)
 }
 
-pub(in crate::values) fn sismember(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn sismember(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(view.find_one(&args[1], Kind::Set, &args[2])?.is_some().into())
 }
 
-pub(in crate::values) fn smismember(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn smismember(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::Array(
         view.find(&args[1], Kind::Set, &args[2..])?.iter().map(|it| it.is_some().into()).collect(),
     ))
 }
 
-pub(in crate::values) fn smembers(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn smembers(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::Set(view.all(&args[1], Kind::Set)?.into_iter().map(Reply::Bulk).collect()))
 }
 
-pub(in crate::values) fn srandmember(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn srandmember(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     if args.len() > 3 {
         return Err(Reply::SYNTAX);
     }
     picks::random(view, args, Kind::Set, None, |member| (Reply::Bulk(member), Reply::Nil))
 }
 
-pub(in crate::values) fn sscan(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn sscan(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     scan::collection(view, args, Kind::Set, |_| None)
 }

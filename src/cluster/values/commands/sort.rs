@@ -1,18 +1,19 @@
-//! SORT and SORT_RO. The keys that their patterns give are not named, so the view [reaches](View::reach) them.
+//! SORT and SORT_RO. The keys that their BY and GET patterns yield are not among the command's keys, so they are
+//! [loaded on demand](View::reach).
 
 use super::entries::{self, Entries};
 use super::numbers::{float, integer};
 use super::view::{Item, View};
 use super::words::{Outcome, is};
 use super::work::{READ_ENTRY, SORTED_ENTRY};
-use crate::values::kind::Kind;
-use crate::values::reply::Reply;
+use crate::kind::Kind;
+use crate::reply::Reply;
 use bytes::Bytes;
 use gtstore_protocol::limits::KEY_BYTES_MAX;
 use std::cmp::Ordering;
 use std::ops::Range;
 
-/// The bytes that one step compares.
+/// Comparing this many bytes is charged as one step of work, which is about a nanosecond.
 const COMPARED_BYTES: usize = 16;
 
 /// The argument of BY or GET.
@@ -20,7 +21,7 @@ const COMPARED_BYTES: usize = 16;
 enum Pattern<'a> {
     /// `#`.
     Element,
-    /// It has no `*`, and gives nothing.
+    /// A pattern without `*`, which yields nothing.
     Constant,
     /// `before*after`, or with `->field` for a field of that key.
     Key { before: &'a [u8], after: &'a [u8], field: Option<&'a [u8]> },
@@ -31,9 +32,9 @@ enum Pattern<'a> {
 struct Options<'a> {
     is_descending: bool,
     is_alpha: bool,
-    /// Some BY has no `*`.
+    /// Some BY pattern has no `*`, which turns sorting off.
     is_unsorted: bool,
-    /// An offset and a count.
+    /// The offset and the count of the option LIMIT.
     limit: Option<(i64, i64)>,
     by: Option<Pattern<'a>>,
     gets: Vec<Pattern<'a>>,
@@ -53,7 +54,7 @@ impl<'a> Pattern<'a> {
         }
     }
 
-    /// What it gives for each element. A key of another kind gives nothing.
+    /// The value that the pattern yields for each element. A key of the wrong kind yields nothing.
     fn look_up(self, view: &mut View<'_>, elements: &[Bytes]) -> Result<Vec<Option<Bytes>>, Reply> {
         view.work().reserve(elements.len().saturating_mul(READ_ENTRY))?;
         let (before, after, field) = match self {
@@ -61,7 +62,7 @@ impl<'a> Pattern<'a> {
             Self::Constant => return Ok(vec![None; elements.len()]),
             Self::Key { before, after, field } => (before, after, field),
         };
-        // A view takes its keys fastest in their order.
+        // A view loads keys fastest in sorted order.
         let (mut places, mut found) = (Vec::from_iter(0..elements.len()), vec![None; elements.len()]);
         places.retain(|&at| before.len() + elements[at].len() + after.len() <= KEY_BYTES_MAX);
         places.sort_unstable_by_key(|&at| &elements[at]);
@@ -127,24 +128,24 @@ impl<'a> Options<'a> {
     }
 }
 
-/// Which word of a SORT is the key that it replaces. Of several the last counts.
-pub(in crate::values) fn target(args: &[Bytes]) -> Option<usize> {
+/// The position of STORE's key among the words of a SORT. If STORE is repeated, the last one counts.
+pub(crate) fn target(args: &[Bytes]) -> Option<usize> {
     Options::parse(args, true).ok()?.target
 }
 
 /// Whether a SORT with these words reads keys that it does not name.
-pub(in crate::values) fn has_patterns(args: &[Bytes]) -> bool {
+pub(crate) fn has_patterns(args: &[Bytes]) -> bool {
     Options::parse(args, true).is_ok_and(|options| {
         let by = options.by.filter(|_| !options.is_unsorted);
         by.iter().chain(&options.gets).any(|pattern| matches!(pattern, Pattern::Key { .. }))
     })
 }
 
-pub(in crate::values) fn sort(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn sort(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     run(view, args, Options::parse(args, true)?)
 }
 
-pub(in crate::values) fn sort_ro(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn sort_ro(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     run(view, args, Options::parse(args, false)?)
 }
 
@@ -155,7 +156,7 @@ fn run(view: &mut View<'_>, args: &[Bytes], mut options: Options<'_>) -> Outcome
         return Err(Reply::WRONG_TYPE);
     }
     if kind == Kind::Set && options.is_unsorted {
-        // A set has no order of its own. Redis uses this one for STORE and in scripts.
+        // A set has no order of its own. Redis sorts it alphabetically for STORE and in scripts.
         options = Options { is_unsorted: false, is_alpha: true, by: None, ..options };
     }
     let elements = select(view, (key, kind), &options)?;

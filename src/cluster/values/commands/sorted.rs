@@ -7,8 +7,8 @@ use super::numbers::{NOT_A_FLOAT, float, pop_count};
 use super::view::View;
 use super::words::{Outcome, is, multi_pop, timeout_ms, wrong_arity};
 use super::{picks, scan};
-use crate::values::kind::Kind;
-use crate::values::reply::{Reply, double_text};
+use crate::kind::Kind;
+use crate::reply::{Reply, double_text};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -48,11 +48,11 @@ pub(super) fn listing(entries: impl IntoIterator<Item = Bytes>, has_scores: bool
     }
 }
 
-pub(in crate::values) fn zadd(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zadd(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     add(view, args, false)
 }
 
-pub(in crate::values) fn zincrby(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zincrby(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     add(view, args, true)
 }
 
@@ -102,11 +102,11 @@ fn add(view: &mut View<'_>, args: &[Bytes], is_increment: bool) -> Outcome {
     Ok(if incr { last } else { Reply::count(count) })
 }
 
-pub(in crate::values) fn zrem(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zrem(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     view.remove_names(&args[1], Kind::SortedSet, &args[2..]).map(Reply::count)
 }
 
-pub(in crate::values) fn zcard(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zcard(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     view.len(&args[1], Kind::SortedSet).map(Reply::count)
 }
 
@@ -114,11 +114,11 @@ fn score_reply(stored: Option<Bytes>) -> Reply {
     stored.map_or(Reply::Nil, |stored| Reply::Double(score(&stored)))
 }
 
-pub(in crate::values) fn zscore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zscore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     view.find_one(&args[1], Kind::SortedSet, &args[2]).map(score_reply)
 }
 
-pub(in crate::values) fn zmscore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zmscore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::Array(view.find(&args[1], Kind::SortedSet, &args[2..])?.into_iter().map(score_reply).collect()))
 }
 
@@ -171,11 +171,11 @@ fn rank(view: &mut View<'_>, args: &[Bytes], end: End) -> Outcome {
     Ok(if has_score { Reply::Array(vec![rank, score_reply(Some(stored))]) } else { rank })
 }
 
-pub(in crate::values) fn zrank(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zrank(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     rank(view, args, End::Min)
 }
 
-pub(in crate::values) fn zrevrank(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zrevrank(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     rank(view, args, End::Max)
 }
 
@@ -200,11 +200,11 @@ fn pop(view: &mut View<'_>, args: &[Bytes], end: End) -> Outcome {
     }
 }
 
-pub(in crate::values) fn zpopmin(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zpopmin(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     pop(view, args, End::Min)
 }
 
-pub(in crate::values) fn zpopmax(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zpopmax(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     pop(view, args, End::Max)
 }
 
@@ -217,15 +217,15 @@ fn pop_first(view: &mut View<'_>, args: &[Bytes], end: End) -> Outcome {
     Ok(Reply::Array([Reply::Bulk(key.clone())].into_iter().chain(flat(take(view, key, end, 1)?)).collect()))
 }
 
-pub(in crate::values) fn bzpopmin(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn bzpopmin(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     pop_first(view, args, End::Min)
 }
 
-pub(in crate::values) fn bzpopmax(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn bzpopmax(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     pop_first(view, args, End::Max)
 }
 
-pub(in crate::values) fn zmpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zmpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (keys, end, count) = multi_pop(&args[1..], ENDS)?;
     let Some(key) = keys.iter().find(|key| view.item(key).is_some()) else { return Ok(Reply::NilArray) };
     let pairs =
@@ -233,16 +233,16 @@ pub(in crate::values) fn zmpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::Array(vec![Reply::Bulk(key.clone()), Reply::Array(pairs.collect())]))
 }
 
-pub(in crate::values) fn bzmpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn bzmpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     multi_pop(&args[2..], ENDS)?;
     timeout_ms(&args[1])?;
     zmpop(view, &args[1..])
 }
 
-pub(in crate::values) fn zrandmember(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zrandmember(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     picks::random(view, args, Kind::SortedSet, Some("withscores"), pair)
 }
 
-pub(in crate::values) fn zscan(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn zscan(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     scan::collection(view, args, Kind::SortedSet, |stored| Some(double_text(score(&stored)).into()))
 }

@@ -4,7 +4,7 @@ use super::expiry::Unit;
 use super::numbers::{add_floats, add_integers, at_least, integer};
 use super::view::{Item, View};
 use super::words::{Outcome, Span, is, one_of, wrong_arity};
-use crate::values::reply::Reply;
+use crate::reply::Reply;
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
@@ -39,7 +39,7 @@ fn digest_of(view: &View<'_>, value: &[u8]) -> String {
     format!("{:016x}", XxHash3_64::oneshot(value))
 }
 
-/// When a key is written.
+/// The condition under which a key is written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Condition {
     Missing,
@@ -84,7 +84,7 @@ struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    /// An option may be repeated, but not joined by another of its sort.
+    /// Parses the options. An option may be repeated, but two different conditions or expiry options are an error.
     fn parse(words: &'a [Bytes], is_allowed: fn(Choice) -> bool) -> Result<Self, Reply> {
         let (mut options, mut words) = (Self::default(), words.iter());
         while let Some(word) = words.next() {
@@ -139,7 +139,7 @@ impl<'a> Options<'a> {
 }
 
 /// Whether a SET does the same whatever its key holds.
-pub(in crate::values) fn is_plain_set(args: &[Bytes]) -> bool {
+pub(crate) fn is_plain_set(args: &[Bytes]) -> bool {
     Options::of_set(args).ok().is_none_or(|options| {
         !options.wants_old
             && options.condition.is_none()
@@ -147,21 +147,21 @@ pub(in crate::values) fn is_plain_set(args: &[Bytes]) -> bool {
     })
 }
 
-pub(in crate::values) fn get(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn get(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(view.string(&args[1])?.cloned().into())
 }
 
-pub(in crate::values) fn mget(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn mget(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::Array(args[1..].iter().map(|key| view.string(key).ok().flatten().cloned().into()).collect()))
 }
 
-pub(in crate::values) fn getdel(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn getdel(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let value = get(view, args)?;
     view.take(&args[1]);
     Ok(value)
 }
 
-pub(in crate::values) fn getex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn getex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let is_allowed = |choice| matches!(choice, Choice::Life(Lifetime::Persist | Lifetime::End(_)));
     let (key, options) = (&args[1], Options::parse(&args[2..], is_allowed)?);
     let Some(value) = view.string(key)?.cloned() else { return Ok(Reply::Nil) };
@@ -172,13 +172,13 @@ pub(in crate::values) fn getex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::Bulk(value))
 }
 
-pub(in crate::values) fn getset(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn getset(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let old = get(view, args)?;
     view.put_string(&args[1], args[2].clone(), None)?;
     Ok(old)
 }
 
-pub(in crate::values) fn set(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn set(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (key, options) = (&args[1], Options::of_set(args)?);
     let expiry_ms = options.expiry_ms(view, args, key)?;
     let old = if options.wants_old { Some(get(view, args)?) } else { None };
@@ -189,22 +189,22 @@ pub(in crate::values) fn set(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(old.unwrap_or(Reply::OK))
 }
 
-pub(in crate::values) fn setex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn setex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let end_ms = Unit::EX.positive_end_ms(view, args, &args[2])?;
     view.put_string(&args[1], args[3].clone(), Some(end_ms)).map(|()| Reply::OK)
 }
 
-pub(in crate::values) fn psetex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn psetex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let end_ms = Unit::PX.positive_end_ms(view, args, &args[2])?;
     view.put_string(&args[1], args[3].clone(), Some(end_ms)).map(|()| Reply::OK)
 }
 
-pub(in crate::values) fn mset(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn mset(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     set_all(view, args, &args[1..], &Options::default()).map(|_| Reply::OK)
 }
 
-/// Also SETNX.
-pub(in crate::values) fn msetnx(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+/// Serves MSETNX, and SETNX too.
+pub(crate) fn msetnx(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     set_all(
         view,
         args,
@@ -213,7 +213,7 @@ pub(in crate::values) fn msetnx(view: &mut View<'_>, args: &[Bytes]) -> Outcome 
     )
 }
 
-pub(in crate::values) fn msetex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn msetex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     const INVALID: &str = "ERR invalid numkeys value";
     let count = at_least(1, &args[1], INVALID)?;
     if i32::try_from(count).is_err() {
@@ -244,24 +244,24 @@ fn set_all(view: &mut View<'_>, args: &[Bytes], pairs: &[Bytes], options: &Optio
     Ok(true.into())
 }
 
-pub(in crate::values) fn strlen(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn strlen(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(view.string(&args[1])?.map_or(0, Bytes::len)))
 }
 
-pub(in crate::values) fn append(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn append(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let length = view.string(&args[1])?.map_or(0, Bytes::len);
     view.patch_string(&args[1], length, &args[2]).map(Reply::count)
 }
 
-pub(in crate::values) fn getrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn getrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let span = Span::parse(&args[2], &args[3])?;
     let value = view.string(&args[1])?.filter(|_| !span.is_backwards());
-    // A slice would keep the whole value alive, while it weighs only its own length.
+    // A slice would keep the whole value in memory, while the reply is charged only for its own length.
     let part = value.map(|value| Bytes::copy_from_slice(&value[span.of_string(value.len())]));
     Ok(Reply::Bulk(part.unwrap_or_default()))
 }
 
-pub(in crate::values) fn setrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn setrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let offset =
         integer(&args[2])?.try_into().map_err(|_| Reply::fixed_error("ERR offset is out of range"))?;
     match args[3].is_empty() {
@@ -270,19 +270,19 @@ pub(in crate::values) fn setrange(view: &mut View<'_>, args: &[Bytes]) -> Outcom
     }
 }
 
-pub(in crate::values) fn incr(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn incr(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     add(view, &args[1], 1)
 }
 
-pub(in crate::values) fn decr(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn decr(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     add(view, &args[1], -1)
 }
 
-pub(in crate::values) fn incrby(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn incrby(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     add(view, &args[1], integer(&args[2])?)
 }
 
-pub(in crate::values) fn decrby(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn decrby(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     add(
         view,
         &args[1],
@@ -296,23 +296,23 @@ fn add(view: &mut View<'_>, key: &Bytes, by: i64) -> Outcome {
     Ok(Reply::Integer(sum))
 }
 
-pub(in crate::values) fn incrbyfloat(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn incrbyfloat(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let key = &args[1];
     let sum = add_floats(view.string(key)?.map_or(b"0", |held| held), &args[2])?;
     view.put_string(key, sum.clone(), view.expiry_ms(key))?;
     Ok(Reply::Bulk(sum))
 }
 
-pub(in crate::values) fn digest(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn digest(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(view.string(&args[1])?.map(|value| digest_of(view, value).into()).into())
 }
 
-pub(in crate::values) fn delifeq(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn delifeq(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let is_equal = view.string(&args[1])? == Some(&args[2]);
     Ok((is_equal && view.take(&args[1]).is_some()).into())
 }
 
-pub(in crate::values) fn delex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn delex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     const NO_STRING: &str = "ERR Key should be of string type if conditions are specified";
     const NO_CONDITION: &str = "ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE";
     let holds = match &args[2..] {

@@ -1,15 +1,17 @@
-//! The keys that commands work on, in memory: loaded as they are stored, and given back once they have changed.
+//! A *view* is the working copy of the keys that commands run on. Keys are loaded in their stored form, and those that
+//! have changed are handed back.
 //!
-//! A flat collection is decoded by the first command that needs it, and encoded once by [`View::take_changes`].
+//! A *flat* collection, which is stored as one value, is decoded by the first command that needs it, and encoded once
+//! by [`View::take_changes`].
 
 use super::entries::{self, Entries};
 use super::reach::Surroundings;
 use super::work::{self, Work};
-use crate::values::events::Journal;
-use crate::values::expiring::{self, is_expiring};
-use crate::values::kind::Kind;
-use crate::values::pages::{Book, Bookmark, Paged, is_head};
-use crate::values::reply::Reply;
+use crate::events::Journal;
+use crate::expiring::{self, is_expiring};
+use crate::kind::Kind;
+use crate::pages::{Bookmark, PageCache, Paged, is_head};
+use crate::reply::Reply;
 use bytes::{Bytes, BytesMut};
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use smallvec::SmallVec;
@@ -17,7 +19,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
 
-/// Keys that are searched one by one, which saves most commands the allocation of an index.
+/// Up to this many keys are searched linearly, which saves most commands the allocation of an index.
 const UNINDEXED_KEYS_MAX: usize = 16;
 
 pub(super) const DAMAGED: Reply = Reply::fixed_error("ERR the key's stored value is damaged; DEL removes it");
@@ -27,7 +29,7 @@ pub(super) const NOT_PORTABLE: Reply = Reply::fixed_error(
     "ERR this command must copy a whole collection, which may then have at most 1 MiB; move its elements in parts",
 );
 
-/// The error for a command that would add data to a keyspace that is at its bound.
+/// The error for a command that would add data to a keyspace that has reached its size limit.
 pub const KEYSPACE_FULL: Reply =
     Reply::fixed_error("OOM command not allowed when used memory > 'maxmemory'.");
 
@@ -45,17 +47,17 @@ pub struct Stored {
 /// Some keys of one database at one time. A key that was not loaded is missing.
 #[derive(Debug)]
 pub struct View<'a> {
-    /// Without one, all collections are flat.
-    book: Option<&'a Book<'a>>,
-    /// Without them, commands can use only the keys that are loaded.
+    /// The pages of large collections. Without a cache, every collection is stored as one value.
+    page_cache: Option<&'a PageCache<'a>>,
+    /// The source of further keys. Without it, commands can use only the keys that are loaded.
     surroundings: Option<&'a dyn Surroundings>,
-    /// It has run a command that a disk without room refuses.
-    pub(in crate::values) needs_room: bool,
+    /// The view has run a command that a full disk would refuse.
+    pub(crate) needs_room: bool,
     now_ms: u64,
     random: u64,
-    /// Of a string.
+    /// The longest string that a key may hold.
     value_bytes_max: usize,
-    /// The keyspace is at its bound.
+    /// The keyspace has reached its size limit, so commands may add no data.
     is_full: bool,
     /// The bytes of the values that have changed.
     changed_bytes: usize,
@@ -63,7 +65,7 @@ pub struct View<'a> {
     /// The error of the first command that was refused although Redis would have run it.
     over_limit: OnceCell<Reply>,
     slots: SmallVec<[Slot; 1]>,
-    /// Each key's place among them. It is empty while there are few.
+    /// Each key's index in `slots`. The map is empty while there are few keys.
     index: BTreeMap<Bytes, usize>,
 }
 
@@ -77,15 +79,15 @@ struct Slot {
 
 /// A state of one key and of the pages, to which a view can return.
 #[derive(Debug)]
-pub(in crate::values) struct Checkpoint {
+pub(crate) struct Checkpoint {
     item: Option<Item>,
     is_changed: bool,
     pages: Option<Bookmark>,
 }
 
-/// A key that exists.
+/// The value and expiry of a key that exists.
 #[derive(Clone, Debug)]
-pub(in crate::values) struct Item {
+pub(crate) struct Item {
     pub(super) kind: Kind,
     pub(super) expiry_ms: Option<u64>,
     content: Content,
@@ -112,12 +114,12 @@ impl Item {
         Self { kind, expiry_ms, content: Content::Encoded(bytes) }
     }
 
-    /// None if there are no entries, since an empty collection is a missing key.
+    /// `None` if there are no entries, since an empty collection is a missing key.
     pub(super) fn collection(kind: Kind, entries: Entries, expiry_ms: Option<u64>) -> Option<Self> {
         (!entries.is_empty()).then_some(Self { kind, expiry_ms, content: Content::Decoded(entries) })
     }
 
-    /// The value of a collection that is in pages.
+    /// The key's value, if it holds only the roots of a collection that is stored in pages.
     pub(super) fn head(&self) -> Option<&Bytes> {
         match &self.content {
             Content::Encoded(bytes) if is_head(self.kind, bytes) => Some(bytes),
@@ -125,7 +127,7 @@ impl Item {
         }
     }
 
-    /// The value of a hash in which some field has an expiry.
+    /// The key's value, if it is a hash in which some field has an expiry.
     pub(super) fn expiring(&self) -> Option<&Bytes> {
         match &self.content {
             Content::Encoded(bytes) if is_expiring(self.kind, bytes) => Some(bytes),
@@ -141,7 +143,7 @@ impl Item {
         }
     }
 
-    pub(in crate::values) fn stored(&self) -> Stored {
+    pub(crate) fn stored(&self) -> Stored {
         let bytes = match &self.content {
             Content::Encoded(bytes) => bytes.clone(),
             Content::Decoded(entries) => entries.encode(),
@@ -155,7 +157,7 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn new(now_ms: u64, seed: u64, value_bytes_max: usize) -> Self {
         Self {
-            book: None,
+            page_cache: None,
             surroundings: None,
             needs_room: false,
             now_ms,
@@ -170,23 +172,24 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Lets collections be in pages. Their changes are in the book, and belong with [`View::take_changes`].
+    /// Lets collections be in pages. Changes to pages are left in the cache, and must be stored together with
+    /// [`View::take_changes`].
     #[must_use]
-    pub fn with_book(self, book: Option<&'a Book<'a>>) -> Self {
-        Self { book, ..self }
+    pub fn with_page_cache(self, page_cache: Option<&'a PageCache<'a>>) -> Self {
+        Self { page_cache, ..self }
     }
 
-    /// Has the commands that add data refused, if the keyspace is at its bound.
+    /// If `is_full` says that the keyspace has reached its size limit, commands that add data are refused.
     #[must_use]
     pub fn full_if(self, is_full: bool) -> Self {
         Self { is_full, ..self }
     }
 
-    pub(in crate::values) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.is_full
     }
 
-    pub(in crate::values) fn value_bytes_max(&self) -> usize {
+    pub(crate) fn value_bytes_max(&self) -> usize {
         self.value_bytes_max
     }
 
@@ -196,13 +199,14 @@ impl<'a> View<'a> {
         Self { surroundings, ..self }
     }
 
-    /// Whether a disk without room would have refused one of its commands.
+    /// Whether a full disk would have refused one of the commands that have run.
     #[must_use]
     pub fn needs_room(&self) -> bool {
         self.needs_room
     }
 
-    /// Says what a key holds. A value that has expired counts as missing, and so does a hash whose fields all have.
+    /// Loads a key's stored value. A value that has expired counts as missing, and so does a hash whose fields have all
+    /// expired.
     pub fn load(&mut self, key: Bytes, stored: Option<Stored>) {
         let live = stored.filter(|stored| !self.is_past(stored.expiry_ms));
         let live = live.filter(|stored| !self.is_past(expiring::last_ms(stored.kind, &stored.bytes)));
@@ -227,7 +231,7 @@ impl<'a> View<'a> {
         })
     }
 
-    /// The work that commands have done on it.
+    /// The work that commands have done on this view.
     #[must_use]
     pub fn work(&self) -> &Work {
         &self.work
@@ -239,43 +243,44 @@ impl<'a> View<'a> {
         self.over_limit.get()
     }
 
-    /// Records the error of a command that is over such a limit, and returns it.
-    pub(in crate::values) fn note_over_limit(&self, error: Reply) -> Reply {
+    /// Records the error of a command that exceeds one of this store's limits, and returns it.
+    pub(crate) fn note_over_limit(&self, error: Reply) -> Reply {
         self.over_limit.get_or_init(|| error.clone());
         error
     }
 
     /// The bytes of the values that [`View::take_changes`] would return.
-    pub(in crate::values) fn changed_bytes(&self) -> usize {
+    pub(crate) fn changed_bytes(&self) -> usize {
         self.changed_bytes
     }
 }
 
-/// For finding the events of a command.
+/// Methods for finding the keyspace events of a command.
 impl<'a> View<'a> {
-    pub(in crate::values) fn journal(&self) -> Option<&'a Journal> {
-        self.book?.journal()
+    pub(crate) fn journal(&self) -> Option<&'a Journal> {
+        self.page_cache?.journal()
     }
 
-    pub(in crate::values) fn kind_of(&self, key: &[u8]) -> Option<Kind> {
+    pub(crate) fn kind_of(&self, key: &[u8]) -> Option<Kind> {
         self.item(key).map(|item| item.kind)
     }
 
-    pub(in crate::values) fn expires(&self, key: &[u8]) -> bool {
+    pub(crate) fn expires(&self, key: &[u8]) -> bool {
         self.expiry_ms(key).is_some()
     }
 
-    /// It changes whenever the key is written.
-    pub(in crate::values) fn writes_of(&self, key: &[u8]) -> u32 {
+    /// A counter that changes whenever the key is written.
+    pub(crate) fn writes_of(&self, key: &[u8]) -> u32 {
         self.place(key).map_or(0, |at| self.slots[at].writes)
     }
 }
 
-/// For the commands. Each method that can fail does so before it changes anything.
+/// Methods for the commands. Each one that can fail does so before it changes anything.
 impl<'a> View<'a> {
     /// Replaces a key's value and expiry, or deletes it. A value that has expired deletes it too.
     pub(super) fn put(&mut self, key: &Bytes, item: Option<Item>) {
-        // That deletion is a change even in a view that was not told of the key, as for a plain SET.
+        // Writing an expired value deletes the key. That is a change even if the key was never loaded, as for a plain
+        // SET.
         if item.is_some() || self.item(key).is_some() {
             self.swap(key, item.filter(|item| !self.is_past(item.expiry_ms)), true);
         }
@@ -327,7 +332,7 @@ impl<'a> View<'a> {
         Ok(length)
     }
 
-    /// The entries of a flat collection; none if the key is missing.
+    /// The entries of a collection that is stored as one value; empty if the key is missing.
     pub(super) fn entries(&mut self, key: &[u8], kind: Kind) -> Result<&Entries, Reply> {
         let found = self.place(key).and_then(|at| self.slots[at].item.as_mut());
         let Some(item) = found else { return Ok(&entries::NONE) };
@@ -341,7 +346,7 @@ impl<'a> View<'a> {
         Ok(self.decoded(key))
     }
 
-    /// The entries of a flat collection, for a command that looks for `lookups` names.
+    /// The entries of a collection that is stored as one value, prepared for a command that looks up `lookups` names.
     pub(super) fn searched(&mut self, key: &[u8], kind: Kind, lookups: usize) -> Result<&Entries, Reply> {
         self.entries(key, kind)?;
         if kind == Kind::SortedSet
@@ -353,7 +358,7 @@ impl<'a> View<'a> {
         Ok(self.decoded(key))
     }
 
-    /// Deletes a key. Returns what [`View::entries`] has returned for it, and its expiry.
+    /// Deletes a key. Returns its entries, which [`View::entries`] must have decoded, and its expiry.
     pub(super) fn take_entries(&mut self, key: &Bytes) -> (Entries, Option<u64>) {
         match self.take(key) {
             Some(Item { content: Content::Decoded(entries), expiry_ms, .. }) => (entries, expiry_ms),
@@ -361,7 +366,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Adds to one key and then removes from another. If that fails, the first is as it was.
+    /// Adds to `target` and then removes from another key. If the removal fails, `target` is restored.
     pub(super) fn transfer(
         &mut self,
         target: &Bytes,
@@ -369,30 +374,33 @@ impl<'a> View<'a> {
         remove: impl FnOnce(&mut Self) -> Result<(), Reply>,
     ) -> Result<(), Reply> {
         // Without pages no removal fails.
-        let before = self.book.map(|_| self.checkpoint(target));
+        let before = self.page_cache.map(|_| self.checkpoint(target));
         add(self)?;
         remove(self).inspect_err(|_| before.into_iter().for_each(|before| self.roll_back(target, before)))
     }
 
-    /// It copies a flat collection that has been decoded.
-    pub(in crate::values) fn checkpoint(&self, key: &[u8]) -> Checkpoint {
+    /// Saves a key's state for [`View::roll_back`]. If the key holds a decoded collection without pages, that is
+    /// copied.
+    pub(crate) fn checkpoint(&self, key: &[u8]) -> Checkpoint {
         let is_changed = self.place(key).is_some_and(|at| self.slots[at].is_changed);
-        Checkpoint { item: self.item(key).cloned(), is_changed, pages: self.book.map(Book::mark) }
+        Checkpoint { item: self.item(key).cloned(), is_changed, pages: self.page_cache.map(PageCache::mark) }
     }
 
-    /// Takes back the changes to a key since its checkpoint, and those to all pages.
-    pub(in crate::values) fn roll_back(&mut self, key: &Bytes, to: Checkpoint) {
-        self.book.zip(to.pages).into_iter().for_each(|(book, mark)| book.undo(mark));
+    /// Restores a key to a saved state, and undoes the changes to all pages since that state was saved.
+    pub(crate) fn roll_back(&mut self, key: &Bytes, to: Checkpoint) {
+        self.page_cache.zip(to.pages).into_iter().for_each(|(page_cache, mark)| page_cache.undo(mark));
         self.swap(key, to.item, to.is_changed);
     }
 
-    pub(in crate::values) fn is_paged(&self, key: &[u8]) -> bool {
+    pub(crate) fn is_paged(&self, key: &[u8]) -> bool {
         self.item(key).and_then(Item::head).is_some()
     }
 
-    /// Whether a key holds a collection in pages, or a long string.
-    pub(in crate::values) fn is_large(&self, key: &[u8]) -> bool {
-        self.item(key).is_some_and(|item| item.head().is_some() || item.bytes() > VALUE_BYTES_MAX)
+    /// Whether a command of this many words may get a reply of megabytes from a key. That is so if the key holds a
+    /// collection in pages or a long string, or if the words may ask for one element again and again.
+    pub(crate) fn may_reply_at_length(&self, key: &[u8], words: usize) -> bool {
+        let is_long = |bytes: usize| bytes > VALUE_BYTES_MAX || bytes * words > 5 * VALUE_BYTES_MAX;
+        self.item(key).is_some_and(|item| item.head().is_some() || is_long(item.bytes()))
     }
 
     /// Replaces a key by a sorted collection of distinct entries. Answers their number.
@@ -410,7 +418,7 @@ impl<'a> View<'a> {
         (self.draw() % bound as u64) as usize
     }
 
-    pub(in crate::values) fn draw(&mut self) -> u64 {
+    pub(crate) fn draw(&mut self) -> u64 {
         self.random = self.random.wrapping_add(1);
         XxHash3_64::oneshot(&self.random.to_le_bytes())
     }
@@ -419,12 +427,12 @@ impl<'a> View<'a> {
         self.surroundings
     }
 
-    /// The number of its keys, absent ones included.
+    /// The number of keys in the view, absent ones included.
     pub(super) fn key_count(&self) -> usize {
         self.slots.len()
     }
 
-    pub(in crate::values) fn now_ms(&self) -> u64 {
+    pub(crate) fn now_ms(&self) -> u64 {
         self.now_ms
     }
 
@@ -444,7 +452,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// What [`View::entries`] has returned for a key.
+    /// The entries that [`View::entries`] has decoded for a key.
     fn decoded(&self, key: &[u8]) -> &Entries {
         match self.item(key).map(|item| &item.content) {
             Some(Content::Decoded(entries)) => entries,
@@ -452,13 +460,15 @@ impl<'a> View<'a> {
         }
     }
 
-    pub(in crate::values) fn book(&self) -> Option<&'a Book<'a>> {
-        self.book
+    pub(crate) fn page_cache(&self) -> Option<&'a PageCache<'a>> {
+        self.page_cache
     }
 
-    /// The book, if this key's collection can be in pages. Under a lower limit on values, that limit holds.
-    pub(super) fn book_for(&self, key: &[u8]) -> Option<&'a Book<'a>> {
-        self.book.filter(|book| Paged::suits(key) && book.page_bytes() < self.value_bytes_max)
+    /// The page cache, if this key's collection can be stored in pages. If the limit on values is no larger than a
+    /// page, every collection stays in one value, and that limit applies.
+    pub(super) fn page_cache_for(&self, key: &[u8]) -> Option<&'a PageCache<'a>> {
+        self.page_cache
+            .filter(|page_cache| Paged::suits(key) && page_cache.page_bytes() < self.value_bytes_max)
     }
 
     /// Checks the size of a collection that is to become one value.
@@ -476,7 +486,8 @@ impl<'a> View<'a> {
         self.check_within(bytes, self.flat_bytes_max())
     }
 
-    /// A larger flat collection might not turn into pages in one step, and could then never change.
+    /// The most bytes of a collection that is stored as one value. A larger one might be too large to convert to pages
+    /// atomically, and could then never change.
     pub(super) fn flat_bytes_max(&self) -> usize {
         self.value_bytes_max.min(VALUE_BYTES_MAX)
     }
@@ -502,7 +513,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Returns its place.
+    /// Adds an absent key, and returns its index in `slots`.
     fn add_slot(&mut self, key: &Bytes) -> usize {
         self.slots.push(Slot { key: key.clone(), item: None, is_changed: false, writes: 0 });
         if self.slots.len() > UNINDEXED_KEYS_MAX {
@@ -529,7 +540,7 @@ impl<'a> View<'a> {
 mod tests {
     use super::*;
 
-    /// In a sorted list, the largest count would move a terabyte.
+    /// If the view kept its keys in a sorted list, inserting the largest count here would move a terabyte of memory.
     #[test]
     fn keys_come_in_any_order_and_their_changes_in_order() {
         for count in [2, UNINDEXED_KEYS_MAX, UNINDEXED_KEYS_MAX + 1, 150_000] {

@@ -1,7 +1,7 @@
 //! Arguments and errors that commands of several kinds have in common.
 
 use super::numbers::{at_least, float, integer};
-use crate::values::reply::Reply;
+use crate::reply::Reply;
 use bytes::Bytes;
 use std::ops::Range;
 
@@ -45,7 +45,7 @@ impl Span {
         Ok(Self(integer(first)?, integer(last)?))
     }
 
-    /// Its part of a collection.
+    /// The positions that the span covers in a collection of this length.
     pub(super) fn of_entries(self, length: usize) -> Range<usize> {
         let length = length as i64;
         let from_start = |at: i64| if at < 0 { at + length } else { at };
@@ -53,19 +53,20 @@ impl Span {
         from_start(self.0).clamp(0, end) as usize..end as usize
     }
 
-    /// Its part of a string. There, a last position before the start means the first byte.
+    /// The positions that the span covers in a string. Unlike in a collection, a last position before the start means
+    /// the first byte.
     pub(super) fn of_string(self, length: usize) -> Range<usize> {
         Self(self.0, self.1.max(-(length as i64))).of_entries(length)
     }
 
-    /// Whether both count from the end, in the wrong order.
+    /// Whether both positions count from the end, and the first lies after the last.
     pub(super) fn is_backwards(self) -> bool {
         self.0 < 0 && self.0 > self.1
     }
 }
 
-/// The timeout of a blocking pop, from seconds. `u64::MAX` is for ever.
-pub(in crate::values) fn timeout_ms(word: &[u8]) -> Result<u64, Reply> {
+/// Parses the timeout of a blocking pop, given in seconds, into milliseconds. `u64::MAX` means no timeout.
+pub(crate) fn timeout_ms(word: &[u8]) -> Result<u64, Reply> {
     let seconds = float(word).ok_or(Reply::fixed_error("ERR timeout is not a float or out of range"))?;
     match (seconds * 1000.0).ceil() {
         ..0.0 => Err(Reply::fixed_error("ERR timeout is negative")),

@@ -1,38 +1,38 @@
-//! The work that commands have done on one view. They all run in one turn of the loop, so it is bounded.
+//! Counts the work of commands that run together. The event loop serves nothing else meanwhile, so the work is capped.
 //!
-//! It is counted in steps of about a nanosecond and never measured, so that every node finds the same.
+//! Work is counted in steps of about a nanosecond, and is never measured, so that every node gets the same count.
 
 use crate::limits::REDIS_STEPS_MAX;
-use crate::values::reply::Reply;
+use crate::reply::Reply;
 use std::cell::Cell;
 
-/// Steps to compare one entry with an argument. One byte takes one step.
+/// The work of comparing one entry with an argument, in steps of about a nanosecond. One byte takes one step.
 pub(super) const SCANNED_ENTRY: usize = 8;
-/// Steps to take one entry from a page, and to answer with it.
+/// The work of reading one entry from a page and putting it into a reply, in steps of about a nanosecond.
 pub(super) const READ_ENTRY: usize = 200;
-/// Steps to put one entry into an ordered map, or to sort it.
+/// The work of putting one entry into an ordered map, or of sorting it, in steps of about a nanosecond.
 pub(super) const SORTED_ENTRY: usize = 150;
 
-/// The error for a command that would change more pages than one frame holds.
-pub(in crate::values) const TOO_MANY_PAGES: Reply =
+/// The error for a command that would change more pages than one Paxos proposal holds.
+pub(crate) const TOO_MANY_PAGES: Reply =
     Reply::fixed_error("ERR too large a change for one atomic step; add or remove fewer elements at a time");
 
 /// The error for an element that no page can hold.
-pub(in crate::values) const ELEMENT_TOO_LARGE: Reply = Reply::fixed_error(
+pub(crate) const ELEMENT_TOO_LARGE: Reply = Reply::fixed_error(
     "ERR an element of a collection or a stream may have at most 1 MiB; keep it in a string",
 );
 
-/// The error for a command that would pass the cap.
-pub(in crate::values) const TOO_MUCH_WORK: Reply = Reply::fixed_error(
+/// The error for a command that would exceed the cap on work.
+pub(crate) const TOO_MUCH_WORK: Reply = Reply::fixed_error(
     "ERR too much work for one atomic step; name fewer or smaller keys, or split the transaction",
 );
 
 /// Whether a command was refused for a cap that it shares with the commands before it.
-pub(in crate::values) fn is_over_budget(reply: &Reply) -> bool {
+pub(crate) fn is_over_budget(reply: &Reply) -> bool {
     matches!(reply, Reply::Error(_)) && [TOO_MUCH_WORK, TOO_MANY_PAGES].contains(reply)
 }
 
-/// A count of steps.
+/// A count of work, in steps of about a nanosecond.
 #[derive(Debug)]
 pub struct Work {
     steps: Cell<usize>,
@@ -47,7 +47,7 @@ impl Default for Work {
 
 impl Work {
     /// Lowers the cap to the share of one of a transaction's keys.
-    pub(in crate::values) fn share_among(&self, keys: usize) {
+    pub(crate) fn share_among(&self, keys: usize) {
         self.steps_max.set(REDIS_STEPS_MAX / keys.max(1));
     }
 
@@ -57,13 +57,13 @@ impl Work {
         self.steps.get()
     }
 
-    /// Counts work that a value's size bounds. It may pass the cap, and then the next command is refused.
-    pub(in crate::values) fn charge(&self, steps: usize) {
+    /// Counts work that is bounded by a value's size. The count may pass the cap, and then the next command is refused.
+    pub(crate) fn charge(&self, steps: usize) {
         self.steps.set(self.steps().saturating_add(steps));
     }
 
     /// Counts work that is yet to be done, unless it would pass the cap.
-    pub(in crate::values) fn reserve(&self, steps: usize) -> Result<(), Reply> {
+    pub(crate) fn reserve(&self, steps: usize) -> Result<(), Reply> {
         if self.steps().saturating_add(steps) > self.steps_max.get() {
             return Err(TOO_MUCH_WORK);
         }

@@ -3,18 +3,19 @@
 use super::Event;
 use std::fmt;
 
-/// In the order in which Redis shows them. A letter's position is its bit, also between nodes.
+/// The class letters, in the order in which Redis shows them. A letter's position is its bit, which is also sent
+/// between nodes.
 const LETTERS: &[u8] = b"g$lshzxetdnocKEm";
-/// Those for which `A` stands.
+/// The bits of the classes for which `A` stands.
 const ALL: u16 = (1 << 10) - 1;
 
-/// A set of those letters.
+/// A set of event classes, with one bit for each letter.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Classes(pub u16);
 
 impl Classes {
     /// # Errors
-    /// What Redis says of an unknown letter.
+    /// Redis' error text for an unknown letter.
     pub fn parse(letters: &[u8]) -> Result<Self, &'static str> {
         let bits = letters.iter().try_fold(0, |bits, &letter| match letter {
             b'A' => Some(bits | ALL),

@@ -1,15 +1,16 @@
-//! Finds the events of a command from its words, its reply, and its keys before and after. So no command's code knows
-//! of them. Most commands cause the event of their own name, on each key that they have written.
+//! Derives the keyspace events of a command from its arguments, its reply, and its keys before and after it ran. So the
+//! commands' own code need not know about events. Most commands cause the event of their own name, on each key that
+//! they have written.
 
 use super::{Event, Journal};
-use crate::values::call::Call;
-use crate::values::commands::{Kind, View, integer};
-use crate::values::reply::Reply;
+use crate::call::Call;
+use crate::commands::{Kind, View, integer};
+use crate::reply::Reply;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
 /// A command's keys before it runs, in the order of its words.
-pub(in crate::values) struct Before<'c> {
+pub(crate) struct Before<'c> {
     call: &'c Call,
     keys: Vec<Key<'c>>,
 }
@@ -17,11 +18,11 @@ pub(in crate::values) struct Before<'c> {
 #[derive(Clone, Copy)]
 struct Key<'c> {
     name: &'c Bytes,
-    /// None if it is absent.
+    /// The kind of the key's value; `None` if the key is absent.
     kind: Option<Kind>,
-    /// How often it has been written in its view.
+    /// The key's write counter before the command ran. If it differs afterwards, the command has written the key.
     writes: u32,
-    /// The entries of its stream, for the commands that may or may not remove some.
+    /// The number of entries in the key's stream. It is counted only for commands that may or may not remove some.
     entries: usize,
 }
 
@@ -30,12 +31,12 @@ struct After<'a, 'v> {
     args: &'a [Bytes],
     view: &'a View<'v>,
     journal: &'a Journal,
-    /// It is a SET or an MSETEX with KEEPTTL.
+    /// The command is a SET or an MSETEX with KEEPTTL.
     keeps_ttl: bool,
 }
 
 impl<'c> Before<'c> {
-    pub(in crate::values) fn of(call: &'c Call, view: &View<'_>) -> Self {
+    pub(crate) fn of(call: &'c Call, view: &View<'_>) -> Self {
         let counts = matches!(call.spec.name, "xadd" | "xtrim" | "xackdel" | "xdelex");
         let key = |name: &'c Bytes| {
             let entries = if counts { view.stream_len(name) } else { 0 };
@@ -45,7 +46,7 @@ impl<'c> Before<'c> {
     }
 
     /// Notes the events of the command, which has run.
-    pub(in crate::values) fn note(self, reply: &Reply, view: &View<'_>, journal: &Journal) {
+    pub(crate) fn note(self, reply: &Reply, view: &View<'_>, journal: &Journal) {
         let (args, name) = (&self.call.args, self.call.spec.name);
         let first_option = match name {
             "set" => 3,
@@ -86,11 +87,11 @@ impl<'c> Before<'c> {
                 }
             }
             ("rename" | "renamenx" | "copy" | "smove", _) => {}
-            // These have their event even if they change nothing.
+            // These commands have their event even if they change nothing.
             ("ltrim" | "xsetid", &[key]) if key.kind.is_some() => after.note_change(key, name),
             ("xgroup|setid", &[key]) => after.note(key, "xgroup-setid"),
             (_, keys) => {
-                // A key that is named again is no longer as it was.
+                // A key that is named a second time has already been changed by its first mention.
                 let mut seen = BTreeSet::new();
                 for &key in keys.iter().filter(|&&key| after.wrote(key)) {
                     if seen.insert(key.name) {
@@ -182,7 +183,8 @@ impl After<'_, '_> {
         self.note_end(Key { kind: Some(Kind::Hash), ..key });
     }
 
-    /// The word that names the unit of an expiry. It may precede or follow the fields, which may look like one.
+    /// The position of the word that names the unit of an expiry. It may precede or follow the fields, and a field's
+    /// name may look like a unit.
     fn find_unit(&self, words_per_field: usize) -> Option<usize> {
         let fields = (2..self.args.len()).find(|&at| self.is(at, "fields"))?;
         let count = usize::try_from(integer(self.args.get(fields + 1)?).ok()?).ok()?;
@@ -190,7 +192,8 @@ impl After<'_, '_> {
         (2..fields).chain(after).find(|&at| ["ex", "px", "exat", "pxat"].iter().any(|unit| self.is(at, unit)))
     }
 
-    /// The event for fields whose expiry begins at a word: its time, or else its unit. One in the past deletes them.
+    /// The event for setting an expiry on fields. `at` is the position of the unit for HGETEX and HSETEX, and otherwise
+    /// of the time. An expiry in the past deletes the fields.
     fn field_expiry(&self, name: &str, at: usize) -> &'static str {
         let (unit, time) = match name.ends_with("ex") {
             true => (self.args.get(at).map(|unit| unit.to_ascii_lowercase()).unwrap_or_default(), at + 1),
@@ -201,14 +204,15 @@ impl After<'_, '_> {
         if ms > if unit.ends_with(b"at") { self.view.now_ms() } else { 0 } { "hexpire" } else { "hdel" }
     }
 
-    /// A change within a value, which may begin or end its key.
+    /// Notes a change within a value, and also that it has created or deleted the key, if it has.
     fn note_change(&self, key: Key<'_>, event: &str) {
         self.note_new(key);
         self.note(key, event);
         self.note_end(key);
     }
 
-    /// A value that takes the place of any other. If it is empty or has expired, it only deletes that.
+    /// Notes that a new value has replaced whatever the key held. A new value that is empty or has expired only deletes
+    /// the key.
     fn note_replacement(&self, key: Key<'_>, events: &[&str]) {
         if self.view.kind_of(key.name).is_some() {
             self.note_new(key);
@@ -239,7 +243,7 @@ impl After<'_, '_> {
         }
     }
 
-    /// Commands such as XACK have no event.
+    /// Notes the event of this name, if there is one. Commands such as XACK have none.
     fn note(&self, key: Key<'_>, event: &str) {
         Event::named(event).into_iter().for_each(|event| self.journal.note(key.name, event));
     }
@@ -252,7 +256,7 @@ impl After<'_, '_> {
         self.args.get(at).is_some_and(|own| own.eq_ignore_ascii_case(word.as_bytes()))
     }
 
-    /// Whether this word follows the counted keys of LMPOP or the like.
+    /// Whether `word` is the argument right after the list of keys in LMPOP or a similar command, such as LEFT or MIN.
     fn is_behind_keys(&self, name: &str, word: &str) -> bool {
         let at = 1 + usize::from(name.starts_with('b'));
         let count = self.args.get(at).and_then(|count| integer(count).ok());
@@ -268,16 +272,16 @@ fn is_option(word: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::values::pages::Book;
+    use crate::pages::PageCache;
 
     #[test]
     fn only_the_options_of_msetex_say_whether_it_sets_an_expiry() {
-        let book = Book::blank().keeping_events(true);
-        let mut view = View::new(1, 0, 100).with_book(Some(&book));
+        let page_cache = PageCache::blank().keeping_events(true);
+        let mut view = View::new(1, 0, 100).with_page_cache(Some(&page_cache));
         for (line, expires) in [("MSETEX 1 k keepttl EX 9", true), ("MSETEX 1 k v KEEPTTL", false)] {
             Call::parse(line.split(' ').map(Bytes::from).collect()).unwrap().run(&mut view);
             assert_eq!(
-                book.journal().unwrap().take().contains(&("k".into(), Event::EXPIRE)),
+                page_cache.journal().unwrap().take().contains(&("k".into(), Event::EXPIRE)),
                 expires,
                 "{line}"
             );

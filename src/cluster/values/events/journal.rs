@@ -1,10 +1,10 @@
-//! The events of one atomic step, until it is committed or taken back.
+//! Collects the keyspace events of commands that run atomically, until their changes are committed or undone.
 
 use super::Event;
 use bytes::Bytes;
 use std::cell::RefCell;
 
-/// Keys with what has happened to them, in order. The work of a step bounds their number.
+/// The keyspace events so far, each with its key, in order. The cap on the commands' work bounds their number.
 #[derive(Debug, Default)]
 pub struct Journal(RefCell<Vec<(Bytes, Event)>>);
 
@@ -13,16 +13,16 @@ impl Journal {
         self.0.borrow_mut().push((key.clone(), event));
     }
 
-    /// Leaves it empty.
+    /// Returns the events, and leaves the journal empty.
     pub fn take(&self) -> Vec<(Bytes, Event)> {
         self.0.take()
     }
 
-    pub(in crate::values) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.0.borrow().len()
     }
 
-    pub(in crate::values) fn truncate(&self, len: usize) {
+    pub(crate) fn truncate(&self, len: usize) {
         self.0.borrow_mut().truncate(len);
     }
 }

@@ -7,7 +7,8 @@
 //! | `derive` | which events a command has caused |
 //! | `journal` | the events of one atomic step |
 //!
-//! A step's journal is in its [`Book`](super::pages::Book), so events are taken back with their changes.
+//! The events of commands that run atomically are collected in their [`PageCache`](super::pages::PageCache), so undoing
+//! their changes also drops their events.
 
 mod classes;
 mod derive;
@@ -23,7 +24,7 @@ use gtstore_protocol::wire::layout::structs;
 /// What has happened to a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Event {
-    /// The letter of its class, and its position in that class's row of [`NAMES`].
+    /// The letter of the event's class. `at` is its position in that class's row of [`NAMES`].
     class: u8,
     at: u8,
 }
@@ -32,7 +33,7 @@ structs! {
     Event { class, at }
 }
 
-/// Positions travel between nodes, so a new name goes to the end of its row.
+/// The names of the events, by class. Positions are sent between nodes, so a new name goes to the end of its row.
 const NAMES: [(u8, &[&str]); 12] = [
     (b'g', &["del", "expire", "persist", "rename_from", "rename_to", "copy_to"]),
     (b'$', &["set", "incrby", "append", "incrbyfloat", "setrange", "setbit", "pfadd"]),
@@ -88,7 +89,7 @@ impl Event {
     pub const OVERWRITTEN: Self = Self { class: b'o', at: 0 };
     pub const TYPE_CHANGED: Self = Self { class: b'c', at: 0 };
 
-    /// None if it was decoded from bytes that name no event.
+    /// The event's name; `None` if it was decoded from bytes that name no event.
     #[must_use]
     pub fn name(self) -> Option<&'static str> {
         NAMES.iter().find(|row| row.0 == self.class)?.1.get(usize::from(self.at)).copied()

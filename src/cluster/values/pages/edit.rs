@@ -1,11 +1,13 @@
-//! Changes a tree. One pass makes any number of changes, and writes each page that they touch once.
+//! Changes the B-tree of a large collection. One pass makes any number of changes, and writes each page that they touch
+//! once.
 //!
-//! A node's new body may have any size. Its parent joins it with a neighbour or cuts it into pages.
+//! A node's new body (its encoded items) may have any size. The parent merges it with a neighbour or splits it into
+//! pages.
 
 use super::node::{self, HEIGHT_MAX, Item, Node, Order, Sheaf, Spot, is_short};
 use super::read::overlapping;
 use super::{Fault, Patience};
-use crate::values::prefixed::write_prefixed;
+use crate::prefixed::write_prefixed;
 use bytes::Bytes;
 use std::ops::Range;
 
@@ -13,18 +15,18 @@ use std::ops::Range;
 #[derive(Debug)]
 pub(super) struct Put {
     pub(super) key: Bytes,
-    /// The entry that has the key from now on, if any.
+    /// The new entry for the key; `None` removes it.
     pub(super) entry: Option<Bytes>,
 }
 
 /// A change of the items at one height, by the positions of their entries.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Splice<'a> {
-    /// Above 0, whole subtrees are moved: the pages of the removed ones stay.
+    /// The height of the items. Above 0, whole subtrees are moved, so the pages of removed items are not deleted.
     pub(super) height: u8,
-    /// Ascending, disjoint and not empty.
+    /// The positions to remove. The ranges are ascending, disjoint and not empty.
     pub(super) removed: &'a [Range<usize>],
-    /// Items that go before the entry that has this position now.
+    /// Encoded items to insert, and the present position of the entry before which they go.
     pub(super) added: Option<(usize, &'a [u8])>,
 }
 
@@ -85,7 +87,8 @@ impl Sheaf<'_> {
         self.assemble((node.height, order), parts)
     }
 
-    /// Does [`put`](Self::put) by replacing one item's bytes, unless a child must be joined or cut.
+    /// A fast path of [`put`](Self::put) for a single change: it replaces one item's bytes, unless a child must be
+    /// merged or split.
     fn put_one<'a>(
         &mut self,
         (node, order): (&'a Node, Order),
@@ -117,7 +120,7 @@ impl Sheaf<'_> {
         Ok(out)
     }
 
-    /// A node's body after a splice. Its first entry is at `start`.
+    /// Returns a node's body after a splice. `start` is the position of the node's first entry.
     pub(super) fn splice(
         &mut self,
         (node, order): (&Node, Order),
@@ -160,9 +163,10 @@ impl Sheaf<'_> {
         self.assemble((node.height, order), parts)
     }
 
-    /// The root for a new body. It is written with each change, so it is kept small. It is never a leaf.
+    /// Makes the root node from its new items, and adds or removes levels as needed. A root is written with each
+    /// change, so it is kept small. It is never a leaf.
     pub(super) fn root(&mut self, (height, order): (u8, Order), body: Vec<u8>) -> Result<Node, Fault> {
-        let (mut root, bytes_max) = (Node::of(height, body)?, self.book.page_bytes() / 8);
+        let (mut root, bytes_max) = (Node::of(height, body)?, self.page_cache.page_bytes() / 8);
         loop {
             let mut rest = &root.body[..];
             root = match [(); 3].map(|()| node::take_item(root.height, &mut rest).ok().flatten()) {
@@ -184,7 +188,8 @@ impl Sheaf<'_> {
         }
     }
 
-    /// Puts a body of the first of these heights into new pages, until it is one of the height behind them.
+    /// Writes the encoded items of a node of height `heights.start` into new pages, level by level. Returns the items
+    /// of height `heights.end` that refer to those pages.
     pub(super) fn lift(
         &mut self,
         order: Order,
@@ -207,7 +212,8 @@ impl Sheaf<'_> {
         Ok(())
     }
 
-    /// Deletes a child of a node of this height, and the pages below it down to `lowest`. Those are not read.
+    /// Deletes a child of a node of this height, and the pages below it down to the height `lowest`. Pages of that
+    /// height are deleted without being read.
     pub(super) fn delete_tree(&mut self, height: u8, item: &Item<'_>, lowest: u8) -> Result<(), Fault> {
         let mut patience = Patience::default();
         if height > lowest + 1 {
@@ -220,7 +226,7 @@ impl Sheaf<'_> {
         self.delete(item.page)
     }
 
-    /// Writes the changed children of a node, and returns its body.
+    /// Writes the changed children of a node to pages, and returns the node's encoded items.
     fn assemble(&mut self, (height, order): (u8, Order), mut parts: Vec<Part<'_>>) -> Result<Vec<u8>, Fault> {
         for (item, _) in parts.extract_if(.., |(_, body)| body.as_ref().is_some_and(Vec::is_empty)) {
             self.delete(item.page)?;
@@ -251,7 +257,7 @@ impl Sheaf<'_> {
         Ok(out)
     }
 
-    /// The items of two neighbours, as one body.
+    /// Concatenates the encoded items of two neighbouring nodes.
     fn join(&mut self, height: u8, left: &Part<'_>, right: &Part<'_>) -> Result<Vec<u8>, Fault> {
         let mut body_of = |(item, body): &Part<'_>| match body {
             Some(body) => Ok(body.clone()),
@@ -269,7 +275,8 @@ impl Sheaf<'_> {
         Ok(body)
     }
 
-    /// Writes a body as pages of about equal size, and appends their items. The first takes the place of `old`.
+    /// Splits a node's encoded items into pages of about equal size, and appends the references to those pages to
+    /// `out`. The first page takes the place of `old`.
     fn cut(
         &mut self,
         (height, order): (u8, Order),
@@ -280,7 +287,7 @@ impl Sheaf<'_> {
         let (items, bytes_max) = (node::items(height, body)?, self.bytes_max((height, order)));
         let (mut rest, mut page, mut separator) =
             (&items[..], old.map(|it| it.page), old.unwrap_or_default().text);
-        // With single children a tree could grow as high as it has entries.
+        // An inner node gets at least two children. Otherwise a tree could grow as high as it has entries.
         let fewest = if height == 0 { 1 } else { 2 };
         while !rest.is_empty() {
             let (wanted, mut taken, mut bytes) = (body.len() / body.len().div_ceil(bytes_max), 0, 0);
@@ -303,13 +310,13 @@ impl Sheaf<'_> {
         Ok(())
     }
 
-    /// Each pop of a queue writes a leaf of its list, so those are smaller.
+    /// The most bytes of a page. Each pop from a queue writes a leaf of its list, so the leaves of lists are smaller.
     fn bytes_max(&self, (height, order): (u8, Order)) -> usize {
-        (self.book.page_bytes() / if (height, order) == (0, Order::Places) { 2 } else { 1 }).max(1)
+        (self.page_cache.page_bytes() / if (height, order) == (0, Order::Places) { 2 } else { 1 }).max(1)
     }
 }
 
-/// The shortest start of `right` that sorts above `left`.
+/// The shortest prefix of `right` that sorts above `left`.
 fn shortest_above<'a>(left: &[u8], right: &'a [u8]) -> &'a [u8] {
     let common = left.iter().zip(right).take_while(|(left, right)| left == right).count();
     right.get(..=common).unwrap_or(right)

@@ -12,7 +12,7 @@ use super::edit::Put;
 use super::head::{NAMES, Paged, hash_of, named, pair};
 use super::node::{Node, Order};
 use super::{Fault, Patience};
-use crate::values::expiring::{self, Field, FieldChange, TIME_BYTES, time_bytes, time_of};
+use crate::expiring::{self, Field, FieldChange, TIME_BYTES, time_bytes, time_of};
 use bytes::Bytes;
 use std::ops::Range;
 
@@ -21,22 +21,23 @@ pub(super) const BY_TIME: usize = 2;
 /// The least height of each root.
 pub(super) const HEIGHTS: &[u8] = &[1, 1, 1];
 
-/// An opened hash, as it is at one time. After a fault it must be dropped.
+/// An opened hash, as it is at the time `now_ms`. It must be dropped after any of its methods has failed.
 #[derive(Debug)]
-pub(in crate::values) struct PagedFields<'a> {
+pub(crate) struct PagedFields<'a> {
     paged: Paged<'a>,
     now_ms: u64,
 }
 
 impl<'a> PagedFields<'a> {
-    /// Takes any hash. One without expiring fields gets two empty trees.
-    pub(in crate::values) fn new(mut paged: Paged<'a>, now_ms: u64) -> Self {
+    /// Takes a hash with or without expiries. One without them gets two empty trees.
+    pub(crate) fn new(mut paged: Paged<'a>, now_ms: u64) -> Self {
         paged.roots.resize(HEIGHTS.len(), Node::empty(1));
         Self { paged, now_ms }
     }
 
-    /// The key's value: an ordinary head if no field expires, and none if no field is alive.
-    pub(in crate::values) fn into_value(mut self) -> Result<Option<Bytes>, Fault> {
+    /// The key's new value. It has the format of an ordinary hash in pages if no field expires, and is `None` if no
+    /// field is alive.
+    pub(crate) fn into_value(mut self) -> Result<Option<Bytes>, Fault> {
         let (lasting, timed) = (self.paged.roots[NAMES].count, self.paged.roots[BY_TIME].count);
         if timed == 0 {
             self.paged.roots.truncate(1);
@@ -49,18 +50,18 @@ impl<'a> PagedFields<'a> {
     }
 
     /// The number of fields that have expired and are still stored.
-    pub(in crate::values) fn expired(&mut self) -> Result<usize, Fault> {
+    pub(crate) fn expired(&mut self) -> Result<usize, Fault> {
         let rank = self.paged.rank_in((BY_TIME, Order::Bytes), &time_bytes(self.now_ms.saturating_add(1)))?;
         Ok(rank.min(self.paged.roots[BY_TIME].count))
     }
 
     /// The number of fields that are alive.
-    pub(in crate::values) fn len(&mut self) -> Result<usize, Fault> {
+    pub(crate) fn len(&mut self) -> Result<usize, Fault> {
         Ok(self.paged.roots[NAMES].count + self.paged.roots[BY_TIME].count - self.expired()?)
     }
 
     /// The fields at ascending, disjoint ranges of positions, none of which is empty.
-    pub(in crate::values) fn read(&mut self, ranges: &[Range<usize>]) -> Result<Vec<(Bytes, Field)>, Fault> {
+    pub(crate) fn read(&mut self, ranges: &[Range<usize>]) -> Result<Vec<(Bytes, Field)>, Fault> {
         let mut patience = Patience::default();
         let lasting = patience.bear(self.entries(NAMES, ranges))?.unwrap_or_default();
         let (start, expired) = (self.paged.roots[NAMES].count, self.expired()?);
@@ -79,7 +80,7 @@ impl<'a> PagedFields<'a> {
     }
 
     /// The field of each name, if it is alive.
-    pub(in crate::values) fn find(&mut self, names: &[&[u8]]) -> Result<Vec<Option<Field>>, Fault> {
+    pub(crate) fn find(&mut self, names: &[&[u8]]) -> Result<Vec<Option<Field>>, Fault> {
         let [lasting, timed] = [NAMES, TIMED].map(|tree| self.paged.find_in(tree, names));
         let field = |(lasting, timed): (Option<Bytes>, Option<Bytes>)| match lasting {
             Some(value) => Some(Field { value, expiry_ms: None }),
@@ -90,11 +91,7 @@ impl<'a> PagedFields<'a> {
 
     /// Names with their values from a cursor on, and the next cursor. Both trees have one order, so a field that
     /// moves between them is returned once.
-    pub(in crate::values) fn scan(
-        &mut self,
-        cursor: u64,
-        count: usize,
-    ) -> Result<(Vec<[Bytes; 2]>, u64), Fault> {
+    pub(crate) fn scan(&mut self, cursor: u64, count: usize) -> Result<(Vec<[Bytes; 2]>, u64), Fault> {
         let [lasting, timed] = [NAMES, TIMED].map(|tree| self.paged.scan_in(tree, cursor, count));
         let ((mut pairs, first), (timed, second)) = (lasting?, timed?);
         let timed = timed.into_iter().map(|[name, bytes]| (name, Field::decode(&bytes)));
@@ -104,8 +101,8 @@ impl<'a> PagedFields<'a> {
         Ok((pairs, next.unwrap_or(0)))
     }
 
-    /// Changes fields with distinct names, also those that have expired.
-    pub(in crate::values) fn update(&mut self, changes: &[FieldChange]) -> Result<(), Fault> {
+    /// Changes fields with distinct names. A field that has expired but is still stored is changed too.
+    pub(crate) fn update(&mut self, changes: &[FieldChange]) -> Result<(), Fault> {
         let lasting = changes.iter().map(|(name, field)| {
             (&name[..], field.as_ref().filter(|it| it.expiry_ms.is_none()).map(|it| &it.value[..]))
         });
@@ -116,13 +113,13 @@ impl<'a> PagedFields<'a> {
     }
 
     /// Removes the fields that expire first.
-    pub(in crate::values) fn remove_earliest(&mut self, count: usize) -> Result<(), Fault> {
+    pub(crate) fn remove_earliest(&mut self, count: usize) -> Result<(), Fault> {
         let names = self.names_by_time(std::slice::from_ref(&(0..count)))?;
         self.update_timed(&Vec::from_iter(names.into_iter().map(|name| (name, None))))
     }
 
-    /// About the bytes of this many of its fields.
-    pub(in crate::values) fn bytes_of(&self, count: usize) -> usize {
+    /// An estimate of the bytes that this many of the hash's fields take.
+    pub(crate) fn bytes_of(&self, count: usize) -> usize {
         self.paged.bytes_of(count)
     }
 

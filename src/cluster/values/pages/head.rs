@@ -1,4 +1,5 @@
-//! The value of a key whose collection is in pages, and the trees of each kind.
+//! The *head* of a large collection: the key's own value, which holds the roots of its B-trees. This file also defines
+//! which trees each kind of collection has.
 //!
 //! ```text
 //! head        | format = 2 | id u64 | next page | bytes | root | root | ...        numbers are LEB128
@@ -7,7 +8,7 @@
 //! sorted set  such a tree with scores as values, and one of | score | member |
 //! list        five trees in a row: elements, leaves, the middle, leaves, elements
 //! ```
-//! Names are in the order of their hashes, so a hash is a cursor that no change makes wrong.
+//! Names are sorted by their hashes, so a hash can serve as a scan cursor that stays valid when the collection changes.
 //!
 //! A list's outer trees are roots alone. Pushed elements gather in the head until they fill a leaf, and leaves gather
 //! until it is worth changing the middle. Pops take leaves from the middle, several at a time. So the cost of a queue
@@ -15,40 +16,41 @@
 
 use super::edit::{Put, Splice};
 use super::name::{OWNER_BYTES_MAX, PageName};
-use super::node::{self, HASH_BYTES, HEIGHT_MAX, Node, Order, Sheaf, take_number, write_number};
+use super::node::{self, HASH_BYTES, HEIGHT_MAX, Node, Order, Sheaf, take_number};
 use super::read::overlapping;
 use super::stream::Trees;
-use super::{Book, Fault, Pages, Patience, fields};
-use crate::values::expiring::{inner, is_expiring};
-use crate::values::kind::Kind;
-use crate::values::prefixed::{split_prefixed, write_prefixed};
+use super::{Fault, PageCache, Pages, Patience, fields};
+use crate::expiring::{inner, is_expiring};
+use crate::kind::Kind;
+use crate::prefixed::{split_prefixed, write_prefixed};
 use bytes::Bytes;
+use gtstore_protocol::leb128;
 use smallvec::SmallVec;
 use std::ops::{Range, RangeInclusive};
 use twox_hash::XxHash3_64;
 
 pub(super) const FORMAT: u8 = 2;
-/// The tree of a list that can have any height.
+/// The index of a list's middle tree, which is the only one that can have any height.
 const MIDDLE: usize = 2;
-/// The trees of a sorted set. A hash and a set have the first.
+/// The index of the tree of names, which hashes, sets and sorted sets have. Only a sorted set has the tree of scores.
 pub(super) const NAMES: usize = 0;
 const SCORES: usize = 1;
 
-/// An opened collection. After a fault it must be dropped.
+/// An opened collection that is stored in pages. It must be dropped after any of its methods has failed.
 ///
-/// Entries come and go as a flat collection has them.
+/// Its methods take and return entries in the same format as a small collection that is stored as one value.
 #[derive(Debug)]
-pub(in crate::values) struct Paged<'a> {
+pub(crate) struct Paged<'a> {
     kind: Kind,
     id: u64,
-    /// About the bytes of its entries. Removed ones count as average, since they may not be read.
+    /// An estimate of the entries' bytes. Removed entries count with the average size, since they may never be read.
     pub(super) bytes: usize,
     pub(super) roots: SmallVec<[Node; 5]>,
     pub(super) sheaf: Sheaf<'a>,
 }
 
-/// Whether a key's value is a head.
-pub(in crate::values) fn is_head(kind: Kind, value: &[u8]) -> bool {
+/// Whether a key's value holds only the roots of a collection whose entries are in pages.
+pub(crate) fn is_head(kind: Kind, value: &[u8]) -> bool {
     kind != Kind::String && inner(kind, value).first() == Some(&FORMAT)
 }
 
@@ -62,15 +64,17 @@ pub fn collection_id(kind: Kind, value: &[u8]) -> Option<u64> {
 /// The keys of all pages of a key's value, for checks. None if one is missing or damaged.
 #[must_use]
 pub fn reachable(key: &[u8], kind: Kind, value: &Bytes, source: &dyn Pages) -> Option<Vec<Bytes>> {
-    let (book, mut keys) = (Book::new(source), Vec::new());
+    let (page_cache, mut keys) = (PageCache::new(source), Vec::new());
     if collection_id(kind, value).is_some() {
         let (mut nodes, mut sheaf) = match kind == Kind::Stream {
-            true => Trees::open(&book, key, Some(value)).ok()?.into_parts(),
-            false => Paged::open(&book, key, kind, value).map(|it| (it.roots.into_vec(), it.sheaf)).ok()?,
+            true => Trees::open(&page_cache, key, Some(value)).ok()?.into_parts(),
+            false => {
+                Paged::open(&page_cache, key, kind, value).map(|it| (it.roots.into_vec(), it.sheaf)).ok()?
+            }
         };
         while let Some(node) = nodes.pop() {
             for item in node.items().ok()?.iter().filter(|_| node.height > 0) {
-                book.start_over();
+                page_cache.start_over();
                 nodes.push(sheaf.child(node.height, item).ok()?);
                 keys.push(Bytes::copy_from_slice(sheaf.key(item.page)));
             }
@@ -80,22 +84,23 @@ pub fn reachable(key: &[u8], kind: Kind, value: &Bytes, source: &dyn Pages) -> O
 }
 
 impl<'a> Paged<'a> {
-    /// Whether the keys of its pages would be short enough.
-    pub(in crate::values) fn suits(key: &[u8]) -> bool {
+    /// Whether a key can have pages: their keys contain it, and must not get too long.
+    pub(crate) fn suits(key: &[u8]) -> bool {
         // The empty key is stored under another name.
         (1..=OWNER_BYTES_MAX).contains(&key.len())
     }
 
     /// A new collection with these entries.
-    pub(in crate::values) fn build(
-        book: &'a Book<'a>,
+    pub(crate) fn build(
+        page_cache: &'a PageCache<'a>,
         key: &[u8],
         kind: Kind,
         entries: &[Bytes],
     ) -> Result<Self, Fault> {
-        let (id, roots) = (book.source.new_id(), heights(kind).iter().map(|&it| Node::empty(it)).collect());
+        let (id, roots) =
+            (page_cache.source.new_id(), heights(kind).iter().map(|&it| Node::empty(it)).collect());
         let mut paged =
-            Self { kind, id, bytes: 0, roots, sheaf: Sheaf::new(book, PageName { owner: key, id }, 0) };
+            Self { kind, id, bytes: 0, roots, sheaf: Sheaf::new(page_cache, PageName { owner: key, id }, 0) };
         if kind == Kind::List {
             paged.splice(&[], 0, entries)?;
         } else {
@@ -105,8 +110,8 @@ impl<'a> Paged<'a> {
         Ok(paged)
     }
 
-    pub(in crate::values) fn open(
-        book: &'a Book<'a>,
+    pub(crate) fn open(
+        page_cache: &'a PageCache<'a>,
         key: &[u8],
         kind: Kind,
         head: &Bytes,
@@ -121,31 +126,31 @@ impl<'a> Paged<'a> {
             roots.push(take_root(head, &mut rest, least..=most)?);
         }
         let paged =
-            Self { kind, id, bytes, roots, sheaf: Sheaf::new(book, PageName { owner: key, id }, next) };
+            Self { kind, id, bytes, roots, sheaf: Sheaf::new(page_cache, PageName { owner: key, id }, next) };
         if rest.is_empty() && paged.len() > 0 { Ok(paged) } else { Err(Fault::Damaged) }
     }
 
-    /// None if it is empty.
-    pub(in crate::values) fn head(&self) -> Option<Bytes> {
+    /// The key's value for this collection; `None` if the collection is empty.
+    pub(crate) fn head(&self) -> Option<Bytes> {
         let mut out = Vec::with_capacity(64 + self.roots.iter().map(|root| root.body.len()).sum::<usize>());
         out.push(FORMAT);
         out.extend_from_slice(&self.id.to_be_bytes());
-        [self.sheaf.next, self.bytes as u64].into_iter().for_each(|number| write_number(&mut out, number));
+        [self.sheaf.next, self.bytes as u64].into_iter().for_each(|number| leb128::write(&mut out, number));
         self.roots.iter().for_each(|root| write_root(&mut out, root));
         (self.len() > 0).then(|| out.into())
     }
 
-    pub(in crate::values) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.roots[self.in_order()].iter().map(|root| root.count).sum()
     }
 
-    /// About the bytes of this many of its entries.
-    pub(in crate::values) fn bytes_of(&self, count: usize) -> usize {
+    /// An estimate of the bytes that this many of the collection's entries take.
+    pub(crate) fn bytes_of(&self, count: usize) -> usize {
         (self.bytes as u128 * count as u128 / self.len().max(1) as u128) as usize
     }
 
     /// The entries at ascending, disjoint ranges of positions, none of which is empty.
-    pub(in crate::values) fn read(&mut self, ranges: &[Range<usize>]) -> Result<Vec<Bytes>, Fault> {
+    pub(crate) fn read(&mut self, ranges: &[Range<usize>]) -> Result<Vec<Bytes>, Fault> {
         let mut entries = self.read_raw(ranges)?;
         if matches!(self.kind, Kind::Hash | Kind::Set) {
             for entry in &mut entries {
@@ -156,8 +161,9 @@ impl<'a> Paged<'a> {
         Ok(entries)
     }
 
-    /// The value of each name that it has: a field's, a member's score, or nothing in a set.
-    pub(in crate::values) fn find(&mut self, names: &[&[u8]]) -> Result<Vec<Option<Bytes>>, Fault> {
+    /// Looks up names. Each result is a field's value, a member's score, or empty bytes in a set; `None` if the name is
+    /// absent.
+    pub(crate) fn find(&mut self, names: &[&[u8]]) -> Result<Vec<Option<Bytes>>, Fault> {
         self.find_in(NAMES, names)
     }
 
@@ -173,17 +179,13 @@ impl<'a> Paged<'a> {
         Ok(values)
     }
 
-    /// How many entries of a sorted set are below these bytes.
-    pub(in crate::values) fn rank(&mut self, bound: &[u8]) -> Result<usize, Fault> {
+    /// How many entries of a sorted set sort below `bound`.
+    pub(crate) fn rank(&mut self, bound: &[u8]) -> Result<usize, Fault> {
         self.rank_in((SCORES, Order::Bytes), bound)
     }
 
     /// At least `count` names from a cursor on, if there are so many, with their values; and the next cursor.
-    pub(in crate::values) fn scan(
-        &mut self,
-        cursor: u64,
-        count: usize,
-    ) -> Result<(Vec<[Bytes; 2]>, u64), Fault> {
+    pub(crate) fn scan(&mut self, cursor: u64, count: usize) -> Result<(Vec<[Bytes; 2]>, u64), Fault> {
         self.scan_in(NAMES, cursor, count)
     }
 
@@ -206,15 +208,15 @@ impl<'a> Paged<'a> {
         read(self, start..start.saturating_add(count), &mut entries)?;
         let hash = entries.last().and_then(|entry| entry.first_chunk());
         let next = hash.map_or(u64::MAX, |&hash| u64::from(u32::from_be_bytes(hash)) + 1);
-        // No cursor lies between two names with one hash.
+        // A cursor cannot lie between two names with equal hashes, so all such names are returned together.
         let end = rank(self, next)?;
         read(self, start + entries.len()..end, &mut entries)?;
         let pairs = entries.iter().map(|entry| <[_; 2]>::from(pair(entry)).map(|part| entry.slice_ref(part)));
         Ok((pairs.collect(), if end < length { next } else { 0 }))
     }
 
-    /// Gives distinct names a value, or removes them. Returns how many it had.
-    pub(in crate::values) fn update<'n>(
+    /// Gives distinct names a value, or removes them. Returns how many of the names existed before.
+    pub(crate) fn update<'n>(
         &mut self,
         changes: impl Iterator<Item = (&'n [u8], Option<&'n [u8]>)>,
     ) -> Result<usize, Fault> {
@@ -239,9 +241,9 @@ impl<'a> Paged<'a> {
         Ok(old.len())
     }
 
-    /// Removes the entries at ascending, disjoint ranges, none of which is empty. A list gets `added` before the
-    /// element that is now `at` a position.
-    pub(in crate::values) fn splice(
+    /// Removes the entries at ascending, disjoint ranges, none of which is empty. In a list, `added` is inserted before
+    /// the element that is now at position `at`.
+    pub(crate) fn splice(
         &mut self,
         removed: &[Range<usize>],
         at: usize,
@@ -275,8 +277,8 @@ impl<'a> Paged<'a> {
         [0, 4].into_iter().try_for_each(|end| self.pass_inwards(end))
     }
 
-    /// Deletes all its pages.
-    pub(in crate::values) fn delete(mut self) -> Result<(), Fault> {
+    /// Deletes all pages of the collection.
+    pub(crate) fn delete(mut self) -> Result<(), Fault> {
         self.sheaf.delete_trees(&self.roots)
     }
 
@@ -306,7 +308,8 @@ impl<'a> Paged<'a> {
         found.first().map(|found| found.rank).ok_or(Fault::Damaged)
     }
 
-    /// Of changes with one key the first counts. Returns the entries that they have replaced.
+    /// Applies changes to one tree. Of several changes to one key, the first counts. Returns the entries that were
+    /// replaced.
     pub(super) fn put(
         &mut self,
         (tree, order): (usize, Order),
@@ -315,10 +318,10 @@ impl<'a> Paged<'a> {
         puts.sort_by(|a, b| a.key.cmp(&b.key));
         puts.dedup_by(|a, b| a.key == b.key);
         let (root, mut old, mut patience) = (&mut self.roots[tree], Vec::new(), Patience::default());
-        // A new score makes two changes, which are faster one by one.
+        // Changing a member's score is a removal and an insertion. Two changes are faster one by one than as a batch.
         for puts in puts.chunks(if puts.len() <= 2 { 1 } else { puts.len() }) {
             let body = patience.bear(self.sheaf.put((root, order), puts, &mut old))?;
-            // A command without effect does not write the head, so it must leave the pages alone.
+            // A command without effect does not write the key's value, so it must not change any page either.
             if let Some(body) = body.filter(|body| *body != root.body) {
                 *root = self.sheaf.root((root.height, order), body)?;
             }
@@ -336,9 +339,10 @@ impl<'a> Paged<'a> {
         Ok(())
     }
 
-    /// Moves what has gathered in the outer trees at one end of a list towards the middle.
+    /// Moves pushed elements from one end of a list towards its middle tree, once enough of them have accumulated in
+    /// the key's own value.
     fn pass_inwards(&mut self, end: usize) -> Result<(), Fault> {
-        let (leaves, page_bytes) = (end.midpoint(MIDDLE), self.sheaf.book.page_bytes());
+        let (leaves, page_bytes) = (end.midpoint(MIDDLE), self.sheaf.page_cache.page_bytes());
         for (source, target, bytes_max) in [(end, leaves, page_bytes / 4), (leaves, MIDDLE, page_bytes / 8)] {
             let height = self.roots[source].height;
             if self.roots[source].body.len() > bytes_max {
@@ -364,7 +368,7 @@ impl<'a> Paged<'a> {
             node = self.sheaf.child(node.height, outermost.ok_or(Fault::Damaged)?)?;
         }
         let items = node.items()?;
-        let count = items.len().min(1 + self.sheaf.book.page_bytes() / 100);
+        let count = items.len().min(1 + self.sheaf.page_cache.page_bytes() / 100);
         let taken = if end == 0 { &items[..count] } else { &items[items.len() - count..] };
         self.roots[leaves] = Node::of(1, taken.iter().flat_map(|item| item.raw).copied().collect())?;
         let count = self.roots[leaves].count;
@@ -373,7 +377,7 @@ impl<'a> Paged<'a> {
     }
 }
 
-/// Takes a root off the rest of a head.
+/// Decodes the next B-tree root from `rest`, the unread part of the key's value `head`.
 pub(super) fn take_root(head: &Bytes, rest: &mut &[u8], heights: RangeInclusive<u8>) -> Result<Node, Fault> {
     let height = *rest.split_off_first().filter(|height| heights.contains(height)).ok_or(Fault::Damaged)?;
     let count = take_number(rest)? as usize;
@@ -384,7 +388,7 @@ pub(super) fn take_root(head: &Bytes, rest: &mut &[u8], heights: RangeInclusive<
 
 pub(super) fn write_root(out: &mut Vec<u8>, root: &Node) {
     out.push(root.height);
-    write_number(out, root.count as u64);
+    leb128::write(out, root.count as u64);
     write_prefixed(out, &root.body);
 }
 
@@ -411,7 +415,7 @@ pub(super) fn named(name: &[u8], value: &[u8]) -> Vec<u8> {
     entry
 }
 
-/// Its name and its value. Both are empty if it is damaged.
+/// The name and the value in an entry of [`Order::Names`]. Both are empty if the entry is damaged.
 pub(super) fn pair(entry: &[u8]) -> (&[u8], &[u8]) {
     entry.get(HASH_BYTES..).and_then(split_prefixed).unwrap_or_default()
 }

@@ -7,14 +7,17 @@
 //! | `node` | a page's bytes |
 //! | `read`, `edit` | searching and changing one tree |
 //! | `head` | the key's own value, and the trees of each kind of collection |
+//! | `links` | which pages a head or a page refers to, for mirrors |
 //! | `stream` | the same for a stream |
 //! | `fields` | the trees of a hash whose fields expire |
 //!
-//! Heads and pages may be damaged or forged, in a backup or a batch, so no bytes may cause a panic or endless work.
+//! A key's value and its pages may be damaged or forged, in a backup or a batch, so no bytes may cause a panic or
+//! endless work.
 
 mod edit;
 mod fields;
 mod head;
+mod links;
 mod name;
 mod node;
 mod read;
@@ -25,10 +28,12 @@ mod tests;
 pub(super) use fields::PagedFields;
 pub(super) use head::{Paged, is_head};
 pub use head::{collection_id, reachable};
+pub use links::{pages_below, pages_below_head, with_collection_id};
 pub(super) use name::is_page_of;
 pub use name::{PageName, owner_of};
 
 use super::events::Journal;
+use super::mirror::Memory;
 use crate::limits::{PAGES_READ_BYTES_MAX, PAGES_WRITTEN_BYTES_MAX};
 use bytes::Bytes;
 use gtstore_protocol::limits::CARRIED_BYTES_MAX;
@@ -36,19 +41,21 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use twox_hash::XxHash3_64;
 
-/// What reading a page counts for at least, in bytes. Finding it takes as long as passing over so many.
+/// The least number of bytes that is charged for reading a page. Finding a page takes as long as scanning this many
+/// bytes.
 const READ_BYTES_MIN: usize = 768;
 /// Most bytes of pages that one command visits, with repetitions. A damaged tree may lead to a page again and again.
 const VISITED_BYTES_MAX: usize = 2 * PAGES_READ_BYTES_MAX;
-/// Steps to visit one byte of a page, and to write or delete a page.
+/// The work that is charged for visiting one byte of a page, and for writing or deleting a page, in steps of about a
+/// nanosecond.
 const VISITED_BYTE_STEPS: usize = 3;
 const WRITE_STEPS: usize = 1000;
-/// What writing or deleting a page counts for at least, in bytes.
+/// The least number of bytes that is charged for writing or deleting a page.
 const WRITTEN_BYTES_MIN: usize = 384;
-/// What a page takes in a frame beside its key and its bytes.
+/// The bytes that a page takes in a Paxos proposal, besides its key and its content.
 const ENTRY_BYTES: usize = 64;
 
-/// The pages as they were before a step.
+/// The source of B-tree pages, as they were before the commands that are now running.
 pub trait Pages {
     /// The page with this key.
     fn get(&self, key: &[u8]) -> Page;
@@ -58,22 +65,29 @@ pub trait Pages {
 
     /// The size at which a page is split, and a collection no longer stays in its key's value.
     fn page_bytes(&self) -> usize;
+
+    /// The state that a leader keeps in memory for mirrors, which copy keys to a standby cluster; `None` if this is no
+    /// leader.
+    fn memory(&self) -> Option<&dyn Memory> {
+        None
+    }
 }
 
 /// What is known of a page.
 #[derive(Clone, Debug)]
 pub enum Page {
     Here(Bytes),
-    /// It is on disk or at a peer. The step is dropped, and runs again once it is here.
+    /// The page is on disk or at a peer. The commands' results are discarded, and they run again once the page is in
+    /// memory.
     Later,
-    /// It does not exist.
+    /// The page does not exist.
     Missing,
 }
 
 /// Why a command cannot go on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Fault {
-    /// It has asked for all the pages that it knew it would need, and some come [later](Page::Later).
+    /// The command has asked for all the pages that it knew it would need, and some come [later](Page::Later).
     Later,
     Damaged,
     ReadsTooMuch,
@@ -82,23 +96,23 @@ pub(super) enum Fault {
     ElementTooLarge,
 }
 
-/// The pages as one atomic step sees them, with its changes.
-pub struct Book<'a> {
+/// The pages as the commands of one atomic operation see them, including their uncommitted changes.
+pub struct PageCache<'a> {
     source: &'a dyn Pages,
     changes: RefCell<Changes>,
     effort: RefCell<Effort>,
     is_late: Cell<bool>,
-    /// Only while keyspace notifications are on.
+    /// The keyspace events of the commands that use this cache; `None` while keyspace notifications are off.
     journal: Option<Journal>,
 }
 
-/// What has been done with pages. No undo lowers it.
+/// The work that has been spent on pages. An undo does not lower it.
 #[derive(Default)]
 struct Effort {
     /// The hashes of the keys of the pages that the source has given, and the bytes of those pages.
     read: BTreeSet<u64>,
     read_bytes: usize,
-    /// By the present command.
+    /// The bytes of the pages that the present command has visited, with repetitions.
     visited_bytes: usize,
     steps: usize,
 }
@@ -106,23 +120,23 @@ struct Effort {
 #[derive(Default)]
 struct Changes {
     pages: BTreeMap<Bytes, Change>,
-    /// What each write has replaced.
+    /// The undo log: each written page's key, with the uncommitted change that the write has replaced, if any.
     undo: Vec<(Bytes, Option<Change>)>,
     bytes: usize,
 }
 
 struct Change {
-    /// None deletes the page.
+    /// The page's new bytes; `None` deletes the page.
     page: Option<Bytes>,
-    /// The source does not have the page.
+    /// The page did not exist before the present commands.
     is_new: bool,
 }
 
-/// A state of a [`Book`] to which it can return.
+/// A state of a [`PageCache`] to which it can return.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Bookmark(usize, usize);
 
-impl<'a> Book<'a> {
+impl<'a> PageCache<'a> {
     #[must_use]
     pub fn new(source: &'a dyn Pages) -> Self {
         Self {
@@ -134,7 +148,7 @@ impl<'a> Book<'a> {
         }
     }
 
-    /// Has it keep the events of its step too, if they are wanted.
+    /// Makes the cache also collect the keyspace events of the commands that use it, if `are_wanted`.
     #[must_use]
     pub fn keeping_events(self, are_wanted: bool) -> Self {
         Self { journal: are_wanted.then(Journal::default), ..self }
@@ -145,7 +159,7 @@ impl<'a> Book<'a> {
         self.journal.as_ref()
     }
 
-    /// Whether a page comes later, so that nothing of this step counts.
+    /// Whether some page was not in memory. The commands' results must then be discarded.
     pub fn is_late(&self) -> bool {
         self.is_late.get()
     }
@@ -155,7 +169,7 @@ impl<'a> Book<'a> {
         self.steps() > 0
     }
 
-    /// An upper bound on the bytes that its changes take in a frame.
+    /// An upper bound on the bytes that the changed pages take in a Paxos proposal.
     pub fn written_bytes(&self) -> usize {
         self.changes.borrow().bytes
     }
@@ -164,7 +178,7 @@ impl<'a> Book<'a> {
         Bookmark(self.changes.borrow().undo.len(), self.journal().map_or(0, Journal::len))
     }
 
-    /// Takes back the changes since a mark.
+    /// Undoes the page changes and drops the keyspace events since a bookmark.
     pub fn undo(&self, mark: Bookmark) {
         self.journal.iter().for_each(|journal| journal.truncate(mark.1));
         let changes = &mut *self.changes.borrow_mut();
@@ -175,7 +189,7 @@ impl<'a> Book<'a> {
         }
     }
 
-    /// Takes back all changes, and has as much room as a new book.
+    /// Takes back all changes, and resets the work that was counted, as in a new cache.
     pub fn start_over(&self) {
         self.journal.iter().for_each(|journal| journal.truncate(0));
         self.changes.take();
@@ -187,7 +201,7 @@ impl<'a> Book<'a> {
         self.changes.into_inner().pages.into_iter().map(|(key, change)| (key, change.page))
     }
 
-    /// A page for another node; none if it is missing, or if the book [is late](Self::is_late).
+    /// A page to send to another node; `None` if it is missing or [not in memory yet](Self::is_late).
     pub(super) fn copy(&self, key: &[u8]) -> Option<Bytes> {
         self.begin_command();
         self.get(key).ok()
@@ -198,16 +212,24 @@ impl<'a> Book<'a> {
         self.set(key, page, false).is_ok()
     }
 
+    pub(crate) fn memory(&self) -> Option<&'a dyn Memory> {
+        self.source.memory()
+    }
+
+    pub(super) fn new_id(&self) -> u64 {
+        self.source.new_id()
+    }
+
     pub(super) fn page_bytes(&self) -> usize {
         self.source.page_bytes()
     }
 
-    /// Grows with the time that pages have taken, in steps of about a nanosecond.
+    /// The work spent on pages so far, in steps of about a nanosecond.
     pub(super) fn steps(&self) -> usize {
         self.effort.borrow().steps
     }
 
-    /// Gives the next command its own allowance of visits.
+    /// Resets the count of page bytes visited, since each command has its own limit for that.
     pub(super) fn begin_command(&self) {
         self.effort.borrow_mut().visited_bytes = 0;
     }
@@ -251,9 +273,9 @@ impl<'a> Book<'a> {
     }
 }
 
-impl std::fmt::Debug for Book<'_> {
+impl std::fmt::Debug for PageCache<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Book").field("written_bytes", &self.written_bytes()).finish_non_exhaustive()
+        f.debug_struct("PageCache").field("written_bytes", &self.written_bytes()).finish_non_exhaustive()
     }
 }
 
@@ -289,7 +311,7 @@ impl Changes {
     }
 }
 
-/// Goes on after pages that come later, so that one attempt asks for as many as it can.
+/// Lets a search continue past pages that are not in memory, so that one attempt asks for as many pages as it can.
 #[derive(Default)]
 struct Patience {
     is_late: bool,

@@ -3,9 +3,10 @@
 //! ```text
 //! | the reserved prefix | p{ | tag, 2 bytes | } | the collection's id u64 | number u48 | the collection's key |
 //! ```
-//! The tag puts it into the slot of the collection's key. That key is there in full, so that an erasure by prefix finds
-//! the pages of a collection whose head is long gone.
+//! The hash tag puts the page into the same slot as the collection's key. That key is included in full, so that an
+//! erasure by prefix finds the pages even of a collection that was deleted long ago.
 
+use bytes::Bytes;
 use gtstore_protocol::limits::KEY_BYTES_MAX;
 use gtstore_protocol::ring::tag_beside;
 use gtstore_protocol::wire::peer::Address;
@@ -24,7 +25,7 @@ pub struct PageName<'a> {
 }
 
 impl<'a> PageName<'a> {
-    /// None if this key of a strong keyspace is not that of a page.
+    /// Parses a key of a strong keyspace; `None` if it is not the key of a page.
     #[must_use]
     pub fn of(key: &'a [u8]) -> Option<Self> {
         let [b'p', b'{', _, _, b'}', rest @ ..] = key.strip_prefix(Address::PREFIX)? else { return None };
@@ -32,7 +33,22 @@ impl<'a> PageName<'a> {
         Some(Self { owner: rest.get(NUMBER_BYTES..)?, id: u64::from_be_bytes(*id) })
     }
 
-    /// The key of its page 0.
+    /// The number in the key of a page.
+    #[must_use]
+    pub fn number_of(key: &[u8]) -> Option<u64> {
+        let bytes = key.get(NUMBER_AT..NUMBER_AT + NUMBER_BYTES)?;
+        Some(bytes.iter().rev().fold(0, |number, &byte| number << 8 | u64::from(byte)))
+    }
+
+    /// The key of the collection's page with this number.
+    #[must_use]
+    pub fn key(self, number: u64) -> Bytes {
+        let mut key = self.first_key();
+        renumber(&mut key, number);
+        key.into()
+    }
+
+    /// The key of the collection's page 0.
     pub(super) fn first_key(self) -> Vec<u8> {
         let (tag, id) = (tag_beside(self.owner), self.id.to_be_bytes());
         [Address::PREFIX, b"p{", &tag, b"}", &id, &[0; NUMBER_BYTES], self.owner].concat()
@@ -46,7 +62,7 @@ pub fn owner_of(key: &[u8]) -> &[u8] {
 }
 
 /// Whether a key could be that of a page of this client's key.
-pub(in crate::values) fn is_page_of(key: &[u8], owner: &[u8]) -> bool {
+pub(crate) fn is_page_of(key: &[u8], owner: &[u8]) -> bool {
     let is_beside = |name: PageName<'_>| name.first_key()[..NUMBER_AT] == key[..NUMBER_AT];
     PageName::of(key).is_some_and(|name| name.owner == owner && is_beside(name))
 }

@@ -10,45 +10,46 @@
 //! never read.
 
 use super::name::{self, PageName};
-use super::{Book, Fault};
-use crate::values::prefixed::{split_prefixed, write_prefixed};
+use super::{Fault, PageCache};
+use crate::prefixed::{split_prefixed, write_prefixed};
 use bytes::Bytes;
+use gtstore_protocol::leb128;
 use std::cmp::Ordering;
 use std::ops::Range;
 
 pub(super) const SEPARATOR_BYTES_MAX: usize = 64;
-/// The hash that the entries of [`Order::Names`] begin with.
+/// The length of the hash that the entries of [`Order::Names`] begin with.
 pub(super) const HASH_BYTES: usize = 4;
-/// More than any tree has. It bounds the depth of recursion.
+/// A height that no real tree reaches. It bounds the depth of recursion.
 pub(super) const HEIGHT_MAX: u8 = 48;
 
 /// How the entries of a tree are ordered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Order {
-    /// As they were put.
+    /// By position, as the entries were inserted.
     Places,
-    /// As bytes.
+    /// Sorted as bytes.
     Bytes,
-    /// As bytes, where an entry is `hash | length | name | value` and no name occurs twice.
+    /// Sorted as bytes, where an entry is `hash | length | name | value` and no name occurs twice.
     Names,
-    /// As bytes, where an entry is `key | value | length of the key, u16` and no key begins with another.
+    /// Sorted as bytes, where an entry is `key | value | length of the key, u16` and no key begins with another.
     Keyed,
 }
 
-/// A page, or a root in a head.
+/// A node of a B-tree: either a page, or a root, which is stored in the key's own value.
 #[derive(Clone, Debug)]
 pub(super) struct Node {
     pub(super) height: u8,
-    /// The entries below it.
+    /// The number of entries in the node's subtree.
     pub(super) count: usize,
-    /// Its items.
+    /// The node's encoded items.
     pub(super) body: Bytes,
 }
 
 /// An entry, or a reference to a child.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Item<'a> {
-    /// As it is in a body.
+    /// The item's bytes, as they are in a node's body.
     pub(super) raw: &'a [u8],
     /// The entry, or the separator.
     pub(super) text: &'a [u8],
@@ -59,19 +60,19 @@ pub(super) struct Item<'a> {
 /// Where one key belongs in a node of a sorted tree.
 #[derive(Clone, Debug)]
 pub(super) struct Spot<'a> {
-    /// The child that is to have it, or the entry that has it.
+    /// The child in whose subtree the key belongs, or in a leaf the entry that has the key.
     pub(super) item: Option<Item<'a>>,
-    /// The bytes of that item in the body, or the empty range where the entry would be.
+    /// The range of the item in the node's body, or the empty range where the entry would be.
     pub(super) bytes: Range<usize>,
-    /// The entries before it.
+    /// The number of the node's entries before this spot.
     pub(super) rank: usize,
 }
 
 /// The pages of one collection.
 #[derive(Debug)]
 pub(super) struct Sheaf<'a> {
-    pub(super) book: &'a Book<'a>,
-    /// That of the page that was last used.
+    pub(super) page_cache: &'a PageCache<'a>,
+    /// The key of the page that was last used. Only its number changes from page to page.
     key: Vec<u8>,
     /// The number for the next new page.
     pub(super) next: u64,
@@ -104,13 +105,13 @@ impl Node {
         Ok(Self { height, count, body: body.into() })
     }
 
-    /// Its items, whose counts add up to its own.
+    /// Decodes the node's items, and checks that their counts add up to the node's count.
     pub(super) fn items(&self) -> Result<Vec<Item<'_>>, Fault> {
         Some(items(self.height, &self.body)?).filter(|items| total(items) == self.count).ok_or(Fault::Damaged)
     }
 
-    /// Finds the place of a key that [`is_short`]. It stops there and lists no items, so a command on one
-    /// element is spared the list that [`items`](Self::items) builds.
+    /// Finds where a key belongs in this node. The key must satisfy [`is_short`]. The search stops at that position, so
+    /// a command on one element avoids the list that [`items`](Self::items) allocates.
     pub(super) fn locate(&self, order: Order, key: &[u8]) -> Result<Spot<'_>, Fault> {
         let (mut rest, mut spot, mut passed) = (&self.body[..], Spot { item: None, bytes: 0..0, rank: 0 }, 0);
         while let Some(item) = take_item(self.height, &mut rest)? {
@@ -140,14 +141,14 @@ impl Node {
 }
 
 impl<'a> Sheaf<'a> {
-    pub(super) fn new(book: &'a Book<'a>, name: PageName<'_>, next: u64) -> Self {
-        Self { book, key: name.first_key(), next }
+    pub(super) fn new(page_cache: &'a PageCache<'a>, name: PageName<'_>, next: u64) -> Self {
+        Self { page_cache, key: name.first_key(), next }
     }
 
     /// The child that an item of a node of this height refers to.
     pub(super) fn child(&mut self, height: u8, item: &Item<'_>) -> Result<Node, Fault> {
-        let book = self.book;
-        let page = book.get(self.key(item.page))?;
+        let page_cache = self.page_cache;
+        let page = page_cache.get(self.key(item.page))?;
         match page.first() {
             Some(&own) if Some(own) == height.checked_sub(1) => {
                 Ok(Node { height: own, count: item.count, body: page.slice(1..) })
@@ -161,12 +162,12 @@ impl<'a> Sheaf<'a> {
         let number = page.unwrap_or(self.next);
         self.next += u64::from(page.is_none());
         let key = Bytes::copy_from_slice(self.key(number));
-        self.book.set(key, Some([&[height], body].concat().into()), page.is_none()).map(|()| number)
+        self.page_cache.set(key, Some([&[height], body].concat().into()), page.is_none()).map(|()| number)
     }
 
     pub(super) fn delete(&mut self, page: u64) -> Result<(), Fault> {
         let key = Bytes::copy_from_slice(self.key(page));
-        self.book.set(key, None, false)
+        self.page_cache.set(key, None, false)
     }
 
     pub(super) fn key(&mut self, page: u64) -> &[u8] {
@@ -196,7 +197,8 @@ pub(super) fn take_item<'a>(height: u8, body: &mut &'a [u8]) -> Result<Option<It
     if count == 0 { Err(Fault::Damaged) } else { Ok(Some(item)) }
 }
 
-/// Whether separators alone say where a key belongs, because none that was cut can be its start.
+/// Whether separators alone decide where a key belongs. That is so if the key is too short to begin with a truncated
+/// separator.
 pub(super) fn is_short(key: &[u8]) -> bool {
     key.len() < SEPARATOR_BYTES_MAX
 }
@@ -209,42 +211,25 @@ pub(super) fn total(items: &[Item<'_>]) -> usize {
 pub(super) fn write_child(out: &mut Vec<u8>, count: usize, page: u64, separator: &[u8]) {
     let start = out.len();
     out.push(0);
-    write_number(out, count as u64);
-    write_number(out, page);
+    leb128::write(out, count as u64);
+    leb128::write(out, page);
     out.extend_from_slice(&separator[..separator.len().min(SEPARATOR_BYTES_MAX)]);
-    // Its length is below 128, and so takes one byte.
+    // The item's length is below 128, and so takes one byte.
     out[start] = (out.len() - start - 1) as u8;
 }
 
-/// The body of a leaf.
+/// Encodes entries as the items of a leaf.
 pub(super) fn leaf(entries: &[Bytes]) -> Vec<u8> {
     let mut body = Vec::with_capacity(entries.iter().map(|entry| entry.len() + 2).sum());
     entries.iter().for_each(|entry| write_prefixed(&mut body, entry));
     body
 }
 
-pub(super) fn write_number(out: &mut Vec<u8>, mut number: u64) {
-    while number >= 0x80 {
-        out.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push(number as u8);
-}
-
 /// Reads a number of at most 49 bits, so that sums of a few cannot overflow.
 #[inline]
 pub(super) fn take_number(bytes: &mut &[u8]) -> Result<u64, Fault> {
-    if let [byte @ ..0x80, rest @ ..] = *bytes {
-        *bytes = rest;
-        return Ok(u64::from(*byte));
-    }
-    let mut number = 0;
-    for (at, &byte) in bytes.iter().enumerate().take(7) {
-        number |= u64::from(byte & 0x7f) << (7 * at);
-        if byte < 0x80 {
-            *bytes = &bytes[at + 1..];
-            return Ok(number);
-        }
-    }
-    Err(Fault::Damaged)
+    let (number, rest) =
+        leb128::split(bytes).filter(|(number, _)| *number < 1 << 49).ok_or(Fault::Damaged)?;
+    *bytes = rest;
+    Ok(number)
 }

@@ -8,9 +8,9 @@ use std::ops::Range;
 /// Where a key belongs in a sorted tree.
 #[derive(Debug)]
 pub(super) struct Found {
-    /// The number of entries below it.
+    /// The number of entries that sort below the key.
     pub(super) rank: usize,
-    /// The entry that has it.
+    /// The entry that has the key, if any.
     pub(super) entry: Option<Bytes>,
 }
 
@@ -80,7 +80,7 @@ impl Sheaf<'_> {
         patience.end()
     }
 
-    /// How many of some ascending keys belong to each child of a node, which has at least one.
+    /// How many of some ascending keys belong to each child of a node. The node must have at least one child.
     pub(super) fn route(
         &mut self,
         of: (u8, Order),
@@ -113,7 +113,7 @@ impl Sheaf<'_> {
     }
 }
 
-/// Those of some ascending, disjoint ranges that have a position in `span`. None of them is empty.
+/// The ranges that overlap `span`. `ranges` must be ascending and disjoint, and none may be empty.
 pub(super) fn overlapping(ranges: &[Range<usize>], span: Range<usize>) -> &[Range<usize>] {
     let ranges = &ranges[ranges.partition_point(|range| range.end <= span.start)..];
     &ranges[..ranges.partition_point(|range| range.start < span.end)]

@@ -1,26 +1,27 @@
-//! Runs a batch on what its keys hold. Equal batches on equal keys have equal results.
+//! Runs a batch of Redis commands on the values of its keys. The result is deterministic.
 //!
-//! Quick commands work on the stored values. Any other command on one key opens a view of it, which serves the next
-//! such commands too. A command on several keys, or a MULTI, has a view of its own, so that it can be dropped whole.
+//! The most common (*quick*) commands work directly on the stored values. Any other command on one key opens a `View`,
+//! a working copy of the key, which serves the next such commands too. A command on several keys, or a MULTI, has a
+//! view of its own, so that all its changes can be discarded together.
 
 use super::Verb;
 use super::decode::{Batch, Mention, Multi, Step, What};
 use super::others::{Joined, Lent, Others, Outside};
 use super::pop::Pop;
 use super::progress::Collector;
+use crate::batch::replies::{LOST, TOO_LARGE, encode, encode_array, encode_bulk};
+use crate::batch::{Held, Replies, Reprieve, Setting};
+use crate::call::Call;
+use crate::commands::{
+    KEYSPACE_FULL, Kind, Stored, TOO_MANY_PAGES, View, add_integers, integer, is_over_budget,
+};
+use crate::events::Event;
 use crate::limits::{
     REDIS_BATCH_REPLY_BYTES_MAX, REDIS_BATCH_RUNS_MAX, REDIS_RUNS_BYTES, REDIS_RUNS_CHANGED_BYTES_MAX,
 };
-use crate::values::batch::replies::{LOST, TOO_LARGE, encode, encode_array, encode_bulk};
-use crate::values::batch::{Held, Replies, Reprieve, Setting};
-use crate::values::call::Call;
-use crate::values::commands::{
-    KEYSPACE_FULL, Kind, Stored, TOO_MANY_PAGES, View, add_integers, integer, is_over_budget,
-};
-use crate::values::events::Event;
-use crate::values::pages::Book;
-use crate::values::reply::Reply;
-use crate::values::scripts::{Digest, NO_SCRIPT};
+use crate::pages::PageCache;
+use crate::reply::Reply;
+use crate::scripts::{Digest, NO_SCRIPT};
 use bytes::BytesMut;
 use gtstore_protocol::limits::REDIS_BATCH_STEPS;
 use gtstore_protocol::mutant::Mutant;
@@ -28,7 +29,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::mem::take;
 
-/// What a changed key takes in a frame beside its name and its value, about.
+/// An estimate of the bytes that a changed key takes in a Paxos proposal, besides its name and its value.
 const ENTRY_BYTES: usize = 64;
 /// Most bytes of replies, which leaves room for their table and a last error.
 const REPLY_BYTES_MAX: usize = REDIS_BATCH_REPLY_BYTES_MAX - 8 * REDIS_BATCH_RUNS_MAX - 256;
@@ -36,19 +37,19 @@ const REPLY_BYTES_MAX: usize = REDIS_BATCH_REPLY_BYTES_MAX - 8 * REDIS_BATCH_RUN
 /// The result of a batch.
 #[derive(Debug)]
 pub struct Ran {
-    /// For [`decode_progress`](super::decode_progress).
+    /// The encoded replies, for [`decode_progress`](super::decode_progress).
     pub replies: Replies,
     /// Each changed key once: its position in [`Batch::keys`] or among the fetched keys behind those, and its
     /// value or none if it is deleted.
     pub changes: Vec<(usize, Option<Stored>)>,
 }
 
-/// Why a run ends before a command.
+/// Why the remaining commands of one connection are not run in this batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stop {
-    /// The batch has done enough.
+    /// The batch has reached its limit of work or bytes. The command can run in a later batch.
     Full,
-    /// It needs a key that cannot be used, or is over a limit.
+    /// The command needs a key that cannot be used, or is over a limit.
     Barred,
 }
 
@@ -56,66 +57,69 @@ enum Stop {
 struct State<'a> {
     batch: &'a Batch,
     setting: Setting,
-    book: Option<&'a Book<'a>>,
+    page_cache: Option<&'a PageCache<'a>>,
     outside: Option<Outside<'a>>,
     joined: Joined,
-    /// By place. A value is out of date while its key has an open view.
+    /// The value of each key, by its index in the batch. A value is out of date while its key has a working copy in
+    /// `views`.
     held: Vec<Option<Held>>,
     notes: Vec<Note>,
     views: Vec<(View<'a>, Reprieve)>,
     replies: Collector,
-    /// The digits of counters share blocks.
+    /// A buffer that the new values of counters share, to save allocations.
     digits: BytesMut,
     seed: u64,
     steps: usize,
-    /// An upper bound.
+    /// An upper bound on the bytes that the changed keys take in the Paxos proposal.
     changed_bytes: usize,
-    /// The error of the limit that has barred the present run's MULTI, or its command on several keys.
-    /// [`NO_SCRIPT`] asks for the texts of its scripts.
+    /// The error of the limit that has stopped the present connection's MULTI, or its command on several keys.
+    /// [`NO_SCRIPT`] instead asks the sender for the texts of the scripts.
     refusal: Option<Reply>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Note {
     is_changed: bool,
-    /// Its open view, as a position in [`State::views`].
+    /// The key's open working copy, as an index into [`State::views`].
     view: Option<u32>,
 }
 
 impl Batch {
-    /// Runs it. `held` has an item for each of [`Batch::keys`]; none if that key cannot be used now.
+    /// Runs the batch. `held` has an item for each of [`Batch::keys`], which is `None` if that key cannot be used now.
     ///
-    /// Changes to pages are in the book. If that [is late](Book::is_late), nothing counts. The commands go on all the
-    /// same, so that one attempt asks for the pages of them all.
+    /// Changes to the pages of large collections are left in the page cache. If [a page was not in
+    /// memory](PageCache::is_late), the results must be discarded. The commands still go on, so that one attempt
+    /// requests the pages for all of them.
     #[must_use]
-    pub fn run(&self, held: Vec<Option<Held>>, setting: Setting, book: Option<&Book<'_>>) -> Ran {
-        self.run_with(held, setting, book, None)
+    pub fn run(&self, held: Vec<Option<Held>>, setting: Setting, page_cache: Option<&PageCache<'_>>) -> Ran {
+        self.run_with(held, setting, page_cache, None)
     }
 
-    /// Like [`Batch::run`]. Without an `outside`, commands that may use other keys are barred.
+    /// Like [`Batch::run`], with a source of further keys. Without `outside`, commands that may use keys they do not
+    /// name, such as scripts, are not run.
     #[must_use]
     pub fn run_with(
         &self,
         mut held: Vec<Option<Held>>,
         setting: Setting,
-        book: Option<&Book<'_>>,
+        page_cache: Option<&PageCache<'_>>,
         outside: Option<Outside<'_>>,
     ) -> Ran {
         if let Some(scripts) = outside.and_then(|outside| outside.scripts) {
-            // A text that is no script gives its error when it is run.
+            // A text that does not compile gives its error later, when it is run.
             self.texts.iter().for_each(|text| drop(scripts.learn(text)));
         }
         held.resize(self.keys.len(), None);
         let mut state = State {
             batch: self,
             setting,
-            book,
+            page_cache,
             outside,
             joined: Joined::default(),
             notes: vec![Note::default(); held.len()],
             held,
             views: Vec::new(),
-            replies: Collector::new(self.run_ends.len(), self.steps.len(), setting.writes, setting.planted),
+            replies: Collector::new(self, setting),
             digits: BytesMut::new(),
             seed: self.seed,
             steps: 0,
@@ -245,16 +249,17 @@ impl<'a> State<'a> {
         exists
     }
 
-    /// Notes the events of a quick command that is about to change a key. They may depend on the kind that it holds.
+    /// Records the keyspace events of a command such as SET or DEL that is about to change a key. The events may depend
+    /// on the kind of the key's old value.
     #[inline]
     fn note<E: IntoIterator<Item = Event>>(&self, place: usize, events: impl FnOnce(Option<Kind>) -> E) {
-        if let Some(journal) = self.book.and_then(Book::journal) {
+        if let Some(journal) = self.page_cache.and_then(PageCache::journal) {
             let (key, before) = (&self.batch.keys[place].key, stored(&self.held[place]).map(|it| it.kind));
             events(before).into_iter().for_each(|event| journal.note(key, event));
         }
     }
 
-    /// Runs a command on the open view of its only key.
+    /// Runs a command that has one key on that key's working copy (view), which is opened if necessary.
     fn call(&mut self, call: &Call, place: usize, writes: bool) -> Result<(), Stop> {
         let at = self.notes[place].view.unwrap_or_else(|| {
             let mut view = self.view();
@@ -264,10 +269,10 @@ impl<'a> State<'a> {
         });
         self.notes[place].view = Some(at);
         let (key, view) = (&self.batch.keys[place].key, &mut self.views[at as usize].0);
-        // Only a reply from pages or from a long string can be too large.
-        let checkpoint = (writes && view.is_large(key)).then(|| view.checkpoint(key));
+        let checkpoint =
+            (writes && view.may_reply_at_length(key, call.args.len())).then(|| view.checkpoint(key));
         let before = (view.work().steps(), view.changed_bytes());
-        let shares_budget = self.book.is_some_and(Book::is_used);
+        let shares_budget = self.page_cache.is_some_and(PageCache::is_used);
         let reply = call.run(view);
         self.steps += view.work().steps() - before.0;
         if shares_budget && is_over_budget(&reply) {
@@ -279,7 +284,7 @@ impl<'a> State<'a> {
             self.replies.discard();
             match checkpoint {
                 Some(checkpoint) => self.views[at as usize].0.roll_back(key, checkpoint),
-                // No error may deny the effect of a write that stays.
+                // The write cannot be undone, so its reply must not be an error that says it had no effect.
                 None if writes => {
                     self.replies.out().push(LOST);
                     return Ok(());
@@ -290,7 +295,7 @@ impl<'a> State<'a> {
         })
     }
 
-    /// Runs a blocking pop, for which the keys whose elements are all for other waiters are missing.
+    /// Runs a blocking pop. A key looks missing to it if clients that have waited longer need all the key's elements.
     fn pop(&mut self, pop: &Pop, mentions: &[Mention], writes: bool) -> Result<(), Stop> {
         let mut hidden = BTreeSet::new();
         for (&Mention { place, .. }, &ahead) in mentions.iter().zip(&pop.ahead).filter(|it| *it.1 > 0) {
@@ -319,7 +324,8 @@ impl<'a> State<'a> {
         self.together(&multi.calls, mentions, (true, writes && !planted.is(Mutant::CutMulti)))
     }
 
-    /// Runs commands on one view of all their keys. If `is_whole`, none counts unless no limit has refused any.
+    /// Runs commands on one working copy (view) of all their keys. If `is_whole` is set and a limit refuses one
+    /// command, none takes effect.
     fn together(
         &mut self,
         calls: &[Call],
@@ -330,7 +336,7 @@ impl<'a> State<'a> {
             if calls.iter().any(Call::reaches) { Some(self.prepare_to_reach(calls)?) } else { None };
         let mut view = self.view();
         let mut places: Vec<_> = mentions.iter().map(|it| (it.place, Reprieve::default())).collect();
-        // A view takes its keys fastest in their order.
+        // A view loads keys fastest in sorted order.
         places.sort_unstable_by_key(|&(place, _)| self.key(place));
         places.dedup_by_key(|&mut (place, _)| place);
         for (place, reprieve) in &mut places {
@@ -343,8 +349,10 @@ impl<'a> State<'a> {
         });
         let (mut view, is_whole) =
             (view.within(others.as_ref().map(|it| it as _)), is_whole || others.is_some());
-        let (before, page_bytes) =
-            (self.book.map(|book| (book, book.mark(), book.is_used())), self.page_bytes());
+        let (before, page_bytes) = (
+            self.page_cache.map(|page_cache| (page_cache, page_cache.mark(), page_cache.is_used())),
+            self.page_bytes(),
+        );
         let refusal = calls.iter().find_map(|call| {
             let answered = self.answer(&call.run(&mut view));
             view.over_limit().filter(|_| is_whole).cloned().or(answered.err().map(|_| TOO_LARGE))
@@ -355,14 +363,15 @@ impl<'a> State<'a> {
         let is_too_large = bytes + self.page_bytes().saturating_sub(page_bytes)
             > REDIS_RUNS_CHANGED_BYTES_MAX - REDIS_RUNS_BYTES;
         let refusal = refusal.or(is_too_large.then_some(TOO_MANY_PAGES));
-        // The limit may be one that it shares with the commands before it.
+        // The command may have hit a limit that earlier commands of the batch have used up. It then runs in the next
+        // batch.
         let is_full = (before.is_some_and(|it| it.2) && view.over_limit().is_some_and(is_over_budget))
             || (others.is_some() && self.replies.bytes() > 0 && refusal == Some(TOO_LARGE));
         if refusal.is_some() || is_full {
-            before.into_iter().for_each(|(book, mark, _)| book.undo(mark));
+            before.into_iter().for_each(|(page_cache, mark, _)| page_cache.undo(mark));
             return match refusal {
                 _ if is_barred => Err(Stop::Barred),
-                // Any other way would only spend as much again.
+                // The limit's error is final, since running the commands at another node would only cost as much again.
                 Some(error) if others.is_some() && !is_full => {
                     self.replies.discard();
                     self.answer(&if is_multi { error.discarding_multi() } else { error })
@@ -381,7 +390,8 @@ impl<'a> State<'a> {
         Ok(())
     }
 
-    /// Checks that commands which may use any key can run, and brings all keys up to date for them.
+    /// Prepares for commands that may use any key, such as scripts. Checks that they can run, and writes back all open
+    /// working copies, so that they see current values.
     fn prepare_to_reach(&mut self, calls: &[Call]) -> Result<Outside<'a>, Stop> {
         let outside = self.outside.ok_or(Stop::Barred)?;
         for digest in calls.iter().filter_map(Digest::in_call) {
@@ -394,8 +404,8 @@ impl<'a> State<'a> {
         Ok(outside)
     }
 
-    /// Takes the keys back from a view's surroundings, and adds those that it has fetched to its `places`. Returns
-    /// whether it was barred.
+    /// Takes the batch's keys back after a script or a SORT has borrowed them, and adds the keys that it has fetched to
+    /// `places`. Returns whether a command needed something that is not available in this batch.
     fn take_back(
         &mut self,
         Lent { held, joined, fetched, is_barred }: Lent,
@@ -420,17 +430,17 @@ impl<'a> State<'a> {
         }
     }
 
-    /// An empty view, with random numbers of its own.
+    /// An empty working copy (view) for commands, with a random seed of its own.
     fn view(&mut self) -> View<'a> {
         self.seed = self.seed.wrapping_add(1 << 32);
         View::new(self.setting.now.0, self.seed, self.setting.value_bytes_max)
-            .with_book(self.book)
+            .with_page_cache(self.page_cache)
             .full_if(self.setting.is_full)
     }
 
     #[inline]
     fn page_bytes(&self) -> usize {
-        self.book.map_or(0, Book::written_bytes)
+        self.page_cache.map_or(0, PageCache::written_bytes)
     }
 
     fn load(&self, place: usize, view: &mut View<'_>) -> Reprieve {
@@ -440,7 +450,7 @@ impl<'a> State<'a> {
         reprieve
     }
 
-    /// Takes the change from a key's open view, if it has one.
+    /// Writes back the change from a key's open working copy (view), if it has one.
     fn close(&mut self, place: usize) {
         let Some(at) = self.notes[place].view.take() else { return };
         let (view, reprieve) = &mut self.views[at as usize];

@@ -1,10 +1,11 @@
-//! A connection's commands at the node that was asked: encoded once, cut into runs, and copied into batches.
+//! Buffers a connection's pipelined commands at the node that received them. They are encoded once, cut into *runs* of
+//! consecutive commands whose keys have one leader, and copied into batches for that leader.
 
 use super::{KeyAccess, Verb, is_plain_key};
+use crate::batch::{Mark, needs_room};
+use crate::call::{Access, Call};
 use crate::limits::{REDIS_BATCH_KEYS, REDIS_BATCH_RUNS_MAX, REDIS_LARGE_SET_BYTES};
-use crate::values::batch::{Mark, needs_room};
-use crate::values::call::{Access, Call};
-use crate::values::table::Flags;
+use crate::table::Flags;
 use bytes::Bytes;
 use gtstore_protocol::limits::{LARGE_VALUE_BYTES_MAX, REDIS_BATCH_BYTES, REDIS_TRANSACTION_KEYS_MAX};
 use gtstore_protocol::ring::hash_slot;
@@ -13,17 +14,17 @@ use gtstore_protocol::wire::client::Action;
 use gtstore_protocol::wire::codec::{Cursor, Writer};
 use gtstore_protocol::wire::field::Field;
 
-/// The seed and the count of keys.
+/// The bytes at the start of a batch: the seed and the count of keys.
 const HEAD_BYTES: usize = 12;
 
 /// Commands on keys that must take effect in their order.
 #[derive(Clone, Debug, Default)]
 pub struct Commands {
     bytes: Vec<u8>,
-    /// The hash slot of each key that they name.
+    /// The hash slot of each key that the commands name.
     slots: Vec<u16>,
     entries: Vec<Entry>,
-    /// The text of each script, with the position of its entry. A run names a script by its digest alone.
+    /// The text of each script, with the position of its entry. A batch normally names a script by its digest alone.
     texts: Vec<(usize, Bytes)>,
     /// The entries before this one are done.
     first: usize,
@@ -33,38 +34,39 @@ pub struct Commands {
 #[derive(Clone, Copy, Debug)]
 struct Entry {
     name: &'static str,
-    /// Where it ends in `bytes` and in `slots`.
+    /// Where the entry ends in the `bytes` and in the `slots` of its [`Commands`].
     end: (usize, usize),
-    /// The length of its longest key; `usize::MAX` if no batch may have it.
+    /// The length of the entry's longest key; `usize::MAX` if the entry may not be in any batch.
     key_bytes: usize,
     writes: bool,
     grows: bool,
     needs_time: bool,
 }
 
-/// What decides whether a command can be in a run.
+/// The conditions that decide whether a command can be sent in a batch with others.
 #[derive(Clone, Copy, Debug)]
 pub struct Terms {
-    /// The cluster's limit on keys.
+    /// The cluster's limit on the length of a key, in bytes.
     pub key_bytes_max: usize,
-    /// Without the cluster's time a leader may refuse a whole batch for one command that needs it.
+    /// Whether the cluster's time is known. If it is not, a leader may refuse a whole batch because of one command that
+    /// needs the time.
     pub knows_time: bool,
 }
 
-/// The first of some [`Commands`], whose keys share a group.
+/// The leading commands of a pipeline whose keys all belong to one group of shards, and so have one leader.
 #[derive(Clone, Copy, Debug)]
 pub struct Run {
     pub group: SectorId,
-    /// The number of its commands.
+    /// The number of commands in the run.
     pub count: usize,
-    /// One of them may change a key.
+    /// Some command of the run may change a key.
     pub writes: bool,
     grows: bool,
     bytes: usize,
     keys: usize,
 }
 
-/// A batch that still takes runs.
+/// A batch under construction, to which the commands of further connections can be added.
 #[derive(Debug, Default)]
 pub struct Draft {
     bytes: Vec<u8>,
@@ -109,7 +111,8 @@ impl Commands {
         }
     }
 
-    /// Adds the blocking pop of a waiter, which leaves the elements that are for earlier ones.
+    /// Adds the blocking pop of the waiting client `waiter`. The pop does not take elements that clients who have
+    /// waited longer will get.
     pub fn push_pop(&mut self, waiter: u64, call: &Call) {
         self.put_head(Verb::Pop, 1);
         self.put_word(&waiter.to_le_bytes());
@@ -118,7 +121,8 @@ impl Commands {
         self.entries.push(entry);
     }
 
-    /// Adds a MULTI with the marks of its watched keys. Its reply is an array, or nil if one of those has changed.
+    /// Adds a MULTI with the versions that its keys had when they were watched. Its reply is an array, or nil if one of
+    /// those keys has changed.
     pub fn push_multi<'a>(
         &mut self,
         guards: impl ExactSizeIterator<Item = (&'a Bytes, Mark)>,
@@ -138,7 +142,7 @@ impl Commands {
         self.entries.push(Entry { end: self.end(), ..entry });
     }
 
-    /// Takes the first command for done, and returns its name.
+    /// Marks the first command as done, and returns its name.
     #[inline]
     pub fn pop(&mut self) -> Option<&'static str> {
         let name = self.entries.get(self.first)?.name;
@@ -146,14 +150,15 @@ impl Commands {
         Some(name)
     }
 
-    /// Keeps the command behind the first `count` out of every run.
+    /// Marks the command at index `count` so that it is never sent in a batch.
     pub fn set_apart(&mut self, count: usize) {
         if let Some(entry) = self.entries.get_mut(self.first.saturating_add(count)) {
             entry.key_bytes = usize::MAX;
         }
     }
 
-    /// Sends the texts of the first command's scripts with it. Returns whether it has any that were not sent yet.
+    /// Adds the texts of the first command's scripts to its encoding. Returns false if it has none, or if they were
+    /// added before.
     pub fn spell_out(&mut self) -> bool {
         let (mut spelled, start, first) = (Self::default(), self.start().0, self.first);
         let mut texts: Vec<&Bytes> = self.texts.iter().filter(|it| it.0 == first).map(|it| &it.1).collect();
@@ -181,7 +186,7 @@ impl Commands {
         self.first = 0;
     }
 
-    /// The commands that are not done.
+    /// The number of commands that are not done.
     #[inline]
     #[must_use]
     pub fn len(&self) -> usize {
@@ -194,14 +199,14 @@ impl Commands {
         self.len() == 0
     }
 
-    /// The memory that it has taken.
+    /// The bytes of memory that the buffers have allocated.
     #[inline]
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.bytes.capacity() + 2 * self.slots.capacity() + size_of::<Entry>() * self.entries.capacity()
     }
 
-    /// Whether they are as large as a run may be.
+    /// Whether the buffered commands have reached the size limit of one batch.
     #[inline]
     #[must_use]
     pub fn is_full(&self) -> bool {
@@ -221,7 +226,7 @@ impl Commands {
         self.call_at(0)
     }
 
-    /// Likewise the command behind the first `count`.
+    /// The command at index `count` among those that are not done; `None` if that is a MULTI or a waiter's pop.
     #[must_use]
     pub fn call_at(&self, count: usize) -> Option<Call> {
         let at = self.first + count;
@@ -248,7 +253,8 @@ impl Commands {
         Call::parse(args).ok()
     }
 
-    /// The longest run that they begin with. There is none if the first command must go another way.
+    /// The longest prefix of the commands that can go to one leader in one batch. `None` if the first command cannot be
+    /// batched.
     pub fn run(&self, terms: Terms, group_of: impl Fn(u16) -> SectorId) -> Option<Run> {
         let mut start = self.start();
         let group = group_of(*self.slots.get(start.1)?);
@@ -291,7 +297,8 @@ impl Commands {
             Some((text, words)) => {
                 words.iter().chain([&Bytes::new()]).for_each(|word| self.put_word(word));
                 self.texts.push((self.entries.len(), text.clone()));
-                // One that names no key is tried in any group, which is right if there is only one.
+                // A script that names no key is sent to the leader of hash slot 0. That is the right one if all shards
+                // have the same owners.
                 if call.keys().next().is_none() {
                     self.slots.push(0);
                 }
@@ -316,7 +323,8 @@ impl Commands {
         self.bytes.extend_from_slice(word);
     }
 
-    /// Returns what the key counts for in [`Entry::key_bytes`].
+    /// Records a key's hash slot. Returns the key's length for [`Entry::key_bytes`], or `usize::MAX` if no batch may
+    /// name it.
     #[inline]
     fn note_key(&mut self, key: &[u8]) -> usize {
         self.slots.push(hash_slot(key));
@@ -325,7 +333,7 @@ impl Commands {
 }
 
 impl Draft {
-    /// Whether a run may be added. An empty draft takes any.
+    /// Whether a connection's commands (`run`) still fit into this batch. An empty batch takes any.
     #[must_use]
     pub fn has_room(&self, run: &Run) -> bool {
         self.runs == 0
@@ -346,7 +354,7 @@ impl Draft {
         (self.writes, self.grows) = (self.writes || run.writes, self.grows || run.grows);
     }
 
-    /// The batch. `seed` is random, and decides what SPOP and the like choose.
+    /// Finishes the batch. `seed` is random, and decides what SPOP and the like choose.
     #[must_use]
     pub fn seal(mut self, seed: u64) -> Action {
         if let Some(head) = self.bytes.first_chunk_mut::<HEAD_BYTES>() {

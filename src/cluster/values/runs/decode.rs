@@ -2,10 +2,10 @@
 
 use super::pop::Pop;
 use super::{Verb, is_plain_key};
+use crate::batch::Mark;
+use crate::call::{Access, Call};
 use crate::limits::REDIS_BATCH_RUNS_MAX;
-use crate::values::batch::Mark;
-use crate::values::call::{Access, Call};
-use crate::values::table::{Class, Flags};
+use crate::table::{Class, Flags};
 use bytes::Bytes;
 use gtstore_protocol::limits::{LARGE_COMMAND_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX};
 use gtstore_protocol::wire::codec::{Cursor, Reader};
@@ -21,10 +21,13 @@ pub struct Batch {
     pub(super) keys: Vec<BatchKey>,
     pub(super) mentions: Vec<Mention>,
     pub(super) steps: Vec<Step>,
-    /// Where each run ends in `steps`.
+    /// Where the commands of each connection end in `steps`.
     pub(super) run_ends: Vec<usize>,
-    /// Of scripts that the leader is to learn first.
+    /// The texts of scripts, which the leader compiles before it runs the batch.
     pub(super) texts: Vec<Bytes>,
+    /// Whether the leader keeps replies of any length for a retry, in a separate register. Otherwise long replies are
+    /// lost.
+    pub has_reply_register: bool,
     needs_time: bool,
     reaches: bool,
 }
@@ -33,7 +36,7 @@ pub struct Batch {
 #[derive(Clone, Debug)]
 pub struct BatchKey {
     pub key: Bytes,
-    /// As in [`gtstore_engine::HashedKey`].
+    /// The key's hash, as in [`gtstore_engine::HashedKey`].
     pub hash: u64,
     pub access: KeyAccess,
 }
@@ -41,25 +44,26 @@ pub struct BatchKey {
 /// What a batch may do with a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum KeyAccess {
-    /// It does not change it.
+    /// The batch does not change the key.
     Read,
-    /// It may read and change it.
+    /// The batch may read and change the key.
     Write,
-    /// It may change it, and needs nothing of the old value. That must hold for every command on the key, because
-    /// the run with the first one may stop before it.
+    /// The batch may change the key, and needs nothing of the old value. That must hold for every command on the key,
+    /// because the first of them may be skipped if its connection's commands stop early.
     Overwrite,
 }
 
-/// One naming of a key.
+/// One occurrence of a key in a command.
 #[derive(Clone, Debug)]
 pub(super) struct Mention {
-    /// Its position in [`Batch::keys`].
+    /// The key's position in [`Batch::keys`].
     pub(super) place: usize,
-    /// Where the value that a quick command gives for it is in the batch.
+    /// For a command such as SET or MSET that is encoded in the compact form: where this key's value is in the batch's
+    /// bytes.
     pub(super) value: Range<usize>,
 }
 
-/// One command, or one MULTI. It names at least one key, unless it may use others.
+/// One command, or one MULTI. It names at least one key, unless it is a script or the like, which can use unnamed keys.
 #[derive(Debug)]
 pub(super) struct Step {
     pub(super) what: What,
@@ -77,7 +81,7 @@ pub(super) enum What {
 
 #[derive(Debug, Default)]
 pub(super) struct Multi {
-    /// The place of each watched key, and its mark.
+    /// The index of each watched key in the batch, and the version that the key had when it was watched.
     pub(super) guards: Vec<(usize, Mark)>,
     pub(super) calls: Vec<Call>,
 }
@@ -87,7 +91,8 @@ struct Decoder<'a> {
     cursor: Cursor<'a>,
     batch: Batch,
     mentions_max: usize,
-    /// A hash table that is at most half full. An entry is a key's place plus one, or 0.
+    /// A hash table that finds repeated keys, and is at most half full. An entry is a key's index plus one, or 0 if
+    /// empty.
     table: Vec<u16>,
 }
 
@@ -108,6 +113,7 @@ impl Batch {
             steps: Vec::with_capacity(named),
             run_ends: Vec::with_capacity(named.min(REDIS_BATCH_RUNS_MAX)),
             texts: Vec::new(),
+            has_reply_register: false,
             needs_time: false,
             reaches: false,
         };
@@ -118,25 +124,25 @@ impl Batch {
         }
         let mut batch = decoder.batch;
         if batch.reaches {
-            // A script may read any of them before it is overwritten.
+            // A script may read any key of the batch before that key is overwritten, so all old values must be loaded.
             batch.keys.iter_mut().for_each(|key| key.access = KeyAccess::Write);
         }
         Some(batch)
     }
 
-    /// Its distinct keys.
+    /// The batch's distinct keys.
     #[must_use]
     pub fn keys(&self) -> &[BatchKey] {
         &self.keys
     }
 
-    /// Whether it may use keys that it does not name.
+    /// Whether the batch may use keys that it does not name.
     #[must_use]
     pub fn reaches(&self) -> bool {
         self.reaches
     }
 
-    /// Whether it may set a TTL.
+    /// Whether the batch may set a TTL.
     #[must_use]
     pub fn needs_time(&self) -> bool {
         self.needs_time
@@ -236,7 +242,8 @@ impl<'a> Decoder<'a> {
         self.cursor.slice("word", LARGE_COMMAND_BYTES_MAX).ok()
     }
 
-    /// Notes a key, which is a part of the batch's bytes. Returns its place.
+    /// Records an occurrence of a key, which is a slice of the batch's bytes. Returns its index among the distinct
+    /// keys.
     #[inline]
     fn mention(&mut self, key: &[u8], access: KeyAccess, value: Range<usize>) -> Option<usize> {
         if !is_plain_key(key) || self.batch.mentions.len() == self.mentions_max {

@@ -37,10 +37,12 @@ use gtstore_protocol::ring::{HASH_SLOTS, tag_for_slot};
 use gtstore_protocol::types::{Key, NodeId, SectorId};
 use gtstore_protocol::wire::peer::Address;
 
-/// What follows [`Address::PREFIX`] in an address. It is short, so that an address is within every limit on keys.
+/// What follows [`Address::PREFIX`] in the internal key to which a batch is sent. It is short, so that this key is
+/// within every limit on key length.
 const ADDRESS_MARK: &[u8] = b"-r{";
 
-/// How a command is encoded. The *quick* ones come first: they leave out their name, and run without a view.
+/// How a command is encoded. The *quick* commands, such as GET and SET, come first: they leave out their name, and run
+/// directly on the stored values.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Verb {
     Get,
@@ -53,11 +55,11 @@ enum Verb {
     /// Any other command, with all its words.
     Call,
     Multi,
-    /// In a MULTI: a watched key and its mark.
+    /// In a MULTI: a watched key, and the version that it had when it was watched.
     Guard,
     /// Before a command: the text of a script that the leader did not know.
     Text,
-    /// The id of a waiter. Its blocking pop follows as a call.
+    /// The id of a blocked client. Its blocking pop follows as a `Call`.
     Pop,
 }
 
@@ -69,10 +71,10 @@ impl Verb {
             .copied()
     }
 
-    /// The quick verb for a name in any case, with this many words behind it.
+    /// The compact encoding of the command with this name, in any case, and this number of arguments, if it has one.
     #[inline]
     fn quick(name: &[u8], words: usize) -> Option<Self> {
-        // Only a letter's two cases have these seven bits.
+        // Setting bit 0x20 turns an upper-case letter into lower case, and turns no other byte into a letter.
         let is = |lower: &[u8]| {
             name.len() == lower.len() && name.iter().zip(lower).all(|(letter, lower)| letter | 0x20 == *lower)
         };
@@ -89,7 +91,7 @@ impl Verb {
         verb.takes(words).then_some(verb)
     }
 
-    /// Whether it is quick, and valid with this many words.
+    /// Whether this is one of the common commands with a compact encoding, and is valid with this number of arguments.
     fn takes(self, words: usize) -> bool {
         match self {
             Verb::Get | Verb::Incr => words == 1,
@@ -100,12 +102,12 @@ impl Verb {
         }
     }
 
-    /// Whether each key of a quick command is followed by a value.
+    /// Whether each key of this command is followed by a value.
     fn has_values(self) -> bool {
         matches!(self, Verb::Set | Verb::IncrBy | Verb::MSet)
     }
 
-    /// What a quick command does with its keys.
+    /// What this command does with its keys. It is meant only for the common commands that have a compact encoding.
     fn access(self) -> KeyAccess {
         match self {
             Verb::Get | Verb::MGet | Verb::Guard | Verb::Text => KeyAccess::Read,
@@ -114,7 +116,7 @@ impl Verb {
         }
     }
 
-    /// The name of a quick command.
+    /// The Redis name of a command whose compact encoding leaves the name out.
     fn name(self) -> &'static str {
         match self {
             Verb::Get => "get",
@@ -129,9 +131,10 @@ impl Verb {
     }
 }
 
-/// The key to which a node sends a batch for a group, in a table of this many sectors. Its register keeps the receipt.
+/// The internal key to which a node sends a batch for a group of shards, in a table of this many sectors. The key's
+/// register keeps the batch's replies for a retry.
 ///
-/// Batches that are in flight together have different lanes.
+/// Batches of one node that are in flight together have different `lane` numbers.
 #[must_use]
 pub fn address(group: SectorId, sectors: usize, node: NodeId, lane: u32) -> Key {
     let slot = usize::from(group.0) * usize::from(HASH_SLOTS) / sectors.max(1);

@@ -1,34 +1,35 @@
-//! The keys that a batch's commands use without naming them. They join the batch's own, behind those.
+//! The keys that a batch's commands use without naming them. They are appended to the batch's own keys.
 
 use super::decode::Batch;
-use crate::values::batch::{Held, Reprieve};
-use crate::values::call::Call;
-use crate::values::commands::{Stored, Surroundings};
-use crate::values::reply::Reply;
-use crate::values::scripts::Interpreter;
+use crate::batch::{Held, Reprieve};
+use crate::call::Call;
+use crate::commands::{Stored, Surroundings};
+use crate::reply::Reply;
+use crate::scripts::Interpreter;
 use bytes::Bytes;
 use gtstore_protocol::types::WallMs;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-/// What the leader lends to a batch that has scripts or the like.
+/// What the leader provides to a batch with commands that may use keys they do not name, such as scripts.
 #[derive(Clone, Copy)]
 pub struct Outside<'a> {
     /// Gets a key that the batch does not have; none if it cannot be used now.
     pub fetch: &'a dyn Fn(&Bytes) -> Option<Held>,
-    /// None if this node runs no scripts.
+    /// The Lua interpreter; `None` if this node runs no scripts.
     pub scripts: Option<&'a Interpreter>,
 }
 
-/// The keys that have joined a batch.
+/// The keys that were added to a batch while it ran, because a command has used them without naming them.
 #[derive(Debug, Default)]
 pub(super) struct Joined {
     keys: Vec<Bytes>,
-    /// The places of these and of the batch's own. It is filled when a command first uses a key that it does not name.
+    /// The index of each key, both the added ones and the batch's own. The map is filled when a command first uses a
+    /// key that it does not name.
     places: BTreeMap<Bytes, usize>,
 }
 
-/// The surroundings of one view. They have the batch's keys while its commands run.
+/// Supplies a script or a SORT with keys that it does not name. It holds the batch's keys while that command runs.
 pub(super) struct Others<'a> {
     pub(super) outside: Outside<'a>,
     pub(super) batch: &'a Batch,
@@ -38,17 +39,17 @@ pub(super) struct Others<'a> {
 
 #[derive(Debug, Default)]
 pub(super) struct Lent {
-    /// By place.
+    /// The value of each key, by the key's index in the batch.
     pub(super) held: Vec<Option<Held>>,
     pub(super) joined: Joined,
-    /// The places that the view has fetched.
+    /// The indexes of the keys that the running commands have fetched without naming them.
     pub(super) fetched: Vec<(usize, Reprieve)>,
-    /// A command has needed what the batch cannot give.
+    /// A command has needed something that is not available in this batch, such as a key that cannot be used now.
     pub(super) is_barred: bool,
 }
 
 impl Joined {
-    /// The key at a place.
+    /// The key with the index `place`. The added keys follow the batch's own keys.
     #[inline]
     pub(super) fn key<'a>(&'a self, batch: &'a Batch, place: usize) -> &'a Bytes {
         batch.keys.get(place).map_or_else(|| &self.keys[place - batch.keys.len()], |it| &it.key)

@@ -1,8 +1,9 @@
-//! A blocking pop in a batch. It takes no element that a client has waited for longer (`docs/design/blocking.md`).
+//! A blocking pop in a batch. It takes no element that another client has waited for longer
+//! (`docs/design/blocking.md`).
 
 use super::decode::{Batch, What};
-use crate::values::call::Call;
-use crate::values::commands::{Stored, count_awaited};
+use crate::call::Call;
+use crate::commands::{Stored, count_awaited};
 use bytes::Bytes;
 use gtstore_protocol::wire::peer::Awaited;
 
@@ -10,12 +11,13 @@ use gtstore_protocol::wire::peer::Awaited;
 pub(super) struct Pop {
     pub(super) waiter: u64,
     pub(super) call: Call,
-    /// For each of the call's sources: the waiters that are ahead of this one.
+    /// For each key at which the call waits: the number of waiters that are ahead of this one.
     pub(super) ahead: Vec<usize>,
 }
 
 impl Batch {
-    /// Tells each blocking pop how many waiters are ahead of it. `count` gets a key, and the pop's own waiter.
+    /// Sets how many waiters are ahead of each blocking pop. `count` is called with a key, what is awaited there, and
+    /// the pop's own waiter.
     #[inline]
     pub fn line_up(&mut self, count: impl Fn(&[u8], Awaited, u64) -> usize) {
         for step in &mut self.steps {
@@ -28,7 +30,7 @@ impl Batch {
 }
 
 impl Pop {
-    /// Whether all elements of a source are for this many other waiters.
+    /// Whether the pop must leave a key alone, because the `ahead` earlier waiters need all its elements.
     pub(super) fn leaves(&self, key: &Bytes, stored: Option<&Stored>, ahead: usize) -> bool {
         let count = stored.and_then(|stored| count_awaited(key, stored.clone(), self.call.awaited()));
         count.is_some_and(|count| count <= ahead)

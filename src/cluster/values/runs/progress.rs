@@ -1,65 +1,75 @@
-//! The replies to a batch, and how far each of its runs has come: for the node that asked, and for a receipt.
+//! Encodes the replies to a batch, and how far each of its runs (one connection's consecutive commands) has come. One
+//! encoding goes to the node that sent the batch, and a shorter one, the *receipt*, is kept for a retry.
 //!
 //! ```text
 //! replies | each run's replies | row ... | bytes of the rows u32 |
 //! row     | twice the number of a run's replies, plus 1 if it is barred | their bytes |
 //! ```
-//! A receipt has each run's replies up to its last write. After a retry the reads behind that are sent again.
+//! A receipt has each run's replies up to its last write. After a retry the reads behind that are sent again. If they
+//! are too long for it, they go into a reply register.
 
+use super::decode::Batch;
+use crate::batch::replies::{LOST, encode, take_number};
+use crate::batch::{Replies, Setting};
 use crate::limits::{REDIS_BATCH_RUNS_MAX, REDIS_RECEIPT_BYTES, REDIS_RECEIPT_BYTES_MAX};
-use crate::values::batch::Replies;
-use crate::values::batch::replies::{LOST, encode, put_number, take_number};
-use crate::values::reply::Reply;
+use crate::reply::Reply;
 use bytes::Bytes;
+use gtstore_protocol::leb128;
 use gtstore_protocol::mutant::{Mutant, Planted};
 
-/// Most bytes of one run's row in a receipt's table.
+/// Most bytes of one row in the table that says how many replies, and how many bytes, each connection has in a batch.
 const ROW_BYTES_MAX: usize = 5;
 
-/// What became of a run.
+/// The outcome of one connection's commands in a batch.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Progress {
-    /// Its commands that have run. The others have had no effect.
+    /// How many of the run's commands have run. The others have had no effect.
     pub count: usize,
-    /// Their replies, for [`decode_replies`](crate::values::batch::decode_replies). If there are none
-    /// because a limit has barred a MULTI or a command on several keys, it has that limit's error. If there
-    /// are none and it is not barred, any bytes ask for the texts of the next command's scripts.
+    /// The replies to the commands that have run, for [`decode_replies`](crate::batch::decode_replies).
+    ///
+    /// If `count` is 0 because a MULTI or a command on several keys has exceeded a limit, this has that limit's error.
+    /// If `count` is 0 and `is_barred` is false, any bytes here ask for the texts of the next command's scripts.
     pub replies: Bytes,
     /// The next command cannot run in a batch now. Otherwise the batch only had no room for it.
     pub is_barred: bool,
 }
 
-/// The replies of one version, and their table.
+/// Encoded replies, with a table that says which belong to which connection: either all replies of a batch, or those
+/// that are kept for a retry.
 #[derive(Debug, Default)]
 struct Sheet {
     replies: Vec<u8>,
     table: Vec<u8>,
-    /// Where the present run begins in `replies`, and its number of replies.
+    /// Where the replies to the present connection's commands begin in `replies`, and their number.
     start: usize,
     count: usize,
 }
 
-/// Collects the replies of a batch, and says whether a receipt has room for another write.
+/// Collects the replies of a batch, and says whether there is room to keep the reply of another write for a retry.
 #[derive(Debug)]
 pub(super) struct Collector {
     all: Sheet,
-    /// Empty unless the batch writes.
+    /// The replies that are kept for a retry. This stays empty unless the batch writes.
     kept: Sheet,
     writes: bool,
     /// Where the replies that are not kept begin in `all`.
     unkept: usize,
     /// Where the next reply begins in `all`.
     next: usize,
+    /// Most bytes of replies that are kept for a retry without a separate register.
     kept_bytes_max: usize,
-    /// The bytes up to which one run's reads are kept, so that it leaves room for the writes of others.
+    /// Whether replies beyond `kept_bytes_max` can be kept for a retry in a separate register.
+    has_reply_register: bool,
+    /// Most bytes of one connection's read replies that are kept for a retry, so that room is left for the writes of
+    /// other connections.
     share_bytes: usize,
     planted: Planted,
 }
 
 impl Sheet {
     fn end_run(&mut self, is_barred: bool) {
-        put_number(2 * self.count as u64 + u64::from(is_barred), &mut self.table);
-        put_number((self.replies.len() - self.start) as u64, &mut self.table);
+        leb128::write(&mut self.table, 2 * self.count as u64 + u64::from(is_barred));
+        leb128::write(&mut self.table, (self.replies.len() - self.start) as u64);
         (self.start, self.count) = (self.replies.len(), 0);
     }
 
@@ -71,7 +81,8 @@ impl Sheet {
 }
 
 impl Collector {
-    pub(super) fn new(runs: usize, steps: usize, writes: bool, planted: Planted) -> Self {
+    pub(super) fn new(batch: &Batch, Setting { writes, planted, .. }: Setting) -> Self {
+        let (runs, steps) = (batch.run_ends.len(), batch.steps.len());
         let sheet = |reply_bytes: usize| Sheet {
             replies: Vec::with_capacity(steps * reply_bytes + 3 * runs + 16),
             table: Vec::with_capacity(3 * runs),
@@ -80,7 +91,18 @@ impl Collector {
         let (all, kept) = if writes { (sheet(4), sheet(4)) } else { (sheet(32), Sheet::default()) };
         let kept_bytes_max = REDIS_RECEIPT_BYTES_MAX - 4 - runs * ROW_BYTES_MAX;
         let share_bytes = (kept_bytes_max - REDIS_RECEIPT_BYTES) / runs.max(1);
-        Self { all, kept, writes, unkept: 0, next: 0, kept_bytes_max, share_bytes, planted }
+        let has_reply_register = batch.has_reply_register;
+        Self {
+            all,
+            kept,
+            writes,
+            unkept: 0,
+            next: 0,
+            kept_bytes_max,
+            has_reply_register,
+            share_bytes,
+            planted,
+        }
     }
 
     /// Where the next reply is encoded. It counts once it is [added](Self::add).
@@ -94,11 +116,14 @@ impl Collector {
         self.next
     }
 
-    /// Whether the receipt has room for the reply to a write, behind those to the reads that have come before it.
+    /// Whether the reply to a write can be kept for a retry, together with the replies to the reads before it. Once the
+    /// replies need a separate register anyway, there is always room.
     #[inline]
     pub(super) fn can_keep_write(&self) -> bool {
         let read_bytes = self.next - self.unkept;
-        self.kept.replies.len() + read_bytes + REDIS_RECEIPT_BYTES <= self.kept_bytes_max
+        let kept_bytes = self.kept.replies.len();
+        (kept_bytes + read_bytes + REDIS_RECEIPT_BYTES <= self.kept_bytes_max
+            || kept_bytes > REDIS_RECEIPT_BYTES_MAX)
             && (read_bytes == 0 || self.next - self.all.start <= self.share_bytes)
     }
 
@@ -109,7 +134,8 @@ impl Collector {
         if !is_write || (self.all.count > 1 && self.planted.is(Mutant::ShortReceipt)) {
             return;
         }
-        let fits = self.kept.replies.len() + end - self.unkept <= self.kept_bytes_max;
+        let fits =
+            self.has_reply_register || self.kept.replies.len() + end - self.unkept <= self.kept_bytes_max;
         match &self.all.replies[self.unkept..if fits { end } else { start }] {
             &[byte] => self.kept.replies.push(byte),
             bytes => self.kept.replies.extend_from_slice(bytes),
@@ -125,7 +151,7 @@ impl Collector {
         self.all.replies.truncate(self.next);
     }
 
-    /// Says why a run is barred, if that is at its first command.
+    /// Encodes the error that says why a connection's commands have stopped, if they have stopped at the first command.
     pub(super) fn explain(&mut self, error: &Reply) {
         if self.all.count == 0 {
             encode(error, &mut self.all.replies, usize::MAX);
@@ -146,7 +172,8 @@ impl Collector {
     }
 }
 
-/// What became of each run of a batch; none if the replies were not kept, or cannot be read.
+/// Decodes the outcome of each connection's commands in a batch; `None` if the replies were not kept, or cannot be
+/// read.
 #[must_use]
 pub fn decode_progress(mut encoded: Bytes) -> Option<Vec<Progress>> {
     let (rest, table_bytes) = encoded.split_last_chunk()?;

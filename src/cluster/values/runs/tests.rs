@@ -1,15 +1,16 @@
-//! Batches of runs: where a run stops, what a receipt keeps, and what any bytes can do.
+//! Tests of batches of pipelined commands: where a pipeline stops, which replies are kept for a retry, and arbitrary
+//! bytes as input.
 
 use super::*;
+use crate::batch::replies::REPLY_LOST;
+use crate::batch::{Held, Mark, Setting, decode_replies};
+use crate::call::Call;
+use crate::commands::{Kind, Stored, View};
 use crate::limits::REDIS_RECEIPT_BYTES_MAX;
 use crate::register::{is_reserved, transaction_of};
-use crate::values::batch::replies::REPLY_LOST;
-use crate::values::batch::{Held, Mark, Setting, decode_replies};
-use crate::values::call::Call;
-use crate::values::commands::{Kind, Stored, View};
-use crate::values::reply::Reply;
+use crate::reply::Reply;
 use bytes::Bytes;
-use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::sector_of;
 use gtstore_protocol::types::WallMs;
 use gtstore_protocol::wire::client::Action;
@@ -51,13 +52,17 @@ fn encoded(runs: &[Commands]) -> Bytes {
 
 /// Keys named `locked` cannot be used, and those that begin with `big` hold 20,000 bytes. All others are absent.
 fn run(runs: &[Commands]) -> (Ran, BTreeMap<Bytes, Option<Stored>>) {
+    run_with(runs, Planted::NONE)
+}
+
+fn run_with(runs: &[Commands], planted: Planted) -> (Ran, BTreeMap<Bytes, Option<Stored>>) {
     let batch = Batch::decode(&encoded(runs)).unwrap();
     let big = Stored { kind: Kind::String, bytes: vec![b'x'; 20_000].into(), expiry_ms: None };
     let held = |it: &BatchKey| {
         (it.key != "locked")
             .then(|| Held { stored: it.key.starts_with(b"big").then(|| big.clone()), version: 1 })
     };
-    let ran = batch.run(batch.keys().iter().map(held).collect(), SETTING, None);
+    let ran = batch.run(batch.keys().iter().map(held).collect(), Setting { planted, ..SETTING }, None);
     let changes =
         ran.changes.iter().map(|(at, stored)| (batch.keys()[*at].key.clone(), stored.clone())).collect();
     (ran, changes)
@@ -111,6 +116,17 @@ fn a_run_stops_at_a_key_that_cannot_be_used_and_others_go_on() {
         run(&[commands(&["SET a 1", "MSET b 1 locked 1", "SET c 1"]), commands(&["INCR a"])]);
     assert_eq!(replies(&ran.replies.all), [(vec![Reply::OK], true), (vec![Reply::Integer(2)], false)]);
     assert_eq!(Vec::from_iter(changes.keys()), ["a"]);
+}
+
+#[test]
+fn a_write_does_not_overtake_an_earlier_one_of_its_pipeline_that_waits_for_a_key() {
+    for (planted, written) in
+        [(Planted::NONE, &["a"][..]), (Planted::one(Mutant::RunPastUnusableKey), &["a", "c"])]
+    {
+        let (ran, changes) = run_with(&[commands(&["SET a 1", "SET locked 1", "SET c 1"])], planted);
+        assert_eq!(replies(&ran.replies.all), [(vec![Reply::OK], true)]);
+        assert_eq!(Vec::from_iter(changes.keys()), written);
+    }
 }
 
 #[test]

@@ -41,14 +41,14 @@ const NUMBERS: [(&str, i32); 10] = [
     ("REDIS_VERSION_NUM", 0x07_02_00),
 ];
 
-/// Steps to hash one byte, and to write one line of the log.
+/// The work that is charged for hashing one byte, and for writing one line of the log, in steps of about a nanosecond.
 const HASHED_BYTE_STEPS: usize = 4;
 const LOGGED_LINE_STEPS: usize = 100_000;
 
 pub(super) fn table(lua: &Lua, budget: &Budget, hook: &Table) -> Result<Table> {
     let redis = lua.create_table()?;
     NUMBERS.into_iter().try_for_each(|(name, number)| redis.raw_set(name, number))?;
-    redis.raw_set("REDIS_VERSION", crate::values::REDIS_VERSION)?;
+    redis.raw_set("REDIS_VERSION", crate::REDIS_VERSION)?;
     redis.raw_set("status_reply", lua.create_function(|lua, args| reply(lua, "ok", args))?)?;
     redis.raw_set("error_reply", lua.create_function(|lua, args| reply(lua, "err", args))?)?;
     let (hashing, logging) = (budget.clone(), budget.clone());
@@ -83,7 +83,8 @@ fn sha1hex(lua: &Lua, budget: &Budget, (value, more): (Value, Value)) -> Result<
     Ok((true, Value::String(lua.create_string(Digest::of(&text.as_bytes()).to_string())?)))
 }
 
-/// Any user with the role could fill the log, so all levels go to `debug`, with their first four words.
+/// `redis.log`. Any user who may run scripts could fill the log, so all levels are logged as `debug`, and only the
+/// first four arguments.
 fn log(lua: &Lua, budget: &Budget, args: (Value, Value, Value, Value, Value)) -> Result<(bool, Value)> {
     let (level, words) = (args.0, [args.1, args.2, args.3, args.4]);
     let why = match level {

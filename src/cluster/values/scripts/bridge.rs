@@ -1,21 +1,21 @@
-//! Serves the commands that one run of a script calls: checks each, and runs it on the view.
+//! Serves the Redis commands that a running script calls: checks each, and runs it on the keys loaded for the script.
 
 use super::Grants;
 use super::convert::{Protocol, to_lua, to_word};
-use crate::access::{Need, Refusal};
-use crate::limits::{REDIS_SCRIPT_CALL_BYTES_MAX, REDIS_SCRIPT_PUBLISHED_BYTES_MAX};
-use crate::values::call::{Access, Call};
-use crate::values::commands::{View, integer};
-use crate::values::pages::Book;
-use crate::values::reply::Reply;
-use crate::values::table::{self, Class, Database, Flags, Own, PubSub};
+use crate::call::{Access, Call};
+use crate::commands::{View, integer};
+use crate::limits::{REDIS_SCRIPT_CALL_BYTES_MAX, REDIS_SCRIPT_PUBLISHED_BYTES_MAX, REDIS_SCRIPT_STEPS_MAX};
+use crate::pages::PageCache;
+use crate::reply::Reply;
+use crate::table::{self, Class, Database, Flags, Own, PubSub};
 use bytes::Bytes;
+use gtstore_access::{Need, Refusal};
 use gtstore_lua::Budget;
 use gtstore_lua::mlua::{Lua, Result as LuaResult, Table, Value};
 use gtstore_protocol::limits::channels::CHANNEL_BYTES_MAX;
 use gtstore_protocol::wire::peer::Topic;
 
-/// Steps to pass one command from Lua, and each of its words.
+/// The work that is charged for passing one command from Lua, and each of its words, in steps of about a nanosecond.
 const CALL_STEPS: usize = 1000;
 const WORD_STEPS: usize = 100;
 
@@ -23,14 +23,15 @@ const NOT_ALLOWED: Reply = Reply::fixed_error("ERR This Redis command is not all
 
 pub(super) struct Bridge<'b, 'v> {
     pub(super) view: &'b mut View<'v>,
-    /// In which replies reach the script.
+    /// The version of RESP in which replies reach the script.
     pub(super) protocol: Protocol,
     budget: &'b Budget,
     grants: Option<&'b Grants>,
     may_write: bool,
-    /// The steps that both the budget and the view have counted.
+    /// The work that both the script's budget and the commands' work counter have counted, so that it is not charged
+    /// twice.
     shared_steps: usize,
-    /// Its messages as a [`Reply::Publishing`] has them, and their bytes.
+    /// The pub/sub messages that the script has published, in the form of [`Reply::Publishing`].
     published: Vec<Reply>,
     published_bytes: usize,
 }
@@ -46,7 +47,8 @@ impl<'b, 'v> Bridge<'b, 'v> {
         Self { view, protocol, budget, grants, may_write, shared_steps, published, published_bytes }
     }
 
-    /// Runs a command, or else chooses the protocol. Returns whether that has succeeded, and the reply.
+    /// Serves `redis.call` or `redis.pcall` if `is_command`, and otherwise `redis.setresp`. Returns whether the call
+    /// has succeeded, and its reply.
     pub(super) fn serve(
         &mut self,
         lua: &Lua,
@@ -65,16 +67,20 @@ impl<'b, 'v> Bridge<'b, 'v> {
         self.shared_steps += steps;
         self.budget.charge(steps)?;
         let has_failed = matches!(reply, Reply::Error(_));
-        // This run does not count. If it goes on, it may name further pages that the next one needs.
-        if has_failed && self.view.book().is_some_and(Book::is_late) {
+        // A page is missing, so this run will be discarded. If the script goes on, it may name further pages that the
+        // next run needs.
+        if has_failed && self.view.page_cache().is_some_and(PageCache::is_late) {
             return Ok((true, Value::Boolean(false)));
         }
-        Ok((!has_failed, to_lua(lua, &reply, self.protocol)?))
+        Ok((!has_failed, to_lua(lua, &reply, self.protocol, self.budget)?))
     }
 
-    /// The script's reply, with what it has published. `Err` is the error of a limit.
+    /// The script's reply, together with the messages that it has published. Returns `Err` if a limit was exceeded.
     pub(super) fn finish(self, reply: Result<Reply, Reply>) -> Result<Reply, Reply> {
-        self.view.work().charge(self.budget.spent().saturating_sub(self.shared_steps));
+        // The script is charged for its measured CPU time if that exceeds its counted work. Otherwise one batch or
+        // MULTI could hold many scripts that are slow although they count little work.
+        let steps = self.budget.spent().max(self.budget.timed_steps().min(REDIS_SCRIPT_STEPS_MAX));
+        self.view.work().charge(steps.saturating_sub(self.shared_steps));
         match self.view.over_limit().cloned().map_or(reply, Err) {
             Err(error) => Err(self.view.note_over_limit(error)),
             Ok(reply) if self.published.is_empty() => Ok(reply),
@@ -120,7 +126,8 @@ impl<'b, 'v> Bridge<'b, 'v> {
         }
     }
 
-    /// The few commands of a session that make sense without one.
+    /// Runs the few commands that normally belong to a connection, but that a script may call too, such as PING and
+    /// TIME.
     fn run_own(&mut self, own: Own, words: &[Bytes]) -> Result<Reply, Reply> {
         let now_ms = self.view.now_ms();
         match (own, &words[1..]) {
@@ -130,7 +137,7 @@ impl<'b, 'v> Bridge<'b, 'v> {
                 Ok(Reply::bulks([now_ms / 1000, now_ms % 1000 * 1000].map(|it| it.to_string().into())))
             }
             (Own::Info, _) => {
-                Ok(Reply::Text(format!("# Server\r\nredis_version:{}\r\n", crate::values::REDIS_VERSION)))
+                Ok(Reply::Text(format!("# Server\r\nredis_version:{}\r\n", crate::REDIS_VERSION)))
             }
             (Own::Select, [number]) => integer(number)
                 .and(Err(Reply::fixed_error("ERR a script runs in one database; SELECT it before EVAL"))),
@@ -141,7 +148,7 @@ impl<'b, 'v> Bridge<'b, 'v> {
         }
     }
 
-    /// Keeps a message until the commit, so nobody has received it yet.
+    /// Keeps a message until the commit. The reply is 0, since no subscriber has received it yet.
     fn publish(&mut self, topic: Topic, channel: &Bytes, payload: &Bytes) -> Result<Reply, Reply> {
         if channel.len() > CHANNEL_BYTES_MAX {
             return Err(Reply::error(format!(

@@ -1,16 +1,20 @@
 //! Replies as Lua values, and Lua values as words and replies, by the rules of Redis.
 //!
-//! A script's values are read without their metatables, so no Lua code runs here.
+//! A script's values are read without their metatables, so no Lua code runs here. The interpreter's hook that enforces
+//! the time limit does not run either, and colliding table keys can make a conversion slow. So both directions check
+//! the script's time budget at each value.
 
+use super::interpreter::TOO_LONG;
+use crate::commands::{Work, reply_too_large};
 use crate::limits::{REDIS_BATCH_REPLY_BYTES_MAX, REDIS_REPLY_DEPTH_MAX};
-use crate::values::commands::{Work, reply_too_large};
-use crate::values::reply::{Reply, double_text};
+use crate::reply::{Reply, double_text};
 use bytes::Bytes;
+use gtstore_lua::Budget;
 use gtstore_lua::mlua::{self, IntoLua, Lua, Table, Value};
 
-/// A longer error or status is cut.
+/// Most bytes of an error or a status from a script. A longer one is cut.
 const LINE_BYTES_MAX: usize = 8 << 10;
-/// Steps to read one value of a script's result.
+/// The work that is charged for reading one value of a script's result, in steps of about a nanosecond.
 const VALUE_STEPS: usize = 200;
 
 /// What `redis.setresp` has chosen.
@@ -25,6 +29,7 @@ pub(super) enum Protocol {
 struct Reader<'a> {
     protocol: Protocol,
     work: &'a Work,
+    budget: &'a Budget,
     room: usize,
 }
 
@@ -38,10 +43,10 @@ pub(super) fn to_word(value: &Value) -> Option<Bytes> {
     }
 }
 
-pub(super) fn to_lua(lua: &Lua, reply: &Reply, protocol: Protocol) -> mlua::Result<Value> {
+pub(super) fn to_lua(lua: &Lua, reply: &Reply, protocol: Protocol, budget: &Budget) -> mlua::Result<Value> {
     use Protocol::{Three, Two};
     let string = |bytes: &[u8]| lua.create_string(bytes).map(Value::String);
-    let value = |reply: &Reply| to_lua(lua, reply, protocol);
+    let value = |reply: &Reply| budget.check_clock().and_then(|()| to_lua(lua, reply, protocol, budget));
     match (reply, protocol) {
         (Reply::Status(text), _) => wrap(lua, "ok", *text),
         (Reply::Line(text), _) => wrap(lua, "ok", text.as_str()),
@@ -74,9 +79,15 @@ pub(super) fn to_lua(lua: &Lua, reply: &Reply, protocol: Protocol) -> mlua::Resu
     }
 }
 
-/// A script's result. `Err` is the error of a limit.
-pub(super) fn to_reply(value: &Value, protocol: Protocol, work: &Work) -> Result<Reply, Reply> {
-    Reader { protocol, work, room: REDIS_BATCH_REPLY_BYTES_MAX }.read(value, REDIS_REPLY_DEPTH_MAX - 2)
+/// Converts a script's result to a reply. Returns `Err` if a limit was exceeded.
+pub(super) fn to_reply(
+    value: &Value,
+    protocol: Protocol,
+    work: &Work,
+    budget: &Budget,
+) -> Result<Reply, Reply> {
+    Reader { protocol, work, budget, room: REDIS_BATCH_REPLY_BYTES_MAX }
+        .read(value, REDIS_REPLY_DEPTH_MAX - 2)
 }
 
 /// A table with one field, such as `{ok = "OK"}`.
@@ -114,6 +125,7 @@ impl Reader<'_> {
     fn read(&mut self, value: &Value, depth: u8) -> Result<Reply, Reply> {
         self.take(size_of::<Reply>())?;
         self.work.reserve(VALUE_STEPS)?;
+        self.budget.check_clock().map_err(|_| TOO_LONG)?;
         Ok(match value {
             Value::Boolean(is_so) if self.protocol == Protocol::Three => Reply::Boolean(*is_so),
             Value::Boolean(true) => Reply::Integer(1),

@@ -1,20 +1,19 @@
-//! Compiles scripts, and runs one on a view. The Lua state is made when the first script comes.
+//! Compiles and runs Lua scripts. The Lua state is created when the first script arrives.
 
 use super::bridge::Bridge;
 use super::library::Recent;
 use super::{Bound, Digest, NO_SCRIPT, api, convert};
-use crate::limits::{
-    REDIS_SCRIPT_BYTES_MAX, REDIS_SCRIPT_MEMORY_BYTES_MAX, REDIS_SCRIPT_STALL_US, REDIS_SCRIPT_STEPS_MAX,
-};
-use crate::values::commands::View;
-use crate::values::reply::Reply;
+use crate::commands::View;
+use crate::limits::{REDIS_SCRIPT_BYTES_MAX, REDIS_SCRIPT_MEMORY_BYTES_MAX, REDIS_SCRIPT_STEPS_MAX};
+use crate::reply::Reply;
 use gtstore_lua::mlua::{self, Table, Value};
-use gtstore_lua::{Failure, Limits, Sandbox};
+use gtstore_lua::{Failure, KeyHash, Limits, Sandbox};
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::Instant;
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
 
-const TOO_LONG: Reply = Reply::fixed_error(
+pub(super) const TOO_LONG: Reply = Reply::fixed_error(
     "ERR the script was ended, because it ran for too long; nothing was changed; do less in one call",
 );
 const TOO_LARGE: Reply = Reply::fixed_error(
@@ -26,45 +25,53 @@ const _: () = assert!(REDIS_SCRIPT_MEMORY_BYTES_MAX == 64 << 20);
 #[derive(Default)]
 pub struct Interpreter {
     machine: OnceCell<Result<Machine, Reply>>,
-    clock: Cell<Option<fn() -> Instant>>,
-    /// For a text that is no script, the error.
+    clock: Option<fn() -> Instant>,
+    /// The cluster's feature level when this interpreter was created. It decides how Lua hashes table keys.
+    level: Option<Level>,
+    /// The recently used scripts. A text that does not compile is kept with its error.
     compiled: RefCell<Recent<Result<Rc<Compiled>, Reply>>>,
 }
 
 struct Machine {
     sandbox: Sandbox,
-    /// Its first item is the function behind `redis.call`, which each run replaces.
+    /// A table whose first item is the function behind `redis.call`. Each run replaces that function.
     hook: Table,
 }
 
 struct Compiled {
     script: gtstore_lua::Script,
-    /// Unless its first line says `no-writes`.
+    /// False if the script's first line has the flag `no-writes`.
     may_write: bool,
 }
 
 impl Interpreter {
-    /// Gives it a clock before its first script. That ends a script whose work is far more than was counted.
-    pub fn watch(&self, clock: Option<fn() -> Instant>) -> &Self {
-        self.clock.set(clock);
-        self
+    /// `clock` gives the thread's CPU time. It ends a script whose work is far more than was counted.
+    #[must_use]
+    pub fn new(clock: Option<fn() -> Instant>, level: Level) -> Self {
+        Self { clock, level: Some(level), ..Self::default() }
     }
 
-    /// Compiles a script, unless it has.
+    /// Whether scripts give the results here that they give on the other nodes of a cluster at this level.
+    #[must_use]
+    pub fn suits(&self, level: Level) -> bool {
+        self.level == Some(level)
+    }
+
+    /// Compiles a script, unless it is compiled already.
     ///
     /// # Errors
-    /// The text is no script. Running it then gives this error, too.
+    /// The text does not compile. Running it then gives this error, too.
     pub fn learn(&self, text: &[u8]) -> Result<(), Reply> {
         self.find(Digest::of(text), text).map(drop)
     }
 
-    /// Whether it can run a script without its text.
-    pub(in crate::values) fn knows(&self, digest: Digest) -> bool {
+    /// Whether the script is compiled here, and so can run without its text.
+    pub(crate) fn knows(&self, digest: Digest) -> bool {
         self.compiled.borrow_mut().get(digest).is_some()
     }
 
-    /// An error of the script is its reply, and what it has changed before stays. After a limit's error the view
-    /// must be dropped.
+    /// Runs a script. An error that the script raises is its reply, and its earlier changes stay. If a limit was
+    /// exceeded, the caller must discard `view` with all its changes.
     pub(super) fn run(
         &self,
         view: &mut View<'_>,
@@ -82,7 +89,7 @@ impl Interpreter {
             Ok(sandbox.run(&compiled.script, bound.keys, bound.args, seed, limits))
         });
         let reply = match ran.map_err(broken)? {
-            Ok(value) => convert::to_reply(&value, bridge.protocol, bridge.view.work()),
+            Ok(value) => convert::to_reply(&value, bridge.protocol, bridge.view.work(), sandbox.budget()),
             Err(Failure::Raised { value, line }) => Ok(raised(&value, bound.digest, line)),
             Err(Failure::TooLong) => Err(TOO_LONG),
             Err(Failure::TooLarge) => Err(TOO_LARGE),
@@ -113,10 +120,17 @@ impl Interpreter {
     fn machine(&self) -> Result<&Machine, Reply> {
         let make = || {
             let mut hook = None;
-            let sandbox =
-                Sandbox::new(|lua, budget| api::table(lua, budget, hook.insert(lua.create_table()?)));
+            // The hash of table keys decides the order of `pairs`, so all nodes must use the same one. Releases below
+            // feature level 11 hash only a sample of a long key's bytes.
+            let is_mixed = self.level.is_some_and(|level| level < Level::ELEVEN);
+            let key_hash = if is_mixed { KeyHash::Sampled } else { KeyHash::Whole };
+            let sandbox = Sandbox::new(key_hash, |lua, budget| {
+                api::table(lua, budget, hook.insert(lua.create_table()?))
+            });
             let sandbox = sandbox.map_err(broken)?;
-            self.clock.get().into_iter().for_each(|clock| sandbox.watch(running_ns(clock)));
+            if let Some(clock) = self.clock {
+                sandbox.watch(move || clock().0.saturating_mul(1000));
+            }
             Ok(Machine { sandbox, hook: hook.ok_or(NO_SCRIPT)? })
         };
         self.machine.get_or_init(make).as_ref().map_err(Reply::clone)
@@ -126,16 +140,6 @@ impl Interpreter {
 impl std::fmt::Debug for Interpreter {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Interpreter").finish_non_exhaustive()
-    }
-}
-
-/// A clock that leaves out most of each long gap between two readings, in which the process may have stood still.
-fn running_ns(clock: fn() -> Instant) -> impl Fn() -> u64 {
-    let (last, total_us) = (Cell::new(clock()), Cell::new(0));
-    move || {
-        let now = clock();
-        total_us.set(total_us.get() + now.micros_since(last.replace(now)).min(REDIS_SCRIPT_STALL_US));
-        1000 * total_us.get()
     }
 }
 

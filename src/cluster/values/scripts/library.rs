@@ -2,25 +2,26 @@
 
 use super::{Digest, Script};
 use crate::limits::{REDIS_SCRIPT_BYTES_MAX, REDIS_SCRIPTS_BYTES};
-use crate::values::reply::Reply;
+use crate::reply::Reply;
 use bytes::Bytes;
 use gtstore_protocol::types::Key;
 use gtstore_protocol::wire::peer::Address;
 use std::collections::BTreeMap;
 
-/// What follows [`Address::PREFIX`] in the keys of scripts and of their index.
+/// What follows [`Address::PREFIX`] in the internal keys that store scripts, and in the key that lists them.
 const MARK: &[u8] = b"-s";
-/// What a short script counts for, in bytes. Compiled, it takes about that.
+/// The least number of bytes that a script is charged for. A short script takes about that much once it is compiled.
 const SCRIPT_BYTES_MIN: usize = 2048;
 
 /// The texts of the scripts that a node's clients have used lately.
 #[derive(Debug, Default)]
 pub struct Library(Recent<Bytes>);
 
-/// Something for each script that was used lately. Once the new ones fill their half, the others are dropped.
+/// A cache of recently used scripts, in two generations. When the new generation fills half of the room, the old one is
+/// dropped.
 #[derive(Debug)]
 pub(super) struct Recent<T> {
-    /// Each with the bytes that it counts for.
+    /// The new generation. Each item comes with the length of its script's text.
     new: BTreeMap<Digest, (T, usize)>,
     old: BTreeMap<Digest, (T, usize)>,
     new_bytes: usize,
@@ -30,7 +31,7 @@ impl Library {
     /// Keeps a script.
     ///
     /// # Errors
-    /// It is too long.
+    /// The script is longer than the limit.
     pub fn add(&mut self, text: &[u8]) -> Result<Script, Reply> {
         if text.len() > REDIS_SCRIPT_BYTES_MAX {
             return Err(Reply::error(format!(
@@ -50,7 +51,7 @@ impl Library {
         self.0.get(digest).map(|text| Script { digest, text })
     }
 
-    /// The number of its scripts.
+    /// The number of scripts in the library.
     #[cfg(test)]
     pub(super) fn count(&self) -> usize {
         self.0.new.len() + self.0.old.len()
@@ -64,7 +65,7 @@ impl<T> Default for Recent<T> {
 }
 
 impl<T: Clone> Recent<T> {
-    /// Adds one that it does not have.
+    /// Adds an item that is not in the cache.
     pub(super) fn insert(&mut self, digest: Digest, item: T, text_bytes: usize) {
         if self.new_bytes >= REDIS_SCRIPTS_BYTES / 2 {
             (self.old, self.new_bytes) = (std::mem::take(&mut self.new), 0);

@@ -1,12 +1,12 @@
-//! Recognises the scripts with which clients take, extend and release locks. They need no role, since users of
-//! earlier releases could run them without one.
+//! Recognises the Lua scripts with which client libraries take, extend and release locks. A user may run them without
+//! the role `scripts`, since earlier releases allowed that.
 
 use sha1_smol::Sha1;
 
-/// Five times the length of the longest of them, with its comments.
+/// Longer scripts are not examined. This is five times the length of the longest known lock script, with its comments.
 const TEXT_BYTES_MAX: usize = 4096;
 
-/// Each by its [`fingerprint`].
+/// The [`fingerprint`] of each known lock script.
 const KNOWN: &[&str] = &[
     // Redis' documentation and most Redlock clients: if GET is the token then return DEL, PEXPIRE or EXPIRE, else 0.
     // Those with DEL and PEXPIRE also without the `else`.
@@ -33,14 +33,15 @@ const KNOWN: &[&str] = &[
     "8cff3035493538f52bf842816755246b811a0f08",
 ];
 
-/// Whether a script is one of them, whatever its layout, quotes and comments.
+/// Whether a script is a known lock script, whatever its layout, quotes and comments.
 #[must_use]
 pub fn is_lock_script(text: &[u8]) -> bool {
     text.len() <= TEXT_BYTES_MAX && fingerprint(text).is_some_and(|found| KNOWN.contains(&found.as_str()))
 }
 
 /// The SHA-1 of a script's tokens, each followed by a space. Comments and semicolons are left out, and strings are in
-/// single quotes and lower case. None if it has a long comment, behind which a line may go on.
+/// single quotes and lower case. `None` if the script has a Lua block comment, since code could follow that on the same
+/// line.
 fn fingerprint(mut text: &[u8]) -> Option<String> {
     let is_of_word = |letter: &u8| letter.is_ascii_alphanumeric() || *letter == b'_';
     let mut tokens = Vec::with_capacity(2 * text.len());

@@ -27,8 +27,8 @@ use super::call::Call;
 use super::commands::{View, integer};
 use super::reply::Reply;
 use super::table::Flags;
-use crate::access::Rights;
 use bytes::Bytes;
+use gtstore_access::Rights;
 use gtstore_protocol::limits::KEY_BYTES_MAX;
 use gtstore_protocol::wire::codec::{Reader, Writer};
 use gtstore_protocol::wire::field::{Field, Max};
@@ -36,7 +36,7 @@ use gtstore_protocol::wire::layout::structs;
 use sha1_smol::Sha1;
 use std::fmt;
 
-/// For a digest whose script is not known. Clients then send the text.
+/// The error for a digest whose script is not known. Clients then send the text.
 pub const NO_SCRIPT: Reply = Reply::fixed_error("NOSCRIPT No matching script. Please use EVAL.");
 
 /// The SHA-1 of a script's text, which names it.
@@ -92,7 +92,7 @@ impl Digest {
         Some(Self(digest))
     }
 
-    /// That of a call's script, if [`Script::bind`] has made the call.
+    /// The digest of a call's script, if [`Script::bind`] has made the call.
     pub(super) fn in_call(call: &Call) -> Option<Self> {
         call.args.get(1).filter(|_| call.spec.flags.has(Flags::SCRIPT))?.first_chunk().copied().map(Self)
     }
@@ -105,7 +105,8 @@ impl fmt::Display for Digest {
 }
 
 impl Script {
-    /// Turns a client's EVAL or EVALSHA of this script into a call that can run. Without `grants` it may use any key.
+    /// Turns a client's EVAL or EVALSHA of this script into a call that can run, by adding the script's digest and
+    /// text, and the caller's rights. Without `grants` the script may use any key.
     pub fn bind(self, call: &mut Call, grants: Option<&Grants>) {
         let mut word = Writer::with_capacity(self.digest.0.len());
         word.raw(&self.digest.0);

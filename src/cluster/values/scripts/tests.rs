@@ -1,20 +1,21 @@
-//! What a comparison with Redis cannot show: scripts in batches, their limits, and the rights of their callers.
+//! Tests of Lua scripts for what cannot be compared with a real Redis: batches, limits, and the rights of callers.
 
 use super::*;
+use crate::batch::{Held, Setting, decode_replies};
+use crate::commands::{Kind, Stored};
 use crate::limits::{REDIS_SCRIPT_BYTES_MAX, REDIS_SCRIPTS_BYTES};
-use crate::values::batch::{Held, Setting, decode_replies};
-use crate::values::commands::{Kind, Stored};
-use crate::values::runs::{Batch, Commands, Draft, Outside, Progress, Terms, decode_progress};
+use crate::runs::{Batch, Commands, Draft, Outside, Progress, Terms, decode_progress};
 use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::types::{SectorId, WallMs};
+use gtstore_protocol::ring::Level;
+use gtstore_protocol::types::{Instant, SectorId, WallMs};
 use gtstore_protocol::wire::client::Action;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
 const RELEASE: &str =
     "if redis.call('get',KEYS[1]) == ARGV[1] then return redis.call('del',KEYS[1]) else return 0 end";
 
-/// A leader with strings. It cannot use the key `far`.
+/// A mock leader that stores strings. The key `far` is not available to it.
 #[derive(Default)]
 struct Leader {
     scripts: Interpreter,
@@ -81,7 +82,7 @@ impl Leader {
         decode_progress(ran.replies.all).unwrap().remove(0)
     }
 
-    /// The reply to a script that it has learned.
+    /// Loads the call's script into the leader, runs the call, and returns its reply.
     fn ask(&mut self, call: Call) -> Reply {
         let _ = self.scripts.learn(call.args.last().unwrap());
         decode_replies(self.run(&commands(&[call])).replies).next().unwrap()
@@ -146,6 +147,44 @@ fn writes_stay_after_an_error_of_the_script_and_not_after_one_of_a_limit() {
         "{error}"
     );
     assert_eq!(leader.keys[&Bytes::from("a")], "x");
+}
+
+/// A leader whose clock advances by a millisecond at each reading.
+fn slow_leader() -> Leader {
+    thread_local!(static NOW: Cell<Instant> = const { Cell::new(Instant(0)) });
+    let clock = || NOW.replace(NOW.get().after_ms(1));
+    Leader { scripts: Interpreter::new(Some(clock), Level::NEWEST), ..Leader::default() }
+}
+
+#[test]
+fn the_clock_ends_a_script_while_a_reply_or_its_result_is_converted() {
+    let mut leader = slow_leader();
+    let mget = |count| format!("return #redis.call('mget'{})", ", 'a'".repeat(count));
+    assert_eq!(leader.ask(eval(&mget(20))), Reply::Integer(20));
+    assert!(leader.error(eval(&mget(220))).contains("too long"));
+    let result = "redis.call('set', 'a', 1) local t = {} for i = 1, 8 do t = {t, t} end return t";
+    assert!(leader.error(eval(result)).contains("too long") && leader.keys.is_empty());
+}
+
+#[test]
+fn a_script_that_is_slow_in_few_steps_ends_its_batch() {
+    let text = "for i = 1, 1e4 do end";
+    for (mut leader, count) in [(Leader::default(), 5), (slow_leader(), 1)] {
+        leader.scripts.learn(text.as_bytes()).unwrap();
+        assert_eq!(leader.run(&commands(&vec![eval(text); 5])).count, count);
+    }
+}
+
+#[test]
+fn long_keys_keep_their_order_until_all_nodes_hash_them_whole() {
+    let order = |level| {
+        let text = "local t, order = {}, 0 for i = 1, 8 do t[i .. ('x'):rep(40)] = i end \
+                    for _, i in pairs(t) do order = 10 * order + i end return order";
+        Leader { scripts: Interpreter::new(None, level), ..Leader::default() }.ask(eval(text))
+    };
+    // At cluster feature level 10, `pairs` must visit keys in the same order as in release 0.2.0.
+    assert_eq!(order(Level::TEN), Reply::Integer(82765413));
+    assert_ne!(order(Level::ELEVEN), order(Level::TEN));
 }
 
 #[test]

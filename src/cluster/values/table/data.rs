@@ -1,10 +1,10 @@
-//! The rows of the commands on strings, keys, hashes, lists, sets and sorted sets.
+//! The part of the Redis command table for strings, keys, hashes, lists, sets and sorted sets.
 
 use super::{
     AFTER_SUBCOMMAND, ALL, Database, Flags, Keys, ONE, PAIRS, Right, Spec, TWO, blocking, container, counted,
     database, range, read, store, write,
 };
-use crate::values::commands::{
+use crate::commands::{
     algebra, bitfield, bits, expiry, field_expiry, hashes, hyperloglog, keys, lists, ranges, sets, sort,
     sorted, strings,
 };

@@ -1,7 +1,7 @@
 //! The table of all Redis commands: name, arity, flags, where the keys are, and what carries each out.
 //!
-//! Other modules read a row's flags and class, and use its name only in messages and counters.
-//! This file has the columns, and those beside it the rows.
+//! Other modules read a command's flags and class, and use its name only in messages and counters. This file defines
+//! the table's types, and the files beside it list the commands.
 
 mod data;
 mod pubsub;
@@ -12,70 +12,71 @@ mod streams;
 pub use pubsub::PubSub;
 
 use super::commands::Handler;
-use crate::access::Role;
+use gtstore_access::Role;
 use std::sync::LazyLock;
 
 /// One command, as COMMAND INFO describes it.
 #[derive(Debug)]
 pub struct Spec {
-    /// In lower case. A subcommand's is like `client|setname`.
+    /// The name in lower case. A subcommand's name is like `client|setname`.
     pub name: &'static str,
     /// The number of words, the name included. If negative, the least number.
     pub arity: i8,
-    /// What it may do.
+    /// The command's properties.
     pub flags: Flags,
     /// Which words are keys.
     pub keys: Keys,
-    /// What carries it out.
+    /// What carries the command out.
     pub class: Class,
-    /// What it needs of its caller.
+    /// The right that the command's caller needs.
     pub right: Right,
-    /// If there are any, the second word must name one.
+    /// The subcommands. If there are any, the second word must name one.
     pub subcommands: &'static [Spec],
 }
 
 /// What carries out a command.
 #[derive(Clone, Copy, Debug)]
 pub enum Class {
-    /// A function of the named keys alone.
+    /// The command is carried out by a function that uses only its keys.
     Keys(Handler),
-    /// The cluster, for a whole database.
+    /// The command concerns a whole database, and so involves the whole cluster.
     Database(Database),
-    /// The connection's session.
+    /// The command is carried out by the connection's session.
     Session(Own),
 }
 
-/// What a command needs of its caller. All but the first include a login.
+/// The right that a command's caller needs. Every variant but `Nothing` includes a login.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Right {
-    /// Nothing.
+    /// No right, and no login.
     Nothing,
     /// Any login.
     Login,
-    /// A role.
+    /// This role.
     Role(Role),
-    /// To read its keys.
+    /// The right to read the command's keys.
     Read,
-    /// To write its keys, and to read them unless it only overwrites them.
+    /// The right to write the command's keys, and to read them unless it only overwrites them.
     Change,
-    /// To write its keys.
+    /// The right to write the command's keys.
     Delete,
-    /// To write one of its keys, and to read the others.
+    /// The right to write one of the command's keys, and to read the others.
     Store {
-        /// The position of that one among the keys.
+        /// The position of the written key among the command's keys.
         target: u8,
     },
-    /// To read the keys that begin as its pattern does.
+    /// The right to read all keys that begin with the literal prefix of the command's pattern.
     List,
-    /// To read the selected database.
+    /// The right to read the selected database.
     ReadDatabase,
-    /// To write the selected database.
+    /// The right to write the selected database.
     WriteDatabase,
-    /// To write every numbered database.
+    /// The right to write every numbered database.
     WriteDatabases,
-    /// To read everything, since it shows the commands of others.
+    /// The right to read everything, since the command shows the commands of other clients.
     ReadAll,
-    /// To write the channel that it publishes to, or to read those that it subscribes to or asks about.
+    /// The right to write the channel that the command publishes to, or to read those that it subscribes to or asks
+    /// about.
     Channels,
 }
 
@@ -137,20 +138,20 @@ pub enum Own {
 /// Which words of a command are keys. Its name is word 0.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Keys {
-    /// It has no keys.
+    /// The command has no keys.
     None,
     /// Keys at fixed places.
     Range {
-        /// The first key.
+        /// The position of the first key.
         first: u8,
-        /// The last key. If negative it counts from the end, where -1 is the last word.
+        /// The position of the last key. If negative it counts from the end, where -1 is the last word.
         last: i8,
         /// The distance between two keys.
         step: u8,
     },
     /// Keys that follow their count.
     Counted {
-        /// The count.
+        /// The position of the count.
         at: u8,
     },
     /// A key, a count, and that many keys.
@@ -168,45 +169,45 @@ pub enum Keys {
 pub struct Flags(u32);
 
 impl Flags {
-    /// It touches no data.
+    /// The command touches no data.
     pub const NONE: Self = Self(0);
-    /// It may change data.
+    /// The command may change data.
     pub const WRITE: Self = Self(1);
-    /// It reads data and changes none.
+    /// The command reads data and changes none.
     pub const READONLY: Self = Self(2);
-    /// It may wait for an element.
+    /// The command may wait for an element.
     pub const BLOCKING: Self = Self(4);
-    /// A disk without room still takes it, so that its data can be consumed.
+    /// The command is accepted even on a full disk, so that data can be consumed there.
     pub const SHRINKS: Self = Self(1 << 3);
-    /// Neither its reply nor its changes depend on what the keys hold.
+    /// Neither the command's reply nor its changes depend on what the keys hold.
     pub const OVERWRITES: Self = Self(1 << 4);
-    /// It only deletes its keys, which an eventual keyspace can do too.
+    /// The command only deletes its keys, which an eventual keyspace can do too.
     pub const DELETES: Self = Self(1 << 5);
-    /// It is equal to one such command for each of its keys.
+    /// The command can be split into one command for each of its keys.
     pub const SPLITS: Self = Self(1 << 6);
-    /// It moves an element from one list to another.
+    /// The command moves an element from one list to another.
     pub const MOVES: Self = Self(1 << 7);
-    /// It waits for a sorted set, and not for a list.
+    /// The command waits for a sorted set, and not for a list.
     pub const POPS_MEMBERS: Self = Self(1 << 23);
-    /// It runs a script, which may name no key.
+    /// The command runs a script, which may name no key.
     pub const SCRIPT: Self = Self(1 << 8);
-    /// It can be sent as a native get.
+    /// The command can be sent as a native get.
     pub const GET: Self = Self(1 << 9);
-    /// Its options decide whether it overwrites. Without any it can be sent as a native put.
+    /// The command is SET, whose options decide whether it overwrites. Without options it can be sent as a native put.
     pub const SET: Self = Self(1 << 10);
-    /// It may carry a password.
+    /// The command may carry a password.
     pub const SECRET: Self = Self(1 << 11);
-    /// It may walk the table, a sector or all sessions.
+    /// The command may walk the table, a sector or all sessions, and so is expensive.
     pub const WALKS: Self = Self(1 << 12);
     /// A command of the session that MULTI does not queue.
     pub const NO_MULTI: Self = Self(1 << 13);
-    /// It runs while clients are paused.
+    /// The command runs even while clients are paused.
     pub const UNPAUSES: Self = Self(1 << 14);
     /// An operator's command that is not audited, because it changes nothing.
     pub const OBSERVES: Self = Self(1 << 15);
-    /// It may use keys that it does not name.
+    /// The command may use keys that it does not name.
     pub const REACHES: Self = Self(1 << 30);
-    /// It names its script by the digest.
+    /// The command names its script by the digest.
     pub const BY_DIGEST: Self = Self(1 << 31);
 
     /// Whether `flag` is in the set.
@@ -225,7 +226,7 @@ impl Spec {
         Self { flags: Flags(self.flags.0 | flag.0), ..self }
     }
 
-    /// Which command of the session it is, if any.
+    /// Which of the session's own commands this is, if any.
     #[must_use]
     pub fn own(&self) -> Option<Own> {
         if let Class::Session(own) = self.class { Some(own) } else { None }
@@ -273,7 +274,7 @@ const fn session(name: &'static str, arity: i8, own: Own) -> Spec {
     row(name, arity, Class::Session(own))
 }
 
-/// A command of the session that concerns other clients too.
+/// The table entry of a session's command that affects other clients too, and so needs the role `cluster`.
 const fn operator(name: &'static str, arity: i8, own: Own) -> Spec {
     session(name, arity, own).needing(Right::Role(Role::Cluster))
 }
@@ -301,7 +302,7 @@ const fn write(name: &'static str, arity: i8, keys: Keys, handler: Handler) -> S
     Spec { flags: Flags::WRITE, right: Right::Change, ..read(name, arity, keys, handler) }
 }
 
-/// A command that replaces its first key with what it makes of the others.
+/// The table entry of a command such as SUNIONSTORE, which writes to its first key a result computed from the others.
 const fn store(name: &'static str, arity: i8, keys: Keys, handler: Handler) -> Spec {
     write(name, arity, keys, handler).needing(Right::Store { target: 0 })
 }

@@ -1,4 +1,4 @@
-//! The rows of the commands of pub/sub.
+//! The part of the Redis command table for pub/sub.
 
 use super::{ALL, Flags, ONE, Own, Right, Spec, container, session};
 use gtstore_protocol::wire::peer::Topic::{self, Channel, Pattern, ShardChannel};

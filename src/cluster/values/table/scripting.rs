@@ -1,7 +1,7 @@
-//! The rows of the commands for scripts.
+//! The part of the Redis command table for scripts.
 
 use super::{Flags, Own, Spec, container, counted, operator, read, session, write};
-use crate::values::scripts;
+use crate::scripts;
 
 const fn script(spec: Spec) -> Spec {
     spec.with(Flags::SCRIPT).with(Flags::REACHES)

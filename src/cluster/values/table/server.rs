@@ -1,15 +1,15 @@
-//! The rows of the commands about transactions, connections, the server and the cluster.
+//! The part of the Redis command table for transactions, connections, the server and the cluster.
 
 use super::{
     AFTER_SUBCOMMAND, ALL, Class, Database, Flags, Own, Right, Spec, container, database, operator, read,
     session,
 };
-use crate::access::Role;
-use crate::values::commands::keys;
+use crate::commands::keys;
+use gtstore_access::Role;
 
 pub(super) const TRANSACTIONS: &[Spec] = &[
     session("discard", 1, Own::Discard),
-    // It refuses arguments itself, because that also ends the transaction.
+    // EXEC checks its number of arguments itself, because a wrong number also ends the transaction.
     session("exec", -1, Own::Exec),
     session("multi", 1, Own::Multi),
     session("unwatch", 1, Own::Unwatch),

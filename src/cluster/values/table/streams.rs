@@ -1,8 +1,8 @@
-//! The rows of the commands on streams.
+//! The part of the Redis command table for streams.
 
 use super::{AFTER_SUBCOMMAND, Flags, Keys, ONE, Spec, blocking, container, read, write};
-use crate::values::commands::streams::read::{xread, xreadgroup};
-use crate::values::commands::streams::{entries, groups, info, pending, removal};
+use crate::commands::streams::read::{xread, xreadgroup};
+use crate::commands::streams::{entries, groups, info, pending, removal};
 
 pub(super) const STREAMS: &[Spec] = &[
     write("xack", -4, ONE, pending::xack).with(Flags::SHRINKS),
@@ -36,7 +36,7 @@ pub(super) const STREAMS: &[Spec] = &[
     read("xpending", -3, ONE, pending::xpending),
     read("xrange", -4, ONE, entries::xrange),
     read("xread", -4, Keys::Streams, xread).with(Flags::BLOCKING),
-    // It adds pending entries, but a stream on a full disk could not be consumed without it.
+    // XREADGROUP adds pending entries, but is accepted on a full disk: a stream could not be consumed without it.
     blocking("xreadgroup", -7, Keys::Streams, xreadgroup).with(Flags::SHRINKS),
     read("xrevrange", -4, ONE, entries::xrevrange),
     write("xsetid", -3, ONE, entries::xsetid),

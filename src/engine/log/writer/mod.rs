@@ -1,8 +1,8 @@
 //! The log's writer: carries out disk requests, in order, over a [`Storage`].
 //!
-//! The engine decides where segments start and the shell decides when to sync. The writer keeps the ordering that
-//! durability depends on. A reported sync covers all earlier files and their directory entries. Files are removed
-//! only after all earlier writes are durable. An append that does not fit is rolled back.
+//! The engine decides where segments start and the server decides when to sync. The writer keeps the ordering that
+//! durability depends on. A reported sync covers all earlier files and their directory entries. Files are removed only
+//! after all earlier writes are durable. An append that does not fit is rolled back.
 
 use super::record::{SEGMENT_HEADER_BYTES, segment_header};
 use crate::storage::replace;
@@ -11,8 +11,7 @@ use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::wire::table_level;
 use std::io;
 
-/// Carries out disk requests: the one piece of code between the engine's requests and a disk, run
-/// by the shell's log thread and by the simulator alike.
+/// Carries out the engine's disk requests. The server's log thread and the simulator both run this code.
 ///
 /// Group commit: call [`write`](Self::write) for everything that is queued, then
 /// [`sync`](Self::sync) once if [`wants_sync`](Self::wants_sync), then report
@@ -38,7 +37,7 @@ pub struct LogWriter {
 /// The syncs that make everything up to a request durable.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SyncPlan {
-    /// The request.
+    /// The last request that is durable once the plan has been carried out.
     pub ticket: Ticket,
     /// The files to sync, in this order.
     pub files: Vec<FileName>,
@@ -60,7 +59,7 @@ impl SyncPlan {
 }
 
 impl LogWriter {
-    /// A writer with the given planted bugs.
+    /// A new writer. `planted` selects the bugs that the simulator injects on purpose.
     #[must_use]
     pub fn new(planted: Planted) -> Self {
         Self { planted, ..Self::default() }
@@ -81,9 +80,9 @@ impl LogWriter {
                 }
             }
             DiskRequest::Replace { ticket, file, bytes } => {
-                // The manifest lists complete segments and omits obsolete ones; the identity lists the incarnations
-                // this directory has caught up with; a fence says that older hints and values are gone. Each requires
-                // all earlier writes to be durable.
+                // These files make claims about the log, so all earlier writes must be durable first. The manifest
+                // lists complete segments and omits obsolete ones. The identity file lists the node's restarts that
+                // this directory has caught up with. The fence file says that older hints and values are gone.
                 let tells_of_log = match file {
                     FileName::Manifest => !self.planted.is(Mutant::ManifestBeforeSync),
                     FileName::Fence => !self.planted.is(Mutant::FenceBeforeSync),
@@ -92,7 +91,8 @@ impl LogWriter {
                 if tells_of_log {
                     self.sync(storage)?;
                 }
-                // An older program would move the table aside as damaged, and go on with the records that follow it.
+                // Raise the manifest's level first, so that an older release refuses the directory. It would otherwise
+                // move the new table aside as damaged, and go on to use the records that follow it.
                 if *file == FileName::Table && !self.planted.is(Mutant::TableBeforeManifest) {
                     Manifest::raise(storage, table_level(bytes))?;
                 }
@@ -223,8 +223,8 @@ fn is_out_of_files(error: &io::Error) -> bool {
 
 /// Rolls back a partial append: truncates the file to its former length, or removes it if it was new.
 ///
-/// A copy-on-write file system may have no room even for that. The bytes then stay: the retry writes the same ones
-/// over them, and after a crash they are a torn tail.
+/// A copy-on-write file system may have no space even for the rollback. The partial bytes then stay. The retry
+/// overwrites them with the same bytes, and after a crash they count as a torn tail.
 ///
 /// # Errors
 /// The rollback failed for another reason. The error never looks like a full disk, so the request is not retried.

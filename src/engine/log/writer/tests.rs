@@ -14,7 +14,7 @@ fn lose_power(log: &Log, seed: u64) -> Vec<u64> {
 
 #[test]
 fn an_append_that_does_not_fit_leaves_nothing_and_can_be_tried_again() {
-    // In the middle of a segment, and with a segment's first append: header and records apart.
+    // The disk fills up in the middle of a segment, or at a segment's first append: in the header or in the records.
     for (records, spare) in [(2, 10), (0, 10), (0, 40)] {
         let mut log = Log::new(1 << 20);
         log.fill(records, 50);
@@ -127,7 +127,7 @@ fn what_is_written_during_a_sync_waits_for_the_next_one() {
     let mut log = Log::new(300);
     log.put(80);
     let plan = log.writer.sync_plan().unwrap();
-    // Written while another thread carries the plan out.
+    // These records are written while another thread would be carrying out the sync plan.
     log.put(80);
     log.put(80);
     plan.carry_out(&mut log.disk).unwrap();

@@ -5,7 +5,7 @@ use gtstore_protocol::wire::hello::{DENIED, NO_TLS};
 use rustls::{AlertDescription, Error};
 use std::fmt;
 
-/// The failure of a TLS session. Its text calls the peer "it".
+/// The failure of a TLS session. In its messages, "it" is the peer.
 #[derive(Debug)]
 pub(in crate::sockets) enum Failure {
     /// We refuse the peer's certificate.
@@ -14,7 +14,7 @@ pub(in crate::sockets) enum Failure {
     Distrusted(&'static str),
     /// The peer has answered in another protocol.
     Plain,
-    /// The peer has closed the connection without a byte, as a released server without TLS does.
+    /// The peer has closed the connection without sending a byte, as a server of an earlier release without TLS does.
     Unanswered,
     /// The connection broke during the handshake.
     Broken(String),
@@ -23,7 +23,7 @@ pub(in crate::sockets) enum Failure {
 }
 
 impl Failure {
-    /// `has_spoken`: the peer has shown that it speaks TLS.
+    /// Classifies an error of rustls. `has_spoken` says whether the peer has shown that it speaks TLS.
     pub fn of(error: &Error, has_spoken: bool) -> Self {
         use AlertDescription as Alert;
         match error {
@@ -31,7 +31,7 @@ impl Failure {
             Error::AlertReceived(Alert::UnknownCA) => {
                 Self::Distrusted("is not signed by a CA that it trusts")
             }
-            // An authority with the same name and another key fails at the signature.
+            // This alert means a bad signature, as when the peer trusts a CA with the same name but another key.
             Error::AlertReceived(Alert::DecryptError) => Self::Distrusted(
                 "is not signed by a CA that it trusts, or not with an algorithm that it supports",
             ),

@@ -3,7 +3,7 @@
 //! ```text
 //! accepted by a server with TLS   Undecided --first bytes--> Plain
 //!                                           '--------------> Handshake -> Encrypted
-//! dialed with an authority                                   Handshake -> Encrypted
+//! dialed with a trusted CA                                   Handshake -> Encrypted
 //! ```
 
 mod failure;
@@ -36,7 +36,7 @@ enum Layer {
 }
 
 impl Stream {
-    /// An accepted socket. With `may_encrypt`, its first bytes decide.
+    /// Wraps an accepted socket. With `may_encrypt`, the first bytes received decide between TLS and plain.
     pub(super) fn accepted(socket: TcpStream, may_encrypt: bool) -> Self {
         Self { socket, layer: if may_encrypt { Layer::Undecided } else { Layer::Plain } }
     }
@@ -51,8 +51,8 @@ impl Stream {
 
     /// Tells TLS from plain by the first bytes, if they have arrived. They stay in the socket.
     ///
-    /// A TLS record begins with 22, 3 and a minor version. No text does, and as a frame's length that is far more than
-    /// a Hello may have.
+    /// A TLS record begins with the bytes 22, 3 and a minor version. No text protocol begins like that, and read as a
+    /// native frame's length they far exceed the size of a Hello.
     pub(super) fn decide(&mut self, tls: &Tls) -> io::Result<()> {
         let mut first = [0; 3];
         let count = match self.socket.peek(&mut first) {
@@ -114,7 +114,7 @@ impl Stream {
         }
     }
 
-    /// Tells an encrypted peer that nothing more comes. Some libraries report an error without it.
+    /// Sends TLS `close_notify` on an encrypted stream. Some libraries report an error if a connection ends without it.
     pub(super) fn say_goodbye(&mut self) {
         if let Layer::Encrypted(session) = &mut self.layer {
             session.say_goodbye(&mut self.socket);
@@ -127,7 +127,7 @@ impl Stream {
         let _ = self.socket.shutdown(Shutdown::Write);
     }
 
-    /// Whether it is known to be plain, or has completed its handshake.
+    /// Whether the stream is known to be plain, or has completed its TLS handshake.
     pub(super) fn is_settled(&self) -> bool {
         matches!(self.layer, Layer::Plain | Layer::Encrypted(_))
     }
@@ -140,7 +140,7 @@ impl Stream {
         matches!(self.layer, Layer::Encrypted(_))
     }
 
-    /// Whether records wait for room in the socket.
+    /// Whether encrypted TLS records are waiting for space in the socket.
     pub(super) fn has_unsent(&self) -> bool {
         match &self.layer {
             Layer::Plain | Layer::Undecided => false,
@@ -148,7 +148,7 @@ impl Stream {
         }
     }
 
-    /// The certificates that the peer has shown. It has proved to hold the key of the first.
+    /// The peer's certificate chain. The peer has proved that it holds the key of the first certificate.
     pub(super) fn chain(&self) -> &[CertificateDer<'static>] {
         match &self.layer {
             Layer::Encrypted(session) => session.chain(),

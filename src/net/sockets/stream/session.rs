@@ -1,8 +1,8 @@
 //! One TLS session on a non-blocking socket: the handshake, then records in and out.
 //!
-//! It keeps the two promises of a plain socket on which the loop relies. A read says whether more may be waiting, since
-//! readiness is edge-triggered. A write counts bytes only once the socket has them, so that the caps on queued bytes
-//! and the half-close after the last reply hold as they are.
+//! The event loop relies on two properties of a plain socket, and a session keeps both. A read reports whether more may
+//! be waiting, because readiness is edge-triggered. A write counts bytes only once the socket has taken them, so the
+//! caps on queued bytes and the half-close after the last reply work unchanged.
 
 use super::failure::Failure;
 use crate::limits::STRANGER_BYTES_MAX;
@@ -12,12 +12,12 @@ use rustls::pki_types::CertificateDer;
 use std::cell::RefCell;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 
-/// Least and most bytes asked of the socket at once. In between it is what the caller has room for, so that little
-/// stays undecrypted. rustls itself would always ask for the least.
+/// The smallest and largest read from the socket, in bytes. Within these bounds a read matches the caller's free space,
+/// so that little stays undecrypted. By itself, rustls would always use the smallest size.
 const RECORDS_BYTES: (usize, usize) = (4 << 10, 64 << 10);
 
 thread_local! {
-    /// Shared by all sessions of a loop, so that an idle connection does not hold one.
+    /// The buffer for incoming TLS records. All sessions of a thread share it, so idle connections need none.
     static RECORDS: RefCell<Box<[u8]>> = RefCell::new(vec![0; RECORDS_BYTES.1].into_boxed_slice());
 }
 
@@ -37,7 +37,7 @@ pub(super) struct Session {
     tls: Connection,
     /// Bytes read during the handshake.
     handshake_bytes: usize,
-    /// Received bytes for whose plaintext the caller had no room.
+    /// Received ciphertext that is not decrypted yet, because the caller's buffer was full.
     undecrypted: Vec<u8>,
     /// Bytes that are encrypted, but not yet reported as written.
     unreported: usize,
@@ -79,7 +79,7 @@ impl Session {
                     Ok(0) => has_ended = true,
                     Ok(bytes) => (received, has_more) = (bytes, bytes == records.len()),
                     Err(error) if error.kind() == ErrorKind::WouldBlock && count > 0 => {}
-                    // The plaintext comes first. The next read finds that the connection has ended.
+                    // Deliver the plaintext first. The next read will find that the connection has ended.
                     Err(_) if count > 0 => has_more = true,
                     Err(error) => return Err(error),
                 }
@@ -149,7 +149,7 @@ impl Session {
 
     pub(super) fn say_goodbye(&mut self, socket: &mut TcpStream) {
         self.tls.send_close_notify();
-        // The connection ends whether or not the socket takes it.
+        // Best effort: the connection ends whether or not this write succeeds.
         let _ = self.flush(socket);
     }
 
@@ -163,7 +163,7 @@ impl Session {
 
     fn process(&mut self, socket: &mut TcpStream) -> Result<(), Failure> {
         let Err(error) = self.tls.process_new_packets() else { return Ok(()) };
-        // The alert tells the peer why. The connection ends whether or not the socket takes it.
+        // Send the alert that tells the peer why. The connection ends whether or not this write succeeds.
         let _ = self.flush(socket);
         Err(Failure::of(&error, self.tls.protocol_version().is_some()))
     }

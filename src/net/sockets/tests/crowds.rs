@@ -32,7 +32,7 @@ fn a_small_reply_leaves_in_its_turn_however_many_large_ones_wait() {
     server.net.flush();
     assert_eq!(server.net.queued(conns[READERS]), 0);
     assert!(server.net.traffic().sent_bytes as usize <= LARGE_WRITE_BYTES_PER_TURN + 2 * whole);
-    // No event is needed for the others to get their turn.
+    // The other connections get their turn to write without a new poll event.
     while conns.iter().any(|&conn| server.net.queued(conn) == whole) {
         assert_eq!(server.net.due(), Some(Duration::ZERO));
         server.turn();

@@ -1,4 +1,5 @@
-//! Real sockets on loopback. Ports come from the kernel; waits are for conditions.
+//! Tests with real sockets on loopback. The kernel chooses the ports, and tests wait for conditions instead of
+//! sleeping.
 
 mod crowds;
 mod names;
@@ -80,7 +81,7 @@ impl Side {
                 | NetEvent::Closed { .. }
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
-                | NetEvent::Door(_)
+                | NetEvent::Authenticator(_)
                 | NetEvent::Drained { .. }
                 | NetEvent::Woken => None,
             })
@@ -98,7 +99,7 @@ impl Side {
                 | NetEvent::Closed { .. }
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
-                | NetEvent::Door(_)
+                | NetEvent::Authenticator(_)
                 | NetEvent::Drained { .. }
                 | NetEvent::Woken => None,
             })
@@ -116,7 +117,7 @@ impl Side {
                 | NetEvent::Frame { .. }
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
-                | NetEvent::Door(_)
+                | NetEvent::Authenticator(_)
                 | NetEvent::Drained { .. }
                 | NetEvent::Woken => None,
             })
@@ -593,7 +594,7 @@ fn who_takes_nothing_ends_when_answers_fill_the_memory_for_them_and_who_reads_do
 fn connections_leave_files_to_be_opened() {
     let mut net = Net::new().unwrap();
     net.fit(1024);
-    // Nodes are dialed, too.
+    // Each node counts twice, because it is dialed as well as accepted.
     let taken = net.places.clients_max + 2 * net.places.nodes_max + net.webs_max;
     assert!(taken + OPEN_SEGMENTS_MAX < 900, "{taken}");
     for files in [1 << 14, 1 << 20] {
@@ -692,7 +693,7 @@ fn who_has_been_idle_for_longest_makes_way_over_http() {
         side.turn();
         socket
     };
-    // The oldest is in the middle of a request.
+    // The oldest connection is in the middle of a request.
     let (busy, idle, younger, newest) = (open(b"GET"), open(b""), open(b""), open(b""));
     let is_closed = |mut socket: Plain| {
         socket.set_nonblocking(true).unwrap();

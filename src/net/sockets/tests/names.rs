@@ -1,4 +1,4 @@
-//! Dials of names.
+//! Tests of dialing host names.
 
 use super::*;
 use std::sync::{Mutex, OnceLock};
@@ -115,7 +115,7 @@ fn a_name_whose_addresses_all_refuse_fails_once_and_names_each() {
     assert!(client.net.conns.is_empty());
 }
 
-/// A port that is ours, and refuses connections.
+/// Binds a port without listening on it, so that it refuses connections.
 fn unlistening() -> (socket2::Socket, SocketAddr) {
     let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
     socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).unwrap();

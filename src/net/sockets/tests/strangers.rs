@@ -1,16 +1,16 @@
-//! What connections that have not logged in may take from those that have.
+//! Tests of the limits that keep unauthenticated connections from taking the resources of authenticated ones.
 
 use super::tls::{LOOPBACK, speak};
 use super::*;
 use crate::limits::{HTTP_STRANGER_BYTES_MAX, HTTP_STRANGER_SHARE, STRANGER_BYTES_MAX};
-use crate::sockets::lobby::Quota;
+use crate::sockets::unauthenticated::Quota;
 use crate::tls::Credentials;
 use crate::tls::testing::Authority;
 use gtstore_protocol::ring::Level;
 
 const GET: &[u8] = b"GET / HTTP/1.1\r\n\r\n";
 
-/// A closed server, and its HTTP address.
+/// Starts a secure server, and returns it with its HTTP address.
 fn web_server(authority: &Authority) -> (Side, SocketAddr) {
     let mut server = Side::member(authority).0;
     let addr = server.net.listen_http(LOOPBACK.parse().unwrap()).unwrap();
@@ -75,7 +75,7 @@ fn applicants_take_places_only_from_each_other() {
         server.let_in(&mut client);
         clients.push(client);
     }
-    // Nor do clients keep an applicant out.
+    // A certificate request is admitted although the clients' quota is full, and displaces no client.
     server.let_in(&mut applicant(authority.trusted(), addr));
     assert!(clients.iter().all(|client| client.closed().is_empty()));
 }
@@ -128,7 +128,10 @@ fn newcomers_to_a_full_port_take_their_share_from_idle_connections_and_no_more()
     let newcomers: Vec<_> = (0..share).map(|_| ask(&mut server, addr, GET)).collect();
     assert!(newcomers.iter().all(|(_, conn)| server.net.proof(*conn).is_some()));
     let _flood: Vec<_> = (0..3 * share).map(|_| ask(&mut server, addr, GET)).collect();
-    assert_eq!((server.net.lobby.count(Quota::Http), server.net.webs), (share + 1, server.net.webs_max));
+    assert_eq!(
+        (server.net.unauthenticated.count(Quota::Http), server.net.webs),
+        (share + 1, server.net.webs_max)
+    );
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Encrypted connections, and the door at which they wait.
+//! Tests of encrypted connections, and of how they wait for authentication.
 
 use super::*;
 use crate::limits::STRANGER_BYTES_MAX;
@@ -12,7 +12,7 @@ use rustls::{ClientConnection, StreamOwned};
 pub(super) const LOOPBACK: &str = "127.0.0.1:0";
 
 impl Side {
-    /// A closed server. Its folder is gone, so it keeps its certificate.
+    /// Starts a secure server. Its certificate directory is deleted at once, so it never reloads its certificate.
     pub(super) fn member(authority: &Authority) -> (Self, SocketAddr) {
         let (mut side, addr) = Self::listener();
         side.net.set_tls(authority.member("node").0);
@@ -26,10 +26,10 @@ impl Side {
         (side, conn)
     }
 
-    /// Takes the first event at the door.
-    pub(super) fn at_door(&mut self) -> Option<DoorEvent> {
-        let at = self.seen.iter().position(|event| matches!(event, NetEvent::Door(_)))?;
-        if let NetEvent::Door(event) = self.seen.remove(at) { Some(event) } else { None }
+    /// Takes the first event for the authenticator.
+    pub(super) fn in_auth(&mut self) -> Option<AuthEvent> {
+        let at = self.seen.iter().position(|event| matches!(event, NetEvent::Authenticator(_)))?;
+        if let NetEvent::Authenticator(event) = self.seen.remove(at) { Some(event) } else { None }
     }
 
     fn redis_bytes(&self) -> usize {
@@ -59,7 +59,7 @@ impl Side {
 
     /// Admits the next Hello, and waits until the client is welcomed.
     pub(super) fn let_in(&mut self, client: &mut Side) -> (ConnId, Option<Login>) {
-        let DoorEvent::Hello { conn, login, .. } = self.wait_for(client, Side::at_door) else {
+        let AuthEvent::Hello { conn, login, .. } = self.wait_for(client, Side::in_auth) else {
             panic!("no Hello")
         };
         assert!(!self.opened().contains(&conn));
@@ -106,7 +106,7 @@ fn one_port_takes_certificates_passwords_and_plain_connections() {
 #[test]
 fn a_login_of_any_length_is_not_taken_for_tls() {
     let (mut server, addr) = Side::member(&Authority::new());
-    // One of these frames begins with 22, and another with 22 and 3.
+    // A TLS handshake begins with the bytes 22 and 3. One of these frames begins with 22, and another with both.
     for bytes in 0..=256 {
         let credentials = Credentials::default().with_password("u".repeat(bytes), "p".repeat(512));
         let mut client = Side::client(credentials, addr).0;
@@ -158,7 +158,7 @@ fn a_client_tells_its_secret_to_no_server_that_it_does_not_trust() {
     ] {
         let why = Side::client(credentials.with_token("ticket"), addr).0.wait_for_close(&mut server);
         assert!(why.contains(DENIED) && why.contains(said), "{why}");
-        assert!(server.at_door().is_none() && server.opened().is_empty());
+        assert!(server.in_auth().is_none() && server.opened().is_empty());
     }
 }
 
@@ -174,7 +174,7 @@ fn a_foreign_or_expired_certificate_is_reported_on_both_sides() {
         let (mut server, addr) = Side::member(&authority);
         let why = Side::client(credentials, addr).0.wait_for_close(&mut server);
         assert!(why.contains(DENIED) && why.contains(said), "{why}");
-        assert!(matches!(server.at_door(), Some(DoorEvent::Untrusted { why, .. }) if why.contains(said)));
+        assert!(matches!(server.in_auth(), Some(AuthEvent::Untrusted { why, .. }) if why.contains(said)));
     }
 }
 
@@ -198,7 +198,7 @@ fn nothing_behind_a_hello_is_taken_before_it_is_admitted() {
     let (mut server, addr) = Side::member(&Authority::new());
     let (mut client, dialed) = Side::client(Credentials::default(), addr);
     client.net.send(dialed, RequestId(1), &blob(8));
-    let DoorEvent::Hello { conn, .. } = server.wait_for(&mut client, Side::at_door) else {
+    let AuthEvent::Hello { conn, .. } = server.wait_for(&mut client, Side::in_auth) else {
         panic!("no Hello")
     };
     server.turn();
@@ -228,7 +228,7 @@ fn a_redis_client_is_read_only_so_far_before_its_login_and_only_so_long() {
     });
 
     let _silent = Plain::connect(addr).unwrap();
-    let late = server.wait_for(nobody, |server| server.net.lobby.strangers().next());
+    let late = server.wait_for(nobody, |server| server.net.unauthenticated.strangers().next());
     lookup(&mut server.net.conns, late).unwrap().stranger.as_mut().unwrap().due = Instant::now();
     until(&mut server, nobody, "the silent one is closed", |server, _| server.net.find(late).is_none());
 
@@ -249,7 +249,7 @@ fn the_body_of_a_request_is_read_only_after_its_head_is_admitted() {
         stream.write_all(&vec![b'x'; 100_000]).unwrap();
         std::io::read_to_string(stream).unwrap()
     });
-    let DoorEvent::Head { conn, .. } = server.wait_for(nobody, Side::at_door) else { panic!("no head") };
+    let AuthEvent::Head { conn, .. } = server.wait_for(nobody, Side::in_auth) else { panic!("no head") };
     (0..5).for_each(|_| server.turn());
     assert!(server.seen.is_empty() && server.net.web_bytes <= STRANGER_BYTES_MAX);
     server.net.admit(conn);
@@ -282,8 +282,10 @@ fn a_flood_of_handshakes_does_not_hold_up_a_request() {
     let (mut client, dialed) = Side::client(authority.trusted(), addr);
     server.let_in(&mut client);
     let _flood: Vec<Plain> = (0..60).map(|_| half_open(&authority, addr)).collect();
-    until(&mut server, &mut client, "handshakes wait", |server, _| server.net.lobby.has_handshakes());
+    until(&mut server, &mut client, "handshakes wait", |server, _| {
+        server.net.unauthenticated.has_handshakes()
+    });
     client.net.send(dialed, RequestId(1), &blob(8));
     until(&mut client, &mut server, "the request has arrived", |_, server| !server.frames().is_empty());
-    assert!(server.net.lobby.has_handshakes(), "the request has waited for all of them");
+    assert!(server.net.unauthenticated.has_handshakes(), "the request has waited for all of them");
 }

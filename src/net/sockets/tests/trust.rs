@@ -1,4 +1,4 @@
-//! Connections whose certificate stops being good while they are open.
+//! Tests of connections whose certificate stops being valid while they are open.
 
 use super::*;
 use crate::clock;
@@ -45,7 +45,7 @@ fn a_revoked_server_loses_its_links_and_gets_no_new_ones() {
     member.seen.clear();
     member.net.dial(&addr.to_string(), client_hello());
     assert!(member.wait_for_close(&mut revoked).contains("revoked"));
-    assert!(revoked.at_door().is_none());
+    assert!(revoked.in_auth().is_none());
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn removing_an_authority_ends_the_connections_that_rest_on_it_and_no_others() {
     let why = "the CA of its certificate is no longer trusted";
     assert_eq!(server.closed(), [(old_user, why), (old_link, why)]);
     assert!([new_user, by_password, new_link].iter().all(|&conn| server.net.proof(conn).is_some()));
-    assert!(matches!(server.at_door(), Some(DoorEvent::Untrusted { .. })));
+    assert!(matches!(server.in_auth(), Some(AuthEvent::Untrusted { .. })));
 }
 
 #[test]
@@ -87,8 +87,8 @@ fn a_handshake_that_began_before_an_authority_was_removed_does_not_rest_on_it() 
     });
     trust_only(&server, &dir, &new);
     sweep(&mut server);
-    assert!(matches!(server.wait_for(&mut client, Side::at_door), DoorEvent::Untrusted { .. }));
-    assert!(server.at_door().is_none());
+    assert!(matches!(server.wait_for(&mut client, Side::in_auth), AuthEvent::Untrusted { .. }));
+    assert!(server.in_auth().is_none());
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn a_dialed_link_ends_when_the_time_of_its_certificate_is_up() {
     let certificate = lookup(&mut member.net.conns, conn).unwrap().certificate.as_mut().unwrap();
     Arc::make_mut(certificate).ends = clock::wall();
 
-    // Its holder has renewed it.
+    // Extend the certificate's acceptance by an hour, as happens when its holder has renewed it.
     member.net.trust_until(|certificate| Some(WallMs(certificate.ends.0 + 3_600_000)));
     sweep(&mut member);
     assert!(member.closed().is_empty());

@@ -1,15 +1,17 @@
 //! `/v1/access/audit`: the newest lines of all servers that match a search, merged by time.
 
 use super::Given;
-use super::servers::{Told, ask_each, ask_servers};
+use super::servers::{ask_directory, json_listed};
 use crate::gateway::Answered;
 use crate::gateway::ask::ask_table;
+use crate::gateway::driver::run;
 use crate::gateway::keys::respond;
 use crate::gateway::problem::{problem, wrong};
 use crate::limits::AUDIT_SEARCH_MS;
-use gtstore_cluster::access::admin::{AccessReply, AccessRequest};
-use gtstore_cluster::access::audit::Trail;
-use gtstore_cluster::access::search::{Found, FoundLine, LINES_MAX, Search, TERM_BYTES_MAX, time_of};
+use gtstore_access::admin::{AccessReply, AccessRequest};
+use gtstore_access::audit::Trail;
+use gtstore_access::search::{Found, FoundLine, LINES_MAX, Search, TERM_BYTES_MAX, time_of};
+use gtstore_admin::directory::{FromEach, ask_each};
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::text::utc;
 use serde_json::{Map, Value, json};
@@ -33,18 +35,21 @@ pub(super) fn search(Given { params, .. }: &mut Given) -> Answered {
         }
         let since = within_ms.map(|ms| utc(now.wall.0.saturating_sub(ms))).unwrap_or_default();
         let request = AccessRequest::Audit(Search { trails, since, before, user, text });
-        ask_servers(move |servers| ask_each(servers, &request, AUDIT_SEARCH_MS, |told| tell(&told)))
+        ask_directory(move |directory| {
+            let servers = directory.all().cloned().collect();
+            run(ask_each(servers, &request, AUDIT_SEARCH_MS), |replies| report(&replies))
+        })
     })
 }
 
-fn tell(told: &Told) -> Answered {
+fn report(replies: &FromEach<AccessReply>) -> Answered {
     let (mut found, mut missing) = (Vec::new(), Vec::new());
-    for (server, reply) in told {
+    for (server, reply) in replies {
         if let Ok(AccessReply::Audit(its)) = reply {
             found.push((server, its));
         } else {
             let why = reply.as_ref().err().map_or("its reply does not match the request", String::as_str);
-            let mut row = server.json();
+            let mut row = json_listed(server);
             row.insert("why".to_owned(), why.into());
             missing.push(row);
         }
@@ -53,22 +58,24 @@ fn tell(told: &Told) -> Answered {
     let entries = lines.into_iter().filter_map(|(_, server, line)| {
         let mut entry: Map<String, Value> = serde_json::from_slice(&line.json).ok()?;
         entry.insert("trail".to_owned(), line.trail.name().into());
-        entry.extend(server.json());
+        entry.extend(json_listed(server));
         Some(entry)
     });
     respond(json!({ "entries": entries.collect::<Value>(), "next": next, "cut": is_cut, "missing": missing }))
 }
 
 struct Page<'a, S> {
-    /// Each with its time and its server, newest first.
+    /// The lines, newest first, each with its time and its server.
     lines: Vec<(&'a str, S, &'a FoundLine)>,
-    /// The `before` of the next page.
+    /// The parameter `before` that fetches the next page; `None` on the last page.
     next: Option<&'a str>,
-    /// One millisecond fills the page, and the next one skips the rest of its lines.
+    /// True if the lines of a single millisecond fill the page. The next page skips the remaining lines of that
+    /// millisecond.
     is_cut: bool,
 }
 
-/// A page ends above the newest millisecond of which lines may be left out, so that a time is enough as a cursor.
+/// Merges the servers' lines into one page. The page stops short of the newest millisecond whose lines may be
+/// incomplete, so that a time is enough as a cursor.
 fn merge<'a, S: Copy>(found: &[(S, &'a Found)]) -> Page<'a, S> {
     let timed = |&(server, its): &(S, &'a Found)| {
         its.lines.iter().filter_map(move |line| Some((time_of(&line.json)?, server, line)))

@@ -1,16 +1,16 @@
 //! The handlers for certificates and invitations.
 
-use super::errands::with_random;
+use super::actions::with_random;
 use super::fields::Fields;
 use super::{Given, ask, mismatch};
 use crate::gateway::keys::respond;
 use crate::gateway::problem::{problem, wrong};
 use crate::gateway::{Answered, Next};
 use crate::limits::INVITATION_MS;
-use crate::report::access::{json_invitation, records};
-use crate::report::names::Names;
-use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Reach};
-use gtstore_cluster::access::certs::{Invitation, check_terms};
+use gtstore_access::admin::{AccessReply, AccessRequest, Reach};
+use gtstore_access::certs::{Invitation, check_terms};
+use gtstore_admin::access::{json_invitation, records};
+use gtstore_admin::names::Names;
 use gtstore_protocol::http::Response;
 use gtstore_protocol::limits::certs::{HOSTS_MAX, MEMBER_VALID_MS, USER_VALID_MS};
 use gtstore_protocol::limits::{ADDR_BYTES_MAX, MANAGERS_MAX};
@@ -21,16 +21,16 @@ use gtstore_protocol::wire::client::ClusterStatus;
 use serde_json::{Value, json};
 
 pub(super) fn list(_: &mut Given) -> Answered {
-    ask_certs(CertsRequest::List, tell)
+    ask_certs(CertsRequest::List, respond_with_records)
 }
 
 pub(super) fn renew(_: &mut Given) -> Answered {
-    ask_certs(CertsRequest::Renew, tell)
+    ask_certs(CertsRequest::Renew, respond_with_records)
 }
 
 pub(super) fn revoke(given: &mut Given) -> Answered {
     let id = given.name.parse().map_err(|_| wrong("a certificate's id has 32 hex digits"))?;
-    ask_certs(CertsRequest::Revoke(id), tell)
+    ask_certs(CertsRequest::Revoke(id), respond_with_records)
 }
 
 pub(super) fn invite(Given { fields, host, .. }: &mut Given) -> Answered {
@@ -58,7 +58,7 @@ pub(super) fn invite(Given { fields, host, .. }: &mut Given) -> Answered {
     if at.is_empty() { ask_addrs(host.take(), go_on) } else { go_on(at) }
 }
 
-/// The certificate that is asked for, and the number of nodes if it is for several.
+/// Reads which certificate is asked for, and the number of nodes if several share the invitation.
 fn terms(fields: &mut Fields) -> Result<(Terms, Option<u16>), Response> {
     let (kind, count) = (fields.text("kind")?, fields.positive("count")?);
     let (name, is_member) = match (kind.as_deref(), fields.text("name")?, count) {
@@ -87,7 +87,8 @@ fn record(mut invitation: Invitation, terms: Terms, count: Option<u16>, within_m
     ask_certs(request, |_, _| respond(body))
 }
 
-/// Continues with the managers' native addresses. A sole one that has no name is at the host of this request.
+/// Continues with the managers' native addresses. A sole manager that advertises no name is assumed to be at this
+/// request's `Host`.
 fn ask_addrs(host: Option<String>, then: impl FnOnce(Vec<String>) -> Answered + Send + 'static) -> Answered {
     ask(&AccessRequest::Managers, |_, _, reply| {
         let AccessReply::Managers(group) = reply else { return Err(mismatch()) };
@@ -115,8 +116,8 @@ fn ask_certs(
     })
 }
 
-/// Responds with the records: those in force first, by their end.
-fn tell(reply: CertsReply, now: WallMs) -> Answered {
+/// Responds with the records of certificates, ordered by expiry, with the revoked ones last.
+fn respond_with_records(reply: CertsReply, now: WallMs) -> Answered {
     Next::with_caller(move |caller| {
         let names = Names::new(caller.map_or(&[], |caller| caller.list().names()), &ClusterStatus::default());
         let (can_sign, mut records) = (reply.authority.is_some(), records(reply, now));

@@ -1,4 +1,4 @@
-//! The fields of a JSON body. An unknown one is an error, so that a misspelt right or expiry is not passed over.
+//! The fields of a JSON body. An unknown field is an error, so that a misspelt right or expiry is not ignored.
 
 use crate::gateway::body;
 use crate::gateway::problem::wrong;
@@ -46,7 +46,8 @@ impl Fields {
         list.transpose().map_err(|why| wrong(&format!("{name}: {why}")))
     }
 
-    /// A field that may also be null.
+    /// Takes a field that may also be null. The result is `None` if the field is absent, and `Some(None)` if it is
+    /// null.
     pub(super) fn nullable<T>(
         &mut self,
         name: &str,
@@ -64,7 +65,7 @@ impl Fields {
         self.0.keys().next().map_or(Ok(()), unknown)
     }
 
-    /// The error never quotes the value, which may be a password.
+    /// Takes a field, which must have the described `form`. The error never quotes the value, which may be a password.
     fn take<T>(&mut self, name: &str, form: &str, read: impl FnOnce(&Value) -> Option<T>) -> Taken<T> {
         self.0
             .remove(name)

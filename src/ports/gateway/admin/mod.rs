@@ -1,37 +1,38 @@
-//! `/v1/access/...`: what an administrator sees and changes of the access list. And `/v1/session`.
+//! `/v1/access/...`, where an administrator reads and changes the access list, and `/v1/session`.
 //!
-//! Only a manager answers the former. Its machine gets each request with the HTTP caller, as from a native client. A
-//! node must never pass one on: the manager would have to believe a node about who is asking.
+//! Only a manager answers `/v1/access/`. Its state machine gets each request together with the HTTP caller, as it would
+//! from a native client. A node must never forward such a request: the manager would have to trust the node about who
+//! is asking.
 //!
 //! | file | owns |
 //! |---|---|
 //! | `users`, `certificates`, `security`, `audit` | the handlers |
 //! | `session` | the web console's login |
 //! | `fields` | the fields of a JSON body |
-//! | `servers` | one request to all servers |
-//! | `errands` | random numbers, and what the handlers need of the door and the shell |
+//! | `servers` | the list of all servers |
+//! | `actions` | random numbers, and what the handlers need of the login service and the shell |
 
+mod actions;
 mod audit;
 mod certificates;
-mod errands;
 mod fields;
 mod security;
 mod servers;
 mod session;
 mod users;
 
-pub use errands::Chore;
-pub(super) use errands::{Errand, Errands};
+pub use actions::AccessOrder;
+pub(super) use actions::{AccessAction, AccessState};
 pub(super) use session::session;
 
 use super::keys::respond;
 use super::params::Params;
 use super::problem::{failed, mismatch, no_route, other_method, problem, wrong};
 use super::{Answered, Gateway, Next};
-use crate::report::survey;
 use bytes::Bytes;
 use fields::Fields;
-use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Change, Refusal};
+use gtstore_access::admin::{AccessReply, AccessRequest, Change, Refusal};
+use gtstore_admin::survey;
 use gtstore_protocol::client::{ErrorKind, Target};
 use gtstore_protocol::http::{Header, Method, Request, Response, decoded};
 use gtstore_protocol::types::Now;
@@ -57,9 +58,10 @@ const ROUTES: &[(&str, &[(&str, Handler)])] = &[
     ("invitations", &[("POST", certificates::invite)]),
 ];
 
-/// What a handler gets. Any parameter or field that it leaves is refused before anything is done.
+/// The input of a handler. If the handler leaves a parameter or a field unread, the request is refused before anything
+/// is done.
 struct Given {
-    /// The end of the path.
+    /// The name or id at the end of the path; empty if the route has none.
     name: String,
     params: Params,
     fields: Fields,
@@ -100,10 +102,11 @@ pub(super) fn answer(gateway: &Gateway, request: &Request, path: &Bytes, params:
     })
 }
 
-/// `--http-origin` is for applications. It must not put a browser's client certificate to an administrator's work.
+/// Refuses requests from pages of other origins, even those that `--http-origin` allows. That option is for
+/// applications, whose pages must not be able to use the browser's client certificate for administration.
 fn refuse_other_origins(gateway: &Gateway, request: &Request) -> Result<(), Response> {
     let (hosts, none) = (&gateway.options.hosts, super::Origins::default());
-    // Behind a proxy that rewrites `Host`, the console's own origin is among the allowed ones.
+    // Behind a proxy that rewrites `Host`, only this header shows that the request comes from the web console itself.
     let is_own = request.header(Header::FetchSite).is_some_and(|site| site == "same-origin");
     if is_own || super::guard::check(request, hosts, &none, false).is_ok() {
         return Ok(());
@@ -131,7 +134,7 @@ fn ask(
             reply => then(gateway, now, reply),
         }
     })?;
-    Ok(Next::Errand(Errand::Timed(Box::new(next))))
+    Ok(Next::Access(AccessAction::Timed(Box::new(next))))
 }
 
 fn refused(why: &Refusal) -> Response {

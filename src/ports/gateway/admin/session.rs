@@ -1,8 +1,8 @@
-//! `/v1/session`: trades a password or token for a ticket, which a browser may store, and ends a ticket.
+//! `/v1/session`: exchanges a password or token for a ticket, which a browser may store, and revokes a ticket.
 
-use super::errands::{Errand, with_random};
+use super::actions::{AccessAction, with_random};
 use super::{no_tls, refuse_other_origins};
-use crate::door::TicketId;
+use crate::auth::TicketId;
 use crate::gateway::keys::json;
 use crate::gateway::problem::{other_method, wrong};
 use crate::gateway::{Answered, Gateway, Next};
@@ -21,11 +21,11 @@ pub(in crate::gateway) fn session(gateway: &Gateway, request: &Request) -> Answe
         (true, None, "password" | "token") => with_random(move |random| {
             let (id, text) = TicketId::new(issuer, random);
             let body = json!({ "ticket": text.expose(), "lifetime_ms": TICKET_LIFETIME_MS, "idle_ms": TICKET_IDLE_MS });
-            Ok(Next::Errand(Errand::Open(id, json(200, body))))
+            Ok(Next::Access(AccessAction::OpenTicket(id, json(200, body))))
         }),
-        // A ticket that could get another would never expire.
+        // If a ticket could be exchanged for another ticket, a session would never expire.
         (true, ..) => Err(wrong("a session begins with a password or a token")),
-        (false, Some(id), _) => Ok(Next::Errand(Errand::Close(id, json(200, json!({}))))),
+        (false, Some(id), _) => Ok(Next::Access(AccessAction::CloseTicket(id, json(200, json!({}))))),
         (false, None, _) => Err(wrong("a session is ended with its ticket")),
     })
 }

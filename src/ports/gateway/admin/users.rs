@@ -1,15 +1,15 @@
 //! The handlers for users and their tokens.
 
-use super::errands::{Errand, with_random};
+use super::actions::{AccessAction, with_random};
 use super::fields::Fields;
 use super::{Given, ask, change, mismatch};
 use crate::gateway::keys::respond;
 use crate::gateway::problem::{problem, wrong};
 use crate::gateway::{Answered, Next};
 use crate::limits::TOKEN_LIFETIME_MS_DEFAULT;
-use crate::report::access::{check_password, check_token_id, json_token, json_user};
-use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Change, UserEdit, UserInfo};
-use gtstore_cluster::access::{Digest, Keys, Need, Pattern, Rights, Role, Token, User};
+use gtstore_access::admin::{AccessReply, AccessRequest, Change, UserEdit, UserInfo};
+use gtstore_access::{Digest, Keys, Need, Pattern, Rights, Role, Token, User};
+use gtstore_admin::access::{check_password, check_token_id, json_token, json_user};
 use gtstore_protocol::http::Response;
 use gtstore_protocol::limits::access::{PATTERNS_MAX, TOKEN_NOTE_BYTES_MAX};
 use gtstore_protocol::secret::Secret;
@@ -103,7 +103,7 @@ fn user_name(name: &str) -> Result<String, Response> {
     User::check_name(name).map(|()| name.to_owned()).map_err(|why| wrong(&why))
 }
 
-/// Continues with the parts of a user that a body gives, once a new password is hashed.
+/// Reads the changes to a user from the body, and continues with them once a new password, if any, is hashed.
 fn with_edit(fields: &mut Fields, then: impl FnOnce(UserEdit) -> Answered + Send + 'static) -> Answered {
     let password = fields.nullable("password", Fields::text)?;
     let edit = UserEdit {
@@ -117,5 +117,5 @@ fn with_edit(fields: &mut Fields, then: impl FnOnce(UserEdit) -> Answered + Send
     let Some(password) = password.flatten() else { return then(edit) };
     let password = Secret::new(check_password(password.as_bytes()).map_err(|why| wrong(&why))?);
     let hashed = Box::new(move |hash| then(UserEdit { password: Some(Some(hash)), ..edit }));
-    with_random(move |[salt, _]| Ok(Next::Errand(Errand::Hash(password, salt, hashed))))
+    with_random(move |[salt, _]| Ok(Next::Access(AccessAction::Hash(password, salt, hashed))))
 }

@@ -5,12 +5,12 @@
 use super::member_at;
 use crate::gateway::ask::{ask_status, ask_table};
 use crate::gateway::keys::{entry, json, respond, written};
-use crate::gateway::params::{Params, Terms};
+use crate::gateway::params::{KeyOptions, Params};
 use crate::gateway::problem::{failed, other_method, problem, wrong};
 use crate::gateway::{Answered, Gateway, Next, body, upload};
-use crate::report::json::object;
-use crate::report::standing::is_served;
-use crate::report::survey::{self, REPLY_TIMEOUT_MS};
+use gtstore_admin::json::object;
+use gtstore_admin::standing::is_served;
+use gtstore_admin::survey::{self, REPLY_TIMEOUT_MS};
 use gtstore_protocol::client::{Call, Entry, Error, ErrorKind, Target};
 use gtstore_protocol::http::{Method, Request, Response};
 use gtstore_protocol::text::{context_hex, json_bytes};
@@ -25,7 +25,7 @@ const NO_QUORUM: &str = "Does not satisfy quorum";
 const TIMED_OUT: &str = "timed out waiting for replica";
 const DEAD: &str = "Node is dead";
 
-/// A killed node drops the messages of all members, and of this id, which no member has. So a kill can be told from
+/// A killed node drops the messages of all members, and of this id, which no member has. That distinguishes a kill from
 /// a partition.
 pub(in crate::gateway) const KILLED: NodeId = NodeId(0);
 
@@ -79,14 +79,17 @@ pub(in crate::gateway) fn get(mut params: Params) -> Answered {
     let key = params.take("key").ok_or_else(|| plain(wrong("there is no key=K")))?;
     params.finish().map_err(plain)?;
     if_alive(|gateway| {
-        let item = Terms::of(&gateway.options.compat.keyspace).to_read(key.clone());
+        let item = KeyOptions::of(&gateway.options.compat.keyspace).to_read(key.clone());
         Next::ask(Call::Get { item }, 0, move |_, _, outcome| {
-            Ok(Next::Respond(tell_found(&key, &outcome.and_then(entry).map_err(|error| failure(&error))?)))
+            Ok(Next::Respond(found_response(
+                &key,
+                &outcome.and_then(entry).map_err(|error| failure(&error))?,
+            )))
         })
     })
 }
 
-fn tell_found(key: &[u8], found: &Entry) -> Response {
+fn found_response(key: &[u8], found: &Entry) -> Response {
     let sibling = |version: &Version| {
         let mut value = Map::new();
         json_bytes(&mut value, "value", &version.value);
@@ -114,13 +117,14 @@ fn tell_found(key: &[u8], found: &Entry) -> Response {
     json(200, line)
 }
 
-/// The first four bytes of the key's MD5, big-endian. It places nothing here.
+/// The Dynamo clone's `Hashvalue`: the first four bytes of the key's MD5, big-endian. GTStore does not use it to place
+/// keys.
 fn hash_value(key: &[u8]) -> u32 {
     let [a, b, c, d, ..] = md5::compute(key).0;
     u32::from_be_bytes([a, b, c, d])
 }
 
-/// One value's counts by node: the key's version vector, short of the writes that are concurrent with the value.
+/// One value's vector clock, by node: the key's version vector without the writes that are concurrent with the value.
 fn vector_clock(found: &Entry, version: &Version) -> Value {
     let mut counts: BTreeMap<NodeId, u64> = BTreeMap::new();
     for &(actor, seq) in found.context.vector.entries() {
@@ -145,7 +149,7 @@ pub(in crate::gateway) fn put(request: &Request, mut params: Params) -> Answered
     };
     params.finish().map_err(plain)?;
     if_alive(|gateway| {
-        let item = Terms::of(&gateway.options.compat.keyspace).to_write(key.clone());
+        let item = KeyOptions::of(&gateway.options.compat.keyspace).to_write(key.clone());
         Next::ask(Call::Put { item, value, context: None }, 0, move |_, _, outcome| {
             let written = outcome.and_then(written).map_err(|error| failure(&error))?;
             let mut line = Map::new();
@@ -170,13 +174,13 @@ pub(in crate::gateway) fn health(params: Params) -> Answered {
     params.finish().map_err(plain)?;
     ask_status(|_, _, status| {
         if !status.serving {
-            return Ok(tell_health(&status, false));
+            return Ok(health_response(&status, false));
         }
-        ask_table(move |_, _, table| Ok(tell_health(&status, is_served(&status, &table))))
+        ask_table(move |_, _, table| Ok(health_response(&status, is_served(&status, &table))))
     })
 }
 
-fn tell_health(status: &ClusterStatus, serves: bool) -> Next {
+fn health_response(status: &ClusterStatus, serves: bool) -> Next {
     let up = status.nodes.iter().filter(|node| node.health.is_up()).count();
     let line = object([
         ("status", if serves { "ok" } else { "not serving" }.into()),
@@ -195,7 +199,8 @@ pub(in crate::gateway) fn add_node(gateway: &Gateway, mut params: Params) -> Ans
     message(gateway.options.seeds.first().map_or("", String::as_str))
 }
 
-/// `POST /kill` cuts a member off from all others, and `POST /revive` ends that. No other address is dialled.
+/// `POST /kill` cuts a member off from all others, and `POST /revive` reconnects it. An address that is not a member's
+/// is never dialled.
 pub(in crate::gateway) fn kill_or_revive(request: &Request, params: Params, kills: bool) -> Answered {
     only(request, Method::Post, "POST")?;
     params.finish().map_err(plain)?;

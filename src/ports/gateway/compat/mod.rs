@@ -11,19 +11,20 @@
 pub(super) mod dynamo;
 pub(super) mod two_phase;
 
-use crate::report::survey::presence;
+use gtstore_admin::survey::presence;
 use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
 
 /// How a process answers the clients of the earlier stores.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Compat {
-    /// Its part in the two-phase-commit store.
+    /// The process's role in the two-phase-commit store.
     pub role: Role,
-    /// The keyspace of their keys. If empty it is `default`, but a follower uses the oldest strong one.
+    /// The keyspace that holds those clients' keys. If the name is empty, a leader uses `default`, and a follower the
+    /// oldest strong keyspace.
     pub keyspace: String,
 }
 
-/// A part in the two-phase-commit store.
+/// A role in the two-phase-commit store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Role {
     /// Applies writes.

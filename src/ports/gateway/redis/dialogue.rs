@@ -1,4 +1,4 @@
-//! What the commands of one request say to their session, and what they make of its replies.
+//! Sends the Redis commands of one HTTP request to their session, and builds the response from the session's replies.
 //!
 //! ```text
 //! WATCH, the conditions --all hold--> MULTI, the commands --> EXEC --> their replies
@@ -7,40 +7,40 @@
 //! A request without conditions begins at MULTI, and one that is not atomic sends only its commands.
 
 use super::json::{Replies, Token};
-use super::plan::Run;
+use super::plan::Pipeline;
 use crate::gateway::problem::UNMET;
 use crate::limits::{HTTP_REDIS_ATTEMPTS_MAX, HTTP_VALUE_BYTES_MAX};
 use crate::redis::resp::{Protocol, encode};
 use bytes::Bytes;
-use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::relay::Served;
+use gtstore_values::reply::Reply;
 
 const TOO_LARGE: &str = "TOOLARGE the command has run, but its reply does not fit the response; ask for less";
 
 #[derive(Debug)]
 pub(super) struct Dialogue {
-    run: Run,
+    pipeline: Pipeline,
     awaited: Awaited,
     attempts: usize,
-    /// The replies so far, with commas between them.
+    /// The JSON of the replies so far, separated by commas.
     json: String,
 }
 
-/// The next reply.
+/// Which reply the session sends next.
 #[derive(Clone, Copy, Debug)]
 enum Awaited {
     Watch,
-    /// That of the condition at this place.
+    /// The reply to the condition with this index.
     Condition(usize),
-    /// MULTI's or a QUEUED, which this many follow.
+    /// The reply to MULTI, or a QUEUED. This many more QUEUED replies follow it.
     Queued(usize),
     Exec,
-    /// That of the command at this place.
+    /// The reply to the command with this index.
     Reply(usize),
 }
 
-/// What is to be done for a session.
+/// The next action for a session.
 #[derive(PartialEq, Eq, Debug)]
 pub(super) enum Step {
     Say(Bytes),
@@ -50,22 +50,22 @@ pub(super) enum Step {
 }
 
 impl Dialogue {
-    pub(super) fn new(run: Run) -> Self {
-        Self { run, awaited: Awaited::Watch, attempts: 0, json: String::new() }
+    pub(super) fn new(pipeline: Pipeline) -> Self {
+        Self { pipeline, awaited: Awaited::Watch, attempts: 0, json: String::new() }
     }
 
     pub(super) fn begin(&mut self) -> Step {
-        if self.run.conditions.is_empty() {
+        if self.pipeline.conditions.is_empty() {
             return self.send_commands();
         }
         (self.awaited, self.attempts) = (Awaited::Watch, self.attempts + 1);
-        let reads = self.run.conditions.iter().map(|condition| &condition.0);
+        let reads = self.pipeline.conditions.iter().map(|condition| &condition.0);
         let watch =
             ["watch".into()].into_iter().chain(reads.clone().flat_map(|call| call.keys().cloned())).collect();
         say([watch].into_iter().chain(reads.map(|call| call.args.clone())))
     }
 
-    /// Takes replies. Its response may grow by `room` bytes.
+    /// Handles the session's replies. The HTTP response may grow by at most `room` bytes.
     pub(super) fn hear(&mut self, mut replies: Replies<'_>, room: usize) -> Option<Step> {
         let bytes_max = HTTP_VALUE_BYTES_MAX.min(self.json.len() + room);
         loop {
@@ -75,7 +75,7 @@ impl Dialogue {
                     let reply =
                         replies.json(bytes_max.saturating_sub(self.json.len()).max(4 * TOO_LARGE.len()));
                     self.json += &reply.unwrap_or_else(|| Token::Error(TOO_LARGE).json());
-                    if at + 1 == self.run.commands.len() {
+                    if at + 1 == self.pipeline.commands.len() {
                         return Some(Step::End(Served::Json(
                             format!("{{\"replies\":[{}]}}\n", self.json).into(),
                         )));
@@ -88,11 +88,11 @@ impl Dialogue {
                 }
                 (_, Token::Error(text)) => return Some(Step::End(refusal(text))),
                 (Awaited::Condition(at), _) => {
-                    let wanted = &self.run.conditions.get(at)?.1;
+                    let wanted = &self.pipeline.conditions.get(at)?.1;
                     if replies.json(wanted.len()).as_ref() != Some(wanted) {
                         return Some(unmet(at));
                     }
-                    if at + 1 == self.run.conditions.len() {
+                    if at + 1 == self.pipeline.conditions.len() {
                         return Some(self.send_commands());
                     }
                     Awaited::Condition(at + 1)
@@ -112,13 +112,13 @@ impl Dialogue {
         }
     }
 
-    /// The size of its response so far.
+    /// The size of the HTTP response so far, in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.json.len()
     }
 
     fn send_commands(&mut self) -> Step {
-        let Run { commands, is_atomic, .. } = &self.run;
+        let Pipeline { commands, is_atomic, .. } = &self.pipeline;
         self.awaited = if *is_atomic { Awaited::Queued(commands.len()) } else { Awaited::Reply(0) };
         let [multi, exec] = ["multi", "exec"].map(|name| is_atomic.then(|| vec![Bytes::from(name)]));
         say(multi.into_iter().chain(commands.iter().map(|call| call.args.clone())).chain(exec))
@@ -154,8 +154,8 @@ mod tests {
     #[test]
     fn conditions_are_checked_again_after_another_change_but_not_for_ever() {
         let body = br#"{"commands":[["del","k"]],"if":[{"command":["hget","k","f"],"reply":"v"}]}"#;
-        let Ok(Plan::Run(run)) = Plan::parse(body) else { panic!("no plan") };
-        let mut dialogue = Dialogue::new(run);
+        let Ok(Plan::Pipeline(pipeline)) = Plan::parse(body) else { panic!("no plan") };
+        let mut dialogue = Dialogue::new(pipeline);
         let first = Some(dialogue.begin());
         let mut overtaken = || {
             assert!(matches!(dialogue.hear(Replies(b"+OK\r\n$1\r\nv\r\n"), 0), Some(Step::Say(_))));

@@ -1,9 +1,9 @@
-//! Reads the RESP2 of a session of this process, and writes it as JSON. A session gives out only whole replies.
+//! Converts the RESP2 replies of a local Redis session to JSON. A session only ever outputs complete replies.
 
 use gtstore_protocol::text::base64;
 use serde_json::{Value, json};
 
-/// JavaScript rounds integers from here on.
+/// JavaScript rounds integers of this size and above.
 const EXACT_MAX: u64 = 1 << 53;
 
 /// The replies that are not read yet.
@@ -47,7 +47,7 @@ impl<'a> Replies<'a> {
 
     /// Takes one reply. Returns its JSON, unless that is longer than `room`.
     pub(super) fn json(&mut self, room: usize) -> Option<String> {
-        // What each open array still lacks.
+        // `open` has the number of elements that each unfinished array still lacks.
         let (mut text, mut open) = (Some(String::new()), Vec::new());
         loop {
             let token = self.token()?;

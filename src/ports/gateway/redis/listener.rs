@@ -4,12 +4,13 @@ use super::dialogue::{Step, refusal};
 use super::json::{Replies, Token, bulk};
 use crate::limits::{HTTP_MESSAGE_BYTES_MAX, HTTP_MESSAGES_MAX};
 use bytes::Bytes;
-use gtstore_cluster::access::Principal;
+use gtstore_access::Principal;
 use gtstore_protocol::wire::relay::Served;
 use serde_json::{Value, json};
 
-/// The user with its rights, the id that it has chosen, and the words of the PSUBSCRIBE. A poll must have all three.
-/// The rights decide which keys' events are kept, so a change of them begins a new listener.
+/// What identifies a listener: the user with its rights, the id that the client has chosen, and the words of the
+/// PSUBSCRIBE. A poll must match all three. The rights decide which keys' events are kept, so a change of rights begins
+/// a new listener.
 pub(super) type Identity = (Option<Principal>, String, Vec<Bytes>);
 
 #[derive(Debug)]
@@ -24,7 +25,7 @@ impl Listener {
         Self { identity, messages: Vec::new(), dropped: 0 }
     }
 
-    /// Takes pushes. The first poll is answered once all nodes know of the subscription.
+    /// Handles the session's pushed messages. The first poll is answered once all nodes know of the subscription.
     pub(super) fn hear(&mut self, mut pushes: Replies<'_>) -> Option<Step> {
         let mut step = None;
         while let Some(head) = pushes.token() {
@@ -55,7 +56,7 @@ impl Listener {
             return;
         }
         let mut start = message.get(..HTTP_MESSAGE_BYTES_MAX).unwrap_or(message);
-        // Text stays text if the cut is inside a letter.
+        // If the cut falls inside a UTF-8 character, that character is dropped, so that text stays valid.
         if let Err(error) = str::from_utf8(start)
             && error.error_len().is_none()
             && start.len() < message.len()

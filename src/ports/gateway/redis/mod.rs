@@ -20,7 +20,7 @@ mod plan;
 mod relay;
 mod visits;
 
-pub(super) use relay::{Errand, Relay};
+pub(super) use relay::{RedisRequest, Relay};
 pub(crate) use visits::{Name, Visits};
 
 use super::access::refused;
@@ -30,13 +30,13 @@ use super::problem::no_keyspace;
 use super::{Answered, Gateway, Next, upload};
 use crate::redis::run::Database;
 use crate::redis::session;
-use gtstore_cluster::access::{Caller, Need, Refusal, Role};
-use gtstore_cluster::values::scripts::is_lock_script;
-use gtstore_cluster::values::table::Flags;
+use gtstore_access::{Caller, Need, Refusal, Role};
 use gtstore_protocol::http::Request;
 use gtstore_protocol::limits::KEYSPACE_NAME_BYTES_MAX;
 use gtstore_protocol::types::Now;
 use gtstore_protocol::wire::relay::Posted;
+use gtstore_values::scripts::is_lock_script;
+use gtstore_values::table::Flags;
 use plan::Plan;
 
 pub(super) fn post(gateway: &Gateway, now: Now, request: &Request, mut params: Params) -> Answered {
@@ -51,7 +51,7 @@ pub(super) fn post(gateway: &Gateway, now: Now, request: &Request, mut params: P
     Next::with_caller(move |caller| {
         if let Some(caller) = caller {
             require(caller, &keyspace, &plan).map_err(|why| refused(&why))?;
-            // The request itself has been counted, with its bytes.
+            // `access::admit` has already charged one request and the body's bytes.
             let requests: usize = plan.calls().map(|call| call.keys().count().max(1)).sum();
             caller.charge(now.mono, requests.saturating_sub(1), 0);
             if !is_node {
@@ -59,12 +59,15 @@ pub(super) fn post(gateway: &Gateway, now: Now, request: &Request, mut params: P
             }
         }
         let user = caller.and_then(Caller::user).map(|user| user.name.clone());
-        let errand =
-            Errand { posted: Posted { user, keyspace, body }, only_reads: plan.only_reads(), status: None };
+        let checked = RedisRequest {
+            posted: Posted { user, keyspace, body },
+            only_reads: plan.only_reads(),
+            status: None,
+        };
         match is_node {
-            true => Ok(Next::Redis(Box::new(errand))),
+            true => Ok(Next::Redis(Box::new(checked))),
             false => ask_status(move |_, _, status| {
-                Ok(Next::Redis(Box::new(Errand { status: Some(status), ..errand })))
+                Ok(Next::Redis(Box::new(RedisRequest { status: Some(status), ..checked })))
             }),
         }
     })
@@ -86,7 +89,7 @@ fn require(caller: &Caller, keyspace: &str, plan: &Plan) -> Result<(), Refusal> 
     })
 }
 
-/// Writes what a session would. A manager has none.
+/// Writes the audit entries that a Redis session would write. A manager has no such session.
 fn audit(caller: &Caller, keyspace: &str, plan: &Plan) {
     for call in plan.calls() {
         session::audit(caller, keyspace, call);

@@ -4,18 +4,18 @@ use crate::gateway::body;
 use crate::gateway::problem::{problem, wrong};
 use crate::limits::{BATCH_OPERATIONS_MAX, REDIS_NAME_BYTES_MAX};
 use bytes::Bytes;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::table::{Class, Flags, Own, PubSub, Right};
 use gtstore_protocol::http::Response;
 use gtstore_protocol::text::from_base64;
+use gtstore_values::call::Call;
+use gtstore_values::reply::Reply;
+use gtstore_values::table::{Class, Flags, Own, PubSub, Right};
 use serde_json::{Map, Value};
 
 /// What a request asks for.
 #[derive(Debug)]
 pub(super) enum Plan {
-    Run(Run),
-    /// The messages since the last request with this id and this PSUBSCRIBE.
+    Pipeline(Pipeline),
+    /// Fetch the pub/sub messages since the last request with this id and this PSUBSCRIBE.
     Listen {
         id: String,
         call: Call,
@@ -23,8 +23,8 @@ pub(super) enum Plan {
 }
 
 #[derive(Debug)]
-pub(super) struct Run {
-    /// Reads, each with the JSON that it must answer.
+pub(super) struct Pipeline {
+    /// Commands that only read, each with the JSON of the reply that it must give.
     pub(super) conditions: Vec<(Call, String)>,
     pub(super) commands: Vec<Call>,
     pub(super) is_atomic: bool,
@@ -34,7 +34,7 @@ impl Plan {
     pub(super) fn parse(body: &[u8]) -> Result<Self, Response> {
         let Value::Object(mut fields) = body::json(body)? else { return Err(wrong("the body is an object")) };
         let plan = match fields.remove("listen") {
-            None => Self::Run(Run::take(&mut fields)?),
+            None => Self::Pipeline(Pipeline::take(&mut fields)?),
             Some(pattern) => match fields.remove("listener") {
                 Some(Value::String(id)) if id.len() <= REDIS_NAME_BYTES_MAX => {
                     Self::Listen { id, call: call(vec!["psubscribe".into(), word(pattern)?])? }
@@ -54,13 +54,13 @@ impl Plan {
 
     pub(super) fn calls(&self) -> impl Iterator<Item = &Call> {
         let (conditions, commands) = match self {
-            Self::Run(run) => (&run.conditions[..], &run.commands[..]),
+            Self::Pipeline(pipeline) => (&pipeline.conditions[..], &pipeline.commands[..]),
             Self::Listen { call, .. } => (&[][..], std::slice::from_ref(call)),
         };
         conditions.iter().map(|condition| &condition.0).chain(commands)
     }
 
-    /// Whether it can be repeated after any failure.
+    /// Whether the request only reads, so that it can be repeated after any failure.
     pub(super) fn only_reads(&self) -> bool {
         let is_census = |own| matches!(own, Own::PubSub(PubSub::Names(_) | PubSub::Counts(_)));
         self.calls()
@@ -68,7 +68,7 @@ impl Plan {
     }
 }
 
-impl Run {
+impl Pipeline {
     fn take(fields: &mut Map<String, Value>) -> Result<Self, Response> {
         let mut list = |name: &str| match fields.remove(name) {
             None => Ok(Vec::new()),
@@ -125,7 +125,8 @@ fn word(value: Value) -> Result<Bytes, Response> {
     bytes.map(Bytes::from).ok_or_else(|| wrong("a word is a string, an integer or {\"base64\": ...}"))
 }
 
-/// Why a command needs a connection to the Redis port. Each of the others has exactly one reply, and has it soon.
+/// Why a command needs a connection to the Redis port, if it does. Every other command has exactly one reply, and does
+/// not block.
 fn obstacle(call: &Call) -> Option<&'static str> {
     const OF_CONNECTION: &str = "needs a connection to the Redis port";
     if call.timeout_ms().is_some() {
@@ -146,7 +147,8 @@ fn obstacle(call: &Call) -> Option<&'static str> {
         | Own::ReadOnly
         | Own::ReadWrite
         | Own::Reset => Some(OF_CONNECTION),
-        // The others are about all clients.
+        // The subcommands of CLIENT that need only a login are about the caller's own connection. The others are about
+        // all clients.
         Own::Client => (call.spec.right == Right::Login).then_some(OF_CONNECTION),
         Own::PubSub(PubSub::Publish(_) | PubSub::Names(_) | PubSub::Counts(_))
         | Own::Acl

@@ -1,4 +1,4 @@
-//! The requests that await their responses, and the link by which a manager sends them to a node.
+//! The Redis requests over HTTP that await their responses, and the link by which a manager sends them to a node.
 //!
 //! ```text
 //! Down --a request--> Dialing --welcomed--> Up --closed, silent, or its node is down--> Down
@@ -8,7 +8,7 @@
 
 use crate::gateway::direct::{Heard, Line, Order};
 use crate::gateway::problem::{no_room, problem, too_late};
-use crate::gateway::{Asker, Gateway, Output};
+use crate::gateway::{Gateway, Output, Requester};
 use crate::limits::{HTTP_REDIS_BYTES_MAX, HTTP_REDIS_MS, HTTP_REDIS_REQUESTS_MAX, HTTP_RELAY_MS};
 use gtstore_protocol::http::Response;
 use gtstore_protocol::limits::HTTP_HEAD_BYTES_MAX;
@@ -19,8 +19,8 @@ use gtstore_protocol::wire::hello::LEVELS;
 use gtstore_protocol::wire::relay::{Posted, RelayReply, RelayRequest, Served};
 use std::collections::BTreeMap;
 
-/// A request that may run.
-pub(in crate::gateway) struct Errand {
+/// A Redis request over HTTP whose rights have been checked.
+pub(in crate::gateway) struct RedisRequest {
     pub(super) posted: Posted,
     pub(super) only_reads: bool,
     /// A manager's view of the nodes; `None` on a node.
@@ -32,7 +32,7 @@ pub(in crate::gateway) struct Relay {
     state: State,
     waiting: BTreeMap<u64, Waiting>,
     last_id: u64,
-    /// Each new link begins at another node.
+    /// The number of links begun so far. It makes each new link start with another node.
     links: usize,
 }
 
@@ -40,15 +40,15 @@ pub(in crate::gateway) struct Relay {
 enum State {
     #[default]
     Down,
-    /// None of the waiting requests has been sent.
+    /// The link is being opened, and none of the waiting requests has been sent.
     Dialing { addr: String, until: Instant, cluster: ClusterId, others: Vec<String> },
-    /// All have.
+    /// The link is open, and all waiting requests have been sent.
     Up { addr: String },
 }
 
 #[derive(Debug)]
 struct Waiting {
-    asker: Asker,
+    requester: Requester,
     posted: Posted,
     until: Instant,
 }
@@ -71,18 +71,18 @@ impl Gateway {
     pub(in crate::gateway) fn begin_redis(
         &mut self,
         now: Now,
-        asker: Asker,
-        errand: Errand,
+        requester: Requester,
+        checked: RedisRequest,
         out: &mut Vec<Output>,
     ) {
-        let Errand { posted, only_reads, status } = errand;
-        let (conn, asker) = (asker.conn, Asker { only_reads, ..asker });
+        let RedisRequest { posted, only_reads, status } = checked;
+        let (conn, requester) = (requester.conn, Requester { only_reads, ..requester });
         let held: usize = self.relay.waiting.values().map(|waiting| waiting.posted.body.len()).sum();
-        if asker.is_late(0) {
-            return self.respond(now, asker, too_late(), out);
+        if requester.is_late(0) {
+            return self.respond(now, requester, too_late(), out);
         }
         if self.relay.waiting.len() >= HTTP_REDIS_REQUESTS_MAX || held > HTTP_REDIS_BYTES_MAX {
-            return self.respond(now, asker, no_room(), out);
+            return self.respond(now, requester, no_room(), out);
         }
         let up = status.iter().flat_map(|status| &status.nodes).filter(|node| node.health.is_up());
         if matches!(&self.relay.state, State::Up { addr } if !up.clone().any(|node| node.addr == *addr)) {
@@ -90,7 +90,7 @@ impl Gateway {
         }
         self.relay.last_id += 1;
         let (id, until) = (RequestId(self.relay.last_id), now.mono.after_ms(HTTP_REDIS_MS + HTTP_RELAY_MS));
-        self.relay.waiting.insert(id.0, Waiting { asker, posted: posted.clone(), until });
+        self.relay.waiting.insert(id.0, Waiting { requester, posted: posted.clone(), until });
         match (&status, &self.relay.state) {
             (None, _) => out.push(Output::Redis { conn, id, posted }),
             (Some(_), State::Up { .. }) => out.push(send(id, posted)),
@@ -112,21 +112,21 @@ impl Gateway {
         served: Served,
         out: &mut Vec<Output>,
     ) {
-        let Some(Waiting { asker, .. }) = self.relay.waiting.remove(&id.0) else { return };
+        let Some(Waiting { requester, .. }) = self.relay.waiting.remove(&id.0) else { return };
         let response = match served {
             Served::Json(body)
-                if !asker.only_reads && body.len() > self.free_bytes.max(HTTP_HEAD_BYTES_MAX) =>
+                if !requester.only_reads && body.len() > self.free_bytes.max(HTTP_HEAD_BYTES_MAX) =>
             {
                 problem(504, "unknown_outcome", "the commands have run, but the memory for replies is full")
             }
             Served::Json(body) => Response::new(200, "application/json", body),
             Served::Problem { status, mut code, detail } => {
-                // It goes into a header.
+                // The code goes into a header, so it must have no control characters.
                 code.retain(|letter| letter.is_ascii_graphic());
                 problem(status.clamp(400, 599), &code, &detail)
             }
         };
-        self.respond(now, asker, response, out);
+        self.respond(now, requester, response, out);
     }
 
     pub(in crate::gateway) fn hear_relay(&mut self, now: Now, heard: Heard, out: &mut Vec<Output>) {
@@ -164,7 +164,7 @@ impl Gateway {
         }
     }
 
-    /// Dials the next node. `why` is the error if there is none.
+    /// Dials the next node. If none is left, the waiting requests fail with `why`.
     fn dial_relay(
         &mut self,
         now: Now,
@@ -182,12 +182,12 @@ impl Gateway {
     }
 
     fn fail_redis(&mut self, now: Now, are_sent: bool, why: &str, out: &mut Vec<Output>) {
-        for Waiting { asker, .. } in std::mem::take(&mut self.relay.waiting).into_values() {
-            let response = match are_sent && !asker.only_reads {
+        for Waiting { requester, .. } in std::mem::take(&mut self.relay.waiting).into_values() {
+            let response = match are_sent && !requester.only_reads {
                 true => problem(504, "unknown_outcome", &format!("{why}; the commands may have run")),
                 false => problem(503, "unavailable", &format!("{why}; nothing was done")),
             };
-            self.respond(now, asker, response, out);
+            self.respond(now, requester, response, out);
         }
     }
 }

@@ -1,7 +1,8 @@
 //! A *visit* is a session of a node's Redis port that has no socket, and serves an HTTP request.
 //!
-//! The service runs the visits, since a node without HTTP still serves a manager's. A visit keeps the caller that it
-//! began with. A listener answers only polls with the same rights.
+//! The service runs the visits rather than the gateway, since a node without an HTTP port still serves the requests
+//! that a manager relays. A visit keeps the caller that it began with. A listener answers only polls with the same
+//! rights.
 
 use super::dialogue::{Dialogue, Step, say};
 use super::json::Replies;
@@ -9,20 +10,21 @@ use super::listener::Listener;
 use super::plan::Plan;
 use crate::limits::{HTTP_LISTENERS_MAX, HTTP_REDIS_BYTES_MAX, HTTP_REDIS_MS, HTTP_REDIS_REQUESTS_MAX};
 use crate::redis::run::Database;
-use crate::redis::session::{Sessions, Wish};
-use gtstore_cluster::access::{Caller, Role};
-use gtstore_cluster::values::table::Right;
+use crate::redis::session::{ConnAction, Sessions};
+use gtstore_access::{Caller, Role};
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{ConnId, Instant, RequestId};
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::relay::{Posted, Served};
+use gtstore_values::table::Right;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The ids of visits begin here, far above those of sockets.
+/// The connection ids of Redis sessions that serve HTTP requests begin here, far above those of real sockets.
 const FIRST: u64 = 1 << 63;
 
-/// Who awaits a response: the gateway or a manager's connection, and its id for the request.
+/// Identifies a request that awaits its response: the connection of the gateway or of a manager, and the request's id
+/// there.
 pub(crate) type Name = (ConnId, RequestId);
 
 #[derive(Debug, Default)]
@@ -37,7 +39,7 @@ pub(crate) struct Visits {
 
 #[derive(Debug)]
 struct Visit {
-    /// `None` between a listener's polls.
+    /// The HTTP request that awaits a response; `None` for a pub/sub subscription between two polls.
     name: Option<Name>,
     ends_at: Instant,
     purpose: Purpose,
@@ -45,7 +47,7 @@ struct Visit {
 
 #[derive(Debug)]
 enum Purpose {
-    Run(Dialogue),
+    Pipeline(Dialogue),
     Listen(Listener),
 }
 
@@ -59,7 +61,8 @@ impl Visits {
         self.arrived.push((name, caller, posted));
     }
 
-    /// Opens, feeds and ends sessions.
+    /// Opens a Redis session for each new request, passes the sessions their commands, and ends those that are finished
+    /// or have timed out.
     pub(crate) fn advance(&mut self, now: Instant, table: Option<&Table>, sessions: &mut Sessions) {
         for (name, caller, posted) in std::mem::take(&mut self.arrived) {
             let served = self.begin(now, table, sessions, (name, caller, posted));
@@ -82,17 +85,19 @@ impl Visits {
     }
 
     /// Takes a session's replies of one turn.
-    pub(crate) fn hear(&mut self, conn: ConnId, replies: &mut Writer, wish: Wish) {
+    pub(crate) fn hear(&mut self, conn: ConnId, replies: &mut Writer, action: ConnAction) {
         let bytes = std::mem::take(replies).into_bytes();
-        let held =
-            |visit: &Visit| if let Purpose::Run(dialogue) = &visit.purpose { dialogue.bytes() } else { 0 };
+        let held = |visit: &Visit| {
+            if let Purpose::Pipeline(dialogue) = &visit.purpose { dialogue.bytes() } else { 0 }
+        };
         let room = HTTP_REDIS_BYTES_MAX.saturating_sub(self.visits.values().map(held).sum());
         let step = match self.visits.get_mut(&conn).map(|visit| &mut visit.purpose) {
-            Some(Purpose::Run(dialogue)) => dialogue.hear(Replies(&bytes), room),
+            Some(Purpose::Pipeline(dialogue)) => dialogue.hear(Replies(&bytes), room),
             Some(Purpose::Listen(listener)) => listener.hear(Replies(&bytes)),
             None => return,
         };
-        let end = (!matches!(wish, Wish::Read | Wish::Wait)).then(|| cut_short("the session was closed"));
+        let end = (!matches!(action, ConnAction::Read | ConnAction::Wait))
+            .then(|| cut_short("the session was closed"));
         self.steps.extend(step.into_iter().chain(end).map(|step| (conn, step)));
     }
 
@@ -108,7 +113,7 @@ impl Visits {
         }
     }
 
-    /// Returns the response, unless it has opened a session.
+    /// Begins to serve a request. Returns the response if there is one at once, and `None` if a session was opened.
     fn begin(
         &mut self,
         now: Instant,
@@ -119,9 +124,9 @@ impl Visits {
         let (database, ends_at) = (Database::named(&posted.keyspace), now.after_ms(HTTP_REDIS_MS));
         let (step, purpose) = match check(table, &database, caller.as_ref(), &posted.body) {
             Err(problem) => return Some(problem),
-            Ok(Plan::Run(run)) => {
-                let mut dialogue = Dialogue::new(run);
-                (dialogue.begin(), Purpose::Run(dialogue))
+            Ok(Plan::Pipeline(pipeline)) => {
+                let mut dialogue = Dialogue::new(pipeline);
+                (dialogue.begin(), Purpose::Pipeline(dialogue))
             }
             Ok(Plan::Listen { id, call }) => {
                 let identity = (caller.as_ref().map(|it| it.principal().clone()), id, call.args.clone());
@@ -155,7 +160,7 @@ impl Visits {
     }
 }
 
-/// The plan of a request that this node can serve.
+/// Parses a request, and checks that this node can serve it.
 fn check(
     table: Option<&Table>,
     database: &Database,

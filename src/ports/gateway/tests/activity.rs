@@ -1,4 +1,4 @@
-//! The statuses of the routes about activity. System tests check what they say.
+//! Tests of the HTTP status codes of `/v1/activity/`. System tests check the response bodies.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! The routes of erasures. `tests/system/erasure.rs` follows one to its receipt.
+//! Tests of the HTTP routes for erasures. `tests/system/erasure.rs` tests a complete erasure.
 
 use super::*;
 use crate::limits::HTTP_ERASURES_MAX;
@@ -19,7 +19,8 @@ pub(super) const CASES: &[Case] = &[
     ("get", REPORT, "/v1/erasures/00000000000000000000000000000000", "", ONE, 404),
 ];
 
-/// The one case that needs an earlier request. Returns its method, path and status.
+/// Starts an erasure and fetches its report, which a single-request test case cannot do. Returns the method, path and
+/// status of the second request.
 pub(super) fn report_after_post() -> (String, String, String) {
     let mut bench = Bench::new(ONE);
     let begun: Value = serde_json::from_slice(&bench.ask(&head("post", BEGIN), KEYS).body).unwrap();

@@ -5,6 +5,7 @@ use super::*;
 const AT: &str = "/v1/keyspaces/{name}";
 const SET: &str = "/v1/keyspaces/{name}/set";
 const RENAME: &str = "/v1/keyspaces/{name}/rename";
+const ACCEPT: &str = "/v1/keyspaces/{name}/accept-loss";
 const MOCK: Node = Node::Follows;
 
 pub(super) const CASES: &[Case] = &[
@@ -24,6 +25,9 @@ pub(super) const CASES: &[Case] = &[
     ("post", SET, "/v1/keyspaces/default/set?durability=os", "", MOCK, 200),
     ("post", SET, "/v1/keyspaces/default/set?conflict=siblings", "", MOCK, 400),
     ("post", SET, "/v1/keyspaces/t/set?r=1", "", MOCK, 404),
+    ("post", ACCEPT, "/v1/keyspaces/s/accept-loss?epoch=1", "", MOCK, 200),
+    ("post", ACCEPT, "/v1/keyspaces/s/accept-loss?epoch=last", "", MOCK, 400),
+    ("post", ACCEPT, "/v1/keyspaces/t/accept-loss", "", MOCK, 404),
     ("post", RENAME, "/v1/keyspaces/s/rename?to=t", "", MOCK, 200),
     ("post", RENAME, "/v1/keyspaces/s/rename", "", MOCK, 400),
     ("post", RENAME, "/v1/keyspaces/t/rename?to=u", "", MOCK, 404),

@@ -10,7 +10,7 @@ const CANCEL: &str = "/v1/cluster/cancel";
 const REPAIR: &str = "/v1/cluster/repair";
 const UPGRADE: &str = "/v1/cluster/upgrade";
 const LINKS: &str = "/v1/cluster/links";
-/// The mock that has a manager.
+/// The mock node whose cluster has a manager that accepts membership changes.
 const LED: Node = Node::Follows;
 
 pub(super) const CASES: &[Case] = &[
@@ -20,7 +20,7 @@ pub(super) const CASES: &[Case] = &[
     ("post", PLAN, "/v1/cluster/plan?change=weight&node=1&weight=65536", "", LED, 400),
     ("post", PLAN, "/v1/cluster/plan?change=leave&node=1&by=2", "", LED, 400),
     ("post", PLAN, "/v1/cluster/plan?change=leave&node=9", "", LED, 404),
-    // The mock manager would take it, but the node answers.
+    // The mock manager would accept the replacement, but the gateway refuses it because node 1 still answers.
     ("post", PLAN, "/v1/cluster/plan?change=replace&node=1", "", LED, 409),
     ("post", PLAN, "/v1/cluster/plan?change=balance-load", "", LED, 409),
     ("delete", PLAN, PLAN, "", LED, 200),
@@ -44,7 +44,7 @@ pub(super) const CASES: &[Case] = &[
     ("get", LINKS, "/v1/cluster/links?x", "", ONE, 400),
 ];
 
-/// A server of level 9.
+/// Answers a dial as a server of an older release (cluster level 9), which must not be sent any request.
 pub(super) fn old_server(order: &Order) -> Heard {
     let Order::Dial(addr, _) = order else { panic!("an old server cannot read {order:?}") };
     let server = if addr == "m:1" { Server::Manager } else { Server::Node(NodeId(1)) };
@@ -55,6 +55,7 @@ pub(super) fn old_server(order: &Order) -> Heard {
 #[test]
 fn an_old_server_is_known_by_its_welcome_and_is_sent_nothing() {
     let mut bench = Bench::new(LED);
-    assert_eq!(json_of(&mut bench, UPGRADE)["servers"][1]["version"], "0.1.0");
+    let upgrade = json_of(&mut bench, UPGRADE);
+    assert_eq!(upgrade["servers"].as_array().unwrap().last().unwrap()["version"], "0.1.0");
     assert_eq!(json_of(&mut bench, LINKS).to_string(), r#"{"nodes":[]}"#);
 }

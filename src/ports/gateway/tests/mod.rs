@@ -33,20 +33,20 @@ use std::collections::BTreeSet;
 enum Node {
     /// Every key has this many concurrent values.
     Holds(u64),
-    /// A mebibyte under every key.
+    /// Every key holds a value of 1 MiB.
     IsLarge,
     Refuses(Reason),
     /// Every key is strong and holds a mebibyte, and every command ends with this status.
     Executes(Status),
     /// Too few members have joined, and fault injection is off.
     Waits,
-    /// It lost its directory, joined anew as node 4, and waits to own something.
+    /// The node has lost its data directory, has rejoined as node 4, and owns no sectors yet.
     IsAnew,
     /// A second node accepts connections but never replies.
     IsBesideSilence,
     /// The only matching key comes after many others.
     HoldsOneBehindMany,
-    /// It is a follower with a strong keyspace; see [`transactions::reply`].
+    /// The node is a follower in two-phase commit, and has a strong keyspace; see [`transactions::reply`].
     Follows,
 }
 
@@ -54,7 +54,7 @@ fn dot(seq: u64) -> Dot {
     Dot { actor: Actor { node: NodeId(1), incarnation: Incarnation(1) }, seq }
 }
 
-/// The end of a page of keys that has scanned one sector.
+/// The cursor that the mock returns with a page of keys. It points into the sector after the one in `after`.
 fn cursor_behind(after: &Option<(SectorId, Key)>) -> (SectorId, Key) {
     (SectorId(after.as_ref().map_or(1, |(sector, _)| sector.0 + 1)), Key::from_static(b"k"))
 }
@@ -167,10 +167,13 @@ impl Node {
     fn answer(self, request: &ClientRequest) -> ClientReply {
         match request {
             ClientRequest::CreateKeyspace { .. } => ClientReply::KeyspaceCreated(KeyspaceId(1)),
-            _ if let gtstore_protocol::wire::client::Request::EditKeyspace(id, _) =
+            _ if let gtstore_protocol::wire::client::Request::EditKeyspace(id, edit) =
                 gtstore_protocol::wire::client::Request::at_manager(request) =>
             {
-                ClientReply::KeyspaceCreated(id)
+                match edit {
+                    gtstore_protocol::ring::Edit::Seal(_) => ClientReply::TableIsCurrent(self.table().epoch),
+                    _ => ClientReply::KeyspaceCreated(id),
+                }
             }
             ClientRequest::Data { request, .. } => self.data(request),
             ClientRequest::Table { .. } => ClientReply::Table(encode_table(&self.table())),
@@ -191,7 +194,7 @@ impl Node {
                 ClientReply::Dump { entries: vec![entry], next: None }
             }
             ClientRequest::Dump { after, .. } => {
-                // Every page has a successor and no matching key.
+                // Return no keys. `IsBesideSilence` always returns a cursor too, so its listing never reaches an end.
                 let next = (self == Node::IsBesideSilence).then(|| cursor_behind(after));
                 ClientReply::Dump { entries: Vec::new(), next }
             }
@@ -278,7 +281,7 @@ impl Bench {
                 match output {
                     Output::Respond { response, .. } => responses.push(response),
                     Output::Stream { .. }
-                    | Output::Chore(_)
+                    | Output::AccessOrder(_)
                     | Output::Events { .. }
                     | Output::Direct(direct::Line::Relay, _)
                     | Output::EndStream { .. }
@@ -684,7 +687,7 @@ fn what_has_no_room_is_refused_and_what_was_written_is_told() {
         (response.status, response.body.len())
     };
     assert_eq!(read(), (200, 1 << 20));
-    // The first has not been read yet.
+    // The first response has not been sent yet and still takes memory, so the second read is refused.
     let (status, length) = read();
     assert!((status, length < 1000) == (429, true), "{status}, {length} bytes");
     bench.gateway.make_room(3 << 20);

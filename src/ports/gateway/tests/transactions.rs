@@ -9,7 +9,8 @@ use serde_json::json;
 
 const FOLLOWS: Node = Node::Follows;
 
-/// The mock's reply. A transaction's first key chooses it. Transaction 1 is committed, and 2 is aborted.
+/// The mock node's reply to a transaction request. The transaction's first key selects the kind of reply. The
+/// transaction with id 1 counts as committed, and the one with id 2 as aborted.
 pub(super) fn reply(write: &Write) -> DataResult {
     let Content::Value(value) = &write.content else { panic!("a tombstone") };
     let run = |transaction: Transaction, done: fn(Results) -> TransactionReply| {

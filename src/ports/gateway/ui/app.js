@@ -5,7 +5,7 @@
 //   frame/    what surrounds every view: routes, the bar, search, login
 //   others    one directory for each view; frame/views.js lists their pages, which are loaded on demand
 //
-// Every file that is served is listed in ../ui.rs.
+// The crate's build.rs embeds every file here whose media type it knows.
 
 import { drafts } from "./core/drafts.js";
 import { follow, known, refresh } from "./core/poll.js";

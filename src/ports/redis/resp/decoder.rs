@@ -6,14 +6,14 @@
 use super::inline;
 use crate::limits::{REDIS_ARGUMENTS_MAX, REDIS_INLINE_BYTES_MAX, REDIS_REQUEST_BYTES_MAX};
 use bytes::{Buf, Bytes, BytesMut};
-use gtstore_cluster::values::commands::integer;
 use gtstore_protocol::limits::FRAME_BYTES_FREE;
+use gtstore_values::commands::integer;
 use std::fmt;
 use std::ops::Range;
 
 /// Bytes within which the line with a count or a length must end. A valid one has at most 23.
 const NUMBER_LINE_BYTES_MAX: usize = 64;
-/// Arguments for which room is kept between requests.
+/// Most arguments for whose positions memory is kept between requests.
 const SPANS_KEPT_MAX: usize = 64;
 /// How a TLS handshake begins.
 const TLS: [u8; 2] = [0x16, 0x03];
@@ -23,11 +23,11 @@ const TLS: [u8; 2] = [0x16, 0x03];
 pub enum Fault {
     /// The count of an array is not a number, or is over the cap.
     Count,
-    /// The line with that count does not end.
+    /// The line with an array's count does not end.
     CountLine,
     /// The length of an argument is not a number, or is negative.
     Length,
-    /// The line with that length does not end.
+    /// The line with an argument's length does not end.
     LengthLine,
     /// The request is over its cap.
     TooLarge,
@@ -52,13 +52,13 @@ pub enum Fault {
 /// Buffers received bytes and splits them into requests.
 #[derive(Debug, Default)]
 pub struct Decoder {
-    /// Begins with the first byte of the next request.
+    /// The received bytes, beginning with the first byte of the next request.
     buffer: BytesMut,
-    /// Bytes of that request that were examined.
+    /// How many bytes of the next request have been examined.
     at: usize,
     /// Arguments of an array that are still to come.
     missing: usize,
-    /// Where its other arguments are in `buffer`.
+    /// Where the arguments that have already arrived are in `buffer`.
     spans: Vec<Range<usize>>,
 }
 

@@ -1,7 +1,7 @@
 //! Writes replies in RESP2 or RESP3.
 
-use gtstore_cluster::values::reply::{Reply, double_text};
 use gtstore_protocol::wire::codec::Writer;
+use gtstore_values::reply::{Reply, double_text};
 
 /// The version of the protocol that a connection has chosen with HELLO.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -55,7 +55,7 @@ pub fn encode(reply: &Reply, protocol: Protocol, out: &mut Writer) {
     }
 }
 
-/// Appends what a client has not asked for, or not as one reply: an array in RESP2, `>3 ...` in RESP3.
+/// Appends a push message, such as one of pub/sub: an array in RESP2, `>3 ...` in RESP3.
 pub fn encode_push(items: &[Reply], protocol: Protocol, out: &mut Writer) {
     sequence(if protocol == Protocol::Three { b'>' } else { b'*' }, items, protocol, out);
 }
@@ -91,7 +91,7 @@ fn header(kind: u8, count: usize, out: &mut Writer) {
     digits(count as u64, out);
 }
 
-/// A number and the end of its line. `write!` would cost as much as the rest of a short reply.
+/// Appends a number and the end of its line. `write!` would cost as much as the rest of a short reply.
 fn digits(mut number: u64, out: &mut Writer) {
     let (mut text, mut first) = (*b"00000000000000000000\r\n", 20);
     loop {

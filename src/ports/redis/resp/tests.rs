@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::limits::{REDIS_ARGUMENTS_MAX, REDIS_INLINE_BYTES_MAX, REDIS_REQUEST_BYTES_MAX};
-use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::wire::codec::Writer;
+use gtstore_values::reply::Reply;
 
 /// The requests in `bytes`, with `|` between arguments, when they arrive in pieces of this size.
 fn decode(bytes: &[u8], piece: usize) -> Result<Vec<String>, Fault> {

@@ -1,108 +1,129 @@
-//! The task for scripts, and for commands that combine keys such as RENAME, if they are in no run. They run here, on
-//! [copies](super::copies) of the keys and of their pages.
+//! The task for scripts, and for commands that combine keys such as RENAME, if no single leader can execute them. They
+//! run at this node, on a [snapshot](super::snapshot) of the keys and of their collections' B-tree pages.
 //!
 //! ```text
-//! wait for its turn at the first key --> fetch --> run --> commit, guarded by what was read --> reply
+//! wait in the queue of the first key --> fetch --> try --> commit, guarded by what was read --> reply
 //!                                          ^-- more is needed --'    |
 //!                                          '-- a key has changed ----'
 //! ```
-//! The reads need not be simultaneous: the commit holds only if no key has changed since its read. The tasks that wait
-//! for the same turn run with it, and share the commit. After a conflict it claims its keys at their leaders, so that
-//! it does not lose to a busy key again and again.
+//! The reads need not be simultaneous: the commit holds only if no key has changed since its read. The work of the
+//! tasks that wait in the same queue runs too, and shares the commit. After a conflict the task claims its keys at
+//! their leaders, so that it does not lose to a busy key again and again.
 
-use super::ask::{Ask, Ran};
-use super::copies::{Copies, Terms};
+use super::ask::{Ask, KeyBatch, Ran};
 use super::errors::{CONTENDED, TOO_MANY_ROUNDS, UNEXPECTED, needs_strong, refusal};
-use super::io::Database;
+use super::io::{Database, DatabaseCall};
 use super::listing::Listing;
 use super::rerun::Rerun;
-use super::task::{Answers, Next, Scene, Task};
+use super::snapshot::{Snapshot, TrialOptions};
+use super::task::{Answers, Next, Task, TaskContext};
 use super::trial::{Tried, try_all};
 use super::work::{Name, Work};
 use crate::limits::REDIS_COMBINED_BYTES_MAX;
 use bytes::Bytes;
-use gtstore_cluster::limits::CLAIM_MS;
-use gtstore_cluster::values::batch::{Fetched, Head, Ticket, with_events};
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::{Fate, Reply};
-use gtstore_cluster::values::table::Class;
+use gtstore_node::limits::CLAIM_MS;
 use gtstore_protocol::limits::{REDIS_RETRY_MS, REDIS_TRANSACTION_KEYS_MAX};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::wire::client::Rejection;
+use gtstore_values::batch::{Fetched, Head, Ticket, with_events};
+use gtstore_values::call::Call;
+use gtstore_values::reply::{Fate, Reply};
+use gtstore_values::table::Class;
 use std::collections::{BTreeMap, BTreeSet};
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Across {
-    /// Its own, and then that of the tasks behind it.
+    /// This task's own work, followed by that of the tasks behind it in the queue.
     works: Vec<Work>,
-    copies: BTreeMap<Database, Copies>,
-    /// Of the present attempt, once it has run.
-    terms: Option<Terms>,
+    snapshots: BTreeMap<Database, Snapshot>,
+    /// The time, random seed and settings of the current attempt; `None` until it first executes its commands.
+    options: Option<TrialOptions>,
     stage: Stage,
-    ticket: Ticket,
-    /// Its age when it got its turn.
+    priority: Ticket,
+    /// The task's age when it reached the front of its queue. Its time limit counts from then.
     began_ms: u64,
-    /// Its age when the present attempt began.
+    /// The task's age when the present attempt began.
     attempt_ms: u64,
-    /// How long it claims keys; 0 before the first conflict.
+    /// How long each fetch reserves its key against other writers, in milliseconds; 0 before the first conflict.
     claim_ms: u16,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 enum Stage {
+    #[default]
     New,
     Queued,
-    /// It has its turn, and the work of those behind it.
+    /// The task is first in its queue, and has taken on the work of those behind it.
     Ready,
-    /// Something has kept it from running.
+    /// The task is paused until the cluster's time is known.
     Waiting,
     Fetching(Vec<Name>),
-    /// For a script that lists keys.
-    Listing(Database, Call, Box<Listing>),
-    /// With the replies that hold if the commit does, and its keys.
-    Committing(Vec<Reply>, Vec<Name>),
+    /// A script has called a command that lists keys, and the listing is under way.
+    Listing(ScriptListing),
+    /// The commit of the keys `names` is in flight. The clients get `replies` if it succeeds.
+    Committing {
+        replies: Vec<Reply>,
+        names: Vec<Name>,
+    },
+}
+
+/// A KEYS, SCAN or the like that a script has called, with the task that answers it.
+#[derive(Debug)]
+struct ScriptListing {
+    database: Database,
+    call: Call,
+    task: Box<Listing>,
+}
+
+/// A key to fetch, with the B-tree pages of its collection that the last execution needed and did not have.
+struct Wanted {
+    name: Name,
+    pages: Vec<Bytes>,
 }
 
 impl Task for Across {
-    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
-        self.go_on(answers, scene).or_else(|error| match error.fate() {
-            // It may be the fault of another work.
+    fn step(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
+        self.go_on(answers, cx).or_else(|error| match error.fate() {
+            // The error may be due to another client's commands that share this commit, so retry with half of the
+            // clients.
             Some(Fate::Refused) if self.works.len() > 1 => {
                 self.works.truncate(self.works.len() / 2);
-                Ok(self.begin(scene))
+                Ok(self.begin(cx))
             }
             _ => Ok(Next::Shared(vec![error; self.works.len()])),
         })
     }
 
-    fn lend(&self) -> Option<&Work> {
+    fn shareable_work(&self) -> Option<&Work> {
         self.works.first().filter(|work| work.may_share())
     }
 
-    fn borrow(&mut self, works: Vec<Work>) {
+    fn take_shared(&mut self, works: Vec<Work>) {
         self.works.extend(works);
     }
 }
 
 impl Across {
     pub(super) fn new(work: Work) -> Self {
-        let (copies, terms, ticket, began_ms, attempt_ms, claim_ms) = Default::default();
-        Self { works: vec![work], copies, terms, stage: Stage::New, ticket, began_ms, attempt_ms, claim_ms }
+        Self { works: vec![work], ..Self::default() }
     }
 
-    fn go_on(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
+    fn go_on(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         let (own, stage) = (&self.works[0], std::mem::replace(&mut self.stage, Stage::Waiting));
-        if let Stage::Listing(database, call, listing) = stage {
-            return self.list((database, call, listing), answers, scene);
+        if let Stage::Listing(listing) = stage {
+            return self.list(listing, answers, cx);
         }
         let mut answers = answers.map_err(refusal)?;
         match stage {
             Stage::New
-                if let Some((_, call)) = own.calls.iter().find(|it| scene.local.is_eventual(&it.0)) =>
+                if let Some(DatabaseCall { call, .. }) =
+                    own.calls.iter().find(|it| cx.local.is_eventual(&it.database)) =>
             {
                 Err(needs_strong(call.spec.name))
             }
-            Stage::New if let Some((database, call)) = own.calls.first().filter(|_| own.writes()) => {
+            Stage::New
+                if let Some(DatabaseCall { database, call }) = own.calls.first().filter(|_| own.writes()) =>
+            {
                 self.stage = Stage::Queued;
                 Ok(Next::Queue(database.clone(), call.keys().next().cloned().unwrap_or_default()))
             }
@@ -111,69 +132,71 @@ impl Across {
                 Ok(Next::Share)
             }
             Stage::New | Stage::Queued | Stage::Ready => {
-                self.ticket = Ticket { number: scene.time().0 << 16 | scene.seed & 0xffff };
-                Ok(self.begin(scene))
+                self.priority = Ticket { number: cx.time().0 << 16 | cx.seed & 0xffff };
+                Ok(self.begin(cx))
             }
-            Stage::Waiting | Stage::Listing(..) => self.run(scene),
+            Stage::Waiting | Stage::Listing(..) => self.try_works(cx),
             Stage::Fetching(names) => {
                 let mut has_changed = false;
-                for ((database, key), answer) in names.into_iter().zip(answers) {
+                for (Name { database, key }, answer) in names.into_iter().zip(answers) {
                     let Some(fetched) = answer.decoded(Fetched::decode).map_err(refusal)? else {
                         return Ok(Next::Done(Reply::NilArray));
                     };
-                    has_changed |= self.copies.entry(database).or_default().add(key, fetched);
+                    has_changed |= self.snapshots.entry(database).or_default().add(key, fetched);
                 }
                 if has_changed {
-                    let names = self.copies.iter().flat_map(|(database, copies)| {
-                        copies.marks().map(|(key, _)| (database.clone(), key.clone()))
+                    let names = self.snapshots.iter().flat_map(|(database, snapshot)| {
+                        snapshot.marks().map(|(key, _)| Name::new(database, key))
                     });
-                    return self.begin_again(names.collect(), scene);
+                    return self.begin_again(names.collect(), cx);
                 }
-                self.run(scene)
+                self.try_works(cx)
             }
-            Stage::Committing(replies, names) => {
+            Stage::Committing { replies, names } => {
                 match answers.pop().ok_or(UNEXPECTED)?.ran().map_err(refusal)? {
                     Ran::Replies(_) => Ok(Next::Shared(replies)),
-                    Ran::Unmet(_) => self.begin_again(names, scene),
+                    Ran::Unmet(_) => self.begin_again(names, cx),
                     Ran::OverShare | Ran::TooManyReplies => Err(refusal(Rejection::TransactionTooLarge)),
                 }
             }
         }
     }
 
-    /// Begins the first attempt at its works.
-    fn begin(&mut self, scene: &Scene<'_>) -> Next {
+    /// Begins the first attempt, by fetching the keys that the commands name or watch.
+    fn begin(&mut self, cx: &TaskContext<'_>) -> Next {
         let named = self.works.iter().flat_map(|work| work.named_keys(true));
         let watched = self.works[0].watched.iter().map(|it| (&it.database, &it.key));
         let names: BTreeSet<Name> =
-            named.chain(watched).map(|(database, key)| (database.clone(), key.clone())).collect();
-        self.began_ms = scene.age_ms;
-        self.begin_with(names.into_iter().take(REDIS_TRANSACTION_KEYS_MAX + 1).collect(), scene)
+            named.chain(watched).map(|(database, key)| Name::new(database, key)).collect();
+        self.began_ms = cx.age_ms;
+        self.begin_with(names.into_iter().take(REDIS_TRANSACTION_KEYS_MAX + 1).collect(), cx)
     }
 
-    /// After a conflict. Its claims are to outlast the next attempt, going by this one.
-    fn begin_again(&mut self, names: Vec<Name>, scene: &Scene<'_>) -> Result<Next, Reply> {
-        if self.is_late(scene) {
+    /// Begins another attempt after a conflict, this time reserving the keys against other writers. The reservations
+    /// must outlast the attempt, whose length is estimated from the last one.
+    fn begin_again(&mut self, names: Vec<Name>, cx: &TaskContext<'_>) -> Result<Next, Reply> {
+        if self.is_late(cx) {
             return Err(CONTENDED);
         }
-        let wanted_ms = (4 * (scene.age_ms - self.attempt_ms)).max(2 * u64::from(self.claim_ms));
+        let wanted_ms = (4 * (cx.age_ms - self.attempt_ms)).max(2 * u64::from(self.claim_ms));
         self.claim_ms = u16::try_from(wanted_ms).unwrap_or(u16::MAX).clamp(CLAIM_MS.0, CLAIM_MS.1);
-        Ok(self.begin_with(names, scene))
+        Ok(self.begin_with(names, cx))
     }
 
-    fn begin_with(&mut self, names: Vec<Name>, scene: &Scene<'_>) -> Next {
-        self.attempt_ms = scene.age_ms;
-        let databases = self.works[0].calls.iter().map(|(database, _)| (database.clone(), Copies::default()));
-        (self.copies, self.terms) = (databases.collect(), None);
-        self.fetch(names.into_iter().map(|name| (name, Vec::new())).collect())
+    fn begin_with(&mut self, names: Vec<Name>, cx: &TaskContext<'_>) -> Next {
+        self.attempt_ms = cx.age_ms;
+        let databases = self.works[0].calls.iter().map(|it| (it.database.clone(), Snapshot::default()));
+        (self.snapshots, self.options) = (databases.collect(), None);
+        self.fetch(names.into_iter().map(|name| Wanted { name, pages: Vec::new() }).collect())
     }
 
-    /// A read is guarded by WATCH, which tells that conflict from one that is worth another attempt.
-    fn fetch(&mut self, wanted: Vec<(Name, Vec<Bytes>)>) -> Next {
+    /// Fetches keys. The fetch of a watched key also checks that it is unchanged since WATCH. A failed WATCH thus ends
+    /// the task, while other conflicts lead to another attempt.
+    fn fetch(&mut self, wanted: Vec<Wanted>) -> Next {
         let guards = self.works[0].guards();
-        let ask = |(name, pages): (Name, _)| {
+        let ask = |Wanted { name, pages }| {
             let head = Head { guard: guards.get(&name).copied(), ..Head::default() };
-            (Ask::batch(&name.0, &name.1, head.fetch(self.ticket, self.claim_ms, pages)), name)
+            (Ask::batch(&name.database, &name.key, head.fetch(self.priority, self.claim_ms, pages)), name)
         };
         let (asks, names) = wanted.into_iter().map(ask).unzip();
         self.stage = Stage::Fetching(names);
@@ -182,59 +205,61 @@ impl Across {
 
     fn list(
         &mut self,
-        (database, call, mut listing): (Database, Call, Box<Listing>),
+        mut listing: ScriptListing,
         answers: Answers,
-        scene: &Scene<'_>,
+        cx: &TaskContext<'_>,
     ) -> Result<Next, Reply> {
-        match listing.step(answers, scene)? {
+        match listing.task.step(answers, cx)? {
             Next::Done(reply) => {
-                self.copies.entry(database).or_default().add_listing(call, reply);
-                self.run(scene)
+                self.snapshots.entry(listing.database).or_default().add_listing(listing.call, reply);
+                self.try_works(cx)
             }
             next => {
-                self.stage = Stage::Listing(database, call, listing);
+                self.stage = Stage::Listing(listing);
                 Ok(next)
             }
         }
     }
 
-    fn run(&mut self, scene: &Scene<'_>) -> Result<Next, Reply> {
-        if self.works[0].is_flushed(scene) {
+    fn try_works(&mut self, cx: &TaskContext<'_>) -> Result<Next, Reply> {
+        if self.works[0].is_flushed(cx) {
             return Ok(Next::Done(Reply::NilArray));
         }
-        if let Some(pause) = self.works[0].await_time(scene)? {
+        if let Some(pause) = self.works[0].await_time(cx)? {
             return Ok(pause);
         }
-        let keys = self.copies.values().flat_map(Copies::marks).count();
+        let keys = self.snapshots.values().flat_map(Snapshot::marks).count();
         if keys > REDIS_TRANSACTION_KEYS_MAX
-            || self.copies.values().map(Copies::bytes).sum::<usize>() > REDIS_COMBINED_BYTES_MAX
+            || self.snapshots.values().map(Snapshot::bytes).sum::<usize>() > REDIS_COMBINED_BYTES_MAX
         {
-            return self.give_up(Rejection::TransactionTooLarge, scene);
+            return self.give_up(Rejection::TransactionTooLarge, cx);
         }
-        let fresh = Terms {
-            now: scene.time(),
-            seed: scene.seed,
-            page_bytes: scene.local.node.page_bytes(),
-            notifies: scene.local.node.classes().is_on(),
+        let fresh = TrialOptions {
+            now: cx.time(),
+            seed: cx.seed,
+            page_bytes: cx.local.node.page_bytes(),
+            notifies: cx.local.node.classes().is_on(),
         };
-        let mut tried = try_all(&self.works, &self.copies, *self.terms.get_or_insert(fresh), scene);
+        let mut tried = try_all(&self.works, &self.snapshots, *self.options.get_or_insert(fresh), cx);
         self.works.truncate(tried.replies.len());
         let (mut wanted, mut listing) = (Vec::new(), None);
         for (database, notes) in &mut tried.notes {
             wanted.extend(
-                std::mem::take(&mut notes.wanted).into_iter().map(|it| ((database.clone(), it.0), it.1)),
+                std::mem::take(&mut notes.wanted)
+                    .into_iter()
+                    .map(|(key, pages)| Wanted { name: Name { database: database.clone(), key }, pages }),
             );
             listing = listing.or(notes.wanted_listing.take().map(|call| (database.clone(), call)));
         }
         match listing {
-            None if wanted.is_empty() => self.commit(tried, scene),
-            _ if self.is_late(scene) => Err(if self.claim_ms > 0 { CONTENDED } else { TOO_MANY_ROUNDS }),
+            None if wanted.is_empty() => self.commit(tried, cx),
+            _ if self.is_late(cx) => Err(if self.claim_ms > 0 { CONTENDED } else { TOO_MANY_ROUNDS }),
             Some((database, call))
                 if wanted.is_empty()
                     && let Class::Database(whole) = call.spec.class =>
             {
-                let listing = Listing::new(database.clone(), whole, &call.args)?;
-                self.list((database, call, Box::new(listing)), Ok(Vec::new()), scene)
+                let task = Box::new(Listing::new(database.clone(), whole, &call.args)?);
+                self.list(ScriptListing { database, call, task }, Ok(Vec::new()), cx)
             }
             Some(_) | None => Ok(self.fetch(wanted)),
         }
@@ -243,23 +268,24 @@ impl Across {
     fn commit(
         &mut self,
         Tried { replies, mut notes, grows }: Tried,
-        scene: &Scene<'_>,
+        cx: &TaskContext<'_>,
     ) -> Result<Next, Reply> {
         let (watched, mut batches) = (self.works[0].guards(), Vec::new());
-        let skips_reads = scene.local.node.is_planted(Mutant::GuardOnlyChanges);
-        for (database, copies) in &self.copies {
-            for (key, mark) in copies.marks() {
-                let name = (database.clone(), key.clone());
+        let skips_reads = cx.local.node.is_planted(Mutant::GuardOnlyChanges);
+        for (database, snapshot) in &self.snapshots {
+            for (key, mark) in snapshot.marks() {
+                let name = Name::new(database, key);
                 let (used, watch) =
                     (notes.get_mut(database).and_then(|it| it.used.remove(key)), watched.get(&name));
-                // The commit also ends its claims.
+                // Keys that were reserved but not used are in the commit too, since the commit releases their
+                // reservations.
                 let is_needed = used.is_some() || watch.is_some() || self.claim_ms > 0;
                 let used = used.unwrap_or_default();
                 if is_needed && !(skips_reads && used.change.is_none()) {
                     let head = Head { guard: Some(*watch.unwrap_or(&mark)), ..Head::default() };
                     batches.push((
                         name,
-                        with_events(head.commit(self.ticket, used.change, used.pages, grows), &used.events),
+                        with_events(head.commit(self.priority, used.change, used.pages, grows), &used.events),
                     ));
                 }
             }
@@ -268,31 +294,32 @@ impl Across {
             return Ok(Next::Shared(replies));
         }
         let (names, actions): (Vec<Name>, Vec<_>) = batches.into_iter().unzip();
-        match Ask::atomic(
-            names.iter().zip(actions).map(|((database, key), action)| (database, key, action)),
-            scene,
-        ) {
+        let batches = names.iter().zip(actions).map(|(Name { database, key }, action)| KeyBatch {
+            database,
+            key,
+            action,
+        });
+        match Ask::atomic(batches, cx) {
             Ok(commit) => {
-                self.stage = Stage::Committing(replies, names);
+                self.stage = Stage::Committing { replies, names };
                 Ok(Next::Ask(vec![commit]))
             }
-            Err(reason) => self.give_up(reason, scene),
+            Err(reason) => self.give_up(reason, cx),
         }
     }
 
-    /// A run may read and change more, if all keys are of one group.
-    fn give_up(&mut self, reason: Rejection, scene: &Scene<'_>) -> Result<Next, Reply> {
+    /// Fails, unless the commands were too large for a transaction and can be sent to a single leader instead. A leader
+    /// may read and change more data, but only keys that have the same owners.
+    fn give_up(&mut self, reason: Rejection, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         match (&mut self.works[..], reason) {
-            ([work], Rejection::TransactionTooLarge)
-                if let Some(database) = Rerun::database_of(work, scene) =>
-            {
+            ([work], Rejection::TransactionTooLarge) if let Some(database) = Rerun::database_of(work, cx) => {
                 Ok(Next::Become(Box::new(Rerun::new(database, std::mem::take(work)))))
             }
             _ => Err(refusal(reason)),
         }
     }
 
-    fn is_late(&self, scene: &Scene<'_>) -> bool {
-        scene.age_ms >= self.began_ms + REDIS_RETRY_MS
+    fn is_late(&self, cx: &TaskContext<'_>) -> bool {
+        cx.age_ms >= self.began_ms + REDIS_RETRY_MS
     }
 }

@@ -1,10 +1,8 @@
 //! One request to the local node, before it has an id, and its answer.
 
 use super::io::Database;
-use super::task::Scene;
+use super::task::TaskContext;
 use bytes::Bytes;
-use gtstore_cluster::values::batch::{EMPTY_KEY, Seen};
-use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::limits::{KEY_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX};
 use gtstore_protocol::types::Key;
 use gtstore_protocol::version::{Content, Context};
@@ -14,11 +12,13 @@ use gtstore_protocol::wire::client::{
 };
 use gtstore_protocol::wire::local::{Flushed, KeyPage};
 use gtstore_protocol::wire::peer::Position;
+use gtstore_values::batch::{EMPTY_KEY, Seen};
+use gtstore_values::reply::Reply;
 
 #[derive(Debug)]
 pub(super) struct Ask {
     pub(super) database: Database,
-    /// As it is stored; empty for a transaction or a scan.
+    /// The key as it is stored; empty for a transaction, a scan or a flush.
     pub(super) key: Key,
     pub(super) what: What,
 }
@@ -53,24 +53,33 @@ pub(super) enum What {
     Flush,
 }
 
+/// The commands for one key in [`Ask::atomic`].
+#[derive(Debug)]
+pub(super) struct KeyBatch<'a> {
+    pub(super) database: &'a Database,
+    pub(super) key: &'a Key,
+    pub(super) action: Action,
+}
+
 /// The answer to an [`Ask`] that was not refused.
 #[derive(Debug)]
 pub(super) enum Answer {
     Data(DataResult),
     Page(KeyPage),
     Flushed(Flushed),
-    /// The reply to a task's run; none if it must go another way.
+    /// The reply to commands that a task has sent to a single leader; `None` if they cannot be executed that way.
     Run(Option<Reply>),
 }
 
-/// What became of a batch, or of the batches of a transaction.
+/// The outcome of the commands for one key, or of those for all keys of a transaction.
 #[derive(Debug)]
 pub(super) enum Ran {
-    /// The encoded replies of each.
+    /// The encoded replies of each batch.
     Replies(Vec<Bytes>),
-    /// Nothing was changed, because the batch at this place was refused.
+    /// Nothing was changed, because the key with this index has changed since it was read, or its condition has failed.
     Unmet(u16),
-    /// Nothing was changed, because one batch has passed its share of a transaction, or a limit.
+    /// Nothing was changed, because the commands for one key have exceeded a limit, or their share of the transaction's
+    /// budget for work and replies.
     OverShare,
     /// Nothing was changed, because all replies together do not fit a transaction.
     TooManyReplies,
@@ -81,7 +90,7 @@ impl Ask {
         Self { database: database.clone(), key: stored_name(key), what }
     }
 
-    /// A put or a delete that depends on nothing.
+    /// An unconditional put or delete.
     pub(super) fn overwrite(database: &Database, key: &Key, content: Content) -> Self {
         Self::new(database, key, What::Put { content, context: None, ttl_ms: None })
     }
@@ -91,27 +100,32 @@ impl Ask {
         Self::new(database, key, What::Command { encoded, writes, others: Vec::new() })
     }
 
-    /// Like [`Ask::batch`], for an address or the key of a script.
+    /// Like [`Ask::batch`], for an internal key: the one to which several clients' commands for a leader are addressed,
+    /// or one that stores a script.
     pub(super) fn reserved(database: &Database, key: &Key, action: Action) -> Self {
         let (writes, encoded) = (!action.is_read(), Command::new(Condition::Always, action).encoded());
         Self::new(database, key, What::Reserved { encoded, writes })
     }
 
-    /// Runs batches for distinct keys in one atomic step. There is at least one, and its database limits their bytes.
+    /// A request that runs batches for distinct keys in one atomic step. There must be at least one batch, and the
+    /// database of the first sets the limit on their bytes.
     pub(super) fn atomic<'a>(
-        mut batches: impl ExactSizeIterator<Item = (&'a Database, &'a Key, Action)>,
-        scene: &Scene<'_>,
+        mut batches: impl ExactSizeIterator<Item = KeyBatch<'a>>,
+        cx: &TaskContext<'_>,
     ) -> Result<Self, Rejection> {
         if batches.len() > REDIS_TRANSACTION_KEYS_MAX {
             return Err(Rejection::TransactionTooLarge);
         }
         let first = batches.next().ok_or(Rejection::EmptyKey)?;
         if batches.len() == 0 {
-            return Ok(Self::batch(first.0, first.1, first.2));
+            return Ok(Self::batch(first.database, first.key, first.action));
         }
-        let (database, mut others, mut transaction, mut bytes) = (first.0, Vec::new(), Transaction::new(), 0);
-        let bytes_max = scene.limits(database).command_bytes_max();
-        for (of, key, action) in std::iter::once(first).chain(batches) {
+        let database = first.database;
+        let mut others = Vec::new();
+        let mut transaction = Transaction::new();
+        let mut bytes = 0;
+        let bytes_max = cx.limits(database).command_bytes_max();
+        for KeyBatch { database: of, key, action } in std::iter::once(first).chain(batches) {
             if key.len() > KEY_BYTES_MAX {
                 return Err(Rejection::KeyTooLong { max: KEY_BYTES_MAX as u32 });
             }
@@ -137,7 +151,7 @@ impl Ask {
         })
     }
 
-    /// The bytes of its commands.
+    /// The bytes of the encoded command or transaction; 0 for other requests.
     pub(super) fn command_bytes(&self) -> usize {
         if let What::Command { encoded, .. } | What::Reserved { encoded, .. } = &self.what {
             encoded.len()
@@ -182,12 +196,14 @@ impl Answer {
         }
     }
 
-    /// Reads the answer to a look at one key; none if its guard does not hold.
+    /// Decodes the answer to a read of one key's state; `None` if the read required an unchanged key and it has
+    /// changed.
     pub(super) fn seen(self) -> Result<Option<Seen>, Rejection> {
         self.decoded(Seen::decode)
     }
 
-    /// Reads the answer to a look or a fetch; none if its guard does not hold.
+    /// Decodes the answer to a read of a key, with or without its collection's pages; `None` if the read required an
+    /// unchanged key and it has changed.
     pub(super) fn decoded<T>(self, decode: fn(Bytes) -> Option<T>) -> Result<Option<T>, Rejection> {
         match self.ran()? {
             Ran::Replies(mut replies) => {
@@ -198,7 +214,7 @@ impl Answer {
         }
     }
 
-    /// The bytes of the values in it.
+    /// The bytes of the values in this answer.
     pub(super) fn bytes(&self) -> usize {
         let Answer::Data(DataResult::Found { values, .. }) = self else { return 0 };
         values.iter().map(|version| version.value.len()).sum()

@@ -1,134 +1,178 @@
-//! The runs of all connections, on their way to the leaders of their groups.
+//! Batches the commands of all connections for their leaders. A *group* is the shards of a keyspace that have the same
+//! owners, and a *run* is one connection's consecutive commands whose keys are in one group.
 //!
 //! ```text
-//! rider --its first commands share a group--> open batch --due, or full--> in flight --> replies
-//!   ^                                                                         |
-//!   '------------------- the batch had no room for it ------------------------'
+//! submission --its first commands share a group--> open batch --due, or full--> in flight --> replies
+//!   ^                                                                              |
+//!   '---------------------- the batch had no room for it --------------------------'
 //! ```
-//! Each group of a keyspace has one open batch of writes and one of reads. It is due when none of its kind is in
-//! flight, so a round trip collects the next one, or when the last one has been away for [`REDIS_BATCH_WAIT_MS`].
+//! Each group of a keyspace has one open batch of writes and one of reads. An open batch is due when none of its kind
+//! is in flight, so each round trip collects the next batch. It is also due when the last batch has been in flight for
+//! [`REDIS_BATCH_WAIT_MS`].
 
 use super::ask::Ask;
 use super::errors::{REPLY_LOST, UNEXPECTED, refusal};
 use super::flights::{Flights, Owner};
-use super::io::{Database, Local, Replies, Ticket, id_of};
-use super::random::Random;
+use super::invariants::ensure;
+use super::io::{Database, JobId, Local, Replies, id_of};
 use crate::limits::REDIS_BATCH_WAIT_MS;
 use bytes::Bytes;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::runs::{Commands, Draft, Progress, Run, Terms, address, decode_progress};
 use gtstore_protocol::limits::FRAME_BYTES_FREE;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::sector_of_slot;
+use gtstore_protocol::splitmix::SplitMix;
 use gtstore_protocol::types::{Instant, KeyspaceId, SectorId};
 use gtstore_protocol::wire::client::{DataResult, KeyResult, Rejection};
+use gtstore_values::reply::Reply;
+use gtstore_values::runs::{Commands, Draft, Progress, Run, Terms, address, decode_progress};
 use slab::Slab;
 use std::collections::BTreeMap;
 
-/// A keyspace, one of its groups, and whether the batches write.
-type Route = (KeyspaceId, SectorId, bool);
+/// The destination and kind of a batch. Commands can share a batch only if their routes are equal.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct Route {
+    keyspace: KeyspaceId,
+    group: SectorId,
+    /// Commands that write and commands that only read travel in separate batches.
+    writes: bool,
+}
 
-/// Commands whose first ones are to be a run.
+/// One connection's commands, waiting to be batched. The longest prefix whose keys have the same owners goes into one
+/// batch.
 #[derive(Debug)]
-pub(super) struct Rider {
-    pub(super) sender: Sender,
+pub(super) struct Submission {
+    pub(super) reply_to: ReplyTo,
     pub(super) database: Database,
     pub(super) commands: Box<Commands>,
 }
 
-/// Who awaits the replies to a run.
+/// One connection's commands, of which the first `count` are in a batch.
+#[derive(Debug)]
+struct BatchedRun {
+    submission: Submission,
+    /// How many of the submission's commands are in the batch.
+    count: usize,
+}
+
+/// A batch that awaits its leader's answer.
+#[derive(Debug)]
+struct SentBatch {
+    route: Route,
+    runs: Vec<BatchedRun>,
+}
+
+/// One connection's commands after their batch has ended, or after they were found unfit for a batch.
+#[derive(Debug)]
+pub(super) struct EndedRun {
+    pub(super) submission: Submission,
+    /// The replies to the first commands; `None` if the first command cannot be batched, and needs a task of its own.
+    pub(super) replies: Option<Replies>,
+}
+
+/// The leading commands that can go to one leader together, and the route of the batch that they may join.
+struct RoutedRun {
+    route: Route,
+    run: Run,
+}
+
+/// Who awaits the replies to commands that were submitted for a batch.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Sender {
-    Job(Ticket),
+pub(super) enum ReplyTo {
+    Job(JobId),
     Task(usize),
-    /// A task that has no other way.
+    /// A task that has no other way to execute its commands. If they exceed a limit, it gets that error as the reply.
     LastRun(usize),
-    /// Only with a planted bug.
+    /// Nobody awaits the replies. This occurs only with a deliberate bug that the simulator switches on.
     Nobody,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Batches {
-    /// Those with a batch that is open or in flight.
+    /// A queue for each route that has a batch open or in flight.
     routes: BTreeMap<Route, Queue>,
-    /// Their keys are the lanes of their addresses.
-    in_flight: Slab<(Route, Vec<(Rider, usize)>)>,
-    arrived: Vec<Rider>,
-    /// Riders for which a batch had no room. Each list gets a batch of its own, so its first rider is served.
-    returned: Vec<Vec<Rider>>,
-    /// For the caller to take: riders with the replies to their first commands, or with none if the first command
-    /// must go another way.
-    pub(super) ended: Vec<(Rider, Option<Replies>)>,
+    /// The batches in flight. A batch's index here is part of the internal key that it is sent to, so no two of them
+    /// use the same key.
+    in_flight: Slab<SentBatch>,
+    arrived: Vec<Submission>,
+    /// Commands that must be sent again because the leader had no room for them in their batch. Each list gets a new
+    /// batch, so that at least its first entry is served.
+    returned: Vec<Vec<Submission>>,
+    /// The commands that have been answered or cannot be batched, for the runner to take.
+    pub(super) ended: Vec<EndedRun>,
 }
 
 #[derive(Debug, Default)]
 struct Queue {
     draft: Draft,
-    /// The draft's riders, each with the number of its commands in it.
-    riders: Vec<(Rider, usize)>,
+    /// The commands in the batch that is being filled, by connection.
+    runs: Vec<BatchedRun>,
     in_flight: usize,
-    /// Until when the draft waits for those.
+    /// The batch that is being filled is sent at this time, even if earlier batches are still in flight.
     wait_until: Instant,
 }
 
 /// What sending a batch needs.
-pub(super) struct Dock<'a> {
+pub(super) struct SendContext<'a> {
     pub(super) local: &'a Local<'a>,
     pub(super) flights: &'a mut Flights,
-    pub(super) random: &'a mut Random,
+    pub(super) random: &'a mut SplitMix,
 }
 
 impl Batches {
-    pub(super) fn push(&mut self, rider: Rider) {
-        self.arrived.push(rider);
+    pub(super) fn push(&mut self, submission: Submission) {
+        self.arrived.push(submission);
     }
 
-    /// Puts the riders into batches, and sends those that are due.
-    pub(super) fn advance(&mut self, dock: &mut Dock<'_>) {
-        for riders in std::mem::take(&mut self.returned) {
-            self.send_if(|_| true, dock);
-            riders.into_iter().for_each(|rider| self.board(rider, dock));
+    /// Puts the submissions into batches, and sends the batches that are due.
+    pub(super) fn advance(&mut self, cx: &mut SendContext<'_>) {
+        for submissions in std::mem::take(&mut self.returned) {
+            self.send_if(|_| true, cx);
+            submissions.into_iter().for_each(|submission| self.add(submission, cx));
         }
         let mut arrived = std::mem::take(&mut self.arrived);
-        arrived.drain(..).for_each(|rider| self.board(rider, dock));
+        arrived.drain(..).for_each(|submission| self.add(submission, cx));
         self.arrived = arrived;
-        let now = dock.local.now.mono;
-        self.send_if(|queue| queue.in_flight == 0 || queue.wait_until <= now, dock);
+        let now = cx.local.now.mono;
+        self.send_if(|queue| queue.in_flight == 0 || queue.wait_until <= now, cx);
     }
 
     /// Takes the leader's answer to a batch.
-    pub(super) fn answer(&mut self, lane: usize, result: &DataResult) {
-        let riders = self.land(lane);
-        let KeyResult::Redis(replies) = KeyResult::of(result) else { return self.fail(riders, &UNEXPECTED) };
-        let (encoded, count) = (replies.encoded(), riders.len());
+    pub(super) fn answer(&mut self, batch_id: usize, result: &DataResult) {
+        let runs = self.take_sent(batch_id);
+        let KeyResult::Redis(replies) = KeyResult::of(result) else { return self.fail(runs, &UNEXPECTED) };
+        let (encoded, count) = (replies.encoded(), runs.len());
         let batch_bytes = encoded.len();
-        let Some(runs) = decode_progress(encoded).filter(|runs| runs.len() == count) else {
-            return self.fail(riders, &REPLY_LOST);
+        let Some(progress) = decode_progress(encoded).filter(|all| all.len() == count) else {
+            return self.fail(runs, &REPLY_LOST);
         };
         let mut left_out = Vec::new();
-        for ((mut rider, sent), Progress { count, mut replies, is_barred }) in riders.into_iter().zip(runs) {
+        for (BatchedRun { mut submission, count: sent }, Progress { count, mut replies, is_barred }) in
+            runs.into_iter().zip(progress)
+        {
             if is_barred {
-                rider.commands.set_apart(count);
+                submission.commands.set_apart(count);
             }
-            // A client that does not read must not keep the replies of all others alive.
+            // Copy short replies out of a large answer. A client that does not read would otherwise keep the replies of
+            // all others in memory.
             if batch_bytes > FRAME_BYTES_FREE.max(4 * replies.len()) {
                 replies = Bytes::copy_from_slice(&replies);
             }
             match count {
-                // The leader does not know its script.
-                0 if !is_barred && !replies.is_empty() => match rider.commands.spell_out() {
-                    true => self.arrived.push(rider),
-                    false => self.ended.push((rider, None)),
+                // The leader does not know the command's script, so it is sent again with its text.
+                0 if !is_barred && !replies.is_empty() => match submission.commands.spell_out() {
+                    true => self.arrived.push(submission),
+                    false => self.end(submission, None),
                 },
-                0 if matches!(rider.sender, Sender::LastRun(_)) && !replies.is_empty() => {
-                    self.ended.push((rider, Some(Replies::Encoded(1, replies))));
+                0 if matches!(submission.reply_to, ReplyTo::LastRun(_)) && !replies.is_empty() => {
+                    self.end(submission, Some(Replies::Encoded(1, replies)));
                 }
-                0 if is_barred => self.ended.push((rider, None)),
-                0 => left_out.push(rider),
-                _ => self.ended.push((rider, Some(Replies::Encoded(count.min(sent), replies)))),
+                0 if is_barred => self.end(submission, None),
+                0 => left_out.push(submission),
+                _ => self.end(submission, Some(Replies::Encoded(count.min(sent), replies))),
             }
         }
-        // The leader reads all keys of a batch, so the next ones are no larger than what it could serve.
+        // The leader reads all keys of a batch, even for commands that it then leaves out. So those are sent again in
+        // batches no larger than the part that it has served this time.
         let served = (count - left_out.len()).max(1);
         while !left_out.is_empty() {
             self.returned.push(left_out.drain(..served.min(left_out.len())).collect());
@@ -136,18 +180,19 @@ impl Batches {
     }
 
     /// Takes the final refusal of a batch.
-    pub(super) fn refuse(&mut self, lane: usize, reason: Rejection) {
-        let riders = self.land(lane);
+    pub(super) fn refuse(&mut self, batch_id: usize, reason: Rejection) {
+        let runs = self.take_sent(batch_id);
         match reason {
-            // A full disk still takes the reads and pops that have shared a batch with a push. A limit is
-            // likewise for each command by itself.
-            Rejection::DiskFull { .. } | Rejection::ValueTooLarge { .. } => {
+            // These refusals may not apply to every command of the batch, so each is retried as a task of its own. A
+            // full disk still allows reads and pops. The limit on values applies to each command separately. A lost
+            // majority may concern only the sector to which the batch was addressed.
+            Rejection::DiskFull { .. } | Rejection::ValueTooLarge { .. } | Rejection::MajorityLost => {
                 let (last, others): (Vec<_>, Vec<_>) =
-                    riders.into_iter().partition(|(rider, _)| matches!(rider.sender, Sender::LastRun(_)));
-                self.ended.extend(others.into_iter().map(|(rider, _)| (rider, None)));
+                    runs.into_iter().partition(|run| matches!(run.submission.reply_to, ReplyTo::LastRun(_)));
+                others.into_iter().for_each(|run| self.end(run.submission, None));
                 self.fail(last, &refusal(reason));
             }
-            _ => self.fail(riders, &refusal(reason)),
+            _ => self.fail(runs, &refusal(reason)),
         }
     }
 
@@ -157,85 +202,134 @@ impl Batches {
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.routes.values().filter(|queue| !queue.riders.is_empty()).map(|queue| queue.wait_until).min()
+        self.routes.values().filter(|queue| !queue.runs.is_empty()).map(|queue| queue.wait_until).min()
     }
 
-    fn board(&mut self, rider: Rider, dock: &mut Dock<'_>) {
-        let first = first_run(&rider.database, &rider.commands, dock.local, dock.local.time.is_some());
-        let Some((route, run)) = first else { return self.ended.push((rider, None)) };
-        if dock.local.node.is_planted(Mutant::OverlapRuns) && run.count < rider.commands.len() {
-            let (database, mut commands) = (rider.database.clone(), rider.commands.clone());
+    /// Every submission that is held here, in whichever state.
+    pub(super) fn submissions(&self) -> impl Iterator<Item = &Submission> {
+        let batched = self.batched_runs().map(|run| &run.submission);
+        let waiting = self.arrived.iter().chain(self.returned.iter().flatten());
+        batched.chain(waiting).chain(self.ended.iter().map(|ended| &ended.submission))
+    }
+
+    /// Checks the batches against each other, and against the owners of all flights.
+    pub(super) fn check_invariants(&self, flights: &Flights) -> Result<(), String> {
+        let mut flights_of = vec![0; self.in_flight.capacity()];
+        for owner in flights.owners() {
+            if let Owner::Batch(id) = owner {
+                ensure!(
+                    self.in_flight.contains(id),
+                    "a flight belongs to batch {id}, which is not in flight"
+                );
+                flights_of[id] += 1;
+            }
+        }
+        for (id, SentBatch { route, runs }) in &self.in_flight {
+            ensure!(flights_of[id] == 1, "batch {id} has {} flights", flights_of[id]);
+            ensure!(!runs.is_empty(), "batch {id} has no runs");
+            ensure!(self.routes.contains_key(route), "batch {id} is in flight, and {route:?} has no queue");
+        }
+        for (route, queue) in &self.routes {
+            let sent = self.in_flight.iter().filter(|(_, batch)| batch.route == *route).count();
+            ensure!(
+                queue.in_flight == sent,
+                "{route:?} counts {} batches in flight, and has {sent}",
+                queue.in_flight
+            );
+            // An idle queue would keep `is_due` true for ever.
+            ensure!(sent > 0 || !queue.runs.is_empty(), "{route:?} is idle, and still has a queue");
+        }
+        for BatchedRun { submission, count } in self.batched_runs() {
+            let commands = submission.commands.len();
+            ensure!((1..=commands).contains(count), "a run has {count} of {commands} commands");
+        }
+        Ok(())
+    }
+
+    fn batched_runs(&self) -> impl Iterator<Item = &BatchedRun> {
+        let open = self.routes.values().flat_map(|queue| &queue.runs);
+        open.chain(self.in_flight.iter().flat_map(|(_, batch)| &batch.runs))
+    }
+
+    fn add(&mut self, submission: Submission, cx: &mut SendContext<'_>) {
+        let first = first_run(&submission.database, &submission.commands, cx.local, cx.local.time.is_some());
+        let Some(RoutedRun { route, run }) = first else { return self.end(submission, None) };
+        if cx.local.node.is_planted(Mutant::OverlapRuns) && run.count < submission.commands.len() {
+            let (database, mut commands) = (submission.database.clone(), submission.commands.clone());
             (0..run.count).for_each(|_| _ = commands.pop());
-            self.board(Rider { sender: Sender::Nobody, database, commands }, dock);
+            self.add(Submission { reply_to: ReplyTo::Nobody, database, commands }, cx);
         }
         let queue = self.routes.entry(route).or_default();
         if !queue.draft.has_room(&run) {
-            queue.send(route, &mut self.in_flight, dock);
+            queue.send(route, &mut self.in_flight, cx);
         }
-        queue.draft.add(&rider.commands, &run);
-        queue.riders.push((rider, run.count));
+        queue.draft.add(&submission.commands, &run);
+        queue.runs.push(BatchedRun { submission, count: run.count });
     }
 
-    fn send_if(&mut self, is_due: impl Fn(&Queue) -> bool, dock: &mut Dock<'_>) {
+    fn send_if(&mut self, is_due: impl Fn(&Queue) -> bool, cx: &mut SendContext<'_>) {
         for (&route, queue) in self.routes.iter_mut().filter(|(_, queue)| is_due(queue)) {
-            queue.send(route, &mut self.in_flight, dock);
+            queue.send(route, &mut self.in_flight, cx);
         }
     }
 
-    /// Ends a batch's flight, and returns its riders.
-    fn land(&mut self, lane: usize) -> Vec<(Rider, usize)> {
-        let (route, riders) = self.in_flight.remove(lane);
+    /// Removes a batch that is no longer in flight, and returns the connections' commands that were in it.
+    fn take_sent(&mut self, batch_id: usize) -> Vec<BatchedRun> {
+        let SentBatch { route, runs } = self.in_flight.remove(batch_id);
         if let Some(queue) = self.routes.get_mut(&route) {
             queue.in_flight -= 1;
-            if queue.in_flight == 0 && queue.riders.is_empty() {
+            if queue.in_flight == 0 && queue.runs.is_empty() {
                 self.routes.remove(&route);
             }
         }
-        riders
+        runs
     }
 
-    fn fail(&mut self, riders: Vec<(Rider, usize)>, error: &Reply) {
-        let failed = |(rider, count)| (rider, Some(Replies::Same(count, error.clone())));
-        self.ended.extend(riders.into_iter().map(failed));
+    fn fail(&mut self, runs: Vec<BatchedRun>, error: &Reply) {
+        for BatchedRun { submission, count } in runs {
+            self.end(submission, Some(Replies::Same(count, error.clone())));
+        }
+    }
+
+    fn end(&mut self, submission: Submission, replies: Option<Replies>) {
+        self.ended.push(EndedRun { submission, replies });
     }
 }
 
 impl Queue {
-    /// Sends the draft, unless it is empty.
-    fn send(
-        &mut self,
-        route: Route,
-        in_flight: &mut Slab<(Route, Vec<(Rider, usize)>)>,
-        dock: &mut Dock<'_>,
-    ) {
-        let Some((first, _)) = self.riders.first() else { return };
-        let (lane, local) = (in_flight.vacant_key(), dock.local);
+    /// Sends the open batch, unless it is empty.
+    fn send(&mut self, route: Route, in_flight: &mut Slab<SentBatch>, cx: &mut SendContext<'_>) {
+        let Some(BatchedRun { submission: first, .. }) = self.runs.first() else { return };
+        let (batch_id, local) = (in_flight.vacant_key(), cx.local);
         let sectors = local.table.map_or(1, |table| table.sectors.len());
-        let key = address(route.1, sectors, id_of(local.node), lane as u32);
-        let batch = std::mem::take(&mut self.draft).seal(dock.random.draw());
-        dock.flights.start(Ask::reserved(&first.database, &key, batch), Owner::Batch(lane));
-        in_flight.insert((route, std::mem::take(&mut self.riders)));
-        (self.in_flight, self.wait_until) =
-            (self.in_flight + 1, local.now.mono.after_ms(REDIS_BATCH_WAIT_MS));
+        let key = address(route.group, sectors, id_of(local.node), batch_id as u32);
+        let batch = std::mem::take(&mut self.draft).seal(cx.random.draw());
+        cx.flights.start(Ask::reserved(&first.database, &key, batch), Owner::Batch(batch_id));
+        in_flight.insert(SentBatch { route, runs: std::mem::take(&mut self.runs) });
+        self.in_flight += 1;
+        self.wait_until = local.now.mono.after_ms(REDIS_BATCH_WAIT_MS);
     }
 }
 
-/// Whether some commands are one run, once the time is known.
+/// Whether all these commands can go to one leader as a single run: consecutive commands whose keys have the same
+/// owners. It assumes that the cluster's time is known.
 pub(super) fn is_one_run(database: &Database, commands: &Commands, local: &Local<'_>) -> bool {
-    first_run(database, commands, local, true).is_some_and(|(_, run)| run.count == commands.len())
+    first_run(database, commands, local, true).is_some_and(|first| first.run.count == commands.len())
 }
 
-/// The run that some commands begin with. There is none unless their database is a strong keyspace that exists.
+/// The longest prefix of `commands` that can go to one leader together, and its route. `None` if there is no such
+/// prefix, or if their database is not an existing strong keyspace.
 fn first_run(
     database: &Database,
     commands: &Commands,
     local: &Local<'_>,
     knows_time: bool,
-) -> Option<(Route, Run)> {
+) -> Option<RoutedRun> {
     let table = local.table?;
     let (id, _) = table.keyspace(database.keyspace()).filter(|(id, _)| id.is_strong())?;
     let copies = table.copies_of(id);
     let terms = Terms { key_bytes_max: table.profile.key_bytes_max(), knows_time };
     let group_of = |slot| local.node.group_of(sector_of_slot(slot, table.sectors.len()), copies);
-    commands.run(terms, group_of).map(|run| ((id, run.group, run.writes), run))
+    let run = commands.run(terms, group_of)?;
+    Some(RoutedRun { route: Route { keyspace: id, group: run.group, writes: run.writes }, run })
 }

@@ -1,12 +1,12 @@
-//! The task that tries a MULTI or a command as a run, and otherwise leaves it to another task.
+//! The task that first tries to send a MULTI or a command to a single leader, and otherwise leaves it to another task.
 
 use super::ask::Answer;
 use super::errors::{UNEXPECTED, refusal};
 use super::general::general_task;
 use super::io::Database;
-use super::task::{Answers, Next, Scene, Task};
+use super::task::{Answers, Next, Task, TaskContext};
 use super::work::Work;
-use gtstore_cluster::values::reply::Reply;
+use gtstore_values::reply::Reply;
 
 #[derive(Debug)]
 pub(super) struct Direct {
@@ -15,9 +15,9 @@ pub(super) struct Direct {
 }
 
 impl Task for Direct {
-    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
+    fn step(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         match answers.map_err(refusal)?.pop() {
-            None if self.work.is_flushed(scene) => Ok(Next::Done(Reply::NilArray)),
+            None if self.work.is_flushed(cx) => Ok(Next::Done(Reply::NilArray)),
             None => Ok(Next::Run(self.database.clone(), self.work.commands())),
             Some(Answer::Run(None)) => Ok(Next::Become(general_task(std::mem::take(&mut self.work)))),
             Some(Answer::Run(Some(reply))) => Ok(Next::Done(reply)),
@@ -27,7 +27,8 @@ impl Task for Direct {
 }
 
 impl Direct {
-    /// A run has only one database.
+    /// Creates the task for these commands. If they use several databases, the attempt at a single leader is skipped,
+    /// since a batch covers only one database.
     pub(super) fn task(work: Work) -> Box<dyn Task> {
         match work.only_database().cloned() {
             Some(database) => Box::new(Self { database, work }),

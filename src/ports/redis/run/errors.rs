@@ -3,13 +3,13 @@
 //! Clients act on an error's first word. They repeat a command after `TRYAGAIN` or `CLUSTERDOWN`, so those words are
 //! only for commands that have certainly had no effect.
 
-pub(super) use gtstore_cluster::values::batch::REPLY_LOST;
-use gtstore_cluster::values::commands::KEYSPACE_FULL;
-use gtstore_cluster::values::reply::{Fate, Reply};
 use gtstore_protocol::limits::REDIS_TRANSACTION_KEYS_MAX;
 use gtstore_protocol::wire::client::Rejection;
+pub(super) use gtstore_values::batch::REPLY_LOST;
+use gtstore_values::commands::KEYSPACE_FULL;
+use gtstore_values::reply::{Fate, Reply};
 
-/// For an answer that this node's request cannot have.
+/// The error for an answer that does not fit this node's request.
 pub(super) const UNEXPECTED: Reply =
     Fate::Unknown.fixed_error("ERR outcome unknown: a node gave an unexpected answer; upgrade all servers");
 pub(super) const NO_TIME: Reply = Fate::Transient.fixed_error(
@@ -20,15 +20,16 @@ pub(super) const CONTENDED: Reply = Fate::Transient
     .fixed_error("TRYAGAIN the keys were changed by other clients during every attempt; nothing was changed");
 pub(super) const UNUSABLE: Reply = Fate::Transient
     .fixed_error("TRYAGAIN a key was locked or moving during every attempt; nothing was changed");
-/// An owner was slow, or a script finds many keys one by one, each of which takes a round trip.
+/// The error for a command that takes too long to fetch its keys. A replica was slow, or a script discovers many keys
+/// one by one, each of which takes a round trip.
 pub(super) const TOO_MANY_ROUNDS: Reply = Fate::Transient.fixed_error(
     "TRYAGAIN the keys could not be fetched from their owners within four seconds; nothing was changed; if this \
      recurs, use fewer keys, declare them, or give them one hash tag",
 );
 
 pub(super) const FLUSH_UNKNOWN: Reply = Fate::Unknown.fixed_error(
-    "ERR outcome unknown: the manager has not confirmed the flush, and may yet carry it out, which would also \
-     delete the keys written until then; see `gtstore health`",
+    "ERR outcome unknown: the manager has not confirmed the flush, and may yet carry it out; the database takes \
+     no writes until that is decided; see `gtstore health`",
 );
 
 /// The reply for a refusal.
@@ -56,6 +57,7 @@ pub(super) fn refusal(reason: Rejection) -> Reply {
         }
         Rejection::Unconfirmed => (Fate::Unknown, "ERR outcome unknown:"),
         Rejection::Contended
+        | Rejection::Sealed
         | Rejection::Held
         | Rejection::WrongClock
         | Rejection::Overloaded
@@ -66,6 +68,8 @@ pub(super) fn refusal(reason: Rejection) -> Reply {
         | Rejection::NoQuorum
         | Rejection::NotOwner(_)
         | Rejection::Unreadable { .. } => (Fate::Transient, "CLUSTERDOWN"),
+        // This state does not end by itself, so a blocked command fails instead of waiting.
+        Rejection::MajorityLost => (Fate::Refused, "CLUSTERDOWN"),
         Rejection::DiskFull { .. } | Rejection::HintsFull => (Fate::Refused, "OOM"),
         Rejection::EmptyKey
         | Rejection::KeyTooLong { .. }
@@ -82,7 +86,7 @@ pub(super) fn refusal(reason: Rejection) -> Reply {
     fate.error(format!("{word} {reason}"))
 }
 
-/// The reply for a command that writes key by key, and was refused on the way.
+/// The error reply for a command that writes its keys one by one, and was refused after it may have written some.
 pub(super) fn partly_done(reason: Rejection) -> Reply {
     Fate::Unknown.error(format!(
         "ERR outcome unknown: the command may have changed some of its keys; for another, {reason}"
@@ -103,7 +107,7 @@ mod tests {
 
     #[test]
     fn an_error_that_leaves_the_outcome_open_has_the_code_for_that() {
-        let unreadable = gtstore_cluster::values::batch::decode_replies(b"\xf0"[..].into()).next().unwrap();
+        let unreadable = gtstore_values::batch::decode_replies(b"\xf0"[..].into()).next().unwrap();
         let partly = partly_done(Rejection::NoQuorum);
         for reply in [REPLY_LOST, UNEXPECTED, refusal(Rejection::Unconfirmed), partly, unreadable] {
             let Reply::Error(error) = reply else { panic!("{reply:?}") };

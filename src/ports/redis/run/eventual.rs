@@ -6,16 +6,16 @@
 use super::ask::{Answer, Ask, What};
 use super::errors::{needs_strong, partly_done, refusal};
 use super::io::Database;
-use super::task::{Answers, Next, Scene, Task};
+use super::task::{Answers, Next, Task, TaskContext};
 use super::work::only_key;
-use gtstore_cluster::values::call::{Access, Call};
-use gtstore_cluster::values::commands::{Kind, Stored};
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::table::Flags;
 use gtstore_protocol::ring::Conflict;
 use gtstore_protocol::types::Key;
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::DataResult;
+use gtstore_values::call::{Access, Call};
+use gtstore_values::commands::{Kind, Stored};
+use gtstore_values::reply::Reply;
+use gtstore_values::table::Flags;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug)]
@@ -35,10 +35,10 @@ enum Stage {
 }
 
 impl Task for Eventual {
-    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
+    fn step(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         match std::mem::replace(&mut self.stage, Stage::New) {
-            stage @ (Stage::New | Stage::Waiting) => self.read(matches!(stage, Stage::New), scene),
-            Stage::Reading(keys) => Ok(self.run(keys.into_iter().zip(answers.map_err(refusal)?), scene)),
+            stage @ (Stage::New | Stage::Waiting) => self.read(matches!(stage, Stage::New), cx),
+            Stage::Reading(keys) => Ok(self.execute(keys, answers.map_err(refusal)?, cx)),
             Stage::Writing { reply, keys } => {
                 answers.map(|_| Next::Done(reply)).map_err(if keys > 1 { partly_done } else { refusal })
             }
@@ -51,18 +51,18 @@ impl Eventual {
         Self { database, call, is_stale, stage: Stage::New }
     }
 
-    fn read(&mut self, is_new: bool, scene: &Scene<'_>) -> Result<Next, Reply> {
+    fn read(&mut self, is_new: bool, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         let access = self.call.access();
         let needs_values = match access {
             Access::Read => true,
-            // Only a write with their context replaces siblings.
+            // A write replaces siblings only if it carries their context, which must be read first.
             Access::Overwrite => {
-                scene.settings(&self.database).is_some_and(|it| it.conflict == Conflict::Siblings)
+                cx.settings(&self.database).is_some_and(|it| it.conflict == Conflict::Siblings)
             }
             Access::Update if self.call.spec.flags.has(Flags::DELETES) => true,
             Access::Update => return Err(needs_strong(self.call.spec.name)),
         };
-        // This node's own writes would otherwise leave siblings of each other.
+        // Writes to one key run one at a time at this node, or they would leave siblings of each other.
         if let Some(key) = only_key(&self.call).filter(|_| is_new && needs_values && access != Access::Read) {
             self.stage = Stage::Waiting;
             return Ok(Next::Queue(self.database.clone(), key.clone()));
@@ -75,10 +75,10 @@ impl Eventual {
         Ok(Next::Fetch(asks))
     }
 
-    fn run(&mut self, found: impl Iterator<Item = (Key, Answer)>, scene: &Scene<'_>) -> Next {
-        let now = scene.local.now.wall;
-        let (mut view, mut contexts) = (scene.view(now), BTreeMap::new());
-        for (key, answer) in found {
+    fn execute(&mut self, keys: BTreeSet<Key>, answers: Vec<Answer>, cx: &TaskContext<'_>) -> Next {
+        let now = cx.local.now.wall;
+        let (mut view, mut contexts) = (cx.view(now), BTreeMap::new());
+        for (key, answer) in keys.into_iter().zip(answers) {
             let Answer::Data(DataResult::Found { values, context }) = answer else { continue };
             let latest = values.into_iter().max_by_key(|version| (version.stamp, version.dot));
             let stored = latest.map(|it| Stored {

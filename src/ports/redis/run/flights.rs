@@ -4,13 +4,13 @@
 //! start --> unsent --its keyspaces exist--> at the node --an answer, or a final refusal--> its owner
 //!              ^---- paused <--they do not, or a refusal that may pass--'
 //! ```
-//! [`local`] names the writes and decides on repeats. The node answers each request by its deadline, so only pauses
-//! need a timer.
+//! [`local`] gives the writes their ids and decides on retries. The node answers each request by its deadline, so only
+//! pauses need a timer.
 
 use super::ask::{Ask, What};
+use super::invariants::ensure;
 use super::io::{Database, Local, Options};
 use crate::local::{self, Attempts};
-use gtstore_cluster::register::is_reserved;
 use gtstore_protocol::limits::{LARGE_IN_FLIGHT_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::ring::{Durability, Table};
 use gtstore_protocol::types::{Instant, KeyspaceId, RequestId, Stamp};
@@ -18,35 +18,39 @@ use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{DataRequest, Rejection, Terms};
 use gtstore_protocol::wire::local::LocalRequest;
 use gtstore_protocol::wire::peer::Scan;
+use gtstore_values::register::is_reserved;
 use slab::Slab;
 use std::collections::{BTreeSet, VecDeque};
 
 /// Who awaits an answer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Owner {
-    /// The batch in this lane.
+    /// The batch with this id.
     Batch(usize),
-    /// A task, and the place of the answer among those that it awaits.
-    Task(usize, usize),
+    /// The task with this id. `place` is the index of the answer among those of its step.
+    Task { id: usize, place: usize },
 }
 
 #[derive(Debug)]
 pub(super) struct Flights {
     client: local::Client,
-    /// Of the numbered databases that this node creates.
+    /// The durability of the numbered databases that this node creates.
     durability: Durability,
     flights: Slab<Flight>,
     unsent: Vec<usize>,
-    /// Large flights that wait for others to end, so that the links are not overfilled; and the bytes of those others.
+    /// Large requests that wait for other large ones to end, so that the links between nodes are not overfilled.
     held_back: VecDeque<usize>,
+    /// The total bytes of the large requests that are not waiting in `held_back`.
     large_bytes: usize,
-    /// Refused since the last [`take_request`](Self::take_request), which has the time.
-    refused: Vec<(usize, Rejection)>,
+    /// Requests that were refused since the last [`take_request`](Self::take_request). That call knows the time, and
+    /// schedules their retry or fails them.
+    refused: Vec<Refused>,
     paused: BTreeSet<(Instant, usize)>,
-    /// Requests for the node that are no reads or writes.
+    /// Queued requests other than reads and writes: scans, flushes, and the creation of keyspaces.
     others: VecDeque<LocalRequest>,
-    /// Flights that have ended without an answer, for the caller to take.
-    pub(super) failed: Vec<(Owner, Rejection)>,
+    /// Requests that have failed for good, for the caller to take.
+    pub(super) failed: Vec<Failed>,
+    /// Counts the requests that were sent, so that a late reply to one attempt is not taken for the reply to a retry.
     sends: u32,
 }
 
@@ -54,31 +58,58 @@ pub(super) struct Flights {
 struct Flight {
     ask: Ask,
     owner: Owner,
-    /// Its id while it is at the node: the number of that send, and its place here.
+    /// The request's id while the node has it. The high half counts the sends, and the low half is the flight's index
+    /// in the slab.
     id: Option<RequestId>,
-    /// Where it was last sent, and the other keyspaces of its transaction then.
-    keyspaces: Option<(KeyspaceId, Vec<KeyspaceId>)>,
+    /// The keyspaces that the request's databases had when it was last sent.
+    keyspaces: Option<Keyspaces>,
     attempts: Attempts,
+}
+
+/// The keyspaces that had the names of a request's databases.
+#[derive(PartialEq, Eq, Debug)]
+struct Keyspaces {
+    /// The keyspace to which the request is sent.
+    target: KeyspaceId,
+    /// The other keyspaces of a transaction.
+    others: Vec<KeyspaceId>,
+}
+
+/// A request that the node has refused, and that is yet to be retried or failed.
+#[derive(Debug)]
+struct Refused {
+    at: usize,
+    reason: Rejection,
+}
+
+/// A request that has failed for good.
+#[derive(Debug)]
+pub(super) struct Failed {
+    pub(super) owner: Owner,
+    pub(super) reason: Rejection,
 }
 
 impl Flights {
     pub(super) fn new(options: Options) -> Self {
-        let (client, durability) = (local::Client::new(options.id), options.durability);
-        let (flights, unsent, refused, paused, others, failed, sends) = Default::default();
-        let (held_back, large_bytes) = Default::default();
         Self {
-            client,
-            durability,
-            flights,
-            unsent,
-            held_back,
-            large_bytes,
-            refused,
-            paused,
-            others,
-            failed,
-            sends,
+            client: local::Client::new(options.id),
+            durability: options.durability,
+            flights: Slab::new(),
+            unsent: Vec::new(),
+            held_back: VecDeque::new(),
+            large_bytes: 0,
+            refused: Vec::new(),
+            paused: BTreeSet::new(),
+            others: VecDeque::new(),
+            failed: Vec::new(),
+            sends: 0,
         }
+    }
+
+    /// A new id for an attempt at a request. Its highest bit stays clear, because that marks the requests of watches.
+    fn next_id(&mut self, at: usize) -> RequestId {
+        self.sends = (self.sends + 1) % (1 << 31);
+        RequestId(u64::from(self.sends) << 32 | at as u64)
     }
 
     pub(super) fn start(&mut self, ask: Ask, owner: Owner) {
@@ -118,23 +149,24 @@ impl Flights {
         owner
     }
 
-    /// Ends a flight that was answered.
+    /// Removes a request that was answered, and returns who awaits the answer.
     pub(super) fn finish(&mut self, id: RequestId) -> Option<Owner> {
         self.take_place(id).map(|at| self.remove(at))
     }
 
-    /// Takes a refusal, which may come with the stamp to use.
+    /// Takes a refusal. If the write's stamp was refused, `time` is the stamp to use instead.
     pub(super) fn refuse(&mut self, id: RequestId, reason: Rejection, time: Option<Stamp>) {
         let Some(at) = self.take_place(id) else { return };
         let flight = &mut self.flights[at];
         flight.attempts.refuse(reason, time, flight.ask.writes());
-        self.refused.push((at, reason));
+        self.refused.push(Refused { at, reason });
     }
 
-    /// The next request for the node. All reads and writes that are due are one.
+    /// The next request for the node. All reads and writes that are due go into one request.
     pub(super) fn take_request(&mut self, local: &Local<'_>) -> Option<LocalRequest> {
-        while let Some((at, reason)) = self.refused.pop() {
-            // This node knows the keyspace, so the one that does not is behind, or a flush is replacing it.
+        while let Some(Refused { at, reason }) = self.refused.pop() {
+            // This node knows the keyspace. If another does not, it is behind or a flush is replacing the keyspace, so
+            // a retry may succeed.
             self.pause_or_fail(at, reason, true, local.now.mono);
         }
         while let Some(&(_, at)) = self.paused.first().filter(|&&(until, _)| until <= local.now.mono) {
@@ -166,13 +198,46 @@ impl Flights {
         self.paused.first().map(|&(until, _)| until)
     }
 
-    /// The place of the flight that awaits this reply. A second reply finds none.
+    /// The owner of each request whose outcome has not been handed over yet.
+    pub(super) fn owners(&self) -> impl Iterator<Item = Owner> {
+        let active = self.flights.iter().map(|(_, flight)| flight.owner);
+        active.chain(self.failed.iter().map(|failed| failed.owner))
+    }
+
+    /// Checks that each pending request is in exactly one state, and that `large_bytes` matches the requests' sizes.
+    pub(super) fn check_invariants(&self) -> Result<(), String> {
+        let mut places = vec![0; self.flights.capacity()];
+        let queued = self.unsent.iter().chain(&self.held_back).copied();
+        let refused = self.refused.iter().map(|refused| refused.at);
+        for at in queued.chain(refused).chain(self.paused.iter().map(|&(_, at)| at)) {
+            ensure!(self.flights.contains(at), "flight {at} has ended, and is still queued");
+            places[at] += 1;
+        }
+        let mut large_bytes = 0;
+        for (at, flight) in &self.flights {
+            let count = places[at] + usize::from(flight.id.is_some());
+            ensure!(count == 1, "flight {at} is in {count} places");
+            let bytes = flight.ask.command_bytes();
+            large_bytes += if bytes > VALUE_BYTES_MAX { bytes } else { 0 };
+        }
+        let held_bytes: usize = self.held_back.iter().map(|&at| self.flights[at].ask.command_bytes()).sum();
+        ensure!(
+            self.large_bytes + held_bytes == large_bytes,
+            "large flights have {large_bytes} bytes, but {} are counted and {held_bytes} held back",
+            self.large_bytes
+        );
+        ensure!(self.held_back.is_empty() || self.large_bytes > 0, "a large flight waits for no other");
+        Ok(())
+    }
+
+    /// The index of the pending request that awaits this reply. A second reply to the same attempt finds none.
     fn take_place(&mut self, id: RequestId) -> Option<usize> {
         let at = (id.0 & u64::from(u32::MAX)) as usize;
         self.flights.get_mut(at)?.id.take_if(|awaited| *awaited == id).map(|_| at)
     }
 
-    /// The keyspace of a flight, if all that it names exist. A numbered database that does not is asked for.
+    /// The keyspace of a request, if all databases that it names exist. For a missing numbered database, it asks the
+    /// manager to create one.
     fn find_keyspace(&mut self, at: usize, table: Option<&Table>) -> Result<KeyspaceId, Rejection> {
         let table = table.ok_or(Rejection::NotServing { members: 0, needed: 1 })?;
         let Flight { ask: Ask { database, key, what }, keyspaces: last, attempts, .. } =
@@ -180,32 +245,33 @@ impl Flights {
         let mut find = |database: &Database| {
             let found = table.keyspace(database.keyspace()).map(|(id, _)| id);
             if found.is_none() && matches!(database, Database::Numbered(_)) {
-                let wish = LocalRequest::Keyspace(database.keyspace().to_owned(), self.durability);
-                self.others.extend((!self.others.contains(&wish)).then_some(wish));
+                let create = LocalRequest::Keyspace(database.keyspace().to_owned(), self.durability);
+                self.others.extend((!self.others.contains(&create)).then_some(create));
             }
             found.ok_or(Rejection::UnknownKeyspace)
         };
         let others = if let What::Command { others, .. } = what { &others[..] } else { &[] };
         let others = others.iter().map(&mut find).collect::<Result<_, _>>()?;
         let keyspace = find(database)?;
-        // A write's receipt goes with its keyspace, and a transaction's record may be in any of its keyspaces.
-        if last.replace((keyspace, others)) != *last && attempts.may_be_applied {
+        // A write that may have been applied is not retried after a flush has replaced one of its keyspaces. The stored
+        // result that would prevent a second execution may have gone with that keyspace.
+        if last.replace(Keyspaces { target: keyspace, others }) != *last && attempts.may_be_applied {
             return Err(Rejection::Stopping);
         }
-        // The node lets this port send to addresses, so it cannot tell a client's key from one.
+        // The node lets this port use reserved keys, so the port itself must refuse a client's key that looks like one.
         let is_forbidden = keyspace.is_strong() && is_reserved(key) && !matches!(what, What::Reserved { .. });
         if is_forbidden { Err(Rejection::ReservedKey) } else { Ok(keyspace) }
     }
 
-    /// The read or write of a flight. A scan or a flush is queued instead.
+    /// Builds the read or write for a pending request. A scan or a flush is queued separately instead.
     fn request(
         &mut self,
         at: usize,
         keyspace: KeyspaceId,
         local: &Local<'_>,
     ) -> Option<(RequestId, DataRequest)> {
-        self.sends = self.sends.wrapping_add(1);
-        let (flight, id) = (&mut self.flights[at], RequestId(u64::from(self.sends) << 32 | at as u64));
+        let id = self.next_id(at);
+        let flight = &mut self.flights[at];
         (flight.id, flight.attempts.is_strong) = (Some(id), keyspace.is_strong());
         let Ask { database, key, what } = &flight.ask;
         let terms = |quorum| Terms {
@@ -223,7 +289,8 @@ impl Flights {
                 return None;
             }
             What::Flush => {
-                self.others.push_back(LocalRequest::Flush(id, keyspace));
+                let name = database.keyspace().to_owned();
+                self.others.push_back(LocalRequest::Flush { request: id, keyspace, name });
                 return None;
             }
             What::Put { ref content, ref context, ttl_ms } => {
@@ -233,7 +300,8 @@ impl Flights {
                 (terms(0).for_command(), Content::Value(encoded.clone()), None, None)
             }
         };
-        // A key keeps one receipt for each client, and an address has one batch in flight. So all are one client.
+        // A key remembers only the latest write of each client id, so concurrent writes need different ids. Batches can
+        // share one id, because no two batches in flight are sent to the same key.
         let slot = if matches!(flight.owner, Owner::Batch(_)) { 0 } else { 1 + at };
         let time = local.time.filter(|_| flight.attempts.is_strong).unwrap_or(local.now.wall);
         let write = self.client.write(&mut flight.attempts, slot, time, content, context, ttl_ms);
@@ -248,7 +316,7 @@ impl Flights {
             Ok(until) => drop(self.paused.insert((until, at))),
             Err(reason) => {
                 let owner = self.remove(at);
-                self.failed.push((owner, reason));
+                self.failed.push(Failed { owner, reason });
             }
         }
     }
@@ -272,12 +340,35 @@ mod tests {
             let mut flights = Flights::new(Options { id: ClientId(1), durability: Durability::Os });
             let what =
                 What::Command { encoded: "".into(), writes: true, others: vec![Database::Numbered(1)] };
-            flights.start(Ask { database: Database::Numbered(0), key: Key::new(), what }, Owner::Task(0, 0));
+            flights.start(
+                Ask { database: Database::Numbered(0), key: Key::new(), what },
+                Owner::Task { id: 0, place: 0 },
+            );
             assert_eq!(flights.find_keyspace(0, Some(&table)), Ok(ids[0]));
 
             flights.flights[0].attempts.may_be_applied = may_be_applied;
             table.replace_keyspace(ids[flushed]).unwrap();
             assert_eq!(flights.find_keyspace(0, Some(&table)).is_ok(), is_repeated, "database {flushed}");
         }
+    }
+
+    #[test]
+    fn no_request_is_taken_for_one_of_a_watch_however_many_were_sent() {
+        let mut flights = Flights::new(Options { id: ClientId(1), durability: Durability::Os });
+        flights.sends = (1 << 31) - 2;
+        assert!((0..4).all(|_| !crate::watch::Watches::owns(flights.next_id(0))));
+    }
+
+    #[test]
+    fn a_lost_flight_or_a_wrong_sum_breaks_an_invariant() {
+        let mut flights = Flights::new(Options { id: ClientId(1), durability: Durability::Os });
+        let what = What::Reserved { encoded: vec![0; VALUE_BYTES_MAX + 1].into(), writes: true };
+        flights.start(Ask { database: Database::Numbered(0), key: Key::new(), what }, Owner::Batch(0));
+        assert_eq!(flights.check_invariants(), Ok(()));
+
+        flights.large_bytes -= 1;
+        assert!(flights.check_invariants().unwrap_err().starts_with("large flights have"));
+        flights.unsent.clear();
+        assert_eq!(flights.check_invariants().unwrap_err(), "flight 0 is in 0 places");
     }
 }

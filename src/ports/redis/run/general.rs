@@ -1,6 +1,8 @@
-//! Chooses the task for commands that are in no run: their keys span groups, one is locked, or they are over a limit.
+//! Chooses the task for commands that cannot be batched for a single leader: their keys have different owners, a key is
+//! locked, or they exceed a limit.
 
 use super::across::Across;
+use super::io::DatabaseCall;
 use super::multi::Multi;
 use super::plain::Plain;
 use super::shift::Shift;
@@ -12,7 +14,7 @@ pub(super) fn general_task(mut work: Work) -> Box<dyn Task> {
     if work.reaches() {
         return Box::new(Across::new(work));
     }
-    let Some((database, call)) = work.calls.pop_if(|_| work.form == Form::Single) else {
+    let Some(DatabaseCall { database, call }) = work.calls.pop_if(|_| work.form == Form::Single) else {
         return Box::new(Multi::new(work));
     };
     if Plain::takes(&call) {

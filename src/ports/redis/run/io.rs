@@ -2,27 +2,28 @@
 
 use crate::limits::REDIS_REPLACED_KEYS_MIN;
 use bytes::Bytes;
-use gtstore_cluster::node::Node;
-use gtstore_cluster::values::DATABASE_NAMES;
-use gtstore_cluster::values::batch::{Mark, take_reply};
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::runs::Commands;
-use gtstore_cluster::values::scripts::{Digest, Script};
+use gtstore_access::Caller;
+use gtstore_node::Node;
 use gtstore_protocol::ring::{Durability, Table};
 use gtstore_protocol::types::{ClientId, ConnId, KeyspaceId, NodeId, Now, WallMs};
 use gtstore_protocol::wire::hello::Server;
+use gtstore_values::DATABASE_NAMES;
+use gtstore_values::batch::{Mark, take_reply};
+use gtstore_values::call::Call;
+use gtstore_values::reply::Reply;
+use gtstore_values::runs::Commands;
+use gtstore_values::scripts::{Digest, Script};
 use std::sync::Arc;
 
-/// The numbered databases, as in Redis.
+/// How many numbered databases there are, as in Redis.
 pub const DATABASES: u8 = DATABASE_NAMES.len() as u8;
 
 /// The runner's configuration.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// 128 random bits.
+    /// The base of the client ids of this runner's writes: 128 random bits.
     pub id: ClientId,
-    /// Of the numbered databases that this node creates.
+    /// The durability of the numbered databases that this node creates.
     pub durability: Durability,
 }
 
@@ -31,28 +32,28 @@ pub struct Options {
 pub struct Local<'a> {
     /// The node.
     pub node: &'a Node,
-    /// Its clocks.
+    /// The node's clocks.
     pub now: Now,
-    /// Its table, once it has joined.
+    /// The node's table, once it has joined.
     pub table: Option<&'a Table>,
     /// An upper bound on the cluster's time, if that is known.
     pub time: Option<WallMs>,
-    /// Keys from which a flush replaces the keyspace. The simulator lowers it.
+    /// The number of keys from which a flush replaces the keyspace instead of deleting each key.
     pub replaced_keys_min: u64,
 }
 
 /// The keyspace that a connection has selected.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Database {
-    /// One below [`DATABASES`]. Its strong keyspace is created at the first use.
+    /// A database whose number is below [`DATABASES`]. Its strong keyspace is created at the first use.
     Numbered(u8),
     /// Any other keyspace.
     Named(Arc<str>),
 }
 
-/// Matches a reply to its job.
+/// Identifies a job, so that its outcome reaches the right request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Ticket {
+pub struct JobId {
     /// The client's connection.
     pub conn: ConnId,
     /// The session's own number for the job.
@@ -62,16 +63,16 @@ pub struct Ticket {
 /// Work for the cluster.
 #[derive(Debug)]
 pub enum Job {
-    /// Commands on keys, which take effect in their order. The job ends with the replies to the first of them.
+    /// Commands on keys, which take effect in their order. The job ends with the replies to a prefix of them.
     Commands(Database, Box<Commands>),
     /// A command on a database.
     Call(Database, Call),
-    /// One attempt at a blocking command. The reply is nil if it must wait.
+    /// One attempt at a blocking command. The reply is nil if the command must wait.
     Pop(Database, Call, Waiter),
-    /// A read for a blocking command. The reply is nil if it must wait, and OK if it may not have to. For streams
-    /// it is that of the XREAD, or of the XREADGROUP's [probe](Call::probe).
+    /// A read that checks whether a blocking command could go on. The reply is nil if the command must wait, and OK if
+    /// it may not have to. For streams, the reply is that of the XREAD, or of the XREADGROUP's [probe](Call::probe).
     Look(Database, Call),
-    /// The connection's job is to send no further request, and then ends with nil. This one has no reply.
+    /// Tells the connection's tasks to send no further request, and to end with nil. This job itself has no reply.
     Abandon,
     /// A read of one copy, after READONLY: a GET, or any read in an eventual keyspace.
     Stale(Database, Call),
@@ -80,51 +81,61 @@ pub enum Job {
     /// WATCH of these keys.
     Watch(Database, Vec<Bytes>),
     /// EXEC of commands on keys. The reply is an array with one element for each, nil, or an error.
-    Exec(Vec<(Database, Call)>, Vec<Watched>),
+    Exec(Vec<DatabaseCall>, Vec<Watched>),
+}
+
+/// A command, and the database that it runs in. A SELECT inside MULTI changes the database of the commands behind it.
+#[derive(Clone, Debug)]
+pub struct DatabaseCall {
+    /// The database of the command's keys.
+    pub database: Database,
+    /// The command.
+    pub call: Call,
 }
 
 /// What is asked of the stored scripts.
 #[derive(Debug)]
 pub enum ScriptJob {
-    /// Checks a script, and stores it if it `is_stored`. The reply is its digest.
-    Load {
-        script: Script,
-        is_stored: bool,
-    },
-    /// The reply is its text, or nil.
+    /// Checks a script, and stores it if the caller may. The reply is its digest.
+    Load(Script, Option<Arc<Caller>>),
+    /// Finds a stored script. The reply is its text, or nil.
     Find(Digest),
-    /// For each script, the answer if this node has it, or else its digest. The reply is an array of the answers.
+    /// SCRIPT EXISTS. Each item is the answer if this node knows it, or else the digest to look for. The reply is an
+    /// array of the answers.
     Exists(Vec<Result<bool, Digest>>),
-    Flush,
+    /// Deletes the stored scripts, as far as the caller may.
+    Flush(Option<Arc<Caller>>),
 }
 
-/// Who makes an attempt at a blocking command.
+/// The blocked client for which a pop is attempted.
 #[derive(Clone, Copy, Debug)]
 pub struct Waiter {
-    /// As the leaders of its keys know it.
+    /// The id by which the leaders of the command's keys know the waiter.
     pub id: u64,
-    /// It has stood in their lines, so it may go ways that know nothing of other waiters.
+    /// The client has already queued at its keys' leaders. So it may also pop by the fallback methods, which ignore the
+    /// other waiters.
     pub has_turn: bool,
 }
 
 /// A key with its state at WATCH.
 #[derive(Clone, Debug)]
 pub struct Watched {
-    /// Its database.
+    /// The key's database.
     pub database: Database,
     /// The key.
     pub key: Bytes,
     pub(super) mark: Mark,
-    /// The keyspace that had the database's name. A mark means nothing in another.
+    /// The keyspace that had the database's name at WATCH. The key's recorded version means nothing in another
+    /// keyspace.
     pub(super) keyspace: Option<KeyspaceId>,
 }
 
 /// A finished job.
 #[derive(Debug)]
 pub struct Done {
-    /// As it was submitted.
-    pub ticket: Ticket,
-    /// What became of it.
+    /// The id with which the job was submitted.
+    pub job_id: JobId,
+    /// What became of the job.
     pub outcome: Outcome,
 }
 
@@ -133,18 +144,21 @@ pub struct Done {
 pub enum Outcome {
     /// The reply for the client.
     Reply(Reply),
-    /// A WATCH has succeeded. The session must bring these to EXEC.
+    /// A WATCH has succeeded. The session must pass these versions of the keys with its next EXEC.
     Watched(Vec<Watched>),
     /// The job's commands, and the replies to at least the first. The others have not run, and need another job.
     Commands(Box<Commands>, Replies),
+    /// The outcome of a command that may have consumed more than its reply holds. No reply can say so, and an error
+    /// would lose what it does hold. So the session closes the connection behind it.
+    Last(Box<Outcome>),
 }
 
 /// The replies to consecutive commands, with their number.
 #[derive(Clone, Debug)]
 pub enum Replies {
-    /// As a leader has sent them.
+    /// This many replies, encoded as a leader has sent them.
     Encoded(usize, Bytes),
-    /// All are equal.
+    /// This many copies of one reply.
     Same(usize, Reply),
 }
 
@@ -166,13 +180,14 @@ pub(in crate::redis) fn id_of(node: &Node) -> NodeId {
 }
 
 impl Outcome {
-    /// The memory of its replies.
+    /// The bytes of memory that the outcome's replies take.
     #[must_use]
     pub fn weight(&self) -> usize {
         match self {
             Self::Reply(reply) | Self::Commands(_, Replies::Same(_, reply)) => reply.weight(),
             Self::Commands(_, Replies::Encoded(_, bytes)) => bytes.len(),
             Self::Watched(_) => 0,
+            Self::Last(outcome) => outcome.weight(),
         }
     }
 }
@@ -207,7 +222,7 @@ impl Database {
         number.map_or_else(|| Self::Named(name.into()), |(number, _)| Self::Numbered(number))
     }
 
-    /// The name of its keyspace.
+    /// The name of the database's keyspace.
     #[must_use]
     pub fn keyspace(&self) -> &str {
         match self {

@@ -1,15 +1,16 @@
-//! The task that reads whether a blocked command could go on. So a client that waits causes no writes.
+//! The task that checks, with reads only, whether a blocked command could go on. A waiting client thus causes no
+//! writes.
 
 use super::ask::{Answer, Ask};
 use super::errors::{UNEXPECTED, refusal};
 use super::io::Database;
 use super::pop::check;
-use super::task::{Answers, Next, Scene, Task};
+use super::task::{Answers, Next, Task, TaskContext};
 use super::work::Work;
 use bytes::Bytes;
-use gtstore_cluster::values::batch::Head;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::Reply;
+use gtstore_values::batch::Head;
+use gtstore_values::call::Call;
+use gtstore_values::reply::Reply;
 
 #[derive(Debug)]
 pub(super) struct Look {
@@ -18,16 +19,16 @@ pub(super) struct Look {
 }
 
 impl Task for Look {
-    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
+    fn step(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         let (Self { database, call }, answers) = (&*self, answers.map_err(refusal)?);
         let exists = match &answers[..] {
             [] => {
-                check(database, call, scene)?;
+                check(database, call, cx)?;
                 let words = [Bytes::from_static(b"exists")].into_iter().chain(call.sources().cloned());
                 let look = Work::of(database.clone(), Call::parse(words.collect())?);
                 return Ok(Next::Run(database.clone(), look.commands()));
             }
-            // The keys need not be read at one instant, as EXISTS would do.
+            // No single leader could answer the EXISTS. Read each key separately, since the reads need not be atomic.
             [Answer::Run(None)] => {
                 let look = |key| Ask::batch(database, key, Head::default().look());
                 return Ok(Next::Ask(call.sources().map(look).collect()));

@@ -9,116 +9,127 @@
 //! | `io` | jobs and their results |
 //! | `batches` | the runs that wait for a batch, and those in flight |
 //! | `ask`, `flights` | requests to the node; those in flight or paused |
-//! | `task`, `turns`, `random` | what the following have in common |
+//! | `task`, `queues` | what all tasks use: their interface, and the queue at each key |
 //! | `work` | commands that must take effect together |
 //! | `direct` | a MULTI or one command as a run |
 //! | `general` | which task carries out commands that are in no run |
 //! | `plain` | GET and SET as a native get or put |
 //! | `multi` | MULTI, MSET and the like: a batch for each key, in one transaction |
 //! | `across` | scripts, and commands that combine keys: read, run here, and commit if nothing has changed |
-//! | `copies`, `trial` | the keys and pages that it has read; one run on those |
-//! | `rerun` | such commands as a run again, if they are too large for that |
+//! | `snapshot`, `trial` | the keys and pages that `across` has fetched; running commands on them |
+//! | `rerun` | commands that are too large for `across`, as a run again |
 //! | `scripts` | the stored texts of scripts |
-//! | `pop`, `look`, `shift` | an attempt at a blocking pop; whether one is worth it; LMOVE |
+//! | `pop`, `look`, `shift` | an attempt at a blocking pop; whether an attempt is worthwhile; LMOVE |
 //! | `streams` | XREADGROUP on streams of several groups |
 //! | `watch` | WATCH and WAIT |
 //! | `listing` | SCAN, KEYS, DBSIZE, RANDOMKEY and FLUSHDB |
 //! | `eventual` | commands in eventual keyspaces |
 //! | `errors` | the replies for refusals |
+//! | `invariants` | checking the runner's state, for the simulator and tests |
 //!
-//! This file moves batches and tasks on. It keeps nothing for a session, and no order between two jobs.
+//! This file drives batches and tasks. It keeps nothing for a session, and no order between two jobs.
 
 mod across;
 mod ask;
 mod batches;
-mod copies;
 mod direct;
 mod errors;
 mod eventual;
 mod flights;
 mod general;
+mod invariants;
 mod io;
 mod listing;
 mod look;
 mod multi;
 mod plain;
 mod pop;
-mod random;
+mod queues;
 mod rerun;
 mod scripts;
 mod shift;
+mod snapshot;
 mod streams;
 mod task;
+#[cfg(test)]
+mod tests;
 mod trial;
-mod turns;
 mod watch;
 mod work;
 
 pub(super) use ask::stored_name;
 pub(super) use io::id_of;
 pub use io::{
-    DATABASES, Database, Done, Job, Local, Options, Outcome, Replies, ScriptJob, Ticket, Waiter, Watched,
+    DATABASES, Database, DatabaseCall, Done, Job, JobId, Local, Options, Outcome, Replies, ScriptJob, Waiter,
+    Watched,
 };
 
 use crate::limits::{REDIS_FAN_OUT_MAX, REDIS_FETCHES_MAX, REDIS_SHARED_WORKS_MAX};
 use ask::{Answer, Ask};
-use batches::{Batches, Dock, Rider, Sender};
+use batches::{Batches, EndedRun, ReplyTo, SendContext, Submission};
 use direct::Direct;
 use errors::UNEXPECTED;
 use eventual::Eventual;
-use flights::{Flights, Owner};
+use flights::{Failed, Flights, Owner};
 use general::general_task;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::runs::Commands;
-use gtstore_cluster::values::scripts::Interpreter;
-use gtstore_cluster::values::table::{Class, Database as Whole, Flags};
 use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
+use gtstore_protocol::splitmix::SplitMix;
 use gtstore_protocol::types::{Instant, RequestId};
 use gtstore_protocol::wire::client::{DataReply, DataResult, Rejection};
 use gtstore_protocol::wire::local::{Flushed, KeyPage, LocalRequest};
 use gtstore_protocol::wire::peer::Awaited;
+use gtstore_values::call::Call;
+use gtstore_values::reply::Reply;
+use gtstore_values::runs::Commands;
+use gtstore_values::scripts::Interpreter;
+use gtstore_values::table::{Class, Database as Whole, Flags};
 use listing::Listing;
 use look::Look;
 use plain::Plain;
 use pop::Pop;
-use random::Random;
+use queues::KeyQueues;
 use scripts::Scripts;
 use slab::Slab;
 use std::collections::{BTreeSet, VecDeque};
-use task::{Next, Scene, Task};
-use turns::Turns;
-use watch::{Wait, Watch};
+use task::{Next, Task, TaskContext};
+use watch::{Wait, WatchKeys};
 use work::{Form, Name, Work};
 
 #[derive(Debug)]
 pub struct Runner {
     flights: Flights,
     batches: Batches,
-    turns: Turns,
+    key_queues: KeyQueues,
     tasks: Slab<Running>,
     /// Tasks whose next step is due.
     ready: VecDeque<usize>,
+    /// Paused tasks, each after the time at which it goes on.
     paused: BTreeSet<(Instant, usize)>,
     done: Vec<Done>,
-    random: Random,
+    /// Jobs that were submitted and whose [`Done`] has not been taken. Only the invariants read it.
+    open_jobs: usize,
+    random: SplitMix,
     scripts: Interpreter,
 }
 
-/// A task with the requests of its present step.
+/// A task in progress, with the requests of its current step.
 #[derive(Debug)]
 struct Running {
-    ticket: Ticket,
+    job_id: JobId,
     task: Box<dyn Task>,
     started: Option<Instant>,
-    /// The commands of its job, if it carries out the first of several.
+    /// For a task that carries out the first command of a [`Job::Commands`]: all commands of that job.
     commands: Option<Box<Commands>>,
-    /// The key at which it has its turn, or waits for it.
-    turn: Option<Name>,
+    /// The key whose queue the task has entered. It is either first there, or waits.
+    queued_at: Option<Name>,
+    /// The step's requests that have not been started, each with its place in `answers`.
     unsent: std::iter::Enumerate<std::vec::IntoIter<Ask>>,
+    /// How many requests of the current step await their answers.
     in_flight: usize,
     answers: Vec<Option<Answer>>,
+    /// The bytes of the values in the step's answers so far.
     bytes: usize,
+    /// The first refusal among the step's requests. No further ones are started after it.
     failure: Option<Rejection>,
     is_abandoned: bool,
 }
@@ -127,25 +138,26 @@ impl Runner {
     /// An idle runner.
     #[must_use]
     pub fn new(options: Options) -> Self {
-        let (batches, turns, tasks, ready, paused, done) = Default::default();
         Self {
             flights: Flights::new(options),
-            batches,
-            turns,
-            tasks,
-            ready,
-            paused,
-            done,
+            batches: Batches::default(),
+            key_queues: KeyQueues::default(),
+            tasks: Slab::new(),
+            ready: VecDeque::new(),
+            paused: BTreeSet::new(),
+            done: Vec::new(),
+            open_jobs: 0,
             scripts: Interpreter::default(),
-            random: Random((options.id.0 >> 64) as u64),
+            random: SplitMix((options.id.0 >> 64) as u64),
         }
     }
 
     /// Queues a job.
-    pub fn submit(&mut self, ticket: Ticket, job: Job) {
+    pub fn submit(&mut self, job_id: JobId, job: Job) {
+        self.open_jobs += usize::from(!matches!(job, Job::Abandon));
         let task: Result<Box<dyn Task>, Reply> = match job {
             Job::Commands(database, commands) => {
-                return self.batches.push(Rider { sender: Sender::Job(ticket), database, commands });
+                return self.batches.push(Submission { reply_to: ReplyTo::Job(job_id), database, commands });
             }
             Job::Stale(database, call) if call.spec.flags.has(Flags::GET) => {
                 Ok(Box::new(Plain { database, call, is_stale: true }))
@@ -162,15 +174,15 @@ impl Runner {
             Job::Pop(database, call, waiter) => Ok(Box::new(Pop::new(database, call, waiter))),
             Job::Look(database, call) => Ok(Box::new(Look { database, call })),
             Job::Abandon => {
-                let tasks = self.tasks.iter_mut().filter(|(_, running)| running.ticket.conn == ticket.conn);
+                let tasks = self.tasks.iter_mut().filter(|(_, running)| running.job_id.conn == job_id.conn);
                 return tasks.for_each(|(_, running)| running.is_abandoned = true);
             }
-            Job::Watch(database, keys) => Ok(Box::new(Watch::new(database, keys))),
+            Job::Watch(database, keys) => Ok(Box::new(WatchKeys::new(database, keys))),
             Job::Exec(calls, watched) => Ok(Direct::task(Work { calls, watched, form: Form::Exec })),
         };
         match task {
-            Ok(task) => self.spawn(ticket, task, None),
-            Err(reply) => self.done.push(Done { ticket, outcome: Outcome::Reply(reply) }),
+            Ok(task) => self.spawn(job_id, task, None),
+            Err(reply) => self.done.push(Done { job_id, outcome: Outcome::Reply(reply) }),
         }
     }
 
@@ -181,16 +193,20 @@ impl Runner {
             self.ready.push_back(id);
         }
         loop {
-            while let Some((owner, reason)) = self.flights.failed.pop() {
+            while let Some(Failed { owner, reason }) = self.flights.failed.pop() {
                 match owner {
-                    Owner::Batch(lane) => self.batches.refuse(lane, reason),
-                    Owner::Task(id, place) => self.collect(id, place, Err(reason)),
+                    Owner::Batch(batch_id) => self.batches.refuse(batch_id, reason),
+                    Owner::Task { id, place } => self.collect(id, place, Err(reason)),
                 }
             }
             while let Some(id) = self.ready.pop_front() {
                 self.step(id, local);
             }
-            self.batches.advance(&mut Dock { local, flights: &mut self.flights, random: &mut self.random });
+            self.batches.advance(&mut SendContext {
+                local,
+                flights: &mut self.flights,
+                random: &mut self.random,
+            });
             self.end_runs();
             let request = self.flights.take_request(local);
             if request.is_some() || !self.is_due() {
@@ -205,11 +221,13 @@ impl Runner {
             return self.flights.refuse(request, reason.into(), reply.cluster_time());
         }
         match self.flights.finish(request) {
-            Some(Owner::Batch(lane)) => {
-                self.batches.answer(lane, &reply.result);
+            Some(Owner::Batch(batch_id)) => {
+                self.batches.answer(batch_id, &reply.result);
                 self.end_runs();
             }
-            Some(Owner::Task(id, place)) => self.collect(id, place, Ok(Answer::Data(reply.result.clone()))),
+            Some(Owner::Task { id, place }) => {
+                self.collect(id, place, Ok(Answer::Data(reply.result.clone())));
+            }
             None => {}
         }
     }
@@ -218,7 +236,7 @@ impl Runner {
     pub fn on_page(&mut self, request: RequestId, page: Result<KeyPage, Rejection>) {
         match page {
             Ok(page) => {
-                if let Some(Owner::Task(id, place)) = self.flights.finish(request) {
+                if let Some(Owner::Task { id, place }) = self.flights.finish(request) {
                     self.collect(id, place, Ok(Answer::Page(page)));
                 }
             }
@@ -228,13 +246,14 @@ impl Runner {
 
     /// Takes the node's reply to a flush.
     pub fn on_flushed(&mut self, request: RequestId, outcome: Flushed) {
-        if let Some(Owner::Task(id, place)) = self.flights.finish(request) {
+        if let Some(Owner::Task { id, place }) = self.flights.finish(request) {
             self.collect(id, place, Ok(Answer::Flushed(outcome)));
         }
     }
 
     /// The jobs that have ended since the last call.
     pub fn take_done(&mut self) -> impl Iterator<Item = Done> {
+        self.open_jobs -= self.done.len();
         self.done.drain(..)
     }
 
@@ -244,7 +263,7 @@ impl Runner {
         self.batches.is_due() || !self.ready.is_empty() || self.flights.is_due()
     }
 
-    /// When it next has work without a reply or a job.
+    /// When [`advance`](Self::advance) next has work, if no reply or job arrives.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         [self.paused.first().map(|&(until, _)| until), self.flights.deadline(), self.batches.deadline()]
@@ -253,42 +272,41 @@ impl Runner {
             .min()
     }
 
-    /// Gives the replies to runs to their jobs and tasks. A job whose first command is in no run becomes a task.
+    /// Passes the replies to batched commands to their jobs and tasks. A job whose first command cannot be batched
+    /// becomes a task.
     fn end_runs(&mut self) {
         let mut ended = std::mem::take(&mut self.batches.ended);
-        for (Rider { sender, database, commands }, replies) in ended.drain(..) {
-            match (sender, replies) {
-                (Sender::Job(ticket), None) if let Some(call) = commands.first_call() => {
-                    self.spawn(ticket, general_task(Work::of(database, call)), Some(commands));
+        for EndedRun { submission: Submission { reply_to, database, commands }, replies } in ended.drain(..) {
+            match (reply_to, replies) {
+                (ReplyTo::Job(job_id), None) if let Some(call) = commands.first_call() => {
+                    self.spawn(job_id, general_task(Work::of(database, call)), Some(commands));
                 }
-                (Sender::Job(ticket), replies) => {
+                (ReplyTo::Job(job_id), replies) => {
                     let replies = replies.unwrap_or(Replies::Same(1, UNEXPECTED));
-                    self.done.push(Done { ticket, outcome: Outcome::Commands(commands, replies) });
+                    self.done.push(Done { job_id, outcome: Outcome::Commands(commands, replies) });
                 }
-                (Sender::Task(id) | Sender::LastRun(id), replies) => {
+                (ReplyTo::Task(id) | ReplyTo::LastRun(id), replies) => {
                     self.collect(id, 0, Ok(Answer::Run(replies.and_then(|mut replies| replies.next()))));
                 }
-                (Sender::Nobody, _) => {}
+                (ReplyTo::Nobody, _) => {}
             }
         }
         self.batches.ended = ended;
     }
 
-    fn spawn(&mut self, ticket: Ticket, task: Box<dyn Task>, commands: Option<Box<Commands>>) {
-        let (started, turn, in_flight, answers, bytes, failure, is_abandoned) = Default::default();
-        let unsent = Vec::new().into_iter().enumerate();
+    fn spawn(&mut self, job_id: JobId, task: Box<dyn Task>, commands: Option<Box<Commands>>) {
         let running = Running {
-            ticket,
+            job_id,
             task,
-            started,
+            started: None,
             commands,
-            turn,
-            unsent,
-            in_flight,
-            answers,
-            bytes,
-            failure,
-            is_abandoned,
+            queued_at: None,
+            unsent: Vec::new().into_iter().enumerate(),
+            in_flight: 0,
+            answers: Vec::new(),
+            bytes: 0,
+            failure: None,
+            is_abandoned: false,
         };
         self.ready.push_back(self.tasks.insert(running));
     }
@@ -299,23 +317,31 @@ impl Runner {
         let age_ms = now.micros_since(*running.started.get_or_insert(now)) / 1000;
         let answers = running.answers.drain(..).flatten().collect();
         let answers = running.failure.take().map_or(Ok(answers), Err);
-        let scripts = self.scripts.watch(local.node.script_clock());
-        match running.task.step(answers, &Scene { local: *local, scripts, seed, age_ms }) {
-            Ok(next) if running.is_abandoned && !matches!(next, Next::Done(_) | Next::Shared(_)) => {
+        let level = local.table.map(|table| table.level).unwrap_or_default();
+        if !self.scripts.suits(level) {
+            self.scripts = Interpreter::new(local.node.script_clock(), level);
+        }
+        let scripts = &self.scripts;
+        match running.task.step(answers, &TaskContext { local: *local, scripts, seed, age_ms }) {
+            Ok(next)
+                if running.is_abandoned
+                    && !running.task.has_taken()
+                    && !matches!(next, Next::Done(_) | Next::Last(_) | Next::Shared(_)) =>
+            {
                 self.end(id, Outcome::Reply(Reply::NilArray));
             }
             Ok(Next::Ask(asks)) => self.ask(id, asks, REDIS_FAN_OUT_MAX),
             Ok(Next::Fetch(asks)) => self.ask(id, asks, REDIS_FETCHES_MAX),
             Ok(Next::Run(database, commands)) => {
-                self.ride(id, Rider { sender: Sender::Task(id), database, commands });
+                self.start_run(id, Submission { reply_to: ReplyTo::Task(id), database, commands });
             }
             Ok(Next::LastRun(database, commands)) => {
-                self.ride(id, Rider { sender: Sender::LastRun(id), database, commands });
+                self.start_run(id, Submission { reply_to: ReplyTo::LastRun(id), database, commands });
             }
-            Ok(Next::Queue(..)) if running.turn.is_some() => self.ready.push_front(id),
+            Ok(Next::Queue(..)) if running.queued_at.is_some() => self.ready.push_front(id),
             Ok(Next::Queue(database, key)) => {
-                let name = running.turn.insert((database, key)).clone();
-                self.ready.extend(self.turns.enter(name, id).then_some(id));
+                let name = running.queued_at.insert(Name { database, key }).clone();
+                self.ready.extend(self.key_queues.enter(name, id).then_some(id));
             }
             Ok(Next::Share) => self.share(id),
             Ok(Next::Shared(replies)) => {
@@ -329,25 +355,27 @@ impl Runner {
                 self.ready.push_front(id);
             }
             Ok(Next::Watched(watched)) => self.end(id, Outcome::Watched(watched)),
+            Ok(Next::Last(reply)) => self.end(id, Outcome::Last(Box::new(Outcome::Reply(reply)))),
             Ok(Next::Done(reply)) | Err(reply) => self.end(id, Outcome::Reply(reply)),
         }
     }
 
-    /// Gives a task the work of those that wait for its turn.
+    /// Gives a task the commands of the tasks that wait behind it for the same key, so that they share one commit.
     fn share(&mut self, id: usize) {
-        let waiting = self.tasks[id].turn.iter().flat_map(|name| self.turns.waiting(name));
-        let works = waiting.take(REDIS_SHARED_WORKS_MAX - 1).map_while(|next| self.tasks[next].task.lend());
+        let waiting = self.tasks[id].queued_at.iter().flat_map(|name| self.key_queues.waiting(name));
+        let works =
+            waiting.take(REDIS_SHARED_WORKS_MAX - 1).map_while(|next| self.tasks[next].task.shareable_work());
         let works = works.cloned().collect();
-        self.tasks[id].task.borrow(works);
+        self.tasks[id].task.take_shared(works);
         self.ready.push_front(id);
     }
 
-    /// Begins the run of a task's step.
-    fn ride(&mut self, id: usize, rider: Rider) {
+    /// Submits a task's commands to be batched for their leader.
+    fn start_run(&mut self, id: usize, submission: Submission) {
         let running = &mut self.tasks[id];
         running.answers.push(None);
         running.in_flight = 1;
-        self.batches.push(rider);
+        self.batches.push(submission);
     }
 
     /// Begins the requests of a task's step, `window` at a time.
@@ -362,7 +390,7 @@ impl Runner {
         let running = &mut self.tasks[id];
         for (place, ask) in running.unsent.by_ref().take(if running.failure.is_some() { 0 } else { count }) {
             running.in_flight += 1;
-            self.flights.start(ask, Owner::Task(id, place));
+            self.flights.start(ask, Owner::Task { id, place });
         }
         if running.in_flight == 0 {
             self.ready.push_back(id);
@@ -388,15 +416,21 @@ impl Runner {
         self.ready.extend(next);
     }
 
-    /// Returns the task that gets its turn.
+    /// Removes a task, and ends its job. Returns the task that is now first in its queue, if any.
     fn remove(&mut self, id: usize, outcome: Outcome) -> Option<usize> {
-        let Running { ticket, commands, turn, .. } = self.tasks.remove(id);
-        let outcome = match (commands, outcome) {
-            (Some(commands), Outcome::Reply(reply)) => Outcome::Commands(commands, Replies::Same(1, reply)),
-            (_, outcome) => outcome,
-        };
-        self.done.push(Done { ticket, outcome });
-        self.turns.leave(&turn?)
+        let Running { job_id, commands, queued_at, .. } = self.tasks.remove(id);
+        self.done.push(Done { job_id, outcome: with_commands(outcome, commands) });
+        self.key_queues.leave(&queued_at?)
+    }
+}
+
+/// The outcome of a job, from that of its task. `commands` are those of a [`Job::Commands`], whose first the task has
+/// carried out.
+fn with_commands(outcome: Outcome, commands: Option<Box<Commands>>) -> Outcome {
+    match (commands, outcome) {
+        (Some(commands), Outcome::Reply(reply)) => Outcome::Commands(commands, Replies::Same(1, reply)),
+        (commands, Outcome::Last(outcome)) => Outcome::Last(Box::new(with_commands(*outcome, commands))),
+        (_, outcome) => outcome,
     }
 }
 

@@ -1,51 +1,55 @@
-//! The task for commands that can be split by key: each key's leader runs its batch, and a transaction joins them.
+//! The task for commands that can be split by key: each key's leader executes the commands for that key (its *batch*),
+//! and a transaction makes them atomic.
 //!
 //! Nothing is read first, so there are no conflicts but those with WATCH. One key needs no transaction. MGET, MSET,
 //! DEL, EXISTS and reads of streams are split into one command for each key. If they are too large for a transaction,
-//! those run separately.
+//! those commands run separately.
 //!
-//! Each key has a share of a transaction's work and replies. An MGET that passes one reads its keys separately, to
+//! Each key has a share of a transaction's work and replies. An MGET that exceeds a share reads its keys separately, to
 //! learn their sizes, and then again together with shares that fit.
 
 use super::across::Across;
-use super::ask::{Ask, Ran};
+use super::ask::{Ask, KeyBatch, Ran};
 use super::errors::{CONTENDED, REPLY_LOST, needs_strong, partly_done, refusal};
 use super::eventual::Eventual;
-use super::task::{Answers, Next, Scene, Task};
+use super::io::DatabaseCall;
+use super::streams::StreamByStream;
+use super::task::{Answers, Next, Task, TaskContext};
 use super::work::{Form, Name, Work, only_key};
 use bytes::Bytes;
-use gtstore_cluster::values::batch::{Head, Mark, decode_replies, sharers};
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::table::{Flags, Keys};
 use gtstore_protocol::limits::{REDIS_RETRY_MS, REDIS_TRIAL_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::types::Key;
 use gtstore_protocol::wire::client::Rejection;
+use gtstore_values::batch::{Head, Mark, decode_replies, sharers};
+use gtstore_values::call::Call;
+use gtstore_values::reply::Reply;
+use gtstore_values::table::{Flags, Keys};
 use std::collections::BTreeMap;
 
 #[derive(Debug)]
 pub(super) struct Multi {
     work: Work,
     stage: Stage,
-    /// The bytes of each batch's replies, once they were measured.
+    /// The size of the replies for each key in bytes, once a separate read has measured it.
     reply_bytes: Vec<usize>,
 }
 
-/// How the batches are sent.
+/// Whether the commands for the keys are sent in one transaction or separately.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Way {
     Together,
     Apart,
-    /// Apart, to measure their replies. They only read.
+    /// Separately, only to measure the size of their replies. This is done only for reads.
     Measuring,
 }
 
 #[derive(Debug)]
 enum Stage {
     New,
-    /// The batches are in flight. Each command has a route: the batch of each of its pieces.
+    /// The per-key commands are in flight. For each client command, `placements` has the indexes of the keys whose
+    /// replies make up its reply.
     Sent {
-        routes: Vec<Vec<usize>>,
+        placements: Vec<Vec<usize>>,
         way: Way,
     },
 }
@@ -58,10 +62,17 @@ struct Part {
     calls: Vec<Call>,
 }
 
+/// The client's commands, split by key.
+struct Split {
+    parts: Vec<Part>,
+    /// For each command, the index in `parts` of each of its pieces.
+    placements: Vec<Vec<usize>>,
+}
+
 impl Task for Multi {
-    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
-        let Stage::Sent { routes, way } = &self.stage else {
-            return answers.map_err(refusal).and_then(|_| self.begin(Way::Together, scene));
+    fn step(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
+        let Stage::Sent { placements, way } = &self.stage else {
+            return answers.map_err(refusal).and_then(|_| self.begin(Way::Together, cx));
         };
         let failed = if *way == Way::Together || !self.work.writes() { refusal } else { partly_done };
         let mut batches = Vec::new();
@@ -70,29 +81,29 @@ impl Task for Multi {
                 (Ran::Replies(replies), _) => batches.extend(replies),
                 (Ran::Unmet(_), _) => return Ok(Next::Done(Reply::NilArray)),
                 (Ran::OverShare | Ran::TooManyReplies, Form::Exec) => return Ok(self.read_first()),
-                (Ran::OverShare, Form::Single) if scene.age_ms >= REDIS_RETRY_MS => return Err(CONTENDED),
+                (Ran::OverShare, Form::Single) if cx.age_ms >= REDIS_RETRY_MS => return Err(CONTENDED),
                 (Ran::OverShare, Form::Single) if !self.work.writes() => {
-                    return self.begin(Way::Measuring, scene);
+                    return self.begin(Way::Measuring, cx);
                 }
-                (Ran::OverShare | Ran::TooManyReplies, Form::Single) => return self.begin(Way::Apart, scene),
+                (Ran::OverShare | Ran::TooManyReplies, Form::Single) => return self.begin(Way::Apart, cx),
             }
         }
         if *way == Way::Measuring && batches.iter().map(Bytes::len).sum::<usize>() <= VALUE_BYTES_MAX {
             self.reply_bytes = batches.iter().map(Bytes::len).collect();
-            return self.begin(Way::Together, scene);
+            return self.begin(Way::Together, cx);
         }
         let mut batches: Vec<_> = batches.into_iter().map(decode_replies).collect();
-        let mut replies = Vec::with_capacity(routes.len());
-        for ((_, call), route) in self.work.calls.iter().zip(routes) {
-            let pieces = route.iter().map(|&at| batches.get_mut(at)?.next());
+        let mut replies = Vec::with_capacity(placements.len());
+        for (DatabaseCall { call, .. }, placement) in self.work.calls.iter().zip(placements) {
+            let pieces = placement.iter().map(|&at| batches.get_mut(at)?.next());
             let joined = pieces
                 .collect::<Option<Vec<_>>>()
                 .ok_or(REPLY_LOST)?
                 .into_iter()
                 .reduce(|first, second| join(call, first, second));
-            replies.push(joined.unwrap_or_else(|| call.run(&mut scene.view(scene.time()))));
+            replies.push(joined.unwrap_or_else(|| call.run(&mut cx.view(cx.time()))));
         }
-        Ok(Next::Done(self.work.reply(replies.into_iter()).0))
+        Ok(Next::Done(self.work.reply(replies.into_iter()).reply))
     }
 }
 
@@ -102,67 +113,72 @@ impl Multi {
     }
 
     /// Sends the batches.
-    fn begin(&mut self, way: Way, scene: &Scene<'_>) -> Result<Next, Reply> {
-        if self.work.calls.iter().any(|(database, _)| scene.local.is_eventual(database)) {
+    fn begin(&mut self, way: Way, cx: &TaskContext<'_>) -> Result<Next, Reply> {
+        if self.work.calls.iter().any(|it| cx.local.is_eventual(&it.database)) {
             let only = self.work.calls.pop().filter(|_| self.work.form == Form::Single);
-            let (database, call) = only.ok_or_else(|| needs_strong("multi"))?;
+            let DatabaseCall { database, call } = only.ok_or_else(|| needs_strong("multi"))?;
             return Ok(Next::Become(Box::new(Eventual::new(database, call, false))));
         }
-        if self.work.is_flushed(scene) {
+        if self.work.is_flushed(cx) {
             return Ok(Next::Done(Reply::NilArray));
         }
-        let Some((parts, routes)) = self.split(scene) else { return Ok(self.read_first()) };
+        if way == Way::Apart
+            && let Some(task) = StreamByStream::of(&self.work)
+        {
+            return Ok(Next::Become(Box::new(task)));
+        }
+        let Some(Split { parts, placements }) = self.split(cx) else { return Ok(self.read_first()) };
         let together = if way == Way::Together { parts.len() } else { 1 };
-        // All keys go by one time, and a commit must do what its trial did.
-        let time = (together > 1).then(|| scene.time());
+        // All keys of a transaction must be executed at the same time value, which must not change before the commit.
+        let time = (together > 1).then(|| cx.time());
         if time.is_some()
-            && let Some(pause) = self.work.await_time(scene)?
+            && let Some(pause) = self.work.await_time(cx)?
         {
             return Ok(pause);
         }
         let all_calls = parts.iter().map(|part| part.calls.len()).sum();
         let batches = parts.iter().enumerate().map(|(at, Part { name, guard, calls })| {
-            let head = Head { time, seed: scene.seed.wrapping_add(at as u64), guard: *guard };
-            // A measured batch gets room for four times its replies.
+            let head = Head { time, seed: cx.seed.wrapping_add(at as u64), guard: *guard };
+            // If a key's replies were measured, its share of the transaction's budget is four times their size.
             let sharers = match self.reply_bytes.get(at) {
                 Some(&bytes) => together.min(REDIS_TRIAL_BYTES_MAX / (4 * bytes.max(1))),
                 None => sharers(calls.len(), all_calls, together),
             };
-            (&name.0, &name.1, head.run_all(calls, sharers))
+            KeyBatch { database: &name.database, key: &name.key, action: head.run_all(calls, sharers) }
         });
         let next = if together > 1 {
-            match Ask::atomic(batches, scene) {
+            match Ask::atomic(batches, cx) {
                 Ok(ask) => Next::Ask(vec![ask]),
                 Err(Rejection::TransactionTooLarge) if self.work.form == Form::Single => {
-                    return self.begin(Way::Apart, scene);
+                    return self.begin(Way::Apart, cx);
                 }
                 Err(reason) => return Err(refusal(reason)),
             }
         } else {
-            Next::Fetch(batches.map(|(database, key, action)| Ask::batch(database, key, action)).collect())
+            Next::Fetch(batches.map(|it| Ask::batch(it.database, it.key, it.action)).collect())
         };
-        self.stage = Stage::Sent { routes, way };
+        self.stage = Stage::Sent { placements, way };
         Ok(next)
     }
 
-    /// The part of each key and the route of each command; none if a command combines keys.
-    fn split(&self, scene: &Scene<'_>) -> Option<(Vec<Part>, Vec<Vec<usize>>)> {
+    /// Splits the work by key; `None` if some command combines keys, and so cannot be split.
+    fn split(&self, cx: &TaskContext<'_>) -> Option<Split> {
         let guarded = |(name, mark)| Part { name, guard: Some(mark), calls: Vec::new() };
         let mut parts: Vec<Part> = self.work.guards().into_iter().map(guarded).collect();
         let mut places: BTreeMap<Name, usize> = parts.iter().map(|part| part.name.clone()).zip(0..).collect();
-        let mut routes = Vec::with_capacity(self.work.calls.len());
-        for (database, call) in &self.work.calls {
-            let route = pieces(call, scene.string_bytes_max(database))?.into_iter().map(|(key, piece)| {
-                let at = *places.entry((database.clone(), key)).or_insert_with_key(|name| {
+        let mut placements = Vec::with_capacity(self.work.calls.len());
+        for DatabaseCall { database, call } in &self.work.calls {
+            let placement = pieces(call, cx.string_bytes_max(database))?.into_iter().map(|(key, piece)| {
+                let at = *places.entry(Name { database: database.clone(), key }).or_insert_with_key(|name| {
                     parts.push(Part { name: name.clone(), guard: None, calls: Vec::new() });
                     parts.len() - 1
                 });
                 parts[at].calls.push(piece);
                 at
             });
-            routes.push(route.collect());
+            placements.push(placement.collect());
         }
-        Some((parts, routes))
+        Some(Split { parts, placements })
     }
 
     fn read_first(&mut self) -> Next {
@@ -170,7 +186,8 @@ impl Multi {
     }
 }
 
-/// A command as commands on one key each; none if it cannot be split. An MSET that will fail must do so as a whole.
+/// Splits a command into commands on one key each; `None` if it cannot be split. An MSET that will fail is not split,
+/// since it must fail as a whole.
 fn pieces(call: &Call, value_bytes_max: usize) -> Option<Vec<(Key, Call)>> {
     if let Some(key) = only_key(call) {
         return Some(vec![(key.clone(), call.clone())]);

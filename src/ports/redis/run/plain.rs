@@ -1,37 +1,37 @@
-//! The task for a GET or a SET without options that is in no run. It goes as a native get or put.
+//! The task for a GET or a SET without options that is not batched with other commands. It goes as a native get or put.
 
 use super::ask::{Answer, Ask, What};
 use super::errors::{UNEXPECTED, refusal};
 use super::eventual::Eventual;
 use super::io::Database;
 use super::multi::Multi;
-use super::task::{Answers, Next, Scene, Task};
+use super::task::{Answers, Next, Task, TaskContext};
 use super::work::Work;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::table::Flags;
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{KeyResult, Rejection};
+use gtstore_values::call::Call;
+use gtstore_values::reply::Reply;
+use gtstore_values::table::Flags;
 
 #[derive(Debug)]
 pub(super) struct Plain {
     pub(super) database: Database,
     pub(super) call: Call,
-    /// A GET may read one copy.
+    /// A GET may read a single replica, because the client has sent READONLY.
     pub(super) is_stale: bool,
 }
 
 impl Task for Plain {
-    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
+    fn step(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         let Self { database, call, is_stale } = self;
-        // A native get refuses a long string like a collection.
+        // A native get refuses both collections and long strings, so the GET is sent again as a Redis command.
         if matches!(answers, Err(Rejection::WrongKind)) {
             return Ok(Next::Become(Box::new(Multi::new(Work::of(database.clone(), call.clone())))));
         }
         let Some(Answer::Data(result)) = answers.map_err(refusal)?.pop() else {
             return Ok(match &call.args[..] {
-                _ if scene.local.is_eventual(database) => {
+                _ if cx.local.is_eventual(database) => {
                     Next::Become(Box::new(Eventual::new(database.clone(), call.clone(), *is_stale)))
                 }
                 [_, key, value] => {

@@ -4,24 +4,26 @@
 //! a run --it can be none--> without a turn: a run on the first key alone
 //!             '-----------> with a turn: look at each key --> pop at the first that exists
 //! ```
-//! Only a run leaves elements to earlier waiters, so the other ways need a turn. The pop there is guarded by the
-//! absence of the keys before it. So it reads no list, and does not conflict with the producers of a busy one.
+//! A *run* sends the pop to a single leader, and only then are elements left to clients that have waited longer. So the
+//! other ways are only for a client that has queued at the keys' leaders, and whose turn has come. Their pop requires
+//! only that the keys before it are still absent. So it reads no list, and does not conflict with the producers of a
+//! busy one.
 
-use super::ask::{Answer, Ask, Ran};
+use super::ask::{Answer, Ask, KeyBatch, Ran};
 use super::direct::Direct;
 use super::errors::{REPLY_LOST, UNEXPECTED, needs_strong, refusal};
 use super::io::{Database, Waiter};
 use super::shift::Shift;
-use super::task::{Answers, Next, Scene, Task};
+use super::task::{Answers, Next, Task, TaskContext};
 use super::work::{Work, only_key};
-use gtstore_cluster::values::batch::{Head, decode_replies};
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::commands::reply_too_large;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::runs::Commands;
-use gtstore_cluster::values::table::Keys;
 use gtstore_protocol::limits::REDIS_RETRY_MS;
 use gtstore_protocol::types::Key;
+use gtstore_values::batch::{Head, decode_replies};
+use gtstore_values::call::Call;
+use gtstore_values::commands::reply_too_large;
+use gtstore_values::reply::Reply;
+use gtstore_values::runs::Commands;
+use gtstore_values::table::Keys;
 use std::collections::BTreeSet;
 
 #[derive(Debug)]
@@ -37,27 +39,27 @@ enum Stage {
     New,
     Running,
     RunningOnFirst,
-    /// At these keys, which do not repeat.
+    /// Reads are in flight that check which of these distinct keys exist.
     Looking(Vec<Key>),
     Popping,
 }
 
 impl Task for Pop {
-    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
+    fn step(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         let mut answers = answers.map_err(refusal)?;
         match std::mem::replace(&mut self.stage, Stage::Popping) {
             Stage::New => Ok(self.run(&self.call.clone(), Stage::Running)),
             stage @ (Stage::Running | Stage::RunningOnFirst) => match answers.pop() {
                 Some(Answer::Run(Some(reply))) => Ok(Next::Done(reply)),
-                Some(Answer::Run(None)) if matches!(stage, Stage::Running) => self.leave_run(scene),
+                Some(Answer::Run(None)) if matches!(stage, Stage::Running) => self.leave_run(cx),
                 Some(Answer::Run(None)) => Ok(Next::Done(Reply::NilArray)),
                 Some(Answer::Data(_) | Answer::Page(_) | Answer::Flushed(_)) | None => Err(UNEXPECTED),
             },
-            Stage::Looking(keys) => self.pop(&keys, answers, scene),
+            Stage::Looking(keys) => self.pop(&keys, answers, cx),
             Stage::Popping => {
                 let reply = match answers.pop().ok_or(UNEXPECTED)?.ran().map_err(refusal)? {
                     Ran::Replies(mut replies) => decode_replies(replies.pop().unwrap_or_default()).next(),
-                    Ran::Unmet(_) if scene.age_ms < REDIS_RETRY_MS => return Ok(self.look()),
+                    Ran::Unmet(_) if cx.age_ms < REDIS_RETRY_MS => return Ok(self.look()),
                     Ran::Unmet(_) => Some(Reply::NilArray),
                     Ran::OverShare | Ran::TooManyReplies => Some(reply_too_large()),
                 };
@@ -79,10 +81,11 @@ impl Pop {
         Next::Run(self.database.clone(), commands)
     }
 
-    /// Goes on although its keys span groups, or one of them cannot be used in a run.
-    fn leave_run(&mut self, scene: &Scene<'_>) -> Result<Next, Reply> {
+    /// Falls back after no single leader could execute the pop: its keys have different owners, or one is not
+    /// available.
+    fn leave_run(&mut self, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         let (database, call) = (self.database.clone(), self.call.clone());
-        check(&database, &call, scene)?;
+        check(&database, &call, cx)?;
         Ok(match (self.waiter.has_turn, only_key(&call).is_some(), Shift::takes(&call)) {
             (true, true, _) => Next::Become(Direct::task(Work::of(database, call))),
             (true, false, true) => Next::Become(Box::new(Shift::new(database, call))),
@@ -102,39 +105,36 @@ impl Pop {
         Next::Ask(looks)
     }
 
-    fn pop(&self, keys: &[Key], looks: Vec<Answer>, scene: &Scene<'_>) -> Result<Next, Reply> {
+    fn pop(&self, keys: &[Key], looks: Vec<Answer>, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         let mut batches = Vec::new();
         for (key, look) in keys.iter().zip(looks) {
             let seen = look.seen().map_err(refusal)?.ok_or(UNEXPECTED)?;
             if seen.stored.is_none() {
-                batches.push((
-                    &self.database,
-                    key,
-                    Head { guard: Some(seen.mark), ..Head::default() }.check(),
-                ));
+                let action = Head { guard: Some(seen.mark), ..Head::default() }.check();
+                batches.push(KeyBatch { database: &self.database, key, action });
                 continue;
             }
             let pop = narrowed(&self.call, key);
             if batches.is_empty() {
                 return Ok(Next::Become(Direct::task(Work::of(self.database.clone(), pop))));
             }
-            let head = Head { time: Some(scene.time()), ..Head::default() };
-            batches.push((&self.database, key, head.run_all(&[pop], 1)));
-            return Ok(Next::Ask(vec![Ask::atomic(batches.into_iter(), scene).map_err(refusal)?]));
+            let head = Head { time: Some(cx.time()), ..Head::default() };
+            batches.push(KeyBatch { database: &self.database, key, action: head.run_all(&[pop], 1) });
+            return Ok(Next::Ask(vec![Ask::atomic(batches.into_iter(), cx).map_err(refusal)?]));
         }
         Ok(Next::Done(Reply::NilArray))
     }
 }
 
 /// Refuses a blocking pop that is malformed, or whose keyspace is eventual.
-pub(super) fn check(database: &Database, call: &Call, scene: &Scene<'_>) -> Result<(), Reply> {
-    if scene.local.is_eventual(database) {
+pub(super) fn check(database: &Database, call: &Call, cx: &TaskContext<'_>) -> Result<(), Reply> {
+    if cx.local.is_eventual(database) {
         return Err(needs_strong(call.spec.name));
     }
-    Some(call.run(&mut scene.view(scene.time()))).filter(|reply| reply.fate().is_some()).map_or(Ok(()), Err)
+    Some(call.run(&mut cx.view(cx.time()))).filter(|reply| reply.fate().is_some()).map_or(Ok(()), Err)
 }
 
-/// A pop from the first of several keys, as one from this key alone.
+/// Turns a pop that names several keys into a pop from `key` alone.
 fn narrowed(call: &Call, key: &Key) -> Call {
     let (mut pop, named) = (call.clone(), call.keys().count());
     if matches!(call.spec.keys, Keys::Counted { .. }) {

@@ -1,17 +1,17 @@
-//! The task for commands that have left their run, and that only a run can carry out: they combine keys of one group,
-//! and read or change more than a transaction holds.
+//! The task for commands that only a single leader can execute, after a first attempt there has failed. They combine
+//! keys with the same owners, and read or change more than a transaction holds.
 //!
-//! It repeats the run while a key is locked or moving, or the time is not known. A limit's error is final.
+//! It retries while a key is locked or moving, or the cluster's time is not known. Exceeding a limit is a final error.
 
 use super::ask::Answer;
 use super::batches::is_one_run;
 use super::errors::{NO_TIME, UNEXPECTED, UNUSABLE, refusal};
 use super::io::Database;
-use super::task::{Answers, Next, Scene, Task};
+use super::task::{Answers, Next, Task, TaskContext};
 use super::work::Work;
-use crate::limits::REDIS_PAUSE_MS;
-use gtstore_cluster::values::reply::{Fate, Reply};
+use crate::limits::REDIS_PAUSE_MS_MAX;
 use gtstore_protocol::limits::REDIS_RETRY_MS;
+use gtstore_values::reply::{Fate, Reply};
 
 #[derive(Debug)]
 pub(super) struct Rerun {
@@ -20,15 +20,15 @@ pub(super) struct Rerun {
 }
 
 impl Task for Rerun {
-    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
+    fn step(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         match answers.map_err(refusal)?.pop() {
             None => Ok(Next::LastRun(self.database.clone(), self.work.commands())),
             Some(Answer::Run(Some(error))) if error.fate() == Some(Fate::Refused) => {
                 Err(self.work.discarded(error))
             }
             Some(Answer::Run(Some(reply))) => Ok(Next::Done(reply)),
-            Some(Answer::Run(None)) if scene.age_ms < REDIS_RETRY_MS => Ok(Next::Pause(REDIS_PAUSE_MS.1)),
-            Some(Answer::Run(None)) => Err(if scene.local.time.is_some() { UNUSABLE } else { NO_TIME }),
+            Some(Answer::Run(None)) if cx.age_ms < REDIS_RETRY_MS => Ok(Next::Pause(REDIS_PAUSE_MS_MAX)),
+            Some(Answer::Run(None)) => Err(if cx.local.time.is_some() { UNUSABLE } else { NO_TIME }),
             Some(Answer::Data(_) | Answer::Page(_) | Answer::Flushed(_)) => Err(UNEXPECTED),
         }
     }
@@ -39,9 +39,9 @@ impl Rerun {
         Self { database, work }
     }
 
-    /// The database of some work, if that can be a run.
-    pub(super) fn database_of(work: &Work, scene: &Scene<'_>) -> Option<Database> {
+    /// The database of these commands, if all of them can be sent to one leader together.
+    pub(super) fn database_of(work: &Work, cx: &TaskContext<'_>) -> Option<Database> {
         let database = work.only_database().filter(|_| !work.reaches());
-        database.filter(|database| is_one_run(database, &work.commands(), &scene.local)).cloned()
+        database.filter(|database| is_one_run(database, &work.commands(), &cx.local)).cloned()
     }
 }

@@ -1,19 +1,22 @@
-//! The task for an XREADGROUP on several streams that is in no run.
+//! The tasks for an XREADGROUP on several streams, if no single leader can execute it.
 //!
-//! Redis delivers nothing if one of the streams lacks the group, but each leader sees only its own. So this task first
-//! reads whether one would fail, and then leaves the command to [`Multi`].
+//! Redis delivers nothing if one of the streams lacks the group, but each leader sees only its own. So [`GroupRead`]
+//! first reads whether one would fail, and then leaves the command to [`Multi`]. If the replies are too large for a
+//! transaction, [`StreamByStream`] goes on.
 
 use super::across::Across;
-use super::ask::{Ask, Ran};
-use super::errors::{UNEXPECTED, needs_strong, refusal};
+use super::ask::{Answer, Ask, Ran};
+use super::errors::{REPLY_LOST, UNEXPECTED, needs_strong, refusal};
 use super::io::Database;
 use super::multi::Multi;
-use super::task::{Answers, Next, Scene, Task};
+use super::task::{Answers, Next, Task, TaskContext};
 use super::work::{Work, only_key};
-use gtstore_cluster::values::batch::{Head, decode_replies};
-use gtstore_cluster::values::call::{Access, Call};
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::table::Keys;
+use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
+use gtstore_protocol::types::Key;
+use gtstore_values::batch::{Head, decode_replies};
+use gtstore_values::call::{Access, Call};
+use gtstore_values::reply::{Fate, Reply};
+use gtstore_values::table::Keys;
 
 #[derive(Debug)]
 pub(super) struct GroupRead {
@@ -22,9 +25,9 @@ pub(super) struct GroupRead {
 }
 
 impl Task for GroupRead {
-    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
+    fn step(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         let answers = answers.map_err(refusal)?;
-        if scene.local.is_eventual(&self.database) {
+        if cx.local.is_eventual(&self.database) {
             return Err(needs_strong(self.call.spec.name));
         }
         let work = || Work::of(self.database.clone(), self.call.clone());
@@ -53,5 +56,69 @@ impl GroupRead {
             && call.access() != Access::Read
             && call.keys().next().is_some()
             && only_key(call).is_none()
+    }
+}
+
+/// Reads the streams one after the other. Entries that one stream has delivered reach the client even if a later stream
+/// fails. If the outcome for that stream is unknown, the connection is closed behind them.
+#[derive(Debug)]
+pub(super) struct StreamByStream {
+    database: Database,
+    /// The command for each stream that has not been asked yet.
+    unasked: std::vec::IntoIter<(Key, Call)>,
+    delivered: Vec<(Reply, Reply)>,
+    /// The bytes of memory of the delivered entries.
+    bytes: usize,
+}
+
+impl Task for StreamByStream {
+    fn step(&mut self, answers: Answers, _: &TaskContext<'_>) -> Result<Next, Reply> {
+        let reply =
+            answers.map_err(refusal).and_then(|mut answers| answers.pop().map(only_reply).transpose());
+        self.bytes += reply.iter().flatten().map(Reply::weight).sum::<usize>();
+        match reply {
+            Ok(Some(Reply::Keyed(entries))) => self.delivered.extend(entries),
+            Ok(Some(error @ Reply::Error(_))) | Err(error) => {
+                // An error in place of the earlier streams' entries would lose them. But if this stream may have
+                // delivered entries too, the client must not take the reply for complete.
+                let end = if error.fate() == Some(Fate::Unknown) { Next::Last } else { Next::Done };
+                return self.take_entries().map(end).ok_or(error);
+            }
+            Ok(Some(_) | None) => {}
+        }
+        Ok(match self.unasked.next().filter(|_| self.bytes < REDIS_REPLY_BYTES_MAX / 2) {
+            Some((key, call)) => {
+                Next::Fetch(vec![Ask::batch(&self.database, &key, Head::default().run_all(&[call], 1))])
+            }
+            None => Next::Done(self.take_entries().unwrap_or(Reply::NilArray)),
+        })
+    }
+
+    fn has_taken(&self) -> bool {
+        !self.delivered.is_empty()
+    }
+}
+
+impl StreamByStream {
+    /// The task for some work, if that is an XREADGROUP on several streams.
+    pub(super) fn of(work: &Work) -> Option<Self> {
+        let call = work.only_call().filter(|call| GroupRead::takes(call))?;
+        let (database, unasked) = (work.only_database()?.clone(), call.by_stream()?.into_iter());
+        Some(Self { database, unasked, delivered: Vec::new(), bytes: 0 })
+    }
+
+    /// The reply with the entries so far, if there are any. The other streams keep theirs for the next command.
+    fn take_entries(&mut self) -> Option<Reply> {
+        self.has_taken().then(|| Reply::Keyed(std::mem::take(&mut self.delivered)))
+    }
+}
+
+/// The reply to a batch of one command.
+fn only_reply(answer: Answer) -> Result<Reply, Reply> {
+    match answer.ran().map_err(refusal)? {
+        Ran::Replies(mut replies) => {
+            decode_replies(replies.pop().unwrap_or_default()).next().ok_or(REPLY_LOST)
+        }
+        Ran::Unmet(_) | Ran::OverShare | Ran::TooManyReplies => Err(UNEXPECTED),
     }
 }

@@ -1,64 +1,75 @@
-//! What all jobs with more than one request have in common. A task names its next requests, and is given their answers.
-//! It knows nothing of ids or repeats.
+//! The interface of tasks. A task carries out a job step by step: it names its next requests, and is given their
+//! answers. It knows nothing of request ids or retries.
 
 use super::ask::{Answer, Ask};
 use super::io::{Database, Local, Watched};
 use super::work::Work;
-use gtstore_cluster::values::commands::View;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::runs::Commands;
-use gtstore_cluster::values::scripts::Interpreter;
 use gtstore_protocol::limits::LARGE_VALUE_BYTES_MAX;
 use gtstore_protocol::ring::{KeyspaceLimits, KeyspaceSettings, Profile};
 use gtstore_protocol::types::{Key, KeyspaceId, WallMs};
 use gtstore_protocol::wire::client::Rejection;
+use gtstore_values::commands::View;
+use gtstore_values::reply::Reply;
+use gtstore_values::runs::Commands;
+use gtstore_values::scripts::Interpreter;
 
-/// The answers in the order of their requests, or why one has none. Any of the requests may have been applied.
+/// The answers in the order of their requests, or why one request has none. After an error, any of the requests may
+/// have been applied.
 pub(super) type Answers = Result<Vec<Answer>, Rejection>;
 
 pub(super) trait Task: std::fmt::Debug {
-    /// Takes the next step. There are no answers at the start, after a pause and after a wait for a turn. `Err` is the
+    /// Takes the next step. There are no answers at the start, after a pause, and after a wait in a queue. `Err` is the
     /// job's error reply.
-    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply>;
+    fn step(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply>;
 
-    /// Its work, if the task before it at its turn may do that too.
-    fn lend(&self) -> Option<&Work> {
+    /// Whether the task has already consumed data for its client, which would be lost if the task were cancelled.
+    fn has_taken(&self) -> bool {
+        false
+    }
+
+    /// The task's commands, if the task ahead of it in the key's queue may execute and commit them with its own.
+    fn shareable_work(&self) -> Option<&Work> {
         None
     }
 
-    /// Takes the work that it has asked for with [`Next::Share`].
-    fn borrow(&mut self, _works: Vec<Work>) {}
+    /// Takes the work of other tasks that this one has asked for with [`Next::Share`].
+    fn take_shared(&mut self, _works: Vec<Work>) {}
 }
 
 /// How a task goes on.
 #[derive(Debug)]
 pub(super) enum Next {
-    /// Requests whose answers are small.
+    /// Send these requests, whose answers are small.
     Ask(Vec<Ask>),
-    /// Requests whose answers have values. Fewer of them are in flight at once.
+    /// Send these requests, whose answers have values. Fewer of them are in flight at once.
     Fetch(Vec<Ask>),
-    /// Wait for its turn at this key, which lasts until its end. A task that has a turn goes on at once.
+    /// Enter the queue at this key, and wait until first there. The task stays first until it ends. A task that is in a
+    /// queue already goes on at once.
     Queue(Database, Key),
-    /// It has its turn, and asks for the work of the tasks that wait for that.
+    /// The task is first in its queue, and asks for the work of the tasks that wait behind it.
     Share,
-    /// It is done. So are the first of those tasks, if there are further replies.
+    /// The task is done, with the first reply. Each further reply is for the next task in the key's queue, whose
+    /// commands this task has executed too.
     Shared(Vec<Reply>),
-    /// One command or one MULTI, as a run.
+    /// Send one command or one MULTI to the leader of its keys, batched with other clients' commands.
     Run(Database, Box<Commands>),
-    /// Like [`Next::Run`], where there is no other way. A limit or a full disk answers with its error.
+    /// Like [`Next::Run`], for a task with no fallback. If a limit is exceeded or the disk is full, the reply is that
+    /// error.
     LastRun(Database, Box<Commands>),
     /// Wait for this many milliseconds.
     Pause(u64),
-    /// Another task takes its place.
+    /// Another task takes this one's place, and carries on with the job.
     Become(Box<dyn Task>),
     Done(Reply),
+    /// The task is done, but its reply may lack data that it has consumed. See [`Outcome::Last`](super::Outcome::Last).
+    Last(Reply),
     /// A WATCH is done.
     Watched(Vec<Watched>),
 }
 
 /// What a step may look at.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Scene<'a> {
+pub(super) struct TaskContext<'a> {
     pub(super) local: Local<'a>,
     pub(super) scripts: &'a Interpreter,
     /// A new random number.
@@ -67,21 +78,21 @@ pub(super) struct Scene<'a> {
     pub(super) age_ms: u64,
 }
 
-impl Scene<'_> {
-    /// The cluster's time, or else this node's. No lifetime may start at the latter.
+impl TaskContext<'_> {
+    /// The cluster's time, or this node's if that is unknown. No TTL may start at this node's time.
     pub(super) fn time(&self) -> WallMs {
         self.local.time.unwrap_or(self.local.now.wall)
     }
 
-    /// An empty view at this time.
+    /// Creates a view of the database without any keys, on which commands can be executed at this time.
     pub(super) fn view(&self, time: WallMs) -> View<'static> {
-        // The leader that stores what a command makes holds that to the keyspace's own limit.
+        // The widest limit is used here. The leader that stores the result checks it against the keyspace's own limit.
         let widest =
             KeyspaceLimits { value_bytes_max: LARGE_VALUE_BYTES_MAX as u64, ..KeyspaceLimits::DEFAULT };
         View::new(time.0, self.seed, widest.string_bytes_max(self.profile()))
     }
 
-    /// The longest string of a database.
+    /// The most bytes that a string may have in a database.
     pub(super) fn string_bytes_max(&self, database: &Database) -> usize {
         self.limits(database).string_bytes_max(self.profile())
     }

@@ -1,75 +1,83 @@
-//! Runs the work of some clients on copies of their keys, one after the other, and finds what is missing for that.
+//! Runs the commands of several clients, one client after the other, on a snapshot of their keys. Such a *trial* writes
+//! nothing: it yields the replies, the changes to commit, and the keys and pages that the snapshot lacks.
 
-use super::copies::{Copies, Notes, Terms, Trial};
 use super::io::Database;
-use super::task::Scene;
-use super::work::Work;
+use super::snapshot::{Notes, Snapshot, Trial, TrialOptions};
+use super::task::TaskContext;
+use super::work::{CappedReply, Work};
 use crate::limits::REDIS_SHARED_STEPS;
-use gtstore_cluster::values::commands::{View, reply_too_large};
-use gtstore_cluster::values::pages::Book;
-use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::mutant::Mutant;
+use gtstore_values::commands::{View, reply_too_large};
+use gtstore_values::pages::PageCache;
+use gtstore_values::reply::Reply;
 use std::collections::BTreeMap;
 
-/// What has come of it.
+/// The result of executing commands tentatively on a snapshot.
 #[derive(Debug)]
 pub(super) struct Tried {
-    /// For the first works. The others would take too long for one turn of the loop.
+    /// The replies for the first clients. The other clients' commands are left out, because they would exceed a shared
+    /// limit or the time for one turn of the event loop.
     pub(super) replies: Vec<Reply>,
     pub(super) notes: BTreeMap<Database, Notes>,
     /// One of the commands needs room on the disk.
     pub(super) grows: bool,
 }
 
-/// `copies` has an entry for each database of the works.
+/// Executes each client's commands in order. `snapshots` must have an entry for each database that they use.
 pub(super) fn try_all(
     works: &[Work],
-    copies: &BTreeMap<Database, Copies>,
-    terms: Terms,
-    scene: &Scene<'_>,
+    snapshots: &BTreeMap<Database, Snapshot>,
+    options: TrialOptions,
+    cx: &TaskContext<'_>,
 ) -> Tried {
-    let trials: Vec<_> = copies.values().map(|copies| Trial::new(copies, terms, scene.scripts)).collect();
-    let books: Vec<_> = trials.iter().map(|trial| Book::new(trial).keeping_events(terms.notifies)).collect();
+    let trials: Vec<_> =
+        snapshots.values().map(|snapshot| Trial::new(snapshot, options, cx.scripts)).collect();
+    let page_caches: Vec<_> =
+        trials.iter().map(|trial| PageCache::new(trial).keeping_events(options.notifies)).collect();
     let (mut replies, mut steps, mut grows) = (Vec::new(), 0, false);
     for (work, at) in works.iter().zip(1..) {
-        let seed = terms.seed.wrapping_add(at << 32);
-        let view = |(database, (trial, book))| {
-            let view = View::new(terms.now.0, seed, scene.string_bytes_max(database));
-            (database, view.with_book(Some(book)).within(Some(trial as _)))
+        let seed = options.seed.wrapping_add(at << 32);
+        let view = |(database, (trial, page_cache))| {
+            let view = View::new(options.now.0, seed, cx.string_bytes_max(database));
+            (database, view.with_page_cache(Some(page_cache)).within(Some(trial as _)))
         };
         let mut views: BTreeMap<&Database, View<'_>> =
-            copies.keys().zip(trials.iter().zip(&books)).map(view).collect();
-        let marks: Vec<_> = books.iter().map(Book::mark).collect();
+            snapshots.keys().zip(trials.iter().zip(&page_caches)).map(view).collect();
+        let marks: Vec<_> = page_caches.iter().map(PageCache::mark).collect();
         let ran = try_one(work, &mut views);
         steps += views.values().map(|view| view.work().steps()).sum::<usize>();
         if ran.is_err() && at > 1 {
-            // The limit may be one that it shares with the works before it.
-            books.iter().zip(marks).for_each(|(book, mark)| book.undo(mark));
+            // The limit may have been used up by earlier clients' commands, so undo these and leave them for later.
+            page_caches.iter().zip(marks).for_each(|(page_cache, mark)| page_cache.undo(mark));
             break;
         }
-        if ran.is_ok() || scene.local.node.is_planted(Mutant::KeepEndedScript) {
+        if ran.is_ok() || cx.local.node.is_planted(Mutant::KeepEndedScript) {
             grows |= views.values().any(View::needs_room);
             trials.iter().zip(views.values_mut()).for_each(|(trial, view)| trial.keep(view));
         } else {
-            books.iter().zip(marks).for_each(|(book, mark)| book.undo(mark));
+            page_caches.iter().zip(marks).for_each(|(page_cache, mark)| page_cache.undo(mark));
         }
         replies.push(ran.unwrap_or_else(|error| work.discarded(error)));
         if steps >= REDIS_SHARED_STEPS {
             break;
         }
     }
-    let notes = copies.keys().cloned().zip(trials.iter().zip(books).map(|(trial, book)| trial.finish(book)));
+    let notes = snapshots
+        .keys()
+        .cloned()
+        .zip(trials.iter().zip(page_caches).map(|(trial, page_cache)| trial.finish(page_cache)));
     Tried { replies, notes: notes.collect(), grows }
 }
 
-/// `Err` is the error of a limit, after which no change may stay.
+/// Executes one client's commands. `Err` means that they have exceeded a limit, and their changes must be discarded.
 fn try_one(work: &Work, views: &mut BTreeMap<&Database, View<'_>>) -> Result<Reply, Reply> {
-    // A view takes its keys fastest in their order. A script gets only those that it uses, so others cannot conflict.
+    // A view loads keys fastest in sorted order. A script's declared keys are loaded only when it uses them, so unused
+    // ones cannot conflict.
     for (database, key) in work.named_keys(false) {
         views.get_mut(database).map_or(Ok(()), |view| view.reach(key))?;
     }
-    let replies = work.calls.iter().filter_map(|(database, call)| Some(call.run(views.get_mut(database)?)));
-    let (reply, is_whole) = work.reply(replies);
+    let replies = work.calls.iter().filter_map(|it| Some(it.call.run(views.get_mut(&it.database)?)));
+    let CappedReply { reply, is_whole } = work.reply(replies);
     let over_limit = views.values().find_map(View::over_limit).cloned().or((!is_whole).then(reply_too_large));
     over_limit.filter(|_| work.writes() || work.reaches()).map_or(Ok(reply), Err)
 }

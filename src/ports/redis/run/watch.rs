@@ -1,18 +1,18 @@
-//! The tasks for WATCH, which reads the marks that guard a later EXEC, and for WAIT.
+//! The tasks for WATCH, which reads the keys' versions for a later EXEC to check, and for WAIT.
 
 use super::ask::Ask;
 use super::errors::{UNEXPECTED, needs_strong, refusal};
 use super::io::{Database, Watched};
-use super::task::{Answers, Next, Scene, Task};
-use gtstore_cluster::values::batch::Head;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::commands::integer;
-use gtstore_cluster::values::reply::Reply;
+use super::task::{Answers, Next, Task, TaskContext};
 use gtstore_protocol::types::{Key, KeyspaceId};
+use gtstore_values::batch::Head;
+use gtstore_values::call::Call;
+use gtstore_values::commands::integer;
+use gtstore_values::reply::Reply;
 
-/// WATCH.
+/// The task for WATCH.
 #[derive(Debug)]
-pub(super) struct Watch {
+pub(super) struct WatchKeys {
     database: Database,
     keys: Vec<Key>,
     is_sent: bool,
@@ -20,32 +20,32 @@ pub(super) struct Watch {
     keyspace: Option<KeyspaceId>,
 }
 
-/// WAIT. A write is acknowledged only once W copies have it, so there is nothing to wait for.
+/// The task for WAIT. A write is acknowledged only once W replicas have it, so there is nothing to wait for.
 #[derive(Debug)]
 pub(super) struct Wait {
     pub(super) database: Database,
     pub(super) call: Call,
 }
 
-impl Watch {
+impl WatchKeys {
     pub(super) fn new(database: Database, keys: Vec<Key>) -> Self {
         Self { database, keys, is_sent: false, keyspace: None }
     }
 }
 
-impl Task for Watch {
-    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
-        if scene.local.is_eventual(&self.database) {
+impl Task for WatchKeys {
+    fn step(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
+        if cx.local.is_eventual(&self.database) {
             return Err(needs_strong("watch"));
         }
-        self.keyspace = self.keyspace.or(scene.local.keyspace_of(&self.database));
+        self.keyspace = self.keyspace.or(cx.local.keyspace_of(&self.database));
         if !std::mem::replace(&mut self.is_sent, true) {
             let look = |key| Ask::batch(&self.database, key, Head::default().look());
             return Ok(Next::Ask(self.keys.iter().map(look).collect()));
         }
         let watched = self.keys.iter().zip(answers.map_err(refusal)?).map(|(key, answer)| {
             let mark = answer.seen().map_err(refusal)?.ok_or(UNEXPECTED)?.mark;
-            // The session keeps it, so it must not pin the receive buffer.
+            // The session keeps the key, so it must not pin the receive buffer.
             let key = Key::copy_from_slice(key);
             Ok(Watched { database: self.database.clone(), key, mark, keyspace: self.keyspace })
         });
@@ -54,15 +54,15 @@ impl Task for Watch {
 }
 
 impl Task for Wait {
-    fn step(&mut self, _: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
+    fn step(&mut self, _: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         integer(&self.call.args[1])?;
         match integer(&self.call.args[2]) {
             Ok(0..) => {}
             Ok(_) => return Err(Reply::fixed_error("ERR timeout is negative")),
             Err(_) => return Err(Reply::fixed_error("ERR timeout is not an integer or out of range")),
         }
-        let majority = || scene.local.table.map_or(1, |table| table.usual_n() / 2 + 1);
-        let copies = scene.settings(&self.database).map_or_else(majority, |settings| settings.w);
+        let majority = || cx.local.table.map_or(1, |table| table.usual_n() / 2 + 1);
+        let copies = cx.settings(&self.database).map_or_else(majority, |settings| settings.w);
         Ok(Next::Done(Reply::Integer(i64::from(copies) - 1)))
     }
 }

@@ -2,25 +2,29 @@
 
 use super::ask::{Ask, What};
 use super::errors::NO_TIME;
-use super::io::{Database, Watched};
-use super::task::{Next, Scene};
-use crate::limits::REDIS_PAUSE_MS;
-use gtstore_cluster::values::batch::Mark;
-use gtstore_cluster::values::call::{Access, Call};
-use gtstore_cluster::values::commands::reply_too_large;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::runs::Commands;
-use gtstore_cluster::values::table::Flags;
+use super::io::{Database, DatabaseCall, Watched};
+use super::task::{Next, TaskContext};
+use crate::limits::REDIS_PAUSE_MS_MAX;
 use gtstore_protocol::limits::{REDIS_REPLY_BYTES_MAX, REDIS_RETRY_MS};
 use gtstore_protocol::types::Key;
+use gtstore_values::batch::Mark;
+use gtstore_values::call::{Access, Call};
+use gtstore_values::commands::reply_too_large;
+use gtstore_values::reply::Reply;
+use gtstore_values::runs::Commands;
+use gtstore_values::table::Flags;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A key in its database.
-pub(super) type Name = (Database, Key);
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Name {
+    pub(super) database: Database,
+    pub(super) key: Key,
+}
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Work {
-    pub(super) calls: Vec<(Database, Call)>,
+    pub(super) calls: Vec<DatabaseCall>,
     pub(super) watched: Vec<Watched>,
     pub(super) form: Form,
 }
@@ -28,99 +32,115 @@ pub(super) struct Work {
 /// How the client has sent the commands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) enum Form {
-    /// There is only one, and its reply is not put into an array.
+    /// As a single command, whose reply is not put into an array.
     #[default]
     Single,
     /// Between MULTI and EXEC.
     Exec,
 }
 
+/// The reply to a [`Work`], within the cap on a reply's size.
+#[derive(Debug)]
+pub(super) struct CappedReply {
+    pub(super) reply: Reply,
+    /// False if an error has replaced the reply to some command, because the cap was reached.
+    pub(super) is_whole: bool,
+}
+
+impl Name {
+    pub(super) fn new(database: &Database, key: &Key) -> Self {
+        Self { database: database.clone(), key: key.clone() }
+    }
+}
+
 impl Work {
     /// The work of one command.
     pub(super) fn of(database: Database, call: Call) -> Self {
-        Self { calls: vec![(database, call)], ..Self::default() }
+        Self { calls: vec![DatabaseCall { database, call }], ..Self::default() }
     }
 
-    /// Its command, unless it is a MULTI.
+    /// The work's command, unless the work is a MULTI.
     pub(super) fn only_call(&self) -> Option<&Call> {
-        self.calls.first().filter(|_| self.form == Form::Single).map(|(_, call)| call)
+        self.calls.first().filter(|_| self.form == Form::Single).map(|it| &it.call)
     }
 
-    /// The database of all its keys, if they have one.
+    /// The database of all the work's keys; `None` if they are in several.
     pub(super) fn only_database(&self) -> Option<&Database> {
         let watched = self.watched.iter().map(|watched| &watched.database);
-        let mut databases = self.calls.iter().map(|(database, _)| database).chain(watched);
+        let mut databases = self.calls.iter().map(|it| &it.database).chain(watched);
         databases.next().filter(|&first| databases.all(|other| other == first))
     }
 
-    /// As the only item of a run.
+    /// Encodes the command or the whole MULTI for a batch that goes to a single leader.
     pub(super) fn commands(&self) -> Box<Commands> {
         let mut commands = Box::<Commands>::default();
         match self.only_call() {
             Some(call) => commands.push(call),
             None => commands.push_multi(
-                self.guards().iter().map(|((_, key), mark)| (key, *mark)),
-                self.calls.iter().map(|(_, call)| call),
+                self.guards().iter().map(|(name, mark)| (&name.key, *mark)),
+                self.calls.iter().map(|it| &it.call),
             ),
         }
         commands
     }
 
-    /// The watched keys. Of several marks of one key the first counts.
+    /// The version and expiry of each watched key. If a key was watched several times, the first WATCH counts.
     pub(super) fn guards(&self) -> BTreeMap<Name, Mark> {
         let mut guards = BTreeMap::new();
         for Watched { database, key, mark, .. } in &self.watched {
-            guards.entry((database.clone(), key.clone())).or_insert(*mark);
+            guards.entry(Name::new(database, key)).or_insert(*mark);
         }
         guards
     }
 
     /// Whether the database of a watched key has been replaced since, as by a large flush.
-    pub(super) fn is_flushed(&self, scene: &Scene<'_>) -> bool {
-        self.watched.iter().any(|watched| watched.keyspace != scene.local.keyspace_of(&watched.database))
+    pub(super) fn is_flushed(&self, cx: &TaskContext<'_>) -> bool {
+        self.watched.iter().any(|watched| watched.keyspace != cx.local.keyspace_of(&watched.database))
     }
 
     pub(super) fn writes(&self) -> bool {
-        self.calls.iter().any(|(_, call)| call.access() != Access::Read)
+        self.calls.iter().any(|it| it.call.access() != Access::Read)
     }
 
-    /// Whether it may use keys that it does not name.
+    /// Whether some command may use keys that it does not name.
     pub(super) fn reaches(&self) -> bool {
-        self.calls.iter().any(|(_, call)| call.reaches())
+        self.calls.iter().any(|it| it.call.reaches())
     }
 
-    /// Whether it may share a commit with other work in its database.
+    /// Whether these commands may be committed in one transaction with other clients' commands in the same database.
     pub(super) fn may_share(&self) -> bool {
         self.watched.is_empty() && self.only_database().is_some()
     }
 
-    /// The keys that its commands name, with or without those that scripts declare.
+    /// The keys that the commands name. The keys that scripts declare are included only if `with_declared`.
     pub(super) fn named_keys(&self, with_declared: bool) -> BTreeSet<(&Database, &Key)> {
-        let calls =
-            self.calls.iter().filter(|(_, call)| with_declared || !call.spec.flags.has(Flags::SCRIPT));
-        calls.flat_map(|(database, call)| call.keys().map(move |key| (database, key))).collect()
+        let calls = self.calls.iter().filter(|it| with_declared || !it.call.spec.flags.has(Flags::SCRIPT));
+        calls
+            .flat_map(|DatabaseCall { database, call }| call.keys().map(move |key| (database, key)))
+            .collect()
     }
 
-    /// A wait if it may start a lifetime, and the cluster's time is not known.
+    /// The step that waits for the cluster's time, if the work may set a TTL and that time is not known.
     ///
-    /// A cluster reads its clocks seldom until it has a strong keyspace. So any request must create the database first.
-    pub(super) fn await_time(&self, scene: &Scene<'_>) -> Result<Option<Next>, Reply> {
-        let Some((database, _)) = self.calls.first().filter(|_| scene.local.time.is_none() && self.writes())
+    /// A cluster seldom measures its time until it has a strong keyspace. So a missing database is created first, by a
+    /// read of any key.
+    pub(super) fn await_time(&self, cx: &TaskContext<'_>) -> Result<Option<Next>, Reply> {
+        let Some(DatabaseCall { database, .. }) =
+            self.calls.first().filter(|_| cx.local.time.is_none() && self.writes())
         else {
             return Ok(None);
         };
-        match scene.settings(database) {
+        match cx.settings(database) {
             None => {
                 Ok(Some(Next::Ask(vec![Ask::new(database, &Key::new(), What::Get { is_of_one_copy: true })])))
             }
-            Some(_) if scene.age_ms >= REDIS_RETRY_MS => Err(NO_TIME),
-            Some(_) => Ok(Some(Next::Pause(REDIS_PAUSE_MS.1))),
+            Some(_) if cx.age_ms >= REDIS_RETRY_MS => Err(NO_TIME),
+            Some(_) => Ok(Some(Next::Pause(REDIS_PAUSE_MS_MAX))),
         }
     }
 
-    /// The client's reply, from those of the commands. Those beyond the cap on its size become errors. Also returns
-    /// whether there were none such.
-    pub(super) fn reply(&self, replies: impl Iterator<Item = Reply>) -> (Reply, bool) {
+    /// Makes the client's reply from the replies to the commands. Replies beyond the cap on its size become errors.
+    pub(super) fn reply(&self, replies: impl Iterator<Item = Reply>) -> CappedReply {
         let (mut room, mut is_whole) = (REDIS_REPLY_BYTES_MAX, true);
         let mut capped = replies.map(|reply| match room.checked_sub(reply.weight()) {
             Some(left) => {
@@ -136,7 +156,7 @@ impl Work {
             Form::Single => capped.next().unwrap_or(Reply::Nil),
             Form::Exec => Reply::Array(capped.collect()),
         };
-        (reply, is_whole)
+        CappedReply { reply, is_whole }
     }
 
     /// The reply if nothing is applied, because a limit has refused one command with this error.

@@ -1,26 +1,26 @@
-//! The guard at the Redis door: whether a command may run, and how a session logs in.
+//! Access control at the Redis port: whether a command may run, and how a session logs in.
 //!
 //! ```text
 //! AUTH --> Idle --the shell takes the login--> Asked --it answers--> Answered --AUTH runs and replies--> Idle
 //! ```
-//! A session without a caller is of a server without `--tls`, and nothing here concerns it.
+//! A session has no caller if the server runs without `--tls`, and nothing here concerns it then.
 
-use super::state::{Attempt, Context, Session};
+use super::state::{Context, LoginState, Session};
 use crate::redis::run::Database;
-use gtstore_cluster::access::{Caller, Keys, Need, Refusal, Role};
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::{Fate, Reply};
-use gtstore_cluster::values::table::{Flags, Right};
+use gtstore_access::{Caller, Keys, Need, Refusal, Role};
 use gtstore_protocol::wire::hello::Login;
+use gtstore_values::call::Call;
+use gtstore_values::reply::{Fate, Reply};
+use gtstore_values::table::{Flags, Right};
 
-/// Whether a command may run. It leaves no trace.
+/// Whether a command may run. This check is not audited.
 pub(super) fn allows(caller: Option<&Caller>, database: &Database, call: &Call) -> bool {
     caller.is_none_or(|caller| {
         call.with_needs(database.keyspace(), |needs| needs.iter().all(|&need| caller.meets(need)))
     })
 }
 
-/// The error for a command that may not run. It is audited.
+/// The error for a command that may not run. The refusal is audited.
 pub(super) fn refusal(session: &Session, database: &Database, call: &Call) -> Option<Reply> {
     let caller = session.caller.as_ref()?;
     call.with_needs(database.keyspace(), |needs| caller.require(call.spec.name, needs))
@@ -43,23 +43,23 @@ pub(crate) fn audit_script(caller: &Caller, keyspace: &str, call: &Call) {
     caller.note(call.spec.name, &[need]);
 }
 
-/// Hands a login to the shell, or `None` to log out. Returns whether the answer has come.
+/// Hands a login to the authenticator, or `None` to log out. Returns whether the answer has come.
 pub(super) fn has_answer(cx: &mut Context<'_>, login: Option<Login>) -> bool {
-    if matches!(cx.session.attempt, Attempt::Idle) {
-        cx.session.attempt = Attempt::Asked;
+    if matches!(cx.session.login, LoginState::Idle) {
+        cx.session.login = LoginState::Asked;
         cx.shared.logins.push((cx.session.conn, login));
     }
-    matches!(cx.session.attempt, Attempt::Answered(_))
+    matches!(cx.session.login, LoginState::Answered(_))
 }
 
 /// Takes the answer to the session's login.
 pub(super) fn take_answer(session: &mut Session) -> Result<(), Reply> {
-    match std::mem::take(&mut session.attempt) {
-        Attempt::Answered(Ok(())) => Ok(()),
-        Attempt::Answered(Err(Refusal::WrongLogin)) => Err(WRONG_PASSWORD),
-        Attempt::Answered(Err(why)) => Err(error(&why)),
-        // It was queued, and so has not asked.
-        Attempt::Idle | Attempt::Asked => {
+    match std::mem::take(&mut session.login) {
+        LoginState::Answered(Ok(())) => Ok(()),
+        LoginState::Answered(Err(Refusal::WrongLogin)) => Err(WRONG_PASSWORD),
+        LoginState::Answered(Err(why)) => Err(error(&why)),
+        // The command was queued in a MULTI, so no login was requested for it.
+        LoginState::Idle | LoginState::Asked => {
             Err(Reply::fixed_error("ERR a login is not allowed inside a transaction"))
         }
     }
@@ -69,7 +69,7 @@ pub(super) fn take_answer(session: &mut Session) -> Result<(), Reply> {
 pub(super) const WRONG_PASSWORD: Reply =
     Reply::fixed_error("WRONGPASS invalid username-password pair or user is disabled.");
 
-/// A refusal, beginning with the word by which clients know it.
+/// The error reply for a refusal. It begins with the word by which clients know it.
 pub(super) fn error(why: &Refusal) -> Reply {
     match why {
         Refusal::NoLogin => Reply::fixed_error("NOAUTH Authentication required."),

@@ -3,18 +3,19 @@
 use crate::redis::run::{DATABASES, Database};
 use bytes::Bytes;
 use core::net::SocketAddr;
-use gtstore_cluster::node::Sieve;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::table::Flags;
+use gtstore_node::Sampler;
 use gtstore_protocol::histogram::Histogram;
 use gtstore_protocol::limits::activity::SLOW_US;
 use gtstore_protocol::types::{ConnId, Instant, Now, WallMs};
+use gtstore_values::call::Call;
+use gtstore_values::reply::Reply;
+use gtstore_values::table::Flags;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write as _;
 
-/// Words of a command that MONITOR shows, and bytes of a word that it and the slow log show.
+/// Most words of a command that MONITOR shows.
 const SHOWN_WORDS_MAX: usize = 128;
+/// Most bytes of a word that MONITOR and the slow log show.
 const SHOWN_BYTES_MAX: usize = 1024;
 const SECOND_US: u64 = 1_000_000;
 
@@ -26,7 +27,7 @@ pub(super) type Shown = ((&'static str, usize), Option<Bytes>);
 pub struct Metrics {
     /// Connections that are open.
     pub connections: usize,
-    /// Bytes of their requests that are in memory.
+    /// Bytes of the open connections' requests that are in memory.
     pub held_bytes: usize,
     /// Connections that were accepted.
     pub accepted: u64,
@@ -38,8 +39,9 @@ pub struct Metrics {
     pub protocol_errors: u64,
     /// Connections that have a subscription.
     pub subscribers: usize,
-    /// Calls of PUBLISH and SPUBLISH, and messages that were written to subscribers.
+    /// Calls of PUBLISH and SPUBLISH.
     pub published: u64,
+    /// Messages that were written to subscribers.
     pub delivered: u64,
     /// Subscribers that were closed, by the reason.
     pub closed_subscribers: BTreeMap<&'static str, u64>,
@@ -50,13 +52,13 @@ pub struct Metrics {
 /// The figures of one command.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counts {
-    /// Its calls.
+    /// How often the command was called.
     pub calls: u64,
-    /// Those that were answered with an error.
+    /// Calls that were answered with an error.
     pub failed: u64,
-    /// Those that were refused before they started. They are not among the calls.
+    /// Commands that were refused before they started. They are not counted in `calls`.
     pub rejected: u64,
-    /// Time from their start to their reply, in microseconds.
+    /// The total time from the calls' start to their reply, in microseconds.
     pub sum_us: u64,
 }
 
@@ -64,21 +66,23 @@ pub struct Counts {
 pub(super) struct Activity {
     pub(super) metrics: Metrics,
     pub(super) slow: SlowLog,
-    pub(super) sieve: Sieve,
-    /// The sessions in MONITOR, and this turn's lines for them.
+    pub(super) sampler: Sampler,
+    /// The sessions that are in MONITOR.
     pub(super) monitors: BTreeSet<ConnId>,
+    /// This turn's lines for the sessions in MONITOR.
     pub(super) lines: String,
-    /// The latest second with a command, its commands, and those of the second before it.
+    /// For the rate of commands: the latest second with a command, the count in that second, and the count in the
+    /// second before it.
     rate: (u64, u64, u64),
 }
 
 /// The latest slow commands.
 #[derive(Debug)]
 pub(super) struct SlowLog {
-    /// As SLOWLOG GET gives them, the newest first.
+    /// The entries as SLOWLOG GET returns them, the newest first.
     pub(super) entries: VecDeque<Reply>,
     pub(super) entries_max: usize,
-    /// In microseconds. If it is negative, nothing is logged.
+    /// Commands that take at least this many microseconds are logged. If it is negative, nothing is logged.
     pub(super) slower_than_us: i64,
     next_id: i64,
 }
@@ -97,7 +101,7 @@ impl Metrics {
 }
 
 impl Activity {
-    /// A command starts.
+    /// Counts the start of a command, and writes its line for MONITOR.
     pub(super) fn begin(&mut self, now: Now, (database, peer): (&Database, SocketAddr), call: &Call) {
         self.count_starts(now.mono, 1);
         if self.monitors.is_empty() {
@@ -116,7 +120,7 @@ impl Activity {
         self.lines.push_str("\r\n");
     }
 
-    /// Commands start, and no monitor needs to see them.
+    /// Counts the start of commands, without lines for MONITOR.
     pub(super) fn count_starts(&mut self, now: Instant, count: u64) {
         let second = now.0 / SECOND_US;
         if second != self.rate.0 {
@@ -125,17 +129,17 @@ impl Activity {
         self.rate.1 += count;
     }
 
-    /// A command is answered.
+    /// Counts a command that was answered.
     pub(super) fn count(&mut self, name: &'static str, took_us: u64, reply: &Reply) {
         self.count_many(name, took_us, (1, u64::from(matches!(reply, Reply::Error(_)))));
     }
 
-    /// A command is refused before it starts.
+    /// Counts a command that was refused before it started.
     pub(super) fn count_rejected(&mut self, name: &'static str) {
         self.metrics.commands.entry(name).or_default().rejected += 1;
     }
 
-    /// Calls of one command are answered, some of them with an error.
+    /// Counts answered calls of one command, of which `failed` got an error.
     pub(super) fn count_many(&mut self, name: &'static str, took_us: u64, (calls, failed): (u64, u64)) {
         if calls > 0 {
             let counts = self.metrics.commands.entry(name).or_default();
@@ -145,7 +149,8 @@ impl Activity {
         }
     }
 
-    /// A job is finished. The slow log has only its name and its key, because its arguments have gone to the cluster.
+    /// Records the duration of a finished job. The slow log gets only the command's name and key, because its arguments
+    /// have gone to the cluster.
     pub(super) fn time(
         &mut self,
         wall: WallMs,
@@ -177,7 +182,7 @@ impl Activity {
         slow.entries.truncate(slow.entries_max);
     }
 
-    /// The commands of the last whole second.
+    /// The number of commands in the last whole second.
     pub(super) fn per_second(&self, now: Instant) -> u64 {
         match (now.0 / SECOND_US).saturating_sub(self.rate.0) {
             0 => self.rate.2,

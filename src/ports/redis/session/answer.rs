@@ -5,56 +5,66 @@ use super::activity::Shown;
 use super::blocked;
 use super::commands;
 use super::noting;
-use super::pipeline::Flight;
+use super::pipeline::PendingJob;
 use super::pubsub;
 use super::scripts;
-use super::state::{Context, Then};
+use super::state::{Context, ReplyMode, Stage, Then};
 use crate::redis::resp::encode;
-use crate::redis::run::{Job, Outcome, Replies, Ticket};
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::commands::reply_too_large;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::runs::Commands;
+use crate::redis::run::{Job, JobId, Outcome, Replies};
 use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
+use gtstore_values::call::Call;
+use gtstore_values::commands::reply_too_large;
+use gtstore_values::reply::Reply;
+use gtstore_values::runs::Commands;
 
-/// Handles the jobs that are finished. The rest of one goes on unless the client is far behind with reading.
+/// Handles the jobs that are finished. If a job has commands left, they are submitted again, unless the client is far
+/// behind with reading.
 pub(super) fn land_all(cx: &mut Context<'_>) {
     loop {
-        while let Some((flight, outcome)) = cx.session.pipeline.pop() {
-            cx.shared.keys_in_flight -= flight.reach.keys();
-            land(cx, flight, outcome);
+        while let Some((pending, outcome)) = cx.session.pipeline.pop() {
+            cx.shared.keys_in_flight -= pending.reach.keys();
+            land(cx, pending, outcome);
         }
         if cx.session.parked.take_if(|_| cx.session.stage.drops_requests()).is_none() {
             break;
         }
+        // The dropped commands get no reply, so the client would take a later job's reply for theirs.
+        cx.session.choices.replies = ReplyMode::Off;
         cx.session.pipeline.remove_first();
     }
-    if let Some((ticket, commands)) = cx.session.parked.take_if(|_| !cx.session.is_backed_up)
+    if let Some((job_id, commands)) = cx.session.parked.take_if(|_| !cx.session.is_backed_up)
         && let Some(rest) = cx.session.pipeline.first_mut()
     {
         rest.started = cx.now.mono;
         cx.shared.keys_in_flight += rest.reach.keys();
-        cx.shared.jobs.push((ticket, Job::Commands(cx.session.choices.database.clone(), commands)));
+        cx.shared.jobs.push((job_id, Job::Commands(cx.session.choices.database.clone(), commands)));
     }
 }
 
 /// Handles the outcome of the oldest job.
-fn land(cx: &mut Context<'_>, flight: Flight<Then>, outcome: Outcome) {
+fn land(cx: &mut Context<'_>, pending: PendingJob<Then>, outcome: Outcome) {
     let reply = match outcome {
-        Outcome::Commands(commands, replies) => return land_commands(cx, flight, commands, replies),
+        Outcome::Commands(commands, replies) => return land_commands(cx, pending, commands, replies),
+        Outcome::Last(outcome) => {
+            // An HTTP request that has all its replies counts as a success. Without this one it fails as unknown.
+            if !cx.session.is_visit {
+                land(cx, pending, *outcome);
+            }
+            return close_in_doubt(cx);
+        }
         Outcome::Reply(reply) => reply,
         Outcome::Watched(watched) => {
             cx.session.watched.extend(watched);
             Reply::OK
         }
     };
-    if let Then::Learn(digest) = flight.then {
+    if let Then::Learn(digest) = pending.then {
         return scripts::learn(cx, digest, &reply);
     }
-    let (Flight { command, started, then, .. }, now) = (flight, cx.now.mono);
+    let (PendingJob { command, started, then, .. }, now) = (pending, cx.now.mono);
     let took_us = now.micros_since(started);
     time(cx, took_us, || (command, None));
-    if cx.shared.activity.sieve.may_pick(took_us) {
+    if cx.shared.activity.sampler.may_pick(took_us) {
         noting::offer_job(cx, took_us, command.0, &reply);
     }
     cx.session.has_failed_watch |= matches!((&then, &reply), (Then::Watch, Reply::Error(_)));
@@ -73,9 +83,26 @@ fn land(cx: &mut Context<'_>, flight: Flight<Then>, outcome: Outcome) {
     answer_all(cx, took_us, std::iter::once((command.0, reply)));
 }
 
-/// Answers the first of some gathered commands. The others are parked, and keep the job's place.
-fn land_commands(cx: &mut Context<'_>, flight: Flight<Then>, mut commands: Box<Commands>, replies: Replies) {
-    let (took_us, count) = (cx.now.mono.micros_since(flight.started), replies.len());
+/// Closes the connection behind a reply that may lack data which its command has consumed.
+fn close_in_doubt(cx: &mut Context<'_>) {
+    if cx.session.stage == Stage::Open {
+        log::warn!(
+            "the Redis client at {} is closed, because the outcome of its XREADGROUP is unknown for one of the streams",
+            cx.session.peer
+        );
+        cx.session.stage = Stage::Ended;
+    }
+}
+
+/// Writes the replies to those of a job's pipelined commands that have run. The others are kept to be submitted again,
+/// and keep the job's place in the order of replies.
+fn land_commands(
+    cx: &mut Context<'_>,
+    pending: PendingJob<Then>,
+    mut commands: Box<Commands>,
+    replies: Replies,
+) {
+    let (took_us, count) = (cx.now.mono.micros_since(pending.started), replies.len());
     time(cx, took_us, || match commands.first_call().filter(|_| count == 1) {
         Some(call) => {
             let key = call.keys().next().filter(|_| call.keys().count() == 1).cloned();
@@ -83,16 +110,16 @@ fn land_commands(cx: &mut Context<'_>, flight: Flight<Then>, mut commands: Box<C
         }
         None => (("pipeline", count + 1), None),
     });
-    if cx.shared.activity.sieve.may_pick(took_us) {
+    if cx.shared.activity.sampler.may_pick(took_us) {
         noting::offer_commands(cx, took_us, &commands, &replies);
     }
     answer_all(cx, took_us, replies.map_while(|reply| Some((commands.pop()?, reply))));
     if commands.is_empty() {
         return cx.shared.recycle(commands);
     }
-    let rest = Flight { bytes: commands.bytes(), then: Then::Rest, ..flight };
-    let ticket = Ticket { conn: cx.session.conn, number: cx.session.pipeline.resume(rest) };
-    cx.session.parked = Some((ticket, commands));
+    let rest = PendingJob { bytes: commands.bytes(), then: Then::Rest, ..pending };
+    let job_id = JobId { conn: cx.session.conn, number: cx.session.pipeline.resume(rest) };
+    cx.session.parked = Some((job_id, commands));
 }
 
 fn time(cx: &mut Context<'_>, took_us: u64, describe: impl FnOnce() -> Shown) {
@@ -133,7 +160,7 @@ pub(super) fn answer(cx: &mut Context<'_>, reply: &Reply) {
     }
 }
 
-/// Runs the session's own commands of a transaction, and puts their replies among those of the others.
+/// Runs the commands of a MULTI that the session answers itself, and puts their replies among those from the cluster.
 pub(super) fn add_own_replies(cx: &mut Context<'_>, replies: Vec<Reply>, own: Vec<(usize, Call)>) -> Reply {
     let (mut all, mut replies, mut bytes) = (Vec::new(), replies.into_iter(), 0);
     for (place, call) in own {

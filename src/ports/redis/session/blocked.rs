@@ -4,26 +4,27 @@
 //! try --nothing--> enter the lines, and look --> sleep --woken--> pop --an element--> leave the lines, and reply
 //!                            ^---- each second ----'  ^--nothing--'
 //! ```
-//! A client whose last command had to wait begins with the look, since a try that finds nothing is a write.
-//! The session starts nothing else meanwhile. Each step is a job of its own, so that none begins for a client that is
-//! gone.
+//! A *line* is the queue of waiters that a key's leader keeps, and a *look* is a read that checks for elements. A
+//! client whose last command had to wait begins with the look, since a try that finds nothing is a write. The session
+//! starts nothing else meanwhile. Each step is a job of its own, so that none begins for a client that is gone.
 
 use super::access;
 use super::pipeline::{Reach, weight};
+use super::pubsub;
 use super::state::{Context, Session, Stage, Then};
 use super::steps::submit;
 use crate::limits::{
     REDIS_LOOK_DELAY_MS, REDIS_LOOKS_DELAYED_MAX, REDIS_POLL_MS, REDIS_POLL_PHASES, REDIS_POP_PAUSE_MS,
     REDIS_WAITED_KEYS_MAX,
 };
-use crate::redis::run::{Job, Ticket, Waiter, stored_name};
-use gtstore_cluster::limits::WAITER_TURN_MS;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::{Fate, Reply};
-use gtstore_cluster::values::table::Flags;
+use crate::redis::run::{Job, JobId, Waiter, stored_name};
+use gtstore_node::limits::WAITER_TURN_MS;
 use gtstore_protocol::limits::KEY_BYTES_MAX;
 use gtstore_protocol::types::{ConnId, Instant, KeyspaceId};
 use gtstore_protocol::wire::peer::{Awaited, WaitNote};
+use gtstore_values::call::Call;
+use gtstore_values::reply::{Fate, Reply};
+use gtstore_values::table::Flags;
 use std::collections::BTreeMap;
 
 /// The blocked commands of all sessions.
@@ -31,9 +32,9 @@ use std::collections::BTreeMap;
 pub(super) struct Waiters {
     /// Ids begin at a random number, so that those of two nodes differ.
     last_id: u64,
-    /// Those that have entered lines.
+    /// The connection of each blocked command that is queued at its keys' leaders, by the waiter's id.
     pub(super) conns: BTreeMap<u64, ConnId>,
-    /// For the caller to take.
+    /// Messages for the keys' leaders about clients that begin or stop waiting. The port takes and sends them.
     pub(super) notes: Vec<WaitNote>,
 }
 
@@ -43,15 +44,15 @@ pub(super) struct Blocked {
     id: u64,
     since: Instant,
     until: Instant,
-    /// The keyspace in whose lines it stands.
+    /// The keyspace of the keys on which the command waits, once it has queued at their leaders.
     keyspace: Option<KeyspaceId>,
-    /// The step that is in flight, or else the next one unless it is woken first.
+    /// The step that is in flight. Otherwise the next step, unless a wake comes first.
     step: Step,
     due: Instant,
     pub(super) is_woken: bool,
-    /// A look has shown that it has to wait.
+    /// A read or a pop has found no element, so the command has to wait.
     has_found_nothing: bool,
-    /// It has been in its lines without an element, and so counts as blocked.
+    /// The command has queued at its keys' leaders without getting an element, and so counts as blocked.
     pub(super) has_slept: bool,
     /// The reply that CLIENT UNBLOCK has asked for.
     pub(super) release: Option<Reply>,
@@ -62,16 +63,17 @@ pub(super) struct Blocked {
 enum Step {
     /// The read that fixes what `$` means in an XREAD.
     Anchor,
-    /// A pop before it has a place in any line.
+    /// A first attempt to pop, before the command has queued at any key's leader.
     Try,
-    /// A look that must come before the timeout. An XREAD is its own look.
+    /// A read that checks for elements, and is made even if the timeout has passed. For an XREAD, this is the XREAD
+    /// itself.
     Look,
-    /// A look in case no wake comes.
+    /// A periodic read that checks for elements, in case a wakeup was lost.
     Poll,
-    /// A pop after a wake, or an XREADGROUP after a look that has found something.
+    /// A pop after a wakeup, or an XREADGROUP after a read has found entries.
     Pop,
-    /// A pop without a wake, because a look has found a key.
-    Insist,
+    /// A pop without a wakeup, because a read has found that a key exists.
+    ForcedPop,
 }
 
 impl Waiters {
@@ -79,7 +81,7 @@ impl Waiters {
         Self { last_id: (run_id >> 65) as u64, ..Self::default() }
     }
 
-    /// Takes a session's command out of its lines.
+    /// Drops a session's blocked command, and removes it from the queues of waiters at its keys' leaders.
     pub(super) fn forget(&mut self, session: &mut Session) {
         if let Some(blocked) = session.blocked.take() {
             self.conns.remove(&blocked.id);
@@ -89,7 +91,7 @@ impl Waiters {
 }
 
 impl Blocked {
-    /// Its memory, which its jobs share.
+    /// The bytes of memory of the command's words, which its jobs share.
     pub(super) fn bytes(&self) -> usize {
         weight(&self.call.args)
     }
@@ -106,10 +108,11 @@ impl Blocked {
         (self.step, self.due) = (step, due.min(self.until));
     }
 
-    /// Polls fall on a few instants of each second, so that they share their messages.
+    /// Schedules the next poll of the keys. Polls are aligned to a few instants of each second, so that they share
+    /// messages.
     fn sleep(&mut self, now: Instant) {
         let phase_us = REDIS_POLL_MS * 1000 / REDIS_POLL_PHASES;
-        // A numbered database has no lines until its first look has created it.
+        // A numbered database is created by its first read. Until then no leader can wake the command, so poll sooner.
         let due = match self.keyspace {
             Some(_) => Instant(now.after_ms(REDIS_POLL_MS).0.next_multiple_of(phase_us)),
             None => now.after_ms(REDIS_POP_PAUSE_MS),
@@ -147,7 +150,8 @@ pub(super) fn begin(cx: &mut Context<'_>, call: Call, timeout_ms: u64) {
     }
 }
 
-/// On a busy queue the wake comes so soon that no look is needed. Returns whether the command only enters its lines.
+/// Delays the first read of the keys, because on a busy queue the wakeup comes so soon that no read is needed. Returns
+/// whether it did: the command then only queues at its keys' leaders.
 fn delay_look(cx: &mut Context<'_>) -> bool {
     let is_pop = |blocked: &&mut Box<Blocked>| blocked.call.awaited() != Awaited::Change;
     let Some(blocked) = cx.session.blocked.as_mut().filter(is_pop).filter(|_| cx.session.delayed_looks > 0)
@@ -168,9 +172,9 @@ pub(super) fn resume(cx: &mut Context<'_>) -> Option<(&'static str, Reply)> {
     let blocked = session.blocked.as_mut()?;
     if !session.pipeline.is_empty() {
         let is_unwanted =
-            (is_gone || blocked.release.is_some()) && matches!(blocked.step, Step::Pop | Step::Insist);
+            (is_gone || blocked.release.is_some()) && matches!(blocked.step, Step::Pop | Step::ForcedPop);
         if is_unwanted && !std::mem::replace(&mut blocked.is_abandoned, true) {
-            cx.shared.jobs.push((Ticket { conn: session.conn, number: 0 }, Job::Abandon));
+            cx.shared.jobs.push((JobId { conn: session.conn, number: 0 }, Job::Abandon));
         }
         return None;
     }
@@ -182,7 +186,8 @@ pub(super) fn resume(cx: &mut Context<'_>) -> Option<(&'static str, Reply)> {
     if blocked.is_woken && now < blocked.until {
         match blocked.call.awaited() {
             Awaited::Element | Awaited::Member => blocked.plan(Step::Pop, now),
-            // Most changes of a stream, such as acknowledgements, bring it nothing.
+            // Check with a read first: most changes of a stream, such as acknowledgements, bring the reader no new
+            // entry.
             Awaited::Change if blocked.step == Step::Poll => blocked.plan(Step::Look, now),
             Awaited::Change => {}
         }
@@ -199,7 +204,7 @@ pub(super) fn resume(cx: &mut Context<'_>) -> Option<(&'static str, Reply)> {
     None
 }
 
-/// When the session's command goes on by itself.
+/// When the session's blocked command takes its next step, if nothing wakes it.
 pub(super) fn due(cx: &Context<'_>) -> Option<Instant> {
     let blocked = cx.session.blocked.as_ref().filter(|_| cx.session.pipeline.is_empty())?;
     let (pause, writes) = (cx.shared.pause, blocked.call.spec.flags.has(Flags::WRITE));
@@ -215,8 +220,12 @@ pub(super) fn land(cx: &mut Context<'_>, reply: Reply) -> Option<Reply> {
         reply == Reply::WRONG_TYPE && blocked.has_found_nothing && !blocked.call.spec.flags.has(Flags::MOVES);
     let writes = blocked.call.spec.flags.has(Flags::WRITE);
     let is_nothing = matches!(reply, Reply::Nil | Reply::NilArray) || (is_retyped && !writes);
+    let may_pass = reply.fate() == Some(Fate::Transient);
     match blocked.step {
-        step if reply.fate() == Some(Fate::Transient) && now < blocked.until => {
+        _ if may_pass && let Some(why) = cx.host.isolation() => {
+            return end(cx, pubsub::isolated(why)).map(|(_, reply)| reply);
+        }
+        step if may_pass && now < blocked.until => {
             blocked.plan(if step == Step::Try { Step::Look } else { step }, now.after_ms(REDIS_POP_PAUSE_MS));
         }
         Step::Anchor if let Some(call) = blocked.call.anchored(&reply) => {
@@ -229,17 +238,18 @@ pub(super) fn land(cx: &mut Context<'_>, reply: Reply) -> Option<Reply> {
             blocked.sleep(now);
         }
         Step::Look | Step::Poll if writes && matches!(reply, Reply::Keyed(_)) => blocked.plan(Step::Pop, now),
-        // The leader wakes it at once, unless the element is for another.
+        // A key exists. Its leader wakes this client at once, unless an earlier waiter is due the element. If no wakeup
+        // comes in time, pop anyway.
         Step::Look | Step::Poll if reply == Reply::OK => {
             blocked.has_slept = true;
-            blocked.plan(Step::Insist, now.after_ms(WAITER_TURN_MS));
+            blocked.plan(Step::ForcedPop, now.after_ms(WAITER_TURN_MS));
         }
-        step @ (Step::Pop | Step::Insist) if is_nothing || (is_retyped && step == Step::Insist) => {
+        step @ (Step::Pop | Step::ForcedPop) if is_nothing || (is_retyped && step == Step::ForcedPop) => {
             blocked.has_found_nothing = true;
             blocked.sleep(now);
             enter(cx);
         }
-        Step::Anchor | Step::Try | Step::Look | Step::Poll | Step::Pop | Step::Insist => {
+        Step::Anchor | Step::Try | Step::Look | Step::Poll | Step::Pop | Step::ForcedPop => {
             return end(cx, reply).map(|(_, reply)| reply);
         }
     }
@@ -256,7 +266,7 @@ fn start(cx: &mut Context<'_>) {
     let job = match blocked.step {
         Step::Anchor => Job::Look(database, call.anchor().unwrap_or(call)),
         Step::Look | Step::Poll => Job::Look(database, call),
-        step @ (Step::Try | Step::Pop | Step::Insist) => {
+        step @ (Step::Try | Step::Pop | Step::ForcedPop) => {
             Job::Pop(database, call, Waiter { id: blocked.id, has_turn: step != Step::Try })
         }
     };
@@ -264,7 +274,8 @@ fn start(cx: &mut Context<'_>) {
     submit(cx, job, (Reach::ALL, (command, 0)), Then::Blocked);
 }
 
-/// Enters the lines of its keys, or stays in them without a turn.
+/// Queues the command at its keys' leaders. If it is queued already, it keeps its places, but gives up any element that
+/// was reserved for it.
 fn enter(cx: &mut Context<'_>) {
     let Some(blocked) = &mut cx.session.blocked else { return };
     let keyspace = cx.host.table().and_then(|table| table.keyspace(cx.session.choices.database.keyspace()));

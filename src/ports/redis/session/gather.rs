@@ -12,13 +12,14 @@ use super::state::{Context, Request, Then};
 use super::steps::{begin, decode, is_strong, submit};
 use crate::limits::REDIS_GATHERED_KEYS_MAX;
 use crate::redis::run::Job;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::runs::Commands;
-use gtstore_cluster::values::table::{Class, Flags};
 use gtstore_protocol::ring::hash_slot;
 use gtstore_protocol::types::Instant;
+use gtstore_values::call::Call;
+use gtstore_values::runs::Commands;
+use gtstore_values::table::{Class, Flags};
 
-/// Whether a command outside MULTI is gathered. Any other is a job of its own, or is answered by the session.
+/// Whether a command outside MULTI can be combined with its neighbours into one job. Any other command is a job of its
+/// own, or is answered by the session.
 pub(super) fn takes(cx: &Context<'_>, call: &Call) -> bool {
     let flags = call.spec.flags;
     let is_stale = cx.session.choices.reads_stale
@@ -26,7 +27,8 @@ pub(super) fn takes(cx: &Context<'_>, call: &Call) -> bool {
     matches!(call.spec.class, Class::Keys(_)) && call.timeout_ms().is_none() && !is_stale
 }
 
-/// Which of a session's commands keep their order. Where all keys have the same owners, it costs nothing for all.
+/// Whether all of a session's commands must run in order, or only those that share a hash slot. If all keys have the
+/// same owners, full order costs nothing and is always used.
 pub(super) fn order(cx: &Context<'_>) -> Order {
     let is_one_group = || {
         let table = cx.host.table()?;
@@ -55,7 +57,7 @@ pub(super) fn await_successor(cx: &mut Context<'_>) -> Option<Instant> {
     cx.session.trickle.wait(only, cx.now.mono)
 }
 
-/// Starts the commands that have arrived, if no job is in flight and all keep their order.
+/// Submits the commands that have arrived as one job, if no job is in flight and all commands must run in order.
 pub(super) fn start_all(cx: &mut Context<'_>) {
     if !(cx.session.has_arrived() && cx.session.pipeline.is_empty() && order(cx) == Order::All) {
         return;
@@ -71,7 +73,8 @@ pub(super) fn start_all(cx: &mut Context<'_>) {
     }
 }
 
-/// Starts a command that may start, with those behind it that must wait for it in any case.
+/// Submits a command as a job, together with the following commands on the same hash slots, which would have to wait
+/// for it anyway.
 pub(super) fn start_with(cx: &mut Context<'_>, call: &Call, reach: Reach) {
     let mut commands = cx.shared.spare_commands();
     commands.push(call);

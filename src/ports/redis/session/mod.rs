@@ -48,12 +48,11 @@ pub use activity::Metrics;
 pub use host::{Host, Options, Order};
 
 use super::resp::{Fault, encode};
-use super::run::{Database, Done, Job, Ticket};
+use super::run::{Database, Done, Job, JobId};
 use crate::limits::REDIS_HELD_BYTES_MAX;
 use bytes::BytesMut;
 use core::net::SocketAddr;
-use gtstore_cluster::access::{Caller, Refusal};
-use gtstore_cluster::values::reply::Reply;
+use gtstore_access::{Caller, Refusal};
 use gtstore_protocol::limits::FRAME_BYTES_FREE;
 use gtstore_protocol::transport::Unsent;
 use gtstore_protocol::types::{ConnId, Instant, Now};
@@ -62,8 +61,9 @@ use gtstore_protocol::wire::hello::Login;
 use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder};
 use gtstore_protocol::wire::peer::Publication;
 use gtstore_protocol::wire::peer::WaitNote;
+use gtstore_values::reply::Reply;
 use pubsub::Readers;
-use state::{Attempt, Context, Session, Shared, Stage};
+use state::{Context, LoginState, Session, Shared, Stage};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -71,18 +71,18 @@ const UNREAD: Reply = Reply::fixed_error(
     "ERR this subscriber has left too many messages unread, and has missed later ones; connect and subscribe again",
 );
 
-/// What a session wants of its connection, once its replies are queued.
+/// What is to be done with a session's connection, once its replies are queued.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Wish {
-    /// More bytes.
+pub enum ConnAction {
+    /// Read more bytes.
     Read,
-    /// No bytes for now.
+    /// Read no bytes for now.
     Wait,
-    /// Close it after the replies.
+    /// Close the connection after the replies.
     End,
-    /// Close it after the replies, or without them if they are not read soon.
+    /// Close the connection after the replies, or without them if the client does not read them soon.
     Dismiss,
-    /// Close it at once.
+    /// Close the connection at once.
     Close,
 }
 
@@ -98,7 +98,7 @@ pub struct Sessions {
     touched: Vec<ConnId>,
     /// Each session's [`Session::wake_at`].
     timers: BTreeSet<(Instant, ConnId)>,
-    /// The sum of their [`Session::counted_bytes`].
+    /// The sum of all sessions' [`Session::counted_bytes`].
     held_bytes: usize,
 }
 
@@ -139,7 +139,7 @@ impl Sessions {
         });
     }
 
-    /// Ends such a session. What it has not started never runs.
+    /// Ends the session of an HTTP request. Commands that it has not started never run.
     pub(crate) fn end_visit(&mut self, conn: ConnId) {
         self.update(conn, |session| {
             session.drop_requests();
@@ -160,11 +160,11 @@ impl Sessions {
 
     /// Answers a login. After a refusal the session keeps its caller.
     pub fn answer_login(&mut self, conn: ConnId, answer: Result<Arc<Caller>, Refusal>) {
-        let Some(session) = self.sessions.get_mut(&conn).filter(|it| matches!(it.attempt, Attempt::Asked))
+        let Some(session) = self.sessions.get_mut(&conn).filter(|it| matches!(it.login, LoginState::Asked))
         else {
             return;
         };
-        session.attempt = Attempt::Answered(answer.map(|caller| self.shared.set_caller(session, caller)));
+        session.login = LoginState::Answered(answer.map(|caller| self.shared.set_caller(session, caller)));
         self.shared.wake(session);
     }
 
@@ -177,7 +177,7 @@ impl Sessions {
         }
     }
 
-    /// Bytes have arrived.
+    /// Takes bytes that have arrived on a connection.
     pub fn receive(&mut self, conn: ConnId, bytes: BytesMut) {
         self.update(conn, |session| session.decoder.extend(bytes));
     }
@@ -187,8 +187,8 @@ impl Sessions {
         self.update(conn, |session| session.has_hung_up = true);
     }
 
-    /// What the leaders of keys must be told about blocked commands. It goes before the jobs of the last
-    /// [`run`](Self::run), so that no change falls between a command's look and its place in a line.
+    /// Takes the messages that queue blocked commands at their keys' leaders. They must be sent before the jobs of the
+    /// last [`run`](Self::run), so that no change is missed between a command's read of a key and its queueing.
     #[inline]
     pub fn take_wait_notes(&mut self) -> Option<Vec<WaitNote>> {
         Some(std::mem::take(&mut self.shared.waiters.notes)).filter(|notes| !notes.is_empty())
@@ -208,9 +208,9 @@ impl Sessions {
         self.update(conn, |session| session.is_backed_up = false);
     }
 
-    /// A job is finished.
+    /// Takes the outcome of a finished job.
     pub fn finish(&mut self, done: Done) {
-        self.update(done.ticket.conn, |session| session.pipeline.finish(done.ticket.number, done.outcome));
+        self.update(done.job_id.conn, |session| session.pipeline.finish(done.job_id.number, done.outcome));
     }
 
     /// Publishes a message, and awaits nothing.
@@ -221,13 +221,13 @@ impl Sessions {
         self.shared.hub.publish(message)
     }
 
-    /// What pub/sub has for the node, if anything. It is asked after each [`run`](Self::run).
+    /// The pub/sub requests for the node, if there are any. Call this after each [`run`](Self::run).
     #[inline]
     pub fn take_orders(&mut self, now: Instant) -> Option<Vec<ChannelOrder>> {
         Some(self.shared.hub.take_orders(now)).filter(|orders| !orders.is_empty())
     }
 
-    /// The node has news of pub/sub.
+    /// Takes the node's pub/sub events.
     pub fn on_channels(&mut self, events: Vec<ChannelEvent>) {
         self.shared.hub.on_events(events);
     }
@@ -242,15 +242,15 @@ impl Sessions {
                     session.stage = Stage::Killed;
                 }
             }
-            if matches!(session.attempt, Attempt::Asked) {
-                session.attempt = Attempt::Answered(Err(Refusal::NoLogin));
+            if matches!(session.login, LoginState::Asked) {
+                session.login = LoginState::Answered(Err(Refusal::NoLogin));
             }
             session.has_hung_up = true;
         });
     }
 
     /// Lets each session go as far as it can. Returns the jobs that they have started.
-    pub fn run(&mut self, now: Now, host: &dyn Host) -> impl Iterator<Item = (Ticket, Job)> {
+    pub fn run(&mut self, now: Now, host: &dyn Host) -> impl Iterator<Item = (JobId, Job)> {
         while let Some(&(_, conn)) = self.timers.first().filter(|timer| timer.0 <= now.mono) {
             self.timers.pop_first();
             self.update(conn, |session| session.wake_at = None);
@@ -262,7 +262,7 @@ impl Sessions {
             woken.into_iter().for_each(|conn| self.update(conn, |_| ()));
         }
         while let Some(conn) = self.shared.runnable.pop_front() {
-            // It is taken out, so that its commands can look at the others.
+            // The session is taken out of the map, so that its commands can look at the other sessions.
             let Some(mut session) = self.sessions.remove(&conn) else { continue };
             self.serve(now, host, &mut session);
             self.sessions.insert(conn, session);
@@ -272,18 +272,18 @@ impl Sessions {
 
     /// Ends the turn. `send` takes a connection's replies, and returns how far behind the client is with reading.
     /// A session that is backed up starts nothing until it has [`drained`](Self::drained).
-    pub fn flush(&mut self, mut send: impl FnMut(ConnId, &mut Writer, Wish) -> Unsent) {
+    pub fn flush(&mut self, mut send: impl FnMut(ConnId, &mut Writer, ConnAction) -> Unsent) {
         self.shared.hub.end_turn();
         self.feed_monitors();
         let mut touched = std::mem::take(&mut self.touched);
         for conn in touched.drain(..) {
             let Some(session) = self.sessions.get_mut(&conn) else { continue };
-            let wish = match session.stage {
-                Stage::Open if session.wants_bytes() => Wish::Read,
-                Stage::Open => Wish::Wait,
-                Stage::Ended => Wish::End,
-                Stage::Dismissed => Wish::Dismiss,
-                Stage::Killed => Wish::Close,
+            let action = match session.stage {
+                Stage::Open if session.wants_bytes() => ConnAction::Read,
+                Stage::Open => ConnAction::Wait,
+                Stage::Ended => ConnAction::End,
+                Stage::Dismissed => ConnAction::Dismiss,
+                Stage::Killed => ConnAction::Close,
             };
             let is_held = session.subscriber.end_turn() && session.stage == Stage::Open;
             let mut has_more = (session.has_used_turn() && !is_held)
@@ -291,7 +291,7 @@ impl Sessions {
             (session.is_touched, session.turn_requests) = (false, 0);
             let is_kept = is_held || (session.corked_until.is_some() && session.stage == Stage::Open);
             let replies = if is_kept { &mut Writer::default() } else { &mut session.out };
-            let (added, Unsent { bytes, is_backed_up }) = (replies.len(), send(conn, replies, wish));
+            let (added, Unsent { bytes, is_backed_up }) = (replies.len(), send(conn, replies, action));
             let is_over = session.stage != Stage::Open;
             if session.subscriber.overflows(added, bytes, session.out.len()) && !is_over {
                 log::warn!(
@@ -305,7 +305,7 @@ impl Sessions {
             if std::mem::replace(&mut session.is_backed_up, is_backed_up) != is_backed_up || has_more {
                 self.shared.wake(session);
             }
-            // Until then its jobs count against the caps.
+            // A closed session stays until its jobs have ended, so that they count against the caps.
             if is_over && session.pipeline.is_empty() {
                 self.remove(conn);
             }
@@ -353,7 +353,7 @@ impl Sessions {
         }
     }
 
-    /// Runs one session, and books its memory and its timer.
+    /// Runs one session, and updates its counted memory and its timer.
     fn serve(&mut self, now: Now, host: &dyn Host, session: &mut Session) {
         session.is_runnable = false;
         let is_crowded = self.held_bytes > REDIS_HELD_BYTES_MAX;
@@ -364,7 +364,8 @@ impl Sessions {
             serve::refuse(&mut cx, Fault::NoRoom);
         }
         self.held_bytes = self.held_bytes + held - std::mem::replace(&mut session.counted_bytes, held);
-        // A later timer is not moved. It wakes the session early, which then asks again.
+        // A timer is only moved to an earlier time. One that fires too early just runs the session, which then sets the
+        // next.
         if let Some(at) = wake_at.filter(|&at| session.wake_at.is_none_or(|set| at < set)) {
             if let Some(set) = session.wake_at.replace(at) {
                 self.timers.remove(&(set, session.conn));

@@ -2,18 +2,18 @@
 
 use super::pipeline::weight;
 use crate::limits::REDIS_REQUEST_BYTES_MAX;
-use crate::redis::run::Database;
+use crate::redis::run::{Database, DatabaseCall};
 use bytes::Bytes;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::table::{Class, Database as Whole, Flags, Own, PubSub};
 use gtstore_protocol::limits::REQUESTS_PER_CONNECTION_PER_TURN;
+use gtstore_values::call::Call;
+use gtstore_values::reply::Reply;
+use gtstore_values::table::{Class, Database as Whole, Flags, Own, PubSub};
 
 /// An open MULTI.
 #[derive(Debug)]
 pub(super) enum Multi {
     Queues(Queue),
-    /// A command was refused, so EXEC will be.
+    /// A command was refused, so EXEC will be refused too.
     Doomed,
 }
 
@@ -22,7 +22,7 @@ pub(super) struct Queue {
     /// The database of the next command. A queued SELECT changes it.
     pub(super) database: Database,
     /// The commands on keys, which are one transaction.
-    pub(super) calls: Vec<(Database, Call)>,
+    pub(super) calls: Vec<DatabaseCall>,
     /// The other commands, each with its place among all. The session runs them after the transaction.
     pub(super) own: Vec<(usize, Call)>,
     pub(super) bytes: usize,
@@ -47,8 +47,9 @@ impl Multi {
             | Class::Session(_) => return self.doom("ERR Command not allowed inside a transaction"),
         };
         if let Self::Queues(queue) = self {
-            queue.bytes += weight(&call.args) + size_of::<(Database, Call)>();
-            // They all run in one turn. A PUBLISH is only queued in it.
+            queue.bytes += weight(&call.args) + size_of::<DatabaseCall>();
+            // The session's own commands all run in one turn, so their cost is capped. A PUBLISH is only queued in that
+            // turn, and is free.
             let publishes = matches!(call.spec.own(), Some(Own::PubSub(PubSub::Publish(_))));
             queue.own_cost += if is_on_keys || publishes { 0 } else { cost(&call) };
             if queue.bytes > REDIS_REQUEST_BYTES_MAX || queue.own_cost > REQUESTS_PER_CONNECTION_PER_TURN {
@@ -57,14 +58,14 @@ impl Multi {
             // A slice would keep the whole receive buffer alive.
             call.args.iter_mut().for_each(|arg| *arg = Bytes::copy_from_slice(arg));
             match is_on_keys {
-                true => queue.calls.push((queue.database.clone(), call)),
+                true => queue.calls.push(DatabaseCall { database: queue.database.clone(), call }),
                 false => queue.own.push((queue.calls.len() + queue.own.len(), call)),
             }
         }
         Reply::Status("QUEUED")
     }
 
-    /// Memory of the queue.
+    /// The bytes of memory that the queued commands take.
     pub(super) fn bytes(&self) -> usize {
         match self {
             Self::Queues(queue) => queue.bytes,
@@ -78,7 +79,7 @@ impl Multi {
     }
 }
 
-/// As how many requests of a turn a command of the session counts.
+/// The cost of a command that the session answers itself, in requests of its budget for one turn of the event loop.
 pub(super) fn cost(call: &Call) -> usize {
     if call.spec.flags.has(Flags::WALKS) { REQUESTS_PER_CONNECTION_PER_TURN / 8 } else { 1 }
 }

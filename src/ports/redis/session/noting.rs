@@ -1,39 +1,39 @@
-//! Offers finished commands to the port's [sieve](gtstore_cluster::node::Sieve).
+//! Offers finished commands to the port's [sampler](gtstore_node::Sampler).
 
 use super::Sessions;
 use super::state::Context;
 use crate::redis::run::Replies;
-use gtstore_cluster::node::{Note, Pick, Sieve};
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::runs::Commands;
-use gtstore_cluster::values::table::Flags;
+use gtstore_node::{Note, Pick, Sampler};
 use gtstore_protocol::types::RequestId;
 use gtstore_protocol::wire::activity::{KeyName, Origin, Protocol, Timed};
+use gtstore_values::reply::Reply;
+use gtstore_values::runs::Commands;
+use gtstore_values::table::Flags;
 
 impl Sessions {
     #[inline]
-    pub fn sieve(&mut self) -> &mut Sieve {
-        &mut self.shared.activity.sieve
+    pub fn sampler(&mut self) -> &mut Sampler {
+        &mut self.shared.activity.sampler
     }
 
-    /// `slowlog-log-slower-than`, unless that turns the log off.
+    /// The setting `slowlog-log-slower-than` in microseconds; `None` if it turns the log off.
     #[must_use]
     pub fn slow_us(&self) -> Option<u64> {
         self.shared.activity.slow.slower_than_us.try_into().ok()
     }
 
-    /// Empties SLOWLOG, for an erasure.
+    /// Empties SLOWLOG, so that the names of erased keys do not stay in it.
     pub fn forget_keys(&mut self) {
         self.shared.activity.slow.entries.clear();
     }
 }
 
-/// Offers a job whose keys have gone to the cluster.
+/// Offers a job to the sampler without a key, because its words have gone to the cluster.
 #[cold]
 pub(super) fn offer_job(cx: &mut Context<'_>, took_us: u64, name: &str, reply: &Reply) {
-    let sieve = &mut cx.shared.activity.sieve;
-    if let Some(mut pick) = sieve.pick(took_us)
-        && sieve.keeps(&mut pick, cx.session.choices.database.keyspace(), b"")
+    let sampler = &mut cx.shared.activity.sampler;
+    if let Some(mut pick) = sampler.pick(took_us)
+        && sampler.keeps(&mut pick, cx.session.choices.database.keyspace(), b"")
     {
         note(
             cx,
@@ -44,19 +44,20 @@ pub(super) fn offer_job(cx: &mut Context<'_>, took_us: u64, name: &str, reply: &
     }
 }
 
-/// Offers the gathered commands that have a reply. They share their duration, so only the first may count as slow.
+/// Offers the answered commands of one job to the sampler. They share one duration, so only the first may count as
+/// slow.
 #[cold]
 pub(super) fn offer_commands(cx: &mut Context<'_>, took_us: u64, commands: &Commands, replies: &Replies) {
     let (count, mut unread) = (replies.len(), None);
     for at in 0..count {
-        let (sieve, counted_us) = (&mut cx.shared.activity.sieve, if at == 0 { took_us } else { 0 });
-        if !sieve.may_pick(counted_us) {
+        let (sampler, counted_us) = (&mut cx.shared.activity.sampler, if at == 0 { took_us } else { 0 });
+        if !sampler.may_pick(counted_us) {
             return;
         }
-        let Some(mut pick) = sieve.pick(counted_us) else { continue };
+        let Some(mut pick) = sampler.pick(counted_us) else { continue };
         let Some(call) = commands.call_at(at) else { continue };
         let key = call.keys().next().map_or(&[][..], |key| key);
-        if sieve.keeps(&mut pick, cx.session.choices.database.keyspace(), key) {
+        if sampler.keeps(&mut pick, cx.session.choices.database.keyspace(), key) {
             let unread = unread.get_or_insert_with(|| replies.clone().enumerate());
             let reply = (pick.is_slow || pick.is_followed).then(|| unread.find(|it| it.0 == at)).flatten();
             let error = reply.map(|(_, reply)| error_word(&reply)).unwrap_or_default();
@@ -78,7 +79,12 @@ fn note(cx: &mut Context<'_>, pick: Pick, (command, key, writes): (&str, &[u8], 
         origin: Origin { user, addr, protocol },
         ..timed
     };
-    cx.shared.activity.sieve.notes.push(Note { pick, asker: (session.conn, RequestId(0)), writes, timed });
+    cx.shared.activity.sampler.notes.push(Note {
+        pick,
+        requester: (session.conn, RequestId(0)),
+        writes,
+        timed,
+    });
 }
 
 /// The code that an error begins with. The rest of its text may quote a key or a value.

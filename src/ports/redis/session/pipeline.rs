@@ -3,33 +3,34 @@
 //! A session has one job at a time. With [`Order::Slot`] jobs may overlap if their keys share no hash slot.
 
 use super::host::Order;
-use crate::limits::{REDIS_OVERLAPPING_KEYS_MAX, REDIS_WINDOW_KEYS};
+use crate::limits::{REDIS_OVERLAPPING_KEYS_MAX, REDIS_WINDOW_KEYS_INITIAL, REDIS_WINDOW_KEYS_MAX};
 use crate::redis::run::Outcome;
 use bytes::Bytes;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::table::Class;
 use gtstore_protocol::limits::REPLY_BYTES_HIGH;
 use gtstore_protocol::ring::hash_slot;
 use gtstore_protocol::types::Instant;
+use gtstore_values::call::Call;
+use gtstore_values::table::Class;
 use smallvec::SmallVec;
 use std::collections::VecDeque;
 
-/// What a job may read or change, and as how many keys it counts.
+/// Which keys a job may read or change, and how many keys it counts for against the limit on keys in flight.
 #[derive(Debug)]
 pub(super) enum Reach {
     /// Keys in these hash slots.
     Slots(SmallVec<[u16; 4]>, usize),
-    /// Anything.
+    /// Any key.
     All(usize),
 }
 
 /// A job whose reply has not been written.
 #[derive(Debug)]
-pub(super) struct Flight<T> {
+pub(super) struct PendingJob<T> {
     pub(super) reach: Reach,
-    /// Memory of its request and its reply.
+    /// The bytes of memory of the job's request and reply.
     pub(super) bytes: usize,
-    /// The command's name, and its number of words. Gathered commands know their own.
+    /// The command's name, and its number of words. This is unused for a job of several commands, which keeps their
+    /// names.
     pub(super) command: (&'static str, usize),
     pub(super) started: Instant,
     /// What the session does with the reply.
@@ -39,17 +40,17 @@ pub(super) struct Flight<T> {
 /// The jobs in flight, in the order of their requests.
 #[derive(Debug)]
 pub(super) struct Pipeline<T> {
-    flights: VecDeque<(Flight<T>, Option<Outcome>)>,
-    /// The number of the first.
+    jobs: VecDeque<(PendingJob<T>, Option<Outcome>)>,
+    /// The number of the oldest job.
     first: u64,
     keys: usize,
     bytes: usize,
-    /// Commands that may be in flight. It shrinks with large replies, which a client may never read.
+    /// How many commands may be in flight. The window shrinks with large replies, which a client may never read.
     window: usize,
 }
 
 impl Reach {
-    /// Of a job that runs alone, and whose size is not known.
+    /// The value for a job that may touch an unknown number of any keys, and so runs alone.
     pub(super) const ALL: Self = Self::All(REDIS_OVERLAPPING_KEYS_MAX);
 
     pub(super) fn of(call: &Call, order: Order) -> Self {
@@ -74,85 +75,86 @@ impl Reach {
 
 impl<T> Default for Pipeline<T> {
     fn default() -> Self {
-        Self { flights: VecDeque::new(), first: 0, keys: 0, bytes: 0, window: REDIS_WINDOW_KEYS.0 }
+        Self { jobs: VecDeque::new(), first: 0, keys: 0, bytes: 0, window: REDIS_WINDOW_KEYS_INITIAL }
     }
 }
 
 impl<T> Pipeline<T> {
     /// Adds a job, and returns its number.
-    pub(super) fn push(&mut self, flight: Flight<T>) -> u64 {
-        self.keys += flight.reach.keys();
-        self.bytes += flight.bytes;
-        self.flights.push_back((flight, None));
-        self.first + self.flights.len() as u64 - 1
+    pub(super) fn push(&mut self, pending: PendingJob<T>) -> u64 {
+        self.keys += pending.reach.keys();
+        self.bytes += pending.bytes;
+        self.jobs.push_back((pending, None));
+        self.first + self.jobs.len() as u64 - 1
     }
 
-    /// Puts the rest of the job that was just removed in its place, and returns its number.
-    pub(super) fn resume(&mut self, flight: Flight<T>) -> u64 {
-        self.keys += flight.reach.keys();
-        self.bytes += flight.bytes;
-        self.flights.push_front((flight, None));
+    /// Puts the unexecuted commands of the job that was just removed back at the front, and returns that job's number.
+    pub(super) fn resume(&mut self, pending: PendingJob<T>) -> u64 {
+        self.keys += pending.reach.keys();
+        self.bytes += pending.bytes;
+        self.jobs.push_front((pending, None));
         self.first -= 1;
         self.first
     }
 
-    /// Keeps a job's outcome until those before it are there.
+    /// Keeps a job's outcome until the jobs before it are finished too.
     pub(super) fn finish(&mut self, number: u64, outcome: Outcome) {
         let at = number.checked_sub(self.first).and_then(|at| usize::try_from(at).ok());
-        if let Some((flight, place)) = at.and_then(|at| self.flights.get_mut(at)) {
+        if let Some((pending, place)) = at.and_then(|at| self.jobs.get_mut(at)) {
             let bytes = outcome.weight();
-            flight.bytes += bytes;
+            pending.bytes += bytes;
             self.bytes += bytes;
             *place = Some(outcome);
         }
     }
 
     /// Removes the first job, if it is finished.
-    pub(super) fn pop(&mut self) -> Option<(Flight<T>, Outcome)> {
-        let outcome = self.flights.front_mut()?.1.take()?;
+    pub(super) fn pop(&mut self) -> Option<(PendingJob<T>, Outcome)> {
+        let outcome = self.jobs.front_mut()?.1.take()?;
         Some((self.remove_first()?, outcome))
     }
 
     /// Removes the first job, whose outcome is taken or will never come.
-    pub(super) fn remove_first(&mut self) -> Option<Flight<T>> {
-        let (flight, _) = self.flights.pop_front()?;
+    pub(super) fn remove_first(&mut self) -> Option<PendingJob<T>> {
+        let (pending, _) = self.jobs.pop_front()?;
         self.first += 1;
-        self.keys -= flight.reach.keys();
-        self.bytes -= flight.bytes;
-        Some(flight)
+        self.keys -= pending.reach.keys();
+        self.bytes -= pending.bytes;
+        Some(pending)
     }
 
-    pub(super) fn first_mut(&mut self) -> Option<&mut Flight<T>> {
-        self.flights.front_mut().map(|(flight, _)| flight)
+    pub(super) fn first_mut(&mut self) -> Option<&mut PendingJob<T>> {
+        self.jobs.front_mut().map(|(pending, _)| pending)
     }
 
     /// Adapts the window to this many replies, of which the largest has this size.
     pub(super) fn note_replies(&mut self, count: usize, bytes_max: usize) {
-        self.window = (self.window + count).min(REDIS_WINDOW_KEYS.1).min(REPLY_BYTES_HIGH / bytes_max.max(1));
+        self.window =
+            (self.window + count).min(REDIS_WINDOW_KEYS_MAX).min(REPLY_BYTES_HIGH / bytes_max.max(1));
     }
 
     /// Whether a job may join those in flight.
     pub(super) fn admits(&self, reach: &Reach) -> bool {
         self.room() > 0
             && self.bytes < REPLY_BYTES_HIGH
-            && self.flights.iter().all(|(flight, _)| flight.reach.may_overlap(reach))
+            && self.jobs.iter().all(|(pending, _)| pending.reach.may_overlap(reach))
     }
 
-    /// The commands that the window has room for.
+    /// How many more commands the window has room for.
     pub(super) fn room(&self) -> usize {
         self.window.saturating_sub(self.keys)
     }
 
     /// What becomes of the first job's reply.
     pub(super) fn first_then(&self) -> Option<&T> {
-        self.flights.front().map(|(flight, _)| &flight.then)
+        self.jobs.front().map(|(pending, _)| &pending.then)
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.flights.is_empty()
+        self.jobs.is_empty()
     }
 
-    /// Memory of their requests and replies.
+    /// The bytes of memory of the jobs' requests and replies.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }

@@ -1,32 +1,33 @@
 //! MOVED, for cluster clients whose map of slots is out of date (`docs/design/redis.md`).
 //!
-//! A plain client would fail on it, and most cluster clients look like one. So it is only for a connection that has
-//! fetched the map and kept to it, or whose name asks for it. Every other command is forwarded.
+//! A plain client would fail on MOVED, and most cluster clients look like plain ones. So MOVED is only for a connection
+//! that has fetched the map and kept to it, or whose name asks for it. Every other command is forwarded.
 
 use super::commands::Ranges;
 use super::state::Context;
 use crate::limits::REDIS_MAP_MS;
 use crate::redis::run::Database;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::ring::{HASH_SLOTS, hash_slot};
 use gtstore_protocol::types::Instant;
+use gtstore_values::call::Call;
+use gtstore_values::reply::Reply;
 use std::ops::RangeInclusive;
 
 /// A connection whose name ends like this is always sent to the masters of its slots.
 const NAME_SUFFIX: &str = "@cluster";
 
-/// A connection that is taken for a cluster client's.
+/// The state of a connection that is assumed to be a cluster client's.
 #[derive(Debug)]
 pub(super) struct Follower {
-    /// The slots that the client may take for this node's.
+    /// The slots that the client may believe to be this node's.
     own: Vec<RangeInclusive<u16>>,
     is_named: bool,
-    /// The slots of other nodes at the last look, and when that was.
+    /// The slots of other nodes when the map was last checked, and the time of that check.
     seen: (Ranges, Instant),
-    /// Those among `own` that two looks in a row have found at one other node. Nodes agree on a map that has lasted.
+    /// The slots of `own` that two checks in a row have found at the same other node. Nodes agree on a map that has
+    /// lasted that long.
     moved: Ranges,
-    /// When it is taken for a plain client again, in case it is one.
+    /// When to stop sending MOVED, in case the client turns out not to be a cluster client.
     until: Option<Instant>,
 }
 
@@ -35,20 +36,20 @@ impl Follower {
         Some(Box::new(Self { own, is_named, seen: (Vec::new(), now), moved: Vec::new(), until: None }))
     }
 
-    /// Whether some of its commands get MOVED.
+    /// Whether some of the connection's commands get MOVED.
     pub(super) fn is_stale(&self) -> bool {
         !self.moved.is_empty()
     }
 }
 
-/// The session has been given the map.
+/// Notes that the session has been given the map of slots.
 pub(super) fn note_map(cx: &mut Context<'_>) {
     if !cx.session.follower.as_ref().is_some_and(|follower| follower.is_named) {
         cx.session.follower = Follower::new(super::commands::slots(cx).0, false, cx.now.mono);
     }
 }
 
-/// The session's name has been set.
+/// Notes that the session's name has been set, which may ask for MOVED.
 pub(super) fn note_name(cx: &mut Context<'_>) {
     cx.session.follower.take_if(|follower| follower.is_named);
     if cx.session.choices.name.ends_with(NAME_SUFFIX) {
@@ -56,13 +57,14 @@ pub(super) fn note_name(cx: &mut Context<'_>) {
     }
 }
 
-/// The session sends a command for this slot. A cluster client would not, if its map names another node.
+/// Notes that the session sends a command for this slot. If its map gives the slot to another node, it is no cluster
+/// client.
 #[inline]
 pub(super) fn note_slot(cx: &mut Context<'_>, slot: u16) {
     cx.session.follower.take_if(|follower| !follower.own.iter().any(|own| own.contains(&slot)));
 }
 
-/// Looks at the map again, if it is time.
+/// Checks which of the client's slots have moved to other nodes, if the last check is old enough.
 #[inline]
 pub(super) fn renew(cx: &mut Context<'_>) {
     let now = cx.now.mono;

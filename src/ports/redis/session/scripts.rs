@@ -11,15 +11,15 @@ use super::state::{Context, Then};
 use super::steps::submit;
 use crate::redis::run::{Database, Job, ScriptJob};
 use bytes::Bytes;
-use gtstore_cluster::access::{Need, Role};
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::scripts::{self, Digest, Grants, Library, NO_SCRIPT, Script, is_lock_script};
-use gtstore_cluster::values::table::Flags;
+use gtstore_access::{Need, Role};
+use gtstore_values::call::Call;
+use gtstore_values::reply::Reply;
+use gtstore_values::scripts::{self, Digest, Grants, Library, NO_SCRIPT, Script, is_lock_script};
+use gtstore_values::table::Flags;
 
 const ROLE: Need<'static> = Need::Role(Role::Scripts);
 
-/// The script of a command; none if it is no EVAL or the like. It leaves no trace in the audit.
+/// The script of a command; `None` if the command is no EVAL or the like. This lookup is not audited.
 #[inline]
 pub(super) fn find(cx: &mut Context<'_>, call: &Call) -> Result<Option<Script>, Reply> {
     if !call.spec.flags.has(Flags::SCRIPT) {
@@ -56,7 +56,8 @@ pub(super) fn bind(cx: &Context<'_>, database: &Database, call: &mut Call, scrip
     script.bind(call, grants.as_ref());
 }
 
-/// Asks the stored scripts for that of an EVALSHA, unless it just has. Returns whether the command must wait for that.
+/// Looks for an EVALSHA's script among the stored ones, unless that has just failed. Returns whether the command must
+/// wait for the lookup.
 pub(super) fn look_up(cx: &mut Context<'_>, call: &Call) -> bool {
     let Some(digest) = Digest::parse(&call.args[1]) else { return false };
     if cx.session.missing_script.take() == Some(digest) {
@@ -73,14 +74,14 @@ pub(super) fn learn(cx: &mut Context<'_>, digest: Digest, answer: &Reply) {
     cx.session.missing_script = found.is_none_or(|script| script.digest != digest).then_some(digest);
 }
 
-/// Does this node's part of a SCRIPT command, and returns the cluster's.
+/// Does this node's part of a SCRIPT command, and returns the job for the cluster's part.
 pub(super) fn begin(cx: &mut Context<'_>, call: &Call) -> Result<ScriptJob, Reply> {
     let is_mode = |word: &Bytes| word.eq_ignore_ascii_case(b"sync") || word.eq_ignore_ascii_case(b"async");
     match (call.spec.name, &call.args[2..]) {
         ("script|load", [text]) => {
             check_switch(cx)?;
             let script = add(cx, text).map_err(|error| audit_refusal(cx, call, error))?;
-            Ok(ScriptJob::Load { script, is_stored: has_role(cx) })
+            Ok(ScriptJob::Load(script, cx.session.caller.clone()))
         }
         ("script|exists", words) => {
             let is_known = |word: &Bytes| match Digest::parse(word) {
@@ -89,11 +90,11 @@ pub(super) fn begin(cx: &mut Context<'_>, call: &Call) -> Result<ScriptJob, Repl
             };
             Ok(ScriptJob::Exists(words.iter().map(is_known).collect()))
         }
-        // A script ends by itself, long before anybody could ask for that.
+        // A script's limits end it long before anybody could ask to kill it.
         ("script|kill", _) => Err(Reply::fixed_error("NOTBUSY No scripts in execution right now.")),
         (_, mode @ ([] | [_])) if mode.iter().all(is_mode) => {
             cx.shared.scripts = Library::default();
-            Ok(ScriptJob::Flush)
+            Ok(ScriptJob::Flush(cx.session.caller.clone()))
         }
         _ => Err(Reply::fixed_error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")),
     }
@@ -102,11 +103,11 @@ pub(super) fn begin(cx: &mut Context<'_>, call: &Call) -> Result<ScriptJob, Repl
 /// Answers a SCRIPT command inside MULTI, where it concerns only this node.
 pub(super) fn run_here(cx: &mut Context<'_>, call: &Call) -> Result<Reply, Reply> {
     Ok(match begin(cx, call)? {
-        ScriptJob::Load { script, .. } => Reply::bulk(script.digest.to_string()),
+        ScriptJob::Load(script, _) => Reply::bulk(script.digest.to_string()),
         ScriptJob::Exists(known) => {
             Reply::Array(known.into_iter().map(|it| (it == Ok(true)).into()).collect())
         }
-        ScriptJob::Find(_) | ScriptJob::Flush => Reply::OK,
+        ScriptJob::Find(_) | ScriptJob::Flush(_) => Reply::OK,
     })
 }
 
@@ -122,10 +123,6 @@ fn check_switch(cx: &Context<'_>) -> Result<(), Reply> {
     }
 }
 
-fn has_role(cx: &Context<'_>) -> bool {
-    cx.session.caller.as_ref().is_none_or(|caller| caller.meets(ROLE))
-}
-
 fn check_role(cx: &Context<'_>, text: &[u8]) -> Result<(), Reply> {
     match cx.session.caller.as_ref().map(|caller| caller.check(&[ROLE])) {
         Some(Err(why)) if !is_lock_script(text) => Err(access::error(&why)),
@@ -133,7 +130,7 @@ fn check_role(cx: &Context<'_>, text: &[u8]) -> Result<(), Reply> {
     }
 }
 
-/// Audits an error if it is for the lack of the role.
+/// Audits an error if its cause is that the caller lacks the role for scripts.
 fn audit_refusal(cx: &Context<'_>, call: &Call, error: Reply) -> Reply {
     let caller = cx.session.caller.as_ref();
     if let Some(caller) = caller.filter(|it| it.check(&[ROLE]).is_err_and(|why| access::error(&why) == error))

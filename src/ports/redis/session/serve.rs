@@ -17,19 +17,19 @@ use super::state::{Context, Request, Stage, Then};
 use super::steps::{About, begin, decode, is_strong, submit};
 use crate::limits::{REDIS_KEYS_IN_FLIGHT_MAX, REDIS_REQUEST_BYTES_MAX};
 use crate::redis::resp::Fault;
-use crate::redis::run::Job;
+use crate::redis::run::{DatabaseCall, Job};
 use bytes::Bytes;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::scripts::NO_SCRIPT;
-use gtstore_cluster::values::table::{Class, Flags, Own, PubSub};
 use gtstore_protocol::limits::{FRAME_TIMEOUT, REDIS_TRANSACTION_KEYS_MAX};
 use gtstore_protocol::types::Instant;
+use gtstore_values::call::Call;
+use gtstore_values::reply::Reply;
+use gtstore_values::scripts::NO_SCRIPT;
+use gtstore_values::table::{Class, Flags, Own, PubSub};
 
 /// A request that cannot start yet, and when to try again. Without a time, an event will wake its session.
 type Held = (Request, Option<Instant>);
 
-/// Goes as far as it can. Returns when the session must run again, even if nothing happens.
+/// Serves the session as far as possible. Returns when it must run again, even if nothing happens.
 pub(super) fn serve(cx: &mut Context<'_>) -> Option<Instant> {
     land_all(cx);
     if let Some(ended) = blocked::resume(cx) {
@@ -59,7 +59,8 @@ pub(super) fn serve(cx: &mut Context<'_>) -> Option<Instant> {
     None
 }
 
-/// Drops all that a session has not started. It ends with an error, after the replies to its jobs in flight.
+/// Drops all requests that a session has not started. The session ends with an error, after the replies to its jobs in
+/// flight.
 pub(super) fn refuse(cx: &mut Context<'_>, fault: Fault) {
     cx.session.drop_requests();
     cx.session.next = Some(Request::Fault(fault));
@@ -83,7 +84,7 @@ fn start(cx: &mut Context<'_>, request: Request) -> Result<(), Held> {
     Ok(())
 }
 
-/// Answers a command that does not start. It dooms an open MULTI.
+/// Answers a refused command with an error. If a MULTI is open, its EXEC will fail.
 fn reject(cx: &mut Context<'_>, name: Option<&'static str>, reply: &Reply) {
     name.into_iter().for_each(|name| cx.shared.activity.count_rejected(name));
     if let Some(multi) = &mut cx.session.multi {
@@ -92,7 +93,8 @@ fn reject(cx: &mut Context<'_>, name: Option<&'static str>, reply: &Reply) {
     answer(cx, reply);
 }
 
-/// Passes a command that its caller may start now. One that is refused is answered here.
+/// Checks a command's rights and rate limit. Returns the command if it may start now, and `None` if it was refused and
+/// answered.
 fn guard(cx: &mut Context<'_>, call: Call) -> Result<Option<Call>, Held> {
     let session = &*cx.session;
     let Some(caller) = session.caller.as_deref() else { return Ok(Some(call)) };
@@ -141,7 +143,7 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
     let is_job = cx.session.multi.is_none() && own.is_none() && script.is_ok();
     let timeout_ms = call.timeout_ms();
     let reach = if is_job && timeout_ms.is_none() { Reach::of(&call, gather::order(cx)) } else { Reach::ALL };
-    // Each session may have one job, so that none waits for the jobs of others.
+    // A session without a job may always start one, even above the node's limit, so that none is starved by others.
     let (pipeline, has_room) = (&cx.session.pipeline, cx.shared.keys_in_flight < REDIS_KEYS_IN_FLIGHT_MAX);
     if !(pipeline.is_empty() || (has_room && (pipeline.admits(&reach) || pubsub::overlaps(cx.session, own))))
     {
@@ -222,7 +224,7 @@ fn start_own(cx: &mut Context<'_>, call: Call, is_refused: bool) {
     answer(cx, &reply);
 }
 
-/// Returns the reply, unless it has started a job.
+/// Starts a WATCH. Returns the reply, unless it has started a job.
 fn watch(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
     let (session, bytes) = (&mut *cx.session, weight(&call.args));
     let count = session.watched.len() + call.args.len() - 1;
@@ -238,7 +240,7 @@ fn watch(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
     None
 }
 
-/// Returns the reply, unless it has started a job.
+/// Starts an EXEC. Returns the reply, unless it has started a job.
 fn exec(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
     if call.args.len() > 1 {
         cx.session.multi = None;
@@ -255,12 +257,10 @@ fn exec(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
         return Some(Reply::fixed_error("EXECABORT Transaction discarded because of previous errors."));
     };
     // The rights may have changed since the commands were queued.
-    if let Some(refusal) =
-        calls.iter().find_map(|(database, call)| access::refusal(cx.session, database, call))
-    {
+    if let Some(refusal) = calls.iter().find_map(|it| access::refusal(cx.session, &it.database, &it.call)) {
         return Some(refusal);
     }
-    for (database, call) in &mut calls {
+    for DatabaseCall { database, call } in &mut calls {
         let Ok(script) = scripts::find(cx, call) else { return Some(scripts::refusal(cx, call)) };
         scripts::bind(cx, database, call, script);
     }

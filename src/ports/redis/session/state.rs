@@ -8,20 +8,22 @@ use super::pipeline::{Pipeline, weight};
 use super::pubsub::{self, Hub, Subscriber};
 use super::redirect::Follower;
 use super::trickle::Trickle;
-use crate::limits::{REDIS_CORK_MS, REDIS_READ_AHEAD_BYTES_MAX, REDIS_SPARE_COMMANDS};
+use crate::limits::{
+    REDIS_CORK_MS, REDIS_READ_AHEAD_BYTES_MAX, REDIS_SPARE_BUFFER_BYTES_MAX, REDIS_SPARE_BUFFERS_MAX,
+};
 use crate::redis::resp::{Decoder, Fault, Protocol};
-use crate::redis::run::{Database, Job, Ticket, Watched};
+use crate::redis::run::{Database, Job, JobId, Watched};
 use core::net::SocketAddr;
-use gtstore_cluster::access::{Caller, Keys, Need, Refusal};
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::runs::Commands;
-use gtstore_cluster::values::scripts::{Digest, Library};
-use gtstore_cluster::values::table::Own;
+use gtstore_access::{Caller, Keys, Need, Refusal};
 use gtstore_protocol::limits::{FRAME_BYTES_FREE, READ_BYTES_PER_TURN, REQUESTS_PER_CONNECTION_PER_TURN};
 use gtstore_protocol::types::{ConnId, Instant, Now};
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::hello::Login;
+use gtstore_values::call::Call;
+use gtstore_values::reply::Reply;
+use gtstore_values::runs::Commands;
+use gtstore_values::scripts::{Digest, Library};
+use gtstore_values::table::Own;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -46,17 +48,17 @@ pub(super) struct Shared {
     pub(super) hub: Hub,
     pub(super) pause: Pause,
     pub(super) waiters: Waiters,
-    /// INFO's lines about large databases, and until when they are used.
+    /// INFO's cached lines about large databases, and until when they are valid.
     pub(super) key_counts: (Instant, Vec<String>),
-    /// The keys that the jobs of all sessions count for.
+    /// The number of keys in flight, summed over the jobs of all sessions.
     pub(super) keys_in_flight: usize,
     /// The sessions that may be able to go on.
     pub(super) runnable: VecDeque<ConnId>,
-    /// Jobs that the caller has not taken yet.
-    pub(super) jobs: Vec<(Ticket, Job)>,
-    /// Logins that it has not taken yet; `None` logs out.
+    /// Jobs that the port has not taken yet.
+    pub(super) jobs: Vec<(JobId, Job)>,
+    /// Logins that the authenticator has not been given yet; `None` logs out.
     pub(super) logins: Vec<(ConnId, Option<Login>)>,
-    /// Empty ones, for reuse.
+    /// Empty buffers for pipelined commands, kept for reuse.
     #[allow(clippy::vec_box, reason = "a job takes the box")]
     spares: Vec<Box<Commands>>,
 }
@@ -67,7 +69,7 @@ pub(super) enum Request {
     Call(Call),
     /// An unknown command, or the command of this name with a wrong number of arguments.
     Invalid(Reply, Option<&'static str>),
-    /// The last request, which gets this error.
+    /// A protocol error. It is the connection's last request, and is answered with this error.
     Fault(Fault),
 }
 
@@ -82,19 +84,19 @@ pub(super) struct Pause {
 #[derive(Debug)]
 pub(super) struct Session {
     pub(super) conn: ConnId,
-    /// Its CLIENT ID.
+    /// The session's CLIENT ID.
     pub(super) id: u64,
     pub(super) peer: SocketAddr,
-    /// Whether it runs the commands of an HTTP request. Without a login, its peer is then unknown.
+    /// Whether the session runs the commands of an HTTP request. Without a login, its peer is then unknown.
     pub(super) is_visit: bool,
     pub(super) local: SocketAddr,
     pub(super) opened: Instant,
-    /// The name of its latest command, and when that started.
+    /// The name of the latest command, and when that started.
     pub(super) latest: (&'static str, Instant),
     pub(super) stage: Stage,
-    /// Whose rights its commands need; `None` without `--tls`.
+    /// The caller whose rights the session's commands need; `None` without `--tls`.
     pub(super) caller: Option<Arc<Caller>>,
-    pub(super) attempt: Attempt,
+    pub(super) login: LoginState,
     pub(super) choices: Choices,
     /// What CLIENT SETINFO has given as the library's name and version.
     pub(super) library: [String; 2],
@@ -102,70 +104,72 @@ pub(super) struct Session {
     pub(super) subscriber: Subscriber,
     pub(super) trickle: Trickle,
     pub(super) watched: Vec<Watched>,
-    /// Memory of the keys that were given to WATCH.
+    /// The bytes of memory of the keys that were given to WATCH.
     pub(super) watched_bytes: usize,
     /// A WATCH has failed, so the next EXEC cannot tell that its keys are unchanged.
     pub(super) has_failed_watch: bool,
-    /// The script of its next command, if that is not among the stored ones either.
+    /// The script that the next command needs, if a lookup among the stored scripts has not found it either.
     pub(super) missing_script: Option<Digest>,
 
     pub(super) decoder: Decoder,
-    /// Since when the rest of a request is awaited.
+    /// When the session began to wait for the rest of an incomplete request.
     pub(super) arriving_since: Option<Instant>,
-    /// The numbered database of its last job, if it has a caller.
+    /// The numbered database of the last job, for the audit. It is set only if the session has a caller.
     pub(super) used_database: Option<u8>,
     /// A request that is decoded and has not started.
     pub(super) next: Option<Request>,
     /// A blocking command that has no reply yet. It comes before `next`.
     pub(super) blocked: Option<Box<Blocked>>,
-    /// Its last such command has had to wait.
+    /// The last blocking command had to wait, so the next one first checks its keys with a read instead of trying to
+    /// pop.
     pub(super) expects_wait: bool,
-    /// How many of its next blocking pops await a wake before they look.
+    /// How many of the next blocking pops wait briefly for a wakeup before they read their keys.
     pub(super) delayed_looks: u8,
     pub(super) follower: Option<Box<Follower>>,
     pub(super) pipeline: Pipeline<Then>,
-    /// The rest of the pipeline's first job, while it waits for the client to read.
-    pub(super) parked: Option<(Ticket, Box<Commands>)>,
+    /// The unexecuted commands of the oldest job, which wait until the client has read its earlier replies.
+    pub(super) parked: Option<(JobId, Box<Commands>)>,
     /// The replies that the connection has not taken yet.
     pub(super) out: Writer,
-    /// Until when they may wait for the rest of their pipeline.
+    /// Until when the replies in `out` may wait for the rest of their pipeline.
     pub(super) corked_until: Option<Instant>,
 
     /// The client sends no more.
     pub(super) has_hung_up: bool,
     /// The client is far behind with reading.
     pub(super) is_backed_up: bool,
-    /// It is in [`Shared::runnable`].
+    /// The session is in [`Shared::runnable`].
     pub(super) is_runnable: bool,
-    /// It is on the list for the next flush.
+    /// The session is on the list for the next flush.
     pub(super) is_touched: bool,
     pub(super) turn_requests: usize,
     pub(super) wake_at: Option<Instant>,
-    /// What it [`held`](Self::held) when it last ran.
+    /// The bytes that the session [`held`](Self::held) when it last ran.
     pub(super) counted_bytes: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Stage {
     Open,
-    /// Its last reply is written.
+    /// The session's last reply is written.
     Ended,
-    /// It is closed without regard to its replies.
+    /// The session is closed without regard to its replies.
     Killed,
-    /// Its client does not read. It gets a short time for what is queued.
+    /// The client does not read. It gets a short time for the replies that are queued.
     Dismissed,
 }
 
 impl Stage {
-    /// Whether the requests that wait for the client to read are dropped.
+    /// Whether the commands of a job that have not run yet are dropped. Their replies could no longer be sent, so a pop
+    /// among them would lose what it removes.
     pub(super) fn drops_requests(self) -> bool {
-        matches!(self, Stage::Killed | Stage::Dismissed)
+        self != Stage::Open
     }
 }
 
 /// How far a session's login has come.
 #[derive(Debug, Default)]
-pub(super) enum Attempt {
+pub(super) enum LoginState {
     #[default]
     Idle,
     Asked,
@@ -178,14 +182,14 @@ pub(super) struct Choices {
     pub(super) protocol: Protocol,
     pub(super) database: Database,
     pub(super) name: String,
-    pub(super) replies: Replies,
-    /// It has said READONLY.
+    pub(super) replies: ReplyMode,
+    /// The client has sent READONLY.
     pub(super) reads_stale: bool,
 }
 
 /// The mode of CLIENT REPLY.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) enum Replies {
+pub(super) enum ReplyMode {
     #[default]
     On,
     Off,
@@ -196,17 +200,17 @@ pub(super) enum Replies {
 /// What becomes of a job's reply.
 #[derive(Debug)]
 pub(super) enum Then {
-    /// It is sent.
+    /// The reply is sent.
     Answer,
-    /// It is sent, and an error fails the next EXEC.
+    /// The reply is sent, and an error fails the next EXEC.
     Watch,
-    /// It is joined by the replies to these commands, each at its place.
+    /// The reply is EXEC's. The session runs these commands itself, and inserts each one's reply at its index.
     Exec(Vec<(usize, Call)>),
-    /// It is the text of this script, for which the next command waits.
+    /// The reply is the text of this script, for which the next command waits.
     Learn(Digest),
-    /// It is sent. Earlier commands of its job have their replies already.
+    /// The reply is sent. Earlier commands of the same job have been answered already.
     Rest,
-    /// It is of a step of the session's blocking command.
+    /// The reply is to a step of the session's blocking command.
     Blocked,
 }
 
@@ -235,13 +239,14 @@ impl Shared {
     }
 
     pub(super) fn recycle(&mut self, mut commands: Box<Commands>) {
-        if self.spares.len() < REDIS_SPARE_COMMANDS.0 && commands.bytes() <= REDIS_SPARE_COMMANDS.1 {
+        if self.spares.len() < REDIS_SPARE_BUFFERS_MAX && commands.bytes() <= REDIS_SPARE_BUFFER_BYTES_MAX {
             commands.clear();
             self.spares.push(commands);
         }
     }
 
-    /// Gives a session a new caller. MONITOR and subscriptions end with their rights, and a wait is looked at again.
+    /// Gives a session a new caller. MONITOR and subscriptions end if the caller lacks their rights, and a waiting
+    /// command is checked again.
     pub(super) fn set_caller(&mut self, session: &mut Session, caller: Arc<Caller>) {
         if !caller.meets(Need::Read(Keys::All)) {
             self.activity.monitors.remove(&session.conn);
@@ -263,7 +268,7 @@ impl Shared {
         }
     }
 
-    /// Has a session run soon.
+    /// Queues a session to run, unless it is queued already.
     pub(super) fn wake(&mut self, session: &mut Session) {
         if !std::mem::replace(&mut session.is_runnable, true) {
             self.runnable.push_back(session.conn);
@@ -283,7 +288,7 @@ impl Session {
             latest: ("NULL", now),
             stage: Stage::Open,
             caller: None,
-            attempt: Attempt::Idle,
+            login: LoginState::Idle,
             choices: Choices::default(),
             library: Default::default(),
             multi: None,
@@ -315,14 +320,14 @@ impl Session {
         }
     }
 
-    /// Puts it on the list for the next flush.
+    /// Puts the session on the list for the next flush.
     pub(super) fn touch(&mut self, touched: &mut Vec<ConnId>) {
         if !std::mem::replace(&mut self.is_touched, true) {
             touched.push(self.conn);
         }
     }
 
-    /// Decides whether its replies wait for more, and returns until when.
+    /// Decides whether the session's replies wait for further ones, and returns until when.
     pub(super) fn cork(&mut self, now: Instant) -> Option<Instant> {
         let is_pipelined =
             |then: &Then| matches!(then, Then::Rest) || self.corked_until.is_some() || self.next.is_some();
@@ -334,13 +339,13 @@ impl Session {
         self.corked_until
     }
 
-    /// Ends all watches, and returns them.
+    /// Ends all of the session's WATCHes, and returns the watched keys.
     pub(super) fn unwatch(&mut self) -> Vec<Watched> {
         (self.watched_bytes, self.has_failed_watch) = (0, false);
         std::mem::take(&mut self.watched)
     }
 
-    /// The database of its next command. Inside MULTI a queued SELECT has changed it.
+    /// The database of the next command. Inside MULTI, a queued SELECT may have changed it.
     pub(super) fn next_database(&self) -> &Database {
         match &self.multi {
             Some(Multi::Queues(queue)) => &queue.database,
@@ -348,12 +353,12 @@ impl Session {
         }
     }
 
-    /// The name of its user, as Redis would give it.
+    /// The name of the session's user, as Redis would give it.
     pub(super) fn user(&self) -> &str {
         self.caller.as_ref().and_then(|caller| caller.user()).map_or("default", |user| &user.name)
     }
 
-    /// Whether it waits for an element, as others are shown.
+    /// Whether the session is reported to other clients as blocked.
     pub(super) fn is_blocked(&self) -> bool {
         self.stage == Stage::Open
             && self.blocked.as_ref().is_some_and(|it| it.has_slept && it.release.is_none())
@@ -364,9 +369,9 @@ impl Session {
         self.next.is_some() || self.decoder.held() > 0
     }
 
-    /// Whether more of its bytes should be read.
+    /// Whether more bytes should be read from the connection.
     pub(super) fn wants_bytes(&self) -> bool {
-        // One that waits for its client, or for another, reads far ahead. The client may write all before it reads, and
+        // A session that is backed up or blocked reads far ahead. Its client may write everything before it reads, and
         // the end of its input must be seen.
         match self.is_backed_up || self.blocked.is_some() {
             true => self.decoder.held() <= REDIS_READ_AHEAD_BYTES_MAX,
@@ -379,14 +384,14 @@ impl Session {
         (self.decoder, self.next, self.multi) = Default::default();
     }
 
-    /// Whether it has had its share of this turn, or its output waits for other nodes.
+    /// Whether the session has had its share of this turn, or its output waits for other nodes.
     pub(super) fn has_used_turn(&self) -> bool {
         self.turn_requests >= REQUESTS_PER_CONNECTION_PER_TURN
             || self.out.len() >= READ_BYTES_PER_TURN
             || self.subscriber.is_held()
     }
 
-    /// Bytes of its requests that are in memory.
+    /// Bytes of the session's requests that are in memory.
     pub(super) fn held(&self) -> usize {
         let queued = self.multi.as_ref().map_or(0, Multi::bytes);
         let pop = self.blocked.as_ref().map_or(0, |blocked| blocked.bytes());
@@ -401,8 +406,8 @@ impl Session {
     }
 }
 
-impl Replies {
-    /// Whether the next reply is sent.
+impl ReplyMode {
+    /// Counts one reply, and returns whether it is sent.
     pub(super) fn take(&mut self) -> bool {
         let is_sent = *self == Self::On;
         if let Self::Skip(left) = *self {

@@ -1,15 +1,15 @@
 //! The steps of starting a request that `serve` and `gather` share: decoding it, noting it, and submitting its job.
 
 use super::access;
-use super::pipeline::{Flight, Reach};
+use super::pipeline::{PendingJob, Reach};
 use super::state::{Context, Request, Then};
 use crate::redis::resp::Fault;
-use crate::redis::run::{Database, Job, Ticket};
+use crate::redis::run::{Database, Job, JobId};
 use bytes::Bytes;
-use gtstore_cluster::values::call::Call;
 use gtstore_protocol::limits::FRAME_TIMEOUT;
+use gtstore_values::call::Call;
 
-/// A command's name and number of words, and its memory.
+/// A command's name and number of words, and the bytes of memory that it takes.
 pub(super) type About = ((&'static str, usize), usize);
 
 /// The next request, if it has arrived.
@@ -51,7 +51,7 @@ pub(super) fn begin(cx: &mut Context<'_>, call: &Call) {
     }
 }
 
-/// The first use of a numbered database creates its keyspace. Only this server knows the user.
+/// Audits the first use of a numbered database, which creates its keyspace. Only this server knows the user.
 fn note_database(cx: &mut Context<'_>) {
     if let (Some(caller), database @ &Database::Numbered(number)) =
         (&cx.session.caller, &cx.session.choices.database)
@@ -65,6 +65,6 @@ fn note_database(cx: &mut Context<'_>) {
 pub(super) fn submit(cx: &mut Context<'_>, job: Job, (reach, (command, bytes)): (Reach, About), then: Then) {
     note_database(cx);
     cx.shared.keys_in_flight += reach.keys();
-    let number = cx.session.pipeline.push(Flight { reach, bytes, command, started: cx.now.mono, then });
-    cx.shared.jobs.push((Ticket { conn: cx.session.conn, number }, job));
+    let number = cx.session.pipeline.push(PendingJob { reach, bytes, command, started: cx.now.mono, then });
+    cx.shared.jobs.push((JobId { conn: cx.session.conn, number }, job));
 }

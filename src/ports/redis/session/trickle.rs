@@ -1,16 +1,17 @@
 //! Recognises a client that writes each command of a pipeline by itself, as Ruby's does.
 //!
-//! Its first command would arrive alone and take a round trip, and the second would wait for that and take another. So
-//! a command that has always had a successor in its flight waits a moment for it. One wait in vain ends that.
+//! The client's first command would arrive alone and take a round trip, and the second would wait for that and take
+//! another. So if a command has always been followed by another while it was in flight, the session waits a moment for
+//! that successor. It stops doing so after one wait in which nothing arrives.
 
 use crate::limits::{REDIS_TRICKLE_STREAK, REDIS_TRICKLE_WAIT_MS};
 use gtstore_protocol::types::Instant;
 
 #[derive(Debug, Default)]
 pub(super) struct Trickle {
-    /// The command that is in flight alone, while nothing has arrived behind it.
+    /// The name of the command that is in flight alone, while nothing has arrived behind it.
     alone: Option<&'static str>,
-    /// The last such command that got a successor, and how often in a row it did.
+    /// The last command that started alone and then got a successor. `streak` counts how often in a row it did.
     opener: &'static str,
     streak: u8,
     /// The end of the present wait.
@@ -18,7 +19,7 @@ pub(super) struct Trickle {
 }
 
 impl Trickle {
-    /// A job has started with this command alone, and nothing has arrived behind it.
+    /// Notes that a job has started with this command alone, and that nothing has arrived behind it.
     pub(super) fn start_alone(&mut self, name: &'static str) {
         self.alone = Some(name);
     }
@@ -35,7 +36,7 @@ impl Trickle {
         }
     }
 
-    /// Whether some command waits for its successor.
+    /// Whether the client is recognised, so that the opening command waits for its successor.
     #[inline]
     pub(super) fn is_known(&self) -> bool {
         self.streak >= REDIS_TRICKLE_STREAK

@@ -1,4 +1,4 @@
-//! The steps of an erasure, without I/O. Its caller makes the calls and keeps the pauses that it asks for.
+//! The steps of an erasure, without I/O. The caller makes the calls and the pauses that each step asks for.
 //!
 //! ```text
 //! Keys      every member searches; keys with a value are deleted. Repeated until none has a key or a hint
@@ -7,9 +7,10 @@
 //! Records   wait until the records up to the latest such change are reaped
 //! Rewrite   every member purges its log
 //! ```
-//! Each *round* is one search by all members. If a member's mark changes, it has restarted or got a selected key, and
-//! the erasure goes back to `Keys`. So a receipt means that all members were without the keys at one instant, and that
-//! none has logged them since. A member in trouble sits out its round; the others still find keys to delete.
+//! Each *round* is one search by all members. If a member's change marker (`mark`) differs between replies, it has
+//! restarted or received a selected key, and the erasure goes back to `Keys`. So a receipt means that all members were
+//! without the keys at one instant, and that none has logged them since. A member that is unreachable or blocked is
+//! skipped for the rest of the round; the others still find keys to delete.
 
 use super::member::Member;
 use super::receipt::{ErasedNode, Receipt, salted};
@@ -33,7 +34,7 @@ pub enum Step {
     Call(Vec<Call>),
     /// Wait for this many milliseconds.
     Pause(u64),
-    /// Nothing: the erasure is over.
+    /// The erasure has ended with this result.
     Done(Result<Receipt, Error>),
 }
 
@@ -42,7 +43,8 @@ pub enum Step {
 pub struct Eraser {
     erasure: Erasure,
     parts: Vec<Part>,
-    /// Its id at the nodes. The receipt has the salt, so the two are independent.
+    /// The id by which the nodes know this erasure. It must stay secret, so it is not derived from `salt`, which the
+    /// final receipt reveals.
     id: u128,
     salt: String,
     planted: Planted,
@@ -55,10 +57,11 @@ pub struct Eraser {
     /// Keys that a member has found with a value, and that are not being deleted yet.
     live: BTreeSet<Key>,
     deleted: u64,
-    /// Why the last delete that failed did.
+    /// The error of the last delete that failed.
     undeleted: Option<String>,
     setbacks: u32,
-    /// The least that a round of this stage has found, and when.
+    /// The lowest count of remaining keys, hints and transaction records that a search has found in this stage, and
+    /// when. If it stops falling, the erasure is stuck.
     least: (u64, Instant),
     doing: Doing,
 }
@@ -77,25 +80,26 @@ enum Stage {
 struct Round {
     number: u32,
     began: Instant,
-    /// A mark or the members have changed.
+    /// Whether some node may have received one of the keys to erase during this round of searches. That is assumed if
+    /// its change marker differs from its last reply, or if the node is new.
     is_marked: bool,
     has_deleted: bool,
 }
 
-/// What the outcomes of the next step are of.
+/// The calls whose outcomes the next [`Eraser::step`] receives.
 #[derive(Debug)]
 enum Awaited {
-    /// There are none.
+    /// No calls: the last step was a pause.
     Pause,
-    /// The members with these indexes.
+    /// Requests to the members with these indexes.
     Members(Vec<usize>),
     Reads(Vec<Key>),
-    /// For each, whether it counts as a deleted key if it is applied.
+    /// Deletes. Each flag says whether its delete, if applied, counts as a deleted key.
     Deletes(Vec<bool>),
     Table,
-    /// The members are told to forget it for now.
+    /// Requests that all nodes drop the erasure for now, because one of them is busy with too many other erasures.
     Yield,
-    /// The members are told that it has ended like this.
+    /// Requests that the members forget the erasure, which has ended with this result.
     End(Result<Receipt, Error>),
 }
 
@@ -144,7 +148,8 @@ impl Eraser {
         Ok(eraser)
     }
 
-    /// Takes the outcomes of the last step's calls, which are none at first and after a pause.
+    /// Processes the outcomes of the last step's calls, and returns the next step. `outcomes` is empty on the first
+    /// call and after a pause.
     pub fn step(&mut self, now: Instant, outcomes: Vec<Outcome>) -> Step {
         let next = match std::mem::replace(&mut self.awaited, Awaited::Pause) {
             Awaited::Pause => Ok(self.ask_members()),
@@ -154,7 +159,8 @@ impl Eraser {
             Awaited::Reads(keys) => self.hear_reads(keys, outcomes),
             Awaited::Deletes(counts) => self.hear_deletes(&counts, outcomes).and_then(|()| self.go_on(now)),
             Awaited::Table => self.hear_table(outcomes),
-            // The pause differs between erasures, so that one of them gets all its places.
+            // A node runs only a few erasures at once. The pause depends on this erasure's random id, so that competing
+            // erasures retry at different times and one of them is accepted by every node.
             Awaited::Yield => Ok(self.next_round(now, REST_MS.0 + self.id as u64 % (4 * REST_MS.0))),
             Awaited::End(result) => return Step::Done(result),
         };
@@ -164,7 +170,7 @@ impl Eraser {
         })
     }
 
-    /// How far it is.
+    /// The erasure's progress.
     pub fn progress(&self) -> ErasureProgress {
         let troubled = self.members.iter().find(|member| member.trouble.is_some());
         ErasureProgress(troubled.map_or(self.doing, |member| Doing::Awaiting(member.node)))
@@ -204,7 +210,8 @@ impl Eraser {
         if !self.live.is_empty() {
             return Ok(self.delete_next());
         }
-        // A new member may have been sent the keys.
+        // Fetch the routing table if a node has a newer one. It may list a new node, to which the keys being erased
+        // have been copied.
         if let Some(ahead) = self.members.iter().find(|it| it.epoch > self.table.epoch && it.state.is_some())
         {
             let (to, request) = (Target::Addr(ahead.addr.clone()), ClientRequest::Table { known: Epoch(0) });
@@ -214,7 +221,8 @@ impl Eraser {
             return self.judge_rewrite(now);
         }
         if self.members.iter().any(|member| member.state == Some(State::Busy)) {
-            // The places at other nodes are given up, since two erasures could otherwise wait for each other.
+            // A node is busy with too many erasures. Withdraw this one from the other nodes, since two erasures could
+            // otherwise each hold a node that the other waits for.
             (self.doing, self.stage, self.least) = (Doing::Queueing, Stage::Keys, (u64::MAX, now));
             return Ok(self.yield_places());
         }
@@ -225,7 +233,7 @@ impl Eraser {
         self.judge_round(now)
     }
 
-    /// Has all members forget the erasure, so that it begins anew there.
+    /// Asks all nodes to drop the erasure, so that they have room for others. It starts again in the next round.
     fn yield_places(&mut self) -> Step {
         let calls = self.farewells();
         self.members.iter_mut().for_each(|member| member.parts = 0);
@@ -241,7 +249,8 @@ impl Eraser {
             let (calls, counts) = keys.into_iter().map(|key| (delete.call(self.item(key)), true)).unzip();
             return self.calling(calls, Awaited::Deletes(counts));
         }
-        // A value that outlasts the first round may be at one owner alone.
+        // A value that has survived the first round of deletes may be on one owner only, where a quorum read can miss
+        // it. So later rounds read from all owners.
         let asks_all = self.round.number > 1 && self.members.iter().all(|member| member.trouble.is_none());
         let quorum = if asks_all { self.table.copies_of(self.keyspace.id).now } else { 0 };
         let calls =
@@ -255,7 +264,8 @@ impl Eraser {
             let delete = |context| Call::Delete { item: self.item(key), context: Some(context) };
             match outcome {
                 Ok(Answer::Found { context, .. }) => deletes.push((delete(context), true)),
-                // A value that has lost to a concurrent delete is hidden, and stays until a write covers it.
+                // The key reads as missing, but has a history. A value that lost to a concurrent delete may still be
+                // stored, hidden, until a write with this context replaces it. So delete again.
                 Ok(Answer::Missing { context, .. }) if !context.vector.is_empty() => {
                     deletes.push((delete(context), false));
                 }
@@ -282,7 +292,7 @@ impl Eraser {
         Ok(())
     }
 
-    /// The next round finds the key again, unless that cannot help.
+    /// Records a failed read or delete, so that the next round tries the key again. Fails if a retry cannot help.
     fn note_undeleted(&mut self, error: Error) -> Result<(), Error> {
         match error.kind {
             _ if error.reason == Some(Reason::HELD) => Err(Error::new(ErrorKind::Failed, error.text)),
@@ -308,12 +318,14 @@ impl Eraser {
                 self.follow_table();
             }
         }
-        // Members that are out are asked nothing more in this round, so nothing would tell that one has died.
+        // Nodes that were unreachable or blocked get no more requests in this round, so their death would go unnoticed.
+        // Forget the table epochs that they reported, or the client would ask them for the newer table again and again.
         self.members.iter_mut().filter(|member| member.is_out).for_each(|member| member.epoch = Epoch(0));
         Ok(Step::Pause(POLL_MS.0))
     }
 
-    /// Takes the members from the table. Any of them may have hints, records, or the garbage of an earlier move.
+    /// Updates the list of nodes to ask from the routing table. Not only the keys' owners are asked: any node may have
+    /// hints, transaction records, or leftovers of data that has moved away.
     fn follow_table(&mut self) {
         let (table, mut known) = (&self.table, std::mem::take(&mut self.members));
         let owns =
@@ -331,7 +343,7 @@ impl Eraser {
         }
     }
 
-    /// Fails if a member has been in trouble for long.
+    /// Fails if a member has been unreachable or blocked for `TROUBLE_MS`.
     fn check_members(&self, now: Instant) -> Result<(), Error> {
         let troubles = || self.members.iter().filter_map(|member| Some((member, member.trouble.as_ref()?)));
         if troubles().all(|(_, (since, _))| now < since.after_ms(TROUBLE_MS)) {
@@ -342,7 +354,7 @@ impl Eraser {
         Err(Error::new(ErrorKind::Failed, named.collect::<Vec<_>>().join("; and ")))
     }
 
-    /// All members that are not out have searched.
+    /// Chooses the next stage, once all members that are not skipped have finished their search.
     fn judge_round(&mut self, now: Instant) -> Result<Step, Error> {
         let all = self.members.iter().filter_map(Member::findings).fold(Findings::default(), sum);
         let Findings { records, open, latest, reap_ms, .. } = all;
@@ -369,13 +381,13 @@ impl Eraser {
             Stage::Rewrite => return Ok(self.ask_members()),
         };
         self.check_progress(now, &all)?;
-        // Searching takes a small share of the time.
+        // Pause for four times as long as the round took, so that searching takes a small share of the nodes' time.
         let rest_ms = (4 * now.micros_since(self.round.began) / 1000).max(reap_ms / 100);
         let rest_ms = if is_waiting { rest_ms.clamp(REST_MS.0, REST_MS.1) } else { POLL_MS.0 };
         Ok(self.next_round(now, rest_ms))
     }
 
-    /// Fails if what the rounds find has not become less for too long.
+    /// Fails if the number of keys, hints and records that the rounds find has not fallen for too long.
     fn check_progress(&mut self, now: Instant, all: &Findings) -> Result<(), Error> {
         let count = all.copies + all.hints + all.records;
         if count < self.least.0 {
@@ -466,7 +478,7 @@ impl Eraser {
             true => String::from_utf8_lossy(name).into_owned(),
             false => salted(&self.salt, name),
         };
-        // Ids are counted from 1, so this includes members that the table has forgotten.
+        // Node ids count up from 1, so the range up to `last` includes former members that the table no longer lists.
         let last = self.table.members.keys().next_back().copied().unwrap_or_default();
         let is_former = |node: &NodeId| nodes.iter().all(|erased| erased.node != *node);
         Receipt {
@@ -486,7 +498,7 @@ impl Eraser {
         self.calling(self.farewells(), Awaited::End(result))
     }
 
-    /// Members that do not hear of the end forget the erasure by themselves.
+    /// The calls that end the erasure on each member. A member that gets none forgets the erasure by itself.
     fn farewells(&self) -> Vec<Call> {
         let told = self.members.iter().filter(|member| member.state.is_some());
         told.map(|member| member.call(self.id, Ask::End)).collect()

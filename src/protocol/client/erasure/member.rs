@@ -1,4 +1,4 @@
-//! One node, as the driver of an erasure sees it: what it has been told, and what it has replied.
+//! One node, as the driver of an erasure sees it: what it has been sent, and what it has replied.
 
 use crate::client::error::CHECK_ADDRESS;
 use crate::client::{Answer, Call, Error, ErrorKind, Outcome, Target};
@@ -11,17 +11,17 @@ use crate::wire::client::erasure::{Ask, Findings, Reply, Request, State};
 pub(super) struct Member {
     pub(super) node: NodeId,
     pub(super) addr: String,
-    /// The epoch of its table.
+    /// The epoch of the node's table.
     pub(super) epoch: Epoch,
-    /// The parts that it has.
+    /// How many of the `Select` requests, which carry the keys to erase in parts, the node has received.
     pub(super) parts: u16,
-    /// The page of keys to ask for.
+    /// The number of the next page of search results to request from the node.
     pub(super) page: u32,
-    /// Its last reply in this round.
+    /// The node's last reply in this round.
     pub(super) state: Option<State>,
-    /// Since when it has been silent or blocked, and why.
+    /// Since when the node has been unreachable or blocked, and why.
     pub(super) trouble: Option<(Instant, String)>,
-    /// Its trouble is that of this round.
+    /// True if the node was unreachable or blocked in this round. It is then skipped until the next one.
     pub(super) is_out: bool,
     mark: Option<(Incarnation, u64)>,
 }
@@ -29,9 +29,9 @@ pub(super) struct Member {
 /// What a reply means for the whole erasure.
 #[derive(Debug, Default)]
 pub(super) struct News {
-    /// Keys that have a value.
+    /// Keys to erase that still have a value on the node, and so must be deleted.
     pub(super) live: Vec<Key>,
-    /// The node may have got a selected key since its previous reply.
+    /// Whether the node may have received one of the keys to erase since its previous reply.
     pub(super) is_marked: bool,
 }
 
@@ -40,10 +40,10 @@ impl Member {
         Self { node, ..Self::default() }
     }
 
-    /// Takes the outcome of a call.
+    /// Processes the outcome of a call to this node.
     ///
     /// # Errors
-    /// The node has refused it, and asking again cannot help.
+    /// The node has refused the call, and a retry cannot help.
     pub(super) fn hear(&mut self, now: Instant, outcome: Outcome) -> Result<News, Error> {
         let reply = match outcome {
             Ok(Answer::Told(message)) => Reply::of(message).filter(|reply| reply.node == self.node),

@@ -28,16 +28,16 @@ pub struct Erasure {
     prefixes: Vec<Key>,
 }
 
-/// How far an erasure is. It is displayed as one line, which names no key.
+/// The progress of an erasure. It is displayed as one line, which names no key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ErasureProgress(pub(crate) Doing);
 
 /// What an erasure is doing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Doing {
-    /// A node takes part in too many others.
+    /// Waiting, because a node takes part in too many other erasures.
     Queueing,
-    /// A node is away or blocked.
+    /// Waiting for this node, which is unreachable or blocked.
     Awaiting(NodeId),
     Deleting {
         deleted: u64,
@@ -55,13 +55,13 @@ pub(crate) enum Doing {
 }
 
 impl Erasure {
-    /// These keys.
+    /// An erasure of these keys.
     #[must_use]
     pub fn keys<K: AsRef<[u8]>>(keys: impl IntoIterator<Item = K>) -> Self {
         Self::default().and_keys(keys)
     }
 
-    /// All keys that begin with a prefix, which must not be empty.
+    /// An erasure of all keys that begin with a prefix, which must not be empty.
     #[must_use]
     pub fn prefix(prefix: impl AsRef<[u8]>) -> Self {
         Self::default().and_prefix(prefix)
@@ -81,7 +81,7 @@ impl Erasure {
         self
     }
 
-    /// Its keys and its prefixes.
+    /// The erasure's keys and its prefixes.
     #[doc(hidden)]
     pub fn names(&self) -> (&[Key], &[Key]) {
         (&self.keys, &self.prefixes)

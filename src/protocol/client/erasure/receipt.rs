@@ -5,7 +5,7 @@ use crate::types::{ClusterId, Epoch, NodeId, WallMs};
 use ring::digest::{SHA256, digest};
 use std::fmt;
 
-/// Says that no file of any member holds some keys or their values. It is not signed.
+/// A statement that no file of any member holds certain keys or their values. It is not signed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Receipt {
@@ -19,9 +19,9 @@ pub struct Receipt {
     pub salt: String,
     /// For each key, in the order given: the SHA-256 of the salt's digits followed by the key, in hexadecimal.
     pub keys: Vec<String>,
-    /// The same for each prefix.
+    /// For each prefix, in the order given: its salted SHA-256, computed as for `keys`.
     pub prefixes: Vec<String>,
-    /// The keys that this erasure is known to have deleted. Others were deleted before, or never existed.
+    /// The number of keys that this erasure is known to have deleted. Others were deleted before, or never existed.
     pub deleted: u64,
     /// Every member.
     pub nodes: Vec<ErasedNode>,
@@ -33,18 +33,18 @@ pub struct Receipt {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct ErasedNode {
-    /// Its id.
+    /// The node's id.
     pub node: NodeId,
-    /// Its address.
+    /// The node's address.
     pub addr: String,
-    /// All files with bytes of its log before this position are removed.
+    /// The node has removed all files that held any part of its log before this position.
     pub position: u64,
-    /// When it confirmed that, by its clock.
+    /// When the node confirmed the removal, by its own clock.
     pub at: WallMs,
 }
 
 impl Receipt {
-    /// What no erasure reaches.
+    /// The places from which an erasure cannot remove keys, as text for people.
     pub const NOT_REACHED: [&'static str; 5] = [
         "finished backups, snapshots and exports",
         "audit and log lines that name a key",

@@ -29,9 +29,9 @@ type Position = (SectorId, u32, Key);
 pub struct ListedKey {
     /// The key.
     pub key: Key,
-    /// The number of its values: more than one only after concurrent writes.
+    /// The number of the key's values: more than one only after concurrent writes.
     pub values: usize,
-    /// Their total length in bytes.
+    /// The total length of the key's values in bytes.
     pub value_bytes: usize,
 }
 
@@ -39,7 +39,7 @@ pub struct ListedKey {
 #[derive(Debug)]
 pub struct Merge {
     is_strong: bool,
-    /// A node has failed, or is not asked at all.
+    /// True if some member has failed, or was not asked at all.
     has_silent_node: bool,
     sources: BTreeMap<NodeId, Source>,
 }
@@ -65,13 +65,14 @@ enum Progress {
 pub struct Copies {
     /// The copy with the latest write.
     pub newest: DumpEntry,
-    /// Some copy has a value, or a transaction's lock, which may contain a committed one. Or the key is strong and a
-    /// node is silent, which may hold a value under a later ballot than the others' tombstone.
+    /// True if the key may have a value, although the newest copy may say otherwise. That is so if some copy has a
+    /// value, or has a transaction's lock, which may contain a committed value. It is also so if the key is strong and
+    /// some node could not be listed: that node may hold a value with a later ballot than the others' tombstone.
     pub may_exist: bool,
 }
 
 impl Merge {
-    /// Starts behind `after` on each node.
+    /// Starts a listing on each node, after the cursor `after`.
     pub fn new(nodes: impl IntoIterator<Item = NodeId>, after: Cursor, is_strong: bool) -> Self {
         let start = after.map(position);
         let source =
@@ -79,12 +80,12 @@ impl Merge {
         Self { is_strong, has_silent_node: false, sources: nodes.into_iter().map(source).collect() }
     }
 
-    /// Notes that a member is not among the nodes.
+    /// Records that some member is not among the listed nodes.
     pub fn note_silent_node(&mut self) {
         self.has_silent_node = true;
     }
 
-    /// The pages to fetch next. Once [`pop`](Self::pop) has nothing, there are none only at the end of the listing.
+    /// The pages to fetch next, by node. If this is empty and [`pop`](Self::pop) returns `None`, the listing has ended.
     pub fn wanted(&self) -> BTreeMap<NodeId, Cursor> {
         let low = self.sources.iter().filter(|(_, source)| source.keys.len() < DUMP_ENTRIES_MAX / 2);
         low.filter_map(|(&node, source)| Some((node, source.scanned()?.clone().map(cursor)))).collect()
@@ -110,14 +111,15 @@ impl Merge {
         let fronts =
             self.sources.values_mut().filter_map(|source| source.keys.pop_front_if(|it| it.0 == least));
         let copies = fronts.map(|front| front.1).inspect(|copy| may_exist |= may_have_value(copy));
-        // The copies of a strong key are ordered by their ballots, which are their dots.
+        // The newest copy of an eventual key has the highest timestamp. That of a strong key has the highest Paxos
+        // ballot, which is stored in place of the write's id (`dot`).
         let newest = copies.max_by_key(|copy| {
             copy.siblings.iter().map(|&(dot, stamp, _)| ((!is_strong).then_some(stamp), dot)).max()
         })?;
         Some(Copies { newest, may_exist })
     }
 
-    /// Where a later listing must continue, once [`pop`](Self::pop) has nothing; `None` if this one has ended.
+    /// The cursor for continuing the listing, valid once [`pop`](Self::pop) returns `None`. It is `None` at the end.
     pub fn rest(&self) -> Cursor {
         self.scanned()?.clone().map(cursor)
     }
@@ -135,7 +137,8 @@ impl Merge {
         !self.sources.is_empty() && self.failures().count() == self.sources.len()
     }
 
-    /// Why a finished listing may lack keys, if it may. `tables` are from before and after it.
+    /// Returns the reason why the finished listing may have missed keys, or `None` if it is complete. `tables` are the
+    /// routing tables from before and after the listing.
     pub fn gap(
         &self,
         tables: (&Table, &Table),
@@ -167,7 +170,8 @@ impl Merge {
 }
 
 impl Source {
-    /// Queues a page's keys. In any other order they would leave the merge once for each node, or for ever.
+    /// Queues a page's keys. Keys that are out of order are an error: the merge would return them once per node, or
+    /// would never end.
     fn append(&mut self, (entries, next): Page) -> Result<Progress, String> {
         let keys = entries.into_iter().map(|entry| (position((entry.sector, entry.key.clone())), entry));
         let (keys, next): (Vec<_>, _) = (keys.collect(), next.map(position));

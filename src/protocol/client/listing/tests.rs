@@ -9,7 +9,7 @@ fn entry((position, has_value): (&Position, &bool)) -> DumpEntry {
     DumpEntry { sector: position.0, key: position.2.clone(), siblings: vec![sibling] }
 }
 
-/// A page of three from the positions of a node's keys, each with whether it has a value.
+/// Returns the next page of up to three of a node's keys. `keys` maps each position to whether the key has a value.
 fn page(keys: &BTreeMap<Position, bool>, after: Cursor) -> Page {
     let after = after.map(position);
     let entries: Vec<_> = keys.iter().filter(|key| Some(key.0) > after.as_ref()).take(3).map(entry).collect();
@@ -22,7 +22,7 @@ fn each_key_comes_once_however_copies_differ_and_wherever_the_listing_is_resumed
     let (mut nodes, mut wanted) = (BTreeMap::<NodeId, BTreeMap<_, _>>::new(), Vec::new());
     for number in 0..400_u16 {
         let key = Key::from(format!("key{number}"));
-        // All combinations of holders, and tombstones among values.
+        // Spread the keys over every possible subset of the three nodes, and make a quarter of the copies tombstones.
         for node in (0..3).filter(|node| (number / 5) >> node & 1 == 1) {
             let has_value = (number + node) % 4 != 0;
             let at = position((SectorId(number % 5), key.clone()));

@@ -1,4 +1,4 @@
-//! Handles replies from servers: completes the waiting row, or retries it.
+//! Handles replies from servers: completes the waiting call (its row), or retries it.
 
 use super::row::{Applied, Job, Owner, Phase, Row, RowId, Trouble};
 use super::servers::Link;
@@ -18,8 +18,8 @@ use crate::wire::decode_table;
 use crate::wire::hello::Server;
 
 impl Client {
-    /// Handles a reply. A late reply, or the reply to a probe, has no row but still shows that the server is
-    /// alive.
+    /// Handles a reply. No call waits for a late reply, or for the reply to a liveness probe, but either still shows
+    /// that the server is alive.
     pub(super) fn reply(
         &mut self,
         now: Now,
@@ -45,7 +45,8 @@ impl Client {
         if let (Job::Ask { tried, .. }, ClientReply::Contact(info)) = (&mut row.job, &message)
             && info.nodes.is_empty()
         {
-            // A manager without nodes, perhaps started with an empty directory by mistake.
+            // This manager knows no storage nodes. It may have been started with an empty directory by mistake, so try
+            // the other seed addresses first.
             tried.push(server);
             if let Some(peer) = self.servers.peer_mut(server) {
                 peer.suspect(now, "it knows of no storage nodes");
@@ -65,7 +66,8 @@ impl Client {
             (_, ClientReply::Error(text)) => self.denied(now, row, &text, out),
             (Job::Ask { .. }, message) => {
                 if let ClientReply::Contact(info) = &message {
-                    // Update the contacts even if it was the user who asked for them.
+                    // Update the list of nodes to send requests to, even if the application made this request and not
+                    // the client itself.
                     self.meet(now, info);
                     let theirs = self.servers.peer(server).map(|peer| peer.cluster_id);
                     if let Some(theirs) = theirs.filter(|_| !info.nodes.is_empty()) {
@@ -75,7 +77,7 @@ impl Client {
                 self.finish(now, &row, Ok(Answer::Told(message)), out);
             }
             (_, ClientReply::Data(reply)) => self.data_reply(now, id, row, server, reply, out),
-            // `ClientReply` is released, and gains no variant.
+            // A catch-all arm is safe here: `ClientReply` is part of the stable API, and gains no variants.
             _ => {
                 let error =
                     Error::deadline(row.intent(), Some("the server's reply does not match the request"));
@@ -84,7 +86,8 @@ impl Client {
         }
     }
 
-    /// Handles a manager that knows of no acting one: asks it again during a takeover, and otherwise the next server.
+    /// Handles a refusal from a manager that knows of no leader among the managers. While a new leader is taking over,
+    /// the same manager is asked again; otherwise the next server is asked.
     fn declined(
         &mut self,
         now: Now,
@@ -108,14 +111,18 @@ impl Client {
             (row.phase, row.wake) = (Phase::Resting, now.mono.after_ms(CLIENT_ASK_AGAIN_MS));
             self.park(id, row);
         } else {
-            // A repeat that timed out would make the outcome unknown. Reads and writes do without a table.
+            // Fail now, while it is certain that nothing was done: a retry that timed out would make the outcome
+            // unknown. If this was the client's own request for the routing table, reads and writes continue without a
+            // table.
             self.finish(now, &row, Err(row.error()), out);
         }
     }
 
-    /// Fails a read or write that the server's guard has refused. That attempt was not applied, but another may be.
+    /// Fails a read or write that the server's access check has refused. That attempt was not applied, but an earlier
+    /// one may have been.
     fn denied(&mut self, now: Now, mut row: Row, text: &str, out: &mut Vec<Output>) {
-        // Like overload, it is decided before the attempt begins.
+        // Record the denial as if it were a refusal for overload. In both cases the server did not start the attempt,
+        // so it was not applied.
         row.attempt_failed(Rejection::Overloaded);
         let error = match row.intent() {
             Intent::Read | Intent::WriteUnapplied => Error::new(ErrorKind::Refused, text),
@@ -153,7 +160,8 @@ impl Client {
             // The second step of a delete: the read found a value, so write a tombstone over it.
             (DataResult::Found { context, .. }, Job::ReadToDelete { terms, w }) => {
                 self.forget_requests(&row);
-                // A strong context would make the delete conditional.
+                // In a strong keyspace, leave out the context of the read. It would make the delete fail if the key had
+                // changed since.
                 let context = context.version().is_none().then_some(context);
                 row.job = write_job(Terms { quorum: *w, ..terms.clone() }, Content::Tombstone, context, None);
                 (row.left, row.trouble) = (None, Trouble::None);
@@ -166,7 +174,8 @@ impl Client {
         self.finish(now, &row, Ok(answer), out);
     }
 
-    /// Learns from the context of a result: that the keyspace is strong, or else the time of the key's last write.
+    /// Learns what it can from the causal context in a reply. A context with a version shows that the keyspace is
+    /// strong. Any other context has the timestamp of the key's last write, which advances the client's clock.
     fn observe(&mut self, now: Now, row: &Row, context: &Context) {
         match context.version().and(row.terms()) {
             Some(terms) => self.strong.note(&terms.keyspace),
@@ -227,20 +236,24 @@ impl Client {
             return self.repeat_later(now, id, row);
         }
         let again = now.mono.after_ms(self.jitter.delay_ms(row.retries));
-        // A retry that times out would turn a known outcome into an unknown one.
-        // After a wait in a queue it also needs most of its time, since a leader tries a request however little it has.
+        // Retry only if enough time is left, because a retry that times out turns a known failure into an unknown
+        // outcome. If the request was refused after waiting in a queue, the retry will probably wait as long, so
+        // require twice the time spent so far. The leader would not protect it: it starts a request however little time
+        // is left.
         let was_queued = matches!(reason, Rejection::Contended | Rejection::Overloaded);
         let spent_ms =
             if was_queued { self.time.to_true(now.mono).micros_since(row.began) / 1000 } else { 0 };
         let in_time =
             u64::from(row.deadline.ms_left(again)) >= (2 * spent_ms).max(CLIENT_RETRY_WORTH_MS.into());
         if reason == Rejection::NoQuorum && in_time && !std::mem::replace(&mut row.is_rerouted, true) {
-            // A node that has just restarted has no links yet, and refuses every request. The budget would retry only
-            // a tenth of them, so each call may try one other node at once.
+            // A node that has just restarted has no connections to its peers yet, and refuses every request. The retry
+            // budget covers only a tenth of all requests, so each call may also try one other node at once, outside the
+            // budget.
             row.retries = row.retries.saturating_add(1);
             return self.place(now, id, row, out);
         }
-        // A change of leader refuses all writes of a shard at once. The budget is there for overload.
+        // Retries of strong writes do not count against the retry budget, except after a refusal for overload, which is
+        // what the budget is for. A change of leader refuses all writes of a shard at once, and would exhaust it.
         let is_free = reason != Rejection::Overloaded && self.is_strong_write(&row);
         if !(in_time && (is_free || (row.retries < CLIENT_RETRIES_MAX && self.budget.spend()))) {
             return self.finish(now, &row, Err(error), out);
@@ -251,7 +264,7 @@ impl Client {
         self.park(id, row);
     }
 
-    /// Sends further calls to another node than one that could not serve. It may be cut off from the others.
+    /// Sends further calls to other nodes, because `server` could not serve one and may be cut off from the cluster.
     fn leave(&mut self, now: Now, server: ServerId, out: &mut Vec<Output>) {
         if let Some(peer) = self.servers.peer_mut(server) {
             peer.doubt(now, "it reaches too few other nodes");
@@ -283,8 +296,9 @@ impl Client {
         self.finish(now, &row, Err(error), out);
     }
 
-    /// Handles a node whose table differs from ours, fetching the table if ours is older. After a few such
-    /// refusals the row goes through a forwarder.
+    /// Handles a node's refusal that it does not own the key, which means that its routing table differs from ours.
+    /// Fetches the table if ours is older. After a few such refusals, the call is sent to a contact node, which
+    /// forwards it.
     fn not_owner(&mut self, now: Now, id: RowId, mut row: Row, epoch: Epoch, out: &mut Vec<Output>) {
         row.not_owner = row.not_owner.saturating_add(1);
         row.phase = Phase::Placing;
@@ -292,14 +306,14 @@ impl Client {
         if epoch <= ours {
             return self.place(now, id, row, out);
         }
-        // The new table will name the right owners, so no server needs to be avoided.
+        // The new routing table will name the right owners, so the retry need not avoid the server that refused.
         row.avoid = None;
         row.wake = row.deadline;
         self.park(id, row);
         self.ask_table(now, out);
     }
 
-    /// Records a list of contacts.
+    /// Records a server's list of contacts, which are the nodes that the client can send its requests to.
     fn meet(&mut self, now: Now, info: &ContactInfo) {
         self.clock.observe(info.stamp, now.wall);
         self.number = info.client_number;

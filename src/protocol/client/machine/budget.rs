@@ -1,6 +1,7 @@
 //! The retry budget and backoff. Only one layer retries, for at most a tenth of requests, with jitter.
 
 use crate::limits::{CLIENT_RETRY_BURST, CLIENT_RETRY_MS};
+use crate::splitmix::SplitMix;
 
 /// A token bucket: each request puts in a tenth of a token, each retry takes one out.
 #[derive(Clone, Copy, Debug)]
@@ -15,7 +16,7 @@ impl Default for Budget {
 }
 
 impl Budget {
-    /// Credits a new request.
+    /// Adds a tenth of a retry token for a new request, up to the burst limit.
     pub(crate) fn earn(&mut self) {
         self.tenths = (self.tenths + 1).min(CLIENT_RETRY_BURST * 10);
     }
@@ -28,23 +29,18 @@ impl Budget {
     }
 }
 
-/// Small random numbers from a given seed (SplitMix64, Steele et al. 2014): for jitter and
-/// exploration, never for identity.
+/// Small random numbers from a given seed: for jitter and exploration, never for identity.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Jitter(u64);
+pub(crate) struct Jitter(SplitMix);
 
 impl Jitter {
     pub(crate) fn new(seed: u64) -> Self {
-        Self(seed)
+        Self(SplitMix(seed))
     }
 
     /// A number in `0..bound`; 0 if `bound` is 0.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        (mixed ^ (mixed >> 31)).checked_rem(bound).unwrap_or(0)
+        self.0.draw().checked_rem(bound).unwrap_or(0)
     }
 
     /// Milliseconds to wait before retry number `retry` (from 0): doubling, half of it random.

@@ -16,7 +16,8 @@ pub(super) fn check(call: &Call) -> Result<(), Error> {
     let (intent, broken) = match call {
         Call::Get { item } => (Intent::Read, over_limit(item, 0)),
         Call::Put { item, value, .. } if Payload::of(item.quorum, Some(value)).needs_strong() => {
-            // A value just over the limit fits in an encoded command, but the command does not decode.
+            // An encoded command may be slightly longer than the limit on values, so its length alone does not show
+            // whether the value inside is too long. Decoding the command does.
             let fits = value.len() <= VALUE_BYTES_MAX
                 || (value.len() <= Command::bytes_max(value) && Command::decode(value.clone()).is_ok());
             (Intent::WriteUnapplied, over_limit(item, if fits { 0 } else { value.len() }))
@@ -40,7 +41,7 @@ fn check_question(request: &ClientRequest) -> Result<(), Error> {
             return Err(Error::new(ErrorKind::Refused, text));
         }
         ClientRequest::CreateKeyspace { name, .. } | ClientRequest::Dump { keyspace: name, .. } => name,
-        // `ClientRequest` is released, and gains no variant.
+        // A catch-all arm is safe here: `ClientRequest` is part of the stable API, and gains no variants.
         _ => return Ok(()),
     };
     if name.len() > KEYSPACE_NAME_BYTES_MAX {

@@ -7,8 +7,8 @@
 //! (choosing a server and sending), `answer` (replies), `route` and `servers` (what is known about the
 //! cluster), `budget` (retries), `time` (the clock for deadlines), `names` (operation ids), `strong`.
 //!
-//! Import and export *insist*: their calls are retried for ten seconds while nodes are down or overloaded, a write
-//! under its original operation id. No user is waiting for any single one of those calls.
+//! Import and export turn on [`Client::insist`]: their calls are retried for ten seconds while nodes are down or
+//! overloaded, a write under its original operation id. No user is waiting for any single one of those calls.
 //!
 //! [`crate::client`] states the rules for all other retries.
 
@@ -70,15 +70,16 @@ pub struct Client {
     time: CallTime,
     jitter: Jitter,
     budget: Budget,
-    /// Fixed once known, so that two clusters are never mixed. See [`Client::belong_to`].
+    /// The cluster that this client belongs to. It is fixed once known, so that two clusters are never mixed. See
+    /// [`Client::belong_to`].
     cluster_id: ClusterId,
     seeds: Vec<ServerId>,
     servers: Servers,
     route: Route,
     rows: BTreeMap<RowId, Row>,
-    /// The row of each request in flight.
+    /// For each request that awaits a reply, the id of the call in progress (row) that sent it.
     sent: BTreeMap<RequestId, RowId>,
-    /// When each row wakes next.
+    /// The next timer of each call in progress, ordered by time.
     timers: BTreeSet<(Instant, RowId)>,
     bytes: usize,
     last_row: u64,
@@ -87,12 +88,14 @@ pub struct Client {
     strong: StrongKeyspaces,
     number: u32,
     insists: bool,
+    yields: bool,
+    is_patient: bool,
 }
 
-/// How long an insisting client retries a call, in milliseconds from its start. By then the cluster has
+/// How long a call is retried after [`Client::insist`], in milliseconds from its start. By then the cluster has
 /// detected which nodes are down and uses fallbacks for them.
 const INSIST_MS: u64 = 10_000;
-/// The shortest pause before such a retry, in milliseconds. Jitter adds up to as much again.
+/// The shortest pause before each retry within [`INSIST_MS`], in milliseconds. Jitter adds up to as much again.
 const INSIST_REST_MS: u64 = 500;
 
 impl Client {
@@ -123,6 +126,8 @@ impl Client {
             strong: StrongKeyspaces::default(),
             number: 0,
             insists: false,
+            yields: false,
+            is_patient: false,
             options,
         }
     }
@@ -139,7 +144,8 @@ impl Client {
         self.number
     }
 
-    /// Whether one of the seeds may be a manager: not all have turned out to be nodes.
+    /// Whether one of the seed addresses may be a manager. It is false once all of them have turned out to be storage
+    /// nodes.
     #[must_use]
     pub fn has_manager(&self) -> bool {
         self.managers().next().is_some()
@@ -152,14 +158,30 @@ impl Client {
         self.insists = insists;
     }
 
-    /// Replaces the seeds, when the managers of a server's cluster have changed.
+    /// Sets whether new puts lose against every other write of their key, earlier or later. A restore into a
+    /// last-write-wins keyspace uses this, so that it overwrites no client's write. Such a put has the lowest timestamp
+    /// and is marked as a retry, so that the coordinator replaces nothing with it.
+    #[doc(hidden)]
+    pub fn yield_puts(&mut self, yields: bool) {
+        self.yields = yields;
+    }
+
+    /// Sets whether a request waits at a silent server until its deadline. That is for requests or replies that may
+    /// need seconds to cross a narrow link, where the reply to a probe would wait behind them.
+    #[doc(hidden)]
+    pub fn be_patient(&mut self, is_patient: bool) {
+        self.is_patient = is_patient;
+    }
+
+    /// Replaces the seeds. A server calls this on its own client when the cluster's managers change.
     #[doc(hidden)]
     pub fn set_seeds(&mut self, seeds: Vec<String>) {
         self.seeds = seeds.iter().map(|addr| self.servers.id_of(addr)).collect();
         self.options.seeds = seeds;
     }
 
-    /// Waits longer for each Welcome, because the server checks a password first. A new dial would queue again.
+    /// Allows more time for each server's handshake reply, because the server first checks the client's password, which
+    /// is slow. Giving up and reconnecting would only put the client at the end of the server's queue of checks.
     #[doc(hidden)]
     pub fn allow_for_password(&mut self) {
         self.servers.welcome_ms = PASSWORD_WELCOME_MS;
@@ -171,7 +193,7 @@ impl Client {
         self.clock.latest()
     }
 
-    /// Stamps further writes above this one.
+    /// Advances the client's logical clock, so that its further writes get higher timestamps than `stamp`.
     #[doc(hidden)]
     pub fn observe_stamp(&mut self, stamp: Stamp, now: Now) {
         self.clock.observe(stamp, now.wall);
@@ -206,7 +228,7 @@ impl Client {
         self.begin(now, Owner::Caller(call), job, ttl_ms, bytes, out);
     }
 
-    /// Creates the row of a call and looks for a server.
+    /// Creates the state (row) of a new call, and looks for a server to send it to.
     fn begin(&mut self, now: Now, owner: Owner, job: Job, ttl_ms: u32, bytes: usize, out: &mut Vec<Output>) {
         let ttl_ms = if ttl_ms == 0 { self.options.ttl_ms } else { ttl_ms }.min(REQUEST_TTL_MS_MAX);
         let insists = self.insists && matches!(owner, Owner::Caller(_));
@@ -217,6 +239,7 @@ impl Client {
             deadline: now.mono.after_ms(u64::from(ttl_ms)),
             ttl_ms,
             insists_until: if insists { now.mono.after_ms(INSIST_MS) } else { now.mono },
+            yields: self.yields,
             began: self.time.to_true(now.mono),
             phase: Phase::Placing,
             sent: now.mono,
@@ -258,7 +281,8 @@ impl Client {
         out: &mut Vec<Output>,
     ) {
         if !clusters_meet(cluster_id, self.cluster_id) {
-            // The server was dialed before the client knew its cluster.
+            // The server belongs to another cluster. The handshake did not catch that, because the server was dialed
+            // before the client knew its own cluster.
             let why = format!("it is of cluster {cluster_id}, not {}", self.cluster_id);
             return self.hang_up(now, server, &why, out);
         }
@@ -289,7 +313,7 @@ impl Client {
                 self.send(now, id, row, server, direct, out);
             }
         }
-        // Rows that wait for a slower server may switch to this one.
+        // Calls that still wait for the handshake of a slower server may switch to this one.
         for id in self.rows_where(|row| matches!(row.phase, Phase::Waiting { .. })) {
             if let Some(row) = self.take(id) {
                 self.place_beside(now, id, row, out);
@@ -330,7 +354,7 @@ impl Client {
             self.ask_contacts(now, out);
         }
         if self.route.uses_table() && self.route.table().is_some() {
-            // The server may have left the cluster.
+            // The lost server may have left the cluster, so ask for a newer routing table.
             self.ask_table(now, out);
         }
         for id in affected {
@@ -346,7 +370,7 @@ impl Client {
         }
     }
 
-    /// Wakes every row that is due.
+    /// Handles every call in progress whose timer has expired.
     fn tick(&mut self, now: Now, out: &mut Vec<Output>) {
         while let Some(&(at, id)) = self.timers.first() {
             if at > now.mono {
@@ -388,7 +412,8 @@ impl Client {
                 match patience {
                     Patience::Fresh => {
                         row.phase = Phase::Sent { server, request, at, patience: Patience::Probed };
-                        // Counted from now, not from the send: this process may have been the one that stalled.
+                        // The remaining wait is counted from now, not from when the request was sent. The delay so far
+                        // may have come from a stall of this process rather than of the server.
                         row.wake = now.mono.after_ms(CLIENT_HOP_MS / 2).min(row.deadline);
                         self.park(id, row);
                         if silent {
@@ -399,9 +424,10 @@ impl Client {
                         self.park(id, row);
                         self.hang_up(now, server, "no answer in time", out);
                     }
-                    // It waits for other writes of its keys. A repeat would only join the same queues, and a node
-                    // that is cut off says so in time.
-                    // Likewise, another manager would relay a change to the same one.
+                    // Keep waiting for this server, which has shown that it is alive. A slow strong write is queued
+                    // behind other writes of its keys, and a retry elsewhere would join the same queues. If the node is
+                    // cut off, it refuses by itself before the deadline. A change of the cluster also keeps waiting,
+                    // because another manager would only relay it to the same leader.
                     Patience::Probed if self.is_strong_write(&row) || row.may_change_cluster() => {
                         row.phase = Phase::Sent { server, request, at: now.mono, patience: Patience::Fresh };
                         row.wake = now.mono.after_ms(CLIENT_HOP_MS / 2).min(row.deadline);
@@ -464,7 +490,8 @@ impl Client {
         age_us > u64::from(REQUEST_TTL_MS_MAX) * 1000 && row.intent() == Intent::WriteMaybeApplied
     }
 
-    /// Completes a row that was taken out of `rows`, or retries it if the client insists.
+    /// Completes a call that has been removed from `rows`. If long retries are on ([`Client::insist`]), a transient
+    /// failure restarts the call instead.
     fn finish(&mut self, now: Now, row: &Row, outcome: Outcome, out: &mut Vec<Output>) {
         if let Err(error) = &outcome
             && now.mono < row.insists_until
@@ -479,7 +506,7 @@ impl Client {
         self.end(now, row, outcome, out);
     }
 
-    /// Completes a row without any further retry.
+    /// Completes a call with this outcome, without any further retry.
     fn end(&mut self, now: Now, row: &Row, outcome: Outcome, out: &mut Vec<Output>) {
         self.forget_requests(row);
         self.bytes -= row.bytes;
@@ -495,7 +522,7 @@ impl Client {
         }
     }
 
-    /// Names the distance of a server as the likely cause, if no server has given one.
+    /// Adds a server's long round-trip time to the error as the likely cause, unless a server has given a reason.
     fn with_distance(&self, mut error: Error) -> Error {
         let is_silence = matches!(error.kind, ErrorKind::Timeout | ErrorKind::Unknown | ErrorKind::Failed);
         if let Some(distance) = self.servers.distance().filter(|_| is_silence && error.reason.is_none()) {
@@ -504,7 +531,7 @@ impl Client {
         error
     }
 
-    /// Forgets a row's requests, so that late replies to them are ignored.
+    /// Forgets the requests that were sent for a call, so that late replies to them are ignored.
     fn forget_requests(&mut self, row: &Row) {
         if let Phase::Sent { request, .. } = row.phase {
             self.sent.remove(&request);
@@ -514,20 +541,20 @@ impl Client {
         }
     }
 
-    /// Stores a row and sets its timer to `row.wake`.
+    /// Stores a call in progress, and sets its timer to `row.wake`.
     fn park(&mut self, id: RowId, row: Row) {
         self.timers.insert((row.wake, id));
         self.rows.insert(id, row);
     }
 
-    /// Removes a row and its timer.
+    /// Removes a call in progress, and its timer.
     fn take(&mut self, id: RowId) -> Option<Row> {
         let row = self.rows.remove(&id)?;
         self.timers.remove(&(row.wake, id));
         Some(row)
     }
 
-    /// The rows that match, in the order of their calls.
+    /// The ids of the calls in progress for which `kind` is true, oldest first.
     fn rows_where(&self, kind: impl Fn(&Row) -> bool) -> Vec<RowId> {
         self.rows.iter().filter(|(_, row)| kind(row)).map(|(&id, _)| id).collect()
     }

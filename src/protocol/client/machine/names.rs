@@ -1,8 +1,8 @@
 //! Operation ids for writes.
 //!
-//! A strong key remembers only the latest write of each client id. So every write in flight has a client id of its
-//! own: the client's, plus a slot number in the upper half. The slot that was freed last is used first, which keeps
-//! the ids that a key must remember few.
+//! A strong key remembers only the latest write of each client id. So every write in flight has a client id of its own:
+//! the client's base id, plus a slot number in the upper half. The slot that was freed last is reused first, so that a
+//! key has few ids to remember.
 
 use crate::types::{ClientId, OpId};
 
@@ -21,7 +21,7 @@ impl Names {
         Self { unused: base, free: Vec::new(), last_seq: 0 }
     }
 
-    /// A new id, whose client id no other write in flight has.
+    /// Returns a new operation id. Its client id part is used by no other write in flight.
     pub(crate) fn take(&mut self) -> OpId {
         let client = self.free.pop().unwrap_or_else(|| {
             let next = ClientId(self.unused.0.wrapping_add(1 << 64));
@@ -31,7 +31,8 @@ impl Names {
         OpId { client, seq: self.last_seq }
     }
 
-    /// Frees the slot of a write that will not be sent again under this id.
+    /// Makes the client id in `op` available to other writes. The write that had it must not be sent again under this
+    /// id.
     pub(crate) fn free(&mut self, op: OpId) {
         self.free.push(op.client);
     }

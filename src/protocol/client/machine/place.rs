@@ -1,5 +1,5 @@
-//! Chooses a server for a row and sends its request, or makes the row wait for a connection, contacts or a
-//! table.
+//! Chooses a server for a call in flight (a row) and sends its request, or makes it wait for a connection, contacts or
+//! a table.
 
 use super::Client;
 use super::route::Pick;
@@ -8,13 +8,13 @@ use super::servers::{Dial, Link, Peer};
 use crate::client::error::{CHECK_ADDRESS, Error, ErrorKind, Intent};
 use crate::client::io::{Output, ServerId, Target};
 use crate::limits::{CLIENT_ASK_AGAIN_MS, CLIENT_GRACE_MS, CLIENT_HOP_MS, REQUEST_TTL_MS};
-use crate::types::{Epoch, Instant, Now, RequestId};
+use crate::types::{Epoch, Instant, Now, RequestId, Stamp};
 use crate::wire::client::{ClientRequest, DataRequest, v1};
 use crate::wire::hello::Server;
 use crate::wire::peer::TimeLeft;
 
 impl Client {
-    /// Finds a server for a row, in place of any that it had.
+    /// Chooses a server for a call in progress (`row`), replacing any server that it had.
     pub(super) fn place(&mut self, now: Now, id: RowId, mut row: Row, out: &mut Vec<Output>) {
         row.phase = Phase::Placing;
         if now.mono >= row.deadline {
@@ -40,8 +40,8 @@ impl Client {
         }
     }
 
-    /// A seed that may be a node, if the contacts cannot be reached. The cluster may list addresses that work only
-    /// inside its own network.
+    /// Picks a seed address that may be a storage node, if the nodes that the cluster has listed cannot be reached. The
+    /// cluster may list addresses that work only inside its own network.
     fn named_node(&self, now: Now, avoid: Option<ServerId>) -> Option<ServerId> {
         let contacts = self.route.contacts();
         if !self.servers.seem_unreachable(contacts, now) {
@@ -57,9 +57,9 @@ impl Client {
         })
     }
 
-    /// Parks a row because no contact is known or all have just failed. If all refuse connections, they are
-    /// dialed once more after a pause; if they refuse again, the call fails, unless it is in doubt or other contacts
-    /// may yet be named.
+    /// Makes a call wait, because no node to send it to (contact) is known or all have just failed. If all refuse
+    /// connections, they are dialed once more after a pause. If they refuse again the call fails, unless it is a strong
+    /// write that may have been applied, or a request for new contacts is still pending.
     fn wait_for_contacts(
         &mut self,
         now: Now,
@@ -69,11 +69,13 @@ impl Client {
         out: &mut Vec<Output>,
     ) {
         let refused = row.left.is_none() && self.servers.all_refuse(self.route.contacts());
-        // Rate limit: a server asked again at once would list the same contacts.
+        // Limit how often a new list of nodes is requested. A server that was asked again at once would return the same
+        // list.
         let ask_at = self.route.asked.map_or(now.mono, |at| at.after_ms(CLIENT_ASK_AGAIN_MS));
         row.wake = match (refused, row.last_round) {
             (true, _) if self.is_in_doubt(&row) => self.round_at(now),
-            // The answer wakes the row.
+            // A request for a new list of nodes is in flight, and its reply resumes this call. So the only timer needed
+            // is the call's deadline.
             (true, Some(at)) if at <= now.mono && self.awaits_contacts_since(at) => row.deadline,
             (true, Some(at)) if at <= now.mono => return self.give_up(now, &row, out),
             (true, Some(at)) => at,
@@ -90,8 +92,9 @@ impl Client {
         }
     }
 
-    /// Whether a request for contacts from before `round` is unanswered. A later one does not count, since each round
-    /// of refusals starts one. Other contacts would not mend a refused login.
+    /// Whether a request for a new list of nodes, sent before the redial at time `round`, is still unanswered. A later
+    /// request does not count, because each failed redial starts one and the call would never give up. It is also false
+    /// after a refused login, which other nodes would refuse too.
     fn awaits_contacts_since(&self, round: Instant) -> bool {
         self.route.asking_contacts
             && self.route.asked.is_some_and(|asked| asked < round)
@@ -102,7 +105,8 @@ impl Client {
         now.mono.after_ms(CLIENT_ASK_AGAIN_MS + self.jitter.below(CLIENT_ASK_AGAIN_MS / 2))
     }
 
-    /// When to redial the servers that refused connections. All waiting rows share one such round.
+    /// The time at which to redial the servers that refused connections. All waiting calls share one such time, so that
+    /// each server is redialed only once.
     fn round_at(&mut self, now: Now) -> Instant {
         let under_way = self.route.round.filter(|&at| at > now.mono);
         let at = under_way.unwrap_or_else(|| self.ask_again_at(now));
@@ -122,7 +126,7 @@ impl Client {
         self.end(now, row, Err(error), out);
     }
 
-    /// The error if one of these servers has refused our login or is not trusted, which no retry mends.
+    /// The error if one of these servers has refused our login or is not trusted. No retry can fix that.
     fn denial(&self, servers: &[ServerId]) -> Option<Error> {
         let mut peers = servers.iter().filter_map(|&id| self.servers.peer(id));
         let denier =
@@ -142,8 +146,8 @@ impl Client {
         troubles.join("; ")
     }
 
-    /// Chooses again for a row that waits for a Welcome, if its server is slow. Without an alternative the row
-    /// keeps its server.
+    /// Chooses another server for a call whose server is slow to complete the handshake. Without an alternative, the
+    /// call keeps its server.
     pub(super) fn place_beside(&mut self, now: Now, id: RowId, row: Row, out: &mut Vec<Output>) {
         if matches!(row.phase, Phase::Waiting { server, .. } if self.servers.is_slow(server, now)) {
             return self.place(now, id, row, out);
@@ -170,7 +174,8 @@ impl Client {
         match (next, row.left) {
             (Some(server), _) => self.go(now, id, row, server, false, out),
             (None, Some(Left { server, request })) => {
-                // The slow server may be carrying out the request, so "unreachable" would be wrong.
+                // No other server is left, so wait for the earlier attempt until the deadline. Its slow server may be
+                // carrying out the request, so reporting "unreachable" would be wrong.
                 row.left = None;
                 row.phase = Phase::Sent { server, request, at: now.mono, patience: Patience::ToTheEnd };
                 row.wake = row.deadline;
@@ -216,7 +221,7 @@ impl Client {
         };
         let advice = match (hangs, to) {
             (Some(peer), Target::Any) => format!("; {}", self.hang_advice(peer)),
-            // No other server can take this request.
+            // The request is for one particular server, so the only useful advice is to restart that server.
             (Some(_), Target::Manager | Target::Addr(_)) => "; it hangs: restart it".to_owned(),
             (None, _) => CHECK_ADDRESS.to_owned(),
         };
@@ -235,7 +240,8 @@ impl Client {
         }
     }
 
-    /// Sends a row's request if the server is connected. Otherwise dials it and waits for its Welcome.
+    /// Sends a call's request if the server is connected. Otherwise dials the server, and makes the call wait for the
+    /// handshake.
     fn go(
         &mut self,
         now: Now,
@@ -263,7 +269,7 @@ impl Client {
         self.park(id, row);
     }
 
-    /// Sends a row's request to a server that has welcomed us.
+    /// Sends a call's request to a server that has completed the handshake.
     pub(super) fn send(
         &mut self,
         now: Now,
@@ -274,7 +280,8 @@ impl Client {
         out: &mut Vec<Output>,
     ) {
         if let Some(left) = row.left.take_if(|left| left.server == server) {
-            // An earlier attempt is still in flight on this server.
+            // An earlier attempt of this call is still in flight on this server, so wait for that one instead of
+            // sending another.
             row.phase =
                 Phase::Sent { server, request: left.request, at: now.mono, patience: Patience::Fresh };
             row.wake = now.mono.after_ms(CLIENT_HOP_MS / 2).min(row.deadline);
@@ -301,7 +308,11 @@ impl Client {
             }
             Job::Write { terms, write, .. } => {
                 terms.direct = direct;
-                let request = DataRequest::Put { terms: terms.clone(), write: write.clone() };
+                let mut write = write.clone();
+                if row.yields {
+                    (write.attempt, write.stamp) = (write.attempt.saturating_add(1), Stamp(0));
+                }
+                let request = DataRequest::Put { terms: terms.clone(), write };
                 ClientRequest::Data { time_left, request }
             }
             Job::Ask { request, .. } => request.clone(),
@@ -310,8 +321,9 @@ impl Client {
         let request = RequestId(self.last_request);
         self.sent.insert(request, id);
         row.sent = now.mono;
-        // A manager answers no probe while it plans, and no other server could take the command.
-        let (patience, wake) = match matches!(message, ClientRequest::Cluster(_)) {
+        // A cluster command waits until its deadline without probes: a manager answers none while it plans, and no
+        // other server could take the command.
+        let (patience, wake) = match self.is_patient || matches!(message, ClientRequest::Cluster(_)) {
             true => (Patience::ToTheEnd, row.deadline),
             false => (Patience::Fresh, now.mono.after_ms(CLIENT_HOP_MS / 2).min(row.deadline)),
         };
@@ -324,7 +336,8 @@ impl Client {
     fn name_write(&mut self, now: Now, row: &mut Row) {
         let Job::Write { terms, write, applied } = &mut row.job else { return };
         if *applied == Applied::Unsent {
-            // The stamp of a strong context is a version, not a time.
+            // The write's timestamp must exceed that of its context. The context of a strong key is ignored here,
+            // because its `stamp` field holds a version, not a time.
             let seen = write.context.as_ref().filter(|context| context.version().is_none());
             let floor = seen.map(|context| context.stamp).unwrap_or_default();
             write.op = self.names.take();
@@ -334,7 +347,8 @@ impl Client {
         *applied = Applied::Maybe;
     }
 
-    /// Checks whether a server is alive. The probe has no row: any reply will do.
+    /// Sends a request only to check whether a server is alive. No call waits for the reply, since any reply from the
+    /// server is proof enough.
     pub(super) fn probe(&mut self, now: Now, server: ServerId, out: &mut Vec<Output>) {
         let Some(peer) = self.servers.peer_mut(server) else { return };
         if now.mono >= peer.probed.after_ms(CLIENT_HOP_MS / 4) {
@@ -345,7 +359,7 @@ impl Client {
         }
     }
 
-    /// Requests contacts, unless such a request is in flight.
+    /// Asks the cluster which nodes to send requests to (contacts), unless such a request is in flight.
     pub(super) fn ask_contacts(&mut self, now: Now, out: &mut Vec<Output>) {
         if !self.route.asking_contacts {
             self.route.asking_contacts = true;
@@ -366,7 +380,7 @@ impl Client {
         }
     }
 
-    /// Places every row that waits without a server.
+    /// Tries again to find a server for every call that waits without one.
     pub(super) fn place_waiting(&mut self, now: Now, out: &mut Vec<Output>) {
         for id in self.rows_where(|row| row.phase == Phase::Placing) {
             if let Some(row) = self.take(id) {
@@ -375,10 +389,12 @@ impl Client {
         }
     }
 
-    /// Handles a failed request for contacts: the waiting rows record why and try again a little later.
+    /// Handles a failed request for the list of nodes. The calls that wait for that list record the reason, and try
+    /// again a little later.
     pub(super) fn wait_and_see(&mut self, now: Now, why: &str, out: &mut Vec<Output>) {
         let again = self.ask_again_at(now);
-        // If contacts are known, their failures decide when to give up, not those of the seeds.
+        // Refused connections to the seed addresses count toward giving up only while no storage nodes are known.
+        // Otherwise the failures of those nodes decide.
         let refused = self.route.contacts().is_empty() && self.servers.all_refuse(&self.seeds);
         for id in self.rows_where(|row| row.phase == Phase::Placing) {
             let Some(mut row) = self.take(id) else { continue };
@@ -398,5 +414,6 @@ impl Client {
     }
 }
 
-/// How many `NotOwner` refusals a row takes before it goes through a forwarder.
+/// How often a call may be refused with `NotOwner` before the client stops routing it by the table, and sends it to a
+/// node that forwards it.
 const NOT_OWNER_MAX: u8 = 3;

@@ -15,7 +15,7 @@ pub(crate) struct Route {
     mode: Routing,
     /// Contact nodes, in the order the cluster listed them.
     contacts: Vec<ServerId>,
-    /// The index of the current contact.
+    /// The index in `contacts` of the node that currently gets the client's requests.
     at: usize,
     /// Whether a request for contacts is in flight.
     pub(crate) asking_contacts: bool,
@@ -28,7 +28,7 @@ pub(crate) struct Route {
     owners: BTreeMap<NodeId, ServerId>,
     /// Whether a request for the table is in flight.
     pub(crate) asking_table: bool,
-    /// After a failure to fetch the table, requests go through the contact until this time.
+    /// After a failure to fetch the routing table, requests go to a contact node, which forwards them, until this time.
     tableless_until: Instant,
 }
 
@@ -41,7 +41,8 @@ pub(crate) enum Pick {
         /// Whether the server was chosen from the table, as an owner of the key.
         direct: bool,
     },
-    /// No contact is known, or all have just failed: request contacts, then pick again.
+    /// No node to send the request to (contact) is known, or all have just failed. Request a new list of them, then
+    /// pick again.
     AskContacts {
         /// When the first failed contact may be tried again.
         or_at: Option<Instant>,
@@ -55,8 +56,8 @@ impl Route {
         Self { mode, ..Self::default() }
     }
 
-    /// Replaces the contacts. An empty list is ignored. A node that is cut off lists only itself, so earlier contacts
-    /// stay behind a list that has none but nodes which cannot serve, unless they have failed.
+    /// Replaces the contacts. An empty list is ignored. A node that is cut off lists only itself. So if no node in the
+    /// new list can serve, the earlier contacts that have not failed are appended to it.
     pub(crate) fn set_contacts(&mut self, mut contacts: Vec<ServerId>, servers: &Servers, now: Now) {
         if contacts.is_empty() {
             return;
@@ -79,7 +80,8 @@ impl Route {
         self.table = Some(table);
     }
 
-    /// Removes a strong keyspace from the table, because its name has passed to another.
+    /// Removes a strong keyspace from the client's copy of the routing table, because its name now belongs to another
+    /// keyspace.
     pub(crate) fn forget_strong(&mut self, name: &str) {
         if let Some(table) = &mut self.table
             && let Some((id, _)) = table.keyspace(name).filter(|(id, _)| id.is_strong())
@@ -108,8 +110,8 @@ impl Route {
         &self.contacts
     }
 
-    /// Whether a refusal is a reason to ask for contacts again. A list has only the nodes that were up at its time, and
-    /// just those may be cut off now.
+    /// Whether the list of contact nodes is old enough to request it again after a refusal. The list has only the nodes
+    /// that were up when it was made. All of those may be cut off by now, while others could serve.
     pub(crate) fn may_lack_contacts(&self, now: Now) -> bool {
         self.asked.is_some_and(|at| now.mono >= at.after_ms(CLIENT_CONTACTS_KEPT_MS))
     }
@@ -154,7 +156,7 @@ impl Route {
         let keyspace = table.keyspace(&terms.keyspace);
         let n = usize::from(keyspace.map_or(table.n, |(_, keyspace)| keyspace.settings.n));
         let sector = table.sector(table.sector_of(&terms.key));
-        // Reads of one copy need no leader, and would only crowd it.
+        // Strong requests go to the leader first. Reads with R = 1 need no leader, and would only add to its load.
         let led = keyspace.filter(|(id, _)| id.is_strong() && terms.quorum != 1);
         let mut leaders = led.map(|(id, _)| sector.leaders(id, n));
         let owners: Vec<_> = sector
@@ -182,7 +184,8 @@ impl Route {
         let count = self.contacts.len();
         let order = (0..count).map(|step| (self.at + step) % count);
         let usable = order.filter(|&at| servers.is_usable(self.contacts[at], now));
-        // Even `avoid` is better than no server, or one that hangs.
+        // Prefer a server that is not slow. Even `avoid`, which has just failed this request, is better than no server
+        // or one that hangs.
         let rank =
             |&id: &ServerId| (servers.is_slow(id, now), servers.is_doubted(id, now), Some(id) == avoid);
         match usable.map(|at| self.contacts[at]).min_by_key(rank) {

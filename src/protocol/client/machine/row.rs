@@ -6,8 +6,8 @@
 //!     ^                 |  Closed               |  Closed, silence
 //!     +-----------------+-----------------------+
 //! ```
-//! *Placing* is waiting without a server, for contacts or for a table. A row that was refused and
-//! may be retried is *Resting* first, and *Classifying* before that if it depends on the kind of its keyspace.
+//! *Placing* is waiting without a server, for contacts or for a table. A row that was refused and may be retried is
+//! *Resting* first. If the retry depends on whether its keyspace is strong, it is *Classifying* before that.
 
 use crate::client::error::{Error, ErrorKind, Intent};
 use crate::client::io::{CallId, ServerId, Target};
@@ -17,14 +17,14 @@ use crate::wire::client::{
     ClientRequest, ClusterCommand, Command, Payload, Provenance, Rejection, Terms, TransactionCall, Write,
 };
 
-/// A row's key. Ids increase, so rows are visited in the order of their calls.
+/// The id of a call in progress (a row). Ids increase, so calls are visited in the order in which they were made.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct RowId(pub(crate) u64);
 
-/// Who gets a row's outcome.
+/// Who receives the outcome of a call.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Owner {
-    /// The user.
+    /// The application, which made the call with this id.
     Caller(CallId),
     /// The client itself, which asked for contacts.
     Contacts,
@@ -32,7 +32,7 @@ pub(crate) enum Owner {
     Table,
 }
 
-/// The operation that a row carries out.
+/// The operation that a call carries out.
 #[derive(Clone, Debug)]
 pub(crate) enum Job {
     Read {
@@ -67,45 +67,48 @@ pub(crate) enum Applied {
     Maybe,
 }
 
-/// What a row is waiting for.
+/// What a call in progress is waiting for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Phase {
-    /// Without a server: looks for one when it wakes, or when contacts or a table come.
+    /// The call has no server. It looks for one when its timer expires, or when a list of nodes or a routing table
+    /// arrives.
     Placing,
-    /// Was refused: looks for a server again when it wakes.
+    /// The call was refused, and backs off. It looks for a server again when its timer expires.
     Resting,
-    /// An unconfirmed write that waits for the table, which says whether its keyspace is strong.
+    /// A write with an unknown outcome waits for the routing table. That says whether its keyspace is strong, in which
+    /// case the write is safe to repeat.
     Classifying,
-    /// Goes to this server as soon as it has welcomed us.
+    /// The request will be sent to this server as soon as its Welcome arrives.
     Waiting { server: ServerId, direct: bool },
-    /// Sent at `at`.
+    /// The request was sent at time `at`, and waits for its reply.
     Sent { server: ServerId, request: RequestId, at: Instant, patience: Patience },
 }
 
 /// How long a request has waited for its reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Patience {
-    /// Less than half of the hop timeout.
+    /// The request has waited less than half of `CLIENT_HOP_MS`, the time after which the client suspects a server.
     Fresh,
-    /// More than half of it. The server was probed if it had been silent since the send.
+    /// The request has waited more than half of `CLIENT_HOP_MS`. If the server has been silent since the request was
+    /// sent, it has been sent a liveness probe.
     Probed,
-    /// Longer still. The row now waits until its deadline.
+    /// The server is no longer probed: the call waits for it until its deadline.
     ToTheEnd,
 }
 
-/// A row's last failure, reported if the call times out.
+/// The last failure of a call, which is reported if the call times out.
 #[derive(Clone, Debug)]
 pub(crate) enum Trouble {
     None,
     /// A server could not be reached or did not answer.
     Lost(String),
     Refused(Rejection, Provenance),
-    /// A manager has refused the only attempt so far, because none acts.
+    /// A manager has refused the only attempt so far, because the managers have no leader.
     Declined(String),
 }
 
-/// An attempt left in flight on a slow server when the row moved to another. The slow server is alive and may
-/// still reply.
+/// An attempt that is still in flight on a slow server, after the call has moved to another. The slow server is alive
+/// and may still reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Left {
     pub(crate) server: ServerId,
@@ -118,35 +121,38 @@ pub(crate) struct Row {
     pub(crate) owner: Owner,
     pub(crate) job: Job,
     pub(crate) deadline: Instant,
-    /// The timeout in milliseconds. It starts again with each retry of an insisting client.
+    /// The timeout in milliseconds. It starts again whenever a transient failure restarts the call.
     pub(crate) ttl_ms: u32,
     /// Until this time, a transient failure restarts the call.
     pub(crate) insists_until: Instant,
-    /// When the call was made, in true monotonic time.
+    /// True for a put that must lose against every other write of its key.
+    pub(crate) yields: bool,
+    /// When the call was made, on the real monotonic clock. Unlike the clock for deadlines, that includes the time for
+    /// which the client was paused.
     pub(crate) began: Instant,
     pub(crate) phase: Phase,
-    /// When its latest attempt was sent.
+    /// When the latest attempt was sent.
     pub(crate) sent: Instant,
-    /// When the row wakes next. Also its key in the client's timers.
+    /// When the call's timer expires next. It is also the call's key in the client's set of timers.
     pub(crate) wake: Instant,
     /// Retries after refusals.
     pub(crate) retries: u8,
-    /// It has had its one retry outside the budget, after a node reached no quorum.
+    /// True once the call has used its one retry outside the budget, which follows a `NoQuorum` refusal.
     pub(crate) is_rerouted: bool,
-    /// Attempts that were sent, and that no manager has declined.
+    /// The number of attempts that were sent. Those that a manager refused for lack of a leader are not counted.
     pub(crate) attempts: u8,
     pub(crate) not_owner: u8,
-    /// How often the write got a new stamp because its own was refused.
+    /// How often the write got a new stamp because a node refused its stamp as too far from the cluster's time.
     pub(crate) restamps: u8,
     /// The last thing that went wrong.
     pub(crate) trouble: Trouble,
-    /// The server that last refused or lost it: others are preferred.
+    /// The server that last refused or lost the request. Other servers are preferred.
     pub(crate) avoid: Option<ServerId>,
     /// Set when every server has refused connections: the time of the last redial before the call fails.
     pub(crate) last_round: Option<Instant>,
     /// An earlier attempt that may still be answered.
     pub(crate) left: Option<Left>,
-    /// The bytes it counts toward the client's cap.
+    /// The bytes of key and value that the call counts toward the client's memory cap, `CLIENT_BYTES_MAX`.
     pub(crate) bytes: usize,
 }
 
@@ -164,7 +170,7 @@ impl Row {
         }
     }
 
-    /// The error for its last failure.
+    /// The error that reports the call's last failure.
     pub(crate) fn error(&self) -> Error {
         match &self.trouble {
             Trouble::Declined(text) => Error::new(ErrorKind::Failed, text),
@@ -203,25 +209,26 @@ impl Row {
         row
     }
 
-    /// What it carries, if it is a write.
+    /// The payload of the call, if it is a write.
     pub(crate) fn payload(&self) -> Option<Payload<'_>> {
         let Job::Write { terms, write, .. } = &self.job else { return None };
         Some(Payload::of(terms.quorum, write.content.value()))
     }
 
-    /// Whether it is a request to the manager that does not just ask for the status or the table.
+    /// Whether the call is a request to the manager other than for the status or the table.
     pub(crate) fn may_change_cluster(&self) -> bool {
         let Job::Ask { to: Target::Manager, request, .. } = &self.job else { return false };
         !matches!(request, ClientRequest::Status | ClientRequest::Table { .. })
     }
 
-    /// Whether it is a cluster command that has been sent. Another manager would refuse the repeat of one that is done.
+    /// Whether the call is a cluster command that has been sent. It must not go to another manager, which would refuse
+    /// the repeat of a command that is already done.
     pub(crate) fn is_unrepeatable(&self) -> bool {
         let Job::Ask { request: ClientRequest::Cluster(command), .. } = &self.job else { return false };
         self.attempts > 0 && *command != ClusterCommand::Plan
     }
 
-    /// Whether it was sent to, or waits for, this server.
+    /// Whether the request was sent to this server, or waits for its Welcome.
     pub(crate) fn is_at(&self, id: ServerId) -> bool {
         match self.phase {
             Phase::Placing | Phase::Resting | Phase::Classifying => false,
@@ -236,7 +243,7 @@ impl Row {
         }
     }
 
-    /// Makes it look for another server than one that has failed it.
+    /// Records that `server` has failed the request, so that the call's next attempt prefers other servers.
     pub(crate) fn leave(&mut self, server: ServerId) {
         self.avoid = Some(server);
         if let Job::Ask { tried, .. } = &mut self.job {

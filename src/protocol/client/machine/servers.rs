@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 pub(crate) enum Link {
     #[default]
     Down,
-    /// Dialed, not yet welcomed.
+    /// The server has been dialed, and has not completed the handshake yet.
     Dialing {
         since: Instant,
         /// Whether the TCP connection is established.
         connected: bool,
     },
-    /// Welcomed: requests may be sent.
+    /// The handshake is complete, so requests may be sent.
     Up,
 }
 
@@ -40,25 +40,25 @@ pub(crate) struct Peer {
     /// `HOST:PORT`.
     pub(crate) addr: String,
     pub(crate) link: Link,
-    /// Manager or node, according to its last Welcome.
+    /// Whether the server is a manager or a node, according to its last Welcome.
     pub(crate) kind: Option<Server>,
-    /// The cluster in its last Welcome; 0 if it knew none.
+    /// The cluster in the server's last Welcome; 0 if it knew none.
     pub(crate) cluster_id: ClusterId,
-    /// The address that the cluster lists for the node on this connection, if that is another one.
+    /// The address that the cluster lists for the node on this connection, if it differs from `addr`.
     pub(crate) listed_as: Option<String>,
-    /// How long its last connect took, in milliseconds: one round trip.
+    /// How long the last TCP connect took, in milliseconds. That is one round trip.
     pub(crate) connect_ms: u64,
-    /// When it last answered anything.
+    /// When the server last answered anything.
     pub(crate) heard: Instant,
     pub(crate) probed: Instant,
-    /// Its last failure, for error messages.
+    /// The server's last failure, for error messages.
     pub(crate) why: String,
     pub(crate) dial: Dial,
-    /// It is not chosen before this time.
+    /// The end of the backoff: the server is not chosen before this time.
     rests_until: Instant,
     /// Other servers are preferred until this time.
     doubted_until: Instant,
-    /// Failures since it last answered.
+    /// The number of failures since the server last answered.
     pub(crate) failures: u32,
     /// Smoothed reply latency in microseconds; 0 before the first reply.
     latency_us: u64,
@@ -118,7 +118,8 @@ impl Servers {
         self.peer(id).is_some_and(|peer| peer.dial != Dial::Well)
     }
 
-    /// A clause for error messages, if a server is farther away than can be served.
+    /// If some server's round-trip time is above the supported limit, returns a clause that says so, for error
+    /// messages.
     pub(crate) fn distance(&self) -> Option<String> {
         let Peer { addr, connect_ms, .. } = self.peers.values().find(|peer| peer.is_far())?;
         Some(format!(
@@ -155,7 +156,7 @@ impl Servers {
         self.peers.get(&id).is_some_and(|peer| peer.rests_until <= now.mono)
     }
 
-    /// Whether the server was slow to answer just now.
+    /// Whether the server is connected but has recently been slow to answer, so that others are preferred.
     pub(crate) fn is_doubted(&self, id: ServerId, now: Now) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.link == Link::Up && peer.doubted_until > now.mono)
     }
@@ -195,7 +196,7 @@ impl Servers {
         self.peers.get(&id).map_or(u64::MAX, |peer| peer.latency_us)
     }
 
-    /// Forgets servers that are neither `named` nor connected.
+    /// Forgets the servers that are not connected, except those for which `named` is true.
     pub(crate) fn keep_only(&mut self, named: impl Fn(ServerId) -> bool) {
         self.peers.retain(|&id, peer| peer.link != Link::Down || named(id));
     }
@@ -213,7 +214,7 @@ impl Peer {
         self.rests_until = self.rests_until.max(now.mono.after_ms(rest_ms));
     }
 
-    /// Whether it has sent no Welcome within `welcome_ms`.
+    /// Whether the server was dialed over `welcome_ms` ago and has sent no Welcome.
     pub(crate) fn is_overdue(&self, now: Now, welcome_ms: u64) -> bool {
         match self.link {
             Link::Dialing { since, .. } => since.after_ms(welcome_ms) <= now.mono,
@@ -226,7 +227,8 @@ impl Peer {
         if let Link::Dialing { since, .. } = self.link {
             self.link = Link::Dialing { since, connected: true };
             let took_ms = now.mono.micros_since(since) / 1000;
-            // A longer time is that of a lost packet, or of a caller that did other work.
+            // A connect that took longer than `CLIENT_HOP_MS` does not measure the round trip: a packet was lost, or
+            // the caller was busy with other work. Record 0 then.
             self.connect_ms = if took_ms < CLIENT_HOP_MS { took_ms } else { 0 };
         }
     }
@@ -235,12 +237,13 @@ impl Peer {
         self.connect_ms > ROUND_TRIP_MS_MAX
     }
 
-    /// Whether it has accepted the TCP connection but sent no Welcome, which its distance does not explain.
+    /// Whether the server has accepted the TCP connection but sent no Welcome, and a long round trip does not explain
+    /// that.
     pub(crate) fn hangs(&self) -> bool {
         matches!(self.link, Link::Dialing { connected: true, .. }) && !self.is_far()
     }
 
-    /// The error text for giving up on its Welcome now.
+    /// The error text for giving up on the server's Welcome now.
     pub(crate) fn no_welcome(&self) -> String {
         if self.hangs() {
             format!("{} accepts connections but does not answer", self.addr)
@@ -249,7 +252,7 @@ impl Peer {
         }
     }
 
-    /// Its address and last failure, as text.
+    /// The server's address and last failure, as text.
     pub(crate) fn trouble(&self) -> String {
         if self.why.contains(&self.addr) { self.why.clone() } else { format!("{}: {}", self.addr, self.why) }
     }

@@ -12,8 +12,9 @@ use crate::version::Context;
 use crate::wire::client::{Payload, Rejection};
 use std::collections::BTreeMap;
 
-/// The keyspaces that replies have shown to be strong. One that has refused a stamp comes with the cluster's time,
-/// and the true monotonic time at which that was heard.
+/// The names of the keyspaces that replies have shown to be strong. If a keyspace has refused a write because the
+/// client's clock was wrong, its entry has the cluster's time from that refusal, and the monotonic time at which the
+/// refusal arrived.
 #[derive(Debug, Default)]
 pub(crate) struct StrongKeyspaces(BTreeMap<String, Option<(WallMs, Instant)>>);
 
@@ -24,7 +25,8 @@ impl StrongKeyspaces {
         }
     }
 
-    /// A stamp in the cluster's time, if the keyspace has refused one from the client's own clock.
+    /// A write timestamp based on the cluster's clock. `None` unless the keyspace has refused a timestamp from the
+    /// client's own clock.
     pub(crate) fn stamp(&self, keyspace: &str, now: Instant) -> Option<Stamp> {
         let (time, heard) = (*self.0.get(keyspace)?)?;
         Some(Stamp::at(WallMs(time.0 + now.micros_since(heard) / 1000)))
@@ -32,7 +34,7 @@ impl StrongKeyspaces {
 }
 
 impl Client {
-    /// Whether the row is a write that is applied at most once, however often it is sent.
+    /// Whether the call is a write to a strong keyspace, which is applied at most once however often it is sent.
     pub(super) fn is_strong_write(&self, row: &Row) -> bool {
         let Job::Write { terms, write, .. } = &row.job else { return false };
         let listed = || self.route.table()?.keyspace(&terms.keyspace);
@@ -42,8 +44,8 @@ impl Client {
             || listed().is_some_and(|(id, _)| id.is_strong())
     }
 
-    /// A reply has shown the row's keyspace to be eventual. A strong one may have had its name before, and writes must
-    /// not be repeated as they were for that one.
+    /// Records that a reply has shown the call's keyspace to be eventual. A strong keyspace may have had the name
+    /// before, and the retries that were safe for it are not safe any more.
     pub(super) fn note_eventual(&mut self, row: &Row) {
         let named = row
             .terms()
@@ -54,13 +56,14 @@ impl Client {
         }
     }
 
-    /// Whether the row is a strong write that may have been applied. A repeat can find out, so only the deadline
-    /// ends it with an unknown outcome.
+    /// Whether the call is a strong write that may have been applied. Repeating it reveals the outcome safely, so it is
+    /// repeated until its deadline rather than reported as unknown.
     pub(super) fn is_in_doubt(&self, row: &Row) -> bool {
         matches!(row.job, Job::Write { applied: Applied::Maybe, .. }) && self.is_strong_write(row)
     }
 
-    /// Whether the row is a write to a keyspace of unknown kind, with time left for a repeat.
+    /// Whether the call is a write to a keyspace that may or may not be strong, and has enough time left to find out
+    /// and be repeated.
     pub(super) fn is_worth_classifying(&self, now: Now, row: &Row) -> bool {
         let Job::Write { terms, .. } = &row.job else { return false };
         !terms.keyspace.is_empty()
@@ -68,7 +71,8 @@ impl Client {
             && row.deadline.ms_left(now.mono) >= CLIENT_RETRY_WORTH_MS
     }
 
-    /// After a request for the table: repeats the unconfirmed writes that it shows to be strong, and ends the others.
+    /// Runs when a request for the routing table has ended. Of the writes with an unknown outcome that waited for it,
+    /// repeats those whose keyspace is strong, and fails the others.
     pub(super) fn classify_waiting(&mut self, now: Now, out: &mut Vec<Output>) {
         for id in self.rows_where(|row| row.phase == Phase::Classifying) {
             let Some(row) = self.take(id) else { continue };
@@ -80,7 +84,7 @@ impl Client {
         }
     }
 
-    /// Repeats a write that is in doubt, after a pause.
+    /// Repeats a write that may already have been applied, after a pause.
     pub(super) fn repeat_later(&mut self, now: Now, id: RowId, mut row: Row) {
         row.count_attempt();
         row.wake = now.mono.after_ms(self.jitter.delay_ms(row.retries)).min(row.deadline);
@@ -89,14 +93,14 @@ impl Client {
         self.park(id, row);
     }
 
-    /// Records the cluster's time from the refusal of a row's stamp.
+    /// Records the cluster's time, which a node has sent when it refused this call's timestamp as too far off.
     pub(super) fn learn_time(&mut self, now: Now, row: &Row, time: Stamp) {
         if let Some(terms) = row.terms() {
             self.strong.0.insert(terms.keyspace.clone(), Some((time.wall(), self.time.to_true(now.mono))));
         }
     }
 
-    /// Sends a write again under a new id and stamp. No attempt of it may have been applied.
+    /// Sends a write again under a new id and stamp. The caller must be sure that no attempt of it was applied.
     pub(super) fn restamp(&mut self, now: Now, id: RowId, mut row: Row, out: &mut Vec<Output>) {
         if let Job::Write { write, applied, .. } = &mut row.job {
             self.names.free(write.op);
@@ -108,7 +112,7 @@ impl Client {
 }
 
 impl Row {
-    /// Whether this refusal is mended by [`Client::restamp`].
+    /// Whether [`Client::restamp`] can overcome this refusal.
     pub(super) fn needs_restamp(&self, reason: Rejection) -> bool {
         reason == Rejection::WrongClock
             && matches!(self.job, Job::Write { applied: Applied::No, .. })
@@ -116,8 +120,9 @@ impl Row {
     }
 }
 
-/// Whether a refusal holds for all attempts of a write. A key would have answered from its receipt if an earlier
-/// attempt had been applied, and an eventual keyspace applies no command.
+/// Whether this refusal of one attempt proves that no earlier attempt of the write was applied either. A strong key
+/// remembers recent writes, and would have answered a repeat with the earlier result. An eventual keyspace never
+/// applies a command.
 pub(super) fn settles_all_attempts(reason: Rejection) -> bool {
     matches!(reason, Rejection::Changed | Rejection::Held | Rejection::NotStrong)
 }

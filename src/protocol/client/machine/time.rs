@@ -14,15 +14,15 @@ const OVERSLEPT_US: u64 = 100_000;
 /// Converts between true monotonic time and call time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct CallTime {
-    /// When the client last ran, in true time.
+    /// When the client last ran, on the real monotonic clock, which includes pauses.
     seen: Instant,
     /// The total length of all pauses, in microseconds.
     stood_still_us: u64,
 }
 
 impl CallTime {
-    /// Records that the client runs at true time `now` and was due at call time `due`. Returns `now` in call
-    /// time.
+    /// Records that the client runs at `now`, on the real monotonic clock. If that is long after its timer `due`, the
+    /// delay counts as a pause. `due` and the result are in call time, which is real time minus all pauses.
     pub(crate) fn look(&mut self, now: Instant, due: Option<Instant>) -> Instant {
         let late_us = due.map_or(0, |due| now.micros_since(self.to_true(due).max(self.seen)));
         if late_us > OVERSLEPT_US {
@@ -32,7 +32,7 @@ impl CallTime {
         Instant(now.0.saturating_sub(self.stood_still_us))
     }
 
-    /// Converts call time to true time.
+    /// Converts call time, which leaves out the client's pauses, to real monotonic time.
     pub(crate) fn to_true(self, at: Instant) -> Instant {
         at.after_us(self.stood_still_us)
     }

@@ -1,4 +1,5 @@
-//! The limits of a keyspace: a bound on its bytes, and the longest value of Redis clients (`docs/design/bounds.md`).
+//! The limits of a keyspace: a cap on its size, and the longest value that Redis clients may write
+//! (`docs/design/bounds.md`).
 //!
 //! They are in the table, because all nodes must agree on them. Most keyspaces have the defaults, and no entry.
 
@@ -11,24 +12,25 @@ use std::fmt;
 /// The limits of one keyspace.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct KeyspaceLimits {
-    /// The bound on the keys and values of one copy; 0 if there is none.
+    /// The cap on the total bytes of keys and values in one copy of the keyspace; 0 means no cap.
     pub bytes_max: u64,
-    /// What happens at that bound.
+    /// What the keyspace does when it reaches `bytes_max`.
     pub when_full: WhenFull,
-    /// In a strong keyspace: the longest string, command and MULTI of Redis clients.
+    /// The largest string, command or MULTI block that Redis clients may send, in bytes. Only a strong keyspace may
+    /// change it from the default.
     pub value_bytes_max: u64,
 }
 
-/// What a keyspace does at its bound.
+/// What a keyspace does when it reaches its size cap.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum WhenFull {
-    /// It refuses the writes that add data.
+    /// Refuse writes that add data.
     Refuse,
-    /// It deletes keys that were not used lately.
+    /// Evict keys that have not been used recently.
     Evict,
 }
 
-/// The limits that a command line or an HTTP query names.
+/// The limits given on a command line or in an HTTP query. A limit that was not given is `None`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[allow(missing_docs, reason = "`KeyspaceLimits` documents the fields")]
 pub struct LimitsChoice {
@@ -38,14 +40,14 @@ pub struct LimitsChoice {
 }
 
 impl KeyspaceLimits {
-    /// Those of a keyspace that was given none.
+    /// The limits of a keyspace for which none were set.
     pub const DEFAULT: Self =
         Self { bytes_max: 0, when_full: WhenFull::Refuse, value_bytes_max: LARGE_VALUE_BYTES_DEFAULT as u64 };
 
-    /// Checks them for the keyspace with this id.
+    /// Checks that these limits are valid for the keyspace `id`.
     ///
     /// # Errors
-    /// Says which is out of range.
+    /// A message that says which limit is out of range.
     pub fn check(self, id: KeyspaceId) -> Result<(), String> {
         let (least, most) = (VALUE_BYTES_MAX as u64, LARGE_VALUE_BYTES_MAX as u64);
         if !(least..=most).contains(&self.value_bytes_max) {
@@ -57,14 +59,14 @@ impl KeyspaceLimits {
         Ok(())
     }
 
-    /// The longest command, MULTI or string of Redis clients, in bytes.
+    /// The largest command, MULTI block or string that Redis clients may send, in bytes.
     #[inline]
     #[must_use]
     pub fn command_bytes_max(self) -> usize {
         self.value_bytes_max as usize
     }
 
-    /// The longest string of Redis clients in a cluster of this profile, in bytes.
+    /// The longest string that Redis clients may store in a cluster of this profile, in bytes.
     #[inline]
     #[must_use]
     pub fn string_bytes_max(self, profile: Profile) -> usize {
@@ -76,7 +78,7 @@ impl KeyspaceLimits {
 }
 
 impl LimitsChoice {
-    /// The limits to ask for. Those that are not named are as in `base`.
+    /// The limits to request: the chosen ones, with the rest taken from `base`.
     #[must_use]
     pub fn over(self, base: KeyspaceLimits) -> KeyspaceLimits {
         KeyspaceLimits {
@@ -95,7 +97,7 @@ impl Table {
         self.limits.get(&id).copied().unwrap_or(KeyspaceLimits::DEFAULT)
     }
 
-    /// The limits of the keyspace with this name, or those that it would be created with.
+    /// The limits of the keyspace with this name, or the defaults if there is no such keyspace.
     #[must_use]
     pub fn limits_named(&self, name: &str) -> KeyspaceLimits {
         self.keyspace(name).map_or(KeyspaceLimits::DEFAULT, |(id, _)| self.limits_of(id))

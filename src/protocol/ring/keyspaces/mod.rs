@@ -5,16 +5,20 @@
 //!        '--delete, if strong--> draining --no transaction needs it any more--^
 //! ```
 //! Data is stored under a keyspace's id, and no id is used twice. So a keyspace that takes the name of a deleted one
-//! cannot see its data, whatever is left of that on some disk. The manager applies these rules to its table; clients
-//! try them on a copy first, to learn the kind of a refusal.
+//! cannot see any old data that is still on disk. The manager applies these rules to its table. Clients first try them
+//! on a copy of the table, to learn which kind of error a refusal would be.
 
 mod limits;
+mod loss;
+mod state;
 #[cfg(test)]
 mod tests;
 
 pub use limits::{KeyspaceLimits, LimitsChoice, WhenFull};
+pub use loss::{Loss, LostCopies, SectorSet};
+pub use state::{KeyspaceState, SEAL_LIFTED};
 
-use super::{Conflict, Durability, Keyspace, KeyspaceSettings, NameError, Revision, Table};
+use super::{Conflict, Durability, Keyspace, KeyspaceSettings, Level, NameError, Revision, Table};
 use crate::limits::{FLUSH_DRAINING_MAX, FLUSH_IDS_MAX, KEYSPACE_IDS_MAX, KEYSPACES_MAX, REPLICAS_MAX};
 use crate::types::{Epoch, KeyspaceId};
 use std::fmt;
@@ -22,30 +26,53 @@ use std::fmt;
 /// A change of an existing keyspace. Repeating it has no further effect.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Edit {
-    /// Delete it with all its keys.
+    /// Delete the keyspace and all its keys, without first stopping its writes. Sent only below protocol level 11, or
+    /// by clients of an earlier release.
     Delete,
-    /// Give it this name.
+    /// Rename the keyspace, without first stopping its writes. Sent only below protocol level 11, or by clients of an
+    /// earlier release.
     Rename(String),
-    /// Give it these settings, with the N that it has. Whoever names another may not know that it has changed.
+    /// Stop writes to the keyspace, so that it can be deleted or renamed, provided that it still has this name. The
+    /// reply carries the seal's epoch.
+    Seal(String),
+    /// Delete the keyspace and all its keys, provided that its writes are still stopped by the given `Seal`.
+    DeleteSealed {
+        /// The epoch in which the keyspace's writes were stopped.
+        seal: Epoch,
+        /// The id that the keyspace had before its first flush. If the keyspace is gone, this tells whether it was
+        /// deleted, or lives on under another id.
+        origin: KeyspaceId,
+    },
+    /// Rename the keyspace, provided that its writes are still stopped by the given `Seal`.
+    RenameSealed {
+        /// The epoch in which the keyspace's writes were stopped.
+        seal: Epoch,
+        /// The new name.
+        name: String,
+    },
+    /// Accept the data loss recorded up to this epoch, so that sectors that lost their majority are served again.
+    AcceptLoss(Epoch),
+    /// Change the keyspace's settings, but not its N. A different N is refused, because the sender may not know that N
+    /// has changed.
     Set(KeyspaceSettings),
-    /// Give it these settings, with any N. Another one only [begins](Table::is_resizing) the change.
+    /// Change the keyspace's settings, including N. A different N only [begins](Table::is_resizing) the resize.
     Resize(KeyspaceSettings),
-    /// Give it these limits.
+    /// Set the keyspace's limits.
     Limit(KeyspaceLimits),
 }
 
-/// The settings that a command line or an HTTP query names.
+/// The keyspace settings given on a command line or in an HTTP query. A setting that was not given is `None`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct SettingsChoice {
-    /// Copies.
+    /// The number of copies (N).
     pub n: Option<u8>,
-    /// Answers a read needs.
+    /// The read quorum (R).
     pub r: Option<u8>,
-    /// Acknowledgements a write needs.
+    /// The write quorum (W).
     pub w: Option<u8>,
-    /// Conflict policy.
+    /// How concurrent writes are resolved.
     pub conflict: Option<Conflict>,
-    /// Durability.
+    /// When a replica may acknowledge a write.
     pub durability: Option<Durability>,
     /// Whether the keyspace is to be strong.
     pub strong: bool,
@@ -54,22 +81,25 @@ pub struct SettingsChoice {
 /// Why a keyspace cannot be created or changed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KeyspaceError {
-    /// The request is wrong in every cluster of this size, for this reason.
+    /// The name, settings or limits are invalid. The text says why.
     Invalid(String),
-    /// Another keyspace has this name, or this one has other settings.
+    /// The name is taken by another keyspace, or by one with different settings.
     Exists(String),
-    /// The change is not safe for stored keys, for this reason.
+    /// The keyspace has changed since the operator reviewed it. The text says how.
+    Outdated(String),
+    /// The setting cannot be changed without endangering stored keys. The text says why.
     Fixed(&'static str),
-    /// The cluster is at a limit.
+    /// The cluster has reached its cap on keyspaces or on keyspace ids.
     Limit(String),
-    /// The cluster's state does not allow it now, for this reason.
+    /// The cluster's current state does not allow the change. The text says why.
     NotNow(String),
     /// The keyspace has been deleted.
     Deleted,
 }
 
 impl SettingsChoice {
-    /// The settings to ask for. Those that are not named are as in `base`, but another N brings its majorities.
+    /// The settings to request: the chosen ones, with the rest taken from `base`. If N differs from that of `base`, R
+    /// and W default to a majority of the new N.
     #[must_use]
     pub fn over(self, base: KeyspaceSettings) -> KeyspaceSettings {
         let (n, durability) = (self.n.unwrap_or(base.n), self.durability.unwrap_or(base.durability));
@@ -83,7 +113,7 @@ impl SettingsChoice {
 }
 
 impl KeyspaceError {
-    /// The refusal of other settings for a keyspace that is on its way to `next_n` copies.
+    /// The error for changing the settings of a keyspace that is being resized from `n` to `next_n` copies.
     #[must_use]
     pub fn resizing(name: &str, n: u8, next_n: u8) -> Self {
         Self::NotNow(format!(
@@ -94,7 +124,8 @@ impl KeyspaceError {
 }
 
 impl Keyspace {
-    /// Whether it is deleted for clients, and is kept only until its transactions have ended. No request can name it.
+    /// Whether the keyspace is deleted as far as clients can see, and is kept only until its transactions have ended.
+    /// It then has no name, so no request can reach it.
     #[inline]
     #[must_use]
     pub fn is_draining(&self) -> bool {
@@ -103,7 +134,7 @@ impl Keyspace {
 }
 
 impl Table {
-    /// Adds a keyspace, or finds the one of equal name and settings.
+    /// Adds a keyspace and returns its id. If one with the same name and settings exists, returns the id of that one.
     ///
     /// # Errors
     /// The name or the settings are invalid, the name is taken, or there are too many keyspaces.
@@ -139,13 +170,23 @@ impl Table {
     /// The change is invalid or not safe. The table is then unchanged.
     pub fn edit_keyspace(&mut self, id: KeyspaceId, edit: &Edit) -> Result<(), KeyspaceError> {
         let Some(before) = self.keyspaces.get(&id).filter(|keyspace| !keyspace.is_draining()).cloned() else {
-            return if *edit == Edit::Delete { Ok(()) } else { Err(KeyspaceError::Deleted) };
+            return self.edit_gone(id, edit);
         };
         let after = match edit {
-            Edit::Delete | Edit::Rename(_) if id == KeyspaceId(0) => {
+            Edit::Delete | Edit::Rename(_) | Edit::Seal(_) if id == KeyspaceId(0) => {
                 let text = "the keyspace \"default\" serves requests that name none, so it cannot be deleted or \
                             renamed; `gtstore del --all` deletes its keys";
                 return Err(KeyspaceError::Invalid(text.to_owned()));
+            }
+            Edit::AcceptLoss(seen) => return self.accept_loss(id, *seen),
+            Edit::Seal(name) if *name != before.name => {
+                return Err(KeyspaceError::NotNow(SEAL_LIFTED.to_owned()));
+            }
+            Edit::Seal(_) => return self.seal(id),
+            Edit::DeleteSealed { seal, .. } => return self.edit_sealed(id, *seal, &Edit::Delete),
+            Edit::RenameSealed { name, .. } if *name == before.name => return Ok(()),
+            Edit::RenameSealed { seal, name } => {
+                return self.edit_sealed(id, *seal, &Edit::Rename(name.clone()));
             }
             Edit::Delete => id.is_strong().then(|| Keyspace { name: String::new(), ..before }),
             Edit::Rename(name) => {
@@ -153,6 +194,10 @@ impl Table {
                 if self.keyspace(name).is_some_and(|(other, _)| other != id) {
                     let text = format!("keyspace {name:?} exists; delete or rename that one first");
                     return Err(KeyspaceError::Exists(text));
+                }
+                // An order that was meant for the old name must not reach the keyspace under its new one.
+                if *name != before.name {
+                    self.lift_seal(id);
                 }
                 Some(Keyspace { name: name.clone(), ..before })
             }
@@ -191,32 +236,44 @@ impl Table {
         Ok(())
     }
 
-    /// Deletes a strong keyspace, and gives its name, settings and limits to an empty one. Returns that one's id. None
-    /// is made if ids or places for keyspaces are getting scarce, or while its number of copies changes.
+    /// Whether a flush may replace the keyspace with an empty one. It may not if few keyspace ids are left, if there
+    /// are too many keyspaces or too many are draining, or while the keyspace's number of copies changes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_replace(&self, id: KeyspaceId) -> bool {
+        let is_spare =
+            |successor: KeyspaceId| usize::from(successor.0 - KeyspaceId::FIRST_STRONG.0) < FLUSH_IDS_MAX;
+        self.level >= Level::ELEVEN
+            && id.is_strong()
+            && self.keyspaces.get(&id).is_some_and(|keyspace| !keyspace.is_draining())
+            && self.unused_id(true).is_ok_and(is_spare)
+            && self.draining().count() < FLUSH_DRAINING_MAX
+            && self.keyspaces.len() < KEYSPACES_MAX
+            && !self.resize.next.contains_key(&id)
+    }
+
+    /// Deletes a strong keyspace, and creates an empty one with the same name, settings, limits and origin. Returns the
+    /// new id, or `None` unless a flush [may replace](Self::may_replace) the keyspace.
     pub fn replace_keyspace(&mut self, id: KeyspaceId) -> Option<KeyspaceId> {
-        let keyspace = self.keyspaces.get(&id).filter(|it| id.is_strong() && !it.is_draining())?.clone();
+        let keyspace = self.keyspaces.get(&id).filter(|_| self.may_replace(id))?.clone();
         let (successor, limits) = (self.unused_id(true).ok()?, self.limits_of(id));
-        if usize::from(successor.0 - KeyspaceId::FIRST_STRONG.0) >= FLUSH_IDS_MAX
-            || self.draining().count() >= FLUSH_DRAINING_MAX
-            || self.keyspaces.len() >= KEYSPACES_MAX
-            || self.resize.next.contains_key(&id)
-        {
-            return None;
-        }
+        let state = KeyspaceState { origin: Some(self.origin_of(id)), ..KeyspaceState::default() };
         self.edit_keyspace(id, &Edit::Delete).ok()?;
         self.keyspaces.insert(successor, keyspace);
         self.set_limits(successor, limits);
+        self.states.insert(successor, state);
         Some(successor)
     }
 
-    /// Deletes a keyspace that has drained.
+    /// Removes a deleted strong keyspace from the table, once no transaction needs it any more.
     pub fn end_draining(&mut self, id: KeyspaceId) {
         if self.is_draining(id) {
             self.revise(id, None);
         }
     }
 
-    /// Whether a keyspace is deleted, so that its data can be dropped. An unknown one may be in a later table.
+    /// Whether a keyspace is known to be deleted, so that its data can be dropped. It is false for an id that this
+    /// table has never had, which may belong to a keyspace of a later table.
     #[inline]
     #[must_use]
     pub fn is_deleted(&self, id: KeyspaceId) -> bool {
@@ -236,7 +293,7 @@ impl Table {
         draining.map(|(&id, keyspace)| (id, keyspace.settings))
     }
 
-    /// The epoch in which a keyspace was last renamed, changed or deleted; 0 if none ever was.
+    /// The latest epoch in which any keyspace was renamed, changed or deleted; 0 if none ever was.
     #[must_use]
     pub fn revised_at(&self) -> Epoch {
         self.revisions.values().map(|revision| revision.epoch).max().unwrap_or_default()
@@ -249,11 +306,12 @@ impl Table {
         self.revisions.get(&id).is_some_and(|revision| revision.epoch > epoch)
     }
 
-    /// A keyspace of this table whose state in a `later` one no edits explain.
+    /// Finds a keyspace that differs between this table and `later` in a way that no recorded edit explains.
     pub(super) fn keyspace_lost_in(&self, later: &Table) -> Option<KeyspaceId> {
         self.keyspaces.keys().chain(self.revisions.keys()).copied().find(|id| {
             let (known, revision) = (self.keyspaces.get(id), later.revisions.get(id));
-            // A change of N makes no revision: the name keeps its meaning, so retries need not end as unknown.
+            // A change of the number of copies (N) is not recorded as a revision of the keyspace. The name still means
+            // the same keyspace, so retries across the change need not end with an unknown outcome.
             let is_resized = later.resize.epoch > self.epoch;
             if revision == self.revisions.get(id) {
                 let after = later.keyspaces.get(id);
@@ -261,27 +319,56 @@ impl Table {
                 return after != known
                     && !(is_resized && is_same_name && later.first_n(*id) == self.first_n(*id));
             }
-            // The first revision takes its origin from the settings of its time.
+            // `origin` is a checksum of the keyspace's name and settings, fixed at its first rename or change. If that
+            // has not happened yet, a change of the number of copies between the two tables may have changed the
+            // checksum.
             let may_differ = is_resized && !self.revisions.contains_key(id);
             let origin = known.map(|known| self.origin(*id, known));
             revision.is_none_or(|it| it.epoch <= self.epoch || (Some(it.origin) != origin && !may_differ))
         })
     }
 
-    /// Replaces or removes a keyspace, and records that.
+    /// The result of an edit whose keyspace is gone. A deletion counts as a repeat, unless a flush has replaced the
+    /// keyspace: its name then still exists.
+    fn edit_gone(&self, id: KeyspaceId, edit: &Edit) -> Result<(), KeyspaceError> {
+        let origin = if let Edit::DeleteSealed { origin, .. } = edit { *origin } else { self.origin_of(id) };
+        let is_replaced =
+            self.keyspaces.iter().any(|(&other, it)| !it.is_draining() && self.origin_of(other) == origin);
+        match edit {
+            Edit::Delete | Edit::DeleteSealed { .. } | Edit::Seal(_) | Edit::RenameSealed { .. }
+                if is_replaced =>
+            {
+                Err(KeyspaceError::NotNow(SEAL_LIFTED.to_owned()))
+            }
+            Edit::Delete | Edit::DeleteSealed { .. } => Ok(()),
+            Edit::Seal(_)
+            | Edit::Rename(_)
+            | Edit::RenameSealed { .. }
+            | Edit::AcceptLoss(_)
+            | Edit::Set(_)
+            | Edit::Resize(_)
+            | Edit::Limit(_) => Err(KeyspaceError::Deleted),
+        }
+    }
+
+    /// Replaces a keyspace, or removes it if `after` is `None`, and records a revision.
     fn revise(&mut self, id: KeyspaceId, after: Option<Keyspace>) {
         let before = self.keyspaces.get(&id).filter(|&before| Some(before) != after.as_ref()).cloned();
         let Some(before) = before else { return };
         self.note_revision(id, &before);
         if after.as_ref().is_none_or(Keyspace::is_draining) {
+            self.lift_seal(id);
             self.limits.remove(&id);
+            self.losses.remove(&id);
             self.resize.first_n.remove(&id);
             self.cancel_resize(|changing, _| changing == id);
         }
-        match after {
-            Some(after) => self.keyspaces.insert(id, after),
-            None => self.keyspaces.remove(&id),
-        };
+        if let Some(after) = after {
+            self.keyspaces.insert(id, after);
+        } else {
+            self.keyspaces.remove(&id);
+            self.states.remove(&id);
+        }
     }
 
     fn note_revision(&mut self, id: KeyspaceId, before: &Keyspace) {
@@ -331,7 +418,7 @@ fn check_keyspace(name: &str, settings: &KeyspaceSettings, n_max: u8) -> Result<
     })
 }
 
-/// The new settings as the table has them, or the reason why stored keys forbid them.
+/// Returns the requested settings in the form that the table stores, or the reason why they are unsafe for stored keys.
 fn check_change(
     id: KeyspaceId,
     before: KeyspaceSettings,
@@ -365,6 +452,7 @@ impl fmt::Display for KeyspaceError {
         match self {
             KeyspaceError::Invalid(text)
             | KeyspaceError::Exists(text)
+            | KeyspaceError::Outdated(text)
             | KeyspaceError::Limit(text)
             | KeyspaceError::NotNow(text) => f.write_str(text),
             KeyspaceError::Fixed(why) => write!(

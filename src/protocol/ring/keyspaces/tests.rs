@@ -120,3 +120,24 @@ fn clients_get_the_released_format_without_what_is_deleted() {
         );
     }
 }
+
+#[test]
+fn a_deletion_that_a_flush_has_overtaken_is_refused_and_its_repeat_is_not() {
+    let (mut table, _, origin) = start();
+    (table.level, table.epoch) = (Level::ELEVEN, Epoch(5));
+    let (delete, mut id) = (Edit::DeleteSealed { seal: Epoch(5), origin }, origin);
+    let refusal = Err(KeyspaceError::NotNow(SEAL_LIFTED.to_owned()));
+    for _ in 0..2 {
+        table.seal(id).unwrap();
+        let successor = table.replace_keyspace(id).unwrap();
+        assert_eq!(table.edit_keyspace(id, &delete), refusal);
+        table.end_draining(id);
+        assert_eq!(table.edit_keyspace(id, &delete), refusal);
+        id = successor;
+    }
+    table.seal(id).unwrap();
+    assert_eq!(table.edit_keyspace(id, &delete), Ok(()));
+    table.create_keyspace("s", KeyspaceSettings::strong(3, Durability::Sync)).unwrap();
+    assert_eq!(table.edit_keyspace(id, &delete), Ok(()));
+    assert!(table.keyspace("s").is_some());
+}

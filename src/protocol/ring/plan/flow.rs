@@ -17,8 +17,9 @@ pub(super) struct Flow {
 }
 
 impl Flow {
-    /// Sends every copy to the sink. This is always feasible: a member takes any number of copies at some cost,
-    /// and each sector's limits can be met.
+    /// Computes the min-cost flow, in which each copy of a sector is one unit that must reach the sink through its
+    /// owner. That is always feasible: a member takes any number of copies at some cost, and each sector's limits on
+    /// zones can be met.
     pub(super) fn solve(network: Network) -> Self {
         // Zero prices are valid because the network's initial flow uses only zero-cost arcs.
         let mut flow = Self { prices: vec![0; network.sink() + 1], network };

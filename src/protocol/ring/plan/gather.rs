@@ -1,13 +1,14 @@
-//! Proposes moves that keep the sets of owners few (Cidon et al., *Copysets*, 2013).
+//! Proposes moves that keep the number of distinct owner sets low (Cidon et al., *Copysets*, 2013).
 //!
 //! Finding the fewest sets is a fixed-charge problem, so this is a greedy heuristic that moves sectors in bulk. Its
-//! result only breaks ties in the flow, and so cannot cost a move, balance or a zone.
+//! result only breaks ties in the min-cost flow, so it cannot add a move, or worsen the balance or the zone spread.
 
 use super::step::Step;
 use super::{Draft, Node, mix};
 use std::collections::{BTreeMap, BinaryHeap};
 
-/// A move that is open to all sectors of a bundle: those with equal owners, in the table and in the draft.
+/// A candidate move of one copy between two nodes, which applies to any sector of a bundle. A bundle is a group of
+/// sectors that have the same owners, both in the current table and in the planned placement.
 #[derive(Clone, Copy)]
 struct Offer {
     bundle: usize,
@@ -15,14 +16,15 @@ struct Offer {
     to: usize,
 }
 
-/// A draft, with counts of its sets.
+/// A draft placement, with the number of sectors that each owner set has.
 pub(super) struct Proposal {
     draft: Draft,
-    /// The number of sectors of each set, by [`hash`].
+    /// The number of sectors of each owner set, keyed by the set's [`hash`].
     sizes: BTreeMap<u64, isize>,
-    /// For each node, the number of its sectors with a copy in each other zone.
+    /// For each node and each other zone, how many of the node's sectors also have a copy in that zone.
     shared: Vec<BTreeMap<usize, isize>>,
-    /// The sum of [`lack()`], which nodes within their targets must make up for.
+    /// The net number of copies that all nodes lack to reach their target ranges; negative for a surplus. Nodes that
+    /// are already within their range must make up this difference.
     lack: isize,
 }
 
@@ -35,7 +37,8 @@ impl Proposal {
         proposal
     }
 
-    /// Brings nodes towards their targets. The margin against [detours](Self::detours) shrinks when no move is left.
+    /// Moves copies to bring each node towards its target number of copies. It first avoids, by a wide margin, moves
+    /// that would make a later plan need [extra moves](Self::detours). Whenever no move is left, it lowers that margin.
     pub(super) fn gather(mut self) -> Draft {
         for margin in [2, 1, 0] {
             while self.pass(margin) {}
@@ -43,7 +46,7 @@ impl Proposal {
         self.draft
     }
 
-    /// Moves at most one copy of each sector, filling the best set first. Returns whether any has moved.
+    /// Moves at most one copy of each sector, filling the best-ranked owner set first. Returns whether any copy moved.
     fn pass(&mut self, margin: usize) -> bool {
         let mut bundles = bundles(&self.draft);
         let offers = self.offers(&bundles);
@@ -62,7 +65,8 @@ impl Proposal {
         bundles.iter().map(Vec::len).sum::<usize>() < self.draft.sectors.len()
     }
 
-    /// Makes a move if it is wanted and adds no detour.
+    /// Makes a move if it brings both nodes closer to their target numbers of copies, and would not make a later plan
+    /// need [extra moves](Self::detours).
     fn try_move(&mut self, sector: usize, offer: Offer, margin: usize) -> bool {
         let place = self.draft.owners(sector).position(|owner| owner == offer.from);
         let Some(place) = place.filter(|_| self.wanted(offer) > 0) else { return false };
@@ -93,8 +97,10 @@ impl Proposal {
         }
     }
 
-    /// The extra moves if each of these nodes left. A zone cannot take over the sectors that it shares with the
-    /// node, and must get the rest of its share from third nodes. Shares count `margin` times.
+    /// Counts detours: the extra moves that a later plan would need if each of these nodes left. Each zone should then
+    /// take over its share of the node's sectors, but cannot take those of which it already has a copy. It must get the
+    /// rest of its share from other nodes, and each such copy is a detour. Shares are multiplied by `margin`, for
+    /// safety.
     pub(super) fn detours(&self, nodes: impl Iterator<Item = usize>, margin: usize) -> usize {
         let (sectors, n) = (self.draft.sectors.len(), self.draft.n);
         let of_node = |at: usize| {
@@ -109,8 +115,9 @@ impl Proposal {
         nodes.flat_map(of_node).sum()
     }
 
-    /// The possible moves, by the set that they lead to and its new node. Ineligible owners are replaced first.
-    /// A bundle is offered to at most eight nodes per sector, which bounds the work in a table with many sets.
+    /// The candidate moves, keyed by the hash of the resulting set of owners and by the receiving node. Owners that may
+    /// no longer own sectors are replaced first. Each bundle of sectors with equal owners is offered to at most eight
+    /// nodes per sector in it, which bounds the work in a table with many sets.
     fn offers(&self, bundles: &[Vec<usize>]) -> BTreeMap<(u64, usize), Vec<Offer>> {
         let (draft, mut offers) = (&self.draft, BTreeMap::<_, Vec<_>>::new());
         let takers: Vec<_> = (0..draft.eligible).filter(|&to| self.takes(&draft.nodes[to]) > 0).collect();
@@ -135,14 +142,15 @@ impl Proposal {
         (lack(to) - self.lack.min(0)).max(0).unsigned_abs().min(to.max.saturating_sub(to.held))
     }
 
-    /// How many copies should pass between an offer's nodes.
+    /// How many copies should move from the offer's source node to its target node.
     fn wanted(&self, offer: Offer) -> usize {
         let (from, to) = (&self.draft.nodes[offer.from], &self.draft.nodes[offer.to]);
         let gives = (self.lack.max(0) - lack(from)).max(0).unsigned_abs();
         gives.min(from.held.saturating_sub(from.min)).min(self.takes(to))
     }
 
-    /// How many sets would go if this one were filled, then how many copies would move; `None` if none can.
+    /// Ranks the candidate moves that would give sectors the set of owners `set`: first by how many other sets they
+    /// would eliminate, then by how many copies would move. Returns `None` if no copy can move.
     fn rank(&self, set: u64, offers: &[Offer], bundles: &[Vec<usize>]) -> Option<(isize, usize)> {
         let size = |set| self.sizes.get(&set).map_or(0, |size| size.unsigned_abs());
         let (mut saved, mut moved) = (-isize::from(size(set) == 0), 0);
@@ -156,7 +164,8 @@ impl Proposal {
     }
 }
 
-/// The bundles, smallest first. Their sectors are shuffled, so that no run of sectors moves to one node.
+/// Groups the sectors that have the same owners into bundles, smallest first. Each bundle is shuffled, so that no range
+/// of consecutive sectors moves to one node.
 fn bundles(draft: &Draft) -> Vec<Vec<usize>> {
     let mut sectors: Vec<_> = (0..draft.sectors.len()).collect();
     let key = |&sector: &usize| {
@@ -169,12 +178,12 @@ fn bundles(draft: &Draft) -> Vec<Vec<usize>> {
     bundles
 }
 
-/// The copies that a node is below its target; negative above it.
+/// How many copies a node is below its target range; negative if it is above.
 fn lack(node: &Node) -> isize {
     node.held.clamp(node.min, node.max) as isize - node.held as isize
 }
 
-/// Identifies a set of nodes. Naming a node again removes it. A collision would only make the proposal worse.
+/// Hashes a set of nodes by XOR, so listing a node twice removes it. A collision would only make the proposal worse.
 fn hash(nodes: impl IntoIterator<Item = usize>) -> u64 {
     nodes.into_iter().fold(0, |hash, node| hash ^ mix(0, node))
 }

@@ -10,12 +10,13 @@ use std::cmp::Ordering;
 
 /// A member with at most this percentage of its share of the load is left alone, because measured load is noisy.
 const NEAR_PERCENT: u128 = 105;
-/// A plan moves at most one in this many copies for load, which may have changed by the time they arrive.
+/// A plan that balances load moves at most 1 / `MOVES_DIVISOR` of all copies, because the load may have changed by the
+/// time they arrive.
 const MOVES_DIVISOR: usize = 8;
 /// A member's number of copies stays within this factor of its share, in both directions.
 const COUNT_FACTOR: usize = 2;
 
-/// Load on a member of some weight.
+/// A member's measured load, together with its weight.
 #[derive(Clone, Copy)]
 struct Load {
     heat: u128,

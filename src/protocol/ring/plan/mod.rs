@@ -35,13 +35,16 @@ pub use shift::{MoveError, move_sectors};
 pub(super) use widen::widen;
 
 use super::{Member, Slot, Table};
+use crate::splitmix::SplitMix;
 use crate::types::{Epoch, NodeId, SectorId};
 use gather::Proposal;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many first placements are tried. The first with the fewest [detours](Proposal::detours) is taken.
+/// The number of initial placements to try. The planner takes the first of those that would need the fewest [extra
+/// moves](Proposal::detours) if a node left later.
 const ATTEMPTS: usize = 8;
-/// A first placement has enough sets for each node to have this many peers. With fewer, changes of weight need detours.
+/// An initial placement has enough owner sets for each node to share sectors with this many peers. With fewer peers, a
+/// change of weight needs extra moves.
 const PEERS: usize = 6;
 
 /// What should change in a table.
@@ -72,8 +75,9 @@ pub fn plan(table: &Table) -> Plan {
 /// Like [`plan`], but members that are `away` can neither send nor receive. They keep their sectors, even if they
 /// are leaving, and get no new ones.
 ///
-/// `heat` is the load of each sector in any unit, which every owner bears in full; sectors beyond it have none. If
-/// there is any, a heuristic shares out load rather than copies, which stay between half and twice a member's share.
+/// `heat` is the load of each sector in any unit, and counts in full for every owner; sectors past the end of the slice
+/// have no load. If any load is given, a heuristic balances load instead of copies, and keeps each member's number of
+/// copies between half and twice its share.
 #[must_use]
 pub fn plan_around(table: &Table, heat: &[u64], away: &BTreeSet<NodeId>) -> Plan {
     let Some(mut draft) = Draft::balanced(table, away) else { return Plan::default() };
@@ -92,18 +96,18 @@ struct Node {
     id: NodeId,
     /// Relative weight; 0 if the node is ineligible.
     weight: u64,
-    /// Index of its zone.
+    /// The index of the node's zone.
     zone: usize,
-    /// Whether the node is away, and so keeps its slots.
+    /// Whether the node is unreachable, and so keeps its slots.
     is_away: bool,
-    /// Slots it owns in the draft.
+    /// The number of copies that the node has in the planned placement.
     held: usize,
     /// The target: the node's share of slots, rounded down and up. Both are 0 if it is ineligible.
     min: usize,
     max: usize,
 }
 
-/// One replica slot of the draft.
+/// One of a sector's N copies in the planned placement.
 #[derive(Clone, Copy)]
 struct Place {
     /// The slot in the table; `None` if it is new.
@@ -123,7 +127,7 @@ struct Draft {
     nodes: Vec<Node>,
     /// How many of `nodes` are eligible.
     eligible: usize,
-    /// How many owners of a sector may repeat the zone of another owner.
+    /// How many owners of a sector may be in the same zone as another of its owners.
     repeats_max: usize,
     /// How many leading slots may be reordered in a sector that holds data. A keyspace with fewer copies uses only
     /// the first slots, and would otherwise lose its data.
@@ -131,7 +135,8 @@ struct Draft {
     /// The table's epoch, in which the planned moves begin.
     epoch: Epoch,
     sectors: Vec<Vec<Place>>,
-    /// `repeats_max` per sector; higher where pinned slots force it.
+    /// For each sector, how many owners may share a zone with another owner. It is `repeats_max`, or more if copies
+    /// that cannot move now force that.
     limits: Vec<usize>,
     /// Each zone's share of slots, rounded up.
     zone_targets: BTreeMap<usize, usize>,
@@ -153,7 +158,8 @@ impl Place {
 }
 
 impl Draft {
-    /// A draft with targets set and owners for every sector; `None` if too few members are eligible.
+    /// Starts a planned placement in which each member has its target number of copies computed, and every sector has
+    /// owners. `None` if too few members may own sectors.
     fn balanced(table: &Table, away: &BTreeSet<NodeId>) -> Option<Self> {
         let mut draft = Self::new(table, away);
         if draft.eligible < draft.n {
@@ -168,7 +174,7 @@ impl Draft {
         attempts.min_by_key(|it| Proposal::new(it.clone()).detours(0..it.eligible, 1))
     }
 
-    /// A draft equal to the table.
+    /// Starts a planned placement that equals the table's current one.
     fn new(table: &Table, away: &BTreeSet<NodeId>) -> Self {
         let n = usize::from(table.n);
         let mut zones = BTreeMap::new();
@@ -235,14 +241,16 @@ impl Draft {
         self.nodes[..self.eligible].binary_search_by_key(&id, |node| node.id).ok()
     }
 
-    /// Assigns owners to sectors that have none. They take turns among a multiple of one set per node, twice as
-    /// many in later attempts. Each member and zone keeps pace with its share from set to set, so that no run of
-    /// sectors falls to a few nodes. Ties go to the node that has met the other owners least, then to a hash.
+    /// Assigns owners to sectors that have none. The sectors cycle through a list of owner sets, whose length is a
+    /// multiple of the number of nodes, and doubles in later attempts. Each set takes the zones and members that lag
+    /// furthest behind their share, so that no range of sectors goes to just a few nodes. Ties go to the node that
+    /// shares the fewest sets with the other owners, and then by hash.
     fn assigned(mut self, attempt: usize) -> Self {
         let empty: Vec<_> = (0..self.sectors.len()).filter(|&at| self.sectors[at].is_empty()).collect();
         let sets =
             self.eligible * PEERS.div_ceil((self.n * (self.n - 1)).max(1)) * (1 + 2 * attempt / ATTEMPTS);
-        // Lags are scaled so that the midpoint of a target, spread over all turns, is an integer.
+        // A node's lag is how many copies it is behind its share so far. One copy counts as `copy` units, so that what
+        // a node is due per sector, the midpoint of its target range divided by the number of sectors, is an integer.
         let copy = 2 * empty.len() as i64;
         let (mut lags, mut zone_lags) = (vec![0; self.eligible], BTreeMap::<usize, i64>::new());
         let mut met = vec![vec![0; self.eligible]; self.eligible];
@@ -287,7 +295,7 @@ impl Draft {
         zones.clone().enumerate().filter(|&entry| repeated(entry)).count()
     }
 
-    /// The difference from the table.
+    /// Returns the changes that turn `table` into this draft.
     fn into_plan(self, table: &Table) -> Plan {
         let mut plan = Plan::default();
         let ids = (0..=u16::MAX).map(SectorId);
@@ -303,7 +311,7 @@ impl Draft {
         plan
     }
 
-    /// Converts a draft slot to a table slot.
+    /// Converts one planned copy to a slot of the table, which is a moving slot if data must be transferred.
     fn slot(&self, place: Place) -> Slot {
         let new = self.nodes[place.owner].id;
         match place.was {
@@ -314,10 +322,7 @@ impl Draft {
     }
 }
 
-/// A fixed, well spread order for ties (SplitMix64's finaliser).
+/// A deterministic, well-spread hash for breaking ties.
 fn mix(sector: usize, node: usize) -> u64 {
-    let mut bits = ((sector as u64) << 32 | node as u64).wrapping_add(0x9e37_79b9_7f4a_7c15);
-    bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    bits ^ (bits >> 31)
+    SplitMix((sector as u64) << 32 | node as u64).draw()
 }

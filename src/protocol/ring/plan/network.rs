@@ -6,23 +6,24 @@
 //!            +-> sector's pool -^
 //! ```
 //!
-//! A unit of flow is one copy. A sector sends one to each owner: directly for the first owner in a zone, and
+//! A unit of flow is one copy. A sector sends one unit to each owner: directly for the first owner in a zone, and
 //! through the pool for owners that repeat a zone. The pool's capacity limits those repeats. A new owner costs
-//! [`MOVE`], and one that was not proposed 1 more, whether new or not. From a node to the sink, copies are free up to
-//! its target rounded down, cost [`ROOM`] up to its target rounded up, and twice that beyond. Meeting targets
-//! therefore takes priority over saving moves, and that over following the proposal.
+//! [`MOVE`]. Any owner that is not in the proposal costs 1 more. From a node to the sink, copies are free up to its
+//! target rounded down, cost [`ROOM`] up to its target rounded up, and twice that beyond. So meeting targets comes
+//! first, saving moves second, and following the proposal last.
 //!
 //! Arcs are not stored but derived from ownership, so 16384 sectors need only the memory for their owner lists.
 
 use super::{Draft, Node};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The cost of a move. It exceeds that of ignoring the proposal for all copies of the largest table, 7 * 16384.
+/// The cost of moving one copy. Deviating from the heuristic's proposed owners costs 1 per copy, and must only break
+/// ties. So this exceeds the number of copies in the largest table, 7 * 16384.
 const MOVE: i64 = 1 << 20;
-/// The cost of a copy above a node's target. It exceeds that of moving all those copies.
+/// The cost of a copy above a node's target. It exceeds the cost of moving every copy of the largest table.
 const ROOM: i64 = MOVE << 20;
 
-/// A sector, as the flow sees it.
+/// The state of one sector in the min-cost flow.
 pub(super) struct Site {
     /// Owners that the flow may replace.
     owners: Vec<usize>,
@@ -30,9 +31,9 @@ pub(super) struct Site {
     pinned: Vec<usize>,
     /// Nodes of the sector's moving slots, which may not take another slot.
     barred: Vec<usize>,
-    /// The original owners.
+    /// The sector's owners before the plan. Keeping a copy on one of them costs no move.
     homes: Vec<usize>,
-    /// The owners that would keep the sets few.
+    /// The owners that a heuristic has proposed, to keep the number of distinct owner sets low. They only break ties.
     proposed: Vec<usize>,
     /// Whether the unpinned slots hold no data, so that no change of owner is a move.
     is_new: bool,
@@ -41,13 +42,13 @@ pub(super) struct Site {
     repeats_max: usize,
 }
 
-/// An eligible node, as the flow sees it.
+/// The state, in the min-cost flow, of a node that may own sectors.
 struct Member {
     /// The node's sectors that the flow may reassign.
     sites: BTreeSet<usize>,
-    /// How many of these have reached the sink.
+    /// How many of the node's copies in `sites` the flow has already routed to the sink.
     settled: usize,
-    /// The node's target, minus its pinned slots.
+    /// The node's target number of copies, rounded down (`min`) and up (`max`), without the copies that cannot move.
     min: usize,
     max: usize,
 }
@@ -72,9 +73,9 @@ pub(super) struct Arc {
 pub(super) struct Network {
     sites: Vec<Site>,
     members: Vec<Member>,
-    /// Every node's zone among the shared ones, those of nodes that may not own included.
+    /// For each node, including ineligible ones, its index in `zones`; `None` if the node is alone in its zone.
     zone_of: Vec<Option<usize>>,
-    /// The members of each shared zone.
+    /// The eligible members of each zone that has more than one node.
     zones: Vec<Vec<usize>>,
     /// Members that share their zone with nobody.
     alone: Vec<usize>,
@@ -96,8 +97,9 @@ impl Site {
 }
 
 impl Network {
-    /// The draft's network with the initial zero-cost flow: each member's copies that are proposed to stay, up to
-    /// its target rounded down. The other copies remain as excess.
+    /// Builds the flow network for a planned placement. The initial flow costs nothing: it consists of each member's
+    /// copies that `proposal` leaves in place, up to the member's target rounded down. The other copies are excess,
+    /// which the solver must route.
     pub(super) fn new(draft: &Draft, proposal: &Draft) -> Self {
         let mut sharing = BTreeMap::<usize, Vec<usize>>::new();
         for (at, node) in draft.nodes.iter().enumerate() {
@@ -153,7 +155,8 @@ impl Network {
         site.owners.extend(free.clone().filter(|&owner| owner < draft.eligible));
         site.homes.clone_from(&site.owners);
         site.owners.retain(|owner| site.proposed.contains(owner));
-        // Drop any one copy of an over-represented zone. The flow will find the best one to move.
+        // If too many of the sector's owners share a zone, drop any one of them. The choice does not matter, because
+        // the flow will find the best copy to move.
         while self.repeats(&site) > site.repeats_max {
             let repeated = |&owner: &usize| self.zone_of[owner].is_some_and(|it| self.in_zone(&site, it) > 1);
             let Some(at) = site.owners.iter().position(repeated) else { break };
@@ -166,7 +169,8 @@ impl Network {
         self.sites.push(site);
     }
 
-    /// Each sector's final owners, without the pinned ones.
+    /// For each sector, the owners that the flow has chosen. Pinned owners, which the flow may not replace, are left
+    /// out.
     pub(super) fn into_owners(self) -> impl Iterator<Item = Vec<usize>> {
         self.sites.into_iter().map(|site| site.owners)
     }
@@ -286,7 +290,8 @@ impl Network {
         }
     }
 
-    /// The reverse arcs from the sink, each refunding a member's last copy. Only the optimality check needs them.
+    /// The residual arcs from the sink back to the members. Each undoes a member's last copy, and refunds its cost.
+    /// Only the optimality check needs them.
     #[cfg(test)]
     pub(super) fn refunds(&self) -> impl Iterator<Item = Arc> + '_ {
         let arrived = self.members.iter().enumerate().filter(|entry| entry.1.settled > 0);
@@ -296,8 +301,8 @@ impl Network {
         })
     }
 
-    /// The tie-break between equally cheap arcs, by where they lead. Sectors with few moves come first, so that few
-    /// lose several owners at once. Members furthest below target come first.
+    /// Breaks ties between equally cheap arcs, by the vertex that they lead to. Sectors with few moves come first, so
+    /// that few sectors lose several owners at once. Among members, those furthest below their target come first.
     pub(super) fn preference(&self, to: usize) -> i64 {
         match self.vertex(to) {
             Vertex::Sector(sector) | Vertex::Zone(sector, _) => {

@@ -12,11 +12,11 @@ use std::collections::VecDeque;
 struct Trade {
     sector: usize,
     place: usize,
-    /// The node that held the position before the swap.
+    /// The node that had the position being balanced, such as first owner, before the swap.
     from: usize,
 }
 
-/// In how many sectors a node holds a position, and its target range.
+/// In how many sectors a node has a given position, such as first owner, and the range that this count should be in.
 #[derive(Clone, Copy, Default)]
 struct Count {
     now: usize,
@@ -84,7 +84,8 @@ impl Draft {
         counts
     }
 
-    /// The shortest chain of swaps that passes the position from a node matching `gives` to one matching `takes`.
+    /// Finds the shortest chain of swaps within sectors by which a node matching `gives` has `position` in one sector
+    /// less, and a node matching `takes` has it in one more.
     fn trades(
         &self,
         position: usize,

@@ -8,7 +8,8 @@ use super::Draft;
 use std::collections::BTreeSet;
 
 impl Draft {
-    /// Pins moving slots, and slots whose owners are away or cannot be replaced yet. Sets `limits`.
+    /// Marks as fixed (pinned) the copies that are already moving, and those whose owners are unreachable or cannot be
+    /// replaced yet. Also sets `limits`, the number of owners of each sector that may share a zone.
     pub(super) fn pin(&mut self) {
         for sector in 0..self.sectors.len() {
             let places = &mut self.sectors[sector];
@@ -23,8 +24,9 @@ impl Draft {
         }
     }
 
-    /// Leaves as many ineligible owners unpinned as can be replaced while the sector keeps its required or current
-    /// zone spread. Returns how many owners may repeat a zone.
+    /// Decides which of a sector's departing owners can be replaced now. As many as possible stay replaceable, provided
+    /// that the sector still spans its required number of zones, or at least its current one. Returns how many owners
+    /// may share a zone with another.
     fn pin_with_care(&mut self, sector: usize) -> usize {
         let now = self.repeats(self.owners(sector));
         let repeats_max = self.repeats_max.saturating_sub(self.zones_away(sector));
@@ -45,16 +47,16 @@ impl Draft {
         self.fewest_repeats(sector).unwrap_or(now).max(repeats_max)
     }
 
-    /// How many of a sector's zones have only members that are away. The other owners need not repeat a zone for
-    /// these.
+    /// How many of a sector's zones have only unreachable members. The sector keeps its copy in such a zone, so the
+    /// zone's absence is no reason to let two other owners share a zone.
     fn zones_away(&self, sector: usize) -> usize {
         let is_up = |zone: &usize| self.nodes[..self.eligible].iter().any(|node| node.zone == *zone);
         let away = self.owners(sector).map(|owner| &self.nodes[owner]).filter(|node| node.is_away);
         away.map(|node| node.zone).filter(|zone| !is_up(zone)).collect::<BTreeSet<_>>().len()
     }
 
-    /// The fewest zone repeats possible if all unpinned owners are chosen again; `None` if there are too few
-    /// candidates.
+    /// The lowest possible number of a sector's owners that share a zone with another, if all replaceable owners are
+    /// chosen again. `None` if there are too few candidates.
     fn fewest_repeats(&self, sector: usize) -> Option<usize> {
         let places = &self.sectors[sector];
         let pinned = || places.iter().filter(|place| place.pinned).map(|place| place.owner);

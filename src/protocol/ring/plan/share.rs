@@ -1,4 +1,4 @@
-//! Shares in proportion to weights, within bounds.
+//! Divides a total in proportion to weights, keeping each share within its bounds.
 
 /// A recipient of a share.
 #[derive(Clone, Copy, Debug)]
@@ -11,9 +11,8 @@ pub(super) struct Part {
     pub(super) max: usize,
 }
 
-/// Divides `total` among the parts: each within its bounds and otherwise in proportion to its
-/// weight. A share is given as rounded down and as rounded up. Together they come to `total`
-/// unless the bounds forbid it.
+/// Divides `total` among the parts, in proportion to their weights as far as their bounds allow. Each share is returned
+/// as a pair: rounded down and rounded up. The exact shares add up to `total` unless the bounds forbid it.
 pub(super) fn shares(total: usize, parts: &[Part]) -> Vec<(usize, usize)> {
     let mut bound = vec![None; parts.len()];
     loop {
@@ -34,7 +33,8 @@ pub(super) fn shares(total: usize, parts: &[Part]) -> Vec<(usize, usize)> {
             };
             return (0..parts.len()).map(share).collect();
         }
-        // Fix the side whose bounds are violated by more. The other side's bounds may still be met.
+        // Clamp either the shares above their maximum or those below their minimum, whichever violation is larger. The
+        // others may fall within their bounds in the next pass.
         for at in free {
             if excess >= lack && above(at) > 0 {
                 bound[at] = Some(parts[at].max);

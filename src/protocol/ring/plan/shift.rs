@@ -55,7 +55,8 @@ pub fn move_sectors(
     if range.end > table.sectors.len() {
         return Err(MoveError::BeyondTable { sectors: table.sectors.len() });
     }
-    // Members that are away still count for the zone spread.
+    // Plan as if no member were unreachable, so that the copies of unreachable members still count toward the zones
+    // that a sector spans.
     let mut draft = Draft::new(table, &BTreeSet::new());
     let to = draft.index_of(to).ok_or(MoveError::UnknownNode(to))?;
     for id in (first.0..=last.0).map(SectorId) {
@@ -75,8 +76,8 @@ pub fn move_sectors(
 }
 
 impl Draft {
-    /// The slot of a settled sector that the node should take. One always qualifies unless its owner is away: a
-    /// slot in the node's own zone, or any slot if there is none.
+    /// Chooses the slot of a settled sector that node `to` should take over. Unless owners are unreachable, there
+    /// always is one: a slot in the zone of `to`, or any slot if the sector has none in that zone.
     fn giver(&self, sector: usize, to: usize, away: &BTreeSet<NodeId>) -> Option<Step> {
         let owner = |step: Step| &self.nodes[self.sectors[sector][step.place].owner];
         let steps = (0..self.sectors[sector].len()).map(|place| Step { sector, place, to });

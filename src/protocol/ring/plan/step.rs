@@ -20,7 +20,8 @@ impl Draft {
         self.nodes[step.to].held += 1;
     }
 
-    /// Whether the node is free to take the slot, and the zone spread gets no worse.
+    /// Whether the move is allowed: the target node has no other copy of the sector, the copy may move, and the
+    /// sector's spread over zones gets no worse.
     pub(super) fn may_take(&self, step: Step) -> bool {
         if !self.is_free(step) {
             return false;
@@ -35,8 +36,8 @@ impl Draft {
         self.repeats(self.owners(step.sector).enumerate().map(owner))
     }
 
-    /// Whether the slot is unpinned and the node has no other slot of the sector, in the draft or in the table. It
-    /// may take back its own former slot.
+    /// Whether the copy may move, and the target node has no other copy of the sector, either planned or in the current
+    /// table. A node may take back the copy that it has in the table.
     fn is_free(&self, step: Step) -> bool {
         let id = self.nodes[step.to].id;
         let place = self.sectors[step.sector][step.place];

@@ -9,7 +9,7 @@ use super::share::{Part, shares};
 use std::collections::BTreeMap;
 
 impl Draft {
-    /// Sets `min` and `max` of every node that may own.
+    /// Sets the target number of copies, as the range `min` to `max`, of every node that may own sectors.
     pub(super) fn set_targets(&mut self) {
         let mut zones: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
         for (at, node) in self.nodes[..self.eligible].iter().enumerate() {
@@ -27,8 +27,8 @@ impl Draft {
         }
     }
 
-    /// Each member's bounds: at least its pinned slots, and at most one copy of each sector that is not moving
-    /// away from it.
+    /// The bounds on each member's number of copies. It keeps at least the copies that cannot move. It gets at most one
+    /// copy of each sector, and none of a sector that is moving away from it.
     fn member_parts(&self) -> Vec<Part> {
         let sectors = self.sectors.len();
         let part = |at: usize| Part { weight: self.nodes[at].weight, min: 0, max: sectors };
@@ -58,8 +58,9 @@ impl Draft {
         let mut zone_parts: Vec<_> = zones.values().map(zone_part).collect();
         let total = self.slots_to_share();
         let first = shares(total, &zone_parts);
-        // Any zone may appear twice in a sector, but not all at once. The heavy zones share the allowed repeats,
-        // and the other zones share the rest.
+        // A zone is heavy if its weight entitles it to more than one copy per sector. Only `repeats_max` owners of a
+        // sector may repeat a zone, which may be too few for all heavy zones. They then divide those extra copies among
+        // themselves, and the other zones share the rest.
         let heavy: Vec<bool> = first.iter().map(|share| share.0 > sectors).collect();
         let beyond: usize = first.iter().map(|share| share.0.saturating_sub(sectors)).sum();
         if beyond <= self.repeats_max * sectors {
@@ -82,7 +83,8 @@ impl Draft {
         heavy.iter().map(next).map(Option::unwrap_or_default).collect()
     }
 
-    /// The number of slots, without those pinned to ineligible nodes.
+    /// The number of copies to divide among the members. Copies that must stay on a departing node for now are not
+    /// counted.
     fn slots_to_share(&self) -> usize {
         let lost = self.sectors.iter().flatten().filter(|place| place.pinned && place.owner >= self.eligible);
         self.sectors.len() * self.n - lost.count()

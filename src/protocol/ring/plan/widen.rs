@@ -15,8 +15,9 @@ pub(in crate::ring) fn widen(table: &Table) -> Plan {
 }
 
 impl Draft {
-    /// Pins a sector's owners, and adds the nodes that follow them and repeat the fewest zones. Sectors with the same
-    /// owners get the same new ones, so that the sets stay few.
+    /// Keeps a sector's owners fixed, and gives its additional copies to the next nodes in index order that share the
+    /// fewest zones with them. Sectors with the same owners get the same new ones, so that the number of distinct owner
+    /// sets stays low.
     fn fill(&mut self, sector: usize) {
         self.sectors[sector].iter_mut().for_each(|place| place.pinned = true);
         let last = self.owners(sector).max().unwrap_or(0);

@@ -15,28 +15,28 @@ use super::{KeyspaceError, KeyspaceSettings, Level, MemberState, Sector, Slot, T
 use crate::types::{Epoch, KeyspaceId, NodeId, SectorId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A table's changes of the number of copies.
+/// The table's record of resizes, which are changes of a keyspace's number of copies.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Resize {
-    /// When one last began or ended, or the sectors lost slots; 0 if never.
+    /// The epoch in which a resize last began or ended, or unused slots were dropped; 0 if never.
     pub epoch: Epoch,
-    /// The keyspaces that are changing, with the settings that they will have.
+    /// The keyspaces that are being resized, with the settings that they will have afterwards.
     pub next: BTreeMap<KeyspaceId, KeyspaceSettings>,
-    /// The N that keyspaces were created with, for those that have had another.
+    /// The N that each keyspace was created with. Only keyspaces that have been resized are listed.
     pub first_n: BTreeMap<KeyspaceId, u8>,
 }
 
-/// A keyspace's number of copies. The two are equal unless it is changing.
+/// A keyspace's current and future number of copies. The two are equal unless it is being resized.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Copies {
-    /// This many slots have complete copies.
+    /// The number of slots that have complete copies now.
     pub now: u8,
-    /// This many will have.
+    /// The number of slots that will have complete copies after the resize.
     pub next: u8,
 }
 
 impl Copies {
-    /// A number that is not changing.
+    /// The copies of a keyspace that has `n` and is not being resized.
     #[inline]
     #[must_use]
     pub fn steady(n: u8) -> Self {
@@ -59,7 +59,8 @@ impl Copies {
 }
 
 impl Table {
-    /// The refusal of a change while there are [moves to end](Self::has_moves_to_end). A reply carries only the text.
+    /// The error for a resize while there are [moves to end](Self::has_moves_to_end). It is a constant because a reply
+    /// carries only the text.
     pub const MOVES_FIRST: &str = "sectors are moving; wait until `gtstore cluster transfers --watch` ends";
 
     /// A keyspace's number of copies; 0 if it is unknown.
@@ -70,7 +71,7 @@ impl Table {
         Copies { now, next: self.next_n(id).unwrap_or(now) }
     }
 
-    /// The N that a keyspace is on its way to, if it is changing.
+    /// The N that a keyspace is being resized to, or `None` if it is not being resized.
     #[inline]
     #[must_use]
     pub fn next_n(&self, id: KeyspaceId) -> Option<u8> {
@@ -83,13 +84,13 @@ impl Table {
         self.resize.first_n.get(&id).copied().unwrap_or_else(|| self.copies_of(id).now)
     }
 
-    /// The most complete copies that any keyspace has.
+    /// The highest number of copies (N) of any keyspace, not counting copies that a resize is still filling.
     #[must_use]
     pub fn complete_n(&self) -> u8 {
         self.keyspaces.values().map(|keyspace| keyspace.settings.n).max().unwrap_or(self.n)
     }
 
-    /// The N of a new keyspace that names none: what `default` has, or is getting.
+    /// The default N for a new keyspace: that of the keyspace `default`, or its future N during a resize.
     #[must_use]
     pub fn usual_n(&self) -> u8 {
         self.copies_of(KeyspaceId(0)).next
@@ -110,8 +111,8 @@ impl Table {
         owners.filter(|&node| !self.is_lost(node)).collect()
     }
 
-    /// What must be sent of a sector before the change ends: the keyspaces, by source and target. An acknowledged write
-    /// may be on any of the present owners, so each of them is a source for each of the next ones.
+    /// The transfers that a sector needs before the resize can finish: the keyspaces to send, by source and target
+    /// node. An acknowledged write may be on any current owner, so each current owner sends to each future owner.
     #[must_use]
     pub fn resize_streams(&self, sector: SectorId) -> BTreeMap<(NodeId, NodeId), Vec<KeyspaceId>> {
         let living = |n| self.slots(sector, n).iter().map(Slot::holder).filter(|&node| !self.is_lost(node));
@@ -127,8 +128,8 @@ impl Table {
         streams
     }
 
-    /// The names of the keyspaces that have two copies of a sector in one zone, and none in the zone of a later slot.
-    /// The planner spreads only a sector's slots as a whole.
+    /// The names of the keyspaces that have two copies of a sector in one zone, although a slot beyond their N is in
+    /// another zone. This can happen because the planner spreads only a sector's full set of slots over zones.
     #[must_use]
     pub fn keyspaces_in_few_zones(&self) -> Vec<&str> {
         // A member without a zone is a zone of its own.
@@ -143,7 +144,7 @@ impl Table {
             .collect()
     }
 
-    /// Gives the changing keyspaces their next settings.
+    /// Completes all resizes: each resized keyspace gets its new settings.
     pub fn finish_resize(&mut self) {
         for (id, next) in std::mem::take(&mut self.resize.next) {
             if let Some(keyspace) = self.keyspaces.get_mut(&id) {
@@ -154,7 +155,8 @@ impl Table {
         self.reconfigure();
     }
 
-    /// Cancels the changes for which `is_meant` holds. Each write has had its old quorum too.
+    /// Cancels the resizes for which `is_meant` is true. This is safe because each write during a resize has also
+    /// reached a quorum under the old N.
     pub fn cancel_resize(&mut self, is_meant: impl Fn(KeyspaceId, Copies) -> bool) {
         let mut kept = self.resize.next.clone();
         kept.retain(|&id, _| !is_meant(id, self.copies_of(id)));
@@ -176,7 +178,7 @@ impl Table {
         is_due
     }
 
-    /// Begins a keyspace's change to valid settings with another N, and adds the slots that it needs.
+    /// Begins to resize a keyspace, and adds the slots that it needs. `next` must be valid, and have a different N.
     pub(super) fn begin_resize(
         &mut self,
         id: KeyspaceId,
@@ -197,7 +199,7 @@ impl Table {
         Ok(())
     }
 
-    /// Whether sectors move, or are about to for a member that goes. No change of N begins meanwhile.
+    /// Whether sectors are moving, or soon will because a member is leaving or evicted. No resize may begin meanwhile.
     #[must_use]
     pub fn has_moves_to_end(&self) -> bool {
         let goes = |state| matches!(state, MemberState::Leaving | MemberState::Lost);
@@ -221,7 +223,8 @@ impl Table {
         }
     }
 
-    /// Ends all terms, and makes owners refuse what was counted by the earlier quorums.
+    /// Raises every sector's `conf_epoch`. This ends all leaders' terms, and makes owners refuse requests that were
+    /// sent under the earlier quorums.
     fn reconfigure(&mut self) {
         self.resize.epoch = self.epoch;
         self.sectors.iter_mut().for_each(|sector| sector.conf_epoch = self.epoch);

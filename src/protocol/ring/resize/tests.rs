@@ -1,4 +1,5 @@
-//! What a change of the number of copies does to a table, and what may happen beside it.
+//! Tests what a change of a keyspace's number of copies does to the table, and which other changes are allowed
+//! meanwhile.
 
 use super::*;
 use crate::ring::change::{enact, give_up, stage};
@@ -20,7 +21,8 @@ fn cluster(n: u8, nodes: u32, zones: u32) -> Table {
     table
 }
 
-/// The next table, which must be valid and survive its encoding.
+/// Returns the table of the next epoch, with `change` applied. Asserts that it is valid, and unchanged by encoding and
+/// decoding.
 fn after(table: &Table, change: impl FnOnce(&mut Table)) -> Table {
     let mut next = Table { epoch: Epoch(table.epoch.0 + 1), ..table.clone() };
     change(&mut next);

@@ -1,6 +1,7 @@
-//! Former members. The table keeps those with the highest ids, to tell their processes why they are refused.
+//! Former members. The table keeps those with the highest ids, so that their processes can be given the reason why they
+//! are refused.
 //!
-//! An id below [`Table::next_node`] without a member is that of a *forgotten* one. So no id is given out twice.
+//! An id below [`Table::next_node`] that the table does not list belongs to a *forgotten* member. No id is used twice.
 
 use super::{MemberState, Table};
 use crate::limits::{FORMER_MEMBERS_MAX, MEMBERS_MAX};
@@ -8,8 +9,8 @@ use crate::ring::Level;
 use crate::types::NodeId;
 
 impl Table {
-    /// Makes room for a new member. It forgets the older half of the former members at once, because nodes must
-    /// then be sent the whole table. Those that `is_needed` names stay.
+    /// Makes room for a new member if the table is full. The older half of the former members is removed in one step,
+    /// because after each removal nodes must be sent the whole table. Members for which `is_needed` is true are kept.
     #[doc(hidden)]
     pub fn forget_former(&mut self, is_needed: impl Fn(NodeId) -> bool) {
         let former: Vec<NodeId> = self.members.keys().copied().filter(|&node| self.is_former(node)).collect();

@@ -29,13 +29,15 @@ impl PartialEq for Holders {
 impl Eq for Holders {}
 
 impl Table {
-    /// A sector's fallbacks in order: the distinct holders of the following sectors that have no slot in this one.
-    /// The scan stops once all possible fallbacks are found.
+    /// The nodes that stand in for a sector's unreachable owners (its fallbacks), in order. They are the nodes that
+    /// store the following sectors and are not owners of this one. The scan stops once all possible fallbacks are
+    /// found.
     #[inline]
     #[must_use]
     pub fn fallbacks(&self, id: SectorId) -> Vec<NodeId> {
         let mut told: BTreeSet<NodeId> = self.sector(id).slots.iter().flat_map(Slot::nodes).collect();
-        // Count holders, not members: the scan would never find a member that holds nothing.
+        // To know when the scan can stop, count the nodes that store some sector rather than all members. The scan
+        // would never find a member that stores nothing.
         let find = || self.sectors.iter().flat_map(|sector| &sector.slots).map(Slot::holder).collect();
         let count = self.holders.0.get_or_init(find).difference(&told).take(FALLBACKS_MAX).count();
         let mut fallbacks = Vec::with_capacity(count);
@@ -68,7 +70,8 @@ mod tests {
         let of_each = |table: &Table| [0, 1, 2, 3].map(|at| -> Vec<u32> { fallbacks(table, at) });
         assert_eq!(of_each(&table), [vec![3, 4], vec![1, 4], vec![4, 2], vec![2, 3]]);
 
-        // Node 5 is to have a copy, and has none yet.
+        // A copy starts moving to node 5. The node has no complete copy of anything yet, so the fallbacks must not
+        // change.
         let mut next = table.clone();
         next.sectors[3].slots[0] = Slot::Moving { old: NodeId(4), new: NodeId(5), since: Epoch(2) };
         assert_eq!(of_each(&next), of_each(&table));

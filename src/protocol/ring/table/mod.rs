@@ -10,7 +10,7 @@ mod staged;
 pub use staged::Change;
 
 use super::hash::sector_of;
-use super::{KeyspaceLimits, Level, Managers, Resize};
+use super::{KeyspaceLimits, KeyspaceState, Level, Loss, Managers, Resize};
 use crate::limits::{
     KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, PROFILE_KEY_BYTES_MAX, PROFILE_VALUE_BYTES_MAX, REPLICAS_MAX,
     VALUE_BYTES_MAX,
@@ -40,7 +40,8 @@ pub enum Slot {
 /// The owners of one sector.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Sector {
-    /// The epoch of this sector's own last change. Data messages carry it.
+    /// The table epoch in which this sector's configuration last changed. Reads and writes between nodes carry it, so
+    /// that a receiver can detect an outdated sender.
     pub conf_epoch: Epoch,
     /// The replica slots in order of preference; empty until the cluster has enough members.
     pub slots: Vec<Slot>,
@@ -49,15 +50,15 @@ pub struct Sector {
 /// A member's state in the cluster. The table does not record liveness.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MemberState {
-    /// Known, owns nothing yet or is being given its first sectors.
+    /// The node is a member, but owns nothing yet or is still receiving its first sectors.
     Joining,
-    /// Owns sectors, or could.
+    /// The node owns sectors, or is eligible to.
     Normal,
-    /// Is handing over its sectors.
+    /// The node is handing over its sectors.
     Leaving,
-    /// Gone for good; its id is not used again.
+    /// The node has left permanently. Its id is not used again.
     Left,
-    /// Known, and owns nothing until an operator has it join.
+    /// The node is registered, but owns nothing until an operator lets it join.
     Waiting,
     /// Evicted, by an operator or after `--evict-after`. Its sectors are rebuilt from their other owners, and it
     /// cannot rejoin.
@@ -69,15 +70,16 @@ pub enum MemberState {
 /// A node, as the table knows it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Member {
-    /// Where peers reach it, `HOST:PORT`; clients too, unless it is in [`Table::client_addrs`].
+    /// The `HOST:PORT` at which peers reach the node. Clients use it too, unless [`Table::client_addrs`] lists the
+    /// node.
     pub addr: String,
-    /// The one data directory that may carry this id.
+    /// The id of the node's data directory. No other directory may use this member's node id.
     pub disk_uuid: DiskUuid,
     /// Failure domain; empty if not set.
     pub zone: String,
     /// Share of the data relative to other members; 100 by default.
     pub weight: u16,
-    /// Its membership state.
+    /// The node's membership state.
     pub state: MemberState,
 }
 
@@ -103,11 +105,11 @@ pub enum Conflict {
 /// When a replica may acknowledge.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Durability {
-    /// Written and synced.
+    /// After the write has been synced to disk.
     Sync,
-    /// In the page cache: survives the process, not the machine.
+    /// Once the write is in the page cache. It survives a crash of the process, but not of the machine.
     Os,
-    /// In memory: survives neither.
+    /// Once the write is in memory. It is lost when the process ends.
     Memory,
 }
 
@@ -126,35 +128,36 @@ impl Durability {
 /// How a keyspace replicates and stores.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct KeyspaceSettings {
-    /// Copies.
+    /// The number of copies (N).
     pub n: u8,
-    /// Answers a read needs.
+    /// The read quorum (R): how many replicas must answer a read.
     pub r: u8,
-    /// Acknowledgements a write needs.
+    /// The write quorum (W): how many replicas must acknowledge a write.
     pub w: u8,
-    /// Conflict policy.
+    /// How concurrent writes are resolved.
     pub conflict: Conflict,
-    /// Durability.
+    /// When a replica may acknowledge a write.
     pub durability: Durability,
 }
 
 /// A named set of keys with its own settings.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Keyspace {
-    /// 1 to 64 of `a-z A-Z 0-9 _ . -`; empty while it [drains](Self::is_draining).
+    /// The name: 1 to 64 characters of `a-z A-Z 0-9 _ . -`. It is empty while the keyspace [drains](Self::is_draining).
     pub name: String,
-    /// Its settings.
+    /// How the keyspace replicates and stores its keys.
     pub settings: KeyspaceSettings,
 }
 
-/// The last change of a keyspace that is not as it was created. It stays when the keyspace is deleted.
+/// The latest rename, change or deletion of a keyspace. The table keeps it after the keyspace is deleted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Revision {
-    /// A checksum of the first name and settings. A manager started from an old copy may have given the id to another.
+    /// A checksum of the keyspace's original name and settings. It detects that a manager started from an old copy of
+    /// its directory has given the same id to another keyspace.
     pub origin: u32,
     /// The epoch of the change.
     pub epoch: Epoch,
-    /// Its durability was `os` at some time, so a power loss may have cost acknowledged writes.
+    /// Whether the keyspace ever had durability `os`, so that a power loss may have lost acknowledged writes.
     pub was_unsynced: bool,
 }
 
@@ -170,38 +173,43 @@ pub enum NameError {
     },
 }
 
-/// The map of the cluster, at one epoch.
+/// The cluster's routing table at one epoch: its members, its keyspaces, and the owners of each sector of the hash
+/// space.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Table {
-    /// Its version.
+    /// The table's version. Every change raises it.
     pub epoch: Epoch,
-    /// The cluster that it describes.
+    /// The cluster that the table describes.
     pub cluster_id: ClusterId,
-    /// What its servers may send each other and store. It never falls.
+    /// The protocol level, which decides what servers may send each other and store. It never decreases.
     pub level: Level,
-    /// Its managers. Clients are not told of them.
+    /// The cluster's managers. They are left out of the table that clients receive.
     pub managers: Managers,
-    /// Slots per sector (N): the most copies that any keyspace has, or is getting.
+    /// Slots per sector (N): the most copies that any keyspace has, or is being resized to.
     pub n: u8,
     /// Key and value limits.
     pub profile: Profile,
-    /// Members required before sectors are first placed; at least the N of that time.
+    /// The number of members required before sectors are first placed. It is at least the cluster's initial N.
     pub members_min: u16,
-    /// The next node id to give out.
+    /// The id that the next new node will get.
     pub next_node: NodeId,
     /// The members and some former ones, by id.
     pub members: BTreeMap<NodeId, Member>,
-    /// Where clients reach the members that name an address for them (`--advertise-clients`).
+    /// The client-facing address of each member that has a separate one (`--advertise-clients`).
     pub client_addrs: BTreeMap<NodeId, String>,
     /// Keyspaces by id; 0 is `default`.
     pub keyspaces: BTreeMap<KeyspaceId, Keyspace>,
-    /// The keyspaces that were renamed, changed or deleted. Clients are not sent these.
+    /// The latest revision of each keyspace that was renamed, changed or deleted. Clients are not sent these.
     pub revisions: BTreeMap<KeyspaceId, Revision>,
-    /// The limits of those named keyspaces that do not have the defaults.
+    /// The limits of each keyspace whose limits differ from the defaults. Draining keyspaces have no entry.
     pub limits: BTreeMap<KeyspaceId, KeyspaceLimits>,
+    /// Extra state for each keyspace whose writes were ever stopped (sealed), or that replaced another in a flush.
+    pub states: BTreeMap<KeyspaceId, KeyspaceState>,
+    /// For each strong keyspace that has lost a majority of the copies of some sector, the latest such loss.
+    pub losses: BTreeMap<KeyspaceId, Loss>,
     /// The changes of keyspaces' numbers of copies.
     pub resize: Resize,
-    /// Q sectors, Q a power of two.
+    /// The owners of each sector. The number of sectors is a power of two.
     pub sectors: Vec<Sector>,
     /// Changes that an operator has staged, in order.
     pub staged: Vec<Change>,
@@ -232,7 +240,7 @@ impl Slot {
 }
 
 impl Sector {
-    /// Every node that stores the sector, old and new alike, of its first `n` slots.
+    /// Every node in the sector's first `n` slots, including both nodes of a moving slot.
     #[inline]
     pub fn nodes(&self, n: usize) -> impl Iterator<Item = NodeId> + '_ {
         self.slots.iter().take(n).flat_map(Slot::nodes)
@@ -244,8 +252,9 @@ impl Sector {
         self.slots.iter().take(n).map(Slot::holder)
     }
 
-    /// The holders in the order in which they lead a strong keyspace. It is the same for all sectors with these
-    /// holders, so that their keys can share a frame. Keyspaces take turns.
+    /// The nodes with a complete copy, in the order in which they are preferred as the leader in a strong keyspace. All
+    /// sectors with the same such nodes have the same order, and so the same leader, which lets it write their keys in
+    /// one proposal. The order is rotated by keyspace, to spread the leaders.
     #[inline]
     #[doc(hidden)]
     pub fn leaders(&self, keyspace: KeyspaceId, n: usize) -> impl Iterator<Item = NodeId> + use<> {
@@ -274,7 +283,7 @@ impl Sector {
 }
 
 impl Member {
-    /// Whether it may own sectors.
+    /// Whether the member is eligible to own sectors.
     #[inline]
     #[must_use]
     pub fn may_own(&self) -> bool {
@@ -290,7 +299,8 @@ impl Member {
 }
 
 impl KeyspaceSettings {
-    /// What a request to create a keyspace means: the settings for the table, and whether the keyspace is strong.
+    /// Interprets the settings of a request to create a keyspace. Returns the settings to store in the table, and
+    /// whether the keyspace is strong.
     #[doc(hidden)]
     pub fn resolved(self) -> (Self, bool) {
         let is_strong = self == Self::strong(self.n, self.durability);
@@ -307,7 +317,8 @@ impl KeyspaceSettings {
         Self { n, r: 0, w: 0, conflict: Conflict::Lww, durability }
     }
 
-    /// The settings of `default` in a cluster of `n` copies: majorities, last writer wins, synced.
+    /// The settings that the keyspace `default` has in a cluster of `n` copies: majority quorums, last writer wins, and
+    /// writes synced to disk.
     #[inline]
     #[must_use]
     pub fn majority(n: u8) -> Self {
@@ -344,7 +355,7 @@ impl Keyspace {
     /// Checks a name and settings against a table with `n_max` slots per sector.
     ///
     /// # Errors
-    /// Says which rule is broken.
+    /// The rule that is broken.
     pub fn check(name: &str, settings: &KeyspaceSettings, n_max: u8) -> Result<(), NameError> {
         let fine = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'-');
         if name.is_empty() || name.len() > KEYSPACE_NAME_BYTES_MAX || !name.bytes().all(fine) {
@@ -361,7 +372,8 @@ impl Keyspace {
 impl Table {
     /// The first table of a new cluster: no members, the default keyspace.
     ///
-    /// `n` is clamped to 1..=[`REPLICAS_MAX`], `sectors` to a power of two; of the default profile.
+    /// `n` is clamped to 1..=[`REPLICAS_MAX`], and `sectors` is rounded up to a power of two. The profile is the
+    /// default.
     #[must_use]
     pub fn new(cluster_id: ClusterId, n: u8, sectors: u16) -> Self {
         let n = n.clamp(1, REPLICAS_MAX as u8);
@@ -382,6 +394,8 @@ impl Table {
             keyspaces: BTreeMap::from([(KeyspaceId(0), default)]),
             revisions: BTreeMap::new(),
             limits: BTreeMap::new(),
+            states: BTreeMap::new(),
+            losses: BTreeMap::new(),
             resize: Resize::default(),
             sectors: vec![Sector::default(); count],
             staged: Vec::new(),
@@ -462,7 +476,7 @@ impl Table {
         self.members.iter().filter(|entry| entry.1.may_own()).map(|(&id, member)| (id, member))
     }
 
-    /// Members that are not gone, in id order.
+    /// The members that have neither left nor been removed, in id order.
     pub fn present(&self) -> impl Iterator<Item = (NodeId, &Member)> {
         let is_gone = |state| matches!(state, MemberState::Left | MemberState::Removed);
         self.members.iter().filter(move |entry| !is_gone(entry.1.state)).map(|(&id, m)| (id, m))
@@ -475,21 +489,22 @@ impl Table {
         self.sectors.first().is_some_and(|sector| !sector.slots.is_empty())
     }
 
-    /// Whether data is on its way: a slot is moving, or a number of copies is changing.
+    /// Whether data is being transferred: a slot is moving, or a keyspace is being resized.
     #[inline]
     #[must_use]
     pub fn is_moving(&self) -> bool {
         self.is_resizing() || self.sectors.iter().any(Sector::is_moving)
     }
 
-    /// The number of sectors of which data is on its way.
+    /// The number of sectors whose data is being transferred. During a resize, that is all of them.
     #[must_use]
     pub fn moving_sectors(&self) -> usize {
         self.sectors.iter().filter(|sector| self.is_resizing() || sector.is_moving()).count()
     }
 
-    /// The nodes that stream a moving slot's data: the old node, or all the sector's other holders if it is
-    /// evicted. A single one could lack writes that only the evicted node and another holder had.
+    /// The nodes that must stream the data of a moving copy. That is its old node or, if that node is evicted, all
+    /// other nodes with a complete copy of the sector. One of them alone could lack a write that only the evicted node
+    /// and a third one had.
     #[must_use]
     pub fn sources(&self, id: SectorId, slot: Slot) -> Vec<NodeId> {
         let old = slot.holder();
@@ -500,14 +515,15 @@ impl Table {
         others.filter(|&node| !self.is_lost(node)).collect()
     }
 
-    /// Whether a node that hears just these members, itself included, is on the minority side of a partition. The
-    /// others may then reap without it.
+    /// Whether a node is on the minority side of a partition, if `hears` is true for the members that it can reach,
+    /// itself included. The majority may then reap tombstones without it.
     pub fn is_minority(&self, hears: impl Fn(NodeId) -> bool) -> bool {
         let members = || self.present().map(|(node, _)| node).filter(|&node| !self.is_lost(node));
         2 * members().filter(|&node| hears(node)).count() < members().count()
     }
 
-    /// How many sectors each present member holds a whole copy of, and how many it is first in.
+    /// For each present member: the number of sectors of which it holds a complete copy, and the number in which it is
+    /// the first owner.
     #[must_use]
     pub fn loads(&self) -> BTreeMap<NodeId, (usize, usize)> {
         let mut loads: BTreeMap<_, _> = self.present().map(|(id, _)| (id, (0, 0))).collect();

@@ -19,7 +19,7 @@ pub enum Change {
     },
     /// Give a node a range of sectors.
     Move {
-        /// The node.
+        /// The node that receives the sectors.
         to: NodeId,
         /// The first sector.
         first: SectorId,
@@ -28,7 +28,7 @@ pub enum Change {
     },
     /// Change a node's share of the data.
     Weight {
-        /// The node.
+        /// The node whose weight changes.
         node: NodeId,
         /// The new weight. The default is 100; with 0 the node owns nothing.
         weight: u16,

@@ -15,39 +15,41 @@ use std::fmt;
 /// Why a table must not follow another.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
-    /// The cluster id, sector count or profile differs. These never change, and N only with a keyspace's.
+    /// The cluster id, sector count or profile differs, or N has changed without a resize of a keyspace.
     Shape,
     /// The epoch did not increase.
     Epoch,
-    /// The level has fallen.
+    /// The cluster's protocol version (level) is lower than before.
     Level,
-    /// It names managers that have been replaced.
+    /// The table names managers that have been replaced.
     Managers,
-    /// A member is missing that has not left, or its id could be given out again.
+    /// A member is missing although it has not left, or its id could be given out again.
     MemberMissing(NodeId),
-    /// A keyspace is missing, has changed or has returned, and no revision says so.
+    /// A keyspace has disappeared, changed or reappeared without a revision that records it.
     KeyspaceMissing(KeyspaceId),
-    /// A keyspace's number of copies changes in one step, beside a move, or beyond the slots.
+    /// A keyspace's number of copies changes without an intermediate table, while slots move, or to more than the
+    /// sectors have slots.
     Resize(KeyspaceId),
     /// A changed sector does not have N slots.
     Copies(SectorId),
     /// A node is in a sector twice.
     NodeTwice(SectorId, NodeId),
-    /// A sector is given to a node that the table does not know, or that may not own.
+    /// A sector is given to a node that the table does not list, or that is not eligible to own sectors.
     MayNotOwn(SectorId, NodeId),
-    /// A sector that had no owners has a moving slot.
+    /// A sector that had no owners is shown as moving, although it has no data to move.
     MovesNothing(SectorId),
-    /// The node held a copy, and its slot has no successor.
+    /// The node held a copy of the sector, and the new table drops that copy without having moved it.
     HolderLost(SectorId, NodeId),
-    /// This node's slot skips a step. A settled slot may stay or start moving; a move may continue, finish or be
-    /// cancelled.
+    /// This node's copy skips a step of a move. From one table to the next, a copy may stay or start moving, and a move
+    /// may continue, finish or be cancelled.
     Skips(SectorId, NodeId),
-    /// A new move would leave the sector in fewer zones than both its possible and its current spread.
+    /// A new move would leave the sector in fewer zones than it could span, and in fewer than it spans now.
     Zones(SectorId),
-    /// A keyspace with fewer copies would look for its data in the wrong slots.
+    /// The sector's owners were reordered so that a keyspace with fewer copies, which uses only the first owners, would
+    /// look for its data on the wrong nodes.
     Span(SectorId, KeyspaceId),
-    /// The sector's epoch must rise exactly when its slots, the level or a number of copies change. Otherwise stale
-    /// messages are accepted, or valid ones refused.
+    /// The sector's `conf_epoch` is wrong. It must rise exactly when the sector's slots, the level or a keyspace's
+    /// number of copies change, or a loss is recorded. Otherwise stale messages are accepted, or valid ones refused.
     ConfEpoch(SectorId),
 }
 
@@ -71,7 +73,7 @@ pub fn validate(before: &Table, after: &Table, away: &BTreeSet<NodeId>) -> Resul
         return Err(Fault::MemberMissing(node));
     }
     check_resize(before, after)?;
-    // The first placement includes members that are away.
+    // When sectors get their first owners, unreachable members are given sectors too, so no member is treated as away.
     let nobody = BTreeSet::new();
     let away = if before.is_serving() { away } else { &nobody };
     let up = after.members.keys().filter(|node| !away.contains(node));
@@ -120,7 +122,8 @@ pub fn check_descent(before: &Table, after: &Table) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Checks that a keyspace gets another N only after a table that had both, and that no slot moves meanwhile.
+/// Checks that a keyspace's number of copies changes only after a table that had both the old and the new number, and
+/// that no copy moves meanwhile.
 fn check_resize(before: &Table, after: &Table) -> Result<(), Fault> {
     let is_wrong = |id: &KeyspaceId| {
         let (was, is) = (before.copies_of(*id), after.copies_of(*id));
@@ -130,20 +133,20 @@ fn check_resize(before: &Table, after: &Table) -> Result<(), Fault> {
     after.keyspaces.keys().copied().find(is_wrong).map_or(Ok(()), |id| Err(Fault::Resize(id)))
 }
 
-/// The zone that a member names, if it may own.
+/// A member's zone, if it has one and is eligible to own sectors.
 fn zone_to_fill(table: &Table, node: NodeId) -> Option<&str> {
     let member = table.members.get(&node).filter(|member| member.may_own())?;
     Some(member.zone.as_str()).filter(|zone| !zone.is_empty())
 }
 
-/// The node that a slot belongs to once it has arrived.
+/// The node that owns a slot once its move, if any, has finished.
 fn destination(slot: Slot) -> NodeId {
     match slot {
         Slot::Settled(node) | Slot::Moving { new: node, .. } => node,
     }
 }
 
-/// Whether a slot may become another in one table.
+/// Whether a slot may change from `old` to `new` between two consecutive tables.
 fn may_follow(old: Slot, new: Slot) -> bool {
     match (old, new) {
         (Slot::Settled(node), _) => new.holder() == node,
@@ -154,7 +157,7 @@ fn may_follow(old: Slot, new: Slot) -> bool {
     }
 }
 
-/// One sector, in both tables.
+/// One sector, as it is in the old and in the new table.
 struct Change<'a> {
     before: &'a Table,
     after: &'a Table,
@@ -162,7 +165,7 @@ struct Change<'a> {
 }
 
 impl Change<'_> {
-    /// Without those that are dropped because no keyspace uses them.
+    /// The sector's slots in the old table, without those that the new table drops because no keyspace uses them.
     fn old_slots(&self) -> &[Slot] {
         self.before.slots(self.id, self.after.n)
     }
@@ -176,7 +179,8 @@ impl Change<'_> {
         let is_same = self.old_slots() == self.new_slots()
             && self.before.level == self.after.level
             && self.before.resize.epoch == self.after.resize.epoch;
-        let is_right = if is_same { new == old } else { new > old && new <= self.after.epoch };
+        let is_for_loss = new == self.after.epoch && self.after.has_new_loss(self.id);
+        let is_right = if is_same { new == old || is_for_loss } else { new > old && new <= self.after.epoch };
         if is_right { Ok(()) } else { Err(Fault::ConfEpoch(self.id)) }
     }
 
@@ -196,7 +200,8 @@ impl Change<'_> {
         if self.new_slots().iter().all(is_settled) { Ok(()) } else { Err(Fault::MovesNothing(self.id)) }
     }
 
-    /// Checks that every slot has a successor at most one step on, and stays within each keyspace's slots.
+    /// Checks that each copy of the sector is still in the new table, at most one step further in a move. Also checks
+    /// that it stays among the first N owners of each keyspace that used it.
     fn check_steps(&self) -> Result<(), Fault> {
         for (at, &old) in self.old_slots().iter().enumerate() {
             // A node appears once per sector, so at most one slot can be the successor.

@@ -1,4 +1,4 @@
-//! Each rule, kept and broken.
+//! Tests each rule for a change of the table, with a case that keeps it and one that breaks it.
 
 use super::*;
 use crate::ring::{MemberState, Profile};
@@ -16,7 +16,7 @@ fn member(zone: &str) -> Member {
     }
 }
 
-/// Six members in zones a, b, c, a, b, c; both sectors are with the first three.
+/// A table of six members in zones a, b, c, a, b, c. The first three own both sectors.
 fn table() -> Table {
     let mut table = Table::new(ClusterId(1), 3, 2);
     for (id, zone) in (1..).zip(["a", "b", "c", "a", "b", "c"]) {
@@ -36,7 +36,7 @@ fn to(old: u32, new: u32) -> Slot {
     Slot::Moving { old: NodeId(old), new: NodeId(new), since: Epoch(0) }
 }
 
-/// The table after it, whose first sector has these slots.
+/// The successor of `table` in which the first sector has these slots.
 fn next(table: &Table, slots: &[Slot]) -> Table {
     let mut next = table.clone();
     next.epoch = Epoch(table.epoch.0 + 1);
@@ -126,7 +126,7 @@ fn a_zone_that_is_away_is_not_waited_for_but_kept_where_it_is() {
     assert_eq!(verdict(&before, &rebuilt, &[6]), Ok(()));
     before.sectors[0].slots = vec![at(1), at(2), at(6)];
     assert_eq!(verdict(&before, &[at(1), to(2, 4), at(6)], &[6]), Err(Fault::Zones(SECTOR)));
-    // The first placement includes members that are away.
+    // When sectors get their first owners, the zone of an unreachable member must be covered too.
     before.sectors.iter_mut().for_each(|sector| sector.slots.clear());
     assert_eq!(verdict(&before, &[at(1), at(2), at(4)], &[6]), Err(Fault::Zones(SECTOR)));
 }
@@ -137,7 +137,7 @@ fn a_move_to_another_zone_may_be_called_off() {
     assert_eq!(verdict(&[at(1), to(4, 3), at(2)], &narrow), Ok(()));
     let crossing = [to(1, 5), to(2, 4), at(3)];
     assert_eq!(verdict(&crossing, &[at(5), at(2), at(3)]), Ok(()), "one has arrived");
-    // A move that starts in the same table is not exempt.
+    // Cancelling a move may reduce the number of zones, but a new move that starts in the same table is still checked.
     assert_eq!(verdict(&[to(1, 4), at(2), at(3)], &[at(1), at(2), to(3, 5)]), Err(Fault::Zones(SECTOR)));
 }
 

@@ -49,9 +49,10 @@ pub struct Sibling<C = Content> {
 /// What a new write replaces among the siblings its coordinator holds.
 #[derive(Clone, Copy, Debug)]
 pub enum Replaces<'a> {
-    /// Everything held: a first attempt in a last-writer-wins keyspace.
+    /// All siblings: used for a first attempt in a last-writer-wins keyspace.
     All,
-    /// What the client saw: a put with a context, or any write repeated elsewhere.
+    /// Only the siblings that the client's context covers: used for a put with a context, and for any write that is
+    /// retried at another coordinator.
     Seen(&'a Context),
 }
 
@@ -100,7 +101,7 @@ impl Sibling {
         self.with(self.content.value())
     }
 
-    /// Bytes of its value.
+    /// The length of the sibling's value in bytes; 0 for a tombstone.
     #[inline]
     #[must_use]
     pub fn value_bytes(&self) -> usize {
@@ -122,21 +123,21 @@ impl<C> Sibling<C> {
         Sibling { dot: self.dot, stamp: self.stamp, expiry: self.expiry, content }
     }
 
-    /// Whether it has expired at wall time `now`.
+    /// Whether the sibling has expired at wall time `now`.
     #[must_use]
     pub fn has_expired(&self, now: WallMs) -> bool {
         self.expiry.is_some_and(|at| at <= now)
     }
 
-    /// The order of last-writer-wins: highest stamp, then actor.
+    /// The sort key for last-writer-wins: the timestamp, and for ties the write's id.
     fn rank(&self) -> (Stamp, Actor, u64) {
         (self.stamp, self.dot.actor, self.dot.seq)
     }
 }
 
 impl<C: Clone> Object<C> {
-    /// From parts as decoded: siblings are sorted, duplicates of a dot dropped, and the context
-    /// is made to cover every sibling, so that no input can build an impossible object.
+    /// Builds an object from decoded parts. Siblings are sorted, duplicates of a dot are dropped, and the context is
+    /// extended to cover every sibling, so that no input can build an invalid object.
     #[must_use]
     pub fn from_parts(mut context: VersionVector, siblings: impl Into<Few<Sibling<C>>>) -> Self {
         let mut siblings = siblings.into();
@@ -150,13 +151,14 @@ impl<C: Clone> Object<C> {
         Self { context, siblings }
     }
 
-    /// From siblings that are already sorted and covered by the context, as the index stores them.
+    /// Builds an object from siblings that are already sorted and covered by the context, as the index stores them.
     #[must_use]
     pub fn from_sorted(context: VersionVector, siblings: Few<Sibling<C>>) -> Self {
         Self { context, siblings }
     }
 
-    /// Adds a new write. `seen` joins the context whatever is replaced: the writer knew of it.
+    /// Adds a new write. `seen`, the writes that the writer knew of, is joined into the context whatever `replaces`
+    /// says.
     pub fn put(&mut self, replaces: Replaces<'_>, seen: &VersionVector, sibling: Sibling<C>) {
         match replaces {
             Replaces::All => self.siblings.clear(),
@@ -238,7 +240,8 @@ impl<C: Clone> Object<C> {
         &self.siblings
     }
 
-    /// The sibling that last-writer-wins names: highest stamp, then actor.
+    /// The sibling that wins under last-writer-wins: the one with the highest timestamp, and for ties the highest write
+    /// id.
     #[must_use]
     pub fn winner(&self) -> Option<&Sibling<C>> {
         self.siblings.iter().max_by_key(|sibling| sibling.rank())
@@ -250,7 +253,8 @@ impl<C: Clone> Object<C> {
         self.siblings.iter().map(|sibling| sibling.stamp).max().unwrap_or_default()
     }
 
-    /// The context for a client that read this object. The caller fills in the key mark.
+    /// The causal context for a client that has read this object. The caller must fill in `key_mark`, the hash that
+    /// binds the context to its key.
     #[must_use]
     pub fn client_context(&self) -> Context {
         Context { vector: self.context.clone(), stamp: self.highest_stamp(), ..Context::default() }
@@ -275,7 +279,8 @@ impl<C: Clone> Object<C> {
             context.own = Some(dot);
         } else {
             context.vector.add(dot);
-            // The previous `own` write has been replaced, unless this copy never received it.
+            // `own` names the client's previous write. Drop it if this copy has received that write, because the new
+            // one has then replaced it.
             context.own = context.own.filter(|&own| !self.context.covers(own));
         }
         context

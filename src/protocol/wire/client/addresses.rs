@@ -1,25 +1,27 @@
 //! Gives clients the addresses that nodes advertise for them, in place of those that nodes use among themselves.
 //!
-//! The servers' shells do this to each reply as it leaves. So a client knows one address for each node, and needs no
+//! A server's event loop rewrites each reply as it is sent. So a client knows one address for each node, and needs no
 //! support for `--advertise-clients`.
 
-use super::ClientReply;
+use super::{ClientReply, DataReply, DataResult, Reason};
 use crate::ring::Table;
 use crate::types::NodeId;
-use crate::wire::hello::{LEVELS, LIMITS};
+use crate::wire::hello::{KEYSPACE_STATES, LEVELS, LIMITS};
 use crate::wire::table::{decode_table, encode_table, has_client_addrs};
 use crate::wire::{client_table, keyspace_limits, level};
 use bytes::Bytes;
 
 impl ClientReply {
-    /// This reply as a client must get it, if that differs. `table` is the server's latest.
+    /// This reply with the nodes' client-facing addresses, or `None` if it needs no change. `table` is the server's
+    /// latest.
     #[must_use]
     pub fn for_clients(&self, table: &Table) -> Option<Self> {
         let replace = |node: NodeId, addr: &mut String| {
             table.client_addrs.get(&node).into_iter().for_each(|outer| addr.clone_from(outer));
         };
         if let ClientReply::Table(bytes) = self {
-            // It may be older than `table`, and have addresses that are gone there.
+            // Use the client-facing addresses in the reply's own routing table. It may be older than `table`, and have
+            // addresses that `table` no longer has.
             let plain = table_within(bytes.clone(), 0);
             return has_client_addrs(&plain).then(|| decode_table(bytes.clone()).ok()).flatten().map(
                 |mut told| {
@@ -44,19 +46,32 @@ impl ClientReply {
         Some(ClientReply::Status(status))
     }
 
-    /// This reply for a client with these capabilities, if that differs. They are looked up only for a table.
+    /// This reply, downgraded for a client with these capabilities, or `None` if it needs no change. `capabilities` is
+    /// called only for replies that may need a change.
     #[inline]
     #[must_use]
     #[doc(hidden)]
     pub fn within(&self, capabilities: impl FnOnce() -> u64) -> Option<Self> {
+        if let ClientReply::Data(DataReply { by, result: DataResult::Refused(Reason::SEALED) }) = self {
+            // A client of an earlier release would mistake `SEALED` (the keyspace takes no writes for a moment) for
+            // damaged copies. Send it `CONTENDED` instead, which it retries in the same way.
+            let result = DataResult::Refused(Reason::CONTENDED);
+            return (capabilities() & KEYSPACE_STATES == 0)
+                .then(|| ClientReply::Data(DataReply { by: by.clone(), result }));
+        }
         let ClientReply::Table(bytes) = self else { return None };
         let readable = table_within(bytes.clone(), capabilities());
         (readable.len() < bytes.len()).then_some(ClientReply::Table(readable))
     }
 }
 
-/// A client's table without the wrappers that need other capabilities than these.
+/// Strips from an encoded table the outer layers, added by later releases, that a client with these capabilities cannot
+/// read.
 fn table_within(mut bytes: Bytes, capabilities: u64) -> Bytes {
+    let all = KEYSPACE_STATES | LEVELS | LIMITS;
+    if capabilities & all != all {
+        bytes = level::STATES.inner(&bytes).unwrap_or(bytes);
+    }
     if capabilities & (LEVELS | LIMITS) != LEVELS | LIMITS {
         bytes = level::SHARED.inner(&bytes).unwrap_or(bytes);
     }

@@ -1,9 +1,9 @@
 //! Reads and writes as a node handles them: requests are read in place, and results are written from borrowed parts.
 //!
-//! The bytes are those of the tables in `encoding`, which clients use. Tests compare the two.
+//! The bytes are the same as those of the layouts in `encoding`, which clients use. Tests compare the two.
 
 use super::encoding::{KEY_DECODED_BYTES_MAX, VALUE_DECODED_BYTES_MAX, read_flags};
-use super::{DataRequest, Payload, Terms, Write};
+use super::{Command, DataRequest, Payload, Terms, Write};
 use crate::limits::KEYSPACE_NAME_BYTES_MAX;
 use crate::types::{ClientId, Key, OpId, Stamp};
 use crate::version::{Content, Context, Sibling};
@@ -30,7 +30,7 @@ pub struct RequestRef<'a> {
     pub direct: bool,
     pub strict: bool,
     pub trace: bool,
-    /// None for a get.
+    /// The write; `None` for a get.
     pub write: Option<WriteRef<'a>>,
 }
 
@@ -44,7 +44,7 @@ pub struct WriteRef<'a> {
     pub ttl_ms: Option<u64>,
     /// Boxed, because it would double the size of every request.
     pub context: Option<Box<Context>>,
-    /// None for a delete.
+    /// The value to write; `None` for a delete.
     pub value: Option<&'a [u8]>,
 }
 
@@ -68,26 +68,32 @@ impl<'a> RequestRef<'a> {
         Ok((time_left, Self { keyspace, key, quorum, direct, strict, trace, write }))
     }
 
-    /// What its write carries; none for a get.
+    /// The payload of the request's write; `None` for a get.
     #[inline]
     pub fn payload(&self) -> Option<Payload<'a>> {
         self.write.as_ref().map(|write| Payload::of(self.quorum, write.value))
     }
 
-    /// Whether it carries a command or a transaction.
+    /// Whether the request carries a command or a transaction.
     #[inline]
     pub fn is_command(&self) -> bool {
         self.payload().is_some_and(Payload::needs_strong)
     }
 
-    /// Its write and the encoded [`TransactionCall`](super::TransactionCall), if it carries one.
+    /// Whether the request carries a mirror's command.
+    #[inline]
+    pub fn is_mirrored(&self) -> bool {
+        matches!(self.payload(), Some(Payload::Command(encoded)) if Command::is_mirror(encoded))
+    }
+
+    /// The write and the encoded [`TransactionCall`](super::TransactionCall), if the request carries a transaction.
     #[inline]
     pub fn transaction(&self) -> Option<(&WriteRef<'a>, &'a [u8])> {
         let Payload::Transaction(encoded) = self.payload()? else { return None };
         Some((self.write.as_ref()?, encoded))
     }
 
-    /// A copy that can be kept beyond this turn.
+    /// An owned copy, which can outlive the current turn of the event loop.
     pub fn owned(&self) -> DataRequest {
         let Self { keyspace, key, quorum, direct, strict, trace, .. } = *self;
         let (keyspace, key) = (keyspace.to_owned(), Key::copy_from_slice(key));
@@ -141,14 +147,15 @@ impl DataRequest {
     }
 }
 
-/// Appends the result "stored".
+/// Appends an encoded `DataResult::Stored`.
 #[inline]
 pub fn write_stored(context: &Context, out: &mut Writer) {
     out.u8(STORED);
     context.write(out);
 }
 
-/// Appends the result "missing", or the start of "found". Each value must follow with [`write_value`].
+/// Appends an encoded `DataResult::Missing` if `values` is 0, and otherwise the start of a `DataResult::Found`. Each
+/// value must follow with [`write_value`].
 #[inline]
 pub fn write_found(context: &Context, values: usize, out: &mut Writer) {
     out.u8(if values == 0 { MISSING } else { FOUND });
@@ -158,7 +165,7 @@ pub fn write_found(context: &Context, values: usize, out: &mut Writer) {
     }
 }
 
-/// Appends one value of the result "found".
+/// Appends one value of a `DataResult::Found`.
 #[inline]
 pub fn write_value<C>(sibling: &Sibling<C>, value: &[u8], out: &mut Writer) {
     out.fixed::<32>(|head| {

@@ -1,6 +1,7 @@
 //! Commands for the keys of strong keyspaces, and their effects. [`v1`](super::v1) says how they travel.
 
 use crate::limits::{COMMAND_BYTES_MAX, LARGE_COMMAND_BYTES_MAX, VALUE_BYTES_MAX};
+use crate::types::{KeyspaceId, WallMs};
 use crate::wire::codec::DecodeError;
 use crate::wire::field::{Max, decode, encode};
 use crate::wire::layout::{enums, structs};
@@ -13,7 +14,7 @@ use std::fmt;
 pub struct Command {
     /// What must be true of the key.
     pub condition: Condition,
-    /// What is done if it is.
+    /// What is done if the condition holds.
     pub action: Action,
 }
 
@@ -21,15 +22,15 @@ pub struct Command {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Condition {
-    /// Nothing.
+    /// No condition: the action always runs.
     Always,
-    /// It has no value.
+    /// The key has no value.
     Absent,
-    /// It has a value.
+    /// The key has a value.
     Exists,
-    /// It has this version. A key without a value has version 0.
+    /// The key has this version. A key without a value has version 0.
     Version(u64),
-    /// It has this value.
+    /// The key has this value.
     Value(Bytes),
 }
 
@@ -37,47 +38,63 @@ pub enum Condition {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Action {
-    /// Stores a value, with the call's lifetime or with none.
+    /// Stores a value, with the call's TTL if it has one.
     Put(Bytes),
     /// Removes the value.
     Delete,
-    /// Adds to a decimal 64-bit integer. A missing key counts as 0, and only such a key gets the call's lifetime.
+    /// Adds to a decimal 64-bit integer. A missing key counts as 0. The call's TTL applies only if the key was missing.
     Add(i64),
-    /// Appends bytes. A missing key counts as empty, and only such a key gets the call's lifetime.
+    /// Appends bytes. A missing key counts as empty. The call's TTL applies only if the key was missing.
     Append(Bytes),
-    /// Ends the value after this many milliseconds. The version stays.
+    /// Makes the value expire after this many milliseconds. The version does not change.
     Expire(u64),
-    /// Removes the value's lifetime. The version stays.
+    /// Removes the value's TTL. The version does not change.
     Persist,
-    /// Reads the remaining lifetime, and changes nothing.
+    /// Reads the remaining TTL, and changes nothing.
     Ttl,
     /// Runs Redis commands. Only the Redis port of a node sends it.
     #[doc(hidden)]
     Redis {
         /// An encoded batch of Redis commands.
         batch: Bytes,
-        /// It may change the key.
+        /// Whether the batch may change the key.
         writes: bool,
-        /// It may need room on the disk.
+        /// Whether the batch may need more disk space.
         grows: bool,
     },
-    /// Starts or renews the lease of a lock. No wall clock ends or prolongs it. The version of a present value stays.
+    /// Starts or renews the lease of a lock. The lease runs on a monotonic clock, so a wrong wall clock cannot shorten
+    /// or extend it. If the key has a value, its version does not change.
     #[doc(hidden)]
     Lease {
-        /// The value that a missing key gets.
+        /// The value to store if the key is missing. It is empty in a renewal.
         holder: Bytes,
-        /// Its length in milliseconds.
+        /// The length of the lease in milliseconds.
         ms: u32,
     },
-    /// Stores a value of a backup, with the call's TTL or with none. Its key may be that of a page.
+    /// Stores a value from a backup, with the call's TTL if it has one. The key may be an internal one that holds a
+    /// B-tree page of a Redis collection.
     #[doc(hidden)]
     Restore {
-        /// The number of a Redis collection's kind, or 0.
+        /// The code of the Redis collection's type, or 0 for a string.
         kind: u8,
         /// The bytes as they were stored.
         value: Bytes,
-        /// The version that it had, or 0 for a page. The command is unmet unless the new one is higher.
+        /// The value's version in the backup, or 0 for an internal page of a collection. The command ends as `Unmet`
+        /// unless the key's new version would be higher.
         version: u64,
+    },
+    /// Reads or writes a key for a mirror, which is the process that keeps a standby copy of a keyspace. It needs
+    /// protocol level 11. An eventual keyspace accepts it too, if it stores a string.
+    #[doc(hidden)]
+    Mirror {
+        /// The expected id of the call's keyspace. The command is refused if the keyspace has another id.
+        keyspace: KeyspaceId,
+        /// The deadline for a write, in the cluster's time. With `None` the command only reads.
+        until: Option<WallMs>,
+        /// Whether the command may need more disk space.
+        grows: bool,
+        /// The encoded operation.
+        order: Bytes,
     },
 }
 
@@ -85,12 +102,12 @@ pub enum Action {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Effect {
-    /// Whether it was applied.
+    /// Whether the command was applied, or why it was not.
     pub status: Status,
     /// The key's version afterwards; 0 if it has no value. Each new value has a higher one, even after a delete.
     pub version: u64,
-    /// If it was applied: the sum for [`Action::Add`], the length for [`Action::Append`], and for [`Action::Ttl`] the
-    /// remaining milliseconds, or -1 without a lifetime. Otherwise 0.
+    /// If the command was applied: the sum for [`Action::Add`], the length for [`Action::Append`], and for
+    /// [`Action::Ttl`] the remaining milliseconds, or -1 without a TTL. Otherwise 0.
     pub number: i64,
 }
 
@@ -98,7 +115,7 @@ pub struct Effect {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Status {
-    /// It was applied.
+    /// The command was applied.
     Applied,
     /// The condition does not hold.
     Unmet,
@@ -112,7 +129,7 @@ pub enum Status {
     TooLarge,
     /// The key holds a Redis hash, list, set, sorted set or stream.
     WrongKind,
-    /// Redis commands would add data to a keyspace that is at its bound.
+    /// Redis commands would add data to a keyspace that has reached its size cap.
     #[doc(hidden)]
     Full,
 }
@@ -137,6 +154,7 @@ enums! {
         7 => Redis { batch: Max<LARGE_COMMAND_BYTES_MAX>, writes, grows },
         8 => Lease { holder: Max<VALUE_BYTES_MAX>, ms },
         9 => Restore { kind, value: Max<LARGE_COMMAND_BYTES_MAX>, version },
+        10 => Mirror { keyspace, until, grows, order: Max<LARGE_COMMAND_BYTES_MAX> },
     }
     Status, "status" {
         0 => Applied, 1 => Unmet, 2 => Missing, 3 => NotANumber, 4 => Overflow, 5 => TooLarge, 6 => WrongKind,
@@ -152,32 +170,39 @@ impl Command {
         Self { condition, action }
     }
 
-    /// The value of the put that carries it.
+    /// The encoded command, which is sent as the value of a put.
     #[doc(hidden)]
     #[must_use]
     pub fn encoded(&self) -> Bytes {
         encode(self)
     }
 
-    /// Whether it never changes its key.
+    /// Whether the command never changes its key.
     #[inline]
     #[doc(hidden)]
     pub fn is_read(&self) -> bool {
         self.action.is_read()
     }
 
-    /// The cap on a command that is encoded like this. Redis commands bring their key and options beside the value,
-    /// and a page has the name of its element.
+    /// The size cap, in bytes, for this encoded command. The Redis, restore and mirror actions get a larger cap: Redis
+    /// commands carry their key and options beside the value, and a page carries the name of its element.
     #[inline]
     #[doc(hidden)]
     pub fn bytes_max(encoded: &[u8]) -> usize {
-        if matches!(encoded, [0, 7 | 9, ..]) { LARGE_COMMAND_BYTES_MAX } else { COMMAND_BYTES_MAX }
+        if matches!(encoded, [0, 7 | 9 | 10, ..]) { LARGE_COMMAND_BYTES_MAX } else { COMMAND_BYTES_MAX }
     }
 
-    /// Whether a command that is encoded like this runs Redis commands.
+    /// Whether this encoded command is an [`Action::Redis`].
     #[doc(hidden)]
     pub fn is_redis(encoded: &[u8]) -> bool {
         matches!(encoded, [0, 7, ..])
+    }
+
+    /// Whether this encoded command is an [`Action::Mirror`].
+    #[inline]
+    #[doc(hidden)]
+    pub fn is_mirror(encoded: &[u8]) -> bool {
+        matches!(encoded, [0, 10, ..])
     }
 
     #[doc(hidden)]
@@ -187,38 +212,40 @@ impl Command {
 }
 
 impl Action {
-    /// Whether it needs room on the disk.
+    /// Whether the action needs more disk space.
     #[inline]
     #[doc(hidden)]
     pub fn adds_value(&self) -> bool {
         match self {
             Action::Put(_) | Action::Add(_) | Action::Append(_) | Action::Restore { .. } => true,
-            Action::Redis { grows, .. } => *grows,
-            // A renewal names no holder, and must go on when the disk is nearly full.
+            Action::Redis { grows, .. } | Action::Mirror { grows, .. } => *grows,
+            // A renewal has an empty `holder`, and must succeed even when the disk is nearly full.
             Action::Lease { holder, .. } => !holder.is_empty(),
             Action::Delete | Action::Expire(_) | Action::Persist | Action::Ttl => false,
         }
     }
 
-    /// Whether it never changes its key.
+    /// Whether the action never changes its key.
     #[inline]
     #[doc(hidden)]
     pub fn is_read(&self) -> bool {
         match self {
             Action::Ttl => true,
             Action::Redis { writes, .. } => !writes,
+            Action::Mirror { until, .. } => until.is_none(),
             Action::Put(_) | Action::Add(_) | Action::Append(_) | Action::Lease { .. } => false,
             Action::Delete | Action::Expire(_) | Action::Persist | Action::Restore { .. } => false,
         }
     }
 
-    /// Whether it may start a lifetime by itself.
+    /// Whether the action may set a TTL even if its call has none.
     #[inline]
     #[doc(hidden)]
     pub fn sets_lifetime(&self) -> bool {
         match self {
             Action::Expire(_) => true,
             Action::Redis { writes, .. } => *writes,
+            Action::Mirror { until, .. } => until.is_some(),
             Action::Put(_) | Action::Add(_) | Action::Append(_) | Action::Lease { .. } => false,
             Action::Delete | Action::Persist | Action::Ttl | Action::Restore { .. } => false,
         }
@@ -226,7 +253,7 @@ impl Action {
 }
 
 impl Effect {
-    /// For the other crates of GTStore, which cannot use a struct expression.
+    /// Creates an effect. The other crates of GTStore need this, because the struct is non-exhaustive.
     #[doc(hidden)]
     #[inline]
     #[must_use]
@@ -234,7 +261,8 @@ impl Effect {
         Self { status, version, number }
     }
 
-    /// In a receipt: a prepared transaction held the key. The client gets [`Held`](super::Rejection::Held) for it.
+    /// The result that a key remembers, for retries, when a command was refused because a prepared transaction had
+    /// locked the key. The client gets [`Held`](super::Rejection::Held) instead.
     #[doc(hidden)]
     pub const HELD: Self = Self { status: Status::Unmet, version: 0, number: -1 };
 }

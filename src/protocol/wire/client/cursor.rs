@@ -1,8 +1,9 @@
-//! A listing's cursor that names no key.
+//! Listing cursors that do not reveal a key.
 //!
-//! A page ends at the last key that its node has looked at, whether or not that has the listing's prefix. A user who
-//! may read only the prefix must not learn it. A *veiled* cursor has the key's [tag](tag_of) in its place, and
-//! continues at the first key of that tag. It is marked by the highest bit of its sector, which no sector uses.
+//! A page's cursor is the last key that the node has examined, whether or not that key has the listing's prefix. A user
+//! who may read only the prefix must not learn that key. So a *veiled* cursor has the key's hash ([tag](tag_of))
+//! instead, and continues at the first key with that hash. It is marked by the highest bit of its sector number, which
+//! no sector uses.
 
 use super::ClientReply;
 use crate::limits::SECTORS_MAX;
@@ -12,12 +13,12 @@ use crate::types::{Key, SectorId};
 const VEILED: u16 = 1 << 15;
 const _: () = assert!(SECTORS_MAX <= VEILED as usize);
 
-/// The cursor that continues at the first key of a tag.
+/// A cursor that reveals no key, and continues at the first key whose hash is `tag`.
 pub(crate) fn veiled(sector: SectorId, tag: u32) -> (SectorId, Key) {
     (SectorId(sector.0 | VEILED), Key::copy_from_slice(&tag.to_be_bytes()))
 }
 
-/// Where a cursor stands: its sector, its tag, and its key, which is empty if it is veiled.
+/// A cursor's position: its sector, key hash and key. The key is empty if the cursor is veiled.
 pub fn position((sector, key): (SectorId, Key)) -> (SectorId, u32, Key) {
     match key.first_chunk().filter(|_| sector.0 & VEILED != 0) {
         Some(tag) => (SectorId(sector.0 & !VEILED), u32::from_be_bytes(*tag), Key::new()),
@@ -25,7 +26,8 @@ pub fn position((sector, key): (SectorId, Key)) -> (SectorId, u32, Key) {
     }
 }
 
-/// A page with its cursor veiled, if the reply is a page with a cursor. The keys of that tag move to the next page.
+/// Replaces the key in a page's cursor by its hash. Keys with that hash are removed, since the next page repeats them.
+/// Returns `None` unless the reply is a page with a cursor.
 pub fn veil_page(reply: &ClientReply) -> Option<ClientReply> {
     let ClientReply::Dump { entries, next: Some((sector, key)) } = reply else { return None };
     let (mut entries, tag) = (entries.clone(), tag_of(key));

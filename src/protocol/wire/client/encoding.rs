@@ -26,7 +26,7 @@ const TRACE_STEPS_MAX: usize = 64;
 pub(super) const KEY_DECODED_BYTES_MAX: usize = 64 * KEY_BYTES_MAX;
 pub(super) const VALUE_DECODED_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + VALUE_BYTES_MAX;
 
-/// The form of a position in a dump: a sector and a key.
+/// The wire encoding of a position in a dump: a sector and a key.
 type Cursor = Optional<(Plain, Max<KEY_BYTES_MAX>)>;
 
 messages! {
@@ -79,7 +79,8 @@ enums! {
     }
     Edit, "keyspace edit" {
         1 => Delete, 2 => Rename(name: Max<KEYSPACE_NAME_BYTES_MAX>), 3 => Set(settings), 4 => Limit(limits),
-        5 => Resize(settings),
+        5 => Resize(settings), 6 => Seal(name: Max<KEYSPACE_NAME_BYTES_MAX>), 7 => DeleteSealed { seal, origin },
+        8 => RenameSealed { seal, name: Max<KEYSPACE_NAME_BYTES_MAX> }, 9 => AcceptLoss(seen),
     }
     TraceRole, "trace role" { 1 => Forwarder, 2 => Coordinator, 3 => Replica, 4 => Fallback }
     Health, "health" { 1 => Up, 2 => Suspected, 3 => CutOff, 4 => Down }
@@ -106,7 +107,7 @@ const DIRECT: u8 = 1;
 const TRACE: u8 = 2;
 const STRICT: u8 = 4;
 
-/// Not a table, because the three flags share one byte.
+/// Written by hand instead of with `structs!`, because the three flags share one byte.
 impl Field for Terms {
     const BYTES_MIN: usize = 4 + 4 + 1 + 1;
 
@@ -138,7 +139,7 @@ pub(super) fn read_flags(flags: u8) -> Result<[bool; 3], DecodeError> {
     Ok([flags & DIRECT != 0, flags & STRICT != 0, flags & TRACE != 0])
 }
 
-/// A tag and one `u64`, which most reasons leave at 0.
+/// A reason is encoded as a tag byte and one `u64` for its detail, which most reasons leave at 0.
 impl Field for Reason {
     const BYTES_MIN: usize = 1 + 8;
 

@@ -12,30 +12,30 @@ use crate::wire::layout::{enums, structs};
 /// A request to one node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Request {
-    /// Names the erasure. It is random, because a client that knows it may list the selected keys.
+    /// The erasure's id. It is random, because a client that knows it can list the selected keys.
     pub id: u128,
     pub ask: Ask,
 }
 
-/// What a node is asked.
+/// The step of an erasure that a node is asked to take.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Ask {
-    /// Add keys and prefixes to the erasure. The first part begins it.
+    /// Add keys and prefixes to the erasure. The first part starts the erasure on the node.
     Select(Part),
-    /// Search the index once for each round.
+    /// Search the node's index for the keys to erase. The node makes one search for each round number.
     Search {
-        /// The number of parts that the node must have.
+        /// The number of `Select` parts that the node must have received.
         parts: u16,
-        /// A higher one begins a new search.
+        /// The round's number. A higher number starts a new search.
         round: u32,
-        /// Rises when the keys of a reply have been deleted, so that the search goes on.
+        /// Incremented once the keys of the previous reply have been deleted, to make the search continue.
         page: u32,
         /// Also count the records of transactions that were last changed up to this time.
         records_until: Option<WallMs>,
     },
-    /// Rewrite the log, if this round's search has found nothing and nothing has come since.
+    /// Rewrite the log, if this round's search found nothing and no selected key has been written since.
     Rewrite {
-        /// That round.
+        /// The round whose search found nothing.
         round: u32,
     },
     /// Forget the erasure.
@@ -45,11 +45,11 @@ pub enum Ask {
 /// Some of the keys and prefixes of an erasure.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Part {
-    /// Its position among the parts, from 0.
+    /// This part's position among all parts, from 0.
     pub index: u16,
-    /// The keyspace's name, by which rights go.
+    /// The keyspace's name, against which rights are checked.
     pub keyspace: String,
-    /// The keyspace that must have that name.
+    /// The id that the keyspace with that name must have.
     pub keyspace_id: KeyspaceId,
     /// Whole keys.
     pub keys: Vec<Key>,
@@ -60,39 +60,41 @@ pub struct Part {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Reply {
     pub node: NodeId,
-    /// The epoch of its table.
+    /// The epoch of the node's table.
     pub epoch: Epoch,
-    /// Equal in two replies only if the node has watched its writes in between, and none was of a selected key.
+    /// A change marker. It is equal in two replies only if the node has checked all writes in between, and none was to
+    /// a key that is being erased.
     pub mark: (Incarnation, u64),
     /// What keeps this node from finishing, and what to do about it.
     pub obstacle: Option<String>,
     pub state: State,
 }
 
-/// How far a node is with an erasure.
+/// A node's progress with an erasure.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum State {
-    /// It has this number of parts; 0 if it does not know the erasure.
+    /// The node has received this many of the parts that list the keys to erase; 0 if it does not know the erasure.
     Selected(u16),
-    /// It takes part in too many other erasures.
+    /// The node takes part in too many other erasures.
     Busy,
-    /// The search goes on, once these keys with a value have been deleted.
+    /// The search has found these keys with a value. It continues once they have been deleted.
     Searching(Vec<Key>),
     /// The search is over.
     Searched {
-        /// The last keys with a value.
+        /// The last keys with a value that the search found.
         live: Vec<Key>,
         findings: Findings,
     },
-    /// A selected key or an old record has been written since the search.
+    /// Since the search, the node has stored one of the keys to erase, or an old transaction record. The search must be
+    /// repeated.
     Disturbed,
-    /// This many bytes of the old log are left.
+    /// The node is rewriting its log, and has this many bytes of the old log left.
     Rewriting(u64),
     /// No file holds bytes of the log before this position.
     Rewritten {
-        /// The log position.
+        /// The log position before which all files have been removed.
         position: u64,
-        /// The node's clock when it first found that.
+        /// The node's wall time when it first found the old files gone.
         at: WallMs,
     },
 }
@@ -100,15 +102,15 @@ pub enum State {
 /// What one search has found at one node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Findings {
-    /// Selected keys, with a value or without.
+    /// The number of keys to erase that the node still stores, including tombstones.
     pub copies: u64,
-    /// Hints of selected keys.
+    /// The number of hints that the node holds for the keys to erase.
     pub hints: u64,
-    /// Records of transactions up to the time that was asked for.
+    /// The number of transaction records last changed up to the request's `records_until`.
     pub records: u64,
-    /// One of those whose transaction is not finished.
+    /// A transaction among the counted records that has not finished, if there is one.
     pub open: Option<TransactionId>,
-    /// The last change of any record, or the cluster's time if that is later.
+    /// When any transaction record was last changed, or the cluster's time if that is later.
     pub latest: WallMs,
     /// About how long this node takes to reap a deleted key of the keyspace, in milliseconds.
     pub reap_ms: u64,
@@ -142,7 +144,7 @@ enums! {
 }
 
 impl Request {
-    /// The part that it selects, if it begins an erasure.
+    /// The request's keys and prefixes, if it is the first `Select`, which starts an erasure.
     #[must_use]
     pub fn first_part(&self) -> Option<&Part> {
         if let Ask::Select(part @ Part { index: 0, .. }) = &self.ask { Some(part) } else { None }

@@ -57,7 +57,7 @@ structs! {
     Work { reads, writes, failed }
 }
 
-/// Most buckets are empty, so only the others are written, each with its index.
+/// Most buckets are empty, so only the non-empty ones are written, each with its index.
 impl Field for Histogram {
     const BYTES_MIN: usize = 1 + 8;
 

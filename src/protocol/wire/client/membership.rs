@@ -34,7 +34,7 @@ pub enum ClusterCommand {
 pub struct SectorLoad {
     /// The sector.
     pub sector: SectorId,
-    /// Reads, writes and deletes.
+    /// The number of reads, writes and deletes.
     pub operations: u32,
 }
 
@@ -60,15 +60,15 @@ pub struct ClusterPlan {
 pub struct PlanRow {
     /// The member.
     pub node: NodeId,
-    /// Its membership state.
+    /// The member's state.
     pub state: (MemberState, MemberState),
-    /// How many sectors it has a copy of.
+    /// How many sectors the member has a copy of.
     pub sectors: (u16, u16),
-    /// How many sectors it is the first owner of.
+    /// How many sectors the member is the first owner of.
     pub first: (u16, u16),
-    /// How many sector copies it receives.
+    /// How many sector copies the member receives.
     pub gets: u16,
-    /// Their size in bytes, as far as the sizes at their sources are known.
+    /// The bytes of the copies that the member receives, as far as their sizes are known.
     pub bytes: u64,
 }
 

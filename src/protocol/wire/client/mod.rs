@@ -92,21 +92,22 @@ pub enum ClientRequest {
         /// Include only intervals that end after this time.
         since: WallMs,
     },
-    /// Drop all messages to and from these nodes until further notice, to demonstrate a partition. A node
-    /// refuses this unless it was started with fault injection allowed.
+    /// Drop all messages to and from these nodes until further notice, to simulate a network partition. A node refuses
+    /// this unless it was started with fault injection allowed.
     Faults {
         /// Replaces the earlier list; empty to drop nothing.
         drop_from: Vec<NodeId>,
     },
-    /// List the nodes whose messages are being dropped. Only nodes that allow fault injection.
+    /// List the nodes whose messages are being dropped to simulate a partition. Only a node that allows fault injection
+    /// answers it.
     Dropped,
     /// Get the metrics of the server's process. Its event loop replies, not its state machine.
     Process,
     /// Create a keyspace. Manager only. Repeating the request with equal settings is harmless.
     CreateKeyspace {
-        /// Its name.
+        /// The keyspace's name.
         name: String,
-        /// Its settings.
+        /// The keyspace's settings.
         settings: KeyspaceSettings,
     },
 }
@@ -177,14 +178,14 @@ pub enum DataResult {
     /// W replicas have stored the write. The returned context is the request's plus the new write, unless that
     /// would cover a sibling that the client has not seen.
     Stored {
-        /// For the client's next write of this key.
+        /// The causal context to pass to the client's next write of this key.
         context: Context,
     },
     /// The key has one value, or several concurrent ones in a `siblings` keyspace.
     Found {
         /// The values.
         values: Vec<Version>,
-        /// For the client's next write of this key.
+        /// The causal context to pass to the client's next write of this key.
         context: Context,
     },
     /// The key does not exist or was deleted.
@@ -216,7 +217,7 @@ pub struct Provenance {
     pub coordinator: NodeId,
     /// How many replica slots replied in time.
     pub answered: u8,
-    /// How many of those replies came from fallbacks, in place of unreachable owners.
+    /// How many of the replies in `answered` came from fallbacks, in place of unreachable owners.
     pub fallbacks: u8,
     /// The quorum, R or W.
     pub needed: u8,
@@ -231,13 +232,13 @@ pub struct Provenance {
 pub struct TraceStep {
     /// The node.
     pub node: NodeId,
-    /// Its role.
+    /// The node's role in the request.
     pub role: TraceRole,
-    /// When the request was sent to it, in microseconds since the sender started on the request.
+    /// When the request was sent to this node, in microseconds since the sender started on the request.
     pub asked_us: u32,
-    /// When its reply arrived, on the same clock; `None` if it did not reply in time.
+    /// When the node's reply arrived, on the same clock as `asked_us`; `None` if it did not reply in time.
     pub answered_us: Option<u32>,
-    /// The dots it stored or held.
+    /// The ids (dots) of the writes that the node stored or held for the key.
     pub dots: Vec<Dot>,
 }
 
@@ -306,7 +307,8 @@ pub enum ClientReply {
 /// The nodes that a client can send requests to.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ContactInfo {
-    /// A short number for display. Each server counts its own.
+    /// A short number that identifies the client in output. It is unique only among the clients of the server that
+    /// assigned it.
     pub client_number: u32,
     /// The server's hybrid logical clock, which the client merges into its own.
     pub stamp: Stamp,
@@ -340,21 +342,21 @@ pub struct ClusterStatus {
 /// One node, as the observer sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NodeStatus {
-    /// Its id.
+    /// The node's id.
     pub node: NodeId,
-    /// Where it listens.
+    /// The address at which the node listens.
     pub addr: String,
     /// Failure domain.
     pub zone: String,
-    /// Its membership state in the table.
+    /// The node's membership state in the table.
     pub state: MemberState,
-    /// Its health as the observer sees it. The manager consults no other node, so it reports only up or down.
+    /// The node's health as the observer sees it. The manager consults no other node, so it reports only up or down.
     pub health: Health,
-    /// How many sectors it holds, and of how many it is the first owner.
+    /// How many sectors the node holds, and of how many it is the first owner.
     pub sectors: (u16, u16),
-    /// Its current incarnation.
+    /// The node's current incarnation.
     pub incarnation: Incarnation,
-    /// The latest vitals that the observer has received from it.
+    /// The latest summary of its state, such as key count and disk space, that the observer has received from the node.
     pub vitals: Vitals,
 }
 
@@ -366,18 +368,18 @@ pub struct HintStatus {
     pub owed_to: NodeId,
     /// The number of hints held now.
     pub hints: u64,
-    /// Their bytes, as counted against the cap.
+    /// The bytes of the hints held now, as counted against the cap.
     pub bytes: u64,
-    /// Keys that needed a hint since the holder started, plus the hints it found at startup: `hints + delivered
-    /// + dropped`.
+    /// The number of keys that have needed a hint since this node started, plus the hints that it found at startup. It
+    /// is the sum of `hints`, `delivered` and `dropped`.
     pub missed: u64,
     /// Hints delivered since the holder started.
     pub delivered: u64,
-    /// Hints dropped since then, because there was no space or they had become unreadable. Anti-entropy repairs
-    /// those keys.
+    /// Hints dropped since the holder started, because there was no space or they had become unreadable. Anti-entropy
+    /// repairs those keys.
     pub dropped: u64,
-    /// How many shards of the target lack dropped writes, as far as the holder knows. The holder counts only
-    /// shards that it owns too, each until it has compared the two copies.
+    /// The number of shards in which the target node lacks writes because their hints were dropped, as far as this node
+    /// knows. It counts only shards that it owns too, each until it has compared the two copies.
     pub lacking: u32,
 }
 
@@ -401,7 +403,7 @@ pub struct RepairStatus {
 /// One key, as a node holds it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DumpEntry {
-    /// Its sector.
+    /// The key's sector.
     pub sector: SectorId,
     /// The key.
     pub key: Key,

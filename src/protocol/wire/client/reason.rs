@@ -1,4 +1,4 @@
-//! The reason for a refusal, as it travels and as programs see it. All other code works with [`Rejection`].
+//! The reason for a refusal, as it is encoded and as programs see it. All other code works with [`Rejection`].
 
 use super::{Fault, Outcome, Rejection};
 use crate::types::{Epoch, NodeId};

@@ -35,14 +35,16 @@ pub enum Rejection {
     BadCommand,
     Held,
     Contended,
+    Sealed,
     TransactionTooLarge,
     ReservedKey,
     WrongKind,
     OverLimit,
     KeyspaceFull,
+    MajorityLost,
 }
 
-/// What became of a refused write.
+/// Whether a refused write was applied.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Outcome {
     /// Provably not applied.
@@ -62,28 +64,28 @@ pub enum Fault {
     Caller,
     /// The request went to the wrong server.
     Routing,
-    /// The caller must ask more slowly.
+    /// The caller must lower its request rate.
     Pace,
-    /// The caller's clock is wrong, and the request is right.
+    /// The request is valid, but the caller's clock is wrong.
     Clock,
 }
 
 /// Whether repeating a refused request can help.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Retry {
-    /// On another node, or after a short pause.
+    /// A retry can succeed on another node, or after a short pause.
     Soon,
-    /// Only on an owner with free space. A node tries every owner before it gives this refusal to a client, and
-    /// space is not freed quickly, so clients do not retry.
+    /// A retry can succeed only on an owner with free space. A node tries every owner before it gives this refusal to a
+    /// client, and space is not freed quickly, so clients do not retry.
     WithSpace,
-    /// Only with a new deadline.
+    /// A retry can succeed only with a new deadline.
     WithTime,
-    /// No.
+    /// A retry cannot succeed.
     Never,
 }
 
 impl Rejection {
-    /// Why no cluster takes this key of this keyspace, if none does.
+    /// The refusal for a key or keyspace name that is invalid in every cluster; `None` if both may be valid.
     pub fn of_key(keyspace: &str, key: &[u8]) -> Option<Self> {
         match key.len() {
             _ if keyspace.len() > KEYSPACE_NAME_BYTES_MAX => Some(Self::UnknownKeyspace),
@@ -93,7 +95,7 @@ impl Rejection {
         }
     }
 
-    /// Whose fault it is. Only the cluster's faults count as failed requests.
+    /// Whose fault the refusal is. Only the cluster's faults count as failed requests.
     #[must_use]
     pub fn fault(self) -> Fault {
         self.classify().0
@@ -111,13 +113,13 @@ impl Rejection {
         self.classify().2
     }
 
-    /// Whether it is transient: another node, or a later attempt, may succeed.
+    /// Whether the refusal is transient: another node, or a later attempt, may succeed.
     #[must_use]
     pub fn may_pass(self) -> bool {
         matches!(self.retry(), Retry::Soon | Retry::WithSpace)
     }
 
-    /// The table behind all the methods above.
+    /// The fault, retry advice and outcome of each refusal.
     fn classify(self) -> (Fault, Retry, Outcome) {
         match self {
             Self::NotServing { .. }
@@ -125,11 +127,14 @@ impl Rejection {
             | Self::Overloaded
             | Self::Stopping
             | Self::Unreadable { .. }
-            | Self::Contended => (Fault::Cluster, Retry::Soon, Outcome::Failed),
+            | Self::Contended
+            | Self::Sealed => (Fault::Cluster, Retry::Soon, Outcome::Failed),
             Self::HintsFull | Self::DiskFull { .. } => (Fault::Cluster, Retry::WithSpace, Outcome::Failed),
             Self::Unconfirmed => (Fault::Cluster, Retry::WithTime, Outcome::Unknown),
             Self::Expired => (Fault::Cluster, Retry::WithTime, Outcome::Failed),
-            Self::HistoryFull { .. } | Self::KeyspaceFull => (Fault::Cluster, Retry::Never, Outcome::Failed),
+            Self::HistoryFull { .. } | Self::KeyspaceFull | Self::MajorityLost => {
+                (Fault::Cluster, Retry::Never, Outcome::Failed)
+            }
             Self::EmptyKey
             | Self::KeyTooLong { .. }
             | Self::ValueTooLarge { .. }
@@ -147,7 +152,7 @@ impl Rejection {
             Self::NotOwner(_) => (Fault::Routing, Retry::Soon, Outcome::Failed),
             Self::NotOnDataPath => (Fault::Routing, Retry::Never, Outcome::Failed),
             Self::OverLimit => (Fault::Pace, Retry::Soon, Outcome::Failed),
-            // The client makes a new request, with the cluster's time.
+            // The request is not retried as it is: the client makes a new one, stamped with the cluster's time.
             Self::WrongClock => (Fault::Clock, Retry::Never, Outcome::Failed),
         }
     }
@@ -172,6 +177,10 @@ impl fmt::Display for Rejection {
                 "the request did not get its keys in time: others hold them, or their owners are slow; nothing \
                  was changed; try again, or allow more time",
             ),
+            Self::Sealed => f.write_str(
+                "the keyspace takes no writes while it is being flushed, deleted or renamed; nothing was written; \
+                 try again, and see `gtstore health` if this lasts",
+            ),
             Self::ReservedKey => {
                 f.write_str("keys that begin with the bytes ff fe 00 74 78 are reserved in strong keyspaces")
             }
@@ -189,6 +198,10 @@ impl fmt::Display for Rejection {
             Self::KeyspaceFull => f.write_str(
                 "the keyspace is at its bound; nothing was written; delete keys, or raise the bound with \
                  `gtstore keyspace set NAME --max-bytes SIZE`; reads and deletes go on",
+            ),
+            Self::MajorityLost => f.write_str(
+                "most copies of the key were lost, so acknowledged writes may be missing; nothing was read or \
+                 written; it is refused until an operator runs `gtstore keyspace accept-loss`; see `gtstore health`",
             ),
             Self::BadCommand => f.write_str("the node does not know this command; upgrade the servers"),
             Self::NotServing { members: 0, .. } => {

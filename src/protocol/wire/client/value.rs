@@ -32,7 +32,8 @@ impl<T: ToOwned<Owned: IntoValue> + ?Sized> IntoValue for Cow<'_, T> {
     }
 }
 
-/// Listed one by one: an implementation for all `Into<Bytes>` would overlap the one for references.
+/// Implements [`IntoValue`] for owned types, listed one by one: an implementation for all `Into<Bytes>` would overlap
+/// the one for references.
 macro_rules! moved {
     ($($owned:ty),*) => {$(
         impl IntoValue for $owned {

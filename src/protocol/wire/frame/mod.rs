@@ -57,7 +57,7 @@ pub enum FrameError {
         cap: usize,
     },
     BodyChecksum,
-    /// A pack's trailer does not match its messages.
+    /// In a frame that packs several messages, the index at the end does not match the messages.
     Pack,
 }
 
@@ -134,7 +134,7 @@ pub fn sum_of_header(fields: [u8; CHECKED_BYTES]) -> u32 {
 #[derive(Debug, Default)]
 pub struct Decoder {
     buffer: BytesMut,
-    /// The remaining messages of a pack. They precede the contents of `buffer`.
+    /// The remaining messages of a frame that packs several. They come before the contents of `buffer`.
     pack: Unpacker,
 }
 
@@ -150,7 +150,7 @@ impl Decoder {
         self.buffer.len() + self.pack.left()
     }
 
-    /// Whether the bytes that are not yet part of a returned frame begin like this.
+    /// Whether the buffered bytes, which no returned frame has consumed yet, start with `bytes`.
     #[inline]
     #[must_use]
     pub fn begins_with(&self, bytes: &[u8]) -> bool {
@@ -176,8 +176,9 @@ impl Decoder {
         self.next_frames(cap, None)
     }
 
-    /// Like [`next_frame`](Self::next_frame). But a pack that has only the kind of message in `whole`, and at most as
-    /// many, is returned as one frame. [`Frame::messages`] reads it in place.
+    /// Like [`next_frame`](Self::next_frame), except for packs that match `whole`, which is a message kind and a count.
+    /// A pack of at most that many messages, all of that kind, is returned as one frame. [`Frame::messages`] reads it
+    /// in place.
     ///
     /// # Errors
     /// As for `next_frame`.

@@ -32,7 +32,7 @@ pub(super) const BODY_BYTES_MAX: usize = PACK_BYTES_MAX + PACKED_BYTES_MAX + 2 *
 
 const _: () = assert!(PACKED_BYTES_MAX <= u16::MAX as usize);
 const _: () = assert!(BODY_BYTES_MAX <= FRAME_BYTES_FREE);
-// The count fits its `u16` even if every message is empty.
+// The number of messages in a pack is written as a `u16`. It must fit even if every message is empty.
 const _: () = assert!(PACK_BYTES_MAX / ENTRY_BYTES <= u16::MAX as usize);
 
 /// One message of a pack.
@@ -167,7 +167,7 @@ impl Iterator for Unpacker {
 }
 
 impl Frame {
-    /// The ids and bodies of its messages: those of a pack that was kept whole, or its own.
+    /// The request id and body of each message in the frame: several for a pack that was kept whole, and otherwise one.
     #[inline]
     pub fn messages(&self) -> impl ExactSizeIterator<Item = (RequestId, &[u8])> {
         let pack = if self.kind == PACK { split(&self.body) } else { None };
@@ -179,7 +179,7 @@ impl Frame {
     }
 }
 
-/// A pack's bodies and its entries.
+/// Splits a pack into its message bodies and its trailer entries.
 #[inline]
 fn split(pack: &[u8]) -> Option<(&[u8], &[[u8; ENTRY_BYTES]])> {
     let (rest, count) = pack.split_last_chunk::<2>()?;

@@ -9,44 +9,46 @@ use crate::wire::field::{List, Max, Optional, Shared};
 use crate::wire::layout::{enums, structs};
 use bytes::Bytes;
 
-/// A part of a stream.
+/// A batch of consecutive items from one node's pub/sub stream to another node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Post {
-    /// The incarnation in which the sender's process began. It names the stream.
+    /// The incarnation with which the sender's process started. It identifies the stream.
     pub life: Incarnation,
-    /// As in a heartbeat. It orders the streams of one node.
+    /// How many incarnations the sender has had, which rises with each restart. It tells which of two streams from one
+    /// node is newer.
     pub starts: u32,
     /// The items below this number will not be sent again.
     pub floor: u64,
-    /// If some of those were never acknowledged: how long ago the latest was published, in milliseconds.
+    /// If items below `floor` were dropped without an acknowledgement: how many milliseconds ago the latest of them was
+    /// published.
     pub dropped_ms_ago: Option<u32>,
-    /// The sender's own, if the receiver may lack it.
+    /// The sender's subscription filter, if the receiver may not have its latest version.
     pub interest: Option<Interest>,
     /// The number of the first item.
     pub first: u64,
-    /// Each with its age in milliseconds.
+    /// The items, each with its age in milliseconds.
     pub items: Vec<(u32, Item)>,
 }
 
 /// The channels that may have subscribers at a node.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Interest {
-    /// It rises with each change.
+    /// Incremented with each change of the filter.
     pub version: u64,
-    /// A bitmap; empty if there are no subscribers.
+    /// A bitmap of the hashes of subscribed channels and pattern prefixes; empty if there are no subscribers.
     pub filter: Bytes,
     pub notify: Notify,
 }
 
-/// The latest `notify-keyspace-events` that a client has set at any node. The higher one holds.
+/// The latest `notify-keyspace-events` setting that a client has made at any node. The one with the higher stamp wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Notify {
-    /// 0 if none has been set.
+    /// Orders the settings; 0 if none has been made.
     pub stamp: u64,
     pub classes: u16,
 }
 
-/// What one node has for the Redis port of another.
+/// An element of a pub/sub stream, addressed to the Redis port of the receiving node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Item {
     Message(Publication),
@@ -73,11 +75,11 @@ pub struct Publication {
 /// Who gets a message.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Audience {
-    /// The subscribers of its channel, and of the patterns that match it.
+    /// The subscribers of the message's channel, and of the patterns that match it.
     All,
-    /// The subscribers of its shard channel.
+    /// The subscribers of the message's shard channel.
     Shard,
-    /// Like the first, but only those that may read this key. It is a keyspace notification.
+    /// For a keyspace notification: like `All`, but only the subscribers that may read this key.
     Readers { keyspace: String, key: Bytes },
 }
 
@@ -89,37 +91,40 @@ pub enum Topic {
     ShardChannel,
 }
 
-/// One node's answer to an item.
+/// One node's answer to a published message or a PUBSUB query.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Tally {
     Delivered {
         count: u32,
-        /// One of those subscribers reads, but is far behind.
+        /// Whether one of the subscribers is still reading but is far behind, so that the publisher should slow down.
         is_behind: bool,
     },
     Names(Vec<Bytes>),
     Counts(Vec<u32>),
-    /// The names do not fit a receipt.
+    /// The matching names are too many to return, or too costly to find.
     TooMany,
 }
 
-/// The reply to posts.
+/// The acknowledgement of one or more [`Post`]s.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Receipt {
-    /// That of the posts.
+    /// The `life` field of the acknowledged batches: the incarnation of their sender, which identifies its stream.
     pub life: Incarnation,
-    /// The items below this number are dealt with.
+    /// All items below this number have been processed.
     pub done: u64,
-    /// The answers to items since the last receipt, by number. An item without one has met no subscriber.
+    /// The answers to messages and queries since the last acknowledgement, by their number in the stream. A message
+    /// without an answer reached no subscriber.
     pub tallies: Vec<(u64, Tally)>,
-    /// The version of the poster's interest that is in force.
+    /// The version of the other node's subscription filter that this node currently uses to decide which messages to
+    /// send it.
     pub version: Option<u64>,
-    /// How long ago a message was last withheld from the poster by an earlier version, in milliseconds.
+    /// How many milliseconds ago this node last left out a message for the other node because of an earlier version of
+    /// its subscription filter. Subscribers that were new at that time may have missed the message.
     pub withheld_ms_ago: Option<u32>,
 }
 
 impl Item {
-    /// What it counts toward windows and buffers.
+    /// The bytes that the item counts toward send windows and buffer caps.
     #[must_use]
     pub fn bytes(&self) -> usize {
         ITEM_OVERHEAD_BYTES

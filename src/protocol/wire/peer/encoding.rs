@@ -19,13 +19,14 @@ use crate::wire::layout::{enums, messages, structs};
 /// The kinds of message that carry tables.
 pub(in crate::wire) const TABLE_KINDS: [u8; 4] = [PUSH_TABLE, PUSH_CHANGES, TABLE, CHANGES];
 
-/// Keys or objects in one bulk message.
+/// The most keys or objects in one bulk message.
 pub const TRANSFER_ENTRIES_MAX: usize = 4096;
 
 type OneKey = Max<KEY_BYTES_MAX>;
 type Keys = List<TRANSFER_ENTRIES_MAX, OneKey>;
 type Entries = List<TRANSFER_ENTRIES_MAX, (OneKey, Plain)>;
-/// The former incarnations, the present one, and one that the directory has caught up with.
+/// The wire encoding of a data directory's list of incarnations. It has room for the former ones, the present one, and
+/// one more that a directory restored from a snapshot takes over once it has caught up.
 type Incarnations = List<{ FORMER_LIVES_MAX + 2 }>;
 
 messages! {
@@ -145,7 +146,8 @@ enums! {
     }
 }
 
-/// Lists of candidates by shard, with one cap for all lists together.
+/// The wire encoding of the keys whose tombstones are to be removed, listed by shard. One cap applies to all lists
+/// together.
 struct Candidates;
 
 impl Field<Candidates> for Vec<(Place, Vec<ReapCandidate>)> {

@@ -11,9 +11,9 @@ use crate::wire::watch::Watched;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Bookmark {
     pub life: Incarnation,
-    /// The number of the next name in the node's ring.
+    /// The number of the next entry in the node's ring buffer of changed keys.
     pub number: u64,
-    /// A durable log position. The records of all later changes lie behind it.
+    /// A durable log position. The records of all later changes come after it.
     pub log: u64,
 }
 
@@ -22,39 +22,40 @@ pub struct Poll {
     pub keyspace: KeyspaceId,
     pub keys: Watched,
     pub since: Since,
-    /// How long to wait for a name.
+    /// How long the node may wait for a change before it replies, in milliseconds.
     pub wait_ms: u32,
 }
 
 /// The changes that a poll asks for.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Since {
-    /// None: it wants a bookmark.
+    /// Report no changes. The poll only asks for the node's current position in its sequence of changes.
     Now,
-    /// All that the node has ever had.
+    /// All changes that the node has ever had.
     Start,
     Bookmark(Bookmark),
-    /// The rest of a walk.
+    /// The remaining changes of an index scan that an earlier reply began.
     Walk(Walk),
 }
 
-/// A search of a node's index for changes that its ring no longer has.
+/// The state of a scan of a node's index, for changes that are no longer in its ring buffer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Walk {
-    /// It names the keys that have a record at or behind this log position.
+    /// The scan reports the keys that have a record at or after this log position.
     pub log: u64,
     pub sector: SectorId,
-    /// Each shard's stored keys come first, and then those whose latest record has no value.
+    /// Which of a shard's two passes the scan is in: false for the stored keys, and true for the keys whose latest
+    /// record has no value.
     pub is_valueless: bool,
     pub after: Option<Key>,
-    /// Where the ring was when it began.
+    /// The node's position in its sequence of changes when the scan began. Polling continues from there after the scan.
     pub then: Bookmark,
 }
 
 /// The reply to a poll.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Names {
-    /// A key may be in it several times.
+    /// A page of changed keys. A key may be listed several times.
     Page { keys: Vec<Key>, next: Since, has_more: bool },
     /// The node cannot tell what has changed.
     Gap,

@@ -1,11 +1,12 @@
-//! A frame: registers of one strong keyspace that a leader proposes together (`docs/design/strong.md`).
+//! A frame: a write set, made of the registers of one strong keyspace that a leader proposes together
+//! (`docs/design/strong.md`). It has nothing to do with the frames on a socket.
 //!
 //! ```text
 //! frame    | keyspace u16 | epoch | entry ... |
 //! entry    | sector u16 | ballot u64 | key | length u32 | register | stamp u64 | expiry u64 |
 //! ```
-//! An entry of length 0 ends there. It names a key that was read, and that the frame leaves as it is. A frame is
-//! encoded once, and the same bytes are sent, logged and merged.
+//! An entry whose length is 0 ends after that length. It names a key that was read, and that the frame leaves
+//! unchanged. A frame is encoded once, and the same bytes are sent, logged and merged.
 
 use crate::limits::{KEY_BYTES_MAX, STORED_VALUE_BYTES_MAX, STRONG_FRAME_BYTES_MAX};
 use crate::types::{Ballot, Epoch, KeyspaceId, SectorId, Stamp, WallMs};
@@ -16,41 +17,43 @@ use bytes::Bytes;
 
 const HEAD_BYTES: usize = KeyspaceId::BYTES_MIN + Epoch::BYTES_MIN;
 
-/// An encoded frame, known to be well-formed.
+/// An encoded write set: the new states of strong keys that a leader proposes together. It is known to be well-formed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Frame {
     pub keyspace: KeyspaceId,
-    /// Of its leader's table.
+    /// The epoch of the proposing leader's table.
     pub epoch: Epoch,
     bytes: Bytes,
 }
 
-/// Names a frame within its keyspace, by its first entry. No ballot of a shard is given out twice.
+/// Identifies a write set (frame) within its keyspace, by the sector and ballot of its first entry. That is unique
+/// because a shard never reuses a ballot.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct FrameId {
     pub sector: SectorId,
     pub ballot: Ballot,
 }
 
-/// One key of a frame.
+/// One key of a write set (frame), with its new state unless it was only read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Entry<'a> {
     pub sector: SectorId,
-    /// Equal in all entries of the sector.
+    /// The proposal's ballot in this sector. All entries of one sector have the same ballot.
     pub ballot: Ballot,
     pub key: &'a [u8],
-    /// The key's next state; none if the frame only depends on the present one.
+    /// The key's next state; `None` if the key was only read.
     pub envelope: Option<Envelope<'a>>,
 }
 
-/// A register as it is sent and stored. `register::envelope` has the layout.
+/// The state of a strong key (its Paxos register), as it is sent and stored. It takes the form of a single sibling, as
+/// eventual keys have them. `register::envelope` has the layout.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Envelope<'a> {
-    /// The sibling's stamp.
+    /// The timestamp under which the key's state is stored.
     pub stamp: Stamp,
-    /// The sibling's expiry.
+    /// When the key's value expires. A tombstone has `WallMs::DELETED`.
     pub expiry: Option<WallMs>,
-    /// The sibling's value, which is never empty.
+    /// The key's encoded state, which is never empty.
     pub bytes: &'a [u8],
 }
 
@@ -66,7 +69,7 @@ impl Frame {
     /// Checks the bytes of a frame.
     ///
     /// # Errors
-    /// They are no frame.
+    /// The bytes are not a well-formed frame.
     pub fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
         let (keyspace, epoch) = <(_, _) as Field>::read(&mut Reader::new(bytes.clone()), "frame")?;
         let mut cursor = Cursor::over(bytes.get(HEAD_BYTES..).unwrap_or_default());
@@ -95,7 +98,7 @@ impl Frame {
         std::iter::from_fn(move || Entry::read(&mut cursor).ok())
     }
 
-    /// Its sectors in order, each with its ballot.
+    /// The frame's sectors in ascending order, each with its ballot.
     #[must_use]
     pub fn ballots(&self) -> Vec<(SectorId, Ballot)> {
         let mut ballots: Vec<_> = self.entries().map(|entry| (entry.sector, entry.ballot)).collect();
@@ -106,7 +109,7 @@ impl Frame {
 }
 
 impl<'a> Entry<'a> {
-    /// What an entry takes beside its key and its register.
+    /// The bytes of an entry other than its key and its register.
     pub const OVERHEAD_BYTES: usize = 2 + 8 + 4 + 4 + 8 + 8;
 
     #[inline]
@@ -125,9 +128,10 @@ impl<'a> Entry<'a> {
 }
 
 impl Envelope<'_> {
-    /// The low 16 bits of the stamp while a transaction needs the register.
+    /// If the low 16 bits of a strong key's stored timestamp have this value, a transaction still needs the key, so it
+    /// must not be garbage-collected.
     pub const PINNED: u64 = 0xffff;
-    /// The fields that every register begins with.
+    /// The size in bytes of the fields that every register begins with.
     pub const HEAD_BYTES: usize = 24;
 
     /// Whether the register has no value.
@@ -137,7 +141,9 @@ impl Envelope<'_> {
         self.expiry == Some(WallMs::DELETED)
     }
 
-    /// The length of the client's value, from the stamp and the length of its sibling. A lock counts as part of it.
+    /// The length of the client's value in bytes, computed from the stored timestamp and length of a strong key without
+    /// reading it. The timestamp's low bits give the size of the results kept for retries. A transaction's lock counts
+    /// as part of the value.
     #[inline]
     #[must_use]
     pub fn value_bytes(stamp: Stamp, stored_bytes: u32) -> u32 {
@@ -147,7 +153,8 @@ impl Envelope<'_> {
     }
 }
 
-/// Whether a transaction still needs the register whose sibling has this stamp.
+/// Whether a transaction still needs the strong key that is stored with this timestamp, so that it must not be
+/// garbage-collected.
 #[inline]
 #[must_use]
 pub fn is_pinned(stamp: Stamp) -> bool {
@@ -155,7 +162,7 @@ pub fn is_pinned(stamp: Stamp) -> bool {
 }
 
 impl FrameWriter {
-    /// For entries of about this many bytes.
+    /// Starts a frame, with capacity for about `bytes` bytes of entries.
     #[must_use]
     pub fn new(keyspace: KeyspaceId, epoch: Epoch, bytes: usize) -> Self {
         let mut out = Writer::with_capacity(HEAD_BYTES + bytes);
@@ -175,7 +182,8 @@ impl FrameWriter {
         });
     }
 
-    /// Adds the register that `seal` writes. Returns its stamp and expiry, as `seal` does.
+    /// Adds a key whose new state the closure `seal` encodes directly into the frame. Returns the timestamp and expiry
+    /// that the closure returns.
     #[inline]
     pub fn add_with(
         &mut self,

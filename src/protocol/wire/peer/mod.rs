@@ -42,15 +42,16 @@ use crate::version::Object;
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// Leaves of a shard's hash tree, which two owners compare.
+/// The number of leaves in a shard's hash tree, which two owners compare.
 pub const LEAVES: usize = 256;
 
-/// The shard of a data message, and the configuration under which it was sent.
+/// The shard that a read or write between nodes is for, and the version of that shard's list of owners that the sender
+/// used.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Place {
     pub keyspace: KeyspaceId,
     pub sector: SectorId,
-    /// The sector's `conf_epoch` in the sender's table.
+    /// The epoch in which the sector's configuration last changed, according to the sender's table.
     pub conf_epoch: Epoch,
 }
 
@@ -72,13 +73,16 @@ pub struct Heartbeat {
     pub beat: u32,
     /// The node's incarnation and durable log position.
     pub lived: Lived,
-    /// A time that has been past by its clock for `--reap-after` of running time.
+    /// A wall time that the node's clock passed at least `--reap-after` ago, counting only time in which the node ran.
+    /// As far as this node is concerned, values that expired before it may be removed for good.
     pub long_past: WallMs,
-    /// The fence that it enforces. A node that has adopted only a lower one has missed a round.
+    /// The number (fence) of the last round of tombstone removal that the node has completed. Another node that knows
+    /// only a lower number has missed a round.
     pub enforced: Fence,
-    /// No higher stamp was reaped behind that fence.
+    /// An upper bound on the timestamps of the tombstones that were removed up to the round in `enforced`.
     pub reaped: Stamp,
-    /// While it catches up with rounds that it has missed: the last fence that it had adopted before.
+    /// Set while the node catches up after missing rounds of tombstone removal. It is the number (fence) of the last
+    /// round that the node took part in.
     pub outdated_since: Option<Fence>,
     pub vitals: Vitals,
 }
@@ -86,7 +90,8 @@ pub struct Heartbeat {
 /// A request from one node to another.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PeerRequest {
-    /// Introduces the dialer. It is the first request on a foreground link.
+    /// Introduces the node that has opened the connection. It is the first request on a connection for
+    /// latency-sensitive requests.
     Introduce {
         /// The incarnations of the sender's directory, the present one first.
         lives: Vec<Lived>,
@@ -97,13 +102,15 @@ pub enum PeerRequest {
         /// The request must begin within this many milliseconds of sending, or not at all. After that the forwarder
         /// may try another owner.
         begin_ms: u32,
-        /// The keyspace that the request's name means at the forwarder.
+        /// The id that the request's keyspace name has in the forwarder's table.
         keyspace: KeyspaceId,
-        /// The write may have run in a keyspace that had this name before, so only its receipt may answer it.
+        /// True if the write must not be applied, and may only be answered with the stored result of an earlier
+        /// attempt. It may already have run in a keyspace that had this name before.
         only_recalls: bool,
         /// The forwarder is cut off from the leader, so the receiver is to pass the request on.
         relays: bool,
-        /// It is a strong read, and the forwarder's vote makes a majority with the receiver's.
+        /// True for a strong read that the leader may answer without asking a majority. The forwarding node then checks
+        /// the leader's term itself, because the two together are a majority.
         confirms: bool,
         /// The client's request, with its attempt number updated.
         request: DataRequest,
@@ -112,7 +119,8 @@ pub enum PeerRequest {
     Store {
         /// The longest remaining time of the writes.
         time_left: TimeLeft,
-        /// The sender's fence when it read the objects.
+        /// The number (fence) of the sender's last round of tombstone removal when it read the objects. A receiver that
+        /// enforces a later round refuses them, since they could revive deleted keys.
         fence: Fence,
         /// If the receiver is a fallback: the absent owner for which it keeps the hints.
         owed_to: Option<NodeId>,
@@ -121,9 +129,10 @@ pub enum PeerRequest {
     },
     /// Confirm that these keys have the same objects at the receiver.
     Confirm(Questions),
-    /// Do that for strong keys, as the leader that knows their registers to be chosen.
+    /// Like `Confirm`, but for strong keys and sent to their leader. The leader confirms only the states that it knows
+    /// a majority has accepted.
     ConfirmChosen {
-        /// That of the table in which the sender has looked up the keyspace's name.
+        /// The epoch of the table in which the sender looked up the keyspace's name.
         epoch: Epoch,
         questions: Questions,
     },
@@ -136,72 +145,83 @@ pub enum PeerRequest {
         digest: Option<u64>,
         /// The receiver is a fallback, and reads its hints.
         kept: bool,
-        /// The fence under which the sender will pass the object on.
+        /// The number (fence) of the round of tombstone removal with which the sender will mark the object if it passes
+        /// it on.
         fence: Fence,
-        /// The fence that the sender enforces. A receiver that has missed it refuses.
+        /// The number of the last round of tombstone removal that the sender has completed. A receiver that has missed
+        /// that round refuses.
         enforced: Fence,
     },
     /// Merge these objects, and acknowledge once they are durable.
     Transfer {
         role: TransferRole,
         place: Place,
-        /// The sender's fence when it read the objects.
+        /// The number (fence) of the sender's last round of tombstone removal when it read the objects. A receiver that
+        /// enforces a later round refuses them.
         fence: Fence,
         entries: Vec<(Key, Object)>,
     },
-    /// A shard that is moving to the receiver may lack acknowledged writes. The receiver must not vouch for absence
-    /// until it has compared the shard with the other owners.
+    /// Warns that a shard that is moving to the receiver may lack acknowledged writes. The receiver must not treat a
+    /// missing key as certainly absent until it has compared the shard with the other owners.
     Doubt { place: Place },
-    /// Confirm that these keys, by shard, have identical objects at the receiver and are due there too.
+    /// The first step of removing tombstones: confirm that these keys, listed by shard, have identical objects at the
+    /// receiver and are due for removal there too.
     Agree(Vec<(Place, Vec<ReapCandidate>)>),
-    /// Reap these keys if they are unchanged. It has no reply.
+    /// Remove these deleted or expired keys for good, if they are unchanged since the owners agreed on them. It has no
+    /// reply.
     Reap {
-        /// The fence of a round that began after the agreement.
+        /// The number of a completed round that makes all nodes refuse older copies. The round began after the owners
+        /// had agreed on these keys.
         fence: Fence,
         /// The keys, by shard.
         places: Vec<(Place, Vec<ReapCandidate>)>,
     },
     /// Vote on these proposals, which are of one strong keyspace.
     Propose(Arc<Vec<Proposal>>),
-    /// Return the held frames that have keys in any of these sectors.
+    /// Return the frames (write sets) that the receiver holds unmerged, and that have keys in any of these sectors.
     Frames {
         keyspace: KeyspaceId,
         sectors: Vec<SectorId>,
-        /// Those that the sender has, in order.
+        /// The frames that the sender already has, sorted.
         known: Vec<FrameId>,
     },
-    /// Asks the leader of a strong shard to write keys again or, if there are none, for a checkpoint. It has no reply.
+    /// Asks the leader of a strong shard to write the `stale` keys again. If there are none, it asks for a checkpoint,
+    /// by which the owners accept the whole shard as it is and drop its tombstones. It has no reply.
     Tend {
         shard: Shard,
-        /// Keys of which some owner has a register from before the last checkpoint.
+        /// Keys of which some owner still has a version from before the owners last accepted the whole shard.
         stale: Vec<Key>,
     },
-    /// A majority has accepted a checkpoint in which these keys are absent. It has no reply.
+    /// Remove these keys: a majority has accepted a state of the whole shard (a checkpoint) in which they are absent.
+    /// It has no reply.
     Forget {
         /// The strong shard.
         shard: Shard,
-        /// The checkpoint's ballot.
+        /// The ballot at which the majority accepted the shard without these keys.
         floor: Ballot,
-        /// The keys, which the receiver may still have because it could not accept that checkpoint.
+        /// The keys to remove. The receiver may still have them, because it could not take part in that vote.
         dead: Vec<Key>,
     },
-    /// Run these steps of transactions as their shards' leader. Each is answered when it is decided.
+    /// Run these transaction steps as the leader of their shards. Each is answered when it is decided.
     Steps(Vec<StepRequest>),
-    /// Acknowledge that these strong shards, which are moving to the receiver, have accepted a checkpoint.
+    /// Confirm that the receiver, to which these strong shards are moving, has voted to accept each of them as a whole
+    /// (a checkpoint). Only then can the move end.
     ConfirmArrival(Vec<Place>),
     /// [Confirm](PeerReply::Confirmed) which of these shards the receiver has synced already, so that a change of the
     /// number of copies need not send them.
     OfferCopies {
         /// Shards, each with the root of the sender's hash tree.
         roots: Vec<(Place, u64)>,
-        /// The fence that the sender enforces.
+        /// The number (fence) of the last round of tombstone removal that the sender has completed.
         enforced: Fence,
     },
     /// Asks for the wall clock. Carries the sender's monotonic clock.
     AskTime(Instant),
-    /// A step of a fence round.
+    /// Take one step of a fence round, which makes all nodes refuse objects that were read earlier, so that tombstones
+    /// can be removed safely.
     RaiseFence(FenceRequest),
-    /// Keys that were agreed on before this round may be reaped. It has no reply.
+    /// Announces that all nodes now refuse objects read before this round. Tombstones on which the owners had agreed
+    /// before the round may then be removed. It has no reply.
     RoundFinished(FinishedRound),
     /// Checks that the receiver is alive, and compares table epochs.
     Probe {
@@ -215,15 +235,17 @@ pub enum PeerRequest {
         /// The epoch of the sender's table.
         since: Epoch,
     },
-    /// Changes for a receiver that reported an older table.
+    /// A delta of the routing table, for a receiver that has reported an older table.
     PushChanges(Changes),
     /// The whole table, for a receiver that reported an older one.
     PushTable(Bytes),
     /// An indirect probe: asks when the receiver last heard a node that is silent to the sender.
     AskAfter { node: NodeId },
-    /// Some node has found these to be down. The receiver checks, and passes it on if `hops` is not 0. From level 10.
+    /// Reports that some node has found these nodes to be down. The receiver checks that, and passes the report on if
+    /// `hops` is not 0. Sent from level 10 on.
     Down { nodes: Vec<NodeId>, hops: u8 },
-    /// Asks for the cluster's time, as the receiver knows it. It has the sender's monotonic clock. From level 10.
+    /// Asks for the cluster's time, as the receiver knows it. Carries the sender's monotonic clock. Sent from level 10
+    /// on.
     AskClusterTime(Instant),
     /// Return a hash over the shards that both nodes own, for each of these keyspaces.
     AskSums(Vec<KeyspaceId>),
@@ -231,22 +253,23 @@ pub enum PeerRequest {
     Compare {
         /// Shards, each with the root of the sender's hash tree.
         places: Vec<(Place, u64)>,
-        /// The fence that the sender enforces. A receiver that has missed it compares no eventual shard.
+        /// The number (fence) of the last round of tombstone removal that the sender has completed. A receiver that has
+        /// missed that round compares no eventual shard.
         enforced: Fence,
     },
-    /// Report which keys differ under these leaves.
+    /// Report which keys differ under these leaves of a shard's hash tree.
     List {
         place: Place,
-        /// Leaves of its hash tree.
+        /// The indexes of leaves in the shard's hash tree.
         leaves: Vec<u8>,
         /// All of the sender's keys under these leaves.
         listed: Vec<Listed>,
     },
-    /// Send these objects.
+    /// Send the objects of these keys, for anti-entropy.
     Fetch { place: Place, keys: Vec<Key> },
     /// List the keys of the receiver's copies, for the Redis port.
     Scan {
-        /// The sender's table. A receiver with another one refuses.
+        /// The epoch of the sender's table. A receiver with another epoch refuses.
         epoch: Epoch,
         scan: Scan,
         /// List deleted and expired keys, too.
@@ -257,42 +280,43 @@ pub enum PeerRequest {
         /// The latest known heartbeat of each node.
         rumors: Vec<(NodeId, Heartbeat)>,
     },
-    /// Messages of Redis' pub/sub, and which of them the sender wants.
+    /// Redis pub/sub messages, and the sender's subscription filter.
     Post(Box<Post>),
-    /// Tells the leader of keys about the blocked Redis commands that wait for them. It replies whenever it wakes some.
+    /// Tells the leader of some keys which blocked Redis commands, such as BLPOP, wait for those keys. The leader
+    /// replies whenever it wakes some of them.
     Wait(Vec<WaitNote>),
-    /// Asks where the receiver answers the Redis protocol. Only a node that answers it asks.
+    /// Asks for the address of the receiver's Redis port. Only nodes that have a Redis port themselves send it.
     AskRedisAddr,
     /// Asks for the names of changed keys, for a watch.
     Poll {
-        /// The reply repeats it.
+        /// An id that the reply echoes.
         ticket: RequestId,
         poll: Poll,
     },
-    /// The sender's part of a bounded keyspace, and the keys that it has read and that the receiver may evict, each by
-    /// its sector and tag. There is no reply.
+    /// Reports the sender's usage of a keyspace with a size cap. `read` lists keys that the sender has read and that
+    /// the receiver could evict, each by its sector and key hash. There is no reply.
     Usage { keyspace: KeyspaceId, share: Share, read: Vec<(SectorId, u32)> },
 }
 
-/// What a node has of a bounded keyspace, in the shards that it leads.
+/// A node's usage of a keyspace with a size cap, counted over the shards that the node leads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Share {
-    /// The number of those shards.
+    /// The number of shards that the node leads.
     pub sectors: u32,
-    /// Of their keys and values.
+    /// The bytes of keys and values in those shards.
     pub bytes: u64,
-    /// The keys that it has evicted since its start.
+    /// The number of keys that the node has evicted since it started.
     pub evicted: u64,
 }
 
 /// The role in which a node receives transferred objects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TransferRole {
-    /// An owner that lacks them.
+    /// An owner that lacks the objects.
     Owner,
     /// The new owner in a move. The old copy is dropped after all chunks have arrived.
     NewOwner,
-    /// A fallback that keeps them as hints for this absent owner.
+    /// A fallback that keeps the objects as hints for this absent owner.
     Fallback(NodeId),
 }
 
@@ -305,14 +329,15 @@ pub struct Listed {
     pub object: u64,
 }
 
-/// What an owner has to say of one write in a batch, beyond "stored".
+/// An owner's result for one write in a batch, if it is anything other than plain success.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Exception {
-    /// It was not stored.
+    /// The write was not stored.
     Refused(Refusal),
     /// A concurrent write has this higher stamp.
     Below(Stamp),
-    /// The same client write is known here under another dot: another attempt ran elsewhere.
+    /// The owner already has the same client write under another write id (dot), because another coordinator has run an
+    /// attempt of it.
     Repeated,
 }
 
@@ -321,32 +346,35 @@ pub enum Exception {
 pub enum PeerReply {
     /// The coordinator's answer to a forwarded request.
     Forwarded(DataReply),
-    /// The leader's answer to a strong read, which holds once the forwarder has promised no later term in these shards.
+    /// The leader's answer to a strong read, not yet confirmed by a majority. The forwarder may pass it on only if it
+    /// has promised no later term in these shards.
     Unconfirmed {
         reply: DataReply,
         shards: Arc<Vec<Led>>,
     },
-    /// The receiver can no longer lead, so another owner must take over a forwarded write that may have been applied.
+    /// The replying node can no longer lead the shard, and hands the forwarded write back. It may have been applied, so
+    /// the forwarder must repeat it at another owner.
     Returned,
-    /// Merged and durable.
+    /// The writes have been merged, and are durable.
     Stored {
-        /// Indexes into the request's records, ascending. If all were refused alike, the reply is that refusal.
+        /// The writes with a special result, by ascending index into the request's records. If all writes were refused
+        /// for the same reason, the reply is `Refused` instead.
         exceptions: Vec<(u16, Exception)>,
     },
     /// The keys have the same objects here.
     Confirmed {
-        /// Indexes of the questions for which that is not certain, ascending.
+        /// The indexes, ascending, of the keys that could not be confirmed.
         except: Vec<u16>,
     },
     /// The votes on each proposal, in order.
     Voted(Vec<Voting>),
-    /// Held frames.
+    /// The reply to `Frames`: the multi-key write sets that the node has logged and not yet applied.
     Frames {
         frames: Vec<Frame>,
-        /// Others did not fit.
+        /// Whether further frames did not fit in the reply.
         has_more: bool,
     },
-    /// The replies to steps of transactions, of any earlier messages.
+    /// The replies to transaction steps. They may belong to any earlier `Steps` messages.
     Stepped(Vec<(StepId, StepReply)>),
     Scanned(CopyPage),
     Read(ReadReply),
@@ -369,7 +397,7 @@ pub enum ReadReply {
     Held(Object),
     /// The key is not stored here.
     Absent {
-        /// Whether that can be relied on: a node that lost unsynced data does not vouch.
+        /// Whether the absence can be relied on. It is false if the node may have lost unsynced data.
         vouched: bool,
     },
 }
@@ -398,16 +426,16 @@ pub enum CompareReply {
         offered: Vec<Key>,
         /// Hashes of keys that are missing or different here.
         wanted: Vec<u64>,
-        /// No key of the shard was reaped here behind a higher fence, as far as is known.
+        /// As far as this node knows, it has removed no tombstones of the shard in a later round (fence) than this one.
         reaped: Fence,
     },
     /// The requested objects.
     Objects {
         /// How many of the requested keys were examined, from the first on.
         taken: u16,
-        /// How many of those are left out because they are unreadable or their shard is incomplete.
+        /// How many of the examined keys are left out because they are unreadable or their shard is incomplete.
         lacking: u16,
-        /// The sender's fence when it read the objects.
+        /// The number (fence) of the sender's last round of tombstone removal when it read the objects.
         fence: Fence,
         entries: Vec<(Key, Object)>,
     },
@@ -416,14 +444,15 @@ pub enum CompareReply {
 /// A reply in a round that reaps tombstones.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ReapReply {
-    /// The owner confirms the candidates, with exceptions.
+    /// The owner agrees that the listed keys may be removed for good, except for those in `differ`.
     Agreed {
-        /// The confirmation holds for as long as this lasts.
+        /// The period in which the owner is sure to keep its tombstones. The agreement is void once that ends, for
+        /// example with a restart.
         tenure: Tenure,
         /// The indexes of the exceptions among all candidates of the request, ascending.
         differ: Vec<u16>,
     },
-    /// The result of a member's step in a fence round.
+    /// A node's reply to one step of a fence round, which precedes the removal of tombstones.
     FenceRaised(FenceReply),
 }
 
@@ -437,7 +466,7 @@ pub enum ClusterReply {
     /// The reply to an indirect probe.
     Heard {
         node: NodeId,
-        /// Milliseconds since its last reply; `None` if there is no link to it.
+        /// Milliseconds since the probed node last replied; `None` if there is no link to it.
         ms_ago: Option<u32>,
     },
     /// The reply to gossip.
@@ -445,24 +474,24 @@ pub enum ClusterReply {
         /// The latest known heartbeat of each node.
         rumors: Vec<(NodeId, Heartbeat)>,
     },
-    /// The reply to a question for the time.
+    /// The reply to `AskTime`.
     Time {
-        /// The asker's monotonic clock, as it was sent.
+        /// The requester's monotonic clock, echoed from the request.
         asked: Instant,
         /// The sender's wall clock.
         wall: WallMs,
     },
-    /// The reply to a question for the cluster's time.
+    /// The reply to `AskClusterTime`.
     ClusterTime {
         asked: Instant,
-        /// The earliest and the latest that it can be; `None` if the sender does not know it.
+        /// Lower and upper bounds on the cluster's time; `None` if the sender does not know it.
         bounds: Option<(WallMs, WallMs)>,
     },
-    /// The reply to posts.
+    /// The acknowledgement of pub/sub posts.
     Posted(Receipt),
     /// Where Redis clients reach the sender; `None` if it has no Redis port.
     RedisAddr(Option<String>),
-    /// These waiters are to try their commands, in this order.
+    /// The ids of blocked Redis commands that should now retry, in this order.
     Woken(Vec<u64>),
     Table(Bytes),
     Changes(Changes),
@@ -480,7 +509,8 @@ pub enum Refusal {
     Stale(Epoch),
     /// The refusing node has an older table, of this epoch. The requester should push its own.
     Behind(Epoch),
-    /// The objects were read before the fence that this node enforces.
+    /// The objects were read before the last round of tombstone removal that this node has completed, so they could
+    /// revive deleted keys.
     Fenced,
     /// The node is too busy.
     Overloaded,
@@ -490,7 +520,7 @@ pub enum Refusal {
     Full,
 }
 
-/// The reply to an introduction: the incarnations of the replying node, and what it knows of the asker.
+/// The reply to an introduction: the incarnations of the replying node, and what it knows of the dialer.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Introduction {
     /// The incarnations of the sender's directory, the present one first.
@@ -498,24 +528,26 @@ pub struct Introduction {
     /// An incarnation of the dialer that it did not name, or named with too low a log position. This means that the
     /// dialer's directory was restored from a snapshot.
     pub missed: Option<Lived>,
-    /// The latest incarnation named by the dialer that the listener knows. A restored dialer keeps the writes that
-    /// it coordinated in later ones.
+    /// The latest of the dialer's incarnations that the listener also knows. If the dialer was restored from a
+    /// snapshot, it keeps the writes that it coordinated in later incarnations, since they may exist nowhere else.
     pub common: Option<Incarnation>,
     /// The listener lacks no synced write of the shards that it shares with the dialer, as far as it knows.
     pub is_sound: bool,
     /// No tombstone with a higher stamp has been reaped in the cluster.
     pub reaped: Stamp,
-    /// The epoch of the listener's table. A restored dialer needs it to know what the two share.
+    /// The epoch of the listener's table. A dialer that was restored from a snapshot needs that table to know which
+    /// shards the two share.
     pub epoch: Epoch,
-    /// So the dialer knows it before it can lead.
+    /// The cluster's `notify-keyspace-events` setting. It is sent here so that the dialer knows it before it can lead a
+    /// shard.
     pub notify: Notify,
 }
 
 impl PeerReply {
-    /// An acknowledgement with nothing to add.
+    /// An acknowledgement that all writes were stored, without exceptions.
     pub const STORED: Self = Self::Stored { exceptions: Vec::new() };
 
-    /// The different refusals in a reply: of the whole request, or of some writes of a batch.
+    /// The distinct refusals in a reply: of the whole request, of some writes of a batch, or of some votes.
     #[must_use]
     pub fn refusals(&self) -> Vec<Refusal> {
         let mut refusals = Vec::new();

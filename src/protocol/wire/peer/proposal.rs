@@ -11,16 +11,17 @@ use std::sync::Arc;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Proposal {
     pub keyspace: KeyspaceId,
-    /// They have the same owners, and are in order. Only frames and confirmations have several.
+    /// The shards to vote in, sorted. All have the same owners. Only write sets, and checks that the leader's term
+    /// still holds, span several shards.
     pub shards: Arc<Vec<Led>>,
     pub motion: Motion,
 }
 
-/// A shard as its leader names it.
+/// One shard of a proposal, with the leader's configuration epoch and ballot for it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Led {
     pub sector: SectorId,
-    /// The configuration under which the term began.
+    /// The sector's `conf_epoch` when the leader's term began.
     pub conf_epoch: Epoch,
     /// The leader's term, and the proposal's number in it.
     pub ballot: Ballot,
@@ -29,42 +30,48 @@ pub struct Led {
 /// What a [`Proposal`] asks for.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Motion {
-    /// Promise a term that nobody was promised yet, and report whether the shard's hash tree has this root.
+    /// Paxos phase 1: promise the leader's term, unless it was promised before. Also report whether the shard's hash
+    /// tree has this root.
     Elect(u64),
-    /// Report whether the shard's hash tree has a root.
+    /// Report whether the shard's hash tree has the given root.
     Compare {
         root: u64,
-        /// Frames up to this ballot are merged by a majority or were never chosen, so they can be dropped.
+        /// The write sets (frames) up to this ballot have been applied by a majority or were never chosen, so the owner
+        /// can drop them.
         settled: Ballot,
     },
-    /// Report the ballot of this key.
+    /// Report the ballot at which the owner last accepted this key.
     Tell(Key),
     /// Confirm that no later term was promised. It needs no disk.
     Confirm,
-    /// Store registers that do not depend on each other.
+    /// Paxos phase 2: store these new states of keys. They do not depend on each other, so they need not be chosen
+    /// together.
     Accept(Frame),
-    /// Keep a frame whole, without storing its registers.
+    /// Log a write set whose keys must be chosen together or not at all. The owner does not apply it to the keys yet.
     Hold(Frame),
-    /// The same for a frame of an earlier term, under new ballots. It is taken however little room is left, because its
-    /// shards serve nothing before that.
+    /// Like `Hold`, for a write set that a new leader has recovered from an earlier term and proposes under new
+    /// ballots. It is accepted even if the disk is nearly full, because its shards serve nothing until then.
     Adopt(Frame),
-    /// Store the registers of a frame of an earlier term, which is chosen. It is taken likewise.
+    /// Apply a write set that was chosen in an earlier term. It is accepted even if the disk is nearly full.
     Learn(Frame),
-    /// Store the registers of a held frame, which is chosen.
+    /// Apply the write set that the owner has logged for `Hold`, because it is now chosen.
     Merge(FrameId),
-    /// Drop a held frame, which a majority has merged. It names no shards, and no vote is counted.
+    /// Drop a logged write set, because a majority has applied it. The proposal names no shards, and no vote is
+    /// counted.
     Release(FrameId),
-    /// Accept all keys of the shard as they are, and remove the dead ones.
+    /// Accept all keys of the shard as they are, and remove the tombstones and expired values in `dead`.
     Checkpoint {
-        /// The root of the leader's hash tree. An owner with another one refuses.
+        /// The root of the leader's hash tree. An owner whose root differs refuses.
         root: u64,
-        /// Tombstones and expired values.
+        /// The keys to remove: tombstones and expired values.
         dead: Vec<Key>,
         /// An upper bound on the stamps of all keys that were ever removed from the shard.
         reaped: Stamp,
-        /// Every owner has confirmed the term, so a learner may vote again.
+        /// True if every owner has confirmed the leader's term. An owner whose votes did not count, because it may have
+        /// lost data, may then vote again.
         admits: bool,
-        /// An earlier checkpoint of the term was chosen, so no frame of an earlier term can be adopted any more.
+        /// True if a majority has already accepted an earlier `Checkpoint` of this term, so that no write set of an
+        /// earlier term can be recovered any more.
         follows: bool,
     },
 }
@@ -72,41 +79,42 @@ pub enum Motion {
 /// An owner's votes on a [`Proposal`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Voting {
-    /// Its vote in most shards.
+    /// The owner's vote in every shard that `except` does not list.
     pub vote: Vote,
-    /// The others, by their positions in the proposal.
+    /// The votes that differ from `vote`, each with its shard's position in the proposal.
     pub except: Vec<(u16, Vote)>,
 }
 
 /// An owner's vote in one shard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Vote {
-    /// It agrees.
+    /// The owner votes for the proposal.
     Agreed {
-        /// It may have lost data, and does not count toward a majority.
+        /// True if the owner may have lost data, so that its vote does not count toward a majority.
         is_learner: bool,
-        /// What it was asked to report.
+        /// What the proposal asked the owner to report.
         report: Report,
     },
-    /// It has promised this term.
+    /// The owner refuses, because it has already promised this term.
     Promised(Term),
-    /// Its copy is not the checkpoint's, or it lacks the frame to merge.
+    /// The owner refuses, because its copy of the shard differs from the leader's, or because it lacks the write set
+    /// that it was asked to apply.
     Differs,
-    /// It cannot take part.
+    /// The owner cannot take part.
     Refused(Refusal),
 }
 
 /// What an owner reports with its vote. `reaped` bounds the stamps of the keys that it has removed from the shard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Report {
-    /// Nothing was asked.
+    /// The proposal asked for no report.
     Nothing,
     /// The state of the shard.
     Shard {
-        /// Its hash tree has the leader's root.
+        /// Whether the owner's hash tree has the leader's root.
         is_same: bool,
         reaped: Stamp,
-        /// It holds a frame with keys of the shard.
+        /// Whether the owner has logged a write set with keys of the shard, and not yet applied it.
         holds_frame: bool,
     },
     /// The state of a key.
@@ -116,14 +124,16 @@ pub enum Report {
 /// The state of a key that an owner has accepted last.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Accepted {
-    /// The ballot of the key's register or of the shard's last checkpoint, whichever is higher.
+    /// The ballot at which the owner last accepted the key, either by itself or as part of the whole shard (a
+    /// checkpoint).
     pub ballot: Ballot,
-    /// The ballot of the key's register; none if the key is not stored.
+    /// The ballot of the key's stored state; `None` if the key is not stored.
     pub stored: Option<Ballot>,
 }
 
 impl Accepted {
-    /// The later of two states. Under one checkpoint absence is the later: a crash may have cut the removals short.
+    /// The later of two states of a key. If the ballots are equal, the state without the key is the later. Both owners
+    /// have then accepted the key's removal, and a crash has kept one of them from carrying it out.
     #[inline]
     #[must_use]
     pub fn later(self, other: Self) -> Self {
@@ -140,7 +150,7 @@ impl Led {
 }
 
 impl Proposal {
-    /// About as many bytes as its encoding has.
+    /// The approximate encoded size in bytes.
     #[inline]
     #[must_use]
     pub fn bytes(&self) -> usize {
@@ -158,7 +168,7 @@ impl Proposal {
 }
 
 impl Voting {
-    /// Each of its different votes, at least once.
+    /// The owner's votes, without their shards. A vote may be repeated.
     pub fn votes(&self) -> impl Iterator<Item = Vote> {
         std::iter::once(self.vote).chain(self.except.iter().map(|&(_, vote)| vote))
     }

@@ -6,27 +6,30 @@ use crate::version::VersionVector;
 use crate::wire::field::{List, Max};
 use crate::wire::layout::{enums, structs};
 
-/// A key that has only tombstones and expired values, or whose context has grown.
+/// A key to garbage-collect. Either it has only tombstones and expired values, or its version vector has grown and is
+/// to be trimmed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReapCandidate {
     pub key: Key,
-    /// The object's digest, as in reads.
+    /// The hash of the key's object, computed as for reads, by which owners check that their copies are identical.
     pub digest: u64,
     pub context: VersionVector,
-    /// Only the context is trimmed. The leader decides this: if each owner used its own clock, some would reap the key
-    /// and the others would bring it back.
+    /// True if the key is kept, and only its context is trimmed. The leader decides this: if each owner used its own
+    /// clock, some would reap the key and the others would bring it back.
     pub stays: bool,
 }
 
-/// A period in which a node loses no tombstone. It ends with a restart, and when the node's copies become outdated.
+/// A period in which a node is sure to keep its tombstones. It ends with a restart, and when the node finds that its
+/// copies are outdated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Tenure {
     pub incarnation: Incarnation,
-    /// How often its copies have become outdated since it started.
+    /// How often the node's copies have become outdated since it started.
     pub setbacks: u32,
 }
 
-/// Identifies a fence round. If two rounds ask for the same fence, only one gets it.
+/// Identifies a fence round. Such a round raises a cluster-wide counter, the fence, so that all nodes refuse objects
+/// read before it and tombstones can be removed. If two rounds ask for the same fence, only one gets it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct RoundId {
     /// The table's epoch. The round is valid only for that table's members.
@@ -34,22 +37,23 @@ pub struct RoundId {
     pub leader: NodeId,
     /// The leader's incarnation.
     pub incarnation: Incarnation,
-    /// The leader's count of rounds.
+    /// The round's sequence number among those that this leader has started.
     pub number: u32,
 }
 
-/// A member's step in a fence round.
+/// One of the three steps by which every node raises its fence, the counter that invalidates objects read before
+/// tombstones are removed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FenceStep {
     /// Take part in no other round with this fence or a lower one.
     Promise,
-    /// Mark objects read from now on with the fence.
+    /// Mark the objects that are read from now on with the round's new fence number.
     Adopt,
-    /// Refuse objects read under an older fence.
+    /// Refuse objects that are marked with an older fence number, because they could revive deleted keys.
     Enforce,
 }
 
-/// A leader's request to take a step of a round.
+/// The request by which the leader of a round of tombstone removal asks a node to take the round's next step.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FenceRequest {
     pub round: RoundId,
@@ -57,18 +61,18 @@ pub struct FenceRequest {
     pub fence: Fence,
     /// The members that take no part, in id order.
     pub excluded: Vec<NodeId>,
-    /// The highest fence that a member enforced when it promised.
+    /// The highest fence number that any node was already enforcing when it agreed to take part in this round.
     pub enforced: Fence,
-    /// The highest stamp that may be reaped behind this fence or an earlier one.
+    /// The highest timestamp of the tombstones that may be removed after this round or an earlier one.
     pub reaped: Stamp,
 }
 
 /// Whether a member has taken a step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FenceVerdict {
-    /// It has, durably.
+    /// The member has taken the step, durably.
     Done,
-    /// It must be asked again.
+    /// The member has not finished the step, and must be asked again.
     NotYet,
     /// The round cannot go on.
     Refused,
@@ -79,26 +83,29 @@ pub enum FenceVerdict {
 pub struct FenceReply {
     pub verdict: FenceVerdict,
     pub tenure: Tenure,
-    /// The highest fence that it has promised.
+    /// The highest round number (fence) that the node has promised. It takes part in no other round up to that number.
     pub promised: Fence,
-    /// The fence that it enforces.
+    /// The node refuses objects that were read before the round with this number (fence).
     pub enforced: Fence,
-    /// The highest stamp that it knows to be reaped, or is about to reap.
+    /// The highest timestamp of a tombstone that the node knows to be removed, or is about to remove.
     pub reaped: Stamp,
-    /// After the last step: the shards of which it has data that the owners' agreement does not cover.
+    /// Set after the round's last step. It lists the shards of which the node has data besides an owner's copy, such as
+    /// hints or a former owner's copy. That data could revive deleted keys, so these shards keep their tombstones.
     pub stray: Vec<Shard>,
 }
 
-/// A round whose fence every member that took part enforces.
+/// A completed round that prepares the removal of tombstones. Every node that took part now refuses objects that were
+/// read before it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FinishedRound {
     pub epoch: Epoch,
     pub fence: Fence,
     /// The members that took part.
     pub members: Vec<(NodeId, Tenure)>,
-    /// The others, in id order.
+    /// The members that took no part, in id order.
     pub excluded: Vec<NodeId>,
-    /// The shards that must not be reaped behind this fence.
+    /// The shards whose tombstones must not be removed after this round. Some node has data of them besides an owner's
+    /// copy, such as hints, which could revive deleted keys.
     pub stray: Vec<Shard>,
 }
 

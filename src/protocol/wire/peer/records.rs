@@ -20,18 +20,19 @@ use std::{fmt, iter};
 
 /// Bytes of a record before its body.
 const HEAD_BYTES: usize = 58;
-/// Bytes of a question before the length of its key.
+/// The size in bytes of the fields that precede the key in an encoded `Question`, which asks a replica to confirm one
+/// read.
 const QUESTION_HEAD_BYTES: usize = 18;
 
 /// Writes to one keyspace, encoded.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Records {
     pub keyspace: KeyspaceId,
-    /// One record after another.
+    /// The encoded records, concatenated.
     pub bytes: Bytes,
 }
 
-/// One write, borrowed from [`Records`].
+/// One write to a replica, borrowed from the encoded batch in [`Records`].
 #[derive(Clone, Copy, Debug)]
 pub struct Record<'a> {
     pub place: Place,
@@ -46,15 +47,16 @@ pub struct Record<'a> {
 #[derive(Clone, Copy, Debug)]
 pub struct Body<'a> {
     pub bytes: &'a [u8],
-    /// Their CRC-32C.
+    /// The CRC-32C of `bytes`.
     pub crc: u32,
 }
 
-/// Reads of one keyspace, encoded.
+/// An encoded batch of reads in one keyspace, each of which asks a replica whether it has the same object as the
+/// coordinator.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Questions {
     pub keyspace: KeyspaceId,
-    /// One question after another.
+    /// The encoded reads, each with a key and the digest of the coordinator's copy, concatenated.
     pub bytes: Bytes,
 }
 
@@ -91,7 +93,8 @@ impl Records {
 }
 
 impl<'a> Record<'a> {
-    /// Appends a record to a writer that has no shared values, and returns its body.
+    /// Appends one write to `out`, and returns the part that replicas copy to their logs. `out` must hold no values by
+    /// reference, so that its bytes are contiguous.
     #[inline]
     pub fn write(
         out: &'a mut Writer,
@@ -148,7 +151,7 @@ impl<'a> Body<'a> {
 }
 
 impl Questions {
-    /// The questions in order. An error is the last item.
+    /// The batch's reads, in order. If one cannot be decoded, its error is the last item.
     #[inline]
     pub fn iter(&self) -> impl Iterator<Item = Result<Question<'_>, DecodeError>> {
         items(&self.bytes, QUESTION_HEAD_BYTES, |cursor| {
@@ -201,7 +204,7 @@ fn items<'a, T>(
     read: impl Fn(&mut Cursor<'a>) -> Result<T, DecodeError>,
 ) -> impl Iterator<Item = Result<T, DecodeError>> {
     let mut cursor = Cursor::over(bytes);
-    // The range gives callers an upper bound on the number of items.
+    // Iterate over a range, so that the iterator's size hint gives callers an upper bound on the number of items.
     (0..bytes.len().div_ceil(item_bytes_min)).map_while(
         #[inline(always)]
         move |_| (cursor.left() > 0).then(|| read(&mut cursor).inspect_err(|_| cursor = Cursor::over(&[]))),

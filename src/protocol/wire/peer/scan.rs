@@ -5,11 +5,11 @@ use crate::types::{Dot, Key, KeyspaceId, SectorId};
 use crate::wire::field::{List, Max};
 use crate::wire::layout::structs;
 
-/// A place in the order of all keys, which is the same on every node.
+/// A position in the order of all keys, which is the same on every node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Position {
     pub sector: SectorId,
-    /// Its [tag](crate::ring::tag_of).
+    /// The key's hash, as [`tag_of`](crate::ring::tag_of) computes it.
     pub tag: u32,
 }
 
@@ -19,23 +19,23 @@ pub struct Scan {
     pub keyspace: KeyspaceId,
     /// Where the page begins.
     pub from: Position,
-    /// The number of keys at which a node stops.
+    /// A node ends the page once it has this many keys.
     pub count: u16,
-    /// List values whose time is over, too. Their end may not have been accepted yet.
+    /// Also list values whose TTL has run out. A majority may not have accepted their expiry yet.
     pub with_expired: bool,
 }
 
 /// The keys in one node's copies, from a position up to another.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct CopyPage {
-    /// In order.
+    /// The keys, in scan order.
     pub keys: Vec<KeyCopy>,
-    /// Where the next page begins; none behind the last.
+    /// Where the next page begins; `None` on the last page.
     pub next: Option<Position>,
-    /// The sectors in which it may lack keys, ascending.
+    /// The sectors in which the node's copy may lack keys, ascending.
     pub doubted: Vec<SectorId>,
-    /// By ascending sector, a digest of what the keys do not show: the dead keys that it has left out, and the term in
-    /// which it has accepted the copy. A sector with neither has none.
+    /// For each sector, ascending, a digest of the state that `keys` does not show: the deleted and expired keys that
+    /// were left out, and the term in which the node accepted the copy. A sector with neither is not listed.
     pub digests: Vec<(SectorId, u64)>,
 }
 
@@ -43,9 +43,9 @@ pub struct CopyPage {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct KeyCopy {
     pub key: Key,
-    /// Its last write; none if only a read can tell whether it has a value.
+    /// The dot of the key's last write; `None` if only a read can tell whether the key has a value.
     pub dot: Option<Dot>,
-    /// It is neither deleted nor expired.
+    /// True if the key is neither deleted nor expired.
     pub is_live: bool,
 }
 
@@ -57,13 +57,13 @@ structs! {
 }
 
 impl Position {
-    /// The position as one number. The first is 0.
+    /// The position as a SCAN cursor. The start of the keyspace is 0.
     #[must_use]
     pub fn cursor(self) -> u64 {
         u64::from(self.sector.0) << 32 | u64::from(self.tag)
     }
 
-    /// The position with this number. One that is too high lies behind all keys.
+    /// The position of a SCAN cursor. A cursor that is out of range comes after all keys.
     #[must_use]
     pub fn of_cursor(cursor: u64) -> Self {
         let sector = SectorId(u16::try_from(cursor >> 32).unwrap_or(u16::MAX));

@@ -13,20 +13,21 @@ use crate::wire::layout::{enums, structs};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// A register.
+/// The keyspace and key that a step of a transaction is for: a user's key, or an internal one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Address {
-    /// Its strong keyspace.
+    /// The register's keyspace, which is strong.
     pub keyspace: KeyspaceId,
     pub key: Key,
 }
 
 impl Address {
-    /// The start of all keys of records and directories. It is not text in UTF-8.
+    /// The prefix of the internal keys that store the decisions of transactions and the lists of prepared ones. It is
+    /// not valid UTF-8, so no text key has it.
     pub const PREFIX: &'static [u8] = b"\xff\xfe\0tx";
     const DIRECTORY: &'static [u8] = b"\xff\xfe\0tx-prepared";
 
-    /// The register in which a transaction is decided.
+    /// The address of a transaction's record: the internal key that stores whether it has committed.
     #[must_use]
     pub fn record(id: TransactionId) -> Self {
         Self {
@@ -35,7 +36,8 @@ impl Address {
         }
     }
 
-    /// The register that lists the prepared transactions whose records are in a keyspace.
+    /// The address of a keyspace's directory: the internal key that lists the prepared transactions whose records are
+    /// in that keyspace.
     #[must_use]
     pub fn directory(keyspace: KeyspaceId) -> Self {
         Self { keyspace, key: Key::from_static(Self::DIRECTORY) }
@@ -45,63 +47,65 @@ impl Address {
 /// Matches a reply to its step.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct StepId {
-    /// The sender's row.
+    /// The id of the sender's request in flight that the step belongs to.
     pub row: RequestId,
-    /// The step's position among those of the row.
+    /// The step's position among the steps of that request.
     pub at: u16,
 }
 
-/// A step on its way to a leader.
+/// One step of a transaction, such as locking a key, as its coordinator sends it to the key's leader.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StepRequest {
-    /// For the reply.
+    /// The id that the reply echoes.
     pub id: StepId,
     pub address: Address,
     pub step: Step,
-    /// How long it may wait for a lock, in milliseconds. Later there would be no time left for the verdict.
+    /// How long the step may wait for a lock, in milliseconds. A longer wait would leave no time to store the decision
+    /// to commit.
     pub wait_ms: u32,
     /// The sender is cut off from the leader, so the receiver is to pass the step on.
     pub relays: bool,
 }
 
-/// One coordinator's try at a transaction. Locks belong to a run, and at most one run of a transaction commits.
+/// One coordinator's attempt at a transaction. Locks belong to a run, and at most one run of a transaction commits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Run {
-    /// Random.
+    /// A random id of this attempt.
     pub number: u64,
-    /// The transaction, which names its record.
+    /// The transaction's id. It determines the internal key under which the transaction's decision is stored.
     pub transaction: TransactionId,
-    /// The client's stamp, equal in all runs.
+    /// The client's timestamp, which is the same in all attempts of the transaction.
     pub stamp: Stamp,
     /// The coordinator.
     pub node: NodeId,
-    /// Its number of incarnations so far, by which others notice a restart.
+    /// The coordinator's number of incarnations so far, by which other nodes notice that it has restarted.
     pub starts: u32,
-    /// It is to be decided by hand.
+    /// True if the transaction is only prepared, and waits for a client to commit or abort it by id.
     pub prepares: bool,
-    /// The age of its locks at which others may abort it, in milliseconds.
+    /// Other nodes may abort this attempt once its locks are this many milliseconds old.
     pub patience_ms: u32,
 }
 
 /// What a transaction does with one of its keys.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Part {
-    /// Its comparisons.
+    /// The comparisons on this key.
     pub tests: Vec<Test>,
-    /// Its operations if the transaction succeeds.
+    /// The operations on this key if all of the transaction's comparisons hold.
     pub then: Vec<PartOp>,
-    /// Those if it does not.
+    /// The operations on this key if any comparison fails.
     pub otherwise: Vec<PartOp>,
 }
 
 /// A transaction, split by key.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Plan {
-    /// In ascending order, in which locks are waited for.
+    /// The keys in ascending order. Locks are waited for in this order, which prevents deadlocks.
     pub keys: Vec<Address>,
-    /// One for each key.
+    /// What the transaction does with each key, in the order of `keys`.
     pub parts: Vec<Arc<Part>>,
-    /// The position of the key of each operation of the two branches.
+    /// For each operation of the `then` branch, the index of its key in `keys`. `otherwise` has those of the other
+    /// branch.
     pub then: Vec<u16>,
     pub otherwise: Vec<u16>,
 }
@@ -109,147 +113,156 @@ pub struct Plan {
 /// An operation of a [`Part`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PartOp {
-    /// `None` for a get.
+    /// What to do to the key; `None` for a get.
     pub action: Option<Action>,
-    /// The lifetime of a value that it creates.
+    /// The TTL, in milliseconds, of a value that the operation creates.
     pub ttl_ms: Option<u64>,
 }
 
-/// What is asked of a register.
+/// A request from a transaction's coordinator to the leader of one key. That is a user's key, the internal record that
+/// stores a transaction's decision, or the internal directory that lists prepared transactions.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// Of a key: try a part that only reads, without a lock.
+    /// Evaluate the transaction's comparisons and reads on a key, without locking it.
     Peek(Arc<Part>),
-    /// Of a key: lock it, keep the part's writes, and try the part.
+    /// Lock a key, store the transaction's pending writes in the lock, and evaluate its comparisons and operations on
+    /// that key.
     Lock {
-        /// The holder.
+        /// The attempt that will hold the lock.
         run: Run,
-        /// What it does with the key.
+        /// What the transaction does with the key.
         part: Arc<Part>,
-        /// Wait for another run's lock, instead of replying [`StepReply::Busy`].
+        /// If another transaction has locked the key, wait for it instead of replying [`StepReply::Busy`].
         waits: bool,
     },
-    /// Of a key: remove this run's lock.
+    /// Remove the lock that the transaction attempt `run` has on a key.
     Unlock { run: u64, end: End },
-    /// Of a key: which run holds it?
+    /// Report which transaction attempt has locked a key.
     Inspect,
-    /// Of a record: run the transaction in one frame, and store its verdict there. One that only reads needs none.
+    /// Sent to the leader of the transaction's record, if it leads all the keys too: run the whole transaction as one
+    /// Paxos proposal, and store the decision in the record. A read-only transaction stores no decision.
     Whole { run: Run, plan: Arc<Plan> },
-    /// Of a record: store this verdict, unless there is one or its run is aborted.
+    /// Store this decision in the transaction's record, unless the record has one already, or the attempt that made it
+    /// has been aborted.
     Decide(Arc<Verdict>),
-    /// Of a record: what has become of this run?
+    /// Ask the transaction's record whether this attempt has committed, is aborted, or is undecided.
     Ask {
         run: Run,
-        /// Abort it unless the transaction is decided.
+        /// Also abort the attempt, unless the transaction is already decided.
         aborts: bool,
     },
-    /// Of a record: its verdict with the client's reply, or else whether it would take one with this stamp.
+    /// Get the decision in a transaction's record, with the reply for the client. If there is none, report whether the
+    /// record would still accept a decision with this timestamp.
     Recall(Stamp),
-    /// Of a record: commit the prepared transaction, or abort it.
+    /// Commit or abort the prepared transaction of a record.
     Resolve { commits: bool },
-    /// Of a record: add a voter to the prepared transaction, if that has this digest.
+    /// Record that another node has also voted to commit the prepared transaction, for an external two-phase commit.
+    /// The transaction's request must have this digest.
     Join {
-        /// Of the voter's request.
+        /// The digest of the voter's request.
         digest: u64,
         /// The voter.
         node: NodeId,
     },
-    /// Of a record: all keys are unlocked, so it may be reaped.
+    /// Mark a transaction's record as finished. All its keys are unlocked, so the record may be garbage-collected.
     Close,
-    /// Of a directory: add a run that is about to be prepared.
+    /// Add an attempt that is about to be prepared to the keyspace's list of prepared transactions.
     Enlist(Run),
-    /// Of a directory: remove the run with this number.
+    /// Remove the attempt with this id from the keyspace's list of prepared transactions.
     Delist(u64),
-    /// Of a directory: its runs.
+    /// Return the keyspace's list of prepared transactions.
     List,
 }
 
 /// Why a lock is removed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum End {
-    /// Its run will never commit.
+    /// The transaction attempt that holds the lock will never commit.
     Abort,
-    /// Its run waits for a lower key, and will lock this one again. Only the lock with this stamp is meant.
+    /// To avoid a deadlock, the transaction gives up this lock while it waits for a key that sorts earlier, and will
+    /// take it again later. Only the lock with this timestamp is removed.
     Yield(Stamp),
-    /// Its run has committed.
+    /// The transaction attempt that holds the lock has committed.
     Commit(Commit),
 }
 
 /// What each key must know of a commit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Commit {
-    /// The version of the new values. It is above the stamps of all locks that the run held.
+    /// The version of the new values. It is above the timestamps of all locks that the transaction held.
     pub version: Stamp,
-    /// Which branch applies.
+    /// True if the `then` branch applies, false for `otherwise`.
     pub succeeded: bool,
-    /// When it was decided, in the cluster's time. TTLs run from then, or from the unlock if that was not known.
+    /// The time of the commit, in the cluster's time. TTLs run from then, or from the unlock if this is `None`.
     pub at: Option<WallMs>,
 }
 
 /// The decision on a transaction, as its record keeps it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Verdict {
-    /// The run that decided.
+    /// The attempt of the transaction that made the decision.
     pub run: Run,
-    /// `None` if nothing is written.
+    /// The commit to apply to the keys; `None` if the transaction writes nothing.
     pub commit: Option<Commit>,
-    /// The keys that may still need the verdict.
+    /// The keys that may still be locked, and so need to learn the decision.
     pub keys: Vec<Address>,
     /// The encoded reply to the client, for its retries.
     pub reply: Bytes,
-    /// If the transaction was prepared.
+    /// The state of the prepared transaction; `None` unless the transaction was prepared.
     pub prepared: Option<Prepared>,
 }
 
 /// The state of a prepared transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Prepared {
-    /// Whether it was committed; `None` while it waits.
+    /// Whether the transaction was committed or aborted; `None` while it waits for that decision.
     pub is_committed: Option<bool>,
-    /// When it was prepared, in the cluster's time.
+    /// When the transaction was prepared, in the cluster's time.
     pub at: WallMs,
-    /// Of the request, by which another voter's is recognised.
+    /// The digest of the request, by which an identical request of another voter is recognised.
     pub digest: u64,
-    /// The nodes that have voted for it.
+    /// The nodes that have voted for the transaction.
     pub voters: Vec<NodeId>,
 }
 
 /// The reply to a [`Step`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum StepReply {
-    /// Nothing is left to do.
+    /// The step has succeeded, and has no result.
     Done,
-    /// The part was tried.
+    /// The results of the transaction's comparisons and operations on the key.
     Tried(Trial),
-    /// Another run holds the key, the directory is full, the record is not the one to join, or a transaction cannot
-    /// run whole.
+    /// The step cannot be taken now. Another transaction has locked the key, or the list of prepared transactions is
+    /// full, or the transaction to join is a different one, or the transaction cannot run as one proposal.
     Busy,
     /// This prepared transaction holds the key.
     Blocked(TransactionId),
-    /// This run holds the key.
+    /// This transaction attempt has locked the key.
     Holder(Run),
-    /// The record has no verdict.
+    /// The transaction's record has no decision yet.
     Undecided {
-        /// The run that was named can never commit.
+        /// True if the attempt that the step asked about can never commit.
         is_aborted: bool,
     },
-    /// The record's verdict.
+    /// The decision that the transaction's record holds.
     Decided(Arc<Verdict>),
-    /// The record may have been reaped, or the stamp is in the future. This one would do.
+    /// The step's timestamp is in the future, or so old that the transaction's record may have been garbage-collected.
+    /// Carries a timestamp that would be accepted.
     WrongClock(Stamp),
-    /// The runs of a directory, each with the time at which it was added.
+    /// The prepared transactions of a keyspace, each with the time at which it was added to the list.
     Listed(Vec<(Run, WallMs)>),
-    /// This node cannot serve it now. It may have been applied; a [`Step::Whole`] only if the reason says so.
+    /// This node cannot serve the step now. The step may still have been applied, but a [`Step::Whole`] only if the
+    /// reason says so.
     Refused(Rejection),
 }
 
 /// What a [`Part`] would do to its key.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Trial {
-    /// The stamp of the lock or, without one, of the register's last change.
+    /// The timestamp of the lock or, if no lock was taken, of the key's last change.
     pub stamp: Stamp,
     pub version: u64,
-    /// Whether the part's comparisons hold.
+    /// Whether the transaction's comparisons on this key hold.
     pub holds: bool,
     pub then: Branch,
     pub otherwise: Branch,
@@ -258,9 +271,9 @@ pub struct Trial {
 /// The results of operations on one key, up to the first that fails.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Branch {
-    /// A new value has the version [`Branch::NEW_VERSION`].
+    /// The result of each operation. A newly written value has the version [`Branch::NEW_VERSION`].
     pub results: Vec<OpResult>,
-    /// Why the next operation fails. Results that end early without it have become too large.
+    /// Why the operation after the last result fails. If results are missing and this is `None`, they were too large.
     pub failure: Option<Status>,
 }
 
@@ -268,7 +281,7 @@ impl Branch {
     /// Stands for the version of the commit, which is not known yet.
     pub const NEW_VERSION: Stamp = Stamp(u64::MAX);
 
-    /// Drops the results if their values do not fit in `room` bytes, and takes their size off it otherwise.
+    /// Subtracts the size of the results' values from `room`. If they do not fit, drops the results instead.
     pub fn keep_within(&mut self, room: &mut usize) {
         let bytes = self.results.iter().filter_map(|result| result.value.as_ref()).map(Bytes::len).sum();
         match room.checked_sub(bytes) {
@@ -279,13 +292,13 @@ impl Branch {
 }
 
 impl PartOp {
-    /// Whether it may change its key.
+    /// Whether the operation may change its key.
     #[must_use]
     pub fn writes(&self) -> bool {
         self.action.as_ref().is_some_and(|action| !action.is_read())
     }
 
-    /// Whether it may start a lifetime.
+    /// Whether the operation may set a TTL.
     #[must_use]
     pub fn sets_lifetime(&self) -> bool {
         self.ttl_ms.is_some() || self.action.as_ref().is_some_and(Action::sets_lifetime)
@@ -304,7 +317,7 @@ impl Part {
         self.then.iter().chain(&self.otherwise)
     }
 
-    /// About as many bytes as its encoding has.
+    /// The approximate encoded size in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         let compared =
@@ -327,7 +340,8 @@ impl Plan {
 }
 
 impl Verdict {
-    /// What the locks of a run must do; `None` while it is prepared and waits.
+    /// Whether the locks of the attempt `run` must be released as committed or as aborted. `None` while the transaction
+    /// is prepared and undecided.
     #[must_use]
     pub fn end_of(&self, run: u64) -> Option<End> {
         let commits =
@@ -335,18 +349,18 @@ impl Verdict {
         Some(self.commit.filter(|_| commits).map_or(End::Abort, End::Commit))
     }
 
-    /// About as many bytes as its encoding has.
+    /// The approximate encoded size in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.reply.len() + self.keys.iter().map(|address| address.key.len() + ITEM_BYTES).sum::<usize>()
     }
 }
 
-/// About what one item of a list takes without its key and value.
+/// The approximate encoded size of one list item without its key and value, in bytes.
 const ITEM_BYTES: usize = 24;
 
 impl StepRequest {
-    /// About as many bytes as its encoding has.
+    /// The approximate encoded size in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         let payload = match &self.step {
@@ -365,7 +379,7 @@ impl StepRequest {
 }
 
 impl StepReply {
-    /// About as many bytes as its encoding has.
+    /// The approximate encoded size in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         match self {
@@ -380,7 +394,7 @@ impl StepReply {
     }
 }
 
-/// The form of a directory's runs.
+/// The wire encoding of a keyspace's list of prepared transactions.
 pub type Runs = List<PREPARED_MAX>;
 type Ops = List<TRANSACTION_OPS_MAX>;
 type ByKey = List<REDIS_TRANSACTION_KEYS_MAX>;
@@ -431,7 +445,8 @@ enums! {
     }
 }
 
-/// Stored in records, where earlier releases wrote no time. So it is a second bit beside `succeeded`.
+/// Commits are stored in records, and earlier releases wrote them without a time. To stay compatible, a second bit in
+/// the byte of `succeeded` says whether a time follows.
 impl Field for Commit {
     const BYTES_MIN: usize = 8 + 1;
 

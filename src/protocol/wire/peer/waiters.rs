@@ -1,11 +1,11 @@
-//! Telling a key's leader which blocked Redis clients wait for it (`docs/design/blocking.md`).
+//! Messages that report to a key's leader which blocked Redis clients wait for the key (`docs/design/blocking.md`).
 
 use crate::limits::KEY_BYTES_MAX;
 use crate::types::{Key, KeyspaceId};
 use crate::wire::field::Max;
 use crate::wire::layout::{enums, structs};
 
-/// Most notes or waiters in one message.
+/// The most blocked Redis commands that one message reports or wakes.
 pub const WAIT_NOTES_MAX: usize = 1024;
 
 /// What a blocked command waits for.
@@ -13,21 +13,22 @@ pub const WAIT_NOTES_MAX: usize = 1024;
 pub enum Awaited {
     /// An element of a list, which goes to one waiter.
     Element,
-    /// A member of a sorted set, likewise.
+    /// A member of a sorted set, which goes to one waiter.
     Member,
     /// Any change, which concerns all waiters.
     Change,
 }
 
-/// A waiter enters the line at one key, stays in it, or leaves it.
+/// Reports that a blocked command enters the wait queue of one key, is still in it, or leaves it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WaitNote {
     pub keyspace: KeyspaceId,
     pub key: Key,
     pub awaited: Awaited,
-    /// Names one blocked command in the cluster.
+    /// The id of the blocked command, unique in the cluster.
     pub waiter: u64,
-    /// The time since that command arrived, which gives it its place at any leader. None if it leaves.
+    /// Microseconds since the command arrived, from which any leader derives its place in the queue. `None` if the
+    /// command leaves the queue.
     pub waited_us: Option<u64>,
 }
 

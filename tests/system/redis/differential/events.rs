@@ -6,7 +6,7 @@ use super::{start_redis, version_of};
 use crate::common::cluster::Cluster;
 use crate::common::from_env;
 use crate::redis::client::{Client, Value, addr_of};
-use gtstore_cluster::values::table::{self, Class, Flags};
+use gtstore_values::table::{self, Class, Flags};
 use std::collections::BTreeMap;
 
 /// The events of each key, in their order.

@@ -1,7 +1,7 @@
 //! Draws random commands from `commands.txt`, which explains its own notation.
 
-use gtstore_cluster::values::table;
 use gtstore_engine::testing::Rng;
+use gtstore_values::table;
 use std::collections::BTreeMap;
 
 const TEXT: &str = include_str!("commands.txt");

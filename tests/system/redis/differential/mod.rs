@@ -17,7 +17,7 @@ use crate::common::process::{Port, Process};
 use crate::common::{from_env, installed, wait_until};
 use differences::DIFFERENCES;
 use grammar::Grammar;
-use gtstore_cluster::values::table::{self, Class};
+use gtstore_values::table::{self, Class};
 use pair::{Pair, Tally, name_of};
 
 const ROUNDS_DEFAULT: u64 = 6;

@@ -3,7 +3,7 @@
 use super::differences::{DIFFERENCES, explanation};
 use super::grammar::Words;
 use crate::redis::client::{Client, Value, encode};
-use gtstore_cluster::values::table;
+use gtstore_values::table;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Commands that are shown before an unexplained reply.

@@ -4,7 +4,7 @@
 //! Between them the value may expire, and calls of unknown outcome may take effect. These rules keep the search small.
 //! They only leave orders out, so none of them can hide a violation:
 //!
-//! - Calls are ordered by the versions that they were told, and a version has the value that was read with it.
+//! - Calls are ordered by the versions in their replies, and a version has the value that was read with it.
 //! - A call that changes nothing is ordered as soon as it fits.
 //! - A state is skipped if it was reached before with a subset of the unknown calls.
 //! - Unknown calls that no client could tell apart take effect in the order of their start.
@@ -21,12 +21,13 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 /// The search gives up after this many steps without ordering a further call.
 const STEPS_MAX: usize = 50_000;
-/// Fills the texts that no client has read.
+/// The filler byte that replaces a written text that no client has read.
 const UNREAD: u8 = b'?';
 
 /// Finds an order of the calls that explains their outcomes. The error names the call at which the search got stuck.
 pub(super) fn check(ops: &[Op]) -> Result<(), String> {
-    // Depth first is fastest, but can lose itself among unknown calls after a wrong choice.
+    // Depth-first search is fastest, but after a wrong choice it can get lost among the calls of unknown outcome. If it
+    // gives up, a second search prefers orders with few such calls.
     let mut found = Search::new(ops, 0).run();
     if found.as_ref().is_err_and(|stuck| !stuck.is_proof) {
         found = Search::new(ops, 1).run();
@@ -38,12 +39,12 @@ pub(super) fn check(ops: &[Op]) -> Result<(), String> {
 }
 
 struct Stuck {
-    /// The search has tried every order.
+    /// True if the search has tried every order, rather than given up.
     is_proof: bool,
     at: String,
 }
 
-/// The first part of an order.
+/// A partial linearization: the calls that have been ordered so far, and the key's state after them.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 struct Prefix {
     answered: Ordered,
@@ -59,18 +60,18 @@ struct Ordered {
 }
 
 struct Search {
-    /// By their start.
+    /// The answered calls, sorted by their start.
     answered: Vec<Op>,
-    /// For each of them, the value that was read with its version.
+    /// For each answered call, the value that was read with its version.
     values: Vec<Option<Bytes>>,
-    /// Groups of equal calls, each by their start.
+    /// The calls of unknown outcome, in groups of equal calls. Each group is sorted by start.
     unknown: Vec<Vec<(usize, Op)>>,
     /// The values that clients have read or expected.
     seen: BTreeSet<Bytes>,
     visited: BTreeMap<(Ordered, State), Vec<Vec<usize>>>,
-    /// Long prefixes come first, and then those with few unknown calls.
+    /// The prefixes to extend. Long prefixes come first, and then those with few unknown calls.
     queue: BinaryHeap<(isize, Reverse<usize>, Prefix)>,
-    /// By how many answered calls an unknown one sets a prefix back in the queue.
+    /// The cost of each call of unknown outcome in a partial order's priority, where each answered call gains 1.
     penalty: usize,
 }
 
@@ -93,7 +94,7 @@ impl Search {
                 None => unknown.push(vec![(id, op)]),
             }
         }
-        // A version may be used again after a lapse.
+        // A version number may be used again after faults beyond the guarantees, so each period is handled separately.
         let values = answered.split_inclusive(|op| op.event == Event::Lapse).flat_map(values_read).collect();
         Self {
             answered,
@@ -164,7 +165,7 @@ impl Search {
         longer.into_iter().for_each(|prefix| self.visit(prefix));
     }
 
-    /// False if an append gives a value with which no read begins, although its text was read.
+    /// False if `op` appends a text that was read, but no read begins with the resulting value.
     fn is_as_read(&self, op: &Op, after: &State) -> bool {
         let (Event::Done(command, _) | Event::Unknown(command)) = &op.event else { return true };
         let (Action::Append(text), Some(value)) = (&command.action, &after.value) else { return true };
@@ -234,7 +235,7 @@ fn blank_unread(command: &mut Command, seen: &BTreeSet<Bytes>) {
     }
 }
 
-/// Whether an earlier unknown call explains everything that a later one does.
+/// Whether an earlier call of unknown outcome can explain every result that a later one can.
 fn stands_for(earlier: &Op, later: &Op) -> bool {
     earlier.event == later.event
         && match (earlier.life, later.life) {

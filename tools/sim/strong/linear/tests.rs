@@ -23,7 +23,7 @@ fn unknown(start_us: u64, action: Action) -> Op {
     op((start_us, start_us + 1), Event::Unknown(Command::new(Condition::Always, action)))
 }
 
-/// A value that ends between 100 and 200.
+/// A put whose value expires at some time between 100 and 200.
 fn lease() -> Op {
     Op { life: Life::Ends { from_us: 100, until_us: 200 }, ..put((0, 1), "a", 1) }
 }

@@ -1,4 +1,4 @@
-//! What clients write beside the backups, and what a backup must therefore have.
+//! The writes that clients make during the backups, and what a backup must therefore contain.
 //!
 //! - *Tellers* transfer money. Each transaction also raises its teller's count, and adds to its list. The total must be
 //!   0, the lists must match the counts, and every acknowledged transfer must be counted.
@@ -11,27 +11,29 @@ use crate::trouble::stage::{FAR, KEYSPACE, Stage, transact};
 use crate::workload::put;
 use bytes::Bytes;
 use gtstore_backup::Entry;
-use gtstore_cluster::values::batch::{self, Head, Held, Paging, Setting, decode_replies};
-use gtstore_cluster::values::call::Call as RedisCall;
-use gtstore_cluster::values::commands::{Kind, Stored};
-use gtstore_cluster::values::pages::{Book, Page, Pages};
-use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::client::{Answer, Call, Item, Outcome};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::types::WallMs;
 use gtstore_protocol::version::Context;
-use gtstore_protocol::wire::client::{Action, Command, Condition, KeyResult, Op, Transaction};
+use gtstore_protocol::wire::client::{
+    Action, Command, Condition, Effect, KeyResult, Op, Status, Transaction,
+};
+use gtstore_values::batch::{self, Head, Held, Paging, Setting, decode_replies};
+use gtstore_values::call::Call as RedisCall;
+use gtstore_values::commands::{Kind, Stored};
+use gtstore_values::pages::{Page, PageCache, Pages};
+use gtstore_values::reply::Reply;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 pub(super) const CARTS: &str = "carts";
 const TELLERS: usize = 3;
 const ACCOUNTS: u64 = 12;
 const BATONS: u64 = 6;
-/// The shopper deletes its oldest key once it has this many.
+/// The writer of eventual keys deletes its oldest key once it has this many.
 const CARTS_KEPT: usize = 4;
-/// The longest pause between two calls of a teller, in milliseconds.
+/// The longest pause between two calls of a client that transfers money, in milliseconds.
 const PAUSE_MS_MAX: u64 = 60;
-/// A list keeps the elements of this many transfers, so that pages come and go.
+/// Each list of transfers is trimmed to this many elements, so that its B-tree pages are created and deleted.
 const LISTED_MAX: i64 = 12;
 
 /// The entries of a backup, by the names of their keyspaces.
@@ -39,19 +41,19 @@ pub(super) type State = BTreeMap<String, Vec<Entry>>;
 
 #[derive(Default)]
 pub(super) struct Books {
-    /// Of the tellers, the relay and the shopper: the call in flight, and when the next may begin.
+    /// For each of the simulated writers: its call in flight, and when its next may begin.
     writers: [(Option<usize>, u64); TELLERS + 2],
-    /// No call begins from then on, in milliseconds.
+    /// The time in milliseconds from which the writers begin no more calls.
     rest_at_ms: u64,
     told: Acknowledged,
     transfers_begun: [i64; TELLERS],
-    /// The shopper's keys that it has not begun to delete, oldest first.
+    /// The eventual keys that were written and whose delete has not begun, oldest first.
     carts: VecDeque<(u64, Context)>,
     carts_begun: u64,
     deleting: Option<u64>,
 }
 
-/// What clients have been told.
+/// The writes that have been acknowledged to the clients.
 #[derive(Clone, Default)]
 pub(super) struct Acknowledged {
     transfers: [i64; TELLERS],
@@ -65,7 +67,7 @@ impl Books {
         self.told.clone()
     }
 
-    /// Makes a transfer of the first teller, and returns as soon as it is answered.
+    /// Has the first client make a money transfer, and returns as soon as it is answered.
     pub(super) fn transfer_now(&mut self, stage: &mut Stage) {
         let call = self.next_call(0, stage);
         self.take(0, &stage.ask(0, call));
@@ -99,7 +101,7 @@ impl Books {
         }
     }
 
-    /// Holds a backup against what was acknowledged `before` its start.
+    /// Checks a backup against the writes that were acknowledged `before` it began.
     pub(super) fn check(&self, state: &State, before: &Acknowledged) -> Result<(), String> {
         let balance = |at| number(state, keyspace_of(at), &format!("account{at}"));
         let total: i64 = (0..ACCOUNTS).map(balance).sum();
@@ -139,7 +141,7 @@ impl Books {
             let item = Item::new(keyspace_of(next % BATONS), format!("baton{}", next % BATONS));
             return Command::new(condition, Action::Put(name(next))).call(item);
         }
-        // A write that only fallbacks have is beyond the promise.
+        // The writes are strict, because a backup need not have a write that only fallbacks hold.
         let item = |cart: u64| Item { strict: true, ..Item::new(CARTS, format!("cart{cart}")) };
         let oldest = (self.carts.len() > CARTS_KEPT).then(|| self.carts.pop_front()).flatten();
         self.deleting = oldest.as_ref().map(|oldest| oldest.0);
@@ -158,7 +160,10 @@ impl Books {
                     i64::from(answer.transaction().is_ok_and(|it| it.results().is_ok()));
             }
             // If the condition is unmet, an earlier attempt was applied.
-            (Ok(_), _) if writer == TELLERS => self.told.baton += 1,
+            (Ok(answer), _) if writer == TELLERS => {
+                let is_passed = |effect: Effect| matches!(effect.status, Status::Applied | Status::Unmet);
+                self.told.baton += u64::from(answer.effect().is_some_and(is_passed));
+            }
             (Ok(_), Some(cart)) => drop(self.told.deleted.insert(cart)),
             (Ok(Answer::Stored { context, .. }), None) => {
                 self.told.carts.insert(self.carts_begun);
@@ -169,7 +174,8 @@ impl Books {
     }
 }
 
-/// Transfers within the first keyspace may run as one frame. The others take locks.
+/// The keyspace of the account or the sequence key with this number. Transfers within the first keyspace may commit in
+/// one Paxos proposal, and the others take locks.
 fn keyspace_of(key: u64) -> &'static str {
     if key % 3 == 2 { FAR } else { KEYSPACE }
 }
@@ -199,7 +205,7 @@ pub(super) fn read_list(item: Item) -> Call {
     Command::new(Condition::Always, whole_list(&item.key)).call(item)
 }
 
-/// Holds the outcome of [`read_list`] against the backup that was restored.
+/// Checks the outcome of [`read_list`] against the backup that was restored.
 pub(super) fn check_list(outcome: Outcome, key: &[u8], state: &State) -> Result<(), String> {
     let Ok(Answer::Found { values, .. }) = &outcome else {
         return Err(format!("a list is not restored: {outcome:?}"));
@@ -218,7 +224,7 @@ fn check_length(list: &Option<Reply>, count: i64) -> Result<(), String> {
     insist(is_right, || format!("a backup has {count} transfers, and their list is {list:?}"))
 }
 
-/// The pages in a backup.
+/// Gives access to the B-tree pages of the Redis collections in a backup.
 struct Saved<'a>(&'a State);
 
 impl Pages for Saved<'_> {
@@ -250,10 +256,14 @@ fn saved_list(state: &State, key: &str) -> Option<Reply> {
         writes: false,
         planted: Planted::NONE,
     };
-    let book = Book::new(&pages);
-    let (replies, _) =
-        batch::run(&batch, Held { stored, version: 0 }, setting, Some(Paging { key: &key, book: &book }))
-            .ok()?;
+    let page_cache = PageCache::new(&pages);
+    let (replies, _) = batch::run(
+        &batch,
+        Held { stored, version: 0 },
+        setting,
+        Some(Paging { key: &key, page_cache: &page_cache }),
+    )
+    .ok()?;
     decode_replies(replies.all).next()
 }
 
@@ -261,7 +271,7 @@ fn find<'a>(state: &'a State, keyspace: &str, key: &[u8]) -> Option<&'a Entry> {
     state.get(keyspace)?.iter().find(|entry| entry.key == key)
 }
 
-/// A missing key counts as 0.
+/// The number that a key holds in a backup. A missing key counts as 0.
 fn number(state: &State, keyspace: &str, key: &str) -> i64 {
     let value = find(state, keyspace, key.as_bytes()).and_then(|entry| entry.values.first());
     value.and_then(|value| std::str::from_utf8(&value.bytes).ok()?.parse().ok()).unwrap_or(0)

@@ -2,10 +2,11 @@
 
 use super::books::Books;
 use crate::climate::Climate;
-use crate::process::ProcId;
+use crate::process::{ProcId, Running};
 use crate::trouble::stage::Stage;
+use gtstore_backup::limits::PATIENCE_MS;
 use gtstore_backup::{Answer, Error, Nodes, Writes};
-use gtstore_cluster::node::io::{Input, Output};
+use gtstore_node::io::Input;
 use gtstore_protocol::client::{Call, Outcome};
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{ConnId, Instant, NodeId, RequestId};
@@ -19,15 +20,16 @@ const CONN: ConnId = ConnId(u64::MAX - 9);
 const STEP_US: u64 = 500;
 /// How long clients write after each request of the backup. Later writes would only cost time.
 const BUSY_MS: u64 = 120;
-/// How long clients write while a trap is set, in milliseconds.
+/// How long clients write while a staged race is prepared, in milliseconds.
 const TRAP_MS: u64 = 300;
 const NODES_MAX: usize = 6;
 
 pub(super) struct Cluster {
     pub(super) stage: Stage,
     pub(super) books: Books,
-    /// Some node has lost its pins since this was cleared.
+    /// True if some node has restarted, and so lost its snapshot for the backup, since this flag was last cleared.
     pub(super) has_restarted: bool,
+    pub(super) patience_ms: u64,
     lines: BTreeMap<ProcId, Line>,
     last_request: u64,
     /// The fault that is going on, and when it ends. There is one at a time.
@@ -36,16 +38,17 @@ pub(super) struct Cluster {
     trap: Option<Trap>,
 }
 
-/// A coincidence that chance alone would seldom bring about.
+/// A race that is staged on purpose, because random faults would seldom produce it.
 #[derive(Clone, Copy)]
 enum Trap {
-    /// The next holds run out at once, and some nodes get their marks much later than the others.
+    /// The pause of strong requests ends at once, and some nodes take their snapshot much later than the others.
     SplitMarks,
-    /// A node that has missed deletes is read at once, and the others after its repair and a reaping.
+    /// A node that has missed deletes is read at once. The others are read only after it was repaired and the
+    /// tombstones were removed.
     StaleFirst(ProcId),
 }
 
-/// The requests on their way to one life of a process, each with its time of arrival.
+/// The backup's requests on their way to one process since its last start, each with its time of arrival.
 #[derive(Default)]
 struct Line {
     life: u64,
@@ -61,7 +64,18 @@ enum Fault {
 impl Cluster {
     pub(super) fn new(stage: Stage, books: Books) -> Self {
         let (has_restarted, lines, last_request, fault) = Default::default();
-        Self { stage, books, has_restarted, lines, last_request, fault, is_stormy: true, trap: None }
+        let patience_ms = PATIENCE_MS;
+        Self {
+            stage,
+            books,
+            has_restarted,
+            patience_ms,
+            lines,
+            last_request,
+            fault,
+            is_stormy: true,
+            trap: None,
+        }
     }
 
     pub(super) fn pass(&mut self, ms: u64) -> Result<(), String> {
@@ -72,7 +86,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Prepares a coincidence for the next backup, or none.
+    /// Randomly chooses a staged race for the next backup, or none, and prepares it.
     pub(super) fn set_trap(&mut self) -> Result<(), String> {
         self.trap = None;
         if !self.is_stormy || self.fault.is_some() {
@@ -93,9 +107,10 @@ impl Cluster {
         Ok(())
     }
 
-    /// A leader loses power after it has answered a transfer, and before it tells the owners that the frame is chosen.
+    /// A leader loses power after it has acknowledged a money transfer, and before it informs the other owners that the
+    /// transfer's Paxos proposal is chosen.
     fn lose_leader_after_its_answer(&mut self) -> Result<(), String> {
-        // Any other proposal would tell them.
+        // Stop the other writers, since any further proposal would inform the owners.
         self.books.work_for(0, &self.stage);
         let climate = std::mem::replace(&mut self.stage.world.climate, Climate::FAIR);
         self.pass(TRAP_MS)?;
@@ -117,6 +132,13 @@ impl Cluster {
             self.pass(100)?;
         }
         Ok(())
+    }
+
+    /// Sets whether the restoring client's puts yield to other clients' writes.
+    fn yield_puts(&mut self, yields: bool) {
+        if let Running::Client(client) = &mut self.stage.world.procs[self.stage.clients[0].0].running {
+            client.yield_puts(yields);
+        }
     }
 
     fn step(&mut self) -> Result<(), String> {
@@ -180,7 +202,8 @@ impl Cluster {
         Fault::Parted
     }
 
-    /// The delay of a request that the trap concerns. It may change the request, too.
+    /// The delay in microseconds that the current staged race gives a request; `None` if it does not apply. It may
+    /// change the request, too.
     fn spring_trap(&mut self, proc: ProcId, request: &mut BackupRequest) -> Option<u64> {
         match (self.trap?, request) {
             (Trap::SplitMarks, BackupRequest::Hold { ms, .. }) => {
@@ -196,7 +219,8 @@ impl Cluster {
         }
     }
 
-    /// A delay for one node's requests. Some outlast a hold, and some a round of reaping.
+    /// Draws a delay for one node's requests. Some outlast the backup's pause of strong requests, and some a round of
+    /// tombstone removal.
     fn delay_us(&mut self, request: &BackupRequest) -> u64 {
         let (times, most_ms) = match request {
             BackupRequest::Greet | BackupRequest::Release { .. } | BackupRequest::End { .. } => (1, 1),
@@ -215,7 +239,7 @@ impl Cluster {
         self.strike_once_in(16)?;
         self.books.work_for(BUSY_MS, &self.stage);
         let (first, now_us, mut delays) = (self.last_request + 1, self.stage.world.now_us, BTreeMap::new());
-        // Each is the process that must answer, until it has.
+        // For each request: its answer, or until then the process and incarnation that must give it.
         let mut answers: Vec<Result<Answer, (ProcId, u64)>> = Vec::new();
         let is_last_trapped = |(_, request): &(NodeId, BackupRequest)| {
             matches!(request, BackupRequest::End { .. } | BackupRequest::Read { keys: Keys::After(_), .. })
@@ -240,10 +264,8 @@ impl Cluster {
         self.trap.take_if(|_| ends_trap);
         while answers.iter().any(Result::is_err) && self.stage.world.now_us < now_us + timeout_ms * 1000 {
             self.step()?;
-            for (_, output) in std::mem::take(&mut self.stage.world.local) {
-                if let Output::Backup { request, message, .. } = output
-                    && let Some(answer) =
-                        request.0.checked_sub(first).and_then(|at| answers.get_mut(at as usize))
+            for (request, message) in std::mem::take(&mut self.stage.world.told_backup) {
+                if let Some(answer) = request.0.checked_sub(first).and_then(|at| answers.get_mut(at as usize))
                 {
                     *answer = Ok(Ok(recoded(&message)?));
                 }
@@ -263,7 +285,7 @@ impl Nodes for Cluster {
         Instant(self.stage.world.now_us)
     }
 
-    /// That of any node, which may be behind the others.
+    /// Returns the table of a random node, which may be behind the others.
     fn table(&mut self) -> Result<Table, Error> {
         let tables: Vec<_> = self.stage.world.nodes().filter_map(|(_, node)| node.table()).collect();
         let table = self.stage.rng.pick(&tables).ok_or_else(|| Error::Unavailable("no table".to_owned()))?;
@@ -278,6 +300,10 @@ impl Nodes for Cluster {
         self.pass(ms).map_err(Error::Refused)
     }
 
+    fn patience_ms(&self) -> u64 {
+        self.patience_ms
+    }
+
     fn random(&mut self) -> u128 {
         self.stage.rng.any_u128()
     }
@@ -287,9 +313,16 @@ impl Writes for Cluster {
     fn call_all(&mut self, calls: Vec<Call>) -> Result<Vec<Outcome>, Error> {
         Ok(self.stage.ask_all(0, calls))
     }
+
+    fn put_yielding(&mut self, puts: Vec<Call>) -> Result<Vec<Outcome>, Error> {
+        self.yield_puts(true);
+        let outcomes = self.call_all(puts);
+        self.yield_puts(false);
+        outcomes
+    }
 }
 
-/// A message after its way through the codec.
+/// Encodes and decodes a message, as the network would.
 fn recoded<M: Message>(message: &M) -> Result<M, String> {
     let mut out = Writer::default();
     message.encode(&mut out);

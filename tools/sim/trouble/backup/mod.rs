@@ -1,5 +1,6 @@
-//! Backups of a cluster that serves, while nodes crash, stall, lose each other and join. Each run of the chain is held
-//! against what the clients were told, and the last one is restored.
+//! Takes backups of a serving cluster, while nodes crash, stall, are partitioned and join. Each full or incremental
+//! backup is checked against the acknowledged writes, and the last one is restored. Some seeds then lose a node for
+//! good, and take a partial backup.
 //!
 //! | file | owns |
 //! |---|---|
@@ -9,29 +10,37 @@
 mod books;
 mod cluster;
 
-use super::stage::{KEYSPACE, Stage};
+use super::stage::{FAR, KEYSPACE, Stage};
 use crate::climate::Climate;
 use crate::insist;
 use crate::swarm::Tuning;
+use crate::workload::put;
 use books::{Books, CARTS, State};
 use cluster::Cluster;
-use gtstore_backup::{Chain, Cut, Entry, Error, Nodes, Restoring, Saving, Walk};
+use gtstore_backup::{
+    Base, Chain, Cut, Destination, Entry, Error, Gaps, Nodes, Restoring, Saving, Value, Walk,
+};
 use gtstore_protocol::client::{Answer, Call, Item};
 use gtstore_protocol::limits::backup::CUT_KEPT_MS;
 use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::ring::{Durability, KeyspaceSettings};
-use gtstore_protocol::types::{Stamp, WallMs};
+use gtstore_protocol::ring::{Conflict, Durability, KeyspaceSettings};
+use gtstore_protocol::types::{KeyspaceId, Stamp, WallMs};
 use gtstore_protocol::wire::backup::RESTORING;
 
-/// Runs of one chain. The last one is taken in a calm, and must succeed.
+/// How many backups are taken, each building on the last. The last one is taken without faults, and must succeed.
 const RUNS: usize = 3;
-/// Seeds that also abandon a cut, and wait for its end. That takes minutes of simulated time.
+/// One in this many seeds also abandons a snapshot, and waits until the nodes drop it. That takes minutes of simulated
+/// time.
 const ABANDONING_SEEDS: u64 = 64;
+/// One in this many seeds ends with a partial backup, taken while a node is down.
+const PARTIAL_SEEDS: u64 = 4;
+/// How many keys are written to each keyspace that has only one copy.
+const LONE_KEYS: usize = 24;
 
 /// Runs the backups of one seed.
 ///
 /// # Errors
-/// The promise that was broken.
+/// The guarantee that was violated.
 pub fn run_backups(seed: u64, planted: Planted) -> Result<(), String> {
     // Old values are mostly on the disk, and compaction is always at work.
     let cache_bytes = if seed.is_multiple_of(2) { 0 } else { Tuning::SMALL.cache_bytes };
@@ -56,6 +65,9 @@ pub fn run_backups(seed: u64, planted: Planted) -> Result<(), String> {
     if seed % ABANDONING_SEEDS == 1 {
         run.abandon()?;
     }
+    if seed.is_multiple_of(PARTIAL_SEEDS) {
+        run.back_up_without_a_node()?;
+    }
     run.cluster.stage.finish()
 }
 
@@ -70,8 +82,10 @@ impl Run {
         self.cluster.set_trap()?;
         let before = self.cluster.books.acknowledged();
         match self.save() {
-            Ok(run) => self.chain.push(run),
-            // Nodes that have pinned equal copies must send them.
+            Ok((run, gaps)) if gaps.is_empty() => self.chain.push(run),
+            Ok(_) if !must_succeed => return Ok(()),
+            Ok((_, gaps)) => return Err(format!("a backup of a whole cluster lacks {gaps:?}")),
+            // The keys that nodes sent do not add up to the hash of their snapshot. No fault excuses that.
             Err(Error::CutLost(why)) if why.contains("add up") => return Err(why),
             Err(Error::CutLost(why)) if !self.cluster.has_restarted => {
                 return Err(format!("without a restart, {why}"));
@@ -83,20 +97,62 @@ impl Run {
         self.cluster.books.check(&state, &before)
     }
 
-    fn save(&mut self) -> Result<Vec<u8>, Error> {
+    /// Takes a backup while a node is down. The backup must have every key that can be read, and must name each
+    /// keyspace of which it lacks a key.
+    fn back_up_without_a_node(&mut self) -> Result<(), String> {
+        let lone = [
+            ("ledger", KeyspaceSettings::strong(1, Durability::Sync)),
+            ("cache", KeyspaceSettings::majority(1)),
+        ];
+        let stage = &mut self.cluster.stage;
+        for (name, settings) in lone {
+            stage.create_with(name, settings)?;
+            let puts = (0..LONE_KEYS).map(|at| put(Item::new(name, format!("key{at}")), "value")).collect();
+            insist(stage.ask_all(0, puts).iter().all(Result::is_ok), || format!("a put into {name} fails"))?;
+        }
+        stage.world.crash(stage.nodes[0], false);
+        self.cluster.patience_ms = 3000;
+        let before = self.cluster.books.acknowledged();
+        let (run, gaps) = self.save().map_err(|error| format!("a backup without a node fails: {error}"))?;
+        self.chain.push(run);
+        let state = self.read().map_err(|error| format!("a partial run cannot be read: {error}"))?;
+        let is_named = |name: &str| gaps.iter().any(|gap| gap == name);
+        for (name, _) in lone {
+            let keys = state.get(name).map_or(0, Vec::len);
+            insist(keys > 0, || format!("a partial run has no key of {name}"))?;
+            insist(keys == LONE_KEYS || is_named(name), || {
+                format!("a run lacks keys of {name}, and does not say so")
+            })?;
+        }
+        insist(!is_named(KEYSPACE) && !is_named(FAR), || {
+            format!("with a majority up, a run lacks {gaps:?}")
+        })?;
+        if is_named(CARTS) { Ok(()) } else { self.cluster.books.check(&state, &before) }
+    }
+
+    /// Takes a backup. Returns its bytes, and the names of the keyspaces that it has only in part.
+    fn save(&mut self) -> Result<(Vec<u8>, Vec<String>), Error> {
         self.cluster.has_restarted = false;
         let (cut, base) = (Cut::take(&mut self.cluster, self.planted)?, open(&self.chain).ok());
         let (mut walk, mut run) =
             (Walk::new(&cut, Default::default(), &mut self.cluster, self.planted), Vec::new());
         let saved = walk.head(base.as_ref().map(|base| base.head().id)).and_then(|head| {
+            let base = base.map(|chain| Base { chain, deletes: cut.deletes() });
             let mut saving = Saving::new((&mut run, "the new run"), &head, base)?;
             while let Some(entry) = walk.next_entry()? {
                 saving.add(&entry)?;
             }
-            saving.finish(walk.missed().clone())
+            let gaps = Gaps { keyspaces: walk.partial_keyspaces(), users: false };
+            let (tail, _) = saving.finish(walk.unread().nodes.clone(), gaps)?;
+            Ok(head
+                .keyspaces
+                .into_iter()
+                .filter(|saved| tail.lacks(saved.id))
+                .map(|saved| saved.name)
+                .collect())
         });
-        cut.end(&mut self.cluster, saved.is_ok())?;
-        saved.map(|_| run)
+        cut.end(&mut self.cluster, saved.as_ref().is_ok_and(Vec::is_empty))?;
+        saved.map(|gaps| (run, gaps))
     }
 
     fn read(&self) -> Result<State, Error> {
@@ -123,17 +179,51 @@ impl Run {
             stage.create_with(&hidden, if name == CARTS { eventual } else { strong })?;
             self.write(&hidden, entries).map_err(|error| format!("a restore fails: {error}"))?;
         }
-        // Long enough for a leader to remove pages that it takes for orphans.
+        // Wait long enough for a leader to delete any restored pages that it wrongly takes to belong to no collection.
         self.cluster.stage.pass(12_000);
         for (name, entries) in &state {
             let mut keys = entries.iter().filter(|entry| !entry.is_page());
             keys.try_for_each(|entry| self.read_back(&format!("{name}{RESTORING}"), entry, &state))?;
         }
-        self.restore_from_the_future(&state)
+        self.restore_from_the_future(&state)?;
+        self.restore_late()
+    }
+
+    /// A restore's puts arrive twice in a keyspace that is in use, after a client has put one key and deleted another.
+    fn restore_late(&mut self) -> Result<(), String> {
+        let item = |key: &'static str| Item::new("default", key);
+        let values = vec![Value { kind: 0, version: 0, expiry: None, bytes: "saved".into() }];
+        let entries = ["written", "deleted"].map(|key| Entry {
+            keyspace: KeyspaceId(0),
+            key: key.into(),
+            values: values.clone(),
+        });
+        let calls = [
+            put(item("written"), "newer"),
+            put(item("deleted"), "newer"),
+            Call::Delete { item: item("deleted"), context: None },
+        ];
+        for call in calls {
+            self.cluster
+                .stage
+                .ask(1, call)
+                .map_err(|error| format!("a write beside a restore fails: {error}"))?;
+        }
+        for _ in 0..2 {
+            self.write("default", &entries).map_err(|error| format!("a late restore fails: {error}"))?;
+        }
+        let [written, deleted] =
+            ["written", "deleted"].map(|key| self.cluster.stage.ask(1, Call::Get { item: item(key) }));
+        let has_stayed = matches!(&written, Ok(Answer::Found { values, .. }) if values[0].value == "newer");
+        insist(has_stayed && matches!(deleted, Ok(Answer::Missing { .. })), || {
+            format!("a restore has replaced a client's write: {written:?}, {deleted:?}")
+        })
     }
 
     fn write(&mut self, keyspace: &str, entries: &[Entry]) -> Result<(), Error> {
-        let mut restoring = Restoring::new(keyspace, WallMs(0));
+        let destination =
+            Destination { keyspace: keyspace.to_owned(), conflict: Conflict::Lww, is_in_use: false };
+        let mut restoring = Restoring::new(destination, WallMs(0), self.planted);
         entries.iter().try_for_each(|entry| restoring.add(entry.clone(), &mut self.cluster))?;
         restoring.finish(&mut self.cluster).map(drop)
     }
@@ -156,7 +246,8 @@ impl Run {
         insist(is_same && has_risen, || format!("{entry:?} is restored as {found:?}"))
     }
 
-    /// The cluster's clocks are an hour behind those of the cluster that was saved.
+    /// Restores a key whose version is an hour ahead of the cluster's clocks. That must be refused, since versions
+    /// would go back.
     fn restore_from_the_future(&mut self, state: &State) -> Result<(), String> {
         let is_string =
             |entry: &&Entry| entry.values.iter().all(|value| value.kind == 0 && value.version > 0);

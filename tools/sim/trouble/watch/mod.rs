@@ -1,7 +1,8 @@
-//! Watches of a cluster whose nodes crash, stop, stall, lose each other, join and leave, while the watchers themselves
-//! stand still and lose their connections. After each storm, every watcher must have what gets return.
+//! Watches on a cluster whose nodes crash, stop, stall, are partitioned, join and leave, while the watchers themselves
+//! pause and lose their connections. After each period of faults, every watcher's view must equal what gets return.
 //!
-//! Three copies hide some bugs altogether, since another owner names the key. So one keyspace of each kind has one.
+//! Three copies hide some bugs altogether, since another owner also reports the changed key. So one strong and one
+//! eventual keyspace have a single copy.
 
 mod clients;
 
@@ -12,9 +13,9 @@ use crate::process::ProcId;
 use crate::swarm::Tuning;
 use crate::workload::put;
 use crate::world::{Deed, Outside};
-use clients::{Clients, Contents};
-use gtstore_cluster::limits::FEED_FOLLOWED_MS;
-use gtstore_cluster::node::io::Input;
+use clients::{Client, Contents};
+use gtstore_node::io::Input;
+use gtstore_node::limits::FEED_FOLLOWED_MS;
 use gtstore_protocol::client::{Answer, Call, Item};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{Change, Conflict, Durability, KeyspaceSettings};
@@ -26,20 +27,22 @@ const KEYSPACES: [&str; 4] = [KEYSPACE, "strong-one", "eventual", "eventual-one"
 const KEYS: u64 = 60;
 const HOT_KEYS: u64 = 3;
 const STORMS: usize = 2;
-/// Seeds in which all watchers stay away for longer than the rings are kept. That takes minutes of simulated time.
+/// One in this many seeds disconnects all watchers for longer than the nodes keep their buffers of recent changes. That
+/// takes minutes of simulated time.
 const ABSENT_SEEDS: u64 = 16;
 const NODES_MAX: usize = 5;
 /// The steps in which time passes, in microseconds: while clients write, and otherwise.
 const STEP_US: (u64, u64) = (1000, 20_000);
-/// How long the watchers may differ from the store in a calm. Copies are compared in that time.
+/// How long the watchers may differ from the store after the faults have ended. It allows time for anti-entropy.
 const CATCH_UP_MS: u64 = 150_000;
 
 /// Runs the watches of one seed.
 ///
 /// # Errors
-/// The promise that was broken.
+/// The guarantee that was violated.
 pub fn run_watches(seed: u64, planted: Planted) -> Result<(), String> {
-    // Compaction often leaves a walk no trace, and the reset then hides whatever the walk would have missed.
+    // Half of the seeds have large log segments. With small ones, compaction often removes the history that a returning
+    // watcher needs. The watcher then gets all keys again (a reset), which hides any missed change.
     let segment_bytes = if seed % 4 < 2 { 4 << 10 } else { 1 << 20 };
     let tuning = Tuning { segment_bytes, reap_after_ms: 500, ..Tuning::SMALL };
     let mut stage = Stage::new(seed, 3 + (seed % 2) as usize, tuning, planted)?;
@@ -50,12 +53,12 @@ pub fn run_watches(seed: u64, planted: Planted) -> Result<(), String> {
     let settings =
         [KeyspaceSettings::strong(1, Durability::Sync), KeyspaceSettings { w, ..eventual(3) }, eventual(1)];
     KEYSPACES[1..].iter().zip(settings).try_for_each(|(name, settings)| stage.create_with(name, settings))?;
-    let mut run = Run { stage, clients: Clients::new(planted), fault: None, writes: 0, has_left: false };
+    let mut run = Run { stage, clients: Vec::new(), fault: None, writes: 0, has_left: false };
     run.work(200, false)?;
     for keyspace in KEYSPACES {
         for keys in [Watched::prefix(""), Watched::prefix("key1"), Watched::key("key0")] {
             let Stage { world, rng, .. } = &mut run.stage;
-            run.clients.add(Subject { keyspace: keyspace.to_owned(), keys }, world, rng)?;
+            run.clients.push(Client::new(Subject { keyspace: keyspace.to_owned(), keys }, world, rng));
         }
     }
     for _ in 0..STORMS {
@@ -69,6 +72,7 @@ pub fn run_watches(seed: u64, planted: Planted) -> Result<(), String> {
         run.calm()?;
     }
     run.restart_quietly()?;
+    run.lose_shown_writes()?;
     if seed % ABSENT_SEEDS == 2 {
         run.outlast_rings()?;
     }
@@ -77,7 +81,7 @@ pub fn run_watches(seed: u64, planted: Planted) -> Result<(), String> {
 
 struct Run {
     stage: Stage,
-    clients: Clients,
+    clients: Vec<Client>,
     /// The fault that is going on, and when it ends. There is one at a time.
     fault: Option<(Fault, u64)>,
     writes: u64,
@@ -87,7 +91,7 @@ struct Run {
 enum Fault {
     Down(ProcId),
     Parted,
-    /// It ends by itself.
+    /// A pause or a graceful stop, which ends by itself.
     Passing,
 }
 
@@ -104,7 +108,7 @@ impl Run {
             }
         }
         let Stage { world, rng, .. } = &mut self.stage;
-        self.clients.turn(world, rng)?;
+        self.clients.iter_mut().try_for_each(|client| client.turn(world, rng))?;
         match self.fault.take_if(|(_, until_us)| world.now_us >= *until_us) {
             Some((Fault::Down(proc), _)) => self.stage.start(proc)?,
             Some((Fault::Parted, _)) => world.blocked.clear(),
@@ -123,9 +127,8 @@ impl Run {
             self.step(STEP_US.0)?;
             let Stage { world, rng, .. } = &mut self.stage;
             if is_stormy && rng.once_in(40) {
-                let (at, until_us) =
-                    (rng.index(self.clients.all.len()), world.now_us + rng.range(0, 20_000_000));
-                self.clients.send_away(at, until_us, !rng.once_in(4));
+                let (at, until_us) = (rng.index(self.clients.len()), world.now_us + rng.range(0, 20_000_000));
+                self.clients[at].send_away(until_us, !rng.once_in(4), world);
             }
             if is_stormy && self.fault.is_none() && rng.once_in(200) {
                 self.strike()?;
@@ -192,7 +195,7 @@ impl Run {
             insist(self.stage.now_ms() < until_ms, || "the cluster does not become whole".to_owned())?;
             self.idle(100)?;
         }
-        self.clients.bring_back();
+        self.clients.iter_mut().for_each(|client| client.away_until_us = 0);
         let (until_ms, mut pause_ms) = (self.stage.now_ms() + CATCH_UP_MS, 1000);
         loop {
             self.idle(pause_ms)?;
@@ -216,7 +219,7 @@ impl Run {
                     stored.insert(key, values.into_iter().map(|version| version.value).collect());
                 }
             }
-            for client in self.clients.all.iter().filter(|client| client.subject.keyspace == keyspace) {
+            for client in self.clients.iter().filter(|client| client.subject.keyspace == keyspace) {
                 let mut keys =
                     stored.keys().filter(|key| client.subject.keys.covers(key)).chain(client.contents.keys());
                 if let Some(key) = keys.find(|&key| client.contents.get(key) != stored.get(key)) {
@@ -232,9 +235,10 @@ impl Run {
         Ok(())
     }
 
-    /// Deleted keys are reaped and their shards move, while nobody watches for so long that only a walk could tell.
+    /// Disconnects the watchers while tombstones are removed and shards move. They stay away until the nodes' buffers
+    /// of recent changes are gone, so that only a scan of the index can find the changes.
     fn outlast_rings(&mut self) -> Result<(), String> {
-        (0..self.clients.all.len()).for_each(|at| self.clients.send_away(at, u64::MAX, true));
+        self.clients.iter_mut().for_each(|client| client.send_away(u64::MAX, true, &mut self.stage.world));
         self.work(500, false)?;
         self.stage.pass(20_000);
         self.stage.join()?;
@@ -242,12 +246,23 @@ impl Run {
         self.calm()
     }
 
-    /// A reset would hide every missed change. So the watchers of strong keys must get by a crash without one.
+    /// Stalls a node's disk while all watchers are up to date, and then kills the node. It loses writes that they have
+    /// seen.
+    fn lose_shown_writes(&mut self) -> Result<(), String> {
+        let proc = self.stage.nodes[self.stage.rng.index(self.stage.nodes.len())];
+        self.stage.world.procs[proc.0].disk_stalled_until = self.stage.world.now_us + 200_000;
+        self.work(150, false)?;
+        self.stage.world.crash(proc, false);
+        self.fault = Some((Fault::Down(proc), self.stage.world.now_us + 300_000));
+        self.calm()
+    }
+
+    /// Checks that the watchers of strong keys get through a crash without being sent all keys again (a reset), since
+    /// that would hide every missed change.
     fn restart_quietly(&mut self) -> Result<(), String> {
         self.idle(15_000)?;
-        let resets = |clients: &Clients| -> u64 {
+        let resets = |clients: &[Client]| -> u64 {
             clients
-                .all
                 .iter()
                 .filter(|client| client.subject.keyspace == KEYSPACE)
                 .map(|client| client.resets)

@@ -3,8 +3,8 @@
 //! ```text
 //! {"key":"k","type":"zset","offset":1000,"more":true,"elements":[["a",1.5],[{"base64":"/w=="},"inf"]],"expires_ms":9}
 //! ```
-//! It has no "value", so a release that knows no collections fails it and stores no string. A field of a hash that
-//! expires is `[field, value, milliseconds since 1970]`.
+//! The object has no "value", so a release without collections rejects the record instead of storing a string. A field
+//! of a hash that expires is `[field, value, milliseconds since 1970]`.
 
 use super::scan::{self, Member, find};
 use crate::files::collection::{Element, Kind, Slice, parse_score, stream};
@@ -14,7 +14,7 @@ use gtstore_protocol::types::WallMs;
 use serde_core::de::IgnoredAny;
 use std::io::{self, Write};
 
-/// The fields beside the key and the expiry.
+/// The JSON fields of a slice, apart from the key and the expiry.
 pub(super) const FIELDS: [&str; 4] = ["type", "offset", "more", "elements"];
 
 /// Writes a slice as a line.
@@ -74,7 +74,7 @@ fn write_bytes(out: &mut Vec<u8>, bytes: &[u8]) -> io::Result<()> {
     }
 }
 
-/// The slice in an object that has no value. `None` if it does not claim to be one.
+/// Reads a slice from an object that has no "value". Returns `None` if the object lacks "type" or "elements".
 pub(super) fn read(members: &[Member<'_>]) -> Result<Option<Slice>, String> {
     let (Some(kind), Some(list)) = (find(members, "type")?, find(members, "elements")?) else {
         return Ok(None);

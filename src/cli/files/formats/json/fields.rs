@@ -2,7 +2,6 @@
 
 use super::collection;
 use super::scan::{self, Member, find};
-use crate::files::formats::redis;
 use crate::files::lifetime::{LIFETIME_FIELDS, Lifetime};
 use crate::files::record::{Content, Parsed, Record, Sink};
 use crate::limits::IMPORT_LINE_BYTES_MAX;
@@ -49,7 +48,8 @@ impl Fields {
         Self { writer, ..self }
     }
 
-    /// Recognises the writer by the fields of the first record, unless the user has described them.
+    /// Detects the program that wrote the file from the fields of the first record, unless the user has named the
+    /// fields or the format.
     pub(super) fn written_like(self, first: &[Member<'_>], choices: &Choices) -> Self {
         let has = |name| first.iter().any(|member| member.is(name));
         let is_consul = |member: &Member<'_>| CONSUL_FIELDS.iter().any(|name| member.is(name));
@@ -74,6 +74,10 @@ impl Fields {
     }
 
     pub(super) fn record(&self, members: &[Member<'_>], sink: &mut Sink<'_>) -> Parsed {
+        if self.writer == Writer::RedisDump && !self.takes_row {
+            let number = members.iter().find(|member| member.is("db"));
+            sink.select(number.and_then(|member| std::str::from_utf8(member.text).ok()?.parse().ok()));
+        }
         let key = bytes_of(members, (&self.key, &self.key_base64), self.writer == Writer::Etcd)?;
         let key = key.ok_or_else(|| missing(members, &self.key, "--key"))?;
         if self.takes_row {
@@ -99,7 +103,8 @@ impl Fields {
         Ok(Record { key, value, lifetime })
     }
 
-    /// Why a record fails of which only the `start` was kept. It names the key if that is there.
+    /// The error for a record that is too long, of which only `start` was kept. It names the key if `start` contains
+    /// it.
     pub(super) fn too_long(&self, start: &[u8]) -> String {
         let (members, _) = scan::members(start);
         let key = bytes_of(&members, (&self.key, &self.key_base64), self.writer == Writer::Etcd);
@@ -124,7 +129,7 @@ impl Fields {
         Ok(None)
     }
 
-    /// Makes a note if a member says something that the store does not keep.
+    /// Adds a note for the user if a member holds information that is not imported.
     fn note_unused(&self, member: &Member<'_>, sink: &mut Sink<'_>) {
         let is_zero = member.text == b"0";
         match self.writer {
@@ -134,7 +139,6 @@ impl Fields {
                     sink.note(&format!("the field {} was left out", quoted(&member.name)));
                 }
             }
-            Writer::RedisDump if member.is("db") && !is_zero => sink.note(redis::OTHER_DATABASE),
             Writer::RedisDump if member.is("type") && member.text != b"\"string\"" => {
                 sink.note("a list, set or hash of Redis was stored as its JSON text");
             }
@@ -148,7 +152,7 @@ impl Fields {
         }
     }
 
-    /// What follows the layout's name in a description.
+    /// The text that follows the layout's name in the description of the file's format.
     pub(super) fn describe(&self) -> String {
         match self.writer {
             Writer::Any if self.takes_row => format!(", keys in \"{}\", whole objects as values", self.key),
@@ -160,7 +164,7 @@ impl Fields {
     }
 }
 
-/// A valid element of an array that is not an object: it must be `["key", value]`.
+/// Converts an array element that is valid JSON but not an object. It must be a pair, `["key", value]`.
 pub(super) fn pair(text: &[u8]) -> Parsed {
     let elements: Vec<&[u8]> = scan::elements(text).take(3).collect();
     let [key, value] = elements[..] else {
@@ -171,7 +175,7 @@ pub(super) fn pair(text: &[u8]) -> Parsed {
     Ok(Record::new(key, value))
 }
 
-/// The bytes of a field that has a second name for base64. `None` if it is missing or null.
+/// The bytes of the field `name`, or the decoded bytes of the field `name_base64`. `None` if both are missing or null.
 fn bytes_of(
     members: &[Member<'_>],
     (name, name_base64): (&str, &str),

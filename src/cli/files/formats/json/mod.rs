@@ -1,4 +1,5 @@
-//! JSON in its layouts: an object per line, objects in a row, an array, one object of keys, and the answer of etcd.
+//! Reads JSON in five layouts: an object per line, a sequence of objects, an array, one object of keys, and the output
+//! of etcd.
 //!
 //! `scan` cuts a document into records, so that no layout is held in memory. `fields` reads one record, and
 //! `collection` one that holds a collection of Redis.
@@ -27,7 +28,7 @@ pub(crate) struct Json {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Layout {
-    /// A malformed line does not affect the others.
+    /// One object per line. A malformed line does not affect the others.
     Lines,
     /// Objects of several lines each, as jq prints them.
     Sequence,
@@ -158,7 +159,7 @@ impl Json {
                 }
             }
             Layout::Array => {
-                // Pages of an answer may have been joined.
+                // The file may be several arrays, such as the concatenated pages of an API's response.
                 while scan::next_token(input)?.is_some() {
                     scan::each_element(input, |input| self.read_record(input, sink))?;
                 }

@@ -18,13 +18,13 @@ pub(super) struct Member<'a> {
 }
 
 impl Member<'_> {
-    /// Names match in any case.
+    /// Whether the member has this name, ignoring ASCII case.
     pub(super) fn is(&self, name: &str) -> bool {
         self.name.eq_ignore_ascii_case(name.as_bytes())
     }
 }
 
-/// The text of a field. Of two fields with one name, neither is known to be meant.
+/// The raw text of the member with this name. A name that occurs twice is an error, since it is ambiguous.
 pub(super) fn find<'a>(members: &[Member<'a>], name: &str) -> Result<Option<&'a [u8]>, String> {
     let mut found = members.iter().filter(|member| member.is(name));
     match (found.next(), found.next()) {
@@ -33,7 +33,7 @@ pub(super) fn find<'a>(members: &[Member<'a>], name: &str) -> Result<Option<&'a 
     }
 }
 
-/// Follows the strings and brackets of one value.
+/// Tracks strings and brackets in order to find the end of one JSON value.
 #[derive(Default)]
 struct Extent {
     depth: usize,
@@ -42,7 +42,7 @@ struct Extent {
 }
 
 impl Extent {
-    /// Takes the next bytes. If the value ends among them, returns how many belong to it.
+    /// Scans the next bytes. If the value ends among them, returns how many of them belong to the value.
     fn end(&mut self, bytes: &[u8]) -> Option<usize> {
         for (at, &byte) in bytes.iter().enumerate() {
             let is_closed = match byte {
@@ -76,8 +76,8 @@ impl Extent {
     }
 }
 
-/// The members of the object at the start of `text`, as far as they can be read, and what follows the object. That is
-/// `None` if the object is malformed or cut off.
+/// Returns the members of the object at the start of `text`, as far as they can be read, and the text after the object.
+/// That text is `None` if the object is malformed or cut off.
 pub(super) fn members(text: &[u8]) -> (Vec<Member<'_>>, Option<&[u8]>) {
     let mut members = Vec::new();
     let rest = split_object(text, &mut members);
@@ -135,7 +135,8 @@ fn check(text: &[u8]) -> Result<(), String> {
     if text.len() > VALUE_BYTES_MAX && compact(text).len() > VALUE_BYTES_MAX {
         return Err(format!("not JSON, or a list or object of more than {VALUE_BYTES_MAX} bytes"));
     }
-    // Numbers keep their digits, so one that no float holds is no fault. Only parsing explains the others well.
+    // Numbers are stored as text, so a number that overflows a float is not an error. A full parse is tried first
+    // because it gives better messages for other errors.
     let checked = match serde_json::from_slice::<Value>(text) {
         Err(error) if error.to_string().starts_with("number out of range") => {
             serde_json::from_slice::<IgnoredAny>(text).map(drop)
@@ -145,7 +146,7 @@ fn check(text: &[u8]) -> Result<(), String> {
     checked.map_err(|error| not_json(&error))
 }
 
-/// The parser's position is within the piece, which would mislead.
+/// The parser's error message without its position, which is relative to the piece and would mislead.
 fn not_json(error: &serde_json::Error) -> String {
     let text = error.to_string();
     format!("not JSON: {}", text.rsplit_once(" at line ").map_or(text.as_str(), |(why, _)| why))
@@ -170,7 +171,7 @@ pub(super) fn stored_form(text: &[u8]) -> Result<Option<Vec<u8>>, String> {
         [b'"', ..] => Ok(Some(string(text)?.into_owned())),
         _ => {
             let value = compact(text);
-            // A value that is too large fails as that, and alone.
+            // An oversized value is not checked, so that only its own record fails later, for its size.
             if value.len() <= VALUE_BYTES_MAX {
                 check(text)?;
             }
@@ -191,7 +192,8 @@ pub(super) fn elements(text: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 fn compact(text: &[u8]) -> Vec<u8> {
-    // The extent only tracks strings here. It starts too deep for the brackets of the text to close it.
+    // `Extent` is used here only to know which bytes are inside strings. Its depth starts so high that the brackets of
+    // the text cannot end the scan.
     let mut extent = Extent { depth: text.len() + 1, ..Extent::default() };
     let is_kept = |byte: &u8| {
         extent.end(&[*byte]);
@@ -200,7 +202,7 @@ fn compact(text: &[u8]) -> Vec<u8> {
     text.iter().copied().filter(is_kept).collect()
 }
 
-/// Skips white space, and shows the byte after it.
+/// Skips white space, and returns the next byte without consuming it.
 pub(super) fn next_token(input: &mut Input) -> io::Result<Option<u8>> {
     loop {
         input.skip_byte_order_mark()?;

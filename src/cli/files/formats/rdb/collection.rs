@@ -1,6 +1,6 @@
 //! The hashes, lists, sets and sorted sets of a snapshot, in each of their encodings.
 //!
-//! Each element takes at least a byte, so a false count ends with the input.
+//! Each element takes at least one byte, so even a corrupt count cannot make a loop outlast the input.
 
 use super::packed::{Entries, Packing};
 use super::{Server, Snapshot, damaged};
@@ -15,22 +15,24 @@ use std::io;
 
 const FIELD_EXPIRED: &str = "a field of a hash had expired, and was left out";
 
-/// How a type of the file holds its elements.
+/// How a value type of the RDB format stores its elements.
 #[derive(Clone, Copy)]
 pub(super) enum Encoding {
     /// A count, then the elements.
     Plain(Shape),
-    /// One string.
+    /// All elements are packed into one string.
     Packed(Packing),
     /// A count, then that many ziplists.
     Quicklist,
-    /// A count, then that many listpacks or single elements, each behind a tag.
+    /// A count, then that many listpacks or single elements, each preceded by a tag.
     Quicklist2,
-    /// A listpack with a time behind each field's value. In releases of Redis the earliest time precedes it.
+    /// A listpack with an expiry time after each field's value. Released versions of Redis write the earliest expiry
+    /// before the listpack.
     ExpiringListpack { has_earliest: bool },
-    /// Like a plain hash with a time before each field. In releases of Redis the times count from the earliest.
+    /// Like a plain hash, with an expiry time before each field. In released versions of Redis these times are relative
+    /// to the earliest expiry.
     ExpiringTable { has_earliest: bool },
-    /// A version of the encoding of streams.
+    /// A stream, with the version of its encoding.
     Stream(u8),
 }
 
@@ -39,7 +41,7 @@ pub(super) enum Encoding {
 pub(super) enum Shape {
     Nothing,
     Value,
-    /// A value and a time, as Valkey has them.
+    /// A value and an expiry time, as Valkey writes them.
     ExpiringValue,
     DecimalScore,
     BinaryScore,
@@ -55,7 +57,7 @@ pub(super) struct Target<'a, 'b> {
     sink: &'a mut Sink<'b>,
 }
 
-/// What a type of the file is, if it is a collection.
+/// The kind and encoding that an RDB type number stands for; `None` if the type is not a collection.
 pub(super) fn of_type(server: Server, number: u8) -> Option<(Kind, Encoding)> {
     use Encoding::{ExpiringListpack, ExpiringTable, Packed, Plain};
     Some(match (server, number) {
@@ -199,7 +201,7 @@ impl Target<'_, '_> {
 
     fn finish(self) -> io::Result<()> {
         let Some(slicer) = self.slicer else { return Ok(()) };
-        // A hash expires with its last field.
+        // A collection without elements, such as a hash whose fields have all expired, is reported as expired.
         let over = slicer.is_empty().then_some(Lifetime::Until(WallMs(0)));
         let last = slicer.finish(false);
         self.sink.at(self.place, Ok(Record { lifetime: over.or(last.lifetime), ..last }))

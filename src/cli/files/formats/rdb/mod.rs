@@ -1,8 +1,8 @@
-//! The keys of a snapshot of Redis or Valkey (`dump.rdb`), with their lifetimes. The format is in `rdb.c`.
+//! Reads the keys of a Redis or Valkey snapshot (`dump.rdb`), with their TTLs. The format is defined in Redis' `rdb.c`.
 //!
-//! Strings are read here, and collections in `collection`. Keys of other types fail one by one: `skip` finds their
-//! ends. A type that it does not know refuses the file. The checksum at the end shows that the file was read as it was
-//! written.
+//! Strings are read here, and collections in `collection`. Keys of other known types fail one by one, and `skip` finds
+//! their ends. An unknown type refuses the whole file. The checksum at the end confirms that the file was read as it
+//! was written.
 
 mod collection;
 mod packed;
@@ -10,7 +10,6 @@ mod skip;
 mod stream;
 
 use super::input::Input;
-use super::redis::OTHER_DATABASE;
 use crate::files::lifetime::Lifetime;
 use crate::files::record::{Record, Sink, refusal, too_large};
 use crc::{CRC_64_REDIS, Crc, Digest};
@@ -19,9 +18,10 @@ use gtstore_protocol::types::WallMs;
 use std::io;
 use std::ops::RangeInclusive;
 
-/// From the first version that has a checksum to that of Redis 8.8. The last two only add kinds of data.
+/// The supported RDB versions of Redis, from the first with a checksum to the one of Redis 8.8. The last two versions
+/// only add data types.
 const REDIS_VERSIONS: RangeInclusive<u32> = 5..=14;
-/// Those of Valkey 9 and 10. Earlier releases write the format of Redis 7.2.
+/// The RDB versions of Valkey 9 and 10. Earlier releases of Valkey write the format of Redis 7.2.
 const VALKEY_VERSIONS: RangeInclusive<u32> = 80..=82;
 const WAY_OUT: &str = "load it into its server, and import what redis-dump writes";
 static CHECKSUM: Crc<u64> = Crc::<u64>::new(&CRC_64_REDIS);
@@ -33,7 +33,8 @@ pub(crate) enum Server {
     Valkey,
 }
 
-/// The server, if the bytes begin with its name, a version, and an opcode, which no text has there.
+/// The server that wrote a snapshot, if `head` begins like one: with the server's name, a version, and an opcode byte
+/// that a text file would not have there.
 pub(crate) fn server_of(head: &[u8]) -> Option<Server> {
     let server = [(b"REDIS00", Server::Redis), (b"VALKEY0", Server::Valkey)]
         .into_iter()
@@ -63,10 +64,10 @@ struct Snapshot<'a> {
     checksum: Digest<'static, u64>,
 }
 
-/// A number in the encoding of lengths.
+/// A number in the variable-length encoding that RDB uses for lengths.
 enum Length {
     Plain(u64),
-    /// Names the encoding of a string that is not stored as it is.
+    /// Not a length: the number says that the string is stored as an integer or compressed.
     Special(u8),
 }
 
@@ -78,11 +79,11 @@ pub(super) fn read(server: Server, input: &mut Input, sink: &mut Sink<'_>) -> io
         return Err(refusal(format!("version {version:?} of {name} snapshots is not supported; {WAY_OUT}")));
     }
     let mut expires_ms = None;
+    sink.select(Some(0));
     loop {
         match file.array::<1>()?[0] {
             0xff => return file.finish(),
-            0xfe if file.length()? > 0 => sink.note(OTHER_DATABASE),
-            0xfe => {}
+            0xfe => sink.select(Some(file.length()?)),
             0xfd => expires_ms = Some(u64::from(u32::from_le_bytes(file.array()?)) * 1000),
             0xfc => expires_ms = Some(u64::from_le_bytes(file.array()?)),
             // Sizes of tables and slots, metadata, statistics for eviction, and functions.
@@ -92,7 +93,7 @@ pub(super) fn read(server: Server, input: &mut Input, sink: &mut Sink<'_>) -> io
             0xf9 => file.skip(1)?,
             0xf8 => file.length().map(drop)?,
             0xf5 => file.string().map(drop)?,
-            // What a module keeps beside its keys.
+            // Auxiliary data that a module stores outside its keys.
             0xf7 => file.skip_module()?,
             0xf3 if server == Server::Redis => file.skip_key_metadata()?,
             0xf3 => {
@@ -110,7 +111,7 @@ pub(super) fn read(server: Server, input: &mut Input, sink: &mut Sink<'_>) -> io
 /// The snapshot is refused.
 pub fn count_snapshot_records(pieces: Vec<Vec<u8>>) -> io::Result<u64> {
     let (server, mut count) = (server_of(&pieces.concat()).ok_or_else(damaged)?, 0);
-    let mut take = |_, _| {
+    let mut take = |_| {
         count += 1;
         Ok(())
     };
@@ -221,7 +222,7 @@ impl Snapshot<'_> {
             if !is_whole {
                 return Err(damaged());
             }
-            // A key that is skipped may have any size.
+            // A skipped value may have any size, so it must not count as a gap between records.
             self.input.end_gap();
             length -= part;
         }

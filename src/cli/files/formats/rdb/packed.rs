@@ -1,19 +1,19 @@
 //! The encodings in which Redis packs many strings into one: listpack, ziplist, zipmap and intset.
 //!
-//! Each entry takes at least a byte, so no count or length in them is trusted.
+//! The counts and lengths in them are not trusted. Each entry takes at least one byte, so reading always ends.
 
 use super::damaged;
 use std::io;
 
-/// Ends all but an intset.
+/// The byte that ends every packed encoding except an intset.
 const END: u8 = 0xff;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Packing {
-    /// Since Redis 7.0.
+    /// The encoding that Redis has used since 7.0.
     Listpack,
     Ziplist,
-    /// Hashes before Redis 2.6.
+    /// The encoding of small hashes before Redis 2.6.
     Zipmap,
     Intset,
 }
@@ -21,11 +21,11 @@ pub(super) enum Packing {
 /// The entries of a packed string, with numbers as their digits.
 pub(super) struct Entries<'a> {
     packing: Packing,
-    /// Without the header and the end.
+    /// The bytes that are still to be read, without the header and the end marker.
     rest: &'a [u8],
-    /// The bytes of each number of an intset.
+    /// The width in bytes of each number of an intset.
     width: usize,
-    /// How many entries the header names, unless they are too many for it.
+    /// The number of entries according to the header; `None` if the header's field is too small to hold it.
     count: Option<u64>,
     taken: u64,
 }
@@ -68,7 +68,7 @@ impl<'a> Entries<'a> {
             }
             Packing::Listpack | Packing::Ziplist => {
                 self.length(u32::from_le_bytes).filter(|&length| length == total)?;
-                // The offset of a ziplist's last entry.
+                // Skip the offset of a ziplist's last entry.
                 self.take(if self.packing == Packing::Ziplist { 4 } else { 0 })?;
                 Some(u16::from_le_bytes(self.array()?)).filter(|&count| count < u16::MAX).map(u64::from)
             }
@@ -82,7 +82,7 @@ impl<'a> Entries<'a> {
         let entry = match self.byte()? {
             first @ ..0x80 => Some(digits(first.into())),
             first @ 0x80..0xc0 => self.string(usize::from(first & 0x3f)),
-            // Thirteen bits with a sign.
+            // A signed 13-bit integer.
             first @ 0xc0..0xe0 => Some(digits((i16::from_be_bytes([first, self.byte()?]) << 3 >> 3).into())),
             first @ 0xe0..0xf0 => {
                 let length = u16::from_be_bytes([first & 0x0f, self.byte()?]);
@@ -93,13 +93,14 @@ impl<'a> Entries<'a> {
             0xf4 => self.number(8),
             0xf5.. => None,
         }?;
-        // The entry's length follows, in seven bits a byte. Redis puts a zero before the highest length of each width.
+        // Skip the entry's trailing length, which has seven bits in each byte. For the highest length that fits a
+        // number of bytes, Redis writes an extra leading zero byte.
         let width = (before - self.rest.len()).ilog2() as usize / 7 + 1;
         self.take(width + usize::from(self.rest.first() == Some(&0))).map(|_| entry)
     }
 
     fn of_ziplist(&mut self) -> Option<Vec<u8>> {
-        // The length of the entry before.
+        // Skip the length of the previous entry.
         self.short_length()?;
         match self.byte()? {
             first @ ..0x40 => self.string(first.into()),
@@ -120,13 +121,13 @@ impl<'a> Entries<'a> {
 
     fn of_zipmap(&mut self) -> Option<Vec<u8>> {
         let length = self.short_length()?;
-        // A value has unused bytes behind it.
+        // Every second entry is a value, which has a count of the unused bytes that follow it.
         let unused = if self.taken.is_multiple_of(2) { 0 } else { self.byte()? };
         let entry = self.string(length)?;
         self.take(unused.into()).map(|_| entry)
     }
 
-    /// A length in one byte, or in four behind a mark.
+    /// Reads a length that is either one byte, or the marker 0xfe followed by four bytes.
     fn short_length(&mut self) -> Option<usize> {
         match self.byte()? {
             END => None,

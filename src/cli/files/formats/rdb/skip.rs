@@ -1,6 +1,6 @@
-//! Finds the end of what a snapshot has besides strings and collections: arrays, and the data of modules.
+//! Skips the parts of a snapshot that are not imported, such as arrays and the data of modules.
 //!
-//! Each element takes at least a byte, so a false count ends with the input.
+//! Each element takes at least one byte, so even a corrupt count cannot make a loop outlast the input.
 
 use super::{Server, Snapshot, WAY_OUT, damaged};
 use crate::files::record::refusal;
@@ -13,7 +13,7 @@ use std::io;
 enum Part {
     /// A string.
     Text,
-    /// A number in the encoding of lengths.
+    /// A number in the variable-length encoding that RDB uses for lengths.
     Length,
     /// This many bytes.
     Fixed(u64),
@@ -55,7 +55,7 @@ impl Snapshot<'_> {
         self.skip_parts(&[Length, Length, Each(&[Text, Each(&[Text, Length, Length])]), Length, Length])
     }
 
-    /// Modules save each number and string behind a tag that gives its type.
+    /// Skips a module's data, in which each number or string is preceded by a tag that gives its type.
     fn skip_tagged(&mut self) -> io::Result<()> {
         loop {
             let part = match self.length()? {

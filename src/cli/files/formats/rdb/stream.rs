@@ -1,6 +1,6 @@
-//! The streams of a snapshot, as the [elements](crate::files::collection::stream) that an export has too.
+//! Reads the streams of a snapshot into the same [elements](crate::files::collection::stream) that an export writes.
 //!
-//! Each element takes at least a byte, so a false count ends with the input.
+//! Each element takes at least one byte, so even a corrupt count cannot make a loop outlast the input.
 
 use super::collection::Target;
 use super::packed::{Entries, Packing};
@@ -15,11 +15,11 @@ use std::io;
 const DELETED: i64 = 1;
 const SAME_FIELDS: i64 = 2;
 
-/// The milliseconds of an id, and below them its sequence number.
+/// A stream entry's id: the milliseconds in the high 64 bits, and the sequence number in the low 64 bits.
 type Id = u128;
 
 impl Snapshot<'_> {
-    /// Each version of the encoding, from 1 to 5, adds parts to the one before.
+    /// Reads a stream. Each version of the encoding, from 1 to 5, adds parts to the one before.
     pub(super) fn stream(&mut self, version: u8, to: &mut Target<'_, '_>) -> io::Result<()> {
         for _ in 0..self.length()? {
             let first = self.string()?.and_then(|id| id.try_into().ok()).ok_or_else(damaged)?;
@@ -37,7 +37,8 @@ impl Snapshot<'_> {
         if version >= 4 { self.skip_producers() } else { Ok(()) }
     }
 
-    /// The file names the consumers behind all pending entries, so those are held until then.
+    /// Reads a consumer group. The file lists all pending entries before the consumers that own them, so the entries
+    /// are held until their consumers are read.
     fn group(&mut self, version: u8, to: &mut Target<'_, '_>) -> io::Result<()> {
         let (group, last) = (self.name(to)?, self.id()?);
         let read = if version >= 2 { self.length()?.cast_signed() } else { -1 };
@@ -59,7 +60,7 @@ impl Snapshot<'_> {
         };
         for _ in 0..self.length()? {
             let consumer = self.name(to)?;
-            // When it was seen, and when it was active.
+            // Skip the times at which the consumer was last seen and last active.
             self.skip(if version >= 3 { 16 } else { 8 })?;
             add(to, &[b"consumer", &group, &consumer])?;
             owned(self, &consumer, to)?;
@@ -68,7 +69,7 @@ impl Snapshot<'_> {
         if version >= 5 { owned(self, b"", to) } else { Ok(()) }
     }
 
-    /// A name that is too long fails the key.
+    /// Reads the name of a group or consumer. A name that is too long fails the key.
     fn name(&mut self, to: &mut Target<'_, '_>) -> io::Result<Vec<u8>> {
         self.string()?.map_or_else(|| to.fail().map(|()| Vec::new()), Ok)
     }
@@ -78,7 +79,8 @@ impl Snapshot<'_> {
     }
 }
 
-/// The entries of one listpack. Their ids count from its first, and those with the fields of that one have only values.
+/// Reads the stream entries of one listpack. Their ids are relative to `first`. An entry that has the same fields as
+/// the listpack's master entry stores only its values.
 fn node(first: Id, mut packed: Entries<'_>, to: &mut Target<'_, '_>) -> io::Result<()> {
     let word = |packed: &mut Entries<'_>| packed.next_entry()?.ok_or_else(damaged);
     let number = |packed: &mut Entries<'_>| -> io::Result<i64> {
@@ -87,7 +89,7 @@ fn node(first: Id, mut packed: Entries<'_>, to: &mut Target<'_, '_>) -> io::Resu
     let packed = &mut packed;
     let count = number(packed)?.saturating_add(number(packed)?);
     let fields: Vec<_> = (0..number(packed)?).map(|_| word(packed)).collect::<io::Result<_>>()?;
-    // Here and behind each entry is a number for reading backwards.
+    // Skip a number that serves only for reading backwards. One follows each entry too.
     number(packed)?;
     for _ in 0..count {
         let (flags, ms, sequence) = (number(packed)?, number(packed)?, number(packed)?);

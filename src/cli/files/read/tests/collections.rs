@@ -9,7 +9,7 @@ use gtstore_protocol::types::WallMs;
 /// 2100-01-01 in milliseconds.
 const LATER: [u8; 8] = 4_102_444_800_000u64.to_le_bytes();
 
-/// A string of a snapshot.
+/// Encodes a string as in a Redis snapshot (RDB file).
 fn string(bytes: &[u8]) -> Vec<u8> {
     [&[0x80], &(bytes.len() as u32).to_be_bytes()[..], bytes].concat()
 }

@@ -3,7 +3,7 @@
 use super::*;
 use gtstore_protocol::types::WallMs;
 
-/// Saved by Redis 7.0: four strings, one of them compressed and one with a lifetime, and five collections.
+/// A snapshot saved by Redis 7.0: four strings, one of them compressed and one with a TTL, and five collections.
 pub(super) fn snapshot() -> Vec<u8> {
     let hex = "\
         524544495330303130fa0972656469732d76657206372e302e3135fa0a72656469732d62697473c040fa056374696d65c20b\
@@ -42,6 +42,8 @@ fn commands_of_redis_keep_their_lifetimes_to_the_millisecond() {
     let lifetimes = [Some(Lifetime::For(2000)), None, Some(Lifetime::Until(WallMs(4_102_444_800_000)))];
     assert_eq!(told.is("a=xA\n|b=y z|c=3").lifetimes(), lifetimes);
     assert_eq!(piped("RPUSH l 1\nRPUSH l 2\nEXPIRE l 5\nSET a 1\n").failures.len(), 1);
+    assert_eq!(piped("SET a 1\nSELECT 2\nSET a 2\n").is("a=1|a=2").databases, [Some(0), Some(2)]);
+    piped("SET a 1\nSELECT 2\nEXPIRE a 5\n").is_refused("command 3");
     piped("SET a 1\nSET b 2\nDEL a\n").is_refused("command 3, \"DEL\"");
 }
 
@@ -51,7 +53,8 @@ fn json_of_redis_consul_and_etcd_is_decoded() {
         r#"{"db":0,"key":"a","ttl":-1,"type":"string","value":"1","size":1}
 {"db":1,"key":"b","ttl":3600,"type":"list","value":["x"],"size":1}"#,
     );
-    told.is(r#"a=1|b=["x"]"#).says("redis-dump").says("other than 0");
+    told.is(r#"a=1|b=["x"]"#).says("redis-dump");
+    assert_eq!(told.databases, [Some(0), Some(1)]);
     assert_eq!(told.lifetimes(), [None, Some(Lifetime::For(3_600_000))]);
     let consul = r#"{"key":"a","flags":7,"value":"MQ=="}"#;
     piped(consul).is("a=1").says("Consul").says("flags");
@@ -121,7 +124,8 @@ fn a_key_of_any_other_type_fails_alone() {
 fn a_stream_is_read_in_each_version_of_its_encoding() {
     const TIME: &[u8] = &[9, 0, 0, 0, 0, 0, 0, 0];
     const ID: &[u8] = &[0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0, 0];
-    // One entry and no deleted one, with the field `f`; then that entry, with the first id and the value `v`.
+    // A stream's listpack. Its header counts one live entry and no deleted one, and names the field `f`. The entry
+    // follows, with the listpack's first id and the value `v`.
     let listpack =
         b"\x1d\x1d\0\0\0\x0a\0\x01\x01\0\x01\x01\x01\x81f\x02\0\x01\x02\x01\0\x01\0\x01\x81v\x02\x04\x01\xff";
     let entries = &[b"\x01\x10", ID, listpack, b"\x01\x05\0"].concat();

@@ -11,12 +11,14 @@ use crate::files::lifetime::Lifetime;
 use crate::files::record::{Content, Record};
 use std::io::{ErrorKind, Write};
 
-/// All that a listener is told.
+/// Everything that a reader has reported to its listener.
 #[derive(Default, Debug)]
 struct Told {
     description: String,
     records: Vec<Record>,
-    /// Each with its place.
+    /// The database number of each record.
+    databases: Vec<Option<u64>>,
+    /// The failures, each with its place in the file.
     failures: Vec<String>,
     notes: Vec<String>,
     refusal: Option<String>,
@@ -32,7 +34,12 @@ impl Listener for Told {
         Ok(())
     }
 
-    fn found(&mut self, place: Place, parsed: Parsed) -> io::Result<()> {
+    fn checked(&mut self, _: BTreeSet<u64>) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn found(&mut self, Found { place, database, parsed }: Found) -> io::Result<()> {
+        self.databases.push(database);
         match parsed {
             Ok(record) => self.records.push(record),
             Err(why) => self.failures.push(format!("{place}: {why}")),
@@ -75,7 +82,7 @@ impl Told {
         self
     }
 
-    /// Requires the words in the description, a note or a failure.
+    /// Asserts that `words` occur in the description, a note or a failure.
     #[track_caller]
     fn says(&self, words: &str) -> &Self {
         let mut said = self.notes.iter().chain(&self.failures).chain([&self.description]);
@@ -98,7 +105,7 @@ impl Told {
     }
 }
 
-/// A string as it is, and a slice as in `hash[f:v,g:w]`.
+/// Formats a value: a string as it is, and a slice of a collection as in `hash[f:v,g:w]`.
 fn shown(value: &Content) -> String {
     let text = |bytes: &Vec<u8>| String::from_utf8_lossy(bytes).into_owned();
     let element = |it: &Element| {
@@ -269,7 +276,7 @@ fn compressed_files_are_read_to_their_last_member_and_checked() {
     let gzip = packed(b"a\t1\n", Compression::Gzip);
     piped([&gzip[..], &[0; 20_000]].concat()).is("a=1");
     piped([&gzip[..], &[0; 20_000], b"x"].concat()).is_refused("other data follows");
-    // By the zstd program, after a skippable frame.
+    // These bytes are a skippable frame, followed by a frame that the `zstd` program wrote.
     piped(gtstore_protocol::text::from_hex(b"502a4d18010000000028b52ffd04582100006109310a27eb8fa8").unwrap())
         .is("a=1");
     piped(b"\x28\xb5\x2f\xfd\x00\xf8\x01\x00\x00").is_refused("window");

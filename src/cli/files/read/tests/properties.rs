@@ -11,7 +11,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-/// Pieces that mean something to a reader.
+/// Fragments that are significant in some file format, from which random inputs are built.
 const PIECES: &[&str] = &[
     "key",
     "value",
@@ -101,7 +101,7 @@ fn records<S: Strategy<Value = Vec<u8>>>(field: fn(usize) -> S) -> impl Strategy
     })
 }
 
-/// The slices of a collection. Now and then it has more than one.
+/// Generates the slices of one collection. Occasionally the collection is large enough for more than one.
 fn collection() -> impl Strategy<Value = Vec<Record>> {
     let elements = vec((field(0), field(0), prop::num::f64::ANY), 1..6);
     let (expiry, times) = (proptest::option::of(1u64 << 40..), prop_oneof![30 => Just(1), 1 => Just(400)]);
@@ -220,7 +220,7 @@ proptest! {
     #[test]
     fn no_exported_cell_begins_a_formula(records in records(|least| tricky_text(least..5))) {
         for (form, separator) in [(Form::Csv, b','), (Form::Tabs, b'\t')] {
-            // As a spreadsheet reads it, which takes quotes away in both forms.
+            // Parse the export as a spreadsheet would, which removes quotes in both CSV and TSV.
             let mut reader = csv_core::ReaderBuilder::new().delimiter(separator).build();
             let (bytes, mut cell) = (exported(&records, (form, None), false), [0; 4096]);
             let mut rest = bytes.as_slice();
@@ -247,7 +247,7 @@ proptest! {
             let found = |size: usize| {
                 let chunks: Vec<_> = bytes.chunks(size).map(|chunk| Ok(chunk.to_vec())).collect();
                 let mut found = Vec::new();
-                let ended = reading.run(Box::new(chunks.into_iter()), &mut |place, parsed| {
+                let ended = reading.run(Box::new(chunks.into_iter()), &mut |Found { place, parsed, .. }| {
                     found.push((place, parsed));
                     Ok(())
                 });

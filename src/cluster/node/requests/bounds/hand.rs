@@ -1,26 +1,28 @@
-//! The clock hand of one keyspace: it goes round the shards that this node leads, and picks the keys that nobody has
-//! used since it last came by. It also finds the pages that deleted keys have left. It changes no key itself.
+//! The clock hand of one keyspace's eviction (the CLOCK algorithm). It goes round the shards that this node leads, and
+//! picks the keys that nobody has used since it last came by. It also finds the pages that deleted keys have left. It
+//! changes no key itself.
 
+use crate::env::Env;
 use crate::limits::{EVICT_LOOKS_PER_TURN, EVICTED_AT_ONCE, STRONG_SWEEP_KEYS};
-use crate::node::env::Env;
-use crate::node::requests::strong::Suspects;
-use crate::register::is_pinned;
-use crate::values::pages::PageName;
+use crate::requests::strong::Suspects;
 use gtstore_engine::{IdleKey, Outline};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard, WallMs};
+use gtstore_values::pages::PageName;
+use gtstore_values::register::is_pinned;
 use std::collections::BTreeMap;
 
-/// The rest of one lap, one that marks all keys, and one that finds them marked.
+/// Laps after which an idle key must have been found: the rest of the current lap, one that marks all keys, and one
+/// that finds them still marked.
 const LAPS_TO_FIND: u8 = 3;
 
 #[derive(Debug, Default)]
 pub(super) struct Hand {
-    /// The sector and the tag of the next key.
+    /// The hand's position: the sector, and the hash of the next key.
     at: (SectorId, u32),
-    /// The laps that have ended since it last picked a key; none before the first.
+    /// The laps that have ended since the hand last picked a key; `None` before the first lap has ended.
     laps: Option<u8>,
-    /// Shards with pages in which a key has gone, each with the tag at which its search goes on.
+    /// The shards in which a removed key may have left pages, each with the tag at which the search for those goes on.
     bereft: BTreeMap<SectorId, u32>,
 }
 
@@ -28,7 +30,8 @@ pub(super) struct Hand {
 pub(super) type Picked = (Shard, Vec<(Key, Outline)>);
 
 impl Hand {
-    /// Goes on until it has keys of `wanted_bytes`, its turn is over, or its lap. Without any it only marks keys.
+    /// Advances the hand until it has picked keys of `wanted_bytes`, or its turn or its lap is over. With
+    /// `wanted_bytes` 0 it only marks keys.
     pub(super) fn pick(
         &mut self,
         keyspace: KeyspaceId,
@@ -42,11 +45,12 @@ impl Hand {
             |count, bytes| wanted_bytes == 0 || (bytes < wanted_bytes && count < EVICTED_AT_ONCE);
         for &sector in &led[led.partition_point(|&sector| sector < self.at.0)..] {
             let (shard, from) = ((keyspace, sector), if sector == self.at.0 { self.at.1 } else { 0 });
-            // Taking a term from another leader would cost more than the keys do.
+            // Skip a shard that another node leads: an election would cost more than the eviction gains.
             if env.leader_of(shard) != Some(env.me()) || env.replica.withholds(shard) {
                 continue;
             }
-            // Only its head tells which pages a key has, so each key is taken to have its part of them.
+            // Only a collection's value says which pages it has, so each key is assumed to have a proportional share of
+            // the shard's pages.
             let (weight, mut victims) = (env.replica.engine.weight(shard), Vec::new());
             let factor = weight.bytes as f64 / (weight.bytes - weight.page_bytes).max(1) as f64;
             let next = env.replica.engine.pass((shard, from), &mut looks, |idle: IdleKey<'_>| {
@@ -72,13 +76,13 @@ impl Hand {
         picked
     }
 
-    /// A key of this shard has gone, and may have left pages.
+    /// Notes that a key of this shard was removed, and may have left pages.
     pub(super) fn note_bereft(&mut self, sector: SectorId) {
         self.bereft.insert(sector, 0);
     }
 
-    /// Searches on for pages whose key has no value here. The sweep would leave them for ten seconds, in which live
-    /// keys would be evicted or refused in their place.
+    /// Continues the search for pages of collections whose key has no value here. The background sweep would leave them
+    /// for ten seconds, in which live keys would be evicted or refused in their place.
     pub(super) fn find_orphans(&mut self, keyspace: KeyspaceId, env: &Env) -> Vec<Suspects> {
         let (engine, mut looks) = (&env.replica.engine, STRONG_SWEEP_KEYS);
         let has_value =
@@ -111,7 +115,7 @@ impl Hand {
         !self.bereft.is_empty()
     }
 
-    /// Whether it has yet to end its first lap.
+    /// Whether the hand has yet to finish its first lap.
     pub(super) fn is_new(&self) -> bool {
         self.laps.is_none()
     }

@@ -11,12 +11,11 @@ mod hand;
 
 use super::strong::Removal;
 use super::{ReplyTo, Requests};
+use crate::base::Requester;
+use crate::env::Env;
+use crate::io::Lane;
 use crate::limits::{BOUND_LOOK_MS, EVICT_REST_MS, READS_TOLD_EVERY_MS};
-use crate::node::base::Asker;
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::traffic::{Gauge, Level};
-use crate::values::events::Event;
+use crate::traffic::{Gauge, Level};
 use gtstore_engine::{HashedKey, Loaded, Outline};
 use gtstore_protocol::limits::{READS_TOLD_MAX, REQUEST_TTL_MS};
 use gtstore_protocol::mutant::Mutant;
@@ -26,27 +25,28 @@ use gtstore_protocol::version::{Content, Context};
 use gtstore_protocol::wire::client::{DataRequest, Rejection, Terms, Write};
 use gtstore_protocol::wire::local;
 use gtstore_protocol::wire::peer::PeerRequest;
+use gtstore_values::events::Event;
 use hand::Hand;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub struct Bounds {
-    /// When a hand goes on without any input.
+    /// When eviction must continue even if no input comes.
     pub look_at: Option<Instant>,
-    /// The table that the gauges follow, and until when.
+    /// The epoch for which the gauges were last updated, and when their next update is due.
     followed: (Epoch, Instant),
     keepers: BTreeMap<KeyspaceId, Keeper>,
-    /// Numbers the deletes of eventual keys.
+    /// A counter that gives each delete of an eventual key its operation id.
     deletes: u64,
 }
 
-/// The work on one keyspace.
+/// The state of eviction and reporting for one bounded keyspace.
 #[derive(Debug, Default)]
 struct Keeper {
     hand: Hand,
-    /// The bytes that the peers were last told.
+    /// This node's bytes of the keyspace, as last reported to the peers.
     told_bytes: u64,
-    /// The earliest time for the next report of reads.
+    /// The earliest time for the next report of the keys that were read.
     tell_at: Instant,
     /// The count of evicted keys before the latest evictions, until those have ended.
     evicted_before: Option<u64>,
@@ -83,7 +83,7 @@ impl Requests {
         self.seal(env);
     }
 
-    /// Begins the next evictions once the last ones have ended. Returns when it wants to go on.
+    /// Begins the next evictions once the last ones have ended. Returns when it is to be called again.
     fn evict(&mut self, keyspace: KeyspaceId, keeper: &mut Keeper, env: &mut Env) -> Option<Instant> {
         let (now, gauge) = (env.now(), env.traffic.usage.gauges.get_mut(&keyspace)?);
         let (evicts, bound) = (gauge.limits.when_full == WhenFull::Evict, gauge.limits.bytes_max);
@@ -101,7 +101,8 @@ impl Requests {
             }
             return Some(now.after_ms(1));
         }
-        // A first lap before the keyspace is full tells the keys that are used from the others.
+        // The CLOCK algorithm makes a first pass before the keyspace is full, so that it can then distinguish the used
+        // keys from the idle ones.
         if excess_bytes == 0 && !(evicts && gauge.used >= bound / 2 && keeper.hand.is_new()) {
             return None;
         }
@@ -129,8 +130,8 @@ impl Requests {
         Some(now.after_ms(1))
     }
 
-    /// Deletes the versions of an eventual key that this node has. It goes as a further attempt, which replaces only
-    /// its context, and has the lowest stamp above that. So a write that is on its way here stays.
+    /// Deletes the versions of an eventual key that this node has. The delete is sent as a retry, which replaces only
+    /// its context and has the lowest stamp above that. So a write that is on its way here survives.
     fn delete(&mut self, shard: Shard, key: Key, outline: &Outline, env: &mut Env) {
         let Some(entry) = env.table().and_then(|table| table.keyspaces.get(&shard.0)) else { return };
         let terms = Terms { keyspace: entry.name.clone(), key: key.clone(), ..Terms::default() };
@@ -144,8 +145,9 @@ impl Requests {
             stamp: if env.is_planted(Mutant::EvictBlindly) { Stamp::at(env.base.now.wall) } else { Stamp(0) },
             ttl_ms: None,
         };
-        let (now, asker) = (env.now(), Asker { conn: local::CONN, request: local::UNAWAITED });
-        let (to, deadline) = (ReplyTo::Client { asker, asked_at: now }, now.after_ms(REQUEST_TTL_MS.into()));
+        let (now, requester) = (env.now(), Requester { conn: local::CONN, request: local::UNAWAITED });
+        let (to, deadline) =
+            (ReplyTo::Client { requester, asked_at: now }, now.after_ms(REQUEST_TTL_MS.into()));
         self.check_and_begin(to, &DataRequest::Put { terms, write }, Ok(deadline), &Loaded::new(), env);
         if !env.replica.engine.is_idle(HashedKey::new(shard, &key)) {
             note_evicted(shard.0, &[key], env);
@@ -176,7 +178,8 @@ impl Bounds {
 }
 
 impl Keeper {
-    /// Sends this node's share to all peers if it `is_due` or has changed much, and the reads to their leaders.
+    /// Reports this node's share of the bytes to all peers, if that `is_due` or the share has changed much. Also
+    /// reports the keys that were read to their leaders.
     fn tell(&mut self, keyspace: KeyspaceId, is_due: bool, env: &mut Env) {
         let Env { base, peers, traffic, .. } = env;
         let Some(gauge) = traffic.usage.gauges.get_mut(&keyspace) else { return };
@@ -200,7 +203,7 @@ impl Keeper {
     }
 }
 
-/// Refuses a put to an eventual keyspace without room. It has no queue in which it could wait for evictions.
+/// Refuses a put to an eventual keyspace without room. Eventual puts have no queue in which to wait for evictions.
 #[inline]
 pub(super) fn check_room(keyspace: KeyspaceId, env: &Env) -> Result<(), Rejection> {
     match env.traffic.usage.gauges.get(&keyspace).map(|gauge| gauge.level(0)) {
@@ -210,7 +213,7 @@ pub(super) fn check_room(keyspace: KeyspaceId, env: &Env) -> Result<(), Rejectio
     }
 }
 
-/// This node has evicted these keys.
+/// Counts keys that this node has evicted, and queues their keyspace notifications.
 pub(super) fn note_evicted(keyspace: KeyspaceId, keys: &[Key], env: &mut Env) {
     if let Some(gauge) = env.traffic.usage.gauges.get_mut(&keyspace) {
         gauge.own.evicted += keys.len() as u64;

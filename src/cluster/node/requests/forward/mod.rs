@@ -14,9 +14,11 @@
 //! listened to until the end. It is given a slightly earlier deadline, so that its last answer arrives before ours is
 //! due.
 //!
-//! The coordinator of an eventual key is left when it takes far longer than forwarded requests lately did. The leader
-//! of a strong shard is left only when it is unresponsive or cannot lead. However slow or busy it is, the next owner
-//! would be no faster, and would take the term from it for all keys of the shard.
+//! The forwarder gives up on the coordinator of an eventual key when that takes far longer than forwarded requests
+//! lately did. It gives up on the leader of a strong shard only when that is unresponsive or cannot lead. However slow
+//! or busy the leader is, the next owner would be no faster, and would take the term from it for all keys of the shard.
+//! A leader answers no probe while it runs a script, so it gets longer for a request with one: the script would
+//! otherwise hold up two owners at once.
 //!
 //! If this node and the leader are a majority, this node confirms a strong read itself, and the leader asks nobody.
 //!
@@ -26,26 +28,27 @@
 use super::check::Checked;
 use super::noting::{About, command_of};
 use super::request::{NotBegun, ReplyTo, Request, Step};
-use crate::limits::{FORWARD_GRACE_MS, FORWARD_HOP_MS, FORWARD_LOOK_MS};
-use crate::node::disk_wait::DiskWait;
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::pending::{Event, Owner, RowId, Wait};
+use crate::disk_wait::DiskWait;
+use crate::env::Env;
+use crate::io::Lane;
+use crate::limits::{FORWARD_GRACE_MS, FORWARD_HOP_MS, FORWARD_LOOK_MS, REDIS_SCRIPT_PATIENCE_MS};
+use crate::pending::{Event, Owner, RowId, Wait};
 use gtstore_engine::Loaded;
 use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Instant, NodeId};
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{
-    Command, DataReply, DataRequest, DataResult, Provenance, Rejection, TraceRole, TraceStep, Write,
+    Action, Command, DataReply, DataRequest, DataResult, Provenance, Rejection, TraceRole, TraceStep, Write,
 };
 use gtstore_protocol::wire::peer::{Led, PeerReply, PeerRequest, TimeLeft};
+use gtstore_values::runs::Batch;
 use smallvec::SmallVec;
 use std::sync::Arc;
 
 /// Tries before the forwarder gives up. Prevents retry storms.
 const SENDS_MAX: u8 = 4;
-/// The pause before owners that failed are tried again.
+/// The pause before owners that failed are tried again, in milliseconds.
 const PAUSE_MS: u64 = 50;
 
 /// A request that is forwarded to a coordinator.
@@ -62,22 +65,23 @@ pub(super) struct Forward {
     sends: u8,
     /// The last refusal for lack of room, for the write or for its hint.
     no_room: Option<Rejection>,
-    /// The leader has said that it is overloaded.
+    /// Whether the leader has said that it is overloaded.
     is_overloaded: bool,
-    /// It is a strong read, and this node has not yet failed to confirm an answer to it.
+    /// Whether this is a strong read to whose answer this node may still add its own vote.
     may_confirm: bool,
     /// The most copies that an owner found unreadable.
     unreadable: u8,
     /// Owners tried since the last pause.
     tried: SmallVec<[NodeId; 4]>,
-    /// Owners that were asked and are neither answered for nor lost. One that was asked twice is here twice.
+    /// The owners that were asked, and have neither answered nor lost their link. An owner that was asked twice is here
+    /// twice.
     silent: SmallVec<[NodeId; 4]>,
 }
 
 #[derive(Debug)]
 enum Phase {
-    /// An owner was asked, or a relay to the leader. At `check_at` it is looked whether that node is heard. At `until`
-    /// it is left in any case.
+    /// An owner was asked, or a relay to the leader. At `check_at` the forwarder checks whether that node is still
+    /// heard. At `until` it gives up on that node in any case.
     Asking { owner: NodeId, asked_at: Instant, check_at: Instant, until: Instant },
     /// No owner is left to ask just now.
     Pausing { until: Instant },
@@ -113,7 +117,7 @@ impl Request for Forward {
                 Step::Wait
             }
             Event::Due => self.on_due(env),
-            // After a failed disk read the next owner is tried when the hop times out.
+            // After a failed disk read, the next owner is tried when this try times out.
             Event::Reply(..) | Event::Lost(..) | Event::Loaded(_) | Event::Durable | Event::TableChanged => {
                 Step::Wait
             }
@@ -137,7 +141,7 @@ impl Request for Forward {
 }
 
 impl Forward {
-    /// If this node is an owner itself, `refused` says why it did not coordinate.
+    /// A request to be forwarded. If this node is an owner itself, `refused` says why it did not coordinate.
     pub(super) fn new(
         to: ReplyTo,
         request: DataRequest,
@@ -204,7 +208,7 @@ impl Forward {
 
     fn ask_next(&mut self, env: &mut Env) -> Step {
         self.phase = Phase::Pausing { until: env.now().after_ms(PAUSE_MS) };
-        // A strong write that may have been applied is repeated until the deadline: its receipt will tell.
+        // A strong write that may have been applied is repeated until the deadline. Its receipt reveals the outcome.
         if self.sends >= SENDS_MAX && !(self.checked.is_strong() && self.was_attempted()) {
             return self.listen(env);
         }
@@ -214,16 +218,17 @@ impl Forward {
         }
         match self.next_owner(env) {
             Some(owner) => self.ask(owner, env),
-            // A link may be back after the pause, but room will not.
+            // A lost link may be back after the pause, but disk space will not.
             None if self.no_room.is_some() => return self.fail(env),
             None => self.tried.clear(),
         }
         Step::Wait
     }
 
-    /// Of the untried owners the leader, the first that replies promptly, or else the one that was heard last.
+    /// The next untried owner to ask: the leader, or the first that replies promptly, or else the one that was heard
+    /// last.
     fn next_owner(&self, env: &Env) -> Option<NodeId> {
-        // A relay uses no second one, so requests cannot go in circles.
+        // A node that relays a request uses no second relay, so requests cannot go in circles.
         let is_within_reach = |&node: &NodeId| env.reaches(node) || matches!(self.to, ReplyTo::Client { .. });
         let leader = self.checked.leader(env).filter(|it| !self.tried.contains(it)).filter(is_within_reach);
         if leader.is_some() {
@@ -249,7 +254,8 @@ impl Forward {
         let relay = env.peers.relay_to(owner);
         let owner = relay.unwrap_or(owner);
         if self.silent.is_empty() && self.sends > 1 {
-            // A duplicate of an earlier refusal must not speak for this send, which may be applied.
+            // Use a new id, so that a duplicate of an earlier refusal is not taken for the answer to this send, which
+            // may be applied.
             self.id = env.base.pending.renew(self.id, Owner::Requests);
         }
         self.silent.push(owner);
@@ -296,7 +302,7 @@ impl Forward {
         if holds || env.is_planted(Mutant::ReadWithoutConfirm) {
             return self.on_reply(from, reply, env);
         }
-        // The try does not count, because the leader has served it.
+        // This node could not confirm the read. The try does not count toward the limit, because the leader did answer.
         self.sends -= u8::from(std::mem::take(&mut self.may_confirm));
         self.silent.retain(|node| *node != from);
         self.tried.retain(|node| *node != from);
@@ -314,11 +320,11 @@ impl Forward {
             return self.relay(reply, env);
         };
         let reason = Rejection::from(reason);
-        // It has a receipt, so it holds for every attempt.
+        // The leader has stored this refusal with the key, so every attempt of the write gets the same one.
         if matches!(reason, Rejection::Changed | Rejection::Held) {
             return self.relay(reply, env);
         }
-        if reason == Rejection::Contended && !self.was_attempted() {
+        if matches!(reason, Rejection::Contended | Rejection::Sealed) && !self.was_attempted() {
             return self.relay(reply, env);
         }
         if let Rejection::NotOwner(epoch) = reason {
@@ -333,11 +339,11 @@ impl Forward {
             self.is_overloaded = reason == Rejection::Overloaded;
             self.ask_leader_again(env)
         } else if is_busy || reason.may_pass() {
-            // Too late to begin there is not too late elsewhere.
+            // A request that came too late to begin at that owner may still be in time at another.
             self.note_refusal(reason);
             self.go_on_without(from, env)
         } else if !self.is_asking(from) {
-            // An owner that timed out does not speak for the one that is asked now.
+            // The refusal of an owner that timed out does not decide for the owner that is being asked now.
             self.go_on_without(from, env)
         } else if self.was_attempted() {
             self.fail(env)
@@ -346,8 +352,8 @@ impl Forward {
         }
     }
 
-    /// The leader had no time for the request. It is asked again after a pause that grows, but only in the first third
-    /// of the time: it tries a request however little that has.
+    /// Handles a leader that had no time for the request. The leader is asked again after a growing pause, but only in
+    /// the first third of the time allowed, since it tries a request however little time that has left.
     fn ask_leader_again(&mut self, env: &mut Env) -> Step {
         let now = env.now();
         let pause_ms = PAUSE_MS.max(now.micros_since(self.started) / 1000 / 4);
@@ -357,7 +363,7 @@ impl Forward {
         if is_late && !self.was_attempted() { self.listen(env) } else { Step::Wait }
     }
 
-    /// No further answer will come from this owner.
+    /// Goes on after it has become clear that no further answer will come from the owner `gone`.
     fn go_on_without(&mut self, gone: NodeId, env: &mut Env) -> Step {
         match self.phase {
             Phase::Asking { owner, .. } if owner == gone => self.ask_next(env),
@@ -377,14 +383,16 @@ impl Forward {
             if now >= until || !env.peers.is_heard_since(owner, asked_at) {
                 env.peers.pass_over(owner, now);
             }
-            // An eventual write must not begin after its next attempt, so its coordinator has the time of `begin_ms`.
+            // An eventual write must not begin after its retry. So its coordinator is not left before the time in which
+            // it may begin the write (`begin_ms`) is over.
             let leaves_at =
                 if self.stays_with_leader(env) { asked_at } else { asked_at.after_ms(FORWARD_HOP_MS) };
             let check_at =
                 if until <= leaves_at { until } else { env.peers.expect(owner, &mut env.base).min(until) };
-            let is_heard = now < leaves_at || env.hears(owner);
+            let is_heard = now < leaves_at || env.hears(owner) || self.may_be_running(asked_at, env);
             let is_stranded = !is_heard && !self.has_alternative(owner, env);
-            // The client of a strong write stays with a node that answers, so it is told while it can ask another.
+            // The client of a strong write stays with a node that answers, so fail while it still has time to ask
+            // another node.
             if is_stranded && self.is_strong_write() && self.checked.is_half_spent(self.started, now) {
                 return self.fail(env);
             }
@@ -397,11 +405,18 @@ impl Forward {
         self.ask_next(env)
     }
 
+    /// Whether the request's own script may be why its leader is silent.
+    fn may_be_running(&self, asked_at: Instant, env: &Env) -> bool {
+        env.base.options.script_clock.is_some()
+            && env.now() < asked_at.after_ms(REDIS_SCRIPT_PATIENCE_MS)
+            && has_script(&self.request)
+    }
+
     fn is_strong_write(&self) -> bool {
         self.checked.is_strong() && matches!(self.request, DataRequest::Put { .. })
     }
 
-    /// Whether another owner than an unresponsive one is heard.
+    /// Whether any owner other than the `silent` one is heard.
     fn has_alternative(&self, silent: NodeId, env: &Env) -> bool {
         self.checked.holders(env).any(|node| node != silent && env.hears(node))
     }
@@ -416,7 +431,7 @@ impl Forward {
         }
     }
 
-    /// The present attempt is abandoned, although it may have been applied.
+    /// Counts the present attempt at a write as abandoned, although it may have been applied.
     fn count_attempt(&mut self) {
         if let DataRequest::Put { write, .. } = &mut self.request {
             write.attempt = write.attempt.saturating_add(1);
@@ -452,7 +467,7 @@ impl Forward {
         Step::Done
     }
 
-    /// The slots that replied as a coordinator counted them, or else those not known to be silent.
+    /// The number of slots that replied, as a coordinator counted them, or else of those not known to be silent.
     fn answered(&self, env: &Env) -> u8 {
         if self.by.coordinator != NodeId(0) {
             return self.by.answered;
@@ -491,6 +506,16 @@ fn is_read(request: &DataRequest) -> bool {
             DataRequest::Get { .. } => true,
             DataRequest::Put { write, .. } => request.borrowed().is_command() && is_reading(write),
         }
+}
+
+/// Whether a request is a batch with a script, or with another command that may work through any keys.
+fn has_script(request: &DataRequest) -> bool {
+    let DataRequest::Put { write: Write { content: Content::Value(value), .. }, .. } = request else {
+        return false;
+    };
+    request.borrowed().is_command()
+        && matches!(Command::decode(value.clone()), Ok(Command { action: Action::Redis { batch, .. }, .. })
+            if Batch::decode(&batch).is_some_and(|batch| batch.reaches()))
 }
 
 #[cfg(test)]

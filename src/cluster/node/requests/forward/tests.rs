@@ -1,21 +1,24 @@
 //! A node that hands requests on to one other node, input by input.
 
 use super::*;
-use crate::node::Node;
-use crate::node::io::{Input, Output};
-use crate::node::tests::introduced;
-use crate::node::tests::options;
+use crate::io::{Input, Output};
+use crate::tests::introduced;
+use crate::tests::options;
+use crate::{Node, Options};
 use bytes::Bytes;
 use gtstore_engine::testing::SimDisk;
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Member, MemberState, Sector, Slot, Table};
 use gtstore_protocol::types::{
-    ClusterId, ConnId, DiskUuid, Epoch, KeyspaceId, Now, OpId, RequestId, Stamp, WallMs,
+    ClusterId, ConnId, DiskUuid, Epoch, KeyspaceId, Now, OpId, RequestId, SectorId, Stamp, WallMs,
 };
 use gtstore_protocol::version::{Content, Context};
-use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Reason, Terms, Write};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Condition, Reason, Terms, Write};
 use gtstore_protocol::wire::encode_table;
 use gtstore_protocol::wire::manager::ManagerToNode;
+use gtstore_values::call::Call;
+use gtstore_values::runs::{self, Commands, Draft};
+use gtstore_values::scripts::Library;
 
 const ME: NodeId = NodeId(2);
 const OTHER: NodeId = NodeId(1);
@@ -28,17 +31,21 @@ struct Bench {
 }
 
 impl Bench {
-    /// The link to the other node opens, and it says who it is.
+    /// Opens the link to the other node, and delivers that node's introduction.
     fn link(&mut self) {
         self.tell(Input::LinkUp { peer: OTHER, lane: Lane::Foreground });
         self.tell(Input::PeerReply { from: OTHER, request: RequestId(0), message: introduced() });
     }
 
-    /// A member of a cluster in which these nodes own everything.
+    /// Starts the node under test in a cluster in which `owners` own all keys.
     fn new(owners: &[NodeId]) -> Self {
-        let mut bench = Self { node: Node::open(&mut SimDisk::default(), options("b:1")).unwrap(), ms: 0 };
+        Self::with(options("b:1"), &table(owners))
+    }
+
+    fn with(options: Options, table: &Table) -> Self {
+        let mut bench = Self { node: Node::open(&mut SimDisk::default(), options).unwrap(), ms: 0 };
         bench.tell(Input::Manager(ManagerToNode::Joined { node: ME, cluster_id: CLUSTER }));
-        bench.tell(Input::Manager(ManagerToNode::Table(encode_table(&table(owners)))));
+        bench.tell(Input::Manager(ManagerToNode::Table(encode_table(table))));
         bench
     }
 
@@ -95,7 +102,7 @@ fn put() -> DataRequest {
     DataRequest::Put { terms: Terms { key: Bytes::from_static(b"key"), ..Terms::default() }, write }
 }
 
-/// The attempts handed on to the other node.
+/// The puts that were forwarded to the other node, each as its request id and attempt number.
 fn handed_on(out: &[Output]) -> Vec<(RequestId, u8)> {
     let attempt = |output: &Output| {
         let Output::Peer { to: OTHER, request, message, .. } = output else { return None };
@@ -107,7 +114,7 @@ fn handed_on(out: &[Output]) -> Vec<(RequestId, u8)> {
     out.iter().filter_map(attempt).collect()
 }
 
-/// What the client was told.
+/// The result that was sent to the client, if any.
 fn told(out: &[Output]) -> Option<DataResult> {
     out.iter().find_map(|output| {
         let Output::Reply { message: ClientReply::Data(reply), .. } = output else { return None };
@@ -130,6 +137,49 @@ fn a_strong_write_that_may_be_applied_is_repeated_while_there_is_time() {
     assert!(matches!(handed_on(&bench.tick_after_ms(PAUSE_MS))[..], [(_, 1)]));
 }
 
+/// For how long a Redis command stays with a leader that has fallen silent, while another owner answers.
+fn stay_ms(words: &[&str]) -> u64 {
+    const NEXT: NodeId = NodeId(3);
+    let mut call = Call::parse(words.iter().map(|word| word.to_string().into()).collect()).unwrap();
+    if call.reaches() {
+        Library::default().add(words[1].as_bytes()).unwrap().bind(&mut call, None);
+    }
+    let (mut commands, mut draft) = (Commands::default(), Draft::default());
+    commands.push(&call);
+    let terms = runs::Terms { key_bytes_max: 100, knows_time: true };
+    draft.add(&commands, &commands.run(terms, |_| SectorId(0)).unwrap());
+    let command = Command::new(Condition::Always, draft.seal(7));
+
+    let (mut table, mut put) = (table(&[OTHER, NEXT]), put());
+    let next = Member { addr: "c:1".to_owned(), disk_uuid: DiskUuid(3), ..table.members[&OTHER].clone() };
+    table.members.insert(NEXT, next);
+    let redis = Keyspace { name: "redis-0".to_owned(), settings: KeyspaceSettings::majority(2) };
+    let DataRequest::Put { terms, write } = &mut put else { panic!() };
+    *terms = Terms { keyspace: redis.name.clone(), ..terms.clone() }.for_command();
+    write.content = Content::Value(command.encoded());
+    table.keyspaces.insert(KeyspaceId::FIRST_STRONG, redis);
+    let options = Options { script_clock: Some(|| Instant(0)), ..options("b:1") };
+    let mut bench = Bench::with(options, &table);
+    bench.link();
+    let reply = || Input::PeerReply { from: NEXT, request: RequestId(0), message: introduced() };
+    bench.tell(Input::LinkUp { peer: NEXT, lane: Lane::Foreground });
+    bench.tell(reply());
+    let out = bench.ask(put);
+    assert_eq!(handed_on(&out).len(), 1, "{out:?}");
+    let is_passed_on = |output: &Output| {
+        matches!(output, Output::Peer { to: NEXT, message: PeerRequest::Forward { .. }, .. })
+    };
+    while bench.ms < 2000 && !bench.tell(reply()).iter().chain(&bench.tick_after_ms(10)).any(is_passed_on) {}
+    bench.ms
+}
+
+#[test]
+fn a_silent_leader_gets_longer_for_a_script_than_for_other_commands() {
+    let (plain_ms, script_ms) = (stay_ms(&["incr", "key"]), stay_ms(&["eval", "return 1", "1", "key"]));
+    assert!(plain_ms < 600, "{plain_ms}");
+    assert!((REDIS_SCRIPT_PATIENCE_MS..REDIS_SCRIPT_PATIENCE_MS + 300).contains(&script_ms), "{script_ms}");
+}
+
 #[test]
 fn a_refusal_is_relayed_as_it_is_while_nothing_can_have_been_applied() {
     let mut bench = Bench::new(&[OTHER]);
@@ -145,7 +195,7 @@ fn a_refusal_of_a_later_attempt_does_not_speak_for_an_earlier_one() {
     let mut bench = Bench::new(&[OTHER]);
     bench.link();
     bench.ask(put());
-    // The owner had it in hand when its link broke.
+    // The link breaks after the put was forwarded, so the owner may have applied it.
     bench.tell(Input::LinkDown { peer: OTHER, lane: Lane::Foreground });
     bench.link();
     let sent = handed_on(&bench.tick_after_ms(PAUSE_MS));
@@ -179,7 +229,7 @@ fn a_later_attempts_success_is_success() {
 
 #[test]
 fn a_quorum_that_cannot_be_had_is_refused_after_a_few_tries_and_not_at_the_deadline() {
-    // It owns the key itself, needs the other one too, and has no link to it.
+    // The write quorum needs both owners, and this node has no link to the other one.
     let mut bench = Bench::new(&[ME, OTHER]);
     let mut answer = told(&bench.ask(put()));
     for _ in 0..SENDS_MAX {
@@ -193,7 +243,7 @@ fn get() -> DataRequest {
     DataRequest::Get { terms: Terms { key: Bytes::from_static(b"key"), ..Terms::default() } }
 }
 
-/// The reads handed on to the other node, as request and time they are worth.
+/// The gets that were forwarded to the other node, each as its request id and its time limit in milliseconds.
 fn reads_handed_on(out: &[Output]) -> Vec<(RequestId, u32)> {
     let read = |output: &Output| {
         let Output::Peer { to: OTHER, request, message, .. } = output else { return None };
@@ -205,7 +255,8 @@ fn reads_handed_on(out: &[Output]) -> Vec<(RequestId, u32)> {
     out.iter().filter_map(read).collect()
 }
 
-/// What the client was told, and how many answered.
+/// The result that was sent to the client, with the numbers of replicas that answered, that were needed, and that
+/// exist.
 fn told_with_count(out: &[Output]) -> Option<(DataResult, (u8, u8, u8))> {
     out.iter().find_map(|output| {
         let Output::Reply { message: ClientReply::Data(reply), .. } = output else { return None };
@@ -214,7 +265,8 @@ fn told_with_count(out: &[Output]) -> Option<(DataResult, (u8, u8, u8))> {
     })
 }
 
-/// A read whose owner has let the time of every try pass, at 1650 ms of its 2000.
+/// Begins a get with a timeout of 2000 ms, and lets 1650 ms pass in which the owner answers none of the forwarder's
+/// tries.
 fn read_in_vain(bench: &mut Bench) -> RequestId {
     bench.link();
     let sent = reads_handed_on(&bench.ask(get()));

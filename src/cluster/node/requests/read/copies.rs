@@ -1,6 +1,6 @@
 //! The copies that a read has collected: which node holds what, their merge, and which nodes need a repair.
 //!
-//! Absence is never a version: a node that holds nothing adds nothing to the merge. No messages here.
+//! Absence is never a version: a node that holds nothing adds nothing to the merge. This module sends no messages.
 
 use gtstore_protocol::types::NodeId;
 use gtstore_protocol::version::Object;
@@ -50,7 +50,8 @@ impl Copies {
         }
     }
 
-    /// The merged object and the owners that hold less, unless all agree. From then on these count as holding it.
+    /// The merged object and the owners that hold less; `None` if all agree. From then on those owners count as holding
+    /// the merged object.
     pub(super) fn take_repairs(&mut self) -> Option<(Object, Vec<NodeId>)> {
         if self.reported().count() <= 1
             && self.absent.is_empty()

@@ -1,9 +1,10 @@
 //! The sloppy part of a read's quorum: fallbacks are asked for the hints that they keep for absent owners.
 //!
-//! A fallback's reply counts toward R in the owner's place. That it keeps nothing proves no absence.
+//! A fallback's reply counts toward R in the owner's place. But a fallback without a hint does not prove that the key
+//! is absent.
 
 use super::{ASKS_MAX, Read};
-use crate::node::env::Env;
+use crate::env::Env;
 use gtstore_protocol::limits::FALLBACKS_MAX;
 use gtstore_protocol::ring::Slot;
 use gtstore_protocol::types::NodeId;
@@ -23,7 +24,7 @@ pub(super) struct Fallback {
 pub(super) enum State {
     Awaited,
     Replied,
-    /// It refused, or its link was lost.
+    /// The fallback has refused, or its link was lost.
     Failed,
 }
 

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! asking --R slots replied, and there is a value--> answered "found"
-//!    |  --R replied, no value--> asks on until N - W + 1 owners vouch--> answered "not found"
+//!    |  --R replied, no value--> asks on until N - W + 1 owners confirm it--> answered "not found"
 //!    |  --an owner is slow--> asks one more, within the budget for hedges
 //!    |  --owners are absent--> asks fallbacks for their hints, unless the quorum is strict
 //!    '--nobody is left to ask, or deadline--> answered "unavailable"
@@ -20,15 +20,15 @@ use super::check::Checked;
 use super::noting::About;
 use super::request::{ReplyTo, Request, Step};
 use super::trace::Trace;
+use crate::env::Env;
+use crate::io::Lane;
 use crate::limits::{HEDGE_DELAY_US, SETTLE_MS};
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::pending::{Event, Owner, RowId, Wait};
-use crate::quorum::Tally;
+use crate::pending::{Event, Owner, RowId, Wait};
 use copies::{Copies, CopyId};
 use fallbacks::{Fallback, State};
 use gtstore_engine::Loaded;
 use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::quorum::Tally;
 use gtstore_protocol::ring::Conflict;
 use gtstore_protocol::types::{Fence, Instant, Key, NodeId};
 use gtstore_protocol::version::{Content, Context, Object, Sibling};
@@ -37,20 +37,20 @@ use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, ReadReply, Records, R
 use own::Own;
 use smallvec::SmallVec;
 
-/// How often a node is asked that replies with an older table.
+/// Most times that a read asks a node which replies with an older table.
 const ASKS_MAX: usize = 4;
 
 /// A read that this node coordinates.
 #[derive(Debug)]
 pub(super) struct Read {
     id: RowId,
-    /// None once the answer is sent.
+    /// Where the answer goes; `None` once it is sent.
     to: Option<ReplyTo>,
     checked: Checked,
     key: Key,
     /// The fence under which the first copy was read.
     fence: Fence,
-    /// The fence that this node enforced then.
+    /// The fence that this node enforced when the first copy was read.
     enforced: Fence,
     own: Own,
     copies: Copies,
@@ -59,18 +59,18 @@ pub(super) struct Read {
     fallbacks: Vec<Fallback>,
     /// Slots that replied, counted toward R.
     replies: Tally,
-    /// Slots whose owners sent an object or vouch for its absence, counted toward N - W + 1. That many include an
+    /// The slots whose owners sent an object or confirmed its absence, counted toward N - W + 1. That many include an
     /// owner of every acknowledged write.
     witnesses: Tally,
-    /// The answer came from an object, so owners that hold less are repaired.
+    /// Whether the answer came from an object, so that owners which hold less are repaired.
     is_repairing: bool,
     started: Instant,
-    /// All requests went out at the start, so a reply's age is its round trip.
+    /// Whether all requests went out at the start, so that a reply's age is its round trip.
     is_first_round: bool,
-    /// When one more owner is asked, and the delay that led there.
+    /// When the next hedge asks one more owner. `hedge_delay_us` is the delay that led to that time.
     hedge_at: Instant,
     hedge_delay_us: u64,
-    /// After the answer, late replies are awaited until then.
+    /// After the answer, late replies are awaited until this time.
     linger_until: Instant,
     trace: Trace,
 }
@@ -79,7 +79,7 @@ impl Request for Read {
     fn start(&mut self, env: &mut Env) -> Step {
         self.id = env.base.pending.begin(Owner::Requests);
         if env.now() >= self.checked.deadline {
-            // It has spent its time in a batch. The refusal still counts the local copy.
+            // The read has used up its time in a batch. The refusal still counts the local copy.
             self.replies.accept(env.me());
             return self.on_due(env);
         }
@@ -89,7 +89,7 @@ impl Request for Read {
 
     fn on(&mut self, event: Event, env: &mut Env) -> Step {
         if self.enforced != env.replica.enforced_fence() {
-            // Keys may be reaped by now that the copies collected so far still have.
+            // The copies collected so far may have keys that are reaped by now.
             if self.to.is_none() {
                 return Step::Done;
             }
@@ -249,9 +249,9 @@ impl Read {
     }
 
     /// Counts an owner that holds this copy, or nothing.
-    fn count(&mut self, owner: NodeId, copy: Option<CopyId>, vouches: bool, env: &Env) {
+    fn count(&mut self, owner: NodeId, copy: Option<CopyId>, is_witness: bool, env: &Env) {
         self.replies.accept(owner);
-        if vouches {
+        if is_witness {
             self.witnesses.accept(owner);
         }
         self.copies.report(owner, copy);
@@ -284,7 +284,7 @@ impl Read {
         if self.to.is_some() || self.awaits_reply() { Step::Wait } else { Step::Done }
     }
 
-    /// Whether "not found" is certain: N - W + 1 owners vouch for it, or all owners have replied.
+    /// Whether "not found" is certain: N - W + 1 owners have confirmed it, or all owners have replied.
     fn may_say_missing(&self, env: &Env) -> bool {
         self.witnesses.accepted() >= self.witnesses.needed()
             || self.replies.by_owners() == self.replies.slots()
@@ -373,7 +373,7 @@ impl Read {
         }
     }
 
-    /// The deadline, the end of lingering, or time for a hedge.
+    /// Handles the timer, which fires at the deadline, at the end of the wait for late replies, or when a hedge is due.
     fn on_due(&mut self, env: &mut Env) -> Step {
         let now = env.now();
         if now >= self.checked.deadline || self.to.is_none() {

@@ -3,19 +3,19 @@
 
 use super::Read;
 use super::copies::CopyId;
-use crate::node::disk_wait::DiskWait;
-use crate::node::env::Env;
-use crate::node::pending::Owner;
+use crate::disk_wait::DiskWait;
+use crate::env::Env;
+use crate::pending::Owner;
 use gtstore_engine::{Fetched, Loaded};
 use gtstore_protocol::types::NodeId;
 
 /// How far the coordinator has got in reading its own copy.
 #[derive(Debug, Default)]
 pub(super) enum Own {
-    /// There is none, it is unreadable, or this node is no owner.
+    /// The key is absent or unreadable here, or this node is no owner.
     #[default]
     Nothing,
-    /// Its values are being read. Owners that hold the same are counted when they are there.
+    /// The values are being read from the disk. The owners in `same` hold an equal object, and are counted afterwards.
     Loading {
         digest: u64,
         same: Vec<NodeId>,
@@ -41,7 +41,12 @@ impl Read {
         let (me, shard) = (env.me(), self.checked.place.shard());
         match env.replica.engine.read(shard, &self.key, |_| true, loaded) {
             Fetched::Absent => {
-                self.count(me, None, env.replica.vouches(shard, self.checked.settings.durability), env);
+                self.count(
+                    me,
+                    None,
+                    env.replica.proves_absence(shard, self.checked.settings.durability),
+                    env,
+                );
             }
             Fetched::Whole(object) if !object.lacks_value(env.base.now.wall) => {
                 let (digest, copy) = (env.replica.digest(&object, &self.key), self.copies.add(object));
@@ -63,7 +68,8 @@ impl Read {
         }
     }
 
-    /// The values have come. The object may have changed meanwhile, and the present one is the better answer.
+    /// Continues once the values have come from the disk. The object may have changed meanwhile, and the present one is
+    /// the better answer.
     pub(super) fn own_loaded(&mut self, loaded: &Loaded, env: &mut Env) {
         let before = std::mem::take(&mut self.own);
         self.read_own(loaded, env);
@@ -80,7 +86,7 @@ impl Read {
         }
     }
 
-    /// The disk did not deliver. Other owners have to make up for it.
+    /// Continues after the disk read has failed. Other owners have to make up for the local copy.
     pub(super) fn own_failed(&mut self, env: &mut Env) {
         self.replies.refuse(env.me());
         if let Own::Loading { same, .. } = std::mem::take(&mut self.own) {
@@ -91,7 +97,7 @@ impl Read {
         }
     }
 
-    /// An owner holds the object whose digest it was sent.
+    /// Handles an owner's reply that it holds the object whose digest it was sent.
     pub(super) fn on_same(&mut self, owner: NodeId, env: &mut Env) {
         match &mut self.own {
             &mut Own::Held { copy, .. } => self.count(owner, Some(copy), true, env),
@@ -110,7 +116,7 @@ impl Read {
         }
     }
 
-    /// Asks an owner that replied "the same" of an object which is no longer to be had here.
+    /// Asks an owner again that replied "the same" about an object which this node can no longer read.
     fn ask_again(&mut self, owner: NodeId, env: &mut Env) {
         if env.reaches(owner) {
             self.ask(owner, env);

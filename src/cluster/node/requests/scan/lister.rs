@@ -1,8 +1,7 @@
 //! Lists and counts the keys of this node's own copies, from the index alone and a bounded number at a time.
 
+use crate::env::Env;
 use crate::limits::SLOT_LOOKED_MAX;
-use crate::node::env::Env;
-use crate::register::{is_pinned, is_reserved};
 use gtstore_engine::shard_map::ShardMap;
 use gtstore_engine::{Kind, Outline};
 use gtstore_protocol::limits::{SCAN_KEYS_MAX, SCAN_LOOKED_MAX};
@@ -10,25 +9,27 @@ use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Durability, Table, hash_slot, sector_of_slot, tag_of};
 use gtstore_protocol::types::{Epoch, Key, KeyspaceId, SectorId, Shard, WallMs};
 use gtstore_protocol::wire::peer::{CopyPage, KeyCopy, Position, Refusal, Scan};
+use gtstore_values::register::{is_pinned, is_reserved};
 
 /// More keys than ever share a sector and a tag of 32 bits.
 const SAME_TAG_KEYS: usize = 64;
 
 #[derive(Debug, Default)]
 pub struct Lister {
-    /// The hash roots at which shards had only tombstones. FLUSHDB leaves many, and the next one need not walk them.
+    /// The Merkle root of each shard at a time when it had only tombstones. FLUSHDB leaves many of those, and the next
+    /// FLUSHDB need not walk them.
     emptied: ShardMap<u64>,
 }
 
 /// What a copy says of its key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
-    /// It is no client's key.
+    /// The key is internal, and no client's.
     Reserved,
     Deleted,
     Expired,
     Live,
-    /// Only a read can tell.
+    /// Only a read of the key can decide whether it exists.
     Unsure,
 }
 
@@ -37,7 +38,7 @@ struct Filling {
     scan: Scan,
     with_dead: bool,
     page: CopyPage,
-    /// The keys that were walked, and those of them that may have a value.
+    /// The number of keys that were walked. `found` counts those that may have a value.
     looked: usize,
     found: usize,
 }
@@ -92,7 +93,7 @@ impl Filling {
         let (mut last, mut is_empty, mut is_abridged) = (None, first == 0, false);
         let durable_end = durable_end(shard.0, env);
         for (tag, key, outline) in env.replica.engine.walk_from(shard, first) {
-            // A position cannot part keys with the same tag, so the page keeps room for some.
+            // A cursor cannot point between keys with the same hash, so the page keeps room to finish such a group.
             if (self.found >= count || self.looked >= SCAN_LOOKED_MAX - SAME_TAG_KEYS) && last != Some(tag) {
                 (self.page.next, is_empty) = (Some(Position { sector: shard.1, tag }), false);
                 break;
@@ -124,7 +125,8 @@ impl Filling {
         is_empty && is_abridged
     }
 
-    /// Adds a shard's digest. `left_out` is its root if dead keys were left out, and otherwise 0.
+    /// Adds a digest by which owners' listings of a shard are compared. `left_out` is the shard's Merkle root if dead
+    /// keys were left out, and otherwise 0.
     fn push_digest(&mut self, shard: Shard, left_out: u64, env: &Env) {
         let (engine, durability) = (&env.replica.engine, env.base.view.durability(shard.0));
         let votes = engine.votes(shard);
@@ -133,7 +135,8 @@ impl Filling {
         let term = match votes.promised.0 {
             _ if env.is_planted(Mutant::ListAcrossTerms) => 0,
             0 => 0,
-            // Without a durable checkpoint of that term, it agrees with no other owner.
+            // Without a durable checkpoint in the promised term this copy may be stale, so its digest must equal no
+            // other owner's.
             _ if votes.floor.term() < votes.promised || !is_durable => !u64::from(env.me().0),
             term => term,
         };
@@ -141,7 +144,8 @@ impl Filling {
         self.page.digests.extend((digest != 0).then_some((shard.1, digest)));
     }
 
-    /// Adds the keys that held frames change. Those may be chosen, so only a read can tell.
+    /// Adds the keys of multi-key proposals that are logged here but not applied. They may have been chosen, so only a
+    /// read can decide whether these keys exist.
     fn add_unmerged(&mut self, table: &Table, env: &Env) {
         let position = |key: &[u8]| Position { sector: table.sector_of(key), tag: tag_of(key) };
         let Self { scan, page, .. } = self;
@@ -199,7 +203,7 @@ pub fn keys_in_slot(keyspace: KeyspaceId, slot: u16, env: &Env) -> Option<Vec<Ke
         .then(|| keys.map(|(_, key, _)| Key::copy_from_slice(key)).collect())
 }
 
-/// This node's shards of one keyspace, from one on.
+/// This node's shards of one keyspace, beginning at `from`.
 fn owned(from: Shard, env: &Env) -> impl Iterator<Item = Shard> {
     let view = &env.base.view;
     view.shards(from)

@@ -13,10 +13,10 @@ mod lister;
 pub use lister::{Lister, estimate_keys, keys_in_slot};
 
 use super::request::{Request, Step};
+use crate::env::Env;
+use crate::io::{Lane, Output};
 use crate::limits::{FORWARD_HOP_MS, SCAN_NODES_MAX};
-use crate::node::env::Env;
-use crate::node::io::{Lane, Output};
-use crate::node::pending::{Event, Owner, RowId, Wait};
+use crate::pending::{Event, Owner, RowId, Wait};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Table, tag_of};
 use gtstore_protocol::types::{Epoch, Instant, NodeId, RequestId, SectorId};
@@ -36,7 +36,7 @@ pub(super) struct Gather {
     end: Option<Position>,
     id: RowId,
     deadline: Instant,
-    /// This node is among them until [`Gather::list_own`] is called.
+    /// The nodes whose pages are awaited. This node is among them until [`Gather::list_own`] is called.
     awaited: Vec<NodeId>,
     pages: Vec<(NodeId, CopyPage)>,
 }
@@ -113,6 +113,9 @@ impl Gather {
 
     /// Answers if the pages are enough, or if no more will come.
     fn decide(&mut self, env: &mut Env) -> Step {
+        if env.refuses_any(self.scan.keyspace) {
+            return self.answer(Err(Rejection::MajorityLost), env);
+        }
         let table = env.table().filter(|table| table.epoch == self.epoch);
         match table.map_or(Err(Lack::Majority), |table| self.merge(table, env)) {
             Ok(page) => {
@@ -146,7 +149,7 @@ impl Gather {
         }
     }
 
-    /// A node's digest of a sector, if it has listed that.
+    /// A node's digest of a sector, if that node has listed the sector.
     fn digest_of(&self, node: NodeId, sector: SectorId) -> Option<u64> {
         let (_, CopyPage { doubted, digests, .. }) = self.pages.iter().find(|(from, _)| *from == node)?;
         let digest = digests.binary_search_by_key(&sector, |entry| entry.0).map_or(0, |at| digests[at].1);
@@ -158,7 +161,7 @@ impl Gather {
         Step::Done
     }
 
-    /// The keys as far as all pages reach.
+    /// Merges the pages, up to the position that all of them reach.
     fn merge(&self, table: &Table, env: &Env) -> Result<KeyPage, Lack> {
         let next = self.pages.iter().filter_map(|(_, page)| page.next).chain(self.end).min();
         let is_before_next = |position: Position| next.is_none_or(|next| position < next);

@@ -1,89 +1,89 @@
 //! Requests to strong keyspaces, at the leader of their shards (`docs/design/strong.md`).
 //!
-//! ```text
-//! call or step --> job --runs on the registers of its keys--> flight --> round --> the owners' votes (replica::vote)
-//!                   ^-------------------------- decision ------------------'
-//! ```
-//! | file | owns |
+//! | folder | owns |
 //! |---|---|
-//! | [`call`], [`step`] | a client's request and its answer; a step of a transaction, and the wait for a lock |
-//! | [`copy`] | gets that need no job |
-//! | [`job`], [`ids`] | a call or a step, and where it waits |
-//! | [`leader`], [`single`] | what jobs run against, and running one on one key |
-//! | [`attempt`], [`batch`], [`whole`] | running one on several: Redis runs, and transactions |
-//! | [`paging`], [`orphans`], [`reclaim`] | the pages of large collections; deleting unused ones, and evicted keys |
-//! | [`vet`] | what a job's keyspace demands before it runs |
-//! | [`cell`], [`claims`] | the keys that are being changed or waited for; those that a script has claimed |
-//! | [`latest`], [`takeover`], [`fetch`] | finding the register to build on: of this term, and of an earlier one |
-//! | [`loads`] | jobs that wait for the disk |
-//! | [`flight`], [`propose`], [`own_frames`] | the changes and reads of one turn, as a proposal |
-//! | [`round`], [`prompt`], [`count`] | sending proposals, to whom first, and counting votes |
-//! | [`lead`], [`settle`] | the term of one shard and its checkpoints; the frames that earlier terms have left |
-//! | [`waiters`], [`line`](mod@line) | waking blocked Redis commands; their order at one key |
-//! | [`sweep`], [`dead`] | early elections, and finding keys to remove |
+//! | [`jobs`] | requests: where they wait, and how they run on the registers of their keys |
+//! | [`consensus`] | Paxos: terms, proposals, votes, recovery from earlier terms, and checkpoints |
+//! | [`redis`] | what only Redis and mirrors need: batches, pages, claims and blocked commands |
 //!
-//! This file admits jobs, runs those that are ready, and passes each decision on.
+//! This file admits jobs, runs those that are ready, and passes each decision on. [`invariants`] states what holds
+//! between two inputs.
+//!
+//! # The way of one put
+//!
+//! ```text
+//! Strong::begin   jobs/call         the request is checked, and becomes a call
+//!                 jobs/job          the call is queued as a job
+//!       |
+//! Strong::seal    jobs/vet          its keyspace must take writes
+//!                 consensus/lead    this node needs the shard's term, or the job waits for an election
+//!                 jobs/single       the job changes the key's register, which jobs/latest has read;
+//!                                   one of an earlier term is first recovered by consensus/takeover
+//!                 jobs/cell         the key's cell has the new register, and later jobs build on that or wait
+//!                 jobs/flight       job and cell join a flight, with the other puts of this turn
+//!                 jobs/propose      the flight's registers are encoded as a frame, in a proposal
+//!                 consensus/round   this node votes, and sends the proposal to the other owners
+//!       |
+//!       |         replica/vote      each owner stores the registers, and votes once they are durable
+//!       |
+//! Strong::on      consensus/count   a majority of the votes makes a decision
+//!                 jobs/propose      the flight ends, and its cells wake the jobs that wait there
+//!                 jobs/call         the client is answered
+//! ```
+//! If the proposal fails, the term ends and the job runs again. A Redis command takes the same way, but runs in
+//! `redis/batch`, with `jobs/attempt` in place of `jobs/single`.
+//!
+//! # Words
+//!
+//! | word | meaning |
+//! |---|---|
+//! | register | a key's whole state: value, version, expiry, lock, and the receipts by which retries are recognised |
+//! | group | the shards of a keyspace that have the same owners |
+//! | call, step | a client's request; a request of a transaction's coordinator |
+//! | job | a call, a step or some upkeep, from its arrival to its answer |
+//! | cell | the leader's entry for a key that is being changed or waited for |
+//! | flight | the jobs of one turn that share a proposal. It is a *draft* until it is proposed |
+//! | frame | the registers of one proposal; here never a message on a socket |
+//! | held frame | a frame that is chosen as a whole: owners log it first, and merge its registers once it is chosen |
+//! | round | the proposals of one turn for the same owners, which share one message to each |
+//! | lead | this node's leadership of one shard |
+//! | head, page | the register of a large Redis collection; a further register with some of its elements |
 
-mod attempt;
-mod batch;
-mod call;
-mod cell;
-mod claims;
-mod copy;
-mod count;
-mod dead;
-mod fetch;
-mod flight;
-mod ids;
-mod job;
-mod latest;
-mod lead;
-mod leader;
-mod line;
-mod loads;
-mod orphans;
-mod own_frames;
-mod paging;
-mod prompt;
-mod propose;
-mod reclaim;
-mod round;
-mod settle;
-mod single;
-mod step;
-mod sweep;
-mod takeover;
-mod vet;
-mod waiters;
-mod whole;
+mod consensus;
+mod invariants;
+mod jobs;
+mod redis;
 
-pub(super) use copy::write_register;
-pub(super) use orphans::Suspects;
-pub(super) use reclaim::Removal;
-pub(super) use step::Inquiry;
+pub(super) use jobs::copy::write_register;
+pub(super) use jobs::reclaim::Removal;
+pub(super) use jobs::step::{Inquiry, StepRequester};
+pub(super) use redis::orphans::Suspects;
 
 use super::check::Checked;
 use super::request::{NotBegun, ReplyTo};
+use crate::env::Env;
+use crate::io::Lane;
 use crate::limits::{PENDING_BYTES_MAX, QUEUE_LOOK_MS};
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::pending::{Event, Owner, RowId, Wait};
-use crate::register::{Holder, Rules};
-use call::{Behind, Call};
-use count::{Decision, Proposer};
+use crate::pending::{Event, Owner, RowId, Wait};
+use consensus::count::{Decision, Proposer};
+use consensus::lead;
+use consensus::settle::Settlements;
+use consensus::sweep::{self, Sweep};
 use gtstore_engine::{HashedKey, Loaded, Prefetch};
 use gtstore_protocol::limits::{PENDING_ROWS_MAX, PREFETCHED_KEYS, REQUEST_TTL_MS, VALUE_BYTES_MAX};
 use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId, Shard};
 use gtstore_protocol::wire::client::{Rejection, RequestRef};
 use gtstore_protocol::wire::peer::{Address, PeerRequest, Step, StepReply, StepRequest};
-use ids::JobId;
-use job::{Job, Jobs, Later, Work};
-use leader::{Leader, Needs};
-use loads::Loads;
-use settle::Settlements;
-use step::{StepAsker, StepCall};
-use sweep::Sweep;
-use vet::Cautions;
+use gtstore_values::register::{Holder, Rules};
+use jobs::call::{self, Behind, Call};
+use jobs::cell::NextInquiry;
+use jobs::ids::JobId;
+use jobs::job::{Job, Jobs, Later, Work};
+use jobs::latest;
+use jobs::leader::{Leader, Needs};
+use jobs::loads::Loads;
+use jobs::step::StepCall;
+use jobs::vet::Cautions;
 
 #[derive(Debug, Default)]
 pub struct Strong {
@@ -91,21 +91,22 @@ pub struct Strong {
     leader: Leader,
     settlements: Settlements,
     sweep: Sweep,
-    /// The jobs that the sweep has begun, some of which may have ended.
+    /// The jobs that the sweep has queued. Some may have ended since.
     reclaiming: Vec<JobId>,
-    /// Likewise those that keep keyspaces within their bounds.
+    /// The jobs that evict keys from bounded keyspaces. Some may have ended since.
     removing: Vec<JobId>,
     cautions: Cautions,
     loads: Loads,
-    /// The row that counts the jobs, and whose timer is the next look at their deadlines and pauses.
+    /// The pending row that stands for all jobs. Its timer fires at the next check of their deadlines and pauses.
     row: Option<RowId>,
     look_at: Option<Instant>,
-    /// Some of the paused jobs wait for the end of a backup's hold.
+    /// Whether some of the paused jobs wait for a backup to end its hold.
     has_held: bool,
-    /// Clients' calls that this node cannot finish, for the caller to forward.
+    /// Clients' calls that this node cannot finish. `Requests::seal` takes them, and forwards them to another owner.
     pub(super) returned: Vec<(Key, Call)>,
-    /// For transactions to take: replies to steps, questions about locks, and old pinned registers.
-    pub(super) stepped: Vec<(StepAsker, StepReply)>,
+    /// Replies to transactions' steps. `Transactions::exchange` takes them, with the inquiries about locks and the
+    /// addresses of locks and records that have existed for too long.
+    pub(super) stepped: Vec<(StepRequester, StepReply)>,
     pub(super) inquiries: Vec<Inquiry>,
     pub(super) stuck: Vec<Address>,
 }
@@ -120,51 +121,52 @@ impl Strong {
         loaded: &Loaded,
         env: &mut Env,
     ) -> Result<(), NotBegun> {
-        let (shard, copies) = (checked.place.shard(), &mut self.leader.copies);
+        let (shard, arena) = (checked.place.shard(), &mut self.leader.arena);
         if checked.is_local() {
             return call::read_local(to, request.key, checked, loaded, env);
         }
         if !self.leader.leads.may_lead(shard, env) {
             return Err(Rejection::NoQuorum.into());
         }
-        let (key, call) = (copies.of(request.key), Call::new(to, request, checked, copies, env)?);
+        let (key, call) = (arena.of(request.key), Call::new(to, request, checked, arena, env)?);
         if call.is_for_page {
             self.leader.leads.of(shard, env).dead.orphans.note_page();
         }
         self.look_by(call.expiry());
-        self.jobs.add((shard, key, checked.key_hash), Work::Call(call), env);
+        self.jobs.add(shard, key, checked.key_hash, Work::Call(call), env.now());
         Ok(())
     }
 
-    /// A peer has forwarded a request, so it gets the next proposal at once.
+    /// Notes that a peer has forwarded a request. The next proposal is then sent to that peer without delay.
     pub fn note_forwarder(&mut self, peer: NodeId) {
         self.leader.rounds.prompt.add(peer);
     }
 
-    /// Queues a transaction's step, from a peer's connection or else from this node.
+    /// Queues a step of a transaction. `from` is the connection of its coordinator, or `None` if that is this node.
     pub fn begin_step(&mut self, from: Option<ConnId>, request: StepRequest, env: &mut Env) {
-        let (to, key) = ((from, request.id), request.address.key.clone());
+        let to = StepRequester { conn: from, id: request.id };
+        let key = request.address.key.clone();
         let admitted = self.admit_step(from, &request, env);
         match admitted.and_then(|shard| Ok((shard, StepCall::new(from, request, shard, env)?))) {
             Ok((shard, step)) => {
                 env.traffic.heat.count(env.now(), shard.1);
-                self.look_by(step.last_call().unwrap_or(step.deadline));
+                self.look_by(step.last_start().unwrap_or(step.deadline));
                 self.jobs.add_step(shard, key, step, env);
             }
             Err(reason) => self.stepped.push((to, StepReply::Refused(reason))),
         }
     }
 
-    /// Takes the answer to an inquiry, and lets the jobs go on that wait for its lock.
+    /// Takes the answer to an inquiry about a lock, and wakes the jobs that wait for the lock.
     pub(super) fn on_inquired(&mut self, inquiry: &Inquiry, holder: Holder, env: &Env) {
         let (shard, cells) = (env.base.view.shard_of(&inquiry.key), &mut self.leader.cells);
         if let Some(id) = shard.and_then(|shard| cells.find(HashedKey::new(shard, &inquiry.key.key))) {
-            cells[id].watch.iter_mut().for_each(|watch| watch.on(inquiry, holder, env.now()));
+            cells[id].lock_wait.iter_mut().for_each(|lock_wait| lock_wait.on(inquiry, holder, env.now()));
             cells.wake(id);
         }
     }
 
-    /// An owner needs these keys written again or, if there are none, a checkpoint.
+    /// Handles an owner's request to write its `stale` keys again or, if it names none, to make a checkpoint.
     pub fn tend(&mut self, from: NodeId, shard: Shard, stale: &[Key], env: &mut Env) {
         if !shard.0.is_strong() || !env.base.view.route_of(shard).is_holder || env.base.is_stopping {
             return;
@@ -174,12 +176,12 @@ impl Strong {
             return lead.tend(Some(from), &mut self.leader.rounds, env);
         }
         let until = env.now().after_ms(REQUEST_TTL_MS.into());
-        // Anti-entropy finds the others again.
+        // Keys beyond the cap on jobs are dropped. Anti-entropy finds them again.
         for key in
             lead.forget_absent(stale, env).iter().take(PENDING_ROWS_MAX.saturating_sub(self.jobs.len()))
         {
             let hash = HashedKey::new(shard, key).hash;
-            self.jobs.add((shard, self.leader.copies.of(key), hash), Work::Rewrite(until), env);
+            self.jobs.add(shard, self.leader.arena.of(key), hash, Work::Rewrite(until), env.now());
             self.look_by(until);
         }
     }
@@ -206,7 +208,8 @@ impl Strong {
         self.account(env);
     }
 
-    /// Handles an event of one of this room's rows. What follows from it is sent at the next [`seal`](Self::seal).
+    /// Handles an event of a pending row of [`Owner::Strong`]. The resulting proposals are sent at the next
+    /// [`seal`](Self::seal).
     pub fn on(&mut self, row: RowId, event: Event, env: &mut Env) {
         if self.row == Some(row) {
             if matches!(event, Event::Due) {
@@ -231,7 +234,8 @@ impl Strong {
         }
     }
 
-    /// Runs the jobs that a backup has held at the next [`seal`](Self::seal), if the hold is over.
+    /// If a backup no longer holds strong requests back, readies the jobs that it has paused. They run at the next
+    /// [`seal`](Self::seal).
     pub fn resume(&mut self, env: &Env) {
         if !env.base.is_held() && std::mem::take(&mut self.has_held) {
             self.jobs.end_pauses();
@@ -243,7 +247,7 @@ impl Strong {
         self.leader.flights.all.is_empty() && self.leader.rounds.is_idle()
     }
 
-    /// A peer can no longer be reached.
+    /// Reacts to the loss of a peer: terms without a majority end, and the sweep visits all keyspaces again.
     pub fn on_peer_lost(&mut self, env: &Env) {
         self.leader.leads.on_peer_lost(env);
         self.sweep.end_rests();
@@ -256,14 +260,14 @@ impl Strong {
         env.traffic.prepared.retain(|&id, _| !env.base.view.is_deleted(id));
     }
 
-    /// Whether a verdict for a record in this keyspace is queued or in flight.
+    /// Whether a commit or abort decision is queued or in flight for a transaction whose record is in this keyspace.
     pub fn is_deciding_in(&self, keyspace: KeyspaceId) -> bool {
         let decides =
             |job: &Job| matches!(&job.work, Work::Step(call) if matches!(call.step, Step::Decide(_)));
         self.jobs.iter().any(|job| job.shard.0 == keyspace && decides(job))
     }
 
-    /// Does a slice of the sweep, if it is time.
+    /// Expires blocked Redis commands' leases, and runs one step of the sweep if that is due.
     pub fn tick(&mut self, env: &mut Env) {
         self.leader.waiters.tick(&self.leader.cells, env);
         if env.base.is_held() {
@@ -288,7 +292,7 @@ impl Strong {
         self.removing.push(id);
     }
 
-    /// Whether some of those have not ended in this keyspace.
+    /// Whether a job that [`begin_removal`](Self::begin_removal) has queued for this keyspace is unfinished.
     pub(super) fn is_removing(&mut self, keyspace: KeyspaceId) -> bool {
         self.removing.retain(|&id| self.jobs.get(id).is_some());
         self.removing.iter().filter_map(|&id| self.jobs.get(id)).any(|job| job.shard.0 == keyspace)
@@ -304,16 +308,17 @@ impl Strong {
         let ((shard, key), until) = (removal.home(), env.now().after_ms(REQUEST_TTL_MS.into()));
         let hash = HashedKey::new(shard, &key).hash;
         self.look_by(until);
-        self.jobs.add((shard, key, hash), Work::Reclaim(removal, until), env)
+        self.jobs.add(shard, key, hash, Work::Reclaim(removal, until), env.now())
     }
 
-    /// Writes the values that the sweep has found expired, which ends them. The next walk finds those without room.
+    /// Queues a rewrite of each value that the sweep has found expired, which deletes the value and sends its event.
+    /// Values beyond the cap on jobs are left to the next walk.
     fn end_expired(&mut self, env: &Env) {
         let until = env.now().after_ms(REQUEST_TTL_MS.into());
         let room = (PENDING_ROWS_MAX / 2).saturating_sub(self.jobs.len());
         for (shard, key) in std::mem::take(&mut self.sweep.expired).into_iter().take(room) {
             let hash = HashedKey::new(shard, &key).hash;
-            self.reclaiming.push(self.jobs.add((shard, key, hash), Work::Rewrite(until), env));
+            self.reclaiming.push(self.jobs.add(shard, key, hash, Work::Rewrite(until), env.now()));
             self.look_by(until);
         }
     }
@@ -332,7 +337,7 @@ impl Strong {
         {
             return Err(Rejection::UnknownKeyspace);
         }
-        // Steps that end a transaction make room, so they get twice as much.
+        // Steps that end a transaction free resources, so their caps are twice as high.
         let share = if begins { 1 } else { 2 };
         if self.jobs.count() >= share * PENDING_ROWS_MAX || self.jobs.bytes() > share * PENDING_BYTES_MAX {
             return Err(Rejection::Overloaded);
@@ -366,7 +371,7 @@ impl Strong {
         match self.leader.run(job, rules, env) {
             Ok(Needs::Flight(flight)) => {
                 self.cautions.has_large |= self.leader.flights[flight].bytes > VALUE_BYTES_MAX;
-                self.leader.flights.board(flight, id, job);
+                self.leader.flights.add_job(flight, id, job);
             }
             Ok(Needs::Confirmation(mut sectors)) => {
                 if job.is_confirmed_by_forwarder()
@@ -377,7 +382,7 @@ impl Strong {
                     }
                 } else {
                     let flight = self.leader.flights.confirm(job.shard, &sectors, env);
-                    self.leader.flights.board(flight, id, job);
+                    self.leader.flights.add_job(flight, id, job);
                 }
             }
             Ok(Needs::Nothing) => {
@@ -390,7 +395,7 @@ impl Strong {
         }
     }
 
-    /// Leaves a job in the place that will wake it.
+    /// Puts a job that cannot finish now in the place from which it will be woken.
     fn put_off(&mut self, id: JobId, later: Later, env: &mut Env) {
         let (arrivals, cells) = (self.jobs.arrivals(), &mut self.leader.cells);
         let Some(job) = self.jobs.get_mut(id) else { return };
@@ -403,13 +408,14 @@ impl Strong {
                 self.jobs.count_wait(id, env);
             }
             Later::Unlock(cell, lock) => {
-                let (inquiry, ask_at) = cells[cell].watch(&lock, (arrivals, job.is_read()), env);
+                let NextInquiry { inquiry, ask_at } =
+                    cells[cell].wait_for_lock(&lock, arrivals, job.is_read(), env);
                 let until = job.wait_end().map_or(ask_at, |at| at.min(ask_at));
                 self.inquiries.extend(inquiry);
                 cells[cell].wait_until(id, until);
                 self.look_by(until);
             }
-            Later::Patience(cell, until) => {
+            Later::UnlockOrTimeout(cell, until) => {
                 job.note(Behind::Lock);
                 cells[cell].wait_until(id, until);
                 self.look_by(until);
@@ -428,7 +434,8 @@ impl Strong {
         }
     }
 
-    /// Ends a job that must go on at another owner. A forwarder or a coordinator sees to that itself.
+    /// Ends a job that this node cannot lead. A client's call is queued for forwarding. A forwarder or a coordinator
+    /// gets a refusal, and tries another owner itself.
     fn hand_on(&mut self, id: JobId, env: &mut Env) {
         let Some(Job { key, work, .. }) = self.jobs.remove(id) else { return };
         match work {
@@ -464,7 +471,7 @@ impl Strong {
             Proposer::Cell(cell) => self.leader.takeovers.on_told(cell, decision, &mut self.leader.cells),
             Proposer::Settlement { id, at } => {
                 let Leader { leads, rounds, .. } = &mut self.leader;
-                self.settlements.on_decision((id, at), decision, leads, rounds, env);
+                self.settlements.on_decision(id, at, decision, leads, rounds, env);
             }
             Proposer::Flight { id, .. } => {
                 let woken = self.leader.cells.woken.len();
@@ -479,10 +486,10 @@ impl Strong {
         }
     }
 
-    /// Resumes the jobs whose pause is over, and answers those whose time is.
+    /// Resumes the jobs whose pause is over, and refuses those whose deadline has passed.
     ///
-    /// Other nodes stay with a leader that they hear. So one that hears no majority hands their requests back. So do
-    /// clients with their writes, which it refuses while there is time to ask another node.
+    /// Other nodes stay with a leader as long as it answers their probes. So a leader that hears no majority hands
+    /// their requests back. It also refuses its own clients' writes, while they still have time to ask another node.
     fn look(&mut self, env: &mut Env) {
         let is_any_stranded = std::mem::take(&mut self.leader.rounds.is_stranded);
         let (now, mut next) = (env.now(), Instant(u64::MAX));
@@ -500,7 +507,7 @@ impl Strong {
         self.look_at = Some(self.look_at.map_or(at, |planned| planned.min(at)));
     }
 
-    /// Enters the jobs and the next look in the table of work in flight.
+    /// Updates the pending row with the number and bytes of the jobs, and with the time of the next check.
     fn account(&mut self, env: &mut Env) {
         let pending = &mut env.base.pending;
         self.look_at.take_if(|_| self.jobs.len() == 0 && !self.settlements.is_busy());

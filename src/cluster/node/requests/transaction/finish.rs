@@ -1,35 +1,37 @@
-//! The jobs that remove locks. Any node may run them at any time, and several may at once. So there is no procedure
-//! of recovery: what a coordinator leaves is finished by a queue that waits for it, or else by the sweep.
+//! The tasks that remove locks. Any node may run them at any time, and several may at once. So there is no separate
+//! recovery: the locks that a coordinator leaves are removed for the requests that wait for them, or else for the
+//! sweep.
 
-use super::job::{Client, Job, Next, Replies, only};
 use super::listing::Listing;
-use crate::node::env::Env;
-use crate::node::requests::strong::Inquiry;
-use crate::register::{Holder, is_reserved};
+use super::task::{Client, Next, Replies, Task, only};
+use crate::env::Env;
+use crate::requests::strong::Inquiry;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::Stamp;
 use gtstore_protocol::wire::client::{TransactionId, TransactionReply};
 use gtstore_protocol::wire::peer::{Address, End, Run, Step, StepReply, Verdict};
+use gtstore_values::register::{Holder, is_reserved};
 
-/// Unlocks a run's keys, and then closes its record if those were all of a verdict.
+/// Unlocks the keys of one attempt at a transaction. If they are all the keys that its decision names, it then closes
+/// the transaction's record.
 #[derive(Debug)]
 pub(super) struct Finish {
     steps: Vec<(Address, Step)>,
     closes: Option<TransactionId>,
 }
 
-/// Asks a run's record, and unlocks keys if the run has ended.
+/// Asks a transaction's record whether an attempt has committed or aborted, and unlocks keys if so.
 #[derive(Debug)]
 pub(super) struct Inquire {
     run: Run,
     keys: Vec<Address>,
     aborts: bool,
-    /// The question of the queue that waits, if one does.
-    asker: Option<Inquiry>,
+    /// The inquiry to answer, if requests at this node wait for the transaction's lock.
+    requester: Option<Inquiry>,
     is_unlocking: bool,
 }
 
-/// Looks after a lock or a record that the sweep has found to be old.
+/// Resolves a lock or a record that the sweep has found to be old.
 #[derive(Debug)]
 pub(super) struct Recover(Address);
 
@@ -41,7 +43,7 @@ pub(super) struct Resolve {
     pub(super) commits: bool,
 }
 
-/// The steps that remove what a run has left in these keys and in the directory.
+/// The steps that remove an attempt's locks from these keys, and its entry from the list of prepared transactions.
 pub(super) fn unlocks(run: Run, keys: &[Address], end: End) -> Vec<(Address, Step)> {
     let delist =
         run.prepares.then(|| (Address::directory(run.transaction.keyspace()), Step::Delist(run.number)));
@@ -49,58 +51,59 @@ pub(super) fn unlocks(run: Run, keys: &[Address], end: End) -> Vec<(Address, Ste
 }
 
 impl Finish {
-    /// Carries out a verdict, unless it is closed or is prepared and waits.
+    /// Carries out a commit or an abort, unless the transaction's record is closed, or it is prepared and awaits its
+    /// decision.
     pub(super) fn after(verdict: &Verdict) -> Next {
         let Verdict { run, ref keys, .. } = *verdict;
         match verdict.end_of(run.number).filter(|_| !keys.is_empty()) {
             Some(end) => {
-                Next::Job(Box::new(Self { steps: unlocks(run, keys, end), closes: Some(run.transaction) }))
+                Next::Task(Box::new(Self { steps: unlocks(run, keys, end), closes: Some(run.transaction) }))
             }
             None => Next::Done,
         }
     }
 
     pub(super) fn unlocking(run: Run, keys: &[Address], end: End) -> Next {
-        Next::Job(Box::new(Self { steps: unlocks(run, keys, end), closes: None }))
+        Next::Task(Box::new(Self { steps: unlocks(run, keys, end), closes: None }))
     }
 }
 
-impl Job for Finish {
+impl Task for Finish {
     fn start(&mut self, env: &mut Env) -> Next {
         if env.is_planted(Mutant::CloseTooEarly) {
             self.steps.extend(self.closes.take().map(|id| (Address::record(id), Step::Close)));
         }
-        Next::behind(std::mem::take(&mut self.steps), env)
+        Next::in_background(std::mem::take(&mut self.steps), env)
     }
 
     fn on(&mut self, replies: Replies, env: &mut Env) -> Next {
         match (replies, self.closes.take()) {
-            (Ok(_), Some(id)) => Next::behind(vec![(Address::record(id), Step::Close)], env),
+            (Ok(_), Some(id)) => Next::in_background(vec![(Address::record(id), Step::Close)], env),
             (Ok(_), None) | (Err(_), _) => Next::Done,
         }
     }
 }
 
 impl Inquire {
-    pub(super) fn for_queue(inquiry: Inquiry) -> Self {
+    pub(super) fn for_waiters(inquiry: Inquiry) -> Self {
         let (run, keys, aborts) = (inquiry.run, vec![inquiry.key.clone()], inquiry.aborts);
-        Self { run, keys, aborts, asker: Some(inquiry), is_unlocking: false }
+        Self { run, keys, aborts, requester: Some(inquiry), is_unlocking: false }
     }
 
-    /// Aborts a run unless it has a verdict, and unlocks these keys.
+    /// Aborts an attempt at a transaction unless it is decided already, and unlocks these keys.
     pub(super) fn to_end(run: Run, keys: Vec<Address>) -> Self {
-        Self { run, keys, aborts: true, asker: None, is_unlocking: false }
+        Self { run, keys, aborts: true, requester: None, is_unlocking: false }
     }
 
     fn report(&mut self, holder: Holder) -> Next {
-        self.asker.take().map_or(Next::Done, |inquiry| Next::Inquired(inquiry, holder))
+        self.requester.take().map_or(Next::Done, |inquiry| Next::Inquired(inquiry, holder))
     }
 }
 
-impl Job for Inquire {
+impl Task for Inquire {
     fn start(&mut self, env: &mut Env) -> Next {
         let Self { run, aborts, .. } = *self;
-        Next::behind(vec![(Address::record(run.transaction), Step::Ask { run, aborts })], env)
+        Next::in_background(vec![(Address::record(run.transaction), Step::Ask { run, aborts })], env)
     }
 
     fn on(&mut self, replies: Replies, env: &mut Env) -> Next {
@@ -116,13 +119,13 @@ impl Job for Inquire {
             Ok(_) | Err(_) => return self.report(Holder::Unknown),
         };
         self.is_unlocking = true;
-        Next::behind(unlocks(self.run, &self.keys, end), env)
+        Next::in_background(unlocks(self.run, &self.keys, end), env)
     }
 }
 
 impl Recover {
-    /// The job for a pinned register of any kind.
-    pub(super) fn job(address: Address) -> Box<dyn Job> {
+    /// The task that cleans up an old lock, a transaction's record, or a list of prepared transactions.
+    pub(super) fn task(address: Address) -> Box<dyn Task> {
         match address == Address::directory(address.keyspace) {
             true => Box::new(Listing::for_sweep(address.keyspace)),
             false => Box::new(Self(address)),
@@ -130,22 +133,22 @@ impl Recover {
     }
 }
 
-impl Job for Recover {
+impl Task for Recover {
     fn start(&mut self, env: &mut Env) -> Next {
         let step = if is_reserved(&self.0.key) { Step::Recall(Stamp(0)) } else { Step::Inspect };
-        Next::behind(vec![(self.0.clone(), step)], env)
+        Next::in_background(vec![(self.0.clone(), step)], env)
     }
 
     fn on(&mut self, replies: Replies, _: &mut Env) -> Next {
         match only(replies) {
-            Ok(StepReply::Holder(run)) => Next::Job(Box::new(Inquire::to_end(run, vec![self.0.clone()]))),
+            Ok(StepReply::Holder(run)) => Next::Task(Box::new(Inquire::to_end(run, vec![self.0.clone()]))),
             Ok(StepReply::Decided(verdict)) => Finish::after(&verdict),
             Ok(_) | Err(_) => Next::Done,
         }
     }
 }
 
-impl Job for Resolve {
+impl Task for Resolve {
     fn start(&mut self, env: &mut Env) -> Next {
         let keyspace = self.id.keyspace();
         if keyspace.is_strong() && env.table().is_some_and(|table| table.keyspaces.contains_key(&keyspace)) {

@@ -1,11 +1,11 @@
-//! The job that lists prepared transactions: it reads directories, and then asks the record of each run in them.
+//! The task that lists prepared transactions: it reads directories, and then asks the record of each run in them.
 //!
-//! A run enters its directory before it is prepared, and leaves after its decision. So the directory has them all, and
-//! the records say which still wait. For the sweep the job also removes the runs that dead coordinators have left, and
-//! counts the others for the metrics.
+//! A run enters its keyspace's directory before it is prepared, and leaves it after its decision. So the directory has
+//! all prepared runs, and their records say which still wait. For the sweep the task also removes the runs that dead
+//! coordinators have left, and counts the others for the metrics.
 
-use super::job::{Client, Job, Next, Replies};
-use crate::node::env::Env;
+use super::task::{Client, Next, Replies, Task};
+use crate::env::Env;
 use gtstore_protocol::limits::{STUCK_MS, VALUE_BYTES_MAX};
 use gtstore_protocol::types::KeyspaceId;
 use gtstore_protocol::wire::client::{InDoubt, TransactionReply};
@@ -13,12 +13,12 @@ use gtstore_protocol::wire::peer::{Address, Run, Step, StepReply, Verdict};
 
 #[derive(Debug)]
 pub(super) struct Listing {
-    asker: Asker,
+    requester: Requester,
     stage: Stage,
 }
 
 #[derive(Debug)]
-enum Asker {
+enum Requester {
     Client(Client),
     Sweep(KeyspaceId),
 }
@@ -32,17 +32,17 @@ enum Stage {
 
 impl Listing {
     pub(super) fn for_client(client: Client) -> Self {
-        Self { asker: Asker::Client(client), stage: Stage::Reading }
+        Self { requester: Requester::Client(client), stage: Stage::Reading }
     }
 
     pub(super) fn for_sweep(keyspace: KeyspaceId) -> Self {
-        Self { asker: Asker::Sweep(keyspace), stage: Stage::Reading }
+        Self { requester: Requester::Sweep(keyspace), stage: Stage::Reading }
     }
 
     fn send(&self, steps: Vec<(Address, Step)>, env: &Env) -> Next {
-        match &self.asker {
-            Asker::Client(client) => client.awaits(steps),
-            Asker::Sweep(_) => Next::behind(steps, env),
+        match &self.requester {
+            Requester::Client(client) => client.awaits(steps),
+            Requester::Sweep(_) => Next::in_background(steps, env),
         }
     }
 
@@ -53,7 +53,7 @@ impl Listing {
         let mut runs: Vec<_> = listed.collect();
         runs.sort_by_key(|&(_, at)| at);
         runs.truncate(InDoubt::LISTED_MAX);
-        let (now, is_sweep) = (env.cluster_now(), matches!(self.asker, Asker::Sweep(_)));
+        let (now, is_sweep) = (env.cluster_now(), matches!(self.requester, Requester::Sweep(_)));
         let steps = runs.iter().map(|&(run, at)| {
             (
                 Address::record(run.transaction),
@@ -76,12 +76,12 @@ impl Listing {
                 _ => {}
             }
         }
-        match self.asker {
-            Asker::Client(ref client) => {
+        match self.requester {
+            Requester::Client(ref client) => {
                 client.answer(TransactionReply::Listed(waiting).encoded(), env);
                 Next::Done
             }
-            Asker::Sweep(keyspace) => {
+            Requester::Sweep(keyspace) => {
                 let oldest_ms = waiting.iter().map(|it| it.age_ms).max().unwrap_or(0);
                 env.traffic.prepared.insert(keyspace, (waiting.len() as u64, oldest_ms));
                 self.send(
@@ -93,34 +93,34 @@ impl Listing {
     }
 }
 
-impl Job for Listing {
+impl Task for Listing {
     fn start(&mut self, env: &mut Env) -> Next {
         let all = env.table().into_iter().flat_map(|table| table.keyspaces.keys().copied());
-        let meant = all.filter(|&id| match self.asker {
-            Asker::Client(_) => id.is_strong(),
-            Asker::Sweep(keyspace) => id == keyspace,
+        let meant = all.filter(|&id| match self.requester {
+            Requester::Client(_) => id.is_strong(),
+            Requester::Sweep(keyspace) => id == keyspace,
         });
         self.send(meant.map(|id| (Address::directory(id), Step::List)).collect(), env)
     }
 
     fn on(&mut self, replies: Replies, env: &mut Env) -> Next {
-        match (std::mem::replace(&mut self.stage, Stage::Delisting), replies, &self.asker) {
+        match (std::mem::replace(&mut self.stage, Stage::Delisting), replies, &self.requester) {
             (Stage::Reading, Ok(replies), _) => self.on_read(replies, env),
             (Stage::Asking(runs), Ok(replies), _) => self.on_asked(&runs, &replies, env),
-            (_, Err(reason), Asker::Client(client)) => {
+            (_, Err(reason), Requester::Client(client)) => {
                 client.refuse(reason, env);
                 Next::Done
             }
-            (Stage::Delisting, Ok(_), _) | (_, Err(_), Asker::Sweep(_)) => Next::Done,
+            (Stage::Delisting, Ok(_), _) | (_, Err(_), Requester::Sweep(_)) => Next::Done,
         }
     }
 
     fn owed_bytes(&self) -> Option<usize> {
-        matches!(self.asker, Asker::Client(_)).then_some(0)
+        matches!(self.requester, Requester::Client(_)).then_some(0)
     }
 }
 
-/// Describes a prepared transaction, with as many keys as fit in `room` bytes. Those of deleted keyspaces are only
+/// Describes a prepared transaction, with as many keys as fit in `room` bytes. Keys of deleted keyspaces are only
 /// counted.
 fn in_doubt(verdict: &Verdict, room: &mut usize, env: &Env) -> Option<InDoubt> {
     let (prepared, table) = (verdict.prepared.as_ref()?, env.table()?);

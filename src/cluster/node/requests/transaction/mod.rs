@@ -1,59 +1,69 @@
 //! Transactions at their coordinator, which is the node that the client asked (`docs/design/transactions.md`).
 //!
 //! ```text
-//! request --> job --a phase of steps--> the leaders of their registers (strong) --all replies--> job --> ...
+//! request --> task --a phase of steps--> the leaders of their registers (strong) --all replies--> task --> ...
 //! ```
 //! | file | owns |
 //! |---|---|
-//! | [`job`] | what the jobs have in common |
+//! | [`task`] | what the tasks have in common |
 //! | [`plan`] | splitting a transaction by key |
-//! | [`run`] | the job that has a transaction run whole, or else locks and decides |
-//! | [`finish`] | the jobs that unlock: after a verdict, for a waiting queue, or by hand |
-//! | [`listing`] | the job that lists prepared transactions |
-//! | [`relay`] | the job that passes on the step of a coordinator that is cut off from its leader |
+//! | [`run`] | the task that runs a transaction: whole at one leader, or with locks and a verdict |
+//! | [`finish`] | the tasks that unlock: after a verdict, for requests that wait, for the sweep, or for a client |
+//! | [`listing`] | the task that lists prepared transactions |
+//! | [`relay`] | the task that passes on the step of a coordinator that is cut off from its leader |
 //! | [`phase`] | getting each step of a phase answered |
 //!
-//! This file keeps the jobs, and carries steps and replies between them and [`Strong`], here or on other nodes. The
+//! A *run* is one try at a transaction by one coordinator. A *step* is a request to the leader of one register, and a
+//! *phase* is the steps that a task sends at once. A transaction's *record* is the register that keeps its *verdict*.
+//!
+//! This file keeps the tasks, and carries steps and replies between them and [`Strong`], here or on other nodes. The
 //! coordinator stores nothing of its own: any node can finish what it leaves.
 
 mod finish;
-mod job;
 mod listing;
 mod phase;
 mod plan;
 mod relay;
 mod run;
+mod task;
 
 use super::request::ReplyTo;
-use super::strong::Strong;
+use super::strong::{StepRequester, Strong};
+use crate::base::{NO_ROW, Requester};
+use crate::env::Env;
+use crate::io::Lane;
 use crate::limits::{BATCH_BYTES_MAX, STEP_REPLY_BYTES_MAX};
-use crate::node::base::{Asker, NO_ROW};
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::pending::{Event, Owner, RowId, Wait};
+use crate::pending::{Event, Owner, RowId, Wait};
 use bytes::Bytes;
 use finish::{Inquire, Recover, Resolve};
 use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
 use gtstore_protocol::types::{ConnId, Instant, NodeId, Stamp};
 use gtstore_protocol::wire::client::{Rejection, TransactionCall, WriteRef};
 use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, StepId, StepReply, StepRequest};
-use job::{Client, Job, Next};
 use listing::Listing;
 use phase::Phase;
 use relay::Relay;
 use run::Runner;
 use std::collections::{BTreeMap, BTreeSet};
+use task::{Client, Next, Task};
 use twox_hash::XxHash3_64;
 
 #[derive(Debug, Default)]
 pub struct Transactions {
-    /// By [`RowId::index`]. Each phase has a row of its own, so that late replies find nothing.
-    rows: Vec<Option<(Box<dyn Job>, Phase)>>,
+    /// The running tasks, by [`RowId::index`]. Each phase has a row of its own, so that late replies find nothing.
+    rows: Vec<Option<Running>>,
     /// The steps of this turn, by the node that gets them.
     outbox: Outbox,
-    /// The steps of peers that are being passed on. Their repeats are not.
+    /// The peers' steps that this node is relaying. A repeat of such a step is ignored.
     relayed: BTreeSet<(ConnId, StepId)>,
     begun: u64,
+}
+
+/// A task, and the phase whose replies it awaits.
+#[derive(Debug)]
+struct Running {
+    task: Box<dyn Task>,
+    phase: Phase,
 }
 
 type Outbox = BTreeMap<NodeId, Vec<StepRequest>>;
@@ -63,7 +73,8 @@ impl Transactions {
     pub(super) fn begin(
         &mut self,
         to: ReplyTo,
-        (write, value): (&WriteRef<'_>, &[u8]),
+        write: &WriteRef<'_>,
+        value: &[u8],
         deadline: Instant,
         strong: &mut Strong,
         env: &mut Env,
@@ -72,31 +83,35 @@ impl Transactions {
         let call =
             TransactionCall::decode(Bytes::copy_from_slice(value)).map_err(|_| Rejection::BadCommand)?;
         let client = Client::new(to, write, deadline, &call, value.len(), env);
-        let job: Box<dyn Job> = match call {
+        let task: Box<dyn Task> = match call {
             TransactionCall::Commit(id) => Box::new(Resolve { client, id, commits: true }),
             TransactionCall::Abort(id) => Box::new(Resolve { client, id, commits: false }),
             TransactionCall::List => Box::new(Listing::for_client(client)),
             TransactionCall::Run(_) | TransactionCall::Prepare(_) | TransactionCall::Vote(_) => {
-                Box::new(Runner::new(client, call, (write, value), self.run_number(env), env)?)
+                Box::new(Runner::new(client, call, write, value, self.run_number(env), env)?)
             }
             _ => return Err(Rejection::BadCommand),
         };
-        self.start(job, strong, env);
+        self.start(task, strong, env);
         Ok(())
     }
 
     /// Passes a peer's step on to its leader.
     pub(super) fn relay(&mut self, conn: ConnId, step: StepRequest, strong: &mut Strong, env: &mut Env) {
         if env.base.pending.is_crowded() {
-            strong.stepped.push(((Some(conn), step.id), StepReply::Refused(Rejection::Overloaded)));
+            let to = StepRequester { conn: Some(conn), id: step.id };
+            strong.stepped.push((to, StepReply::Refused(Rejection::Overloaded)));
         } else if self.relayed.insert((conn, step.id)) {
-            self.start(Box::new(Relay(conn, step)), strong, env);
+            self.start(Box::new(Relay { conn, request: step }), strong, env);
         }
     }
 
-    /// Handles an event of a job's row.
+    /// Handles an event of a task's row.
     pub(super) fn on(&mut self, row: RowId, event: &Event, strong: &mut Strong, env: &mut Env) {
-        let Some((_, phase)) = Self::slot(&mut self.rows, row, env).and_then(Option::as_mut) else { return };
+        let Some(Running { phase, .. }) = Self::slot(&mut self.rows, row, env).and_then(Option::as_mut)
+        else {
+            return;
+        };
         match *event {
             Event::Due => phase.on_due(&mut self.outbox, env),
             Event::Lost(peer, Lane::Foreground) => phase.on_lost(peer, &mut self.outbox, env),
@@ -117,15 +132,15 @@ impl Transactions {
         env: &mut Env,
     ) {
         let row = RowId::from(id.row);
-        if let Some((_, phase)) = Self::slot(&mut self.rows, row, env).and_then(Option::as_mut)
+        if let Some(Running { phase, .. }) = Self::slot(&mut self.rows, row, env).and_then(Option::as_mut)
             && phase.on_reply(from, usize::from(id.at), reply, env)
         {
             self.go_on(row, strong, env);
         }
     }
 
-    /// Takes up what the leaders of this node have left for transactions, and hands them this node's steps. Returns
-    /// whether there was anything, in which case they must be sealed again.
+    /// Takes the replies, the inquiries and the old locks and records that `strong` has collected, and hands out this
+    /// turn's steps. Returns whether there was any of these, in which case `strong` must run its jobs again.
     pub(super) fn exchange(&mut self, strong: &mut Strong, env: &mut Env) -> bool {
         if strong.stepped.is_empty()
             && strong.inquiries.is_empty()
@@ -135,23 +150,24 @@ impl Transactions {
             return false;
         }
         for inquiry in std::mem::take(&mut strong.inquiries) {
-            self.start(Box::new(Inquire::for_queue(inquiry)), strong, env);
+            self.start(Box::new(Inquire::for_waiters(inquiry)), strong, env);
         }
         for address in std::mem::take(&mut strong.stuck) {
-            self.start(Recover::job(address), strong, env);
+            self.start(Recover::task(address), strong, env);
         }
         let (mut replies, mut reply_bytes) = (BTreeMap::<_, Vec<_>>::new(), 0);
-        for ((conn, id), reply) in std::mem::take(&mut strong.stepped) {
+        for (StepRequester { conn, id }, reply) in std::mem::take(&mut strong.stepped) {
             match conn {
                 Some(conn) => {
-                    // Small steps can ask for large values, and replies are copied.
+                    // Small steps can ask for large values, and replies are copied, so their total size is capped.
                     let bytes = reply.bytes();
                     reply_bytes += bytes;
                     let fits =
                         reply_bytes <= STEP_REPLY_BYTES_MAX || bytes <= BATCH_BYTES_MAX / BATCH_REQUESTS_MAX;
                     let reply = match reply {
                         _ if fits => reply,
-                        // It may be the only news of a commit. A transaction that only reads has no stamp.
+                        // The dropped reply may be the only news of a commit, so the outcome is unknown. A transaction
+                        // that only reads has no stamp, and is simply refused.
                         StepReply::Decided(verdict) if verdict.run.stamp != Stamp(0) => {
                             StepReply::Refused(Rejection::Unconfirmed)
                         }
@@ -163,11 +179,11 @@ impl Transactions {
             }
         }
         for (conn, replies) in replies {
-            let asker = Asker { conn, request: NO_ROW };
+            let requester = Requester { conn, request: NO_ROW };
             in_batches(
                 replies,
                 |reply| reply.1.bytes(),
-                |batch| env.base.reply(asker, PeerReply::Stepped(batch)),
+                |batch| env.base.reply(requester, PeerReply::Stepped(batch)),
             );
         }
         for (node, steps) in std::mem::take(&mut self.outbox) {
@@ -183,55 +199,57 @@ impl Transactions {
 
     /// The number of clients' requests in flight.
     pub(super) fn in_flight(&self) -> usize {
-        self.rows.iter().flatten().filter(|(job, _)| job.owed_bytes().is_some()).count()
+        self.rows.iter().flatten().filter(|row| row.task.owed_bytes().is_some()).count()
     }
 
-    fn start(&mut self, mut job: Box<dyn Job>, strong: &mut Strong, env: &mut Env) {
-        let next = job.start(env);
-        self.follow(job, next, strong, env);
+    fn start(&mut self, mut task: Box<dyn Task>, strong: &mut Strong, env: &mut Env) {
+        let next = task.start(env);
+        self.follow(task, next, strong, env);
     }
 
-    /// Passes a phase's outcome to its job, or waits further.
+    /// Passes a phase's outcome to its task, or sets the row's timer if the phase is unfinished.
     fn go_on(&mut self, row: RowId, strong: &mut Strong, env: &mut Env) {
-        let Some((mut job, mut phase)) = self.rows[row.index()].take() else { return };
+        let Some(Running { mut task, mut phase }) = self.rows[row.index()].take() else { return };
         let Some(outcome) = phase.take_outcome(env) else {
-            env.base.pending.wait(row, Wait { owed_bytes: job.owed_bytes(), ..Wait::until(phase.wake()) });
-            self.rows[row.index()] = Some((job, phase));
+            env.base.pending.wait(row, Wait { owed_bytes: task.owed_bytes(), ..Wait::until(phase.wake()) });
+            self.rows[row.index()] = Some(Running { task, phase });
             return;
         };
         env.base.pending.end(row);
-        let next = job.on(outcome, env);
-        self.follow(job, next, strong, env);
+        let next = task.on(outcome, env);
+        self.follow(task, next, strong, env);
     }
 
-    fn follow(&mut self, job: Box<dyn Job>, next: Next, strong: &mut Strong, env: &mut Env) {
+    fn follow(&mut self, task: Box<dyn Task>, next: Next, strong: &mut Strong, env: &mut Env) {
         match next {
             Next::Steps(steps) => {
                 let row = env.base.pending.begin(Owner::Transactions);
                 if self.rows.len() <= row.index() {
                     self.rows.resize_with(row.index() + 1, || None);
                 }
-                self.rows[row.index()] = Some((job, Phase::start(row, steps, &mut self.outbox, env)));
+                let phase = Phase::start(row, steps, &mut self.outbox, env);
+                self.rows[row.index()] = Some(Running { task, phase });
                 self.go_on(row, strong, env);
             }
-            Next::Job(other) => self.start(other, strong, env),
+            Next::Task(other) => self.start(other, strong, env),
             Next::Relayed(conn, id, reply) => {
                 self.relayed.remove(&(conn, id));
-                strong.stepped.push(((Some(conn), id), reply));
+                strong.stepped.push((StepRequester { conn: Some(conn), id }, reply));
             }
             Next::Inquired(inquiry, holder) => strong.on_inquired(&inquiry, holder, env),
             Next::Done => {}
         }
     }
 
-    /// A number for a run that no other has, on any node. Further runs of its job count up from there.
+    /// A number for a transaction attempt that no other has, on any node. Further attempts of its task count up from
+    /// there.
     fn run_number(&mut self, env: &Env) -> u64 {
         self.begun += 1;
         let parts = [env.base.options.chance, u128::from(self.begun) << 64 | u128::from(env.now().0)];
         XxHash3_64::oneshot_with_seed(env.me().0.into(), parts.map(u128::to_le_bytes).as_flattened())
     }
 
-    /// Where a job is kept; none once its row has ended.
+    /// The entry of `rows` for a pending row; `None` once that row has ended.
     fn slot<'a, T>(rows: &'a mut [T], row: RowId, env: &Env) -> Option<&'a mut T> {
         rows.get_mut(row.index()).filter(|_| env.base.pending.owner(row) == Some(Owner::Transactions))
     }

@@ -1,19 +1,19 @@
 //! Splits a transaction into one part for each key. No messages.
 
-use crate::node::requests::check::check_key;
-use crate::register::is_reserved;
+use crate::requests::check::check_key;
 use gtstore_protocol::limits::{TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX};
 use gtstore_protocol::ring::{Durability, Table};
 use gtstore_protocol::types::Key;
 use gtstore_protocol::wire::client::{Action, Op, Rejection, Transaction};
 use gtstore_protocol::wire::peer::{Address, Part, PartOp, Plan};
+use gtstore_values::register::is_reserved;
 use std::sync::Arc;
 
-/// Splits a transaction. One that `commits_at_once` may have more keys if it is a Redis MULTI: one batch of commands
-/// for each key.
+/// Splits a transaction by key. One that `commits_at_once` may exceed the usual number of keys if it is a Redis MULTI,
+/// which has one batch of commands for each key.
 ///
-/// Also returns its home: the first key of the safest keyspace. The record lives in that key's shard, so that it needs
-/// no other owners. All attempts must find the same record, so a later change of N does not count.
+/// Also returns the transaction's home: the first key of the safest keyspace. The record lives in that key's shard, so
+/// that it needs no other owners. All attempts must find the same record, so a later change of N does not count.
 pub(super) fn split(
     transaction: Transaction,
     commits_at_once: bool,
@@ -25,7 +25,7 @@ pub(super) fn split(
     keys.sort_unstable();
     keys.dedup();
     let mut ops = transaction.then.iter().chain(&transaction.otherwise);
-    if ops.any(|op| matches!(op.action, Some(Action::Restore { .. }))) {
+    if ops.any(|op| matches!(op.action, Some(Action::Restore { .. } | Action::Mirror { .. }))) {
         return Err(Rejection::BadCommand);
     }
     let batches = transaction.then.iter().filter(|op| matches!(op.action, Some(Action::Redis { .. })));

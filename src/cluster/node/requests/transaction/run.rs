@@ -1,4 +1,4 @@
-//! The job that runs a client's transaction up to its verdict.
+//! The task that runs a client's transaction up to its verdict.
 //!
 //! ```text
 //! all keys are of one group: Whole --> answer
@@ -12,11 +12,10 @@
 //! while it holds lower keys, and runs cannot deadlock.
 
 use super::finish::{Finish, Inquire, unlocks};
-use super::job::{Client, Job, Next, Replies, only};
 use super::plan::split;
-use crate::limits::{LOCK_BREAK_MS, STRONG_STAMP_AHEAD_MS};
-use crate::node::env::Env;
-use crate::register::{ClusterTime, results};
+use super::task::{Client, Next, Replies, Task, only};
+use crate::env::Env;
+use crate::limits::LOCK_BREAK_MS;
 use bytes::Bytes;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::tag_beside;
@@ -25,6 +24,8 @@ use gtstore_protocol::wire::client::{Rejection, TransactionCall, TransactionId, 
 use gtstore_protocol::wire::peer::{
     Address, Commit, End, Plan, Prepared, Run, Step, StepReply, Trial, Verdict,
 };
+use gtstore_values::limits::STRONG_STAMP_AHEAD_MS;
+use gtstore_values::register::{ClusterTime, results};
 use ring::digest::{SHA256, digest};
 use std::sync::Arc;
 use twox_hash::XxHash3_64;
@@ -35,9 +36,11 @@ pub(super) struct Runner {
     kind: Kind,
     plan: Arc<Plan>,
     run: Run,
-    /// For each key, its trial if the run holds its lock or has peeked at it.
+    /// For each key, the result of trying the transaction's operations on it, once it is locked or was read without a
+    /// lock.
     trials: Vec<Option<Trial>>,
-    /// The keys that a read has not locked: at first all, and later those that prepared transactions hold.
+    /// The positions of the keys that a read peeks at without a lock: at first all, and later those that prepared
+    /// transactions hold.
     peeked: Vec<usize>,
     stage: Stage,
 }
@@ -47,7 +50,7 @@ enum Kind {
     Reads,
     Writes,
     Prepares,
-    /// It prepares as a voter, and the request has this digest.
+    /// The transaction prepares as a voter. The number is the digest of the request.
     Votes(u64),
 }
 
@@ -58,21 +61,22 @@ enum Stage {
     Checking,
     Recalling,
     Enlisting,
-    /// The first steps lock the lowest keys without a trial, this many.
+    /// The phase begins with this many lock requests, for the lowest keys that are not locked or read yet.
     Locking(usize),
     Joining(TransactionId),
     Deciding {
         verdict: Arc<Verdict>,
         reply: Bytes,
-        /// Another attempt or run may have stored a verdict.
+        /// Whether another attempt or run may have stored a verdict.
         is_repeat: bool,
     },
     Restarting,
 }
 
-impl Job for Runner {
+impl Task for Runner {
     fn start(&mut self, env: &mut Env) -> Next {
-        // A doubtful stamp is tried first. An abort would keep a record until a stamp in the future has come.
+        // A request whose timestamp is too old or too far ahead is first checked at the transaction's record. Otherwise
+        // an abort would keep that record until a time in the future.
         let usual = |time: ClusterTime| {
             time.receipts_end() <= self.run.stamp
                 && self.run.stamp.wall().0 <= time.earliest.0 + STRONG_STAMP_AHEAD_MS
@@ -121,7 +125,8 @@ impl Runner {
     pub(super) fn new(
         client: Client,
         call: TransactionCall,
-        (write, value): (&WriteRef<'_>, &[u8]),
+        write: &WriteRef<'_>,
+        value: &[u8],
         number: u64,
         env: &Env,
     ) -> Result<Self, Rejection> {
@@ -140,11 +145,13 @@ impl Runner {
             return Err(Rejection::EmptyKey);
         }
         let prepares = matches!(kind, Kind::Prepares | Kind::Votes(_));
-        // A read needs no protection from retries. It has a record of its own, and gets a stamp if it has to lock.
+        // A read-only transaction needs no protection from retries. Each attempt has its own record, and gets a
+        // timestamp only if it has to lock.
         let (seed, stamp) = if is_read { (number, Stamp(0)) } else { (0, write.stamp) };
         let transaction = home.as_ref().map(|home| id_of(write.op, seed, home)).unwrap_or_default();
         let patience_ms = (client.timeout_ms / 2).max(4 * env.traffic.latencies.phases.ms(env.now()));
-        let patience_ms = patience_ms.clamp(LOCK_BREAK_MS.0.into(), LOCK_BREAK_MS.1.into()) as u32;
+        let (least_ms, most_ms) = LOCK_BREAK_MS;
+        let patience_ms = patience_ms.clamp(least_ms.into(), most_ms.into()) as u32;
         let (node, starts) = (env.me(), env.replica.identity.starts);
         let run = Run { number, transaction, stamp, node, starts, prepares, patience_ms };
         Ok(Self {
@@ -173,7 +180,8 @@ impl Runner {
         Next::Done
     }
 
-    /// A retry takes locks, because only their replies show whether a keyspace has been renamed.
+    /// Runs the transaction whole if its keys are of one group, and otherwise key by key. A retry always takes locks,
+    /// because only their replies show whether a keyspace has been renamed.
     fn begin(&mut self, env: &Env) -> Next {
         let view = &env.base.view;
         let group_of = |address| view.shard_of(address).map(|shard| (shard.0, view.route_of(shard).group));
@@ -196,7 +204,7 @@ impl Runner {
             }
             Ok(StepReply::WrongClock(time)) => self.client.correct_clock(time, env),
             Ok(reply) => {
-                // The step may still take effect, so the run that locks needs a number of its own.
+                // The attempt without locks may still take effect, so the attempt with locks needs a number of its own.
                 self.client.may_be_applied = reply != StepReply::Busy;
                 self.run.number = self.run.number.wrapping_add(1);
                 return match self.is_late(1, env) {
@@ -241,7 +249,8 @@ impl Runner {
         )
     }
 
-    /// Keys that have not changed between two reads had their values together, after the first and before the second.
+    /// Compares a read-only transaction's second read of its keys with the first. Keys that have not changed in between
+    /// all had their values at one moment.
     fn on_checked(&mut self, second: &[Trial], env: &mut Env) -> Next {
         let is_unchanged = |(&at, second): (&usize, &Trial)| {
             // Other readers' locks change the stamp, too. It matters only where the version cannot tell.
@@ -280,7 +289,8 @@ impl Runner {
         self.peeked.len() < self.trials.len()
     }
 
-    /// Tries for all keys that the run does not hold, which are the highest. The last one may be waited for.
+    /// Tries to lock all keys that this attempt does not hold, which are the last in key order. It waits only if a
+    /// single key is left.
     fn lock_all(&mut self, env: &Env) -> Next {
         let open = self.trials.iter().take_while(|trial| trial.is_some()).count()..self.trials.len();
         let steps = open.clone().map(|at| self.lock(at, open.len() == 1)).collect();
@@ -300,7 +310,7 @@ impl Runner {
         for (at, reply) in (first..first + asked).zip(replies) {
             match reply {
                 StepReply::Tried(trial) => self.trials[at] = Some(trial),
-                // A read peeks at that key once it has the others.
+                // A prepared transaction holds the key. A read peeks at it once the other keys are locked.
                 StepReply::Blocked(_) if self.kind == Kind::Reads => {
                     self.trials[at] = Some(Trial::default());
                     self.peeked.push(at);
@@ -312,7 +322,7 @@ impl Runner {
         let Some(lowest) = self.trials.iter().position(Option::is_none) else {
             return if self.peeked.is_empty() { self.make_verdict(env) } else { self.peek() };
         };
-        // A run that cannot finish must not take a key, or it would make the next ones late too.
+        // A run that cannot finish in time must not take a key, or it would make the runs behind it late too.
         let phases = if is_busy && lowest + 1 < self.trials.len() { 2 } else { 1 };
         if (is_busy && asked == 1) || self.is_late(phases, env) {
             return self.give_up(Rejection::Contended, env);
@@ -330,13 +340,13 @@ impl Runner {
         self.client.awaits_locks(steps, phases, env)
     }
 
-    /// Whether this many phases and the verdict no longer fit. A retry goes on all the same: its verdict may be stored,
-    /// and no other answer would tell.
+    /// Whether this many phases and the verdict no longer fit before the deadline. A retry is never late: its verdict
+    /// may be stored already, and only going on finds that out.
     fn is_late(&self, phases: u64, env: &Env) -> bool {
         !self.client.may_be_applied && env.now() > self.client.last_start(phases, env)
     }
 
-    /// Whether it is a retry whose first attempt may have its record in another keyspace.
+    /// Whether the request is a retry whose first attempt may have its record in another keyspace, because of a rename.
     fn is_across_rename(&self, env: &Env) -> bool {
         let is_renamed = |key: &Address| env.is_renamed_since(key.keyspace, self.run.stamp);
         self.client.may_be_applied && self.plan.keys.iter().any(is_renamed)
@@ -376,7 +386,8 @@ impl Runner {
         self.propose(Verdict { run: self.run, commit, keys, reply: reply.encoded(), prepared }, env)
     }
 
-    /// A rejection is a verdict, too: a delayed attempt must not commit after the client was told "no".
+    /// Proposes a rejection as the verdict. It must be stored, or a delayed attempt could commit after the client was
+    /// refused.
     fn reject(&mut self, reply: &TransactionReply, env: &mut Env) -> Next {
         if env.is_planted(Mutant::RejectWithoutVerdict) {
             return self.answer_and_release(reply.encoded(), env);
@@ -387,12 +398,12 @@ impl Runner {
         )
     }
 
-    /// A read needs its verdict only to learn that it has kept all its locks.
+    /// Sends the verdict to the record. A read needs a verdict only to learn that it has kept all its locks.
     fn propose(&mut self, mut verdict: Verdict, env: &mut Env) -> Next {
         if self.kind != Kind::Reads && self.is_late(0, env) {
             return self.give_up(Rejection::Contended, env);
         }
-        // By now the keys' leaders have sent their tables.
+        // Check again, because the keys' leaders have sent their tables by now.
         if self.is_across_rename(env) {
             return self.give_up(Rejection::Unconfirmed, env);
         }
@@ -438,7 +449,7 @@ impl Runner {
             }
             Ok(_) | Err(_) => {
                 self.client.refuse(outcome.err().unwrap_or(Rejection::NoQuorum), env);
-                Next::Job(Box::new(Inquire::to_end(self.run, self.plan.keys.clone())))
+                Next::Task(Box::new(Inquire::to_end(self.run, self.plan.keys.clone())))
             }
         }
     }
@@ -449,7 +460,7 @@ impl Runner {
         if self.kind == Kind::Reads && self.run.stamp == Stamp(0) { Next::Done } else { self.release() }
     }
 
-    /// Gives up a run that can never commit, to begin another.
+    /// Gives up an attempt that can never commit, to begin another.
     fn restart(&mut self) -> Next {
         self.enter(Stage::Restarting, unlocks(self.run, &self.plan.keys, End::Abort))
     }
@@ -459,7 +470,7 @@ impl Runner {
         self.release()
     }
 
-    /// Gives up a run that can never commit.
+    /// Unlocks the keys of an attempt that can never commit.
     fn release(&self) -> Next {
         Finish::unlocking(self.run, &self.plan.keys, End::Abort)
     }
@@ -480,8 +491,9 @@ fn trials(replies: Vec<StepReply>) -> Result<Vec<Trial>, Rejection> {
     replies.into_iter().map(trial).collect()
 }
 
-/// All attempts of a request get the same id, and so the same record. The hash is cryptographic, or a user who has
-/// seen an id could find a request that has it too, and be given the stored reply with its values.
+/// The id of a transaction. All attempts of a request get the same id, and so the same record. The hash is
+/// cryptographic, or a user who has seen an id could craft a request with that id, and be given the stored reply with
+/// its values.
 fn id_of(op: OpId, seed: u64, home: &Address) -> TransactionId {
     let name = [op.client.0, u128::from(op.seq) << 64 | u128::from(seed)].map(u128::to_le_bytes);
     let hash = digest(&SHA256, name.as_flattened());

@@ -5,22 +5,22 @@
 //! different fallbacks. All of this is rare, so objects are decoded and copied freely here.
 
 use super::{Member, Phase, Write};
+use crate::env::Env;
+use crate::io::Lane;
 use crate::limits::OVERTAKEN_LOOK_MS;
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::pending::{Event, Owner};
-use crate::node::requests::check::Checked;
-use crate::node::requests::request::{Request, Step};
-use crate::node::requests::trace::Trace;
-use crate::quorum::Verdict;
+use crate::pending::{Event, Owner};
+use crate::requests::check::Checked;
+use crate::requests::request::{Request, Step};
+use crate::requests::trace::Trace;
 use gtstore_engine::{Fetched, Loaded};
 use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::quorum::Verdict;
 use gtstore_protocol::types::{NodeId, Stamp};
 use gtstore_protocol::version::Object;
 use gtstore_protocol::wire::peer::{Exception, PeerReply, Records, Refusal};
 
 impl Write {
-    /// Takes the members out that must meet an event alone, and passes it to each of them.
+    /// Takes the writes out of the batch that must handle an event alone, and passes the event to each of them.
     pub(super) fn split_for(&mut self, event: &Event, env: &mut Env) {
         let refused = |from, refusal| Event::Reply(from, PeerReply::Refused(refusal));
         match *event {
@@ -57,8 +57,8 @@ impl Write {
         }
     }
 
-    /// The quorum is reached: raises the writes that an owner has outranked. Returns the batch's next step if no other
-    /// write is left to be answered.
+    /// Called when the quorum is reached: raises the stamps of the writes that an owner has outranked. Returns the
+    /// batch's next step if no other write is left to be answered.
     pub(super) fn raise_outranked(&mut self, env: &mut Env) -> Option<Step> {
         let above = |member: &Member| member.higher.filter(|_| member.may_raise && member.to.is_some());
         let higher = self.members.iter().find_map(above).filter(|_| !env.is_planted(Mutant::SkipRaise))?;
@@ -98,7 +98,7 @@ impl Write {
             return false;
         };
         if !object.has(dot) {
-            // It was replaced meanwhile, and must not be raised above its replacement.
+            // The write was replaced meanwhile, and must not be raised above its replacement.
             self.only().forbid_raise();
         }
         self.encode(&object);
@@ -106,20 +106,20 @@ impl Write {
         true
     }
 
-    /// An owner holds a concurrent write that would win although this one came later. This one is stored again with a
-    /// stamp above it.
+    /// Stores this write again with a stamp above `higher`. An owner holds a concurrent write with that stamp, which
+    /// would win although this write came later.
     ///
-    /// It keeps its dot. Under a new one it would come back where a client has read and replaced it meanwhile.
+    /// The write keeps its dot. Under a new dot it would come back where a client has read and replaced it meanwhile.
     ///
-    /// If it was replaced here, its replacement is not raised: that may have been acknowledged before the higher write
-    /// began, which would then lose to an older one. Nor may the answer be "stored" yet, for a reader could still get
-    /// the higher write. So it waits until the replacement's own coordinator, or the next write, has outranked that.
-    /// If the deadline comes first the outcome is unknown.
+    /// If the write was replaced here, its replacement is not raised: that may have been acknowledged before the higher
+    /// write began, which would then lose to an older one. Nor may the answer be "stored" yet, for a reader could still
+    /// get the higher write. So the answer waits until the replacement's own coordinator, or the next write, has
+    /// outranked the higher write. If the deadline comes first the outcome is unknown.
     fn raise(&mut self, higher: Stamp, env: &mut Env) -> Step {
         let dot = self.only().dot;
         let held = env.replica.engine.outline(self.checked.place.shard(), self.key()).unwrap_or_default();
         if held.siblings().is_empty() {
-            // It was deleted and reaped.
+            // The key was deleted and reaped.
             self.answer_stored(env);
             return Step::Wait;
         }
@@ -142,7 +142,7 @@ impl Write {
         self.store_again(&object, None, env)
     }
 
-    /// Merges and sends the object under a new row, so that replies to an earlier sending do not count.
+    /// Merges and sends the object under a new request id, so that replies to an earlier sending do not count.
     fn store_again(&mut self, object: &Object, decided: Option<Verdict>, env: &mut Env) -> Step {
         let Checked { place, settings, .. } = self.checked;
         // If this node has missed a round since it read the object, other siblings in it may have been reaped.
@@ -155,14 +155,15 @@ impl Write {
         self.store(decided, env)
     }
 
-    /// Removes members. Their records stay, because replies name records by number.
+    /// Removes the writes that `leaves` picks from the batch. Their records stay, because replies name records by
+    /// number.
     fn take(&mut self, leaves: impl Fn(&Member) -> bool) -> Vec<Member> {
         let taken = self.members.extract_if(.., |member| leaves(member)).collect();
         self.checked.place = self.members.first().map_or(self.checked.place, |first| first.place);
         taken
     }
 
-    /// Gives each of these former members a batch of its own, which begins with `first`.
+    /// Gives each of these writes, which have left the batch, a batch of its own, and calls `first` on that.
     fn split(&mut self, members: Vec<Member>, env: &mut Env, first: impl Fn(&mut Write, &mut Env) -> Step) {
         for member in members {
             let mut write = self.batch_of(member, env);
@@ -199,7 +200,8 @@ impl Write {
         })
     }
 
-    /// Handles a peer's refusal or loss. Other peers will reply to the former batch, so they are asked again.
+    /// Handles a peer's refusal or loss in a write that has just left its batch. The other peers will reply to the
+    /// former batch, so they are asked again.
     fn resume(&mut self, peer: NodeId, event: Event, env: &mut Env) -> Step {
         let me = env.me();
         self.awaited().filter(|&node| node != peer && node != me).for_each(|node| self.send(node, env));

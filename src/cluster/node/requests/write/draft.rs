@@ -5,12 +5,12 @@
 
 use super::version::{self, Version};
 use super::{Member, Write};
+use crate::env::Env;
 use crate::limits::BATCH_BYTES_MAX;
-use crate::node::env::Env;
-use crate::node::pending::{Owner, RowId};
-use crate::node::replica::WriteName;
-use crate::node::requests::check::Checked;
-use crate::node::requests::request::{NotBegun, ReplyTo};
+use crate::pending::{Owner, RowId};
+use crate::replica::WriteName;
+use crate::requests::check::Checked;
+use crate::requests::request::{NotBegun, ReplyTo};
 use gtstore_engine::{Found, HashedKey, Loaded, Ticket};
 use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
 use gtstore_protocol::ring::Slot;
@@ -22,9 +22,9 @@ use gtstore_protocol::wire::peer::Record;
 
 /// The batches of writes that are being collected.
 #[derive(Debug, Default)]
-pub(in crate::node::requests) struct Drafts {
+pub(in crate::requests) struct Drafts {
     open: Vec<Draft>,
-    /// The writes and bytes of the last batch. The next one starts with that much room.
+    /// The number of writes and bytes of the last batch. The next batch preallocates that much.
     last_size: (usize, usize),
 }
 
@@ -32,7 +32,7 @@ pub(in crate::node::requests) struct Drafts {
 #[derive(Debug)]
 pub(super) struct Draft {
     pub(super) id: RowId,
-    /// That of the first write.
+    /// The checked request of the first write, with the latest deadline of all.
     pub(super) checked: Checked,
     /// Deletes are kept apart, because a node that is short of room takes only them.
     pub(super) is_delete: bool,
@@ -42,7 +42,7 @@ pub(super) struct Draft {
     pub(super) records: Writer,
     /// The disk request that makes the local copies durable.
     pub(super) ticket: Ticket,
-    /// An owner is absent or refuses writes, so the writes must have the same fallbacks, too.
+    /// Whether an owner is absent or refuses writes. The writes of this draft must then have the same fallbacks, too.
     needs_fallbacks: bool,
     marks: KeyMarks,
 }
@@ -50,7 +50,7 @@ pub(super) struct Draft {
 impl Drafts {
     /// Adds a write that this node has not seen before. Returns its batch if that must be sent now.
     #[inline]
-    pub(in crate::node::requests) fn add(
+    pub(in crate::requests) fn add(
         &mut self,
         to: ReplyTo,
         (request, write): (&RequestRef<'_>, &WriteRef<'_>),
@@ -76,13 +76,13 @@ impl Drafts {
         Ok((is_full || request.trace).then(|| self.seal(at, env)))
     }
 
-    /// Whether this row's writes are still in a draft.
-    pub(in crate::node::requests) fn has(&self, id: RowId) -> bool {
+    /// Whether the batch with this id is still collecting writes, and has not been sent.
+    pub(in crate::requests) fn has(&self, id: RowId) -> bool {
         self.open.iter().any(|draft| draft.id == id)
     }
 
-    /// Seals the oldest draft.
-    pub(in crate::node::requests) fn seal_next(&mut self, env: &Env) -> Option<Box<Write>> {
+    /// Closes the oldest open batch, and returns it to be sent.
+    pub(in crate::requests) fn seal_next(&mut self, env: &Env) -> Option<Box<Write>> {
         (!self.open.is_empty()).then(|| self.seal(0, env))
     }
 
@@ -94,7 +94,7 @@ impl Drafts {
 }
 
 /// The batch for a retry of a write that has its dot already. It holds only that write.
-pub(in crate::node::requests) fn repeat(
+pub(in crate::requests) fn repeat(
     to: ReplyTo,
     (request, write): (&RequestRef<'_>, &WriteRef<'_>),
     dot: Dot,

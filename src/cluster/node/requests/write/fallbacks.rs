@@ -1,10 +1,10 @@
 //! The sloppy part of a write's quorum: fallbacks keep hints for owners that are absent or refuse the write.
 
 use super::Write;
-use crate::node::env::Env;
-use crate::node::peers::HintRoom;
-use crate::quorum::{Verdict, select};
+use crate::env::Env;
+use crate::peers::HintRoom;
 use gtstore_protocol::limits::FALLBACKS_MAX;
+use gtstore_protocol::quorum::{Verdict, select};
 use gtstore_protocol::types::NodeId;
 use gtstore_protocol::wire::client::TraceRole;
 
@@ -21,7 +21,7 @@ enum State {
     Awaited,
     /// The hint is durable.
     Stored,
-    /// It refused, or its link was lost.
+    /// The fallback has refused, or its link was lost.
     Failed,
 }
 
@@ -50,7 +50,8 @@ impl Write {
         self.ask_fallback(absent, env)
     }
 
-    /// A fallback has no room for one owner's hints. Each owner has its own cap, so it may stand in for another.
+    /// Handles a fallback that has no room for one owner's hints. Each owner has its own cap, so the fallback may still
+    /// stand in for another.
     pub(super) fn fallback_is_full(&mut self, node: NodeId, env: &mut Env) -> Option<Verdict> {
         let absent = self.stands_in_for(node)?;
         env.peers.full_fallbacks.note(env.now(), node, absent, self.hint_room());
@@ -64,7 +65,7 @@ impl Write {
         self.ask_fallback(absent, env)
     }
 
-    /// No reply will come from a peer. If one was awaited, a fallback takes its place.
+    /// Handles the loss of a peer's link. If its reply was awaited, a fallback takes its place.
     pub(super) fn on_lost(&mut self, peer: NodeId, env: &mut Env) -> Option<Verdict> {
         if self.fallback_mut(peer).is_some_and(|fallback| fallback.state == State::Awaited) {
             self.fallback_failed(peer, env)
@@ -128,7 +129,7 @@ impl Write {
         self.checked.quorum.lack(select(self.checked.slots(env), |slot| slot.nodes().all(takes_it))) == 0
     }
 
-    /// Returns the owner that the fallback stands in for.
+    /// Sets a fallback's state. Returns the owner that it stands in for.
     fn set_state(&mut self, node: NodeId, state: State) -> Option<NodeId> {
         let fallback = self.fallback_mut(node)?;
         fallback.state = state;

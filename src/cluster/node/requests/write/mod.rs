@@ -13,25 +13,27 @@
 mod alone;
 mod draft;
 mod fallbacks;
+mod mirrored;
 mod version;
 
 pub(super) use draft::{Drafts, repeat};
+pub(super) use mirrored::Mirrored;
 
 use super::check::Checked;
 use super::noting::About;
 use super::request::{ReplyTo, Request, Step, answer_all};
 use super::trace::Trace;
-use crate::limits::{ASKERS_MAX, SETTLE_MS};
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::pending::{Event, RowId, Wait};
-use crate::node::replica::WriteName;
-use crate::node::traffic::Served;
-use crate::quorum::{Tally, Verdict};
+use crate::env::Env;
+use crate::io::Lane;
+use crate::limits::{SETTLE_MS, WAITING_RETRIES_MAX};
+use crate::pending::{Event, RowId, Wait};
+use crate::replica::WriteName;
+use crate::traffic::Served;
 use draft::Draft;
 use fallbacks::Fallback;
 use gtstore_engine::Ticket;
 use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::quorum::{Tally, Verdict};
 use gtstore_protocol::types::{Dot, Fence, Instant, NodeId, Stamp};
 use gtstore_protocol::version::Context;
 use gtstore_protocol::wire::client::{DataReply, DataResult, Rejection, TraceRole, write_stored};
@@ -40,21 +42,21 @@ use gtstore_protocol::wire::peer::{Exception, PeerReply, PeerRequest, Place, Rec
 use smallvec::SmallVec;
 use std::ops::Range;
 
-/// How often a write is sent again to peers that refused it for an older table or a newer fence.
+/// Most times that a write is sent again to peers that refused it for an older table or a newer fence.
 const RESENDS_MAX: u8 = 8;
-/// The usual size of the result "stored".
+/// The usual size of an encoded `DataResult::Stored`, in bytes.
 const RESULT_BYTES: usize = 34;
 
 /// A batch of writes that this node coordinates.
 #[derive(Debug)]
 pub(super) struct Write {
     id: RowId,
-    /// The first member's place, and the latest deadline.
+    /// The validated request of the batch's first write, with the latest deadline of all.
     checked: Checked,
     /// The writes that have not left the batch, in order.
     members: Vec<Member>,
     records: Records,
-    /// There is just one record, so it can be replaced without changing what a reply means.
+    /// Whether there is just one record, which can then be replaced without changing what a reply means.
     is_alone: bool,
     is_delete: bool,
     /// The fence under which the objects were read.
@@ -74,11 +76,11 @@ pub(super) struct Write {
 /// One write of a batch.
 #[derive(Debug)]
 pub(super) struct Member {
-    /// None once the answer is sent.
+    /// Where the answer goes; `None` once it is sent.
     to: Option<ReplyTo>,
     /// Retries of the same write that came meanwhile. They get the same answer.
     also: Vec<ReplyTo>,
-    /// Its record's number and bytes among the batch's records.
+    /// The number of this write's record in the batch. `record` is its range of bytes.
     index: usize,
     record: Range<usize>,
     place: Place,
@@ -87,7 +89,8 @@ pub(super) struct Member {
     dot: Dot,
     /// The context for the answer: the client's own and the new write, and nothing that the client has not seen.
     context: Context,
-    /// The stamp may be raised once, above the highest concurrent stamp that an owner has reported.
+    /// Whether the stamp may still be raised, once, above `higher`: the highest concurrent stamp that an owner has
+    /// reported.
     may_raise: bool,
     higher: Option<Stamp>,
 }
@@ -97,11 +100,11 @@ enum Phase {
     Storing,
     /// The quorum is out of reach. The answers wait for the local copy, so that it is counted.
     Hopeless,
-    /// The quorum is reached, but the write was replaced before it could be raised. It is tried again then.
+    /// The quorum is reached, but the write was replaced before it could be raised. It is checked again at `until`.
     Overtaken {
         until: Instant,
     },
-    /// All members are answered. Late replies are awaited until then.
+    /// All writes are answered. Late replies are awaited until `until`.
     Answered {
         until: Instant,
     },
@@ -202,7 +205,7 @@ impl Write {
         env.base.send(to, Lane::Foreground, self.id, message);
     }
 
-    /// Members that the peer refused have left the batch by now.
+    /// Counts a peer's acknowledgement. The writes that the peer has refused have left the batch by now.
     fn on_stored(&mut self, from: NodeId, exceptions: &[(u16, Exception)], env: &mut Env) -> Option<Verdict> {
         if self.stands_in_for(from).is_some() {
             return self.fallback_stored(from, env);
@@ -287,13 +290,13 @@ impl Write {
         }
     }
 
-    /// Offers the members whose deadline is at or before `until` to the sieve.
+    /// Offers the writes whose deadline is at or before `until` to the sampler.
     #[inline]
     fn note(&self, refusal: Option<Rejection>, until: Instant, env: &mut Env) {
-        // The first member is older than the batch if it has waited for the disk or for another owner.
+        // The first write is older than the batch if it has waited for the disk or for another owner.
         let is_first_notable =
             || self.members.first().and_then(|it| it.to.as_ref()).is_some_and(|to| to.is_notable(env));
-        if !env.traffic.sieve.may_pick(env.now().micros_since(self.started)) && !is_first_notable() {
+        if !env.traffic.sampler.may_pick(env.now().micros_since(self.started)) && !is_first_notable() {
             return;
         }
         let (command, batch) = (if self.is_delete { "delete" } else { "put" }, self.members.len());
@@ -311,22 +314,22 @@ impl Write {
     fn answer_stored(&mut self, env: &mut Env) {
         self.note(None, Instant(u64::MAX), env);
         let mut results = Writer::with_capacity(self.members.len() * RESULT_BYTES);
-        let mut askers = Vec::with_capacity(self.members.len());
+        let mut requesters = Vec::with_capacity(self.members.len());
         for member in &mut self.members {
             let Some(to) = member.to.take() else { continue };
             let start = results.len();
             write_stored(&member.context, &mut results);
             for &also in &member.also {
-                askers.push((also, start..results.len()));
+                requesters.push((also, start..results.len()));
             }
-            askers.push((to, start..results.len()));
+            requesters.push((to, start..results.len()));
         }
         let by = self.trace.provenance(&self.tally);
-        answer_all((Served::Write, self.started), &by, results.into_bytes(), askers.into_iter(), env);
+        answer_all((Served::Write, self.started), &by, results.into_bytes(), requesters.into_iter(), env);
         self.phase = Phase::Answered { until: env.now().after_ms(SETTLE_MS) };
     }
 
-    /// Answers the members whose deadline is at or before `until`.
+    /// Answers "outcome unknown" to the writes whose deadline is at or before `until`.
     fn answer_unknown(&mut self, until: Instant, env: &mut Env) {
         self.note(Some(Rejection::Unconfirmed), until, env);
         let result = DataResult::Refused(Rejection::Unconfirmed.into());
@@ -341,8 +344,8 @@ impl Write {
         }
     }
 
-    /// Keeps debts for each owner that is absent or refused the writes, unless a fallback keeps copies for it. An owner
-    /// that is merely slow has been sent them.
+    /// Ends the batch. For each owner that is absent or refused the writes, it stores hints that name the keys, unless
+    /// a fallback keeps copies for that owner. An owner that is merely slow has been sent the writes.
     fn end(&self, env: &mut Env) -> Step {
         for owner in self.tally.missing() {
             let lacks_them = self.tally.is_refused(owner) || !env.peers.is_well(owner, Lane::Foreground);
@@ -363,13 +366,14 @@ impl Member {
     /// Adds a retry to those that await the answer. The earlier ones stay, because a delayed attempt may arrive after
     /// the one that the client waits for.
     pub(super) fn answer_also(&mut self, to: ReplyTo) {
-        if self.also.len() >= ASKERS_MAX {
+        if self.also.len() >= WAITING_RETRIES_MAX {
             self.also.remove(0);
         }
         self.also.push(to);
     }
 
-    /// Another attempt at this write ran elsewhere. A higher write may have come between the two, and must stay higher.
+    /// Forbids raising this write's stamp. If another attempt ran elsewhere, a higher write may have come between the
+    /// two attempts, and must stay higher.
     pub(super) fn forbid_raise(&mut self) {
         self.may_raise = false;
     }

@@ -2,12 +2,12 @@
 //!
 //! Nothing is stored here, so every refusal of a new write means "not applied".
 
+use crate::env::Env;
+use crate::io::Lane;
 use crate::limits::{HISTORY_ACTORS_DELETED_MAX, HISTORY_ACTORS_MAX, STAMP_AHEAD_MS_MAX};
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::peers::HintRoom;
-use crate::node::requests::check::Checked;
-use crate::node::requests::request::NotBegun;
+use crate::peers::HintRoom;
+use crate::requests::check::Checked;
+use crate::requests::request::NotBegun;
 use gtstore_engine::{Fetched, Found, HashedKey, Loaded, Outline, StoredSibling};
 use gtstore_protocol::limits::{SIBLING_BYTES_MAX, SIBLINGS_MAX};
 use gtstore_protocol::mutant::Mutant;
@@ -100,8 +100,8 @@ pub(super) fn check_quorum(write: &WriteRef<'_>, checked: &Checked, env: &Env) -
     Ok(())
 }
 
-/// A restored node learns from another owner whether a shard is outdated. Until then it must not send old siblings
-/// along with a write: they may have been replaced and reaped since the snapshot.
+/// Refuses a write at a restored node that has not yet learned from another owner whether the shard is outdated. The
+/// write would send old siblings along, which may have been replaced and reaped since the snapshot.
 fn check_not_stale(shard: Shard, env: &Env) -> Result<(), Rejection> {
     if !env.replica.trust.is_restored() || !env.replica.trust.is_in_doubt(shard) {
         return Ok(());
@@ -112,7 +112,8 @@ fn check_not_stale(shard: Shard, env: &Env) -> Result<(), Rejection> {
     if has_met_one || others.is_empty() { Ok(()) } else { Err(Rejection::NoQuorum) }
 }
 
-/// Tombstones and long-expired values. A new write replaces them unseen, or they would stay concurrent for ever.
+/// The dots of tombstones and long-expired values. A new write replaces them unseen, or they would stay concurrent for
+/// ever.
 fn dead_siblings(checked: &Checked, held: &Outline, env: &Env) -> Vec<Dot> {
     let expires = held.siblings().iter().any(|sibling| sibling.expiry.is_some());
     let owners = checked.slots(env).iter().map(Slot::holder);
@@ -120,8 +121,9 @@ fn dead_siblings(checked: &Checked, held: &Outline, env: &Env) -> Vec<Dot> {
     held.siblings().iter().filter(|sibling| sibling.is_over(past)).map(|sibling| sibling.dot).collect()
 }
 
-/// The stamp is the client's, and so equal in every attempt, but above `replaced`. The ceiling is generous: if
-/// coordinators' clocks gave attempts different stamps, a later one could beat the write that replaced the first.
+/// The sibling for a new write. Its stamp is the client's, and so equal in every attempt, but above `replaced`. The
+/// ceiling is generous: if coordinators' clocks gave attempts different stamps, a later attempt could beat the write
+/// that replaced the first.
 #[inline]
 fn new_sibling<'a>(write: &WriteRef<'a>, dot: Dot, replaced: Stamp, env: &mut Env) -> SiblingRef<'a> {
     let wall = env.base.now.wall;

@@ -1,9 +1,9 @@
 //! Calls on the keys of a scenario, which mostly has one. They arrive as forwarded requests, so the node that is asked
 //! tries to lead.
 
-use super::cluster::{CALLER, Cluster, KEYSPACE};
-use crate::node::io::Input;
-use crate::node::tests::terms;
+use crate::io::Input;
+use crate::tests::cluster::{CALLER, Cluster, KEYSPACE};
+use crate::tests::terms;
 use gtstore_protocol::types::{ClientId, KeyspaceId, NodeId, OpId, RequestId, SectorId, Shard, Stamp};
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{
@@ -28,7 +28,7 @@ impl Cluster {
         self.answer(id)
     }
 
-    /// A get as a client sends it, which needs the leader wherever it arrives.
+    /// Sends a get to node `at` as a client does, and not as a forwarder. That node must then involve the leader.
     pub(super) fn get_through(&mut self, at: u32) -> String {
         let id = self.begin_get_through(at);
         self.answer(id)
@@ -92,10 +92,10 @@ impl Cluster {
 
     fn forward(&mut self, at: u32, request: DataRequest) -> RequestId {
         let time_left = TimeLeft { ttl_ms: 2000, sent_us: self.now().mono.0 };
-        self.request(at, crate::node::tests::forward(time_left, SHARD.0, request))
+        self.request(at, crate::tests::forward(time_left, SHARD.0, request))
     }
 
-    pub(super) fn answer(&mut self, id: RequestId) -> String {
+    pub(in crate::tests) fn answer(&mut self, id: RequestId) -> String {
         self.until(|cluster| cluster.results.contains_key(&id));
         let text = match KeyResult::of(&self.results[&id]) {
             KeyResult::Effect(effect) => format!("{:?}", effect.status),
@@ -103,7 +103,8 @@ impl Cluster {
             KeyResult::Missing => "missing".to_owned(),
             KeyResult::Refused(Rejection::DiskFull { .. }) => "disk full".to_owned(),
             KeyResult::Refused(reason) => format!("{:?}", reason.outcome()),
-            other @ (KeyResult::Stored | KeyResult::Transaction(_) | KeyResult::Redis(_)) => {
+            KeyResult::Stored => "stored".to_owned(),
+            other @ (KeyResult::Transaction(_) | KeyResult::Redis(_)) => {
                 panic!("a command was answered with {other:?}")
             }
         };

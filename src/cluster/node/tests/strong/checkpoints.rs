@@ -74,7 +74,8 @@ fn a_reaped_key_that_a_repair_brings_during_an_election_gets_no_checkpoint() {
         cluster.put(1, "a");
         cluster.connect(&[1, 2, 3]);
         cluster.delete_and_reap(1);
-        // Node 5 has missed all that, so its copy equals the majority's. Then it gets the key from node 4.
+        // Node 5 has missed both the put and the delete, so its copy equals the majority's. Then anti-entropy brings it
+        // the deleted value from node 4.
         cluster.hold(|message| matches!(message, (Vote, ..) | (Proposal, 1..=4, _)));
         cluster.connect(&[1, 2, 3, 4, 5]);
         cluster.get(5);

@@ -1,7 +1,7 @@
 //! Disks that hang or fill up.
 
 use super::*;
-use crate::node::io::Input;
+use crate::io::Input;
 use gtstore_engine::DiskEvent;
 
 #[test]

@@ -1,11 +1,11 @@
 //! The keys of a frame change together or not at all, whoever holds it when its leader is lost.
 
-use super::cluster::KEYSPACE;
 use super::steps::{key, of};
 use super::*;
-use crate::limits::{FRAME_OVERDUE_MS, SETTLED_AT_ONCE, STRONG_SWEEP_MS};
-use crate::node::io::Input;
-use crate::node::replica::FRAME_SHELF;
+use crate::io::Input;
+use crate::limits::{FRAME_OVERDUE_MS, SETTLED_BYTES_AT_ONCE, STRONG_SWEEP_PASS_MS};
+use crate::replica::FRAME_SHELF;
+use crate::tests::cluster::KEYSPACE;
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::types::{KeyspaceId, RequestId, SectorId};
 use gtstore_protocol::wire::client::erasure::{Ask, Part, State};
@@ -17,7 +17,7 @@ use gtstore_protocol::wire::peer::{Motion, Position, Scan};
 const GIVEN_UP_MS: u64 = 2500;
 
 impl Cluster {
-    /// Node 1 begins to append "a" to the key of `calls`, and to another one.
+    /// Has node 1 begin a transaction that appends "a" to two keys: the tests' usual key and "other".
     fn begin_pair(&mut self) -> RequestId {
         let pair = self.call(&TransactionCall::Run(of([Op::append(key(), "a"), Op::append("other", "a")])));
         self.submit(1, &pair)
@@ -27,7 +27,8 @@ impl Cluster {
         [self.get(at), self.get_of(at, b"other")]
     }
 
-    /// The pair is acknowledged by nodes 1 and 3, and only node 1 has merged it.
+    /// A transaction on two keys is acknowledged. Nodes 1 and 3 have logged it, but only node 1 has applied it to its
+    /// keys.
     fn with_unmerged_pair(planted: Planted) -> Self {
         let mut cluster = Cluster::of_three(planted);
         cluster.connect(&[1, 3]);
@@ -38,7 +39,8 @@ impl Cluster {
         cluster
     }
 
-    /// Only node 1 holds the pair. Nodes 2 and 3 differ in a third key, so that they make no checkpoint.
+    /// Only node 1 has logged a transaction on two keys. Nodes 2 and 3 differ in a third key, so that they make no
+    /// checkpoint.
     fn with_unchosen_pair(planted: Planted) -> Self {
         let mut cluster = Cluster::of_three(planted);
         cluster.connect(&[1, 2]);
@@ -83,7 +85,8 @@ fn a_transaction_is_answered_after_one_round_and_its_frame_goes_soon() {
 
 #[test]
 fn a_key_is_reaped_although_its_shard_was_walked_while_its_frame_was_held() {
-    // In the second case, a further pass of the sweep falls into the merge and puts the keyspace to rest.
+    // In the second case, another pass of the background sweep runs while the frame is merged, and marks the keyspace
+    // as idle.
     for (delay_ms, merge_ms) in [(0, 0), (500, 700)] {
         shows(Mutant::WalkPastFrame, ["reaped"], ["kept"], |planted| {
             let mut cluster = Cluster::reaping_at_once(planted);
@@ -92,7 +95,7 @@ fn a_key_is_reaped_although_its_shard_was_walked_while_its_frame_was_held() {
             cluster.hold(|message| matches!(message, (Vote, ..)));
             let delete = cluster.call(&TransactionCall::Run(of([Op::put(key(), "b"), Op::delete("other")])));
             cluster.submit(1, &delete);
-            cluster.pass(STRONG_SWEEP_MS.1 + 10);
+            cluster.pass(STRONG_SWEEP_PASS_MS + 10);
             cluster.deliver_held_once();
             cluster.pass(merge_ms);
             cluster.hold(|_| false);
@@ -222,7 +225,10 @@ fn a_settlement_sends_a_few_megabytes_at_a_time_and_keeps_one_copy_of_each_frame
         cluster.connect(&[1, 2]);
         cluster.pass(1500);
         let logged = (cluster.node(1).engine().log_end() - before) as usize;
-        assert!((SETTLED_AT_ONCE.0..SETTLED_AT_ONCE.0 + 2 * VALUE_BYTES_MAX).contains(&logged), "{logged}");
+        assert!(
+            (SETTLED_BYTES_AT_ONCE..SETTLED_BYTES_AT_ONCE + 2 * VALUE_BYTES_MAX).contains(&logged),
+            "{logged}"
+        );
         assert_eq!(cluster.node(1).engine().count(FRAME_SHELF), 8);
     }
     cluster.strips = |_, _| false;
@@ -234,7 +240,7 @@ fn a_settlement_sends_a_few_megabytes_at_a_time_and_keeps_one_copy_of_each_frame
 fn an_owner_that_has_lost_a_frame_makes_no_majority() {
     shows(Mutant::VoteWithoutFrames, ["failed", "failed"], ["missing", "missing"], |planted| {
         let mut cluster = Cluster::with_unmerged_pair(planted);
-        // Later records make it damage, and no torn tail.
+        // Append more records, so that recovery cannot mistake the damage for a torn write at the end of the log.
         for value in ["a", "b"] {
             let put = cluster.command(Condition::Always, Action::Put(value.into()));
             let id = cluster.begin_of(1, b"third", &put);

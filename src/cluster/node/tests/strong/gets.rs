@@ -1,8 +1,8 @@
 //! Gets that an owner answers from its own copy.
 
 use super::calls::SHARD;
-use super::cluster::KEYSPACE;
 use super::*;
+use crate::tests::cluster::KEYSPACE;
 use gtstore_protocol::limits::PEER_SUSPECT_MS;
 use gtstore_protocol::ring::{Edit, KeyspaceSettings};
 use gtstore_protocol::wire::peer::Motion;
@@ -85,7 +85,8 @@ fn an_owner_that_has_promised_a_later_term_does_not_confirm_a_deposed_leader() {
     shows(Mutant::ConfirmAcrossTerms, ["b"], ["a"], |planted| {
         let mut cluster = Cluster::of_three(planted);
         cluster.put(1, "a");
-        // Node 2 takes over unknown to node 1. Node 3 only holds its frame, and so still has the same copy as node 1.
+        // Node 2 becomes leader without node 1 knowing. Node 3 logs the new write but does not apply it, and so still
+        // has the same copy as node 1.
         cluster.hold(|message| matches!(message, (Proposal, _, 1)));
         cluster.strips = |motion, _| matches!(motion, Motion::Merge(_));
         cluster.put_in_frame(2, "b");

@@ -1,8 +1,8 @@
 //! Several strong keyspaces. One is deleted under its transactions, and each of them stays atomic in those that remain.
 
-use super::cluster::KEYSPACE;
 use super::steps::key;
 use super::*;
+use crate::tests::cluster::KEYSPACE;
 use gtstore_protocol::limits::STUCK_MS;
 use gtstore_protocol::ring::{Edit, KeyspaceSettings};
 use gtstore_protocol::types::KeyspaceId;
@@ -50,7 +50,7 @@ impl Cluster {
 fn a_commit_whose_record_is_in_the_deleted_keyspace_reaches_its_other_keys() {
     shows(Mutant::DropUndrained, ["a"], ["missing"], |planted| {
         let mut cluster = with_two_keyspaces(planted);
-        // The coordinator unlocks nothing, and dies. That is left to the leader's sweep.
+        // The coordinator dies without unlocking any key, so the leader's background sweep has to unlock them.
         cluster.loses = |step| matches!(step, Step::Unlock { .. });
         assert!(cluster.ask(2, &Run(both(["doomed", KEYSPACE]))).results().is_ok());
         cluster.cut_power(2);
@@ -87,7 +87,8 @@ fn a_prepared_transaction_with_its_record_elsewhere_outlives_the_keyspace() {
     assert!(cluster.drops(DOOMED));
     assert_eq!(cluster.ask(3, &Commit(id)), TransactionReply::Committed);
     assert_eq!(cluster.get(1), "a");
-    // Its record is closed although one key cannot be unlocked.
+    // The transaction's record is closed although its key in the dropped keyspace cannot be unlocked. So the record's
+    // keyspace can be dropped too.
     cluster.delete(KeyspaceId::FIRST_STRONG);
     assert!(cluster.drops(KeyspaceId::FIRST_STRONG));
 }

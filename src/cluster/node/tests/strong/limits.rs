@@ -1,16 +1,16 @@
 //! A flush that replaces a keyspace, and an eviction beside a write. The simulator has the other rules of bounds.
 
-use super::cluster::{CALLER, Kind};
 use super::*;
-use crate::node::Bit;
-use crate::node::io::Input;
-use crate::node::tests::{get, put};
-use crate::values::events::Classes;
+use crate::Bit;
+use crate::io::Input;
+use crate::tests::cluster::{CALLER, Kind};
+use crate::tests::{get, put};
 use gtstore_protocol::ring::{Edit, KeyspaceLimits, WhenFull};
 use gtstore_protocol::types::{KeyspaceId, RequestId, Stamp};
 use gtstore_protocol::wire::client::{ClientRequest, DataRequest};
 use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder, LocalRequest};
 use gtstore_protocol::wire::peer::{Item, TimeLeft, Topic};
+use gtstore_values::events::Classes;
 
 impl Cluster {
     fn ask_eventual(&mut self, at: u32, mut request: DataRequest) -> RequestId {
@@ -52,6 +52,38 @@ fn a_leader_that_has_missed_a_flush_serves_nobody() {
 }
 
 #[test]
+fn a_leader_that_has_missed_a_seal_acknowledges_no_write() {
+    shows(Mutant::VoteAfterSeal, ["unknown"], ["applied"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        assert_eq!(cluster.put(1, "a"), "applied");
+        cluster.hold(|(kind, _, to)| kind == Kind::Other && to == 1);
+        cluster.change_table_at(&[2, 3], |table| {
+            seal_strong(table);
+        });
+        cluster.pass(500);
+        // The keyspace is closed to writes a second time. The grace for that must not help a leader that has missed the
+        // first time.
+        cluster.change_table_at(&[2, 3], |table| table.lift_seal(KeyspaceId::FIRST_STRONG));
+        cluster.change_table_at(&[2, 3], |table| {
+            seal_strong(table);
+        });
+        [cluster.put(1, "b")]
+    });
+}
+
+#[test]
+fn a_sealed_keyspace_serves_reads_and_takes_writes_again_once_the_seal_is_lifted() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    assert_eq!(cluster.put(1, "a"), "applied");
+    cluster.change_table(seal_strong);
+    cluster.pass(500);
+    let read = cluster.begin_get_through(2);
+    assert_eq!([cluster.answer(read), cluster.put(1, "b"), cluster.put(2, "b")], ["a", "failed", "failed"]);
+    cluster.change_table(|table| table.lift_seal(KeyspaceId::FIRST_STRONG));
+    assert_eq!(cluster.put(2, "c"), "applied");
+}
+
+#[test]
 fn the_keys_of_a_flushed_keyspace_expire_without_notifications() {
     let (mut cluster, mut filter) = (Cluster::of_three(Planted::NONE), Vec::new());
     Bit::of(Topic::Pattern, b"*").put(&mut filter, true);
@@ -88,4 +120,9 @@ fn an_eviction_spares_a_write_that_its_node_has_not_seen() {
         let read = cluster.ask_eventual(1, get());
         [cluster.answer(read)]
     });
+}
+
+fn seal_strong(table: &mut gtstore_protocol::ring::Table) {
+    let name = table.keyspaces[&KeyspaceId::FIRST_STRONG].name.clone();
+    table.edit_keyspace(KeyspaceId::FIRST_STRONG, &Edit::Seal(name)).unwrap();
 }

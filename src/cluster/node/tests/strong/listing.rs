@@ -2,12 +2,12 @@
 
 use super::calls::SHARD;
 use super::*;
-use crate::node::io::Input;
+use crate::io::Input;
 use gtstore_protocol::types::{KeyspaceId, RequestId};
 use gtstore_protocol::wire::local::{KeyPage, LocalRequest};
 use gtstore_protocol::wire::peer::{Motion, Position, Scan};
 
-/// The first page of a flush.
+/// Lists the first page of keys as FLUSHDB does, with the expired ones.
 fn list(cluster: &mut Cluster, at: u32) -> KeyPage {
     let scan =
         Scan { keyspace: KeyspaceId::FIRST_STRONG, from: Position::default(), count: 1, with_expired: true };

@@ -2,17 +2,20 @@
 
 mod calls;
 mod checkpoints;
-mod cluster;
 mod disks;
 mod frames;
 mod gets;
+mod isolation;
 mod keyspaces;
 mod lifetimes;
 mod limits;
 mod listing;
 mod losses;
+mod majorities;
 mod moves;
 mod prepared;
+mod refusals;
+mod replies;
 mod resize;
 mod retries;
 mod steps;
@@ -20,20 +23,9 @@ mod sweep;
 mod terms;
 mod transactions;
 
-use cluster::Cluster;
-use cluster::Kind::{Forward, Proposal, Question, Vote};
+use super::cluster::Cluster;
+use super::cluster::Kind::{Forward, Proposal, Question, Vote};
+use super::shows;
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::wire::client::{Action, Condition};
-
-/// Clients get the `right` answers in a scenario, and the `wrong` ones if the bug is planted.
-#[track_caller]
-fn shows<const N: usize>(
-    bug: Mutant,
-    right: [&str; N],
-    wrong: [&str; N],
-    scenario: impl Fn(Planted) -> [String; N],
-) {
-    assert_eq!(scenario(Planted::NONE), right);
-    assert_eq!(scenario(Planted::one(bug)), wrong, "with {bug:?}");
-}

@@ -1,8 +1,8 @@
 //! A prepared transaction holds its keys until it is decided by hand, and is decided once.
 
-use super::cluster::Kind;
 use super::steps::{key, of};
 use super::*;
+use crate::tests::cluster::Kind;
 use gtstore_protocol::limits::RECEIPT_MS;
 use gtstore_protocol::types::NodeId;
 use gtstore_protocol::wire::client::TransactionCall::{self, Abort, Commit, List, Run, Vote};

@@ -1,9 +1,9 @@
 //! Transactions in a scenario: a client's, and runs that the test coordinates itself, one step at a time.
 
-use super::cluster::{CALLER, Cluster, KEYSPACE};
+use crate::io::Input;
 use crate::limits::LOCK_BREAK_MS;
-use crate::node::io::Input;
-use crate::node::tests::terms;
+use crate::tests::cluster::{CALLER, Cluster, KEYSPACE};
+use crate::tests::terms;
 use bytes::Bytes;
 use gtstore_protocol::ring::{Durability, KeyspaceSettings};
 use gtstore_protocol::types::{KeyspaceId, NodeId, RequestId, Stamp};
@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 const FAR: &str = "far";
 
-/// The key of `calls`.
+/// The key that the helpers in the module `calls` read and write.
 pub(super) fn key() -> Bytes {
     terms().key
 }
@@ -30,7 +30,7 @@ pub(super) fn of(ops: impl IntoIterator<Item = Op>) -> Transaction {
     ops.into_iter().map(|op| op.in_keyspace(KEYSPACE)).fold(Transaction::new(), Transaction::then)
 }
 
-/// The same with a read in another keyspace, which makes it take locks.
+/// A transaction of these operations and a read in another keyspace, which forces it to take locks.
 pub(super) fn across(ops: impl IntoIterator<Item = Op>) -> TransactionCall {
     TransactionCall::Run(of(ops).then(Op::get("far").in_keyspace(FAR)))
 }
@@ -45,7 +45,8 @@ impl Cluster {
         Write { content: Content::Value(call.encoded()), ..self.command(Condition::Always, Action::Delete) }
     }
 
-    /// Adds keyspaces until one has the leader of the first, for transactions [`across`] the two.
+    /// Adds strong keyspaces until one has the same leader as the first. A transaction [`across`] these two must take
+    /// locks.
     pub(super) fn with_locks(mut self) -> Self {
         for name in ["second", "third", FAR] {
             let settings = KeyspaceSettings::strong(3, Durability::Sync);
@@ -84,7 +85,7 @@ impl Cluster {
         self.ask(at, &TransactionCall::Prepare(of([op]))).results().unwrap().id
     }
 
-    /// Has a node put the key in a transaction of one round, whoever leads.
+    /// Has node `at` put the key by a transaction without locks, whether or not that node is the leader so far.
     pub(super) fn put_in_frame(&mut self, at: u32, value: &'static str) {
         let (run, then) =
             (self.run(), vec![PartOp { action: Some(Action::Put(value.into())), ttl_ms: None }]);
@@ -95,7 +96,7 @@ impl Cluster {
         assert!(matches!(reply, StepReply::Decided(_)), "{reply:?}");
     }
 
-    /// A new transaction's run, which seems to come from node 3.
+    /// Makes the first attempt ("run") of a new transaction, with node 3 as its supposed coordinator.
     pub(super) fn run(&mut self) -> Run {
         self.calls += 1;
         let transaction =

@@ -1,9 +1,9 @@
 //! How much the sweep over strong shards does in one step.
 
 use super::*;
-use crate::limits::{STRONG_SWEEP_KEYS, STRONG_SWEEP_MS};
-use crate::node::Options;
-use crate::node::tests::{forward, options, terms};
+use crate::Options;
+use crate::limits::{STRONG_SWEEP_KEYS, STRONG_SWEEP_PASS_MS};
+use crate::tests::{forward, options, terms};
 use gtstore_protocol::limits::REAPED_AT_ONCE;
 use gtstore_protocol::ring::Keyspace;
 use gtstore_protocol::types::{KeyspaceId, SectorId};
@@ -40,7 +40,7 @@ fn a_pass_does_not_remove_the_batches_of_all_unfinished_walks_at_once() {
     // With steps this far apart, a pass begins while the last one's walks go on, as it does among millions of keys.
     for _ in 0..100 {
         let before = stored(&cluster);
-        cluster.jump(STRONG_SWEEP_MS.1);
+        cluster.jump(STRONG_SWEEP_PASS_MS);
         let removed = before - stored(&cluster);
         assert!(removed < REAPED_AT_ONCE + SHARD_KEYS, "{removed} keys in one step");
     }

@@ -1,6 +1,7 @@
 //! Changes of the leader.
 
 use super::*;
+use gtstore_protocol::types::NodeId;
 
 impl Cluster {
     /// Puts a value with a TTL, which no other owner answers from its copy.
@@ -95,4 +96,17 @@ fn a_write_that_only_its_leader_had_stays_once_it_is_read() {
             [first, cluster.get(2)]
         });
     }
+}
+
+#[test]
+fn a_clone_of_the_only_owner_serves_only_once_the_manager_has_admitted_it() {
+    let mut cluster = Cluster::new(3, 1, Durability::Sync, Planted::NONE);
+    cluster.put(1, "a");
+    cluster.connect(&[]);
+    cluster.start_clone(1);
+    cluster.pass(1500);
+    // The clone must refuse the get, because the original process may still be serving the key.
+    let unadmitted = cluster.get(1);
+    cluster.change_table(|table| table.members.get_mut(&NodeId(1)).unwrap().addr = "clone".to_owned());
+    assert_eq!([unadmitted, cluster.get(1)], ["failed", "a"]);
 }

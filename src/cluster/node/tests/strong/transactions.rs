@@ -2,11 +2,11 @@
 
 use super::steps::{across, key, of};
 use super::*;
-use crate::limits::LOCK_ASK_MS;
+use crate::limits::{LOCK_ASK_READ_MS, LOCK_ASK_WRITE_MS};
 use gtstore_protocol::limits::{RECEIPT_MS, STUCK_MS};
 use gtstore_protocol::types::{Stamp, WallMs};
 use gtstore_protocol::wire::client::{Op, TransactionCall};
-use gtstore_protocol::wire::peer::{Address, End, Step, StepReply};
+use gtstore_protocol::wire::peer::{Address, End, Run, Step, StepReply, is_pinned};
 
 /// Long enough for a record to be reaped.
 const REAPED_MS: u64 = RECEIPT_MS + 5000;
@@ -38,7 +38,7 @@ fn a_read_does_not_wait_for_a_decision() {
     let (run, start) = (cluster.run(), cluster.now().mono);
     let locked = cluster.lock(1, run, &key(), put("b"));
     assert_eq!(cluster.get(1), "a");
-    assert!(cluster.now().mono <= start.after_ms(2 * LOCK_ASK_MS.0));
+    assert!(cluster.now().mono <= start.after_ms(2 * LOCK_ASK_READ_MS));
     assert!(cluster.decide(1, run, locked));
 }
 
@@ -51,7 +51,7 @@ fn a_read_does_not_rely_on_an_inquiry_from_before_it() {
         let locked = cluster.lock(1, run, &key(), put("b"));
         let waiting = cluster.command(Condition::Always, Action::Append("c".into()));
         cluster.begin(1, &waiting);
-        cluster.pass(LOCK_ASK_MS.1 + 10);
+        cluster.pass(LOCK_ASK_WRITE_MS + 10);
         assert!(cluster.decide(1, run, locked));
         [cluster.get(1)]
     });
@@ -98,7 +98,7 @@ fn a_run_whose_lock_was_broken_cannot_commit() {
             let (run, start) = (cluster.run(), cluster.now().mono);
             let locked = cluster.lock(1, run, &key(), put("a"));
             let told = cluster.put(1, "b");
-            assert!(cluster.now().mono <= start.after_ms(u64::from(run.patience_ms) + LOCK_ASK_MS.1));
+            assert!(cluster.now().mono <= start.after_ms(u64::from(run.patience_ms) + LOCK_ASK_WRITE_MS));
             [told, word(cluster.decide(1, run, locked))]
         });
     }
@@ -274,6 +274,20 @@ fn a_stamp_in_the_future_leaves_nothing_behind() {
 }
 
 #[test]
+fn a_stamp_in_the_future_leaves_no_record_of_a_transaction_that_takes_locks() {
+    let mut cluster = Cluster::of_three(Planted::NONE).with_locks();
+    let mut add = cluster.call(&across([Op::increment(key(), 1)]));
+    add.stamp = Stamp::at(WallMs(cluster.now().wall.0 + 3_600_000));
+    // If the transaction took locks, another node would abort it, and the abort's record would get the future stamp.
+    cluster.loses = |step| matches!(step, Step::Decide(_));
+    cluster.submit(2, &add);
+    cluster.pass(50);
+    cluster.connect(&[1, 3]);
+    assert_eq!(cluster.act(1, Action::Delete), "applied");
+    cluster.until(|cluster| !cluster.stores_key(1));
+}
+
+#[test]
 fn a_committed_run_is_never_told_that_it_was_aborted() {
     shows(Mutant::AbortWhenOver, ["unknown"], ["aborted"], |planted| {
         let mut cluster = Cluster::of_three(planted);
@@ -310,4 +324,22 @@ fn a_write_that_waits_for_a_lock_until_too_late_fails_and_is_not_applied_afterwa
     assert_eq!(cluster.attempt(1, &add), "failed");
     cluster.unlock(1, run, &key(), End::Abort);
     assert_eq!(cluster.get(1), "missing");
+}
+
+#[test]
+fn a_lock_that_was_left_while_all_clocks_were_ahead_goes_without_any_request() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    (1..=3).for_each(|id| cluster.host(id).clock_error_ms = 3_600_000);
+    cluster.pass(3000);
+    let run = Run { stamp: Stamp::at(WallMs(cluster.now().wall.0 + 3_600_000)), ..cluster.run() };
+    cluster.lock(1, run, &key(), put("a"));
+    // Let the background sweep schedule its next search for old locks while the clocks are still ahead.
+    cluster.pass(1500);
+    (1..=3).for_each(|id| cluster.host(id).clock_error_ms = 0);
+    let is_locked = |cluster: &Cluster| {
+        let held = cluster.node(1).engine().outline(calls::SHARD, &key());
+        held.is_some_and(|held| is_pinned(held.highest_stamp()))
+    };
+    assert!(is_locked(&cluster));
+    cluster.until(|cluster| !is_locked(cluster));
 }

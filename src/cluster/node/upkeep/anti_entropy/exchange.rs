@@ -10,10 +10,10 @@
 //! compared only under one configuration. Any failure ends the exchange.
 
 use super::serve::{LISTED_AT_ONCE, Objects, hash_of};
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::pending::{Event, RowId, Task};
-use crate::node::upkeep::{bulk, restored};
+use crate::env::Env;
+use crate::io::Lane;
+use crate::pending::{Event, RowId, Task};
+use crate::upkeep::{bulk, restored};
 use gtstore_engine::{LEAVES, Loaded};
 use gtstore_protocol::limits::LISTED_KEYS_MAX;
 use gtstore_protocol::types::{Fence, Key, NodeId, Shard};
@@ -21,7 +21,7 @@ use gtstore_protocol::version::Object;
 use gtstore_protocol::wire::peer::{CompareReply, Listed, PeerReply, PeerRequest, Place, TransferRole};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Roots in one request. Those that the peer leaves out, because too many differ, are sent again.
+/// Most Merkle roots in one request. Roots that the peer leaves out, because too many differ, are sent again.
 const ROOTS_AT_ONCE: usize = 128;
 /// Keys fetched at once. With long keys the request is as large as its reply.
 const FETCHED_AT_ONCE: usize = 256;
@@ -31,7 +31,7 @@ pub(super) struct Exchange {
     pub(super) peer: NodeId,
     /// The number of shards at the start.
     pub(super) total: usize,
-    /// Objects merged at the peer, and objects merged here.
+    /// The number of objects merged at the peer. `fetched` counts those merged here.
     pub(super) sent: u64,
     pub(super) fetched: u64,
     awaited: Option<(RowId, Awaited)>,
@@ -41,9 +41,9 @@ pub(super) struct Exchange {
     differing: VecDeque<(Place, Vec<u8>)>,
     /// The shard of the latest request, if that was a list.
     listed: Option<Place>,
-    /// The first differing leaf has more keys to offer than fit in a reply.
+    /// Whether the peer has more keys to offer for the first differing leaf than fit in a reply.
     has_more: bool,
-    /// The last fence behind which the peer may have reaped in that shard.
+    /// An upper bound on the fences under which the peer has reaped tombstones, in the shard that it has listed last.
     reaped: Fence,
     keys: Option<Keys>,
     /// Shards that could not be made equal.
@@ -70,11 +70,11 @@ enum Awaited {
 
 /// Where an exchange stands after a step or an event.
 pub(super) enum Progress {
-    /// It awaits a reply or the disk.
+    /// The exchange awaits a reply or the disk.
     Waiting,
-    /// It is ready for its next step.
+    /// The exchange is ready for its next step.
     Ready,
-    /// It is finished, or the peer is gone.
+    /// The exchange is finished, or the peer is gone.
     Ended,
     /// A request was refused or timed out.
     Failed,
@@ -157,7 +157,7 @@ impl Exchange {
             .collect()
     }
 
-    /// The shards that were found to differ and have not been made equal. One may come more than once.
+    /// The shards that were found to differ and have not been made equal. A shard may appear more than once.
     pub(super) fn known_to_differ(&self) -> impl Iterator<Item = Place> {
         let queued = self.differing.iter().map(|entry| entry.0).chain(self.missed.values().copied());
         queued.chain(self.listed).chain(self.keys.as_ref().map(|keys| keys.place))
@@ -265,7 +265,7 @@ impl Exchange {
         Progress::Ready
     }
 
-    /// The peer has compared the first shards. `apart` indexes those that it cannot compare.
+    /// Handles the peer's comparison of the first `compared` roots. `apart` indexes the shards that it cannot compare.
     fn on_roots(&mut self, compared: usize, apart: &[u16], differing: Vec<(Place, Vec<u64>)>, env: &Env) {
         let apart = apart.iter().filter_map(|&index| self.places.get(usize::from(index)));
         self.missed.extend(apart.map(|&place| (place.shard(), place)));
@@ -283,7 +283,7 @@ impl Exchange {
         }
     }
 
-    /// The peer has compared the first `done` leaves, or a part of the first if that is 0.
+    /// Handles the peer's comparison of the first `done` leaves, or of a part of the first leaf if `done` is 0.
     fn on_listing(
         &mut self,
         place: Place,
@@ -315,7 +315,8 @@ impl Exchange {
     /// Merges fetched objects. Returns whether all of them were allowed and had room.
     fn merge(&mut self, place: Place, fence: Fence, entries: &[(Key, Object)], env: &mut Env) -> bool {
         let (shard, durability) = (place.shard(), env.base.view.durability(place.keyspace));
-        // Registers have their floor instead of a fence. A peer that holds only those may never learn the latest one.
+        // Stale strong keys are rejected by their ballots, and need no fence. A peer that holds only strong keys may
+        // never learn the latest fence.
         let is_fenced = !place.keyspace.is_strong() && env.replica.check_fence(fence).is_err();
         let is_allowed = env.base.view.is_current(place) && !is_fenced;
         if !is_allowed || env.replica.engine.is_disk_behind(durability) {
@@ -333,7 +334,8 @@ impl Exchange {
         merged == entries.len()
     }
 
-    /// Drops the stale part of keys that the peer has offered and then reaped.
+    /// In an outdated shard, drops the stale siblings of keys that the peer has offered but not sent, because it has
+    /// reaped them meanwhile.
     fn drop_vanished(&self, taken: usize, entries: &[(Key, Object)], env: &mut Env) {
         let Some(Keys { place, offered, .. }) = &self.keys else { return };
         if env.replica.trust.is_outdated(place.shard()) {
@@ -356,7 +358,7 @@ impl Exchange {
         }
     }
 
-    /// The peer has sent what it could of the first `taken` offered keys.
+    /// Goes on after the peer has sent what it could of the first `taken` offered keys.
     fn on_objects(&mut self, taken: usize, lacks_some: bool, is_merged: bool, env: &Env) {
         let Some(Keys { place, offered, .. }) = &mut self.keys else { return };
         if !is_merged || lacks_some || taken == 0 {
@@ -370,7 +372,7 @@ impl Exchange {
         }
         offered.drain(..if taken == 0 { offered.len() } else { taken.min(offered.len()) });
         if !is_merged && env.replica.engine.is_memory_used_up() {
-            // For a key that is not held here a value has no room and a tombstone frees none.
+            // Skip the keys that are not held here: their values have no room, and their tombstones would free none.
             offered.retain(|key| env.replica.engine.outline(place.shard(), key).is_some());
         }
     }

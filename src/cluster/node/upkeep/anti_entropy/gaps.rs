@@ -1,13 +1,13 @@
 //! Other owners' shards that are known to lack writes, because hints had no room or an exchange did not finish.
 //!
-//! They are compared as soon as the owner replies again, ahead of the regular rounds. Until then there is one copy
-//! fewer than an operator assumes who restarts the next node, so `gtstore hints` and `gtstore health` report them.
+//! These *gaps* are compared as soon as the owner replies again, ahead of the regular rounds. Until then there is one
+//! copy fewer than an operator who restarts the next node assumes, so `gtstore hints` and `gtstore health` report them.
 //!
 //! Gaps are kept in memory only. After a restart the other comparisons find them.
 
 use super::exchange::{Exchange, can_compare};
+use crate::env::Env;
 use crate::limits::COMPARE_RETRY_MS;
-use crate::node::env::Env;
 use gtstore_protocol::limits::COMPARE_PLACES_MAX;
 use gtstore_protocol::types::{Epoch, Instant, NodeId, Shard};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +17,7 @@ const AGAIN_MS: u64 = 2 * COMPARE_RETRY_MS;
 
 #[derive(Debug, Default)]
 pub(super) struct Gaps {
-    /// By owner. This node shares each of the shards by the table of `epoch`.
+    /// Each owner with a shard in which it lacks writes. This node shares each of those shards by the table of `epoch`.
     lacking: BTreeSet<(NodeId, Shard)>,
     epoch: Epoch,
     again_at: BTreeMap<NodeId, Instant>,
@@ -34,7 +34,8 @@ impl Gaps {
         if std::mem::replace(&mut self.epoch, view.epoch()) != view.epoch() {
             self.lacking.retain(|&(owner, shard)| view.shares(shard, owner));
         }
-        // A shard that is still being streamed is compared when it has arrived. A strong one must be equal to arrive.
+        // A shard that is still being streamed is compared when it has arrived. A strong shard is compared at once,
+        // since it must be equal to arrive.
         let has_arrived =
             |&(owner, shard): &(NodeId, Shard)| shard.0.is_strong() || !view.is_arriving(shard, owner);
         let is_due = |owner: NodeId| self.again_at.get(&owner).is_none_or(|&at| at <= env.now());
@@ -48,7 +49,7 @@ impl Gaps {
         Some(Exchange::new(peer, places.collect()))
     }
 
-    /// An exchange has ended. The shards that it did not finish are gaps.
+    /// Notes the end of an exchange. The shards that it did not finish are gaps.
     pub(super) fn ended(&mut self, exchange: &Exchange, now: Instant) {
         self.again_at.insert(exchange.peer, now.after_ms(AGAIN_MS));
         for shard in exchange.unfinished().into_keys() {

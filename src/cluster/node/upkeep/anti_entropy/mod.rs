@@ -23,9 +23,9 @@ pub use sums::shared_sums;
 
 use super::restored;
 use super::transfer::Transfers;
+use crate::env::Env;
 use crate::limits::{COMPARE_RETRY_MS, COMPARE_STEP_MS};
-use crate::node::env::Env;
-use crate::node::pending::{Event, RowId};
+use crate::pending::{Event, RowId};
 use exchange::{Exchange, Progress, can_compare};
 use gaps::Gaps;
 use gtstore_protocol::limits::COMPARE_EVERY_MS;
@@ -66,14 +66,14 @@ enum Purpose {
 }
 
 impl AntiEntropy {
-    /// The node starts, and has been out of touch with every member.
+    /// Called when the node starts. It has been out of touch with every member, so it will compare with each.
     pub fn start(&mut self, env: &Env) {
         env.base.view.other_members().for_each(|peer| self.returned.set(peer, Some(Shard::default())));
         self.unlinked = env.base.view.other_members().collect();
     }
 
-    /// A peer has opened its link to this node, and sends it writes from now on. A comparison that began before the
-    /// first such link may have missed some.
+    /// Called when a peer has opened its link to this node, and so sends it writes from now on. A comparison that began
+    /// before the peer's first link may have missed writes, and is repeated.
     pub fn peer_linked(&mut self, peer: NodeId, env: &Env) {
         if !self.unlinked.remove(&peer) {
             return;
@@ -110,9 +110,9 @@ impl AntiEntropy {
         }
     }
 
-    /// A peer replies again after a silence.
+    /// Schedules a comparison with a peer that replies again after a silence.
     pub fn peer_returned(&mut self, peer: NodeId, env: &mut Env) {
-        // A running exchange with it says nothing of the writes made meanwhile.
+        // A running exchange with that peer says nothing of the writes made during the silence.
         if self.running.as_ref().is_some_and(|(exchange, _)| exchange.peer == peer) {
             self.abort(env);
         }
@@ -120,7 +120,7 @@ impl AntiEntropy {
         self.look_within(0, env);
     }
 
-    /// Takes over the shards whose debts had no room.
+    /// Schedules comparisons for the shards in which another owner lacks writes that no hint covers.
     pub fn collect_gaps(&mut self, env: &mut Env) {
         while let Some((owner, shard)) = env.replica.ledger.unhinted.pop() {
             if self.gaps.is_empty() {
@@ -130,7 +130,8 @@ impl AntiEntropy {
         }
     }
 
-    /// These shards turned out to be outdated. Earlier comparisons merged, where they should have replaced.
+    /// Restarts the rebuild of shards that turned out to be outdated. Earlier comparisons merged the copies, where they
+    /// should have replaced this one.
     pub(super) fn start_over(&mut self, outdated: &[Shard], env: &mut Env) {
         self.rebuild.forget(outdated);
         if self.running.is_some() {
@@ -144,7 +145,7 @@ impl AntiEntropy {
         self.repair =
             Repair::new(sector.filter(|_| !self.is_repairing() || self.repair.sector == sector), env);
         if let Some((_, purpose @ Purpose::Repair { .. })) = &mut self.running {
-            // It goes on, but does not count for the new repair.
+            // The running exchange goes on, but does not count for the new repair.
             *purpose = Purpose::Round;
         }
         self.look_within(0, env);
@@ -266,7 +267,8 @@ impl AntiEntropy {
         }
     }
 
-    /// In milliseconds: short while work is ready, and otherwise until the next round at most.
+    /// The pause before the next exchange, in milliseconds: short while work is ready, and otherwise at most until the
+    /// next round.
     fn pause_between_exchanges(&mut self, env: &Env) -> u64 {
         if self.rounds.has_work() || self.repair.has_work() || self.returned.ready(env).is_some() {
             return COMPARE_STEP_MS;
@@ -297,8 +299,9 @@ impl AntiEntropy {
             || !self.returned.is_empty()
     }
 
-    /// Whether a copy that can be repaired now keeps a whole shard's dead keys from going. Clients would add them
-    /// faster than a yielding exchange gets on. An eventual copy must be incomplete for that, a strong one only differ.
+    /// Whether a copy that can be repaired now blocks the reaping of a whole shard. Clients would then add dead keys
+    /// faster than an exchange that yields to them proceeds. An eventual copy blocks if it is incomplete, a strong one
+    /// if it merely differs.
     fn holds_reaping_up(&self, env: &Env) -> bool {
         let is_mending = |purpose| matches!(purpose, Purpose::Gaps | Purpose::Returned { .. });
         let has_gaps = |peer| can_compare(peer, env) && self.gaps.of(peer).next().is_some();

@@ -9,10 +9,10 @@
 //! higher stamp that it has lost; another owner of that write may.
 
 use super::exchange::{Exchange, can_compare};
+use crate::env::Env;
+use crate::io::Lane;
 use crate::limits::COMPARE_RETRY_MS;
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::view::Shared;
+use crate::view::Shared;
 use gtstore_protocol::limits::{COMPARE_EVERY_MS, COMPARE_PLACES_MAX};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Epoch, Instant, NodeId, Shard};
@@ -37,7 +37,7 @@ impl Rebuild {
         let mut by_peer: BTreeMap<NodeId, Vec<Place>> = BTreeMap::new();
         for shard in env.replica.unhealed().collect::<BTreeSet<_>>() {
             let Some(shared) = env.base.view.shared(shard) else {
-                // It is no longer this node's. Should it return, it is streamed here in full.
+                // The shard is no longer this node's. Should it return, it is streamed here in full.
                 env.replica.mark_healed(shard);
                 if env.replica.engine.count(shard) == 0 {
                     env.replica.trust.unreaped.remove(&shard);
@@ -72,7 +72,7 @@ impl Rebuild {
         Some(Exchange::new(peer, places))
     }
 
-    /// An exchange has ended. The shards that it finished count.
+    /// Notes the end of an exchange. The shards that it finished count as compared with its peer.
     pub(super) fn ended(&mut self, exchange: &Exchange, env: &mut Env) {
         let (peer, left) = (exchange.peer, exchange.unfinished());
         for place in std::mem::take(&mut self.running) {
@@ -85,7 +85,7 @@ impl Rebuild {
             self.again_at.remove(&peer);
             return;
         }
-        // Memory does not come back quickly.
+        // Memory is not freed quickly, so wait longer if it is used up.
         let wait_ms =
             if env.replica.engine.is_memory_used_up() { COMPARE_EVERY_MS } else { COMPARE_RETRY_MS };
         if self.again_at.insert(peer, env.now().after_ms(wait_ms)).is_none() {
@@ -97,7 +97,7 @@ impl Rebuild {
         }
     }
 
-    /// Comparisons of these shards that were made or begun so far do not count.
+    /// Discards the comparisons of these shards that were made or begun so far.
     pub(super) fn forget(&mut self, shards: &[Shard]) {
         let shards = BTreeSet::from_iter(shards);
         self.compared.retain(|shard, _| !shards.contains(shard));
@@ -114,7 +114,7 @@ impl Rebuild {
         owners
     }
 
-    /// A shard has all that a peer holds of it.
+    /// Records that a shard has all that a peer holds of it, and marks it healed if that was the last owner.
     fn count(&mut self, place: Place, peer: NodeId, env: &mut Env) {
         let shard = place.shard();
         let (epoch, owners) = self.compared.entry(shard).or_default();
@@ -166,8 +166,9 @@ fn may_be_corrected(shared: &Shared, env: &Env) -> bool {
         || (others().any(|owner| trust.is_ahead(owner)) && lacks_holder())
 }
 
-/// Whether nothing of a shard can have been reaped in the rounds that this node has missed. That takes most of its
-/// owners, and one that has missed fewer. Otherwise owners that were excluded in turn would wait for each other.
+/// Whether nothing of a shard can have been reaped in the rounds that this node has missed. Reaping takes most of the
+/// shard's owners, including one that has missed fewer rounds. Without this test, owners that were excluded in turn
+/// would wait for each other.
 fn is_latest_copy(shard: Shard, env: &Env) -> bool {
     let (view, own) = (&env.base.view, env.replica.outdated_since());
     let has_missed_more = |peer: NodeId| {
@@ -182,7 +183,8 @@ fn is_latest_copy(shard: Shard, env: &Env) -> bool {
         holders.len() <= 2 && view.route_of(shard).is_holder && !env.replica.trust.is_restored();
     let others = holders.filter(|&peer| view.shares(shard, peer));
     let (missed, rest): (Vec<NodeId>, Vec<NodeId>) = others.partition(|&peer| has_missed_more(peer));
-    // The rest were too few to reap. They are asked all the same, unless their damage makes them wait for this copy.
+    // The owners in `rest` were too few to reap. They are asked all the same, unless their damage makes them wait for
+    // this copy.
     let is_damaged = |&peer: &NodeId| env.peers.heartbeat(peer).vitals.damaged > 0;
     is_indispensable || (rest.len() <= missed.len() && rest.iter().all(is_damaged))
 }

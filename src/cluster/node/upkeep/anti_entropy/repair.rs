@@ -9,9 +9,9 @@
 //! name different ones.
 
 use super::exchange::{Exchange, can_compare};
+use crate::env::Env;
 use crate::limits::COMPARE_RETRY_MS;
-use crate::node::env::Env;
-use crate::node::view::Shared;
+use crate::view::Shared;
 use gtstore_protocol::types::{Instant, NodeId, SectorId, Shard};
 use gtstore_protocol::wire::client::RepairStatus;
 use gtstore_protocol::wire::peer::Place;
@@ -66,7 +66,7 @@ impl Repair {
         }
     }
 
-    /// An exchange has ended. The shards that it did not finish are tried again.
+    /// Notes the end of an exchange. The shards that it did not finish are tried again.
     pub(super) fn ended(&mut self, exchange: &Exchange, tries: u8, env: &Env) {
         self.done = self.status(Some(exchange));
         self.retry(exchange.peer, exchange.unfinished().into_values().collect(), tries, env);
@@ -97,7 +97,7 @@ impl Repair {
         let mut by_peer: BTreeMap<NodeId, Vec<Place>> = BTreeMap::new();
         for Shared { place, others } in page {
             if env.replica.is_incomplete(place.shard()) {
-                // The rebuild deals with it.
+                // An incomplete shard is left to the rebuild.
                 self.done.missed += others.len() as u64;
             } else {
                 others.into_iter().for_each(|peer| by_peer.entry(peer).or_default().push(place));

@@ -1,17 +1,18 @@
 //! Peers that were out of touch with this node. Either side may lack the writes made meanwhile.
 //!
-//! Hints usually bring those. But they may have had no room, and the node that knew so may have restarted or left. So
-//! two nodes compare all that they share as soon as they hear each other again; after a start that is every peer. Until
-//! then `gtstore health` is not well, because an operator who restarts the next node relies on this one.
+//! Hints usually deliver those writes. But the hints may have had no room, and the node that knew so may have restarted
+//! or left. So two nodes compare all that they share as soon as they hear each other again; after a start that is every
+//! peer. Until then `gtstore health` reports a problem, because an operator who restarts the next node relies on this
+//! one.
 
 use super::exchange::{Exchange, can_compare};
-use crate::node::env::Env;
+use crate::env::Env;
 use gtstore_protocol::limits::COMPARE_PLACES_MAX;
 use gtstore_protocol::ring::Sector;
 use gtstore_protocol::types::{Health, NodeId, Room, Shard};
 use std::collections::BTreeMap;
 
-/// By peer, the first shard that has not been compared since.
+/// For each peer, the first shard that has not been compared since the peer came back.
 #[derive(Debug, Default)]
 pub(super) struct Returned(BTreeMap<NodeId, Shard>);
 
@@ -64,7 +65,7 @@ impl Returned {
         table.sectors.iter().filter(is_shared).count()
     }
 
-    /// The peers that are yet to be compared with. One whose disk is full takes no hints, and so is not compared.
+    /// The peers that are yet to be compared with. A peer whose disk is full takes no hints, and so is not compared.
     pub(super) fn awaited(&self, env: &Env) -> impl Iterator<Item = NodeId> {
         let has_room = |peer| env.peers.heartbeat(peer).vitals.room == Room::Enough;
         self.0.keys().copied().filter(move |&peer| env.peers.is_peer(peer) && has_room(peer))

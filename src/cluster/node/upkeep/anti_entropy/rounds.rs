@@ -3,16 +3,16 @@
 
 use super::exchange::{Exchange, can_compare};
 use super::sums::Sums;
-use crate::node::env::Env;
-use crate::node::upkeep::transfer::Transfers;
-use crate::node::view::Shared;
+use crate::env::Env;
+use crate::upkeep::transfer::Transfers;
+use crate::view::Shared;
 use gtstore_protocol::types::{Instant, KeyspaceId, NodeId, SectorId, Shard};
 use gtstore_protocol::wire::peer::Place;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub(super) struct Rounds {
-    /// No round begins before then.
+    /// No round begins before this time.
     pub(super) next_at: Instant,
     /// The shards of the present page that are still to be compared, by partner.
     page: BTreeMap<NodeId, Vec<Place>>,

@@ -1,10 +1,10 @@
 //! The passive side of anti-entropy: the replies to an owner that compares its copies with this node's.
 
+use crate::base::Requester;
+use crate::env::Env;
 use crate::limits::TRANSFER_CHUNK_BYTES;
-use crate::node::base::Asker;
-use crate::node::env::Env;
-use crate::node::pending::{Event, RowId, Task};
-use crate::node::upkeep::bulk::{Batch, ENTRY_OVERHEAD_BYTES, value_bytes};
+use crate::pending::{Event, RowId, Task};
+use crate::upkeep::bulk::{Batch, ENTRY_OVERHEAD_BYTES, value_bytes};
 use gtstore_engine::Loaded;
 use gtstore_protocol::types::{Fence, Key, Shard};
 use gtstore_protocol::wire::peer::{CompareReply, Listed, Place, Refusal};
@@ -20,7 +20,7 @@ const OFFERED_MAX: usize = 4096;
 
 /// Peers' requests for objects that wait for the disk.
 #[derive(Debug, Default)]
-pub struct Fetches(BTreeMap<RowId, (Asker, Place, Vec<Key>)>);
+pub struct Fetches(BTreeMap<RowId, (Requester, Place, Vec<Key>)>);
 
 /// The objects of the first `taken` keys of a list, of which `lacking` are held and cannot be given.
 pub(super) struct Objects {
@@ -29,7 +29,7 @@ pub(super) struct Objects {
     lacking: usize,
 }
 
-/// A key's name in a list.
+/// The hash by which a list names a key.
 pub(super) fn hash_of(key: &[u8]) -> u64 {
     XxHash3_64::oneshot(key)
 }
@@ -100,7 +100,7 @@ pub fn compare_lists(
 
 impl Fetches {
     /// Replies with the objects of these keys, at once or when their values have come from the disk.
-    pub fn serve(&mut self, to: Asker, place: Place, keys: &[Key], loaded: &Loaded, env: &mut Env) {
+    pub fn serve(&mut self, to: Requester, place: Place, keys: &[Key], loaded: &Loaded, env: &mut Env) {
         if let Err(refusal) = env.base.view.check_owner(place, None) {
             return env.base.reply(to, refusal);
         }
@@ -120,7 +120,7 @@ impl Fetches {
         }
     }
 
-    pub(in crate::node::upkeep) fn on(&mut self, id: RowId, event: Event, env: &mut Env) {
+    pub(in crate::upkeep) fn on(&mut self, id: RowId, event: Event, env: &mut Env) {
         let Event::Loaded(loaded) = event else { return };
         let Some((to, place, keys)) = self.0.remove(&id) else { return };
         match loaded {

@@ -2,10 +2,10 @@
 //! all shards of a keyspace that two nodes own, so equal sums mean that none of those differs.
 
 use super::exchange::can_compare;
+use crate::env::Env;
+use crate::io::Lane;
 use crate::limits::{COMPARE_RETRY_MS, SUMMED_SHARDS_MAX};
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::pending::{Event, Owner, RowId, Task, Wait};
+use crate::pending::{Event, Owner, RowId, Task, Wait};
 use gtstore_protocol::ring::{Sector, Slot};
 use gtstore_protocol::types::{KeyspaceId, NodeId, SectorId};
 use gtstore_protocol::wire::peer::{CompareReply, PeerReply, PeerRequest};
@@ -15,15 +15,15 @@ use twox_hash::XxHash3_64;
 /// What the peers have said at the start of a round.
 #[derive(Debug, Default)]
 pub(super) struct Sums {
-    /// While replies are awaited.
+    /// The pending row, while replies are awaited.
     row: Option<RowId>,
     awaited: BTreeSet<NodeId>,
-    /// The keyspaces of which no peer has another sum.
+    /// The keyspaces for which no peer has reported a different sum.
     equal: BTreeSet<KeyspaceId>,
 }
 
-/// The sums of keyspaces, over the shards that this node shares with a peer. Those that are too many are left
-/// out, and so count as different.
+/// The sums of keyspaces, over the shards that this node shares with a peer. Keyspaces beyond [`SUMMED_SHARDS_MAX`]
+/// shards are left out, and so count as different.
 pub fn shared_sums(peer: NodeId, keyspaces: &[KeyspaceId], env: &Env) -> Vec<(KeyspaceId, u64)> {
     let Some(table) = env.table() else { return Vec::new() };
     let (view, mut shared) = (&env.base.view, BTreeMap::new());
@@ -47,7 +47,8 @@ pub fn shared_sums(peer: NodeId, keyspaces: &[KeyspaceId], env: &Env) -> Vec<(Ke
 }
 
 impl Sums {
-    /// Asks the other owners that reply. A single keyspace is seldom idle, so then nobody is asked.
+    /// Asks the other owners that reply for their sums. If there is only one keyspace, nobody is asked, since it is
+    /// seldom idle.
     pub(super) fn ask(env: &mut Env) -> Self {
         let Some(table) = env.table().filter(|table| table.keyspaces.len() > 1) else {
             return Self::default();
@@ -73,7 +74,7 @@ impl Sums {
         self.row == Some(row)
     }
 
-    /// Handles an event of its row. Of a peer that does not answer in time, all keyspaces may differ.
+    /// Handles an event of the pending row. If a peer does not answer in time, all keyspaces count as different.
     pub(super) fn on(&mut self, event: Event, env: &mut Env) {
         match event {
             Event::Reply(from, PeerReply::Compare(CompareReply::Sums(theirs)))

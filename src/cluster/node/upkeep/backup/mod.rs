@@ -7,11 +7,11 @@
 
 mod pages;
 
+use crate::base::Requester;
+use crate::env::Env;
+use crate::io::Output;
 use crate::limits::{BACKUP_IDLE_MS, UNCHECKED_CUT_MS};
-use crate::node::base::Asker;
-use crate::node::env::Env;
-use crate::node::io::Output;
-use crate::node::pending::{Event, RowId};
+use crate::pending::{Event, RowId};
 use gtstore_engine::{FileName, Storage};
 use gtstore_protocol::limits::backup::{BACKUPS_MAX, CUT_KEPT_MS, HOLD_MS_MAX};
 use gtstore_protocol::mutant::Mutant;
@@ -27,8 +27,8 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub struct Backups {
     cuts: BTreeMap<CutId, Cut>,
-    /// They wait until no strong request is in flight.
-    holding: Vec<Asker>,
+    /// The `Hold` requests that are answered once no strong request is in flight.
+    holding: Vec<Requester>,
     pages: Pages,
     /// The time of the last whole backup.
     last: Option<WallMs>,
@@ -40,14 +40,14 @@ struct Cut {
     held_until: Instant,
     asked_at: Instant,
     began: Instant,
-    /// The furthest shard that it has walked.
+    /// The furthest shard that the backup has read.
     reached: Shard,
 }
 
 #[derive(Debug)]
 enum Stage {
     Held,
-    /// The copies at the mark, and the number of frames that had come by then.
+    /// The strong shards' copies when the snapshot was marked, and how many multi-key proposals had arrived by then.
     Marked(Vec<ShardCopy>, u64),
     Checked,
 }
@@ -60,7 +60,7 @@ impl Backups {
     }
 
     /// Takes a request, and replies now or later.
-    pub fn on_request(&mut self, asker: Asker, request: BackupRequest, env: &mut Env) {
+    pub fn on_request(&mut self, requester: Requester, request: BackupRequest, env: &mut Env) {
         let now = env.now();
         let answer = match request {
             BackupRequest::Greet => Ok(BackupReply::Time(time(env))),
@@ -71,7 +71,7 @@ impl Backups {
                 let held_until = now.after_ms(ms.min(HOLD_MS_MAX).into());
                 let (stage, reached) = (Stage::Held, Shard::default());
                 self.cuts.entry(cut).or_insert(Cut { stage, held_until, asked_at: now, began: now, reached });
-                self.holding.push(asker);
+                self.holding.push(requester);
                 return self.follow_holds(env);
             }
             BackupRequest::Mark { cut } => self.mark(cut, env),
@@ -88,7 +88,7 @@ impl Backups {
                         cut.reached = cut.reached.max(place.shard());
                     }
                 }
-                return self.pages.add(Read { asker, cut, place, keys }, env);
+                return self.pages.add(Read { requester, cut, place, keys }, env);
             }
             BackupRequest::End { cut, taken } => {
                 let is_checked = self.cuts.get(&cut).is_some_and(|cut| matches!(cut.stage, Stage::Checked));
@@ -100,31 +100,33 @@ impl Backups {
                 Ok(BackupReply::Done)
             }
         };
-        reply(asker, answer, env);
+        reply(requester, answer, env);
     }
 
-    /// Ends a turn: answers the holds if they have taken effect or run out, and serves reads.
+    /// Ends a turn. Answers the backups' requests to pause strong writes, once none is in flight or the pause has run
+    /// out, and serves their reads.
     pub fn end_turn(&mut self, is_quiet: impl FnOnce() -> bool, env: &mut Env) {
         if !self.holding.is_empty() && (!env.base.is_held() || is_quiet()) {
-            self.holding.drain(..).for_each(|asker| reply(asker, Ok(BackupReply::Done), env));
+            self.holding.drain(..).for_each(|requester| reply(requester, Ok(BackupReply::Done), env));
         }
         self.pages.serve(env);
     }
 
-    /// A client or a peer has been served, so reads must leave room.
+    /// Notes that a client or a peer has been served, so that backups' reads yield for a while.
     #[inline]
     pub fn note_traffic(&mut self) {
         self.pages.has_rivals = true;
     }
 
-    /// The disk has read values for a page.
+    /// Handles the values that the disk has read for a page.
     pub fn on(&mut self, id: RowId, event: Event, env: &mut Env) {
         if let Event::Loaded(loaded) = event {
             self.pages.on_loaded(id, loaded.ok(), env);
         }
     }
 
-    /// Ends the cuts that nobody asks about. They need no timer, because the node ticks for each report.
+    /// Ends the snapshots whose backups have fallen silent. That needs no timer, because the node ticks for each
+    /// report.
     pub fn tick(&mut self, env: &mut Env) {
         let is_abandoned = |cut: &Cut| {
             let kept_ms = if matches!(cut.stage, Stage::Checked) { CUT_KEPT_MS } else { UNCHECKED_CUT_MS };
@@ -144,7 +146,7 @@ impl Backups {
         self.last.map(|last| time(env).0.saturating_sub(last.0))
     }
 
-    /// The backups that have their cut.
+    /// The backups whose snapshot has been taken and verified.
     pub fn running(&self, env: &Env) -> Vec<RunningBackup> {
         let Some(table) = env.table() else { return Vec::new() };
         let checked = self.cuts.iter().filter(|(_, cut)| matches!(cut.stage, Stage::Checked));
@@ -160,7 +162,7 @@ impl Backups {
         running.collect()
     }
 
-    /// For an erasure: says so if a backup pins the log and is not running.
+    /// The message for an erasure that is held up by a stalled backup which pins the log, if there is one.
     pub fn obstacle(&self, env: &Env) -> Option<String> {
         let idle_ms = self.cuts.values().map(|cut| env.now().micros_since(cut.asked_at) / 1000).min()?;
         (idle_ms >= BACKUP_IDLE_MS && env.replica.engine.is_pinned()).then(|| {
@@ -169,7 +171,8 @@ impl Backups {
         })
     }
 
-    /// Whether another cut can begin. One that is not being read yields to it.
+    /// Whether another backup can take a snapshot. If the cap is reached, one that is not being read is ended to make
+    /// room.
     fn make_room(&mut self, env: &mut Env) -> bool {
         let idlest = self.cuts.iter().map(|(&id, cut)| (cut.asked_at, id)).min();
         if let Some((asked_at, id)) = idlest.filter(|_| self.cuts.len() >= BACKUPS_MAX)
@@ -194,7 +197,8 @@ impl Backups {
             return Err(BackupRefusal::Unpinned);
         };
         if !env.is_planted(Mutant::TrustHold) {
-            // A frame may have been chosen, stored by other owners and dropped here, all since the mark.
+            // A multi-key proposal may have been chosen, applied by other owners and dropped here, all since the
+            // snapshot was marked.
             let had_frame = frames != env.replica.frames.arrivals;
             marked.retain(|copy| env.base.view.is_current(copy.place));
             for copy in &mut marked {
@@ -215,7 +219,7 @@ impl Backups {
     }
 }
 
-/// The strong shards of this node. One with a frame that may be chosen, and is not merged, has no root.
+/// This node's copies of strong shards. A copy has no root if an unmerged frame for it may have been chosen.
 fn copies(env: &Env) -> Vec<ShardCopy> {
     let (view, frames) = (&env.base.view, &env.replica.frames);
     let mut unmerged: BTreeSet<Shard> = frames.unmerged_shards().collect();
@@ -230,7 +234,7 @@ fn copies(env: &Env) -> Vec<ShardCopy> {
     owned.map(copy).collect()
 }
 
-/// The hash root of a copy that votes.
+/// The Merkle root of this node's copy of a strong shard; none if the copy is incomplete or may not vote.
 fn root_of(shard: Shard, env: &Env) -> Option<u64> {
     let votes = !env.replica.withholds(shard) && !env.replica.engine.votes(shard).is_learner;
     votes.then(|| env.replica.engine.tree_root(shard))
@@ -240,6 +244,6 @@ fn time(env: &Env) -> WallMs {
     env.cluster_time().map_or(env.base.now.wall, |time| time.earliest)
 }
 
-fn reply(Asker { conn, request }: Asker, answer: Result<BackupReply, BackupRefusal>, env: &mut Env) {
+fn reply(Requester { conn, request }: Requester, answer: Result<BackupReply, BackupRefusal>, env: &mut Env) {
     env.base.out.push(Output::Backup { conn, request, message: answer.unwrap_or_else(BackupReply::Refused) });
 }

@@ -1,41 +1,41 @@
 //! Serves the reads of backups: a bounded number of keys in a turn, and with rests while clients are being served.
 
 use super::reply;
+use crate::base::Requester;
+use crate::disk_wait::DiskWait;
+use crate::env::Env;
 use crate::limits::{
-    BACKUP_LOADS_MAX, BACKUP_READS_MAX, BACKUP_REST_MS, BACKUP_YIELD_KEYS, BACKUP_YIELD_MS, BULK_WAIT_MS,
+    BACKUP_LOADS_MAX, BACKUP_READS_MAX, BACKUP_REST_MS, BACKUP_YIELD_KEYS, BACKUP_YIELD_MS, BULK_WAIT_MS_MAX,
 };
-use crate::node::base::Asker;
-use crate::node::disk_wait::DiskWait;
-use crate::node::env::Env;
-use crate::node::pending::{Owner, RowId, Task};
-use crate::node::upkeep::bulk::value_bytes;
-use crate::register::{is_pinned, is_reserved};
-use crate::values::pages::PageName;
+use crate::pending::{Owner, RowId, Task};
+use crate::upkeep::bulk::value_bytes;
 use gtstore_engine::{Fetched, Loaded, Outline, Wanted};
 use gtstore_protocol::limits::backup::{PAGE_BYTES, PAGE_KEYS_MAX};
 use gtstore_protocol::types::{Instant, Key, WallMs};
 use gtstore_protocol::wire::backup::{BackupRefusal, BackupReply, CutId, Keys, Page};
 use gtstore_protocol::wire::peer::Place;
+use gtstore_values::pages::PageName;
+use gtstore_values::register::{is_pinned, is_reserved};
 use std::collections::VecDeque;
 
 #[derive(Debug, Default)]
 pub(super) struct Pages {
     queue: VecDeque<Read>,
-    /// The read that waits for the disk, with its row and the number of its waits. The others wait behind it.
+    /// The read that waits for the disk, with its row and the number of its waits. The other reads wait behind it.
     loading: Option<(RowId, Read, u8)>,
-    /// This turn has had its page. Values in the page cache arrive within the turn that asks for them, which would
-    /// otherwise go on through the whole queue.
+    /// Whether this turn has served a page from the disk. Values in the page cache arrive within the turn that asks for
+    /// them, which would otherwise go on through the whole queue.
     has_loaded: bool,
     serve_at: Instant,
-    /// Clients have been served since reads last were.
+    /// Whether clients have been served since a backup's reads last were.
     pub(super) has_rivals: bool,
-    /// Until then more clients are expected, so pages are short and followed by a rest.
+    /// Until this time more clients are expected, so pages are short and followed by a pause.
     yields_until: Instant,
 }
 
 #[derive(Debug)]
 pub(super) struct Read {
-    pub(super) asker: Asker,
+    pub(super) requester: Requester,
     pub(super) cut: CutId,
     pub(super) place: Place,
     pub(super) keys: Keys,
@@ -52,7 +52,7 @@ struct Walked {
 impl Pages {
     pub(super) fn add(&mut self, read: Read, env: &mut Env) {
         if self.queue.len() >= BACKUP_READS_MAX {
-            return reply(read.asker, Err(BackupRefusal::Busy), env);
+            return reply(read.requester, Err(BackupRefusal::Busy), env);
         }
         self.queue.push_back(read);
     }
@@ -84,7 +84,7 @@ impl Pages {
         self.has_loaded = true;
         match loaded {
             Some(loaded) => drop(self.answer(read, (&loaded, waits), env)),
-            None => reply(read.asker, Err(BackupRefusal::Busy), env),
+            None => reply(read.requester, Err(BackupRefusal::Busy), env),
         }
     }
 
@@ -92,12 +92,12 @@ impl Pages {
         (!self.queue.is_empty() && self.loading.is_none()).then_some(self.serve_at)
     }
 
-    /// The keys of one page, and of one turn.
+    /// The most keys in one page, and in one turn.
     fn keys_max(&self, env: &Env) -> usize {
         if env.now() < self.yields_until { BACKUP_YIELD_KEYS } else { PAGE_KEYS_MAX }
     }
 
-    /// Replies, or waits for the disk. Returns the work in keys; a full page counts as the most.
+    /// Replies to a read, or waits for the disk. Returns the work done, in keys. A full page counts as `keys_max`.
     fn answer(&mut self, read: Read, (loaded, waits): (&Loaded, u8), env: &mut Env) -> usize {
         let (mut keys, most) = (0, self.keys_max(env));
         let filled = walk(&read, most, env).and_then(|walked| {
@@ -105,15 +105,18 @@ impl Pages {
             fill(walked, read.place, loaded, env)
         });
         match filled {
-            Ok((page, wanted)) if wanted.is_empty() => reply(read.asker, Ok(BackupReply::Page(page)), env),
+            Ok((page, wanted)) if wanted.is_empty() => {
+                reply(read.requester, Ok(BackupReply::Page(page)), env);
+            }
             Ok((_, wanted)) if waits < BACKUP_LOADS_MAX => {
-                let deadline = env.now().after_ms(BULK_WAIT_MS.1);
+                let deadline = env.now().after_ms(BULK_WAIT_MS_MAX);
                 let wait = DiskWait::new(Owner::Upkeep(Task::Backup), loaded, &wanted, deadline);
                 self.loading = Some((env.base.wait_for_disk(wait), read, waits + 1));
             }
-            // The index notes no damage for an entry that only a pin has, so it is asked for again and again.
-            Ok(_) => reply(read.asker, Err(BackupRefusal::Unreadable), env),
-            Err(why) => reply(read.asker, Err(why), env),
+            // The values have failed to load too often. The index notes no damage for an old version that only the
+            // backup's snapshot keeps, so they would be asked for again and again.
+            Ok(_) => reply(read.requester, Err(BackupRefusal::Unreadable), env),
+            Err(why) => reply(read.requester, Err(why), env),
         }
         keys + 1
     }
@@ -131,7 +134,7 @@ fn walk(Read { cut, place, keys, .. }: &Read, most: usize, env: &Env) -> Result<
         Keys::Only(key) => (Some(key), Some(key)),
     };
     let mut all = replica.engine.walk_pinned(*cut, shard, first).ok_or(BackupRefusal::Unpinned)?.peekable();
-    let vouches = replica.vouches(shard, view.durability(shard.0));
+    let vouches = replica.proves_absence(shard, view.durability(shard.0));
     let page = Page { fence: replica.enforced_fence(), vouches, ..Page::default() };
     let (mut walked, mut bytes, mut last) = (Walked { page, ..Walked::default() }, 0, None);
     let at_first = all.next_if(|found| first.is_some_and(|first| first == found.key));

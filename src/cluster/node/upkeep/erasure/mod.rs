@@ -13,8 +13,8 @@ mod search;
 mod selection;
 
 use super::deleted::undropped;
+use crate::env::Env;
 use crate::limits::{ABANDONED_MS, ERASURES_MAX, LOOK_EVERY_MS};
-use crate::node::env::Env;
 use gtstore_engine::{PurgeObstacle, Tapped};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Instant, WallMs};
@@ -26,10 +26,10 @@ use std::collections::VecDeque;
 /// The erasures that this node takes part in.
 #[derive(Debug, Default)]
 pub struct Erasures {
-    /// The one that has searched last is at the back.
+    /// The erasures. The one that has searched most recently is at the back.
     jobs: VecDeque<Job>,
     look_at: Instant,
-    /// The last mark that was given out.
+    /// The last version number that was given to an erasure's `mark`.
     marks: u64,
     /// Directories beside the log that hold another node's files.
     pub foreign: Vec<String>,
@@ -40,7 +40,7 @@ pub struct Erasures {
 struct Job {
     id: u128,
     selection: Selection,
-    /// Changes with every write of a selected key.
+    /// A version number that changes with every write of a selected key, by which the driver notices such writes.
     mark: u64,
     asked_at: Instant,
     search: Search,
@@ -49,7 +49,7 @@ struct Job {
 
 #[derive(Clone, Copy, Debug)]
 struct Rewrite {
-    /// No record from here on has a selected key.
+    /// No log record from this position on has a selected key.
     position: u64,
     finished: Option<WallMs>,
 }
@@ -119,7 +119,8 @@ impl Erasures {
                         self.marks += 1;
                         (job.mark, job.search.is_disturbed, job.rewrite) = (self.marks, true, None);
                     }
-                    // Salvage, or a compaction that began earlier, has copied the record that forgets the key.
+                    // Salvage, or a compaction that began earlier, has copied the key's removal record to the end of
+                    // the log. That record contains the key, so the purge must reach further.
                     (true, None) if job.rewrite.is_some() && !trusts_order => {
                         job.rewrite = Some(Rewrite { position: end, finished: None });
                     }
@@ -133,7 +134,7 @@ impl Erasures {
         self.direct_engine(env);
     }
 
-    /// Whether one may be waiting for the tombstones of eventual keys to be reaped.
+    /// Whether an erasure may be waiting for the tombstones of eventual keys to be reaped.
     pub fn awaits_reaping(&self) -> bool {
         self.jobs.iter().any(|job| !job.selection.keyspace.is_strong() && job.rewrite.is_none())
     }
@@ -166,20 +167,20 @@ impl Erasures {
             });
         }
         let Some(job) = self.job(id, env) else { return (State::Selected(0), None) };
-        // A search would not have covered further keys.
+        // Further keys are accepted only before the first search, which would not have covered them.
         let is_next = part.index == job.selection.parts() && job.search.round == 0;
         let refusal = is_next.then(|| job.selection.add(part, table).err()).flatten();
         (State::Selected(job.selection.parts()), refusal.map(str::to_owned))
     }
 
-    /// The erasure with this id, which thereby counts as asked about.
+    /// The erasure with this id. Looking it up keeps it from counting as abandoned.
     fn job(&mut self, id: u128, env: &Env) -> Option<&mut Job> {
         let job = self.jobs.iter_mut().find(|job| job.id == id)?;
         job.asked_at = env.now();
         Some(job)
     }
 
-    /// One purge serves all erasures.
+    /// Tells the engine how far to purge the log, and whether to report written keys. One purge serves all erasures.
     fn direct_engine(&self, env: &mut Env) {
         let positions = self.jobs.iter().filter_map(|job| job.rewrite).map(|rewrite| rewrite.position);
         env.replica.engine.purge_before(positions.max().unwrap_or(0));

@@ -1,13 +1,11 @@
 //! One pass over the index for an erasure, a slice in each turn. It counts the selected keys and their hints, names
-//! those that have a value, and counts the records of transactions. No messages here.
+//! those that have a value, and counts the records of transactions. It sends no messages.
 
 use super::selection::Selection;
+use crate::env::Env;
 use crate::limits::{LOOKS_PER_TURN, REAP_ERASING_MS, REAP_LOOK_KEYS};
-use crate::node::env::Env;
-use crate::node::replica::{is_dead, kind_of};
-use crate::node::upkeep::deleted::undropped;
-use crate::register::{is_pinned, is_reserved, transaction_of};
-use crate::values::runs::is_address;
+use crate::replica::{is_dead, kind_of};
+use crate::upkeep::deleted::undropped;
 use gtstore_engine::Outline;
 use gtstore_protocol::limits::RECEIPT_MS;
 use gtstore_protocol::limits::erasure::LIVE_KEYS_MAX;
@@ -15,15 +13,17 @@ use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Key, Shard, Stamp, WallMs};
 use gtstore_protocol::wire::client::erasure::{Findings, State};
 use gtstore_protocol::wire::peer::Entry;
+use gtstore_values::register::{is_pinned, is_reply_key, is_reserved, transaction_of};
+use gtstore_values::runs::is_address;
 
-/// The default is the state of round 0, before any search.
+/// The state of one search. The default is that of round 0, before any search.
 #[derive(Debug, Default)]
 pub(super) struct Search {
     pub(super) round: u32,
-    /// A selected key or an awaited record has been written since it began.
+    /// Whether a selected key or an awaited record has been written since the search began.
     pub(super) is_disturbed: bool,
     records_until: Option<WallMs>,
-    /// Where it goes on; `None` once it is over.
+    /// Where the search goes on; `None` once it is over.
     cursor: Option<(Shard, Option<Key>)>,
     /// Keys with a value that the driver has not dealt with, and the driver's number for this list.
     live: Vec<Key>,
@@ -68,7 +68,7 @@ impl Search {
         if !env.is_planted(Mutant::EraseWithoutFrames) {
             self.look_at_frames(selection, env);
         }
-        // A rewrite would copy what is left of them.
+        // Deleted keyspaces that are not dropped yet count too, since a rewrite would copy what is left of them.
         self.findings.records += undropped(env).intersection(&selection.deleted).count() as u64;
         self.findings.latest = self.findings.latest.max(env.cluster_now());
         self.findings.reap_ms = reap_ms(selection, env);
@@ -78,7 +78,7 @@ impl Search {
         self.cursor.is_some() && self.live.len() < LIVE_KEYS_MAX
     }
 
-    /// Whether it is over, and the index has had nothing of the erasure since it began.
+    /// Whether the search is over, and the index has had nothing of the erasure since the search began.
     pub(super) fn is_clean(&self) -> bool {
         let Findings { copies, hints, records, .. } = self.findings;
         self.round > 0 && self.cursor.is_none() && !self.is_disturbed && copies + hints + records == 0
@@ -89,7 +89,8 @@ impl Search {
         self.looks_for_records(shelf) && Some(stamp.wall()) <= self.records_until && keeps_replies(key)
     }
 
-    /// A record may be in any strong keyspace of its transaction.
+    /// Whether this shard is searched for transactions' records. A record may be in any strong keyspace of its
+    /// transaction.
     fn looks_for_records(&self, shelf: Shard) -> bool {
         self.records_until.is_some() && kind_of(shelf).is_none() && shelf.0.is_strong()
     }
@@ -100,6 +101,7 @@ impl Search {
             outline().into_iter().for_each(|outline| self.note_selected(shelf, name, &outline, env));
         } else if self.looks_for_records(shelf)
             && keeps_replies(name)
+            && !(is_reply_key(name) && env.is_planted(Mutant::SealBeforeReplies))
             && let Some(stamp) = outline().map(|outline| outline.highest_stamp())
         {
             self.findings.latest = self.findings.latest.max(stamp.wall());
@@ -110,7 +112,8 @@ impl Search {
         }
     }
 
-    /// A frame that was merged or dropped during the pass has disturbed it, or has left only garbage.
+    /// Counts the selected keys in the held frames. A frame that was merged or dropped during the pass has disturbed
+    /// the search, or has left only garbage.
     fn look_at_frames(&mut self, selection: &Selection, env: &Env) {
         for (keyspace, Entry { sector, key, envelope, .. }) in env.replica.frames.entries() {
             let shard = (keyspace, sector);
@@ -129,19 +132,22 @@ impl Search {
         let is_locked = shelf.0.is_strong() && is_pinned(outline.highest_stamp());
         let is_live = is_locked || !is_dead(outline, env.cluster_now());
         self.findings.copies += u64::from(is_live || !env.is_planted(Mutant::SealBeforeReaped));
-        // A page is not the driver's to delete. The sweep does that once its key is gone.
+        // A collection's pages are not listed for the erasing client to delete. The background sweep deletes them once
+        // their key is gone.
         if is_live && env.base.view.owns(shelf) && !(shelf.0.is_strong() && is_reserved(key)) {
             self.live.push(Key::copy_from_slice(key));
         }
     }
 }
 
-/// Whether a key is a transaction's record or the address of Redis runs, whose replies may have values of other keys.
+/// Whether a key is an internal one that stores replies for retries: of a transaction, of a batch of Redis commands, or
+/// long ones. Such replies may contain values of other keys.
 fn keeps_replies(key: &[u8]) -> bool {
-    transaction_of(key).is_some() || is_address(key)
+    transaction_of(key).is_some() || is_address(key) || is_reply_key(key)
 }
 
-/// The least age of a key that is reaped, and in an eventual keyspace a pass of the scan that finds it.
+/// How long a deleted key takes to be reaped, in milliseconds: the least age for reaping, and in an eventual keyspace
+/// one pass of the scan that finds it.
 fn reap_ms(selection: &Selection, env: &Env) -> u64 {
     let (after_ms, (live, dead)) = (env.base.options.reap_after_ms, env.replica.engine.key_counts());
     match selection.keyspace.is_strong() {

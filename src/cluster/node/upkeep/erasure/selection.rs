@@ -1,18 +1,19 @@
 //! The keys and prefixes of one erasure, and where the engine may have them: as keys, or in the names of hints.
 
-use crate::node::replica::kind_of;
-use crate::register::is_reserved;
-use crate::values::pages::owner_of;
+use crate::replica::kind_of;
 use gtstore_protocol::limits::erasure::{PARTS_MAX, PREFIXES_MAX};
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{Key, KeyspaceId, NodeId, SectorId, Shard};
 use gtstore_protocol::wire::client::erasure::Part;
+use gtstore_values::pages::owner_of;
+use gtstore_values::register::is_reserved;
 use std::collections::BTreeSet;
 
 #[derive(Debug)]
 pub(super) struct Selection {
     pub(super) keyspace: KeyspaceId,
-    /// Those deleted before the erasure began. Any of them may have had its keyspace's name, and so its keys.
+    /// The keyspaces that were deleted before the erasure began. Any of them may have had the name of the erasure's
+    /// keyspace, and so its keys.
     pub(super) deleted: BTreeSet<KeyspaceId>,
     parts: u16,
     keys: BTreeSet<Key>,
@@ -35,7 +36,7 @@ impl Selection {
 
     /// Adds the next part.
     pub(super) fn add(&mut self, part: Part, table: &Table) -> Result<(), &'static str> {
-        // Rights were checked for the part's keyspace.
+        // The client's rights were checked only for the keyspace that this part names.
         if part.keyspace_id != self.keyspace {
             return Err("an erasure is of one keyspace");
         }
@@ -54,7 +55,7 @@ impl Selection {
         self.parts
     }
 
-    /// Whether a shard, or a shelf of hints, may have selected keys.
+    /// Whether a shard, or a pseudo-shard of hints, may have selected keys.
     pub(super) fn concerns(&self, shelf: Shard) -> bool {
         let (keyspace, sector) = kind_of(shelf).map_or(shelf, |(_, shard)| shard);
         keyspace == self.keyspace && (!self.prefixes.is_empty() || self.sectors.contains(&sector))

@@ -6,7 +6,7 @@
 //!   a batch that times out --> skipped; the walk goes on after a pause
 //!   the end of the shelves --hints are left--> another walk after a pause
 //! ```
-//! There is one walk for each node that is owed hints, with one batch in flight. [`receivers`] says where it goes.
+//! There is one walk for each node that is owed hints, with one batch in flight. [`receivers`] says where a batch goes.
 //!
 //! A fallback refuses a batch if it has no room, or keeps one of the writes for another owner. Then the next fallback
 //! is asked. If all refuse, the batch is halved, down to a single hint, which is left for the next walk.
@@ -14,11 +14,11 @@
 mod receivers;
 
 use super::bulk::{self, Batch, ENTRY_OVERHEAD_BYTES, value_bytes};
+use crate::env::Env;
+use crate::io::Lane;
 use crate::limits::{HINT_RETRY_MS, HINTS_WALKED_PER_TURN, TRANSFER_CHUNK_BYTES, WATCH_MS};
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::pending::{Event, RowId, Task};
-use crate::node::replica::{FIRST_SHELF, HintKind, kind_of, split_name};
+use crate::pending::{Event, RowId, Task};
+use crate::replica::{FIRST_SHELF, HintKind, kind_of, split_name};
 use gtstore_engine::{Loaded, Outline};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Epoch, Instant, Key, NodeId, Shard};
@@ -33,12 +33,13 @@ const BATCH_HINTS_MAX: usize = 1024;
 #[derive(Debug, Default)]
 pub struct Handoffs {
     walks: BTreeMap<NodeId, Walk>,
-    /// Whether copies are kept of shards that this node owns by the table of `epoch`. None are added under one table.
+    /// Whether this node has hints with objects for shards that it owns by the table of `epoch`. No such hints are
+    /// added until the table changes.
     has_own_shards: bool,
     epoch: Epoch,
 }
 
-/// A walk through the shelves for the hints of one node.
+/// A pass over all stored hints, which delivers those for one node.
 #[derive(Debug)]
 struct Walk {
     owed_to: NodeId,
@@ -51,14 +52,14 @@ struct Walk {
 
 #[derive(Debug)]
 enum Phase {
-    /// It goes on at that time.
+    /// The walk goes on at this time.
     Idle(Instant),
     /// Values are being read from the disk.
     Reading(RowId),
     Sending(Delivery),
 }
 
-/// A position behind a name on a shelf.
+/// A position in a pseudo-shard of hints, just after the name `after`.
 #[derive(Clone, Debug)]
 struct Cursor {
     shelf: Shard,
@@ -205,7 +206,7 @@ impl Walk {
                 self.end_if_arrived(env);
                 return true;
             }
-            // These are debts whose keys are gone.
+            // Any hints that are left here only name keys which no longer exist, so there is nothing to deliver.
             remove(shelf, &hints, env);
             if budget == 0 {
                 (self.cursor, self.phase) = (next, Phase::Idle(env.now()));
@@ -215,7 +216,8 @@ impl Walk {
         false
     }
 
-    /// Drops the debts on a shelf. They count toward no quorum. Returns false if the walk pauses there.
+    /// Drops one shard's key-only hints for a node that is excluded from reaping. That is safe, since they count toward
+    /// no quorum. Returns false if the walk pauses there.
     fn drop_debts(&mut self, from: &Cursor, budget: &mut usize, env: &mut Env) -> bool {
         let names: Vec<Key> = env
             .replica
@@ -236,7 +238,7 @@ impl Walk {
         *budget > 0
     }
 
-    /// The hints for the next batch, and the position behind them.
+    /// The hints for the next batch, and the position after them.
     fn next_hints(&self, from: &Cursor, budget: &mut usize, env: &Env) -> (Vec<Hint>, Cursor) {
         let (engine, mut hints, mut next, mut bytes) = (&env.replica.engine, Vec::new(), from.clone(), 0);
         for (name, outline) in engine.walk(from.shelf, from.after.as_ref()) {
@@ -272,7 +274,7 @@ impl Walk {
         true
     }
 
-    /// The batch in flight was refused, lost, or has timed out.
+    /// Handles a batch in flight that was refused or lost, or has timed out.
     fn fail(&mut self, env: &mut Env) {
         let now = env.now();
         let Phase::Sending(delivery) = std::mem::replace(&mut self.phase, Phase::Idle(now)) else { return };
@@ -339,7 +341,8 @@ impl Hint {
             HintKind::Copy => batch.read_as(&self.key, (shelf, &self.name), loaded, env),
             HintKind::Debt => !env.replica.is_incomplete(shard) && batch.read(shard, &self.key, loaded, env),
         };
-        // Anti-entropy repairs an owner's own copy, so its debt can wait. Nothing repairs any other hint.
+        // Anti-entropy repairs an owner's own copy, so a hint that only names its key can wait. Nothing repairs any
+        // other hint.
         let stays = is_readable || (kind == HintKind::Debt && env.base.view.owns(shard));
         if !stays && let Some(owed_to) = env.replica.drop_hint(shelf, &self.name, &env.base.view) {
             log::error!("a hint for node {owed_to} cannot be read from the disk, and is dropped");

@@ -1,13 +1,13 @@
-//! Chooses the nodes that hints are delivered to. No messages here.
+//! Chooses the nodes that hints are delivered to. It sends no messages.
 //!
 //! Hints go to the shard's *present* owners: to the slot of the node that they are owed to while it has one, and
 //! otherwise to all slots. If those cannot be reached the hints wait, with three exceptions: this node is leaving, it
 //! has become an owner itself (two copies would share its disk), or the hints' target was evicted or is
 //! excluded from reaping.
 
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::replica::{HintKind, kind_of};
+use crate::env::Env;
+use crate::io::Lane;
+use crate::replica::{HintKind, kind_of};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Slot;
 use gtstore_protocol::types::{NodeId, Shard};
@@ -19,7 +19,8 @@ pub(super) struct Receivers {
     pub(super) nodes: Vec<NodeId>,
 }
 
-/// The receivers of one node's hints on a shelf; none if the hints must wait. `refused_by` names fallbacks to skip.
+/// The receivers of the hints for `owed_to` in one pseudo-shard; none if the hints must wait. `refused_by` names
+/// fallbacks to skip.
 pub(super) fn choose(shelf: Shard, owed_to: NodeId, refused_by: &[NodeId], env: &Env) -> Option<Receivers> {
     let (table, view, (kind, shard)) = (env.table()?, &env.base.view, kind_of(shelf)?);
     let owners = |nodes| Receivers { role: TransferRole::Owner, nodes };
@@ -52,7 +53,8 @@ pub(super) fn choose(shelf: Shard, owed_to: NodeId, refused_by: &[NodeId], env: 
         return Some(Receivers { role: TransferRole::Fallback(owed_to), nodes: vec![node] });
     }
     if copies.is_changing() {
-        // The reachable owners may be those that go, and the change waits for the others anyway.
+        // While N changes, all living owners must get the hint: the reachable ones may be those that are dropped, and
+        // the change waits for the others anyway.
         let alive = || slots.iter().filter(is_alive);
         let nodes: Vec<_> = alive().flat_map(living).collect();
         return (!nodes.is_empty() && alive().all(|slot| is_reachable(&slot))).then(|| owners(nodes));

@@ -1,16 +1,16 @@
-//! Decides which members take part in reaping, and which are excluded. No messages here.
+//! Decides which members take part in reaping, and which are excluded. It sends no messages.
 
-use crate::node::env::Env;
-use crate::node::io::Lane;
+use crate::env::Env;
+use crate::io::Lane;
 use gtstore_protocol::ring::{MemberState, Slot};
 use gtstore_protocol::types::{NodeId, Room, Shard};
 
 /// The members that cannot take part, in id order.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Attendance {
-    /// Reaping goes on without these.
+    /// The members without which reaping goes on.
     pub(super) excluded: Vec<NodeId>,
-    /// Reaping waits for these: they are unreachable but not excluded, or have a full disk.
+    /// The members for which reaping waits: they are unreachable but not excluded, or have a full disk.
     pub(super) awaited: Vec<NodeId>,
 }
 

@@ -7,10 +7,10 @@
 //! A batch that fails is dropped, and a later pass of the scan finds its keys again.
 
 use super::scan::{Candidates, Found, Position};
+use crate::env::Env;
+use crate::io::Lane;
 use crate::limits::REAP_STEP_MS_MAX;
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::pending::{Event, Owner, RowId, Task, Wait};
+use crate::pending::{Event, Owner, RowId, Task, Wait};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Epoch, Fence, NodeId, Shard, Stamp};
 use gtstore_protocol::wire::peer::{FinishedRound, PeerReply, PeerRequest, Place, ReapReply, Tenure};
@@ -21,12 +21,12 @@ pub(super) struct Batch {
     pub(super) from: Position,
     pub(super) bytes: usize,
     pub(super) phase: Phase,
-    /// The table and the excluded members under which it was begun.
+    /// The epoch of the table under which the batch was begun. `excluded` has the members that were excluded then.
     pub(super) epoch: Epoch,
     pub(super) excluded: Vec<NodeId>,
-    /// Unchanged while agreeing, because replies name keys by their index.
+    /// The keys to reap. They stay unchanged while the owners agree, because replies name keys by their index.
     candidates: Candidates,
-    /// See [`Found::stamps`].
+    /// The highest stamp of each candidate, as in [`Found::stamps`].
     stamps: Vec<Stamp>,
     /// This node, and the other owners that have replied.
     confirmed: Vec<(NodeId, Tenure)>,
@@ -34,13 +34,14 @@ pub(super) struct Batch {
 
 #[derive(Debug)]
 pub(super) enum Phase {
-    /// `differing` has indexes into all candidates.
+    /// The owners are being asked. `differing` has the indexes, among all candidates, of those that an owner has
+    /// rejected.
     Agreeing {
         row: RowId,
         awaited: Vec<NodeId>,
         differing: BTreeSet<usize>,
     },
-    /// `after` is the fence that this node had promised by then.
+    /// The owners have agreed. `after` is the fence that this node had promised by then.
     Agreed {
         after: Fence,
     },
@@ -69,7 +70,7 @@ impl Batch {
         batch
     }
 
-    /// Handles an event of its row.
+    /// Handles an event of the batch's pending row.
     pub(super) fn on(&mut self, event: Event, env: &mut Env) {
         match event {
             Event::Reply(from, PeerReply::Reap(ReapReply::Agreed { tenure, differ })) => {
@@ -81,13 +82,13 @@ impl Batch {
         }
     }
 
-    /// Takes the outcome of a round, if that began after the agreement.
+    /// Applies a finished fence round to the batch, if that round began after the owners had agreed on the keys.
     pub(super) fn on_round(&mut self, round: &FinishedRound, stray: &BTreeSet<Shard>, env: &Env) {
         let Phase::Agreed { after } = self.phase else { return };
         if round.fence <= after && !env.is_planted(Mutant::ReapBehindEarlierFence) {
             return;
         }
-        // An owner that is in another tenure may have lost what it confirmed.
+        // An owner that has restarted or become outdated since it confirmed the keys may have lost their tombstones.
         let is_kept = self.confirmed.iter().all(|owner| round.members.contains(owner))
             || env.is_planted(Mutant::ReapAfterRestart);
         let holds = is_kept && (round.epoch, &round.excluded) == (self.epoch, &self.excluded);

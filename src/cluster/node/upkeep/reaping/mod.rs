@@ -16,12 +16,12 @@ mod batch;
 mod round;
 mod scan;
 
+use crate::env::Env;
 use crate::limits::{
     REAP_AGREEING_MAX, REAP_BATCHES_MAX, REAP_BUSY_MS, REAP_HELD_BYTES_MAX, REAP_LOOK_MS, REAP_RETRY_MS,
-    REAP_ROUND_AWAITED_MS, REAP_ROUND_PAUSE_MS, REAP_STEP_MS_MAX,
+    REAP_ROUND_AWAITED_MS, REAP_ROUND_PAUSE_MS_MAX, REAP_ROUND_PAUSE_MS_MIN, REAP_STEP_MS_MAX,
 };
-use crate::node::env::Env;
-use crate::node::pending::{Event, RowId};
+use crate::pending::{Event, RowId};
 use attendance::Attendance;
 use batch::{Batch, Phase};
 use gtstore_protocol::types::{Fence, Instant, NodeId, Shard};
@@ -31,7 +31,8 @@ use round::{Outcome, Round};
 use scan::Scan;
 use std::collections::{BTreeSet, VecDeque};
 
-/// Rounds within `--reap-after`, so that waiting for one adds little to the keys that are held.
+/// The number of fence rounds within `--reap-after`. With this many, waiting for a round adds little to the keys that
+/// are held.
 const ROUNDS_PER_REAP_AFTER: u64 = 64;
 /// Nodes wait for different times before they lead a round, so that they seldom collide.
 const TURNS: u32 = 7;
@@ -43,15 +44,16 @@ pub struct Reaping {
     look_at: Instant,
     scan: Scan,
     scan_at: Instant,
-    /// In the order of the scan.
+    /// The batches under way, in the order of the scan.
     batches: VecDeque<Batch>,
     round: Option<Round>,
-    /// This node leads no round before then.
+    /// This node leads no round before this time.
     round_at: Instant,
     /// Rounds led since the start, and the highest fence that their members had promised.
     rounds: u32,
     promised: Fence,
-    /// The last round's stray shards, which the scan leaves out until then.
+    /// The shards that could not be reaped in the last round, because a member had hints or a copy of them that the
+    /// owners' agreement does not cover. The scan leaves them out until `stray_until`.
     stray: BTreeSet<Shard>,
     stray_until: Instant,
     /// Keys reaped or trimmed as leader since the start.
@@ -106,11 +108,11 @@ impl Reaping {
         self.plan(env);
     }
 
-    /// A round is finished, whichever node has led it.
+    /// Handles a finished round, whichever node has led it.
     pub fn on_round(&mut self, round: &FinishedRound, env: &mut Env) {
         env.replica.end_round(round.fence);
-        let (least_ms, most_ms) = REAP_ROUND_PAUSE_MS;
-        let pause_ms = (env.base.options.reap_after_ms / ROUNDS_PER_REAP_AFTER).clamp(least_ms, most_ms);
+        let pause_ms = (env.base.options.reap_after_ms / ROUNDS_PER_REAP_AFTER)
+            .clamp(REAP_ROUND_PAUSE_MS_MIN, REAP_ROUND_PAUSE_MS_MAX);
         // The leader of this round gets the first turn at the next.
         let is_leader = self.round.as_ref().is_some_and(|own| own.promised == round.fence);
         let turn_ms = if is_leader { 0 } else { REAP_RETRY_MS + turn(env.me(), self.rounds) * TURN_MS };
@@ -192,7 +194,7 @@ impl Reaping {
     /// When this node should lead a round; none if it needs none, or leads one.
     fn round_due_at(&self, env: &Env) -> Option<Instant> {
         let is_needed = self.batches.iter().any(|batch| matches!(batch.phase, Phase::Agreed { .. }));
-        // A later round would end the one that is under way.
+        // Wait for a round that is under way, since a later round would end it.
         let awaited_ms = REAP_ROUND_AWAITED_MS + turn(env.me(), self.rounds) * TURN_MS;
         let free_at = env.replica.round_asked_at().map_or(Instant(0), |at| at.after_ms(awaited_ms));
         (is_needed && self.round.is_none()).then_some(self.round_at.max(free_at))

@@ -7,10 +7,10 @@
 //! A refusal, a lost link, or a change of the table or of the excluded members ends the round.
 
 use super::attendance::Attendance;
+use crate::env::Env;
+use crate::io::Lane;
 use crate::limits::{REAP_AGAIN_MS, REAP_RETRY_MS, REAP_STEP_MS_MAX};
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::pending::{Event, Owner, RowId, Task, Wait};
+use crate::pending::{Event, Owner, RowId, Task, Wait};
 use gtstore_protocol::limits::STRAY_SHARDS_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
@@ -29,7 +29,7 @@ pub(super) struct Round {
     /// The present step.
     request: FenceRequest,
     step_deadline: Instant,
-    /// When the members hear of the step again.
+    /// When the present step is next sent to the members again.
     remind_at: Instant,
     /// Members that have not replied, and members that were not ready and are asked again.
     awaited: Vec<NodeId>,
@@ -104,7 +104,7 @@ impl Round {
         self.advance(env)
     }
 
-    /// Asks members to take the present step. It uses a new row, so that earlier replies do not count.
+    /// Asks members to take the present step, under a new request id so that earlier replies do not count.
     fn ask(&mut self, members: Vec<NodeId>, env: &mut Env) {
         self.row = env.base.pending.renew(self.row, Owner::Upkeep(Task::Reap));
         self.set_timer(REAP_RETRY_MS, env);
@@ -122,8 +122,8 @@ impl Round {
         }
     }
 
-    /// Repeats the step while it lasts. A slow member's late reply still counts, and those that have replied hear that
-    /// the round goes on, so that they begin no rival.
+    /// Repeats the step while it lasts. A slow member's late reply still counts, and members that have replied learn
+    /// that the round goes on, so that they begin no competing round.
     fn remind(&mut self, env: &mut Env) {
         if env.now() < self.remind_at || env.is_planted(Mutant::SilentRound) {
             return;

@@ -1,15 +1,15 @@
-//! Finds the keys to reap in the shards that this node leads, a slice at a time. No messages here.
+//! Finds the keys to reap in the shards that this node leads, a slice at a time. It sends no messages.
 //!
 //! The scan is slow while it finds little. Each key that it finds earns it [`REAP_LOOKS_PER_FIND`] further looks at
 //! full speed. So it keeps pace with any rate of deletes, and costs in proportion to that rate, not to the keys stored.
 
 use super::attendance::Attendance;
+use crate::env::Env;
 use crate::limits::{
     CONTEXT_GROWN, HISTORY_ACTORS_MAX, REAP_BATCH_BYTES_MAX, REAP_BUSY_MS, REAP_ERASING_MS, REAP_LOOK_KEYS,
     REAP_LOOK_MS, REAP_LOOKS_PER_FIND, REAP_LOOKS_SAVED_MAX, REAP_REST_MS,
 };
-use crate::node::env::Env;
-use crate::node::replica::is_dead;
+use crate::replica::is_dead;
 use gtstore_engine::Outline;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Slot;
@@ -20,20 +20,20 @@ use std::collections::BTreeSet;
 /// Keys to reap, by shard.
 pub(super) type Candidates = Vec<(Place, Vec<ReapCandidate>)>;
 
-/// A pass of the scan, and a shard in it.
+/// The number of a pass of the scan, and a shard in that pass.
 pub(super) type Position = (u64, Shard);
 
 #[derive(Debug, Default)]
 pub(super) struct Scan {
-    /// An erasure waits for its few keys to be found.
+    /// Whether an erasure waits for the scan to find its keys.
     pub(super) is_erasing: bool,
     pass: u64,
     cursor: (Shard, Option<Key>),
-    /// Looks that may be taken at full speed.
+    /// How many keys the scan may still look at at full speed.
     credit: usize,
     /// Whether this pass has found candidates.
     has_found: bool,
-    /// Keys that were due and had to stay, in this pass and in the last.
+    /// The number of keys that were due and could not be reaped, in this pass and in the last.
     staying: (u64, u64),
 }
 
@@ -41,17 +41,17 @@ pub(super) struct Scan {
 #[derive(Debug, Default)]
 pub(super) struct Found {
     pub(super) candidates: Candidates,
-    /// The position of the first.
+    /// The position of the first candidate.
     pub(super) from: Position,
-    /// About their bytes in memory.
+    /// The candidates' approximate bytes in memory.
     pub(super) bytes: usize,
     /// The highest stamp of each candidate, in their order.
     pub(super) stamps: Vec<Stamp>,
 }
 
 impl Scan {
-    /// Looks at the next keys. It does not lap `oldest`, where the candidates begin that are not reaped yet. Returns
-    /// the pause until the next step too, in milliseconds.
+    /// Looks at the next keys, and returns the candidates and the pause until the next step in milliseconds. The scan
+    /// does not lap `oldest`, the position of the oldest candidates that are not reaped yet.
     pub(super) fn step(
         &mut self,
         attendance: &Attendance,
@@ -97,7 +97,7 @@ impl Scan {
         }
     }
 
-    /// Candidates have dropped out, and will be found again. They earn no speed.
+    /// Notes that candidates have dropped out, and will be found again. Takes back the credit that they have earned.
     pub(super) fn note_stayed(&mut self, keys: usize) {
         self.staying.0 += keys as u64;
         self.credit = self.credit.saturating_sub(keys * REAP_LOOKS_PER_FIND);
@@ -133,7 +133,8 @@ enum Fate {
     Trimmed,
 }
 
-/// The leader is the first owner that is up. Strong shards are reaped by their checkpoints.
+/// Whether this node leads the reaping of a shard, which the first owner that is up does. Strong shards are reaped by
+/// their checkpoints instead.
 fn leads(shard: Shard, env: &Env) -> bool {
     let mut owners = env.base.view.slots_of(shard).iter().map(Slot::holder);
     !shard.0.is_strong() && owners.find(|&owner| env.reaches(owner)) == Some(env.me())
@@ -152,9 +153,10 @@ fn idle_until(env: &Env) -> WallMs {
     env.replica.engine.long_past().min(WallMs(reached))
 }
 
-/// A key is reaped if it has been dead for long. A context with far more entries than siblings is trimmed when the key
-/// has been idle for long, or at once if it nears its limit. A stamp in the future puts that off for as long as
-/// possible: all new keys would be stamped above it, and none of them reaped before that time.
+/// What a round would do to a key. It is reaped if it has been dead for long. A context with far more entries than
+/// siblings is trimmed when the key has been idle for long, or at once if it nears its limit. A stamp in the future
+/// puts that off for as long as possible: all new keys would be stamped above it, and none of them reaped before that
+/// time.
 fn fate(outline: &Outline, idle_until: WallMs, env: &Env) -> Option<Fate> {
     let past = env.replica.engine.long_past();
     let is_idle = outline.siblings().iter().all(|sibling| sibling.stamp.wall() <= idle_until);
@@ -168,8 +170,8 @@ fn fate(outline: &Outline, idle_until: WallMs, env: &Env) -> Option<Fate> {
     (has_grown && (is_idle || is_urgent)).then_some(Fate::Trimmed)
 }
 
-/// Whether one of these members has coordinated a write of the key. It keeps its own writes when it returns, so only
-/// the tombstone can remove them.
+/// Whether an excluded member has coordinated a write of the key. Such a member keeps its own writes when it returns,
+/// so only the tombstone can remove them.
 fn names_any(outline: &Outline, excluded: &[NodeId], env: &Env) -> bool {
     outline.context().entries().iter().any(|(actor, _)| excluded.contains(&actor.node))
         && !env.is_planted(Mutant::ReapWritesOfExcluded)

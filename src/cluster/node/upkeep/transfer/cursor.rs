@@ -1,8 +1,8 @@
-//! Walks through one replica slot's data, keyspace by keyspace, a chunk at a time. No messages here.
+//! Walks through one replica slot's data, keyspace by keyspace, a chunk at a time. It sends no messages.
 
+use crate::env::Env;
 use crate::limits::TRANSFER_CHUNK_BYTES;
-use crate::node::env::Env;
-use crate::node::upkeep::bulk::{Batch, value_bytes};
+use crate::upkeep::bulk::{Batch, value_bytes};
 use gtstore_engine::{Loaded, Outline};
 use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard};
 use gtstore_protocol::wire::peer::{Place, TRANSFER_ENTRIES_MAX};
@@ -18,23 +18,24 @@ pub(super) struct Cursor {
 /// The keyspaces that a cursor walks.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Scope {
-    /// Those of a moving slot with this index in its sector. Keyspaces with fewer replicas have no data in it.
+    /// The keyspaces with data in a moving slot that has this index in its sector. Keyspaces with fewer replicas have
+    /// none.
     Slot(usize),
-    /// These, whose number of copies changes. The receiver has yet to say which of them it has already.
+    /// These keyspaces, whose number of copies changes. The receiver has yet to say which of them it has already.
     Offered(Vec<KeyspaceId>),
-    /// Those of which the receiver has another copy, or none.
+    /// The offered keyspaces of which the receiver has a different copy, or none.
     Wanted(Vec<KeyspaceId>),
 }
 
 /// What follows a cursor.
 pub(super) enum Next {
     End,
-    /// The hash roots of its shards.
+    /// The hash roots of the cursor's shards, to be offered to the receiver.
     Offer(Vec<(Place, u64)>),
-    /// A chunk, and the position behind it.
+    /// A chunk, and the position after it.
     Chunk(Batch, Cursor),
     Unreadable(Key),
-    /// An incomplete shard. The new owner would take what it is sent for all there is.
+    /// The next shard is incomplete. It is not sent, since the new owner would take it for complete.
     Withheld,
 }
 

@@ -1,13 +1,13 @@
-//! Reads from the table which streams this node must send. No messages here.
+//! Reads from the table which streams this node must send. It sends no messages.
 
 use super::cursor::Scope;
-use crate::node::env::Env;
+use crate::env::Env;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Slot, Table};
 use gtstore_protocol::types::SectorId;
 use gtstore_protocol::wire::manager::Arrived;
 
-/// A stream's name, its keyspaces and its first turn.
+/// A stream that this node must send: its name, its keyspaces and its first position in the queue.
 type Duty = (Arrived, Scope, u64);
 
 /// All streams of which this node is the source.
@@ -30,8 +30,9 @@ fn moves(sector: SectorId, table: &Table, env: &Env) -> impl Iterator<Item = Dut
     })
 }
 
-/// The turn is this node's slot. So the owners of a sector come to it one after another, and the later ones mostly find
-/// that the receiver has it.
+/// The streams of a sector for a change of the number of copies. Their position in the queue is the index of this
+/// node's replica slot. So the owners send a sector one after another, and the later ones mostly find that the receiver
+/// has it.
 fn resizes(sector: SectorId, table: &Table, env: &Env) -> impl Iterator<Item = Duty> {
     let rank = table.sector(sector).slots.iter().position(|slot| slot.holder() == env.me());
     rank.into_iter().flat_map(move |rank| {

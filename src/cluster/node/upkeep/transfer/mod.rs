@@ -26,10 +26,10 @@ mod cursor;
 mod duties;
 
 use super::bulk;
+use crate::env::Env;
+use crate::io::Lane;
 use crate::limits::{TRANSFER_AGAIN_MS, TRANSFER_RETRY_MS, TRANSFERS_TO_ONE};
-use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::pending::{Event, RowId, Task, Wait};
+use crate::pending::{Event, RowId, Task, Wait};
 use cursor::{Cursor, Next, Scope};
 use gtstore_engine::Loaded;
 use gtstore_protocol::limits::{REPLICAS_MAX, SECTORS_MAX, TRANSFERS_TOLD_MAX};
@@ -40,8 +40,8 @@ use gtstore_protocol::wire::manager::Arrived;
 use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, Place, Refusal, TransferRole};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Values asked of the disk in one turn, from which further chunks wait a millisecond. The loop itself reads those in
-/// the page cache, at several microseconds each.
+/// Once this many values have been asked of the disk in one turn, further chunks wait a millisecond. The event loop
+/// itself reads the values in the page cache, at several microseconds each.
 const READS_PER_TURN: usize = 500;
 
 /// All streams from this node.
@@ -50,7 +50,7 @@ pub struct Transfers {
     streams: BTreeMap<Arrived, Stream>,
     /// The ready streams by receiver, in the order in which they are served.
     ready: BTreeMap<NodeId, BTreeSet<(Precedence, Arrived)>>,
-    /// Messages that await their acknowledgement, and chunks that await the disk.
+    /// The messages that await their acknowledgement. `loads` has the chunks that await the disk.
     chunks: BTreeMap<RowId, Chunk>,
     loads: BTreeMap<RowId, (Arrived, Cursor)>,
     /// The time of the last turn that asked the disk for values, and their number.
@@ -59,11 +59,11 @@ pub struct Transfers {
     paced_until: Option<Instant>,
     /// When the first stuck stream is tried again.
     retry_at: Option<Instant>,
-    /// The last turn given out.
+    /// The last position in the queue that was given to a stream.
     turns: u64,
 }
 
-/// A stream's turn, and whether it has yet to begin.
+/// A stream's position in the queue, and whether it has yet to begin.
 type Precedence = (u64, bool);
 
 /// One replica slot on its way to a new owner.
@@ -71,15 +71,15 @@ type Precedence = (u64, bool);
 struct Stream {
     phase: Phase,
     start: Cursor,
-    /// Lower turns are served first.
+    /// The stream's place in the queue. Lower turns are served first.
     turn: u64,
-    /// The log says why it is held up, and no chunk has arrived since.
+    /// Whether the stream is held up: the reason has been logged, and no chunk has arrived since.
     is_held_up: bool,
-    /// It returns to the start after the chunk in flight.
+    /// Whether the stream returns to its start after the chunk in flight.
     starts_over: bool,
     /// Shards that were in doubt at the start, of which the new owner has not been told yet.
     doubted: Vec<Shard>,
-    /// The new owner has confirmed a checkpoint of each strong shard.
+    /// Whether the new owner has confirmed a checkpoint of each strong shard.
     is_confirmed: bool,
     keys_arrived: u64,
     keys_total: u64,
@@ -93,7 +93,8 @@ enum Phase {
     Reading,
     /// A chunk awaits its acknowledgement.
     Sending,
-    /// It is tried again at that time. This takes no row, because every sector of the node may be stuck.
+    /// The stream is tried again at this time. This takes no pending row, because every sector of the node may be
+    /// stuck.
     Stuck(Cursor, Instant),
     /// Everything is durable at the new owner.
     Streamed,
@@ -104,7 +105,7 @@ enum Phase {
 struct Chunk {
     slot: Arrived,
     cargo: Cargo,
-    /// Where the stream goes on if it is lost, and if it arrives.
+    /// Where the stream goes on if the message is lost. If it arrives, the stream goes on at `next`.
     from: Cursor,
     next: Cursor,
     retry_at: Instant,
@@ -115,7 +116,7 @@ enum Cargo {
     Keys(u64),
     /// The question which shards the receiver needs.
     Offer,
-    /// The doubt about a shard.
+    /// The notice that a shard is in doubt at the source.
     Doubt(Shard),
     /// The question whether the strong shards have had their checkpoints.
     Arrival,
@@ -129,7 +130,8 @@ impl Stream {
             turn: 0,
             is_held_up: false,
             starts_over: false,
-            // When the number of copies changes, the owners that could end a doubt are sources too.
+            // The receiver must learn which shards may lack writes here. That is not needed while the number of copies
+            // changes, since the owners that may have those writes stream to it too.
             doubted: start
                 .shards(env)
                 .filter(|shard| !env.base.view.is_resizing(shard.0))
@@ -156,8 +158,8 @@ impl Stream {
         self.phase = if is_done { Phase::Streamed } else { Phase::Ready(cursor) };
     }
 
-    /// The strong shards whose checkpoint the new owner has yet to confirm. One whose holders were all evicted has no
-    /// leader, and starts empty.
+    /// The strong shards whose checkpoint the new owner has yet to confirm. A shard whose holders were all evicted has
+    /// no leader, and starts empty.
     fn unconfirmed(&self, env: &Env) -> Vec<Place> {
         let strong = self.start.shards(env).filter(|shard| shard.0.is_strong() && !self.is_confirmed);
         let is_held =
@@ -192,7 +194,7 @@ impl Stream {
 }
 
 impl Transfers {
-    /// The table has become durable. Begins the streams that it asks for, and forgets the others.
+    /// Called when the table has become durable. Begins the streams that it asks for, and forgets the others.
     pub fn follow_table(&mut self, env: &mut Env) {
         let ignores_epoch = env.is_planted(Mutant::SnapshotBeforeEpoch);
         let mut before = std::mem::take(&mut self.streams);
@@ -226,7 +228,8 @@ impl Transfers {
         }
     }
 
-    /// The operator's limit has changed. Under a very low one, the next chunk may have been due in hours.
+    /// Ends the wait that the operator's former rate limit has caused. Under a very low limit, the next chunk may have
+    /// been due in hours.
     pub fn forget_limit(&mut self, env: &mut Env) {
         env.traffic.pace.forget_limit();
         self.paced_until = self.paced_until.and(Some(env.now()));
@@ -338,7 +341,7 @@ impl Transfers {
         if self.reads.0 == now { self.reads.1 } else { 0 }
     }
 
-    /// The stream to serve next, among those whose receiver is up and can take more. A begun one precedes a new one.
+    /// The stream to serve next, among those whose receiver is up and can take more. A begun stream precedes a new one.
     fn take_ready(&mut self, env: &Env) -> Option<Arrived> {
         let busy =
             self.chunks.values().map(|chunk| &chunk.slot).chain(self.loads.values().map(|load| &load.0));
@@ -352,7 +355,7 @@ impl Transfers {
         self.ready.get_mut(&slot.to)?.pop_first().map(|_| slot)
     }
 
-    /// Enters a stream among the ready ones, if it is.
+    /// Adds a stream to `ready`, if it is ready.
     fn line_up(&mut self, slot: Arrived) {
         if let Some(stream @ Stream { phase: Phase::Ready(_), .. }) = self.streams.get(&slot) {
             self.ready.entry(slot.to).or_default().insert((stream.precedence(), slot));
@@ -486,7 +489,7 @@ impl Transfers {
     }
 
     fn queue_last(&mut self, slot: Arrived) {
-        // Streams begin with a turn below the number of copies.
+        // New streams get positions below the number of copies, so this one is behind all of them.
         self.turns = self.turns.max(REPLICAS_MAX as u64) + 1;
         self.streams.entry(slot).and_modify(|stream| stream.turn = self.turns);
     }

@@ -2,7 +2,7 @@
 
 const REGISTER_BITS: u32 = 14;
 pub(super) const REGISTERS: usize = 1 << REGISTER_BITS;
-/// The bits of a hash that are left for the rank, which is thus at most one more.
+/// The bits of a hash that are left for the rank. The highest rank is this number plus one.
 const RANK_BITS: usize = 64 - REGISTER_BITS as usize;
 /// Redis' seed.
 const SEED: u64 = 0xadc8_3b19;

@@ -10,12 +10,12 @@ mod tests;
 
 use super::view::View;
 use super::words::Outcome;
-use crate::values::reply::Reply;
+use crate::reply::Reply;
 use bytes::Bytes;
 use estimate::{REGISTERS, estimate, observe};
 use sketch::Sketch;
 
-/// Steps to visit all registers of a sketch.
+/// The work of visiting all registers of a sketch, in steps of about a nanosecond.
 const REGISTERS_STEPS: usize = 2 * REGISTERS;
 
 fn open(view: &View<'_>, key: &[u8]) -> Result<Option<Sketch>, Reply> {
@@ -55,7 +55,7 @@ fn union(view: &View<'_>, keys: &[Bytes]) -> Result<(Vec<u8>, bool), Reply> {
     Ok((ranks, has_dense))
 }
 
-pub(in crate::values) fn pfadd(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn pfadd(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (key, held) = (&args[1], open(view, &args[1])?);
     let (is_new, mut sketch) = (held.is_none(), held.unwrap_or_else(Sketch::empty));
     let is_changed = raise(view, &mut sketch, args[2..].iter().map(|element| observe(element)))? || is_new;
@@ -65,7 +65,7 @@ pub(in crate::values) fn pfadd(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(is_changed.into())
 }
 
-pub(in crate::values) fn pfcount(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn pfcount(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     if let [_, key] = args
         && let Some(count) = view.string(key)?.and_then(|value| sketch::cached_count(value))
     {
@@ -74,7 +74,7 @@ pub(in crate::values) fn pfcount(view: &mut View<'_>, args: &[Bytes]) -> Outcome
     Ok(Reply::Integer(estimate(&union(view, &args[1..])?.0)))
 }
 
-pub(in crate::values) fn pfmerge(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn pfmerge(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (key, (ranks, has_dense)) = (&args[1], union(view, &args[1..])?);
     let mut sketch = open(view, key)?.unwrap_or_else(Sketch::empty);
     if has_dense {

@@ -9,7 +9,7 @@
 //! sketch turns dense at the same element.
 
 use super::estimate::REGISTERS;
-use crate::values::reply::Reply;
+use crate::reply::Reply;
 use bytes::Bytes;
 
 const MAGIC: &[u8] = b"HYLL";
@@ -21,17 +21,18 @@ const DENSE_BYTES: usize = HEADER_BYTES + REGISTERS / 4 * 3;
 /// The default of Redis' `hll-sparse-max-bytes`.
 const SPARSE_BYTES_MAX: usize = 3000;
 const SPARSE_RANK_MAX: u8 = 32;
-/// Most registers in a run of one byte, if they are empty and if not.
+/// Most empty registers in a run of one byte.
 const SHORT_RUN_MAX: usize = 64;
+/// Most registers in a run whose rank is not 0.
 const RANKED_RUN_MAX: usize = 4;
-/// Runs that are checked after a change for a neighbour to join.
+/// How many runs are checked after a change, to join neighbours of equal rank.
 const JOINED_RUNS: usize = 5;
 
 /// A valid HyperLogLog.
 #[derive(Debug)]
 pub(super) struct Sketch {
     bytes: Vec<u8>,
-    /// The rank of each register while it is sparse, so that only a change walks the runs.
+    /// The rank of each register while the sketch is sparse, so that only a change has to walk the runs.
     sparse: Option<Vec<u8>>,
 }
 
@@ -43,7 +44,7 @@ struct Run {
 }
 
 impl Run {
-    /// The run that some bytes begin with, and how many of them it takes.
+    /// Decodes the run that `bytes` begin with. Also returns how many bytes it takes.
     fn read(bytes: &[u8]) -> Option<(Self, usize)> {
         let (rank, more, taken) = match *bytes {
             [first @ 0x80..=0xff, ..] => ((first >> 2 & 0x1f) + 1, usize::from(first & 3), 1),
@@ -78,7 +79,7 @@ pub(super) fn cached_count(value: &[u8]) -> Option<i64> {
     Some(i64::from_le_bytes(*header.last_chunk()?)).filter(|&count| count >= 0)
 }
 
-/// The ranks of the registers. None unless the runs have each register once.
+/// Decodes sparse runs into the rank of each register. `None` unless the runs cover each register exactly once.
 fn expand(mut runs: &[u8]) -> Option<Vec<u8>> {
     let (mut ranks, mut start) = (vec![0; REGISTERS], 0);
     while !runs.is_empty() {
@@ -138,7 +139,7 @@ impl Sketch {
         }
     }
 
-    /// Its bytes, with the cached count marked as out of date.
+    /// The sketch's bytes, with the cached count marked as out of date.
     pub(super) fn into_changed(mut self) -> Bytes {
         self.bytes[HEADER_BYTES - 1] |= 0x80;
         self.bytes.into()
@@ -155,12 +156,12 @@ impl Sketch {
         }
     }
 
-    /// The work of [`Sketch::raise`].
+    /// The steps of work that one [`Sketch::raise`] takes.
     pub(super) fn steps_to_raise(&self) -> usize {
         if self.is_dense() { 1 } else { self.bytes.len() }
     }
 
-    /// Raises each of `highest` to the rank of its register here.
+    /// Merges this sketch into `highest`, which has one rank for each register, by keeping the higher rank of the two.
     pub(super) fn merge_into(&self, highest: &mut [u8]) {
         let raise = |(highest, &rank): (&mut u8, &u8)| *highest = rank.max(*highest);
         match &self.sparse {
@@ -208,7 +209,7 @@ impl Sketch {
                         && next.rank == run.rank
                         && run.length + next.length <= RANKED_RUN_MAX =>
                 {
-                    // The length is in the lowest bits.
+                    // A run's length is in the lowest bits of its byte, so an addition joins the two runs.
                     self.bytes[at] += next.length as u8;
                     self.bytes.remove(at + 1);
                 }

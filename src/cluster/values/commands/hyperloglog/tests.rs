@@ -1,7 +1,7 @@
-//! What the comparison with Redis does not reach: large counts, cached ones, and damaged values.
+//! Tests of what the comparison with a real Redis does not cover: large counts, cached counts, and damaged values.
 
 use super::*;
-use crate::values::call::Call;
+use crate::call::Call;
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use twox_hash::XxHash3_64;

@@ -3,19 +3,19 @@
 use super::id::Id;
 use super::removal::Options;
 use super::{Stream, first};
-use crate::values::commands::numbers::integer;
-use crate::values::commands::view::View;
-use crate::values::commands::words::{NO_SUCH_KEY, Outcome, is, wrong_arity};
-use crate::values::prefixed::write_prefixed;
-use crate::values::reply::Reply;
+use crate::commands::numbers::integer;
+use crate::commands::view::View;
+use crate::commands::words::{NO_SUCH_KEY, Outcome, is, wrong_arity};
+use crate::prefixed::write_prefixed;
+use crate::reply::Reply;
 use bytes::Bytes;
 
 /// What XADD says of the new entry's id.
 #[derive(Clone, Copy)]
 pub(super) enum Wanted {
-    /// `*`.
+    /// `*`: the server chooses the whole id.
     Any,
-    /// `ms-*`.
+    /// `ms-*`: the server chooses the sequence number.
     At(u64),
     Exactly(Id),
 }
@@ -44,7 +44,7 @@ impl Wanted {
     }
 }
 
-pub(in crate::values) fn xadd(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn xadd(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (Options { trim, makes, wanted }, words) = Options::parse(&args[2..], true)?;
     let Some(wanted) = wanted.filter(|_| !words.is_empty() && words.len() % 2 == 0) else {
         return Err(wrong_arity(args));
@@ -64,15 +64,15 @@ pub(in crate::values) fn xadd(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(id.map_or(Reply::Nil, Reply::from))
 }
 
-pub(in crate::values) fn xlen(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn xlen(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(view.read_stream(&args[1], |stream| Ok(stream.len()))?.unwrap_or(0)))
 }
 
-pub(in crate::values) fn xrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn xrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     range(view, args, false)
 }
 
-pub(in crate::values) fn xrevrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn xrevrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     range(view, args, true)
 }
 
@@ -100,7 +100,7 @@ fn range(view: &View<'_>, args: &[Bytes], is_backwards: bool) -> Outcome {
     Ok(reply.unwrap_or(Reply::Array(Vec::new())))
 }
 
-pub(in crate::values) fn xsetid(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn xsetid(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let too_low =
         |than: &str| Err(Reply::error(format!("ERR The ID specified in XSETID is smaller than {than}")));
     let (id, mut added, mut deleted) = (Id::parse(&args[2])?, None, Id::MIN);

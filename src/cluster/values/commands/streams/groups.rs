@@ -3,10 +3,10 @@
 use super::id::Id;
 use super::records::Group;
 use super::{Stream, text, wrong_options};
-use crate::values::commands::numbers::integer;
-use crate::values::commands::view::View;
-use crate::values::commands::words::{Outcome, is};
-use crate::values::reply::Reply;
+use crate::commands::numbers::integer;
+use crate::commands::view::View;
+use crate::commands::words::{Outcome, is};
+use crate::reply::Reply;
 use bytes::Bytes;
 
 const NEEDS_KEY: Reply = Reply::fixed_error(
@@ -23,12 +23,13 @@ impl Stream<'_> {
         })
     }
 
-    /// The id of its first entry, or the least one.
+    /// The id of the stream's first entry; the least possible id if the stream is empty.
     pub(super) fn first_id(&mut self) -> Result<Id, Reply> {
         Ok(self.first_entry()?.map_or(Id::MIN, |entry| entry.id))
     }
 
-    /// Moves a group over the next entries. `is_within` says that it has passed the first one that the stream has.
+    /// Advances a group past these newly delivered entries. `is_within` says that the group has already passed the
+    /// stream's first entry.
     pub(super) fn advance(
         &mut self,
         group: &mut Group,
@@ -65,7 +66,7 @@ impl Stream<'_> {
         self.len() > 0 && self.deleted != Id::MIN && id <= self.deleted
     }
 
-    /// How many entries the stream has had up to an id. That is known only at its ends.
+    /// How many entries the stream has ever had up to an id. That is known only for ids at either end of the stream.
     fn added_through(&self, id: Id, first: Id) -> Option<u64> {
         let length = self.len() as u64;
         match id {
@@ -80,7 +81,7 @@ impl Stream<'_> {
     }
 }
 
-pub(in crate::values) fn create(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn create(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (makes, read) = options(args, true)?;
     let reply = view.change_stream(&args[2], makes, |stream| {
         if args.len() > 8 {
@@ -95,7 +96,7 @@ pub(in crate::values) fn create(view: &mut View<'_>, args: &[Bytes]) -> Outcome 
     reply.ok_or(NEEDS_KEY)
 }
 
-pub(in crate::values) fn setid(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn setid(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (_, read) = options(args, false)?;
     change(view, args, |stream| {
         let mut group = stream.named_group(args)?;
@@ -109,13 +110,13 @@ pub(in crate::values) fn setid(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     })
 }
 
-pub(in crate::values) fn destroy(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn destroy(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     change(view, args, |stream| {
         Ok(stream.group(&args[3])?.inspect(|it| stream.remove_group(it)).is_some().into())
     })
 }
 
-pub(in crate::values) fn createconsumer(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn createconsumer(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     change(view, args, |stream| {
         let group = stream.named_group(args)?;
         let is_new = stream.consumer(&group, &args[4])?.is_none();
@@ -126,14 +127,14 @@ pub(in crate::values) fn createconsumer(view: &mut View<'_>, args: &[Bytes]) -> 
     })
 }
 
-pub(in crate::values) fn delconsumer(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn delconsumer(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     change(view, args, |stream| {
         let group = stream.named_group(args)?;
         stream.remove_consumer(&group, &args[4]).map(Reply::count)
     })
 }
 
-pub(in crate::values) fn help(_: &mut View<'_>, _: &[Bytes]) -> Outcome {
+pub(crate) fn help(_: &mut View<'_>, _: &[Bytes]) -> Outcome {
     let lines = [
         "XGROUP <subcommand> <key> <group> ... Subcommands are:",
         "CREATE <key> <group> <id|$> [MKSTREAM] [ENTRIESREAD <count>]: make a group that reads behind this id.",
@@ -149,7 +150,7 @@ fn change(view: &mut View<'_>, args: &[Bytes], change: impl FnOnce(&mut Stream<'
     view.change_stream(&args[2], false, change)?.ok_or(NEEDS_KEY)
 }
 
-/// MKSTREAM, and ENTRIESREAD.
+/// Parses the options of CREATE or SETID. Returns whether MKSTREAM is given, and the count of ENTRIESREAD.
 fn options(args: &[Bytes], is_create: bool) -> Result<(bool, Option<u64>), Reply> {
     let (mut words, mut makes, mut read) = (&args[5..], false, None);
     while let Some(option) = words.split_off_first() {

@@ -5,8 +5,8 @@
 //! id          | milliseconds | sequence |
 //! ```
 
-use crate::values::commands::view::DAMAGED;
-use crate::values::reply::Reply;
+use crate::commands::view::DAMAGED;
+use crate::reply::Reply;
 use bytes::Bytes;
 
 const INVALID: Reply = Reply::fixed_error("ERR Invalid stream ID specified as stream command argument");
@@ -23,7 +23,7 @@ impl Id {
     pub(super) const MIN: Self = Self { ms: 0, sequence: 0 };
     pub(super) const MAX: Self = Self { ms: u64::MAX, sequence: u64::MAX };
 
-    /// From `ms-sequence` or `ms`.
+    /// Parses `ms-sequence` or `ms`.
     pub(super) fn parse(word: &[u8]) -> Result<Self, Reply> {
         Self::parse_with(word, 0)
     }
@@ -32,7 +32,7 @@ impl Id {
         words.iter().map(|word| Self::parse(word)).collect()
     }
 
-    /// Also from `-` and `+`. `sequence` is for an id that has none.
+    /// Parses an id, `-` or `+`. An id without a sequence number gets `sequence`.
     pub(super) fn parse_bound(word: &[u8], sequence: u64) -> Result<Self, Reply> {
         match word {
             b"-" => Ok(Self::MIN),
@@ -64,7 +64,7 @@ impl Id {
         write_number(out, self.sequence);
     }
 
-    /// The key that it makes with a prefix.
+    /// A record key: `prefix`, followed by this id.
     pub(super) fn behind(self, prefix: &[u8]) -> Vec<u8> {
         let mut key = Vec::with_capacity(prefix.len() + 18);
         key.extend_from_slice(prefix);

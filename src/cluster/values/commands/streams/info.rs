@@ -3,10 +3,10 @@
 use super::id::Id;
 use super::records::{Group, Pending};
 use super::{Entry, Stream, first, number, wrong_options};
-use crate::values::commands::numbers::integer;
-use crate::values::commands::view::View;
-use crate::values::commands::words::{NO_SUCH_KEY, Outcome, is};
-use crate::values::reply::Reply;
+use crate::commands::numbers::integer;
+use crate::commands::view::View;
+use crate::commands::words::{NO_SUCH_KEY, Outcome, is};
+use crate::reply::Reply;
 use bytes::Bytes;
 
 /// How many entries FULL shows in each list, unless it has a COUNT.
@@ -14,7 +14,7 @@ const FULL_COUNT: usize = 10;
 
 type Fields = Vec<(&'static str, Reply)>;
 
-pub(in crate::values) fn stream(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn stream(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     read(view, args, |stream| {
         let count = match &args[3..] {
             [] => None,
@@ -55,7 +55,7 @@ pub(in crate::values) fn stream(view: &mut View<'_>, args: &[Bytes]) -> Outcome 
     })
 }
 
-pub(in crate::values) fn groups(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn groups(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     read(view, args, |stream| {
         let first_id = stream.first_id()?;
         let rows = stream.groups()?.into_iter().map(|group| {
@@ -71,7 +71,7 @@ pub(in crate::values) fn groups(view: &mut View<'_>, args: &[Bytes]) -> Outcome 
     })
 }
 
-pub(in crate::values) fn consumers(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn consumers(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     read(view, args, |stream| {
         let (group, now_ms) = (stream.named_group(args)?, stream.now_ms);
         let since = |ms: u64| number(now_ms.saturating_sub(ms));
@@ -87,7 +87,7 @@ pub(in crate::values) fn consumers(view: &mut View<'_>, args: &[Bytes]) -> Outco
     })
 }
 
-pub(in crate::values) fn help(_: &mut View<'_>, _: &[Bytes]) -> Outcome {
+pub(crate) fn help(_: &mut View<'_>, _: &[Bytes]) -> Outcome {
     let lines = [
         "XINFO <subcommand> <key> ... Subcommands are:",
         "CONSUMERS <key> <group>: the consumers of a group.",

@@ -8,48 +8,49 @@
 //! | `read` | XREAD and XREADGROUP |
 //! | `groups`, `pending`, `info` | XGROUP; XACK, XPENDING and claims; XINFO |
 
-pub(in crate::values) mod entries;
-pub(in crate::values) mod groups;
+pub(crate) mod entries;
+pub(crate) mod groups;
 mod id;
-pub(in crate::values) mod info;
-pub(in crate::values) mod pending;
-pub(in crate::values) mod read;
+pub(crate) mod info;
+pub(crate) mod pending;
+pub(crate) mod read;
 mod records;
-pub(in crate::values) mod removal;
+pub(crate) mod removal;
 
 use super::view::{DAMAGED, Item, NOT_PORTABLE, View};
 use super::work::{READ_ENTRY, Work};
-use crate::values::kind::Kind;
-use crate::values::pages::stream::{Place, Trees};
-use crate::values::pages::{Book, is_head};
-use crate::values::prefixed::split_prefixed;
-use crate::values::reply::Reply;
+use crate::kind::Kind;
+use crate::pages::stream::{Place, Trees};
+use crate::pages::{PageCache, is_head};
+use crate::prefixed::split_prefixed;
+use crate::reply::Reply;
 use bytes::Bytes;
 use id::{Id, take_number, write_number};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Steps to search one byte of the entries and records in a key's own value.
+/// The work of searching one byte of the entries and records in a key's own value, in steps of about a nanosecond.
 const HEAD_BYTE_STEPS: usize = 2;
 
 /// An opened stream.
 struct Stream<'a> {
     trees: Trees<'a>,
-    /// The highest id that it has had.
+    /// The highest id that the stream has ever had.
     last: Id,
-    /// The highest id that XDEL and its kin have removed.
+    /// The highest id that XDEL, XDELEX or XACKDEL has removed.
     deleted: Id,
-    /// How many entries it has ever had.
+    /// How many entries the stream has ever had.
     added: u64,
-    /// How many groups it has ever had.
+    /// How many consumer groups the stream has ever had.
     groups_made: u64,
-    /// The new values of records, which reads do not see.
+    /// The command's changes to the records of groups, consumers and pending entries, where `None` deletes. Reads
+    /// during the command do not see them.
     changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     work: &'a Work,
     now_ms: u64,
 }
 
-/// An entry's fields and values are stored in turn, each after its length.
+/// An entry of a stream. Its fields and values alternate in `fields`, each after its length.
 struct Entry {
     id: Id,
     fields: Bytes,
@@ -62,29 +63,30 @@ impl View<'_> {
         key: &[u8],
         read: impl FnOnce(&mut Stream<'_>) -> Result<T, Reply>,
     ) -> Result<Option<T>, Reply> {
-        let (Some(value), blank) = (self.stream_value(key)?, Book::blank()) else { return Ok(None) };
-        read(&mut Stream::open(self, self.stream_book(key, &blank)?, key, Some(&value))?).map(Some)
+        let (Some(value), blank) = (self.stream_value(key)?, PageCache::blank()) else { return Ok(None) };
+        read(&mut Stream::open(self, self.stream_page_cache(key, &blank)?, key, Some(&value))?).map(Some)
     }
 
-    /// The entries of a key's stream; 0 for any other key.
-    pub(in crate::values) fn stream_len(&self, key: &[u8]) -> usize {
+    /// The number of entries in a key's stream; 0 for any other key.
+    pub(crate) fn stream_len(&self, key: &[u8]) -> usize {
         self.read_stream(key, |stream| Ok(stream.len())).ok().flatten().unwrap_or(0)
     }
 
-    /// Changes a key's stream, or nothing if that fails. None if the key is missing, unless it `makes` one.
+    /// Changes a key's stream. If `change` fails, nothing is changed. Returns `None` if the key is missing, unless
+    /// `makes` asks to create the stream.
     fn change_stream<T>(
         &mut self,
         key: &Bytes,
         makes: bool,
         change: impl FnOnce(&mut Stream<'_>) -> Result<T, Reply>,
     ) -> Result<Option<T>, Reply> {
-        let (old, blank) = (self.stream_value(key)?, Book::blank());
+        let (old, blank) = (self.stream_value(key)?, PageCache::blank());
         if old.is_none() && !makes {
             return Ok(None);
         }
-        let book = self.stream_book(key, &blank)?;
-        let mark = book.mark();
-        let changed = Stream::open(self, book, key, old.as_ref()).and_then(|mut stream| {
+        let page_cache = self.stream_page_cache(key, &blank)?;
+        let mark = page_cache.mark();
+        let changed = Stream::open(self, page_cache, key, old.as_ref()).and_then(|mut stream| {
             let (result, value) = (change(&mut stream)?, stream.finish(key)?);
             if !is_head(Kind::Stream, &value)
                 && old.as_ref().is_none_or(|old| value.len() > old.len() || is_head(Kind::Stream, old))
@@ -93,9 +95,9 @@ impl View<'_> {
             }
             Ok((result, value))
         });
-        let (result, value) = changed.inspect_err(|_| book.undo(mark))?;
-        // Pages change only with their head, even if that stays the same.
-        if book.mark() != mark || old.as_ref() != Some(&value) {
+        let (result, value) = changed.inspect_err(|_| page_cache.undo(mark))?;
+        // Pages may change only together with the key's value, so that is written even if it stays the same.
+        if page_cache.mark() != mark || old.as_ref() != Some(&value) {
             self.put(key, Some(Item::encoded(Kind::Stream, value, self.expiry_ms(key))));
         }
         Ok(Some(result))
@@ -106,7 +108,7 @@ impl View<'_> {
         self.item(key).filter(|item| item.kind == Kind::Stream)?.head()
     }
 
-    /// A stream that is in pages as one value.
+    /// Copies a stream that is stored in pages into a single value.
     pub(super) fn flat_stream(&self, key: &[u8], head: &Bytes) -> Result<Bytes, Reply> {
         let flat = self.paged_stream(key, head)?.into_flat(self.flat_bytes_max())?;
         let flat = flat.ok_or_else(|| self.note_over_limit(NOT_PORTABLE))?;
@@ -115,7 +117,11 @@ impl View<'_> {
     }
 
     pub(super) fn paged_stream(&self, key: &[u8], head: &Bytes) -> Result<Trees<'_>, Reply> {
-        Ok(Trees::open(self.book().ok_or_else(|| self.note_over_limit(NOT_PORTABLE))?, key, Some(head))?)
+        Ok(Trees::open(
+            self.page_cache().ok_or_else(|| self.note_over_limit(NOT_PORTABLE))?,
+            key,
+            Some(head),
+        )?)
     }
 
     fn stream_value(&self, key: &[u8]) -> Result<Option<Bytes>, Reply> {
@@ -125,10 +131,14 @@ impl View<'_> {
         }
     }
 
-    fn stream_book<'b>(&'b self, key: &[u8], blank: &'b Book<'b>) -> Result<&'b Book<'b>, Reply> {
+    fn stream_page_cache<'b>(
+        &'b self,
+        key: &[u8],
+        blank: &'b PageCache<'b>,
+    ) -> Result<&'b PageCache<'b>, Reply> {
         match self.is_paged(key) {
-            true => self.book().ok_or_else(|| self.note_over_limit(NOT_PORTABLE)),
-            false => Ok(self.book_for(key).unwrap_or(blank)),
+            true => self.page_cache().ok_or_else(|| self.note_over_limit(NOT_PORTABLE)),
+            false => Ok(self.page_cache_for(key).unwrap_or(blank)),
         }
     }
 }
@@ -136,11 +146,11 @@ impl View<'_> {
 impl<'a> Stream<'a> {
     fn open(
         view: &'a View<'_>,
-        book: &'a Book<'a>,
+        page_cache: &'a PageCache<'a>,
         key: &[u8],
         value: Option<&Bytes>,
     ) -> Result<Self, Reply> {
-        let trees = Trees::open(book, key, value)?;
+        let trees = Trees::open(page_cache, key, value)?;
         view.work().charge(HEAD_BYTE_STEPS * trees.head_bytes());
         let (mut last, mut deleted, mut added, mut groups_made) = (Id::MIN, Id::MIN, 0, 0);
         if value.is_some() {
@@ -203,14 +213,14 @@ impl<'a> Stream<'a> {
         self.trees.len()
     }
 
-    /// Counts one search of the trees for this many items.
+    /// Charges the work of one search of the trees for this many items.
     fn spend(&self, items: usize) -> Result<(), Reply> {
         self.work.reserve(
             items.saturating_mul(READ_ENTRY).saturating_add(HEAD_BYTE_STEPS * self.trees.head_bytes()),
         )
     }
 
-    /// Its id, and its fields and values.
+    /// An entry as a reply: its id, and its fields and values.
     fn show(&self, Entry { id, fields }: &Entry) -> Result<Reply, Reply> {
         let (mut rest, mut words) = (&fields[..], Vec::new());
         while !rest.is_empty() {
@@ -228,7 +238,7 @@ impl<'a> Stream<'a> {
     }
 }
 
-/// The first `count` of some positions.
+/// The first `count` positions of a range.
 fn first(range: Range<usize>, count: usize) -> Range<usize> {
     range.start..range.start + range.len().min(count)
 }

@@ -3,16 +3,17 @@
 use super::id::Id;
 use super::records::{Group, Pending};
 use super::{Entry, Stream, first, number, text};
-use crate::values::commands::numbers::integer;
-use crate::values::commands::view::View;
-use crate::values::commands::words::{Outcome, is};
-use crate::values::pages::stream::doubling;
-use crate::values::reply::Reply;
+use crate::commands::numbers::integer;
+use crate::commands::view::View;
+use crate::commands::words::{Outcome, is};
+use crate::pages::stream::doubling;
+use crate::reply::Reply;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// XAUTOCLAIM's COUNT if it has none, and how many pending entries it looks at for each one that it may claim.
+/// XAUTOCLAIM's default COUNT.
 const CLAIMED_COUNT: usize = 100;
+/// How many pending entries XAUTOCLAIM looks at for each one that it may claim.
 const ATTEMPTS_FACTOR: usize = 10;
 
 /// What XCLAIM or XAUTOCLAIM does with an entry.
@@ -20,13 +21,13 @@ struct Claim<'a> {
     consumer: &'a Bytes,
     idle_ms_min: u64,
     delivered_ms: u64,
-    /// RETRYCOUNT.
+    /// The delivery count that the option RETRYCOUNT sets.
     deliveries: Option<u64>,
     is_id_only: bool,
 }
 
 impl Stream<'_> {
-    /// Returns the ids that were pending.
+    /// Acknowledges ids for a group. Returns those that were pending.
     pub(super) fn acknowledge(&mut self, group: &Group, ids: &[Id]) -> Result<BTreeSet<Id>, Reply> {
         let pending = self.pending(group, ids)?.into_iter().flatten();
         Ok(pending.inspect(|it| self.remove_pending(group, it.id, &it.consumer)).map(|it| it.id).collect())
@@ -38,7 +39,7 @@ impl Stream<'_> {
 }
 
 impl Claim<'_> {
-    /// Gives an entry to the consumer. Returns how it is pending now, and its reply.
+    /// Gives an entry to the claiming consumer. Returns the new pending record, and the entry's reply.
     fn take(
         &self,
         stream: &mut Stream<'_>,
@@ -53,7 +54,7 @@ impl Claim<'_> {
     }
 }
 
-pub(in crate::values) fn xack(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn xack(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let count = view.change_stream(&args[1], false, |stream| match stream.group(&args[2])? {
         Some(group) => Ok(stream.acknowledge(&group, &Id::parse_all(&args[3..])?)?.len()),
         None => Ok(0),
@@ -61,7 +62,7 @@ pub(in crate::values) fn xack(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(count.unwrap_or(0)))
 }
 
-pub(in crate::values) fn xpending(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn xpending(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (idle_ms_min, words) = match &args[3..] {
         [] => return read_group(view, args, summary),
         words if !(3..=6).contains(&words.len()) => return Err(Reply::SYNTAX),
@@ -107,7 +108,7 @@ fn summary(stream: &mut Stream<'_>, group: &Group) -> Outcome {
     Ok(Reply::Array(parts))
 }
 
-pub(in crate::values) fn xclaim(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn xclaim(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     change_group(view, args, |stream, mut group| {
         let mut claim = claim_of(args, "XCLAIM", stream.now_ms)?;
         let ids: Vec<Id> = args[5..].iter().map_while(|word| Id::parse(word).ok()).collect();
@@ -136,7 +137,7 @@ pub(in crate::values) fn xclaim(view: &mut View<'_>, args: &[Bytes]) -> Outcome 
     })
 }
 
-pub(in crate::values) fn xautoclaim(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn xautoclaim(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let mut claim = claim_of(args, "XAUTOCLAIM", view.now_ms())?;
     let (start, mut count, mut words) = (Id::parse_start(&args[5])?, CLAIMED_COUNT, &args[6..]);
     while let Some(option) = words.split_off_first() {
@@ -180,14 +181,14 @@ pub(in crate::values) fn xautoclaim(view: &mut View<'_>, args: &[Bytes]) -> Outc
     })
 }
 
-/// From `key group consumer min-idle-time`.
+/// Parses `key group consumer min-idle-time`.
 fn claim_of<'a>(args: &'a [Bytes], name: &str, now_ms: u64) -> Result<Claim<'a>, Reply> {
     let invalid = |_| Reply::error(format!("ERR Invalid min-idle-time argument for {name}"));
     let idle_ms_min = integer(&args[4]).map_err(invalid)?.try_into().unwrap_or(0);
     Ok(Claim { consumer: &args[3], idle_ms_min, delivered_ms: now_ms, deliveries: None, is_id_only: false })
 }
 
-/// Takes XCLAIM's options into a claim that has none. Returns FORCE and LASTID.
+/// Parses XCLAIM's options into `claim`. Returns whether FORCE is given, and the id of LASTID.
 fn claim_options(mut words: &[Bytes], claim: &mut Claim<'_>) -> Result<(bool, Id), Reply> {
     let (now_ms, mut is_forced, mut last) = (claim.delivered_ms, false, Id::MIN);
     while let Some(option) = words.split_off_first() {

@@ -10,30 +10,31 @@
 use super::id::Id;
 use super::records::{Group, Pending};
 use super::{Entry, Stream, first, text};
+use crate::commands::numbers::integer;
+use crate::commands::view::View;
+use crate::commands::words::{Outcome, is};
 use crate::limits::STREAM_READ_BYTES;
-use crate::values::commands::numbers::integer;
-use crate::values::commands::view::View;
-use crate::values::commands::words::{Outcome, is};
-use crate::values::pages::stream::doubling;
-use crate::values::reply::Reply;
+use crate::pages::stream::doubling;
+use crate::reply::Reply;
 use bytes::Bytes;
 use std::ops::Range;
 
-pub(in crate::values) const ANCHOR: &str = "gtstore-anchor";
-pub(in crate::values) const PROBE: &str = "gtstore-probe";
-/// What an entry counts for beside its fields, and what each of its two records does beside the consumer's name.
+pub(crate) const ANCHOR: &str = "gtstore-anchor";
+pub(crate) const PROBE: &str = "gtstore-probe";
+/// The overhead in bytes that is charged for an entry beside its fields, and for each of its two pending records beside
+/// the consumer's name.
 const ENTRY_BYTES: usize = 32;
 
 /// The words of an XREAD or an XREADGROUP.
-pub(in crate::values) struct Request<'a> {
-    /// BLOCK. `u64::MAX` is for ever.
-    pub(in crate::values) timeout_ms: Option<u64>,
+pub(crate) struct Request<'a> {
+    /// The timeout of the option BLOCK; `u64::MAX` means no timeout.
+    pub(crate) timeout_ms: Option<u64>,
     /// The positions of the keys among the words. Their ids follow.
-    pub(in crate::values) keys: Range<usize>,
+    pub(crate) keys: Range<usize>,
     /// The names of the group and the consumer.
-    pub(in crate::values) reader: Option<(&'a Bytes, &'a Bytes)>,
+    pub(crate) reader: Option<(&'a Bytes, &'a Bytes)>,
     count: usize,
-    /// False after NOACK.
+    /// Delivered entries become pending. This is false with the option NOACK.
     awaits_ack: bool,
     is_anchor: bool,
 }
@@ -42,23 +43,23 @@ pub(in crate::values) struct Request<'a> {
 #[derive(Clone, Copy)]
 enum Start {
     After(Id),
-    /// `$`.
+    /// `$`: after the stream's last id.
     End,
-    /// `+`.
+    /// `+`: at the stream's last entry.
     LastEntry,
-    /// `>`.
+    /// `>`: at the first entry that the group has not been given.
     Undelivered,
 }
 
-/// How much more one stream may add to a reply.
+/// How many more bytes one stream may add to a reply.
 struct Room {
     bytes: usize,
-    /// What each entry counts for beside its fields.
+    /// The overhead that is charged for each entry beside its fields.
     entry_bytes: usize,
 }
 
 impl<'a> Request<'a> {
-    pub(in crate::values) fn parse(args: &'a [Bytes]) -> Result<Self, Reply> {
+    pub(crate) fn parse(args: &'a [Bytes]) -> Result<Self, Reply> {
         let has_group = is(&args[0], "xreadgroup");
         let only_with_group = |option: &str| {
             let why =
@@ -108,7 +109,8 @@ impl<'a> Request<'a> {
         Ok(Self { keys: args.len() - words.len()..args.len() - words.len() / 2, ..request })
     }
 
-    /// Each key with its start, after all checks that Redis makes before it reads.
+    /// Each stream's key with the position from which it is read. This first makes all checks that Redis makes before
+    /// it reads.
     fn starts(&self, view: &View<'_>, args: &'a [Bytes]) -> Result<Vec<(&'a Bytes, Start)>, Reply> {
         let start = |(key, word): (&'a Bytes, &Bytes)| {
             view.stream_value(key)?;
@@ -128,7 +130,8 @@ impl<'a> Request<'a> {
         Room { bytes: (STREAM_READ_BYTES / self.keys.len()).max(1), entry_bytes: ENTRY_BYTES + records }
     }
 
-    /// The first entries at some positions: at least one, and at most COUNT.
+    /// The first entries of a range of positions, as far as COUNT and the room in the reply allow. The first entry
+    /// always fits.
     fn entries(&self, stream: &mut Stream<'_>, positions: Range<usize>) -> Result<Vec<Entry>, Reply> {
         let (mut room, mut entries) = (self.room(), Vec::new());
         for range in doubling(first(positions, self.count)) {
@@ -177,7 +180,7 @@ impl<'a> Request<'a> {
         stream.show_all(&entries).map(Some)
     }
 
-    /// Delivers a consumer's pending entries behind an id again.
+    /// Delivers again those of a consumer's pending entries whose ids are above `after`.
     fn repeat(&self, stream: &mut Stream<'_>, (group, name): (&Group, &Bytes), after: Id) -> Outcome {
         stream.see_consumer(group, name, false)?;
         let span = stream.pending_span(group, Some(name), (after.next().unwrap_or(after), Id::MAX))?;
@@ -230,7 +233,7 @@ impl Start {
 }
 
 impl Room {
-    /// Whether an entry whose fields have `bytes` bytes is still taken.
+    /// Charges an entry whose fields have this many bytes. Returns whether there was still room for it.
     fn take(&mut self, bytes: usize) -> bool {
         let had_room = self.bytes > 0;
         self.bytes = self.bytes.saturating_sub(bytes + self.entry_bytes);
@@ -238,7 +241,7 @@ impl Room {
     }
 }
 
-pub(in crate::values) fn xread(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn xread(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (request, mut replies) = (Request::parse(args)?, Vec::new());
     for (key, start) in request.starts(view, args)? {
         let reply = match request.reader {
@@ -251,7 +254,7 @@ pub(in crate::values) fn xread(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(by_key(replies))
 }
 
-pub(in crate::values) fn xreadgroup(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn xreadgroup(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (request, mut replies, mut checkpoints) = (Request::parse(args)?, Vec::new(), Vec::new());
     let (group, name) = request.reader.ok_or(Reply::SYNTAX)?;
     for (key, start) in request.starts(view, args)? {
@@ -274,7 +277,8 @@ pub(in crate::values) fn xreadgroup(view: &mut View<'_>, args: &[Bytes]) -> Outc
     Ok(by_key(replies))
 }
 
-/// A `+` stays while there is an entry for it, since the read then does not wait.
+/// The fixed id that stands for a stream's `$` or `+`. A `+` is kept while the stream has an entry, since the read then
+/// does not wait.
 fn anchor(view: &View<'_>, key: &[u8], start: Start) -> Outcome {
     let (last, length) =
         view.read_stream(key, |stream| Ok((stream.last, stream.len())))?.unwrap_or((Id::MIN, 0));

@@ -12,10 +12,10 @@
 
 use super::Stream;
 use super::id::{Id, take_number, write_number};
+use crate::commands::view::DAMAGED;
 use crate::limits::STREAM_NAME_BYTES_MAX;
-use crate::values::commands::view::DAMAGED;
-use crate::values::pages::stream::{Pair, Place};
-use crate::values::reply::Reply;
+use crate::pages::stream::{Pair, Place};
+use crate::reply::Reply;
 use bytes::Bytes;
 use std::ops::Range;
 
@@ -34,15 +34,15 @@ pub(super) struct Group {
     number: u64,
     /// The last id that was delivered as new.
     pub(super) last: Id,
-    /// How many entries the stream has had up to that one, if that is known.
+    /// How many entries the stream has had up to the last delivered id, if that is known.
     pub(super) read: Option<u64>,
 }
 
 pub(super) struct Consumer {
     pub(super) name: Bytes,
-    /// Its last attempt to read or claim.
+    /// When the consumer last tried to read or claim, in milliseconds since 1970.
     pub(super) seen_ms: u64,
-    /// Its last success.
+    /// When the consumer last read or claimed an entry, in milliseconds since 1970.
     pub(super) active_ms: Option<u64>,
 }
 
@@ -61,7 +61,7 @@ impl Group {
         Ok(Self { name, number: take_number(value)?, last: Id::take(value)?, read: take_optional(value)? })
     }
 
-    /// The prefix of its records, and of one part of them.
+    /// The key prefix of one part of the group's records, or of all of them if `part` is empty.
     fn prefix(&self, part: &[u8]) -> Vec<u8> {
         let mut prefix = vec![OF_GROUP];
         write_number(&mut prefix, self.number);
@@ -69,7 +69,7 @@ impl Group {
         prefix
     }
 
-    /// The prefix of the ids of its pending entries, or of those of one consumer.
+    /// The key prefix of the group's pending entries, or of those of one consumer. An id follows it.
     fn pending_prefix(&self, consumer: Option<&[u8]>) -> Vec<u8> {
         consumer.map_or_else(|| self.prefix(&[PENDING]), |name| named(&self.prefix(&[OWNED]), name))
     }
@@ -98,7 +98,7 @@ impl Stream<'_> {
         Ok(self.span(vec![GROUPS])?.len())
     }
 
-    /// In the order of their names.
+    /// All groups, in the order of their names.
     pub(super) fn groups(&mut self) -> Result<Vec<Group>, Reply> {
         self.by_name(vec![GROUPS])?.into_iter().map(|(name, value)| Group::decode(name, &value)).collect()
     }
@@ -132,7 +132,7 @@ impl Stream<'_> {
         Ok(self.span(group.prefix(&[CONSUMERS]))?.len())
     }
 
-    /// In the order of their names, each with the positions of its pending entries.
+    /// A group's consumers in the order of their names, each with the positions of its pending entries.
     pub(super) fn consumers(&mut self, group: &Group) -> Result<Vec<(Consumer, Range<usize>)>, Reply> {
         let consumers = self.by_name(group.prefix(&[CONSUMERS]))?;
         let spans = self.spans(consumers.iter().map(|(name, _)| group.pending_prefix(Some(name))))?;
@@ -178,7 +178,7 @@ impl Stream<'_> {
         Ok(places[0].0..places[1].0 + usize::from(places[1].1.is_some()))
     }
 
-    /// The pending entries at such positions.
+    /// The pending entries at positions that `pending_span` has returned.
     pub(super) fn pending_at(
         &mut self,
         group: &Group,
@@ -193,7 +193,7 @@ impl Stream<'_> {
         records.iter().map(|(id, value)| Pending::decode(Id::take(&mut &id[..])?, value)).collect()
     }
 
-    /// What is pending under each id.
+    /// The pending entry for each id, if there is one.
     pub(super) fn pending(&mut self, group: &Group, ids: &[Id]) -> Result<Vec<Option<Pending>>, Reply> {
         let prefix = group.pending_prefix(None);
         let places = self.places(&ids.iter().map(|id| id.behind(&prefix)).collect::<Vec<_>>())?;
@@ -234,7 +234,8 @@ impl Stream<'_> {
         records.iter().map(|(id, _)| Id::take(&mut &id[..])).collect()
     }
 
-    /// All records that have a name behind a prefix, in the order of the names.
+    /// All records whose key is `prefix` followed by a name, such as a group's or a consumer's. Returns pairs of name
+    /// and value, sorted by name.
     fn by_name(&mut self, prefix: Vec<u8>) -> Result<Vec<Pair>, Reply> {
         let span = self.span(prefix.clone())?;
         let mut records = self.records(&prefix, span)?;
@@ -245,7 +246,7 @@ impl Stream<'_> {
         Ok(records)
     }
 
-    /// The records at some positions, without the prefix that they have.
+    /// The records at a range of positions, with `prefix` removed from their keys.
     fn records(&mut self, prefix: &[u8], span: Range<usize>) -> Result<Vec<Pair>, Reply> {
         self.spend(span.len())?;
         let records = if span.is_empty() { Vec::new() } else { self.trees.records(&[span])? };
@@ -273,7 +274,7 @@ impl Stream<'_> {
     }
 }
 
-/// A name that is too long gets a key that no record has.
+/// The record key for a name behind a prefix. A name that is too long gets a key that no record has.
 fn named(prefix: &[u8], name: &[u8]) -> Vec<u8> {
     let name = &name[..name.len().min(STREAM_NAME_BYTES_MAX + 1)];
     [prefix, &(name.len() as u16).to_be_bytes(), name].concat()

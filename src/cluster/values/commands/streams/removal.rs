@@ -4,24 +4,24 @@ use super::entries::Wanted;
 use super::id::Id;
 use super::records::Group;
 use super::{Stream, first};
+use crate::commands::numbers::{at_least, integer};
+use crate::commands::view::View;
+use crate::commands::words::{Outcome, is, one_of};
 use crate::limits::STREAM_TRIM_LIMIT;
-use crate::values::commands::numbers::{at_least, integer};
-use crate::values::commands::view::View;
-use crate::values::commands::words::{Outcome, is, one_of};
-use crate::values::pages::stream::doubling;
-use crate::values::reply::Reply;
+use crate::pages::stream::doubling;
+use crate::reply::Reply;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
 /// What a removal does about the groups that still need an entry.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 enum Policy {
-    /// It stays pending.
+    /// KEEPREF: the entry is removed, and stays pending in the groups.
     #[default]
     Keep,
-    /// It is no longer pending.
+    /// DELREF: the entry is removed, and is no longer pending in any group.
     Delete,
-    /// It is not removed.
+    /// ACKED: the entry is not removed.
     Spare,
 }
 
@@ -36,7 +36,7 @@ const SPARED: Reply = Reply::Integer(2);
 /// The options of XADD or XTRIM.
 pub(super) struct Options {
     pub(super) trim: Option<Trim>,
-    /// False after NOMKSTREAM.
+    /// A missing stream is created. This is false with the option NOMKSTREAM.
     pub(super) makes: bool,
     pub(super) wanted: Option<Wanted>,
 }
@@ -56,7 +56,7 @@ enum Threshold {
 }
 
 impl Options {
-    /// Also returns the words behind XADD's id.
+    /// Parses the options. Also returns the words that follow XADD's id.
     pub(super) fn parse(mut words: &[Bytes], is_add: bool) -> Result<(Self, &[Bytes]), Reply> {
         let syntax = |why: &str| Err(Reply::error(format!("ERR syntax error, {why}")));
         let count = |word: &[u8], name: &str| {
@@ -113,7 +113,7 @@ impl Options {
 }
 
 impl Trim {
-    /// Returns how many entries it has removed.
+    /// Trims the stream, and returns how many entries were removed.
     pub(super) fn apply(self, stream: &mut Stream<'_>) -> Result<usize, Reply> {
         let (length, limit) = (stream.len(), self.limit.unwrap_or(usize::MAX));
         let excess = match self.threshold {
@@ -152,7 +152,7 @@ impl Trim {
 }
 
 impl Stream<'_> {
-    /// Removes the entries with these ids. Returns the ids that it had.
+    /// Removes the entries with these ids. Returns the ids that existed.
     fn delete(&mut self, ids: &[Id]) -> Result<BTreeSet<Id>, Reply> {
         let found = ids.iter().zip(self.find(ids)?).filter(|(_, (_, fields))| fields.is_some());
         let (ids, positions): (BTreeSet<Id>, BTreeSet<usize>) = found.map(|(&id, (at, _))| (id, at)).unzip();
@@ -161,7 +161,8 @@ impl Stream<'_> {
         Ok(ids)
     }
 
-    /// Deletes entries under a policy, for which `done` has none pending. Returns the removed and the spared ids.
+    /// Deletes entries under a policy. `done` is the consumer group that has just acknowledged them, if any. Returns
+    /// the ids that were removed, and those that were kept because a group still needs them.
     fn delete_by(
         &mut self,
         policy: Policy,
@@ -181,7 +182,7 @@ impl Stream<'_> {
         Ok([self.delete(&others)?, spared])
     }
 
-    /// Those ids that one of the groups has not read, or not acknowledged.
+    /// The ids that some group has not read yet, or not acknowledged.
     fn needed(&mut self, groups: &[Group], ids: &[Id]) -> Result<BTreeSet<Id>, Reply> {
         let mut needed = BTreeSet::new();
         for group in groups {
@@ -194,17 +195,17 @@ impl Stream<'_> {
     }
 }
 
-pub(in crate::values) fn xtrim(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn xtrim(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let trim = Options::parse(&args[2..], false)?.0.trim.ok_or(Reply::SYNTAX)?;
     Ok(Reply::count(view.change_stream(&args[1], false, |stream| trim.apply(stream))?.unwrap_or(0)))
 }
 
-pub(in crate::values) fn xdel(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn xdel(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let deleted = view.change_stream(&args[1], false, |stream| stream.delete(&Id::parse_all(&args[2..])?))?;
     Ok(Reply::count(deleted.map_or(0, |ids| ids.len())))
 }
 
-pub(in crate::values) fn xdelex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn xdelex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     view.stream_value(&args[1])?;
     let (policy, words) = policy_and_ids(&args[2..])?;
     let replies = view.change_stream(&args[1], false, |stream| {
@@ -224,7 +225,7 @@ pub(in crate::values) fn xdelex(view: &mut View<'_>, args: &[Bytes]) -> Outcome 
     Ok(Reply::Array(replies.unwrap_or_else(|| vec![MISSING; words.len()])))
 }
 
-pub(in crate::values) fn xackdel(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+pub(crate) fn xackdel(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     view.stream_value(&args[1])?;
     let (policy, words) = policy_and_ids(&args[3..])?;
     let replies = view.change_stream(&args[1], false, |stream| {
@@ -246,7 +247,7 @@ pub(in crate::values) fn xackdel(view: &mut View<'_>, args: &[Bytes]) -> Outcome
     Ok(Reply::Array(replies.flatten().unwrap_or_else(|| vec![MISSING; words.len()])))
 }
 
-/// From `[policy] IDS count id ...`, in any order.
+/// Parses a policy, which is optional, and `IDS count id ...`, in either order.
 fn policy_and_ids(mut words: &[Bytes]) -> Result<(Policy, &[Bytes]), Reply> {
     const TOO_FEW: Reply =
         Reply::fixed_error("ERR The `numids` parameter must match the number of arguments");

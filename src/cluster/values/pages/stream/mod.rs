@@ -1,4 +1,5 @@
-//! The value of a key that holds a stream, and its trees. It knows keys and values, and nothing of what they mean.
+//! The storage of a stream: the key's value and its B-trees. This module handles entries and records as opaque keys and
+//! values.
 //!
 //! ```text
 //! flat        | format = 1 | facts | newest entries | records |                    facts are bytes after their length
@@ -16,13 +17,14 @@ mod upkeep;
 use super::edit::{Put, Splice};
 use super::head::{FORMAT, Paged, collection_id, take_root, write_root};
 use super::name::PageName;
-use super::node::{self, HEIGHT_MAX, Node, Order, Sheaf, take_number, write_number};
+use super::node::{self, HEIGHT_MAX, Node, Order, Sheaf, take_number};
 use super::read::{Found, overlapping};
-use super::{Book, Fault, Page, Pages, Patience};
+use super::{Fault, Page, PageCache, Pages, Patience};
+use crate::kind::Kind;
 use crate::limits::STREAM_TRIM_STEP;
-use crate::values::kind::Kind;
-use crate::values::prefixed::{split_prefixed, write_prefixed};
+use crate::prefixed::{split_prefixed, write_prefixed};
 use bytes::Bytes;
+use gtstore_protocol::leb128;
 use std::ops::Range;
 
 const FLAT: u8 = 1;
@@ -34,38 +36,39 @@ const RECORDS: usize = 3;
 const HEIGHTS: [(u8, u8); 4] = [(1, HEIGHT_MAX), (1, 1), (0, 0), (0, HEIGHT_MAX)];
 /// About the bytes of a record, for estimates.
 const RECORD_BYTES: usize = 48;
-/// The items that a read of an unknown number takes first. Each further read has twice as many.
+/// The number of items in the first read of a scan whose length is not known. Each further read takes twice as many.
 const FIRST_READ: usize = 8;
 
 /// A key and its value.
-pub(in crate::values) type Pair = (Bytes, Bytes);
+pub(crate) type Pair = (Bytes, Bytes);
 
 /// The position of the first item that is not below a key, and the key's value if it has one.
-pub(in crate::values) type Place = (usize, Option<Bytes>);
+pub(crate) type Place = (usize, Option<Bytes>);
 
-/// An opened stream. After a fault it must be dropped.
+/// An opened stream. It must be dropped after any of its methods has failed.
 #[derive(Debug)]
-pub(in crate::values) struct Trees<'a> {
-    /// What the commands keep beside the trees.
-    pub(in crate::values) facts: Bytes,
+pub(crate) struct Trees<'a> {
+    /// The stream's counters and last ids, which the commands encode and this module only stores.
+    pub(crate) facts: Bytes,
     state: State,
     sheaf: Sheaf<'a>,
 }
 
 #[derive(Clone, Debug)]
 struct State {
-    /// None if it is flat.
+    /// The collection id of the stream's pages; `None` if the stream is flat.
     id: Option<u64>,
-    /// About the bytes of its entries, also of the trimmed ones.
+    /// An estimate of the entries' bytes, including the trimmed entries.
     bytes: usize,
-    /// The first entries of the trees, which are no longer in the stream. Positions count from behind them.
+    /// How many entries at the start of the trees are trimmed, but not deleted yet. Positions count from the first
+    /// entry after them.
     trimmed: usize,
-    /// The prefixes of records that are to be deleted.
+    /// The key prefixes of consumer groups' records that are still to be deleted.
     dropped: Vec<Bytes>,
     roots: [Node; 4],
 }
 
-/// Keeps a stream flat, since it never outgrows a page.
+/// A source without pages. Its page size is unlimited, so every collection stays flat.
 struct NoPages;
 
 impl Pages for NoPages {
@@ -82,22 +85,22 @@ impl Pages for NoPages {
     }
 }
 
-impl Book<'_> {
-    /// A book without pages, in which every collection stays flat.
-    pub(in crate::values) fn blank() -> Self {
+impl PageCache<'_> {
+    /// A cache without pages, with which every collection stays in its key's value.
+    pub(crate) fn blank() -> Self {
         Self::new(&NoPages)
     }
 }
 
 impl<'a> Trees<'a> {
-    /// An empty stream if there is no value.
-    pub(in crate::values) fn open(
-        book: &'a Book<'a>,
+    /// Opens a key's stream, or an empty stream if there is no value.
+    pub(crate) fn open(
+        page_cache: &'a PageCache<'a>,
         key: &[u8],
         value: Option<&Bytes>,
     ) -> Result<Self, Fault> {
         let id = value.and_then(|value| collection_id(Kind::Stream, value));
-        let sheaf = Sheaf::new(book, PageName { owner: key, id: id.unwrap_or(0) }, 0);
+        let sheaf = Sheaf::new(page_cache, PageName { owner: key, id: id.unwrap_or(0) }, 0);
         let mut trees = Self { facts: Bytes::new(), state: State { id, ..State::empty() }, sheaf };
         let Some(value) = value else { return Ok(trees) };
         let take_bytes = |rest: &mut &[u8]| {
@@ -131,7 +134,7 @@ impl<'a> Trees<'a> {
     }
 
     /// Adds an entry whose key is above those of all others, also of the trimmed ones.
-    pub(in crate::values) fn append(&mut self, key: &[u8], value: &[u8]) {
+    pub(crate) fn append(&mut self, key: &[u8], value: &[u8]) {
         let (root, entry) = (&mut self.state.roots[NEWEST], join(key, value));
         let mut body = Vec::with_capacity(root.body.len() + entry.len() + 4);
         body.extend_from_slice(&root.body);
@@ -141,12 +144,12 @@ impl<'a> Trees<'a> {
     }
 
     /// Removes the first entries.
-    pub(in crate::values) fn trim(&mut self, count: usize) {
+    pub(crate) fn trim(&mut self, count: usize) {
         self.state.trimmed += count.min(self.len());
     }
 
     /// Removes the entries at ascending, distinct positions.
-    pub(in crate::values) fn remove(&mut self, positions: &[usize]) -> Result<(), Fault> {
+    pub(crate) fn remove(&mut self, positions: &[usize]) -> Result<(), Fault> {
         let first = positions.iter().zip(0..).take_while(|&(&position, at)| position == at).count();
         let runs = positions[first..].chunk_by(|a, b| a + 1 == *b);
         let stored = |position: usize| self.state.trimmed + position;
@@ -156,12 +159,12 @@ impl<'a> Trees<'a> {
     }
 
     /// Deletes all trimmed entries now, so that keys below theirs can be appended.
-    pub(in crate::values) fn forget_trimmed(&mut self) -> Result<(), Fault> {
+    pub(crate) fn forget_trimmed(&mut self) -> Result<(), Fault> {
         self.delete_trimmed(self.state.trimmed)
     }
 
     /// Gives records with ascending, distinct keys a value, or removes them.
-    pub(in crate::values) fn update(
+    pub(crate) fn update(
         &mut self,
         changes: impl Iterator<Item = (Vec<u8>, Option<Vec<u8>>)>,
     ) -> Result<(), Fault> {
@@ -177,30 +180,32 @@ impl<'a> Trees<'a> {
         self.replace(RECORDS, body)
     }
 
-    /// Removes the records with a prefix that is never used again. No key has the byte 255 behind it.
-    pub(in crate::values) fn drop_records(&mut self, prefix: Bytes) {
+    /// Marks the records with this prefix for deletion. The prefix must never be used again, and no key may continue it
+    /// with the byte 255.
+    pub(crate) fn drop_records(&mut self, prefix: Bytes) {
         self.state.dropped.push(prefix);
     }
 
     /// The entries at some positions.
-    pub(in crate::values) fn entries(&mut self, range: Range<usize>) -> Result<Vec<Pair>, Fault> {
+    pub(crate) fn entries(&mut self, range: Range<usize>) -> Result<Vec<Pair>, Fault> {
         Ok(self.read_entries(range)?.iter().map(split).collect())
     }
 
     /// The records at ascending, disjoint ranges of positions, none of which is empty.
-    pub(in crate::values) fn records(&mut self, ranges: &[Range<usize>]) -> Result<Vec<Pair>, Fault> {
+    pub(crate) fn records(&mut self, ranges: &[Range<usize>]) -> Result<Vec<Pair>, Fault> {
         let mut records = Vec::new();
         self.sheaf.read(&self.state.roots[RECORDS], 0, ranges, &mut records)?;
         Ok(records.iter().map(split).collect())
     }
 
     /// Where each key belongs among the entries.
-    pub(in crate::values) fn find_entries(&mut self, keys: &[Vec<u8>]) -> Result<Vec<Place>, Fault> {
+    pub(crate) fn find_entries(&mut self, keys: &[Vec<u8>]) -> Result<Vec<Place>, Fault> {
         let (sheaf, State { roots, trimmed, .. }) = (&mut self.sheaf, &self.state);
         in_order(keys, *trimmed, |mut keys, found| {
             let (mut start, mut patience) = (0, Patience::default());
             for tree in OLDER..=NEWEST {
-                // The first item of the leaves has a separator too.
+                // The next non-empty tree's first key bounds the keys of this tree. In the tree of leaves, even the
+                // first child has a valid separator for that.
                 let next = roots[tree + 1..=NEWEST].iter().find_map(|root| {
                     let text = node::take_item(root.height, &mut &root.body[..]).ok()??.text;
                     Some(if root.height == 0 { Order::Keyed.key(text) } else { text })
@@ -216,40 +221,40 @@ impl<'a> Trees<'a> {
         })
     }
 
-    /// Where each key, or each start of keys, belongs among the records.
-    pub(in crate::values) fn find_records(&mut self, keys: &[Vec<u8>]) -> Result<Vec<Place>, Fault> {
+    /// Where each key or key prefix belongs among the records.
+    pub(crate) fn find_records(&mut self, keys: &[Vec<u8>]) -> Result<Vec<Place>, Fault> {
         in_order(keys, 0, |keys, found| {
             self.sheaf.seek((&self.state.roots[RECORDS], Order::Keyed), 0, keys, found)
         })
     }
 
-    /// Its roots and its pages.
+    /// The stream's roots, and access to its pages.
     pub(super) fn into_parts(self) -> (Vec<Node>, Sheaf<'a>) {
         (self.state.roots.into(), self.sheaf)
     }
 
-    /// Deletes all its pages.
-    pub(in crate::values) fn delete(mut self) -> Result<(), Fault> {
+    /// Deletes all pages of the stream.
+    pub(crate) fn delete(mut self) -> Result<(), Fault> {
         self.sheaf.delete_trees(&self.state.roots)
     }
 
-    pub(in crate::values) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.state.stored().saturating_sub(self.state.trimmed)
     }
 
     /// The number of entries that are worth trimming at once.
-    pub(in crate::values) fn trim_step(&self) -> usize {
+    pub(crate) fn trim_step(&self) -> usize {
         let (count_max, bytes) = STREAM_TRIM_STEP;
         (bytes / self.state.bytes_of(1).max(1)).clamp(1, count_max)
     }
 
     /// The bytes of the entries and records in the key's own value.
-    pub(in crate::values) fn head_bytes(&self) -> usize {
+    pub(crate) fn head_bytes(&self) -> usize {
         self.state.roots[NEWEST].body.len() + self.state.roots[RECORDS].body.len()
     }
 
-    /// About the bytes of its entries and records.
-    pub(in crate::values) fn bytes(&self) -> usize {
+    /// An estimate of the bytes of the stream's entries and records.
+    pub(crate) fn bytes(&self) -> usize {
         self.state.bytes_of(self.len()) + self.state.roots[RECORDS].count * RECORD_BYTES
     }
 
@@ -259,7 +264,7 @@ impl<'a> Trees<'a> {
         Ok(())
     }
 
-    /// The ranges count the trimmed entries too.
+    /// Deletes the entries at these positions, which here count the trimmed entries too.
     fn delete_entries(&mut self, ranges: &[Range<usize>]) -> Result<(), Fault> {
         let gone = self.state.bytes_of(ranges.iter().map(Range::len).sum());
         self.state.bytes = self.state.bytes.saturating_sub(gone);
@@ -310,7 +315,7 @@ impl<'a> Trees<'a> {
         if let Some(id) = id {
             out.extend_from_slice(&id.to_be_bytes());
             for number in [self.sheaf.next, *bytes as u64, *trimmed as u64, dropped.len() as u64] {
-                write_number(&mut out, number);
+                leb128::write(&mut out, number);
             }
             dropped.iter().for_each(|prefix| write_prefixed(&mut out, prefix));
         }
@@ -326,7 +331,7 @@ impl State {
         Self { id: None, bytes: 0, trimmed: 0, dropped: Vec::new(), roots }
     }
 
-    /// The entries in its trees, with the trimmed ones.
+    /// The number of entries in the trees, including the trimmed ones.
     fn stored(&self) -> usize {
         self.roots[OLDER..=NEWEST].iter().map(|root| root.count).sum()
     }
@@ -336,13 +341,14 @@ impl State {
     }
 }
 
-/// Some positions, in ranges that double in size.
-pub(in crate::values) fn doubling(all: Range<usize>) -> impl Iterator<Item = Range<usize>> {
+/// Splits a range of positions into ranges that double in size.
+pub(crate) fn doubling(all: Range<usize>) -> impl Iterator<Item = Range<usize>> {
     let after = move |end: usize| (end < all.end).then(|| end..all.end.min(2 * end - all.start + FIRST_READ));
     std::iter::successors(after(all.start), move |range| after(range.end))
 }
 
-/// Runs a search for ascending keys on keys in any order. The first `skipped` items do not count.
+/// Sorts the keys for a search that needs them ascending, and returns the results in their original order. The first
+/// `skipped` items of the tree do not count.
 fn in_order(
     keys: &[Vec<u8>],
     skipped: usize,

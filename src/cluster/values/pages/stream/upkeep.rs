@@ -1,26 +1,27 @@
-//! What ends each write of a stream: it deletes a bounded part of what is marked, and moves what has gathered in the
-//! head into pages. So no trim fails for its size, and a stream that is trimmed with each entry seldom writes a page.
+//! The cleanup at the end of each write to a stream. It deletes a bounded part of the data that is marked for deletion,
+//! and moves the newest entries from the key's own value into pages. So no trim fails because of its size, and a stream
+//! that is trimmed with each new entry seldom writes a page.
 
 use super::{LEAVES, NEWEST, OLDER, RECORD_BYTES, RECORDS, State, Trees, doubling, join};
 use crate::limits::{PAGES_WRITTEN_BYTES_MAX, REBUILT_BYTES, STREAM_RECLAIMED_BYTES};
-use crate::values::pages::edit::Splice;
-use crate::values::pages::node::{self, Node, Order, Sheaf};
-use crate::values::pages::{Fault, PageName};
-use crate::values::prefixed::write_prefixed;
+use crate::pages::edit::Splice;
+use crate::pages::node::{self, Node, Order, Sheaf};
+use crate::pages::{Fault, PageName};
+use crate::prefixed::write_prefixed;
 use bytes::Bytes;
 
 impl Trees<'_> {
     /// Ends a change, and returns the key's new value.
-    pub(in crate::values) fn finish(mut self, key: &[u8]) -> Result<Bytes, Fault> {
-        let book = self.sheaf.book;
+    pub(crate) fn finish(mut self, key: &[u8]) -> Result<Bytes, Fault> {
+        let page_cache = self.sheaf.page_cache;
         if self.state.id.is_none() {
             self.reclaim(usize::MAX)?;
-        } else if self.has_waste() && book.written_bytes() < PAGES_WRITTEN_BYTES_MAX / 4 {
+        } else if self.has_waste() && page_cache.written_bytes() < PAGES_WRITTEN_BYTES_MAX / 4 {
             self.shrink_within_limits()?;
         }
-        if self.state.id.is_none() && self.head_bytes() > book.page_bytes() {
-            let id = book.source.new_id();
-            (self.state.id, self.sheaf) = (Some(id), Sheaf::new(book, PageName { owner: key, id }, 0));
+        if self.state.id.is_none() && self.head_bytes() > page_cache.page_bytes() {
+            let id = page_cache.source.new_id();
+            (self.state.id, self.sheaf) = (Some(id), Sheaf::new(page_cache, PageName { owner: key, id }, 0));
         }
         if self.state.id.is_some() {
             self.pass_on()?;
@@ -28,24 +29,26 @@ impl Trees<'_> {
         Ok(self.encode())
     }
 
-    /// As a flat value, unless that would have far more than `bytes_max`. Its pages stay.
-    pub(in crate::values) fn into_flat(mut self, bytes_max: usize) -> Result<Option<Bytes>, Fault> {
+    /// The stream as one value without pages, unless that would have far more than `bytes_max` bytes. Its pages are not
+    /// deleted.
+    pub(crate) fn into_flat(mut self, bytes_max: usize) -> Result<Option<Bytes>, Fault> {
         Ok(self.flatten(bytes_max)?.then(|| self.encode()))
     }
 
-    /// Shrinks as far as the step has room. The command needs none of that, so it must not fail for it.
+    /// Deletes as much of the data that is marked for deletion as the limits on one atomic write allow. The command
+    /// does not need this cleanup, so it must not fail because of it.
     ///
-    /// Sizes are averages, so a part may have far more pages than expected. Each write would then fail at the same
-    /// part. The smallest one fits even if each item has a page to itself.
+    /// Sizes are averages, so a portion may have far more pages than expected, and each write would fail at that same
+    /// portion. So smaller portions are tried. The smallest fits even if each item has a page to itself.
     fn shrink_within_limits(&mut self) -> Result<(), Fault> {
-        let (book, state) = (self.sheaf.book, self.state.clone());
-        let mark = book.mark();
+        let (page_cache, state) = (self.sheaf.page_cache, self.state.clone());
+        let mark = page_cache.mark();
         for divisor in [1, 8, 128] {
             match if divisor == 1 { self.shrink() } else { self.reclaim(STREAM_RECLAIMED_BYTES / divisor) } {
-                // The command's own entry is yet to be written.
-                Ok(()) if book.written_bytes() <= PAGES_WRITTEN_BYTES_MAX / 4 * 3 => break,
+                // Leave a quarter of the limit free, because the command's own entry is yet to be written.
+                Ok(()) if page_cache.written_bytes() <= PAGES_WRITTEN_BYTES_MAX / 4 * 3 => break,
                 Ok(()) | Err(Fault::ReadsTooMuch | Fault::WritesTooMuch) => {
-                    book.undo(mark);
+                    page_cache.undo(mark);
                     self.state = state.clone();
                 }
                 Err(fault) => return Err(fault),
@@ -54,7 +57,8 @@ impl Trees<'_> {
         Ok(())
     }
 
-    /// Deletes a part of what is marked. If that is much and little stays, it leaves the old pages to the sweep.
+    /// Deletes a portion of the data that is marked for deletion. If much is marked and little stays, it copies the
+    /// rest into the key's own value instead, and leaves the old pages to the background cleanup.
     fn shrink(&mut self) -> Result<(), Fault> {
         let is_mostly_gone = self.state.bytes_of(self.state.trimmed) > STREAM_RECLAIMED_BYTES
             && self.bytes() <= REBUILT_BYTES.1;
@@ -84,9 +88,9 @@ impl Trees<'_> {
         Ok(())
     }
 
-    /// Moves what has gathered in the head into pages.
+    /// Moves the entries and records that have accumulated in the key's own value into pages.
     fn pass_on(&mut self) -> Result<(), Fault> {
-        let (page_bytes, roots) = (self.sheaf.book.page_bytes(), &mut self.state.roots);
+        let (page_bytes, roots) = (self.sheaf.page_cache.page_bytes(), &mut self.state.roots);
         if roots[RECORDS].height == 0 && roots[RECORDS].body.len() > page_bytes / 2 {
             let body = self.sheaf.lift(Order::Keyed, 0..1, roots[RECORDS].body.to_vec())?;
             roots[RECORDS] = self.sheaf.root((1, Order::Keyed), body)?;
@@ -97,7 +101,7 @@ impl Trees<'_> {
                 (self.sheaf.lift(Order::Keyed, 0..1, entries.to_vec())?, roots[LEAVES].body.to_vec());
             let entry = node::take_item(0, &mut &entries[..])?.ok_or(Fault::Damaged)?;
             let leaf = node::take_item(1, &mut &leaves[..])?.ok_or(Fault::Damaged)?;
-            // It follows other leaves, so it needs a separator.
+            // The new leaf follows other leaves, so it needs a separator.
             node::write_child(&mut body, leaf.count, leaf.page, Order::Keyed.key(entry.text));
             body.extend_from_slice(&leaves[leaf.raw.len()..]);
             roots[LEAVES] = Node::of(1, body)?;
@@ -111,7 +115,8 @@ impl Trees<'_> {
         Ok(())
     }
 
-    /// Reads all that it has into the head. Returns false, and changes nothing, if that is more than `bytes_max`.
+    /// Reads the whole stream into the key's own value. Returns false, and changes nothing, if it has more than
+    /// `bytes_max` bytes.
     fn flatten(&mut self, bytes_max: usize) -> Result<bool, Fault> {
         let (mut entries, mut records) = (Vec::new(), Vec::new());
         for range in doubling(0..self.len()) {

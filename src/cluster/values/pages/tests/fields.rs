@@ -1,9 +1,10 @@
-//! Hashes whose fields expire, flat and in pages: against replies of Redis 8.8, against a model, and with a backlog.
+//! Tests of hashes whose fields expire, stored as one value and in pages: against the replies of Redis 8.8, against a
+//! model, and with a backlog of expired fields.
 
 use super::*;
-use crate::values::expiring;
+use crate::expiring;
 
-/// `7`, `value`, `nil`, `[1 2]`, or an error's text.
+/// Formats a reply as `7`, `value`, `nil`, `[1 2]`, or an error's text.
 fn shown(reply: &Reply) -> String {
     match reply {
         Reply::Integer(number) => number.to_string(),
@@ -75,7 +76,7 @@ fn the_commands_on_fields_answer_as_in_redis() {
 type Held = (u64, Option<u64>);
 type Model = BTreeMap<String, Held>;
 
-/// Draws a write, and does it to the model.
+/// Generates a random write, applies it to the model, and returns its command line.
 fn draw_write(model: &mut Model, now_ms: u64, all_expire: bool, rng: &mut Rng) -> String {
     let names = BTreeSet::from_iter((0..rng.range(1, 30)).map(|_| draw_name(rng)));
     let (value, end_ms) = (rng.below(100), now_ms + rng.below(300));

@@ -1,10 +1,11 @@
-//! Commands on collections in tiny pages, against the same commands on flat ones, which are compared with Redis.
+//! Runs the same commands on collections in tiny B-tree pages and on collections stored as one value, and compares the
+//! results. Other tests compare the latter with Redis.
 
 use super::*;
+use crate::call::Call;
+use crate::commands::{Stored, View};
 use crate::limits::PAGE_BYTES;
-use crate::values::call::Call;
-use crate::values::commands::{Stored, View};
-use crate::values::reply::Reply;
+use crate::reply::Reply;
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::ring::hash_slot;
@@ -14,20 +15,20 @@ mod fields;
 mod steps;
 mod streams;
 
-/// A shard. Without a size of pages its collections are flat.
+/// A simulated shard. If `page_bytes` is 0, its collections are flat and have no pages.
 #[derive(Default)]
 struct Shard {
     page_bytes: usize,
     keys: BTreeMap<Bytes, Stored>,
     pages: BTreeMap<Bytes, Bytes>,
     ids: Cell<u64>,
-    /// Its time is 1 ms after 1970, and so much later.
+    /// How far the shard's clock has advanced from its start, which is 1 ms after the Unix epoch.
     later_ms: u64,
     /// The pages that are on disk, and those of them that have been asked for.
     cold: BTreeSet<Bytes>,
     asked: RefCell<Vec<Bytes>>,
     attempts: usize,
-    /// What the commands have written, with 100 bytes for each register.
+    /// The bytes that the commands have written, including 100 bytes of overhead for each register.
     written_bytes: usize,
 }
 
@@ -58,13 +59,13 @@ impl Shard {
         let call = Call::parse(line.split(' ').map(|word| word.to_owned().into()).collect()).unwrap();
         loop {
             self.attempts += 1;
-            let book = Book::new(self);
+            let page_cache = PageCache::new(self);
             let mut view = View::new(1 + self.later_ms, self.attempts as u64, VALUE_BYTES_MAX)
-                .with_book(Some(&book).filter(|_| self.page_bytes > 0));
+                .with_page_cache(Some(&page_cache).filter(|_| self.page_bytes > 0));
             call.keys().for_each(|key| view.load(key.clone(), self.keys.get(key).cloned()));
             let (reply, heads) = (call.run(&mut view), view.take_changes().collect::<Vec<_>>());
             drop(view);
-            let (is_late, pages) = (book.is_late(), book.into_changes().collect::<Vec<_>>());
+            let (is_late, pages) = (page_cache.is_late(), page_cache.into_changes().collect::<Vec<_>>());
             if is_late {
                 self.asked.take().iter().for_each(|key| _ = self.cold.remove(key));
                 continue;
@@ -99,7 +100,7 @@ impl Shard {
         self.cold = self.pages.keys().cloned().collect();
     }
 
-    /// Changes a byte of a head or a page.
+    /// Corrupts a randomly chosen page or key's value at a random position.
     fn damage(&mut self, rng: &mut Rng) {
         let heads = self.keys.values_mut().map(|stored| &mut stored.bytes);
         let mut all: Vec<_> = if rng.once_in(8) || self.pages.is_empty() {
@@ -120,7 +121,7 @@ impl Shard {
         }
     }
 
-    /// Removes the pages of dead collections, and checks that the others are those that the heads need.
+    /// Removes the pages of deleted collections, and checks that exactly the pages reachable from the keys remain.
     fn sweep(&mut self) {
         self.cold.clear();
         let id = |key: &[u8]| self.keys.get(key).and_then(|it| collection_id(it.kind, &it.bytes));
@@ -148,7 +149,7 @@ fn is_damaged(reply: &Reply) -> bool {
     matches!(reply, Reply::Error(it) if it.text.contains("damaged"))
 }
 
-/// A reply without the order that a hash or a set has by chance.
+/// Sorts the elements of a hash or set reply, whose order is arbitrary.
 fn unordered(mut reply: Reply) -> Reply {
     match &mut reply {
         Reply::Set(items) => items.sort_by_cached_key(text),
@@ -185,7 +186,7 @@ const WHOLE: [&str; 4] = [
     "ZRANGE z 0 -1 WITHSCORES|ZRANGE x 0 -1",
 ];
 
-/// Some names share more than a separator holds, and some are larger than a page.
+/// Generates a random name. Some share a longer prefix than a separator key can hold, and some are larger than a page.
 fn draw_name(rng: &mut Rng) -> String {
     let number = rng.below(300);
     format!("{}{number}", "n".repeat([0, 0, 0, 5, 54, 70, 70, 200][number as usize % 8]))
@@ -358,9 +359,7 @@ fn a_page_is_hidden_in_the_slot_of_its_key_and_names_it() {
         for page in shard.pages.keys() {
             assert_eq!((hash_slot(page), owner_of(page)), (hash_slot(key.as_bytes()), key.as_bytes()));
             assert!(crate::register::is_reserved(page) && page.len() <= KEY_BYTES_MAX);
-            assert!(
-                crate::register::transaction_of(page).is_none() && !crate::values::runs::is_address(page)
-            );
+            assert!(crate::register::transaction_of(page).is_none() && !crate::runs::is_address(page));
         }
     }
 }

@@ -1,10 +1,11 @@
-//! The limits of one atomic step on pages: in a run, and in a batch for one key.
+//! Tests of the limits on the pages that atomic commands read and write, in a pipelined batch and in a batch for one
+//! key.
 
 use super::*;
-use crate::values::batch::replies::TOO_LARGE;
-use crate::values::batch::{self, Head, Held, Paging, Setting, decode_replies, sharers};
-use crate::values::commands::TOO_MANY_PAGES;
-use crate::values::runs::{Batch, Commands, Draft, Terms, decode_progress};
+use crate::batch::replies::TOO_LARGE;
+use crate::batch::{self, Head, Held, Paging, Setting, decode_replies, sharers};
+use crate::commands::TOO_MANY_PAGES;
+use crate::runs::{Batch, Commands, Draft, Terms, decode_progress};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::types::{SectorId, WallMs};
 use gtstore_protocol::wire::client::{Action, Status};
@@ -17,7 +18,7 @@ const SETTING: Setting = Setting {
     planted: Planted::NONE,
 };
 
-/// What a step would do. It is not stored.
+/// The result of commands that ran atomically, which the test inspects without storing it.
 #[derive(Debug)]
 struct Step {
     replies: Vec<Reply>,
@@ -38,7 +39,8 @@ impl Shard {
     }
 
     fn as_run(&self, calls: &[Call], is_multi: bool) -> Step {
-        let (mut commands, mut draft, book) = (Commands::default(), Draft::default(), Book::new(self));
+        let (mut commands, mut draft, page_cache) =
+            (Commands::default(), Draft::default(), PageCache::new(self));
         match is_multi {
             true => commands.push_multi(std::iter::empty(), calls.iter()),
             false => calls.iter().for_each(|call| commands.push(call)),
@@ -48,28 +50,28 @@ impl Shard {
         let Action::Redis { batch, .. } = draft.seal(7) else { panic!() };
         let batch = Batch::decode(&batch).unwrap();
         let held = batch.keys().iter().map(|it| Some(self.held(&it.key))).collect();
-        let ran = batch.run(held, SETTING, Some(&book));
+        let ran = batch.run(held, SETTING, Some(&page_cache));
         let run = decode_progress(ran.replies.all).unwrap().remove(0);
         Step {
             replies: decode_replies(run.replies).collect(),
             is_barred: run.is_barred,
             heads: ran.changes.into_iter().map(|(_, head)| head).collect(),
-            steps: book.steps(),
-            pages: book.into_changes().collect(),
+            steps: page_cache.steps(),
+            pages: page_cache.into_changes().collect(),
         }
     }
 
     fn as_batch(&self, calls: &[Call], sharers: usize) -> Result<Step, Status> {
         let Action::Redis { batch, .. } = Head::default().run_all(calls, sharers) else { panic!() };
-        let (key, book) = (&calls[0].args[1], Book::new(self));
+        let (key, page_cache) = (&calls[0].args[1], PageCache::new(self));
         let (replies, change) =
-            batch::run(&batch, self.held(key), SETTING, Some(Paging { key, book: &book }))?;
+            batch::run(&batch, self.held(key), SETTING, Some(Paging { key, page_cache: &page_cache }))?;
         Ok(Step {
             replies: decode_replies(replies.all).collect(),
             is_barred: false,
             heads: change.into_iter().collect(),
-            steps: book.steps(),
-            pages: book.into_changes().collect(),
+            steps: page_cache.steps(),
+            pages: page_cache.into_changes().collect(),
         })
     }
 

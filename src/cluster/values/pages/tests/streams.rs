@@ -1,8 +1,10 @@
-//! Streams in tiny pages against flat ones, and what commands on large ones cost.
+//! Compares streams in tiny B-tree pages with streams stored as one value, and checks the cost of commands on large
+//! streams.
 
 use super::*;
 
-/// A `|` ends a choice. N is the next id, I an earlier one, C a count, G a group, U a consumer, and V a value.
+/// Command templates, separated by `|`. N is the next id, I an earlier one, C a count, G a group, U a consumer, and V a
+/// value.
 const COMMANDS: &str = "XADD s N f V|XADD s N f V|XADD s N f V g V|XADD s N f V|XADD s N f V|XADD s N f V|\
     XADD s MAXLEN 90 N f V|XDEL s I I I|XTRIM s MINID I ACKED|XDELEX s DELREF IDS 2 I I|XRANGE s I I COUNT C|\
     XREVRANGE s I - COUNT C|XREAD COUNT C STREAMS s I|XREADGROUP GROUP G U COUNT C STREAMS s >|\
@@ -75,7 +77,7 @@ fn a_trim_of_any_size_succeeds_and_its_pages_go() {
     add(&mut shard, 201..203, 50_000);
     assert!(shard.pages.len() < 110, "later writes delete the rest");
 
-    // So little stays that it is copied, and the old pages are left to the sweep.
+    // So few entries remain that they are copied, and the old pages are left to the background cleanup.
     assert_eq!(shard.run("XTRIM s MAXLEN 2"), Reply::Integer(100));
     shard.sweep();
     assert_eq!(shard.pages.len(), 2);

@@ -1,8 +1,9 @@
 //! A follower of the two-phase-commit store: `PUT` and `DELETE` vote, `/commit` and `/abort` decide.
 //!
 //! A vote to commit is a prepared transaction that lists this node as a voter, so it survives restarts. The leader
-//! knows no ids. It repeats the first phase's `key` and `val` in the second, and repeats that until it gets 204.
-//! [`Follower`] remembers the latest first phases only to tell such requests apart: the cluster holds all decisions.
+//! knows no transaction ids. It repeats the first phase's `key` and `val` in the second phase, and retries the second
+//! phase until it gets 204. [`Follower`] remembers the latest votes only to tell such requests apart: the cluster holds
+//! all decisions.
 
 use super::{
     INVALID, NO_KEY, NOT_IMPLEMENTED, Pair, TEXT, UNABLE, empty, error, explained, failure, other_method,
@@ -28,27 +29,27 @@ const NOT_STRONG: &str = "error: follower needs a strong keyspace";
 /// What a follower keeps in memory.
 #[derive(Debug, Default)]
 pub(in crate::gateway) struct Follower {
-    /// Its strong keyspace, once that exists. Keyspaces are never removed.
+    /// The name of the follower's strong keyspace. It is cached once it has been found, and not looked up again.
     keyspace: Option<String>,
-    /// The newest first.
+    /// The latest votes, newest first.
     votes: VecDeque<Vote>,
 }
 
-/// A first phase.
+/// A first-phase request, and how this node voted on it.
 #[derive(Debug)]
 struct Vote {
     key: Key,
-    /// `None` if it is not known, after a restart.
+    /// The request's `val`; `None` if it was forgotten, as after a restart.
     val: Option<Bytes>,
-    /// `None` until the vote is to commit.
+    /// The prepared transaction; `None` unless the vote was to commit.
     id: Option<TransactionId>,
     /// The transaction that held the key, if that is why the vote was to abort.
     rival: Option<TransactionId>,
 }
 
-/// What a second phase says about its transaction.
+/// How a second-phase request identifies its transaction.
 struct Named {
-    /// Its key or its id. Without one, the node must have only one open vote.
+    /// The transaction's key or id. If there is neither, the node must have only one open vote.
     name: Option<Bytes>,
     val: Option<Bytes>,
 }
@@ -74,7 +75,8 @@ impl Follower {
         self.votes.push_front(vote);
     }
 
-    /// Reads the parameters of a second phase. An empty `val` counts only if a first phase had it too.
+    /// Reads the parameters of a commit or abort request. An empty `val` counts as absent, unless a vote request for
+    /// that key had an empty one too.
     fn named(&self, Pair { key, val }: Pair) -> Named {
         let name = key.filter(|key| !key.is_empty());
         let was_sent = self.votes.iter().any(|vote| Some(&vote.key) == name.as_ref() && vote.val == val);
@@ -88,7 +90,7 @@ impl Follower {
         me: NodeId,
         all: &[InDoubt],
     ) -> Result<Option<TransactionId>, Response> {
-        // Of two writes to one key the second is refused. Its abort must not hit the first.
+        // The second of two concurrent writes to a key is refused. Its abort must not abort the first write.
         let is_rival = |id| {
             named.val.is_some()
                 && self.votes.iter().any(|vote| vote.rival == Some(id) && named.may_mean(vote))
@@ -108,7 +110,7 @@ impl Follower {
             [one] => {
                 let key = one.keys.first().map(|(_, key)| Key::copy_from_slice(key)).unwrap_or_default();
                 let known = self.votes.iter().position(|vote| vote.id == Some(one.id));
-                // It becomes the newest, so that a repeated request finds it.
+                // The vote becomes the newest, so that a repeated request finds it.
                 let vote = known.and_then(|at| self.votes.remove(at));
                 self.remember(vote.unwrap_or(Vote { key, val: None, id: Some(one.id), rival: None }));
                 Ok(Some(one.id))
@@ -160,7 +162,7 @@ pub(super) fn vote(gateway: &mut Gateway, method: Method, key: Key, val: Bytes) 
     } else {
         Transaction::new().when(Comparison::exists(&key)).then(Op::delete(&key))
     };
-    // From now on a second phase is about this request, and not about an earlier one that was decided.
+    // Remember the request now, so that a later commit or abort of this key refers to it, and not to an earlier one.
     gateway.follower.remember(Vote { key: key.clone(), val: Some(val.clone()), id: None, rival: None });
     in_keyspace(gateway, |keyspace| {
         ask(TransactionCall::Vote(transaction), keyspace, 0, |gateway, reply| {
@@ -202,7 +204,7 @@ pub(in crate::gateway) fn decide(
             };
             ask(decision(id, commit), "", 0, move |_, reply| {
                 let reply = reply.map_err(|why| failure(&why))?;
-                // The leader may repeat its word for longer than a decision is remembered.
+                // The leader may repeat its decision for longer than the cluster remembers the transaction.
                 if reply != TransactionReply::NotPrepared {
                     reply.confirms(commit).map_err(|why| failure(&why))?;
                 }

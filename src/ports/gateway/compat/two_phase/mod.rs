@@ -1,14 +1,15 @@
 //! The two-phase-commit store: `/?key=K&val=V`, and `/register` at a leader.
 //!
-//! Its programs send `key` and `val` with every request, empty if unused. They know the statuses 200, 201, 202, 204 and
-//! 500, and keep 40 bytes for an error's text, so details go into a header. Methods it never had get status 405.
+//! That store's programs send `key` and `val` with every request, empty if unused. They know the statuses 200, 201,
+//! 202, 204 and 500, and have 40 bytes for an error's text, so details go into a header. Methods that the store never
+//! had get status 405.
 
 pub(in crate::gateway) mod follower;
 
 use super::{Role, member_at};
 use crate::gateway::ask::ask_status;
 use crate::gateway::keys::{Deleted, delete, entry, written};
-use crate::gateway::params::{Params, Terms};
+use crate::gateway::params::{KeyOptions, Params};
 use crate::gateway::{Answered, Gateway, Next};
 use bytes::Bytes;
 use gtstore_protocol::client::{Answer, Call, Error, Target};
@@ -57,7 +58,7 @@ fn empty(status: u16) -> Response {
     Response { status, ..Response::default() }
 }
 
-/// The route has no such method.
+/// The response to a method that the route does not have.
 fn other_method(allowed: &str) -> Response {
     Response { status: 405, ..error(INVALID) }.with("Allow", allowed)
 }
@@ -86,29 +87,31 @@ pub(in crate::gateway) fn root(
     let Pair { key, val } = Pair::of(params)?;
     let key = key.filter(|_| method != Method::Put || val.is_some()).ok_or_else(|| error(INVALID))?;
     let val = val.unwrap_or_default();
-    let terms = Terms::of(&gateway.options.compat.keyspace);
+    let options = KeyOptions::of(&gateway.options.compat.keyspace);
     match (gateway.options.compat.role, method) {
         (Role::Leader, Method::Put) => Next::ask(
-            Call::Put { item: terms.to_write(key), value: val, context: None },
+            Call::Put { item: options.to_write(key), value: val, context: None },
             0,
             |_, _, outcome| {
                 outcome.and_then(written).map_err(|error| failure(&error))?;
                 Ok(Next::Respond(empty(201)))
             },
         ),
-        (Role::Leader, Method::Delete) => delete(key, terms, None, |_, deleted| match deleted {
+        (Role::Leader, Method::Delete) => delete(key, options, None, |_, deleted| match deleted {
             Deleted::Done(_) => empty(201),
             Deleted::Missing(_) => error(NO_KEY),
             Deleted::Failed(why) => failure(&why),
         }),
-        (Role::Leader, _) => read(&terms, key),
+        (Role::Leader, _) => read(&options, key),
         (Role::Follower, Method::Put | Method::Delete) => follower::vote(gateway, method, key, val),
-        (Role::Follower, _) => follower::in_keyspace(gateway, |keyspace| read(&Terms::of(keyspace), key)),
+        (Role::Follower, _) => {
+            follower::in_keyspace(gateway, |keyspace| read(&KeyOptions::of(keyspace), key))
+        }
     }
 }
 
-fn read(terms: &Terms, key: Key) -> Answered {
-    Next::ask(Call::Get { item: terms.to_read(key) }, 0, |_, _, outcome| {
+fn read(options: &KeyOptions, key: Key) -> Answered {
+    Next::ask(Call::Get { item: options.to_read(key) }, 0, |_, _, outcome| {
         let found = outcome.and_then(entry).map_err(|error| failure(&error))?;
         let value = found.value().ok_or_else(|| error(NO_KEY))?;
         Ok(Next::Respond(Response::new(200, TEXT, value.clone())))

@@ -13,7 +13,7 @@ const ROLES = {
   keyspaces: "create, change and delete keyspaces",
   cluster: "change the membership, repair and erase",
   transactions: "prepare and decide transactions",
-  backup: "take backups, and thereby read every key",
+  backup: "take backups, and thereby read every key and the hashes of all passwords",
   scripts: "run Lua scripts on its keys",
   faults: "inject faults",
   admin: "manage access, and do everything else",

@@ -105,7 +105,7 @@ async function mirrorsInto(now) {
 function readRecord(text, now) {
   try {
     const { source, complete_until: until } = JSON.parse(text);
-    return { source: String(source ?? ""), lag: until ? Math.max(now - Date.parse(until), 0) : null };
+    return { source: String(source ?? ""), lag: source && until ? Math.max(now - Date.parse(until), 0) : null };
   } catch {
     return { source: "", lag: null };
   }

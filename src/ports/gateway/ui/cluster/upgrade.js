@@ -71,5 +71,6 @@ async function finish(level) {
     command: "gtstore cluster upgrade --finish",
     verb: "Finish the upgrade",
   });
-  if (isAgreed) await ask("POST", `/v1/cluster/upgrade?level=${level}`);
+  // The server waits up to 10 seconds for the manager.
+  if (isAgreed) await ask("POST", `/v1/cluster/upgrade?level=${level}`, { timeoutMs: 15000 });
 }

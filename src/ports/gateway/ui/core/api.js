@@ -2,7 +2,8 @@
 
 import { announceLogout, forgetLogin, login, loginHeader } from "./login.js";
 
-/** @typedef {{body?: BodyInit, headers?: Record<string, string>, signal?: AbortSignal}} Options */
+/** @typedef {{body?: BodyInit, headers?: Record<string, string>, signal?: AbortSignal,
+ *   timeoutMs?: number}} Options */
 
 const TIMEOUT_MS = 8000;
 
@@ -50,12 +51,13 @@ export async function send(method, path, { body, headers, signal }) {
  * @param {string} method @param {string} path @param {Options} [options] */
 export async function exchange(method, path, options) {
   const late = new AbortController();
-  const timer = setTimeout(() => late.abort(), TIMEOUT_MS);
+  const timeoutMs = options?.timeoutMs ?? TIMEOUT_MS;
+  const timer = setTimeout(() => late.abort(), timeoutMs);
   try {
     const response = await send(method, path, { ...options, signal: late.signal });
     return { response, text: await response.text() };
   } catch {
-    const why = late.signal.aborted ? `no answer within ${TIMEOUT_MS / 1000} seconds` : "the server cannot be reached";
+    const why = late.signal.aborted ? `no answer within ${timeoutMs / 1000} seconds` : "the server cannot be reached";
     throw new Refusal(0, method === "GET" ? why : `${why}, so the outcome is unknown`);
   } finally {
     clearTimeout(timer);

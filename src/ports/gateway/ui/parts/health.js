@@ -18,7 +18,7 @@ const DETAILS = [
   [["split", "manager_cut_off", "distance"], "cluster/network", "Show the network"],
   [["short", "lost", "no_quorum", "no_majority"], "cluster/ring", "Show the ring"],
   [["hints", "hints_dropped", "given_up", "copies_stuck"], "cluster/transfers", "Show transfers"],
-  [["manager", "manager_disk", "standby"], "cluster/nodes", "Show the managers"],
+  [["manager", "manager_disk", "standby", "sealed"], "cluster/nodes", "Show the managers"],
 ];
 /** The page that mends a kind of finding, its button, and the role that it needs.
  * @type {[string[], string, string, string][]} */

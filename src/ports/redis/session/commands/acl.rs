@@ -3,8 +3,8 @@
 use super::words::map;
 use crate::redis::session::state::Context;
 use bytes::Bytes;
-use gtstore_cluster::access::{CHANNELS, Pattern, Rights, Role, User};
-use gtstore_cluster::values::reply::Reply;
+use gtstore_access::{CHANNELS, Pattern, Rights, Role, User};
+use gtstore_values::reply::Reply;
 
 pub(super) fn run(cx: &Context<'_>, sub: &str, args: &[Bytes]) -> Reply {
     // As in a Redis without passwords, an open cluster has one user, who may do everything.
@@ -44,7 +44,7 @@ fn keys(rights: &Rights) -> String {
     all.map(|word| word.replace(' ', "\\x20")).collect::<Vec<_>>().join(" ")
 }
 
-/// The channels that it may subscribe to. Redis has no notation for the right to publish alone.
+/// The channels that a user may subscribe to. Redis has no notation for the right to publish alone.
 fn channels(rights: &Rights) -> String {
     let word = |pattern: &Pattern| {
         let text = pattern.keyspace().is_none_or(|name| name == CHANNELS).then(|| pattern.to_string())?;

@@ -2,13 +2,13 @@
 
 use super::words::{is, map};
 use bytes::Bytes;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::commands::glob;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::table::{self, Flags, Keys, Own, Spec};
+use gtstore_values::call::Call;
+use gtstore_values::commands::glob;
+use gtstore_values::reply::Reply;
+use gtstore_values::table::{self, Flags, Keys, Own, Spec};
 
 pub(super) fn run(sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {
-    // More names than there are commands would only repeat themselves, in a reply of any size.
+    // The names are capped, since a long list of repeated names could make a reply of any size.
     let named = || args.iter().take(2 * table::all().count()).map(|name| find(name));
     Ok(match (sub, args) {
         ("count", _) => Reply::count(table::all().count()),
@@ -87,7 +87,8 @@ fn is_pubsub(spec: &Spec) -> bool {
     matches!(spec.own(), Some(Own::PubSub(_)))
 }
 
-/// Name, arity, flags, first key, last key, step, categories, tips, key specifications and subcommands.
+/// A command's entry in COMMAND INFO: name, arity, flags, first key, last key, step, categories, tips, key
+/// specifications and subcommands.
 fn info(spec: &Spec) -> Reply {
     let (places, is_movable): ([i64; 3], _) = match spec.keys {
         Keys::None => ([0; 3], false),

@@ -3,11 +3,11 @@
 use super::words::{is, label, number, quote, too_many_words};
 use crate::redis::run::Database;
 use crate::redis::session::multi::Multi;
-use crate::redis::session::state::{Context, Pause, Replies, Session, Stage};
+use crate::redis::session::state::{Context, Pause, ReplyMode, Session, Stage};
 use bytes::Bytes;
-use gtstore_cluster::values::commands::integer;
-use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::wire::peer::Topic;
+use gtstore_values::commands::integer;
+use gtstore_values::reply::Reply;
 use std::collections::BTreeSet;
 
 pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {
@@ -37,12 +37,12 @@ pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Rep
         ("setinfo", [field, _]) => {
             return Err(Reply::error(format!("ERR Unrecognized option '{}'", quote(field))));
         }
-        // No client is evicted for its memory, and no key for its age.
+        // These settings have no effect: no client is evicted for its memory, and no key for its age.
         ("no-evict" | "no-touch", [mode]) if is(mode, "on") || is(mode, "off") => {}
-        ("reply", [mode]) if is(mode, "on") => session.choices.replies = Replies::On,
-        ("reply", [mode]) if is(mode, "off") => session.choices.replies = Replies::Off,
-        ("reply", [mode]) if is(mode, "skip") && session.choices.replies == Replies::Off => {}
-        ("reply", [mode]) if is(mode, "skip") => session.choices.replies = Replies::Skip(2),
+        ("reply", [mode]) if is(mode, "on") => session.choices.replies = ReplyMode::On,
+        ("reply", [mode]) if is(mode, "off") => session.choices.replies = ReplyMode::Off,
+        ("reply", [mode]) if is(mode, "skip") && session.choices.replies == ReplyMode::Off => {}
+        ("reply", [mode]) if is(mode, "skip") => session.choices.replies = ReplyMode::Skip(2),
         ("pause", [ms]) => pause(cx, ms, b"all")?,
         ("pause", [ms, mode]) => pause(cx, ms, mode)?,
         ("unblock", [id, mode @ ..]) => return unblock(cx, id, mode),
@@ -131,7 +131,8 @@ fn line(cx: &Context<'_>, session: &Session) -> String {
         Some(Multi::Doomed) => 0,
         None => -1,
     };
-    // Clients read `db` as a number. Some refuse a field that they do not know, so that is there only if it must be.
+    // Clients read `db` as a number. Some refuse a field that they do not know, so `keyspace` is shown only for a named
+    // keyspace.
     let (db, keyspace) = match &choices.database {
         Database::Numbered(number) => (i16::from(*number), String::new()),
         Database::Named(name) => (-1, format!(" keyspace={name}")),
@@ -152,7 +153,8 @@ fn line(cx: &Context<'_>, session: &Session) -> String {
     )
 }
 
-/// Closes the sessions that are meant, and returns their number. The caller's own still gets its reply.
+/// Closes the sessions that `is_meant` selects, and returns their number. The caller's own session still gets its
+/// reply.
 fn kill(cx: &mut Context<'_>, is_meant: impl Fn(&Session) -> bool) -> usize {
     let mut count = 0;
     for other in cx.others.values_mut().filter(|other| other.stage == Stage::Open && is_meant(other)) {

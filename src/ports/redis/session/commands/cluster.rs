@@ -11,10 +11,10 @@ use crate::redis::run::Database;
 use crate::redis::session::state::Context;
 use bytes::Bytes;
 use core::net::IpAddr;
-use gtstore_cluster::values::commands::integer;
-use gtstore_cluster::values::reply::{Fate, Reply};
 use gtstore_protocol::ring::{HASH_SLOTS, Table, hash_slot};
 use gtstore_protocol::types::{KeyspaceId, NodeId, SectorId};
+use gtstore_values::commands::integer;
+use gtstore_values::reply::{Fate, Reply};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::ops::RangeInclusive;
@@ -82,7 +82,7 @@ struct Map<'a> {
     masters: BTreeMap<NodeId, (String, u16)>,
     /// First slot, last slot and master, in order. Empty until the cluster serves.
     ranges: Vec<(usize, usize, NodeId)>,
-    /// Slots none of whose owners is well.
+    /// The number of slots that have no healthy owner.
     failed: usize,
 }
 

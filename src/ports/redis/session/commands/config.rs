@@ -7,10 +7,10 @@ use crate::redis::run::DATABASES;
 use crate::redis::session::activity::Metrics;
 use crate::redis::session::state::Context;
 use bytes::Bytes;
-use gtstore_cluster::values::commands::{glob, integer};
-use gtstore_cluster::values::events::Classes;
-use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::ring::Durability;
+use gtstore_values::commands::{glob, integer};
+use gtstore_values::events::Classes;
+use gtstore_values::reply::Reply;
 
 const SLOWER_THAN: &str = "slowlog-log-slower-than";
 const ENTRIES_MAX: &str = "slowlog-max-len";
@@ -54,7 +54,7 @@ fn settings(cx: &Context<'_>) -> [(&'static str, String); 14] {
     ]
 }
 
-/// Sets all or nothing. A fixed setting may be set to the value that it has.
+/// CONFIG SET. It sets all the settings or none. A fixed setting may be set to the value that it has.
 fn set(cx: &mut Context<'_>, args: &[Bytes]) -> Result<(), Reply> {
     let (settings, slow) = (settings(cx), &mut cx.shared.activity.slow);
     let mut classes = None;

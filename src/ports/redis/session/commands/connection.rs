@@ -5,15 +5,15 @@ use crate::redis::resp::Protocol;
 use crate::redis::run::{DATABASES, Database};
 use crate::redis::session::access;
 use crate::redis::session::host::Host;
-use crate::redis::session::state::{Attempt, Choices, Context, Session};
+use crate::redis::session::state::{Choices, Context, LoginState, Session};
 use bytes::Bytes;
-use gtstore_cluster::access::{Need, login_of};
-use gtstore_cluster::values::REDIS_VERSION;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::commands::integer;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::table::Own;
+use gtstore_access::{Need, login_of};
 use gtstore_protocol::wire::hello::Login;
+use gtstore_values::REDIS_VERSION;
+use gtstore_values::call::Call;
+use gtstore_values::commands::integer;
+use gtstore_values::reply::Reply;
+use gtstore_values::table::Own;
 
 /// The words of `HELLO [version [AUTH user password] [SETNAME name]]`.
 struct Hello<'a> {
@@ -68,7 +68,7 @@ pub(in crate::redis::session) fn login_in(call: &Call) -> Option<Option<Login>> 
     Some(Some(login_of(user, password)))
 }
 
-/// HELLO. After an error nothing has changed.
+/// Runs HELLO. After an error nothing has changed.
 pub(super) fn hello(cx: &mut Context<'_>, args: &[Bytes]) -> Result<Reply, Reply> {
     let Hello { protocol, login, name } = Hello::parse(args)?;
     login.map(|(user, _)| log_in(cx.session, user)).transpose()?;
@@ -133,7 +133,7 @@ pub(in crate::redis::session) fn database(host: &dyn Host, word: &[u8]) -> Resul
 
 pub(super) fn reset(cx: &mut Context<'_>) -> Reply {
     (cx.session.choices, cx.session.multi) = (Choices::default(), None);
-    cx.session.attempt = Attempt::Idle;
+    cx.session.login = LoginState::Idle;
     cx.session.unwatch();
     cx.shared.hub.forget(cx.session);
     cx.shared.activity.monitors.remove(&cx.session.conn);

@@ -6,11 +6,11 @@ use crate::redis::run::{DATABASES, Database};
 use crate::redis::session::activity::Counts;
 use crate::redis::session::state::Context;
 use bytes::Bytes;
-use gtstore_cluster::values::REDIS_VERSION;
-use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::wire::peer::Topic;
+use gtstore_values::REDIS_VERSION;
+use gtstore_values::reply::Reply;
 
-/// With more keys, their counts are kept for a second. Thousands of clients may connect at once.
+/// Above this many keys, INFO's counts of keys are cached for a second. Thousands of clients may connect at once.
 const FRESH_KEYS_MAX: u64 = 1000;
 
 type Lines = Vec<String>;
@@ -27,7 +27,8 @@ const SECTIONS: [Section; 10] = [
     ("Replication", true, |_| fixed(&["role:master", "connected_slaves:0", "master_repl_offset:0"])),
     ("CPU", true, |cx| vec![format!("used_cpu_user:{:.6}", cx.host.cpu_us() as f64 / 1e6)]),
     ("Commandstats", false, commands),
-    // Cluster clients insist on this. The others go by `redis_mode`, and would keep to database 0 if that said so.
+    // Cluster clients require this line. The others go by `redis_mode`, and would keep to database 0 if that said
+    // `cluster`.
     ("Cluster", true, |_| fixed(&["cluster_enabled:1"])),
     ("Keyspace", true, keyspace),
 ];

@@ -4,10 +4,10 @@ use crate::redis::session::state::Context;
 use gtstore_protocol::ring::{KeyspaceLimits, WhenFull};
 
 pub(super) struct Memory {
-    /// 0 without a bound.
+    /// The bound in bytes; 0 if the database has none.
     pub(super) max: u64,
     pub(super) policy: &'static str,
-    /// Without a bound, the memory of the process.
+    /// The bytes that the database uses. Without a bound, this is the memory of the process.
     pub(super) used: u64,
     pub(super) evicted: u64,
 }

@@ -18,9 +18,9 @@ use super::pubsub;
 use super::redirect;
 use super::scripts;
 use super::state::{Context, Stage};
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::reply::Reply;
-use gtstore_cluster::values::table::{Flags, Own, PubSub};
+use gtstore_values::call::Call;
+use gtstore_values::reply::Reply;
+use gtstore_values::table::{Flags, Own, PubSub};
 use words::{is, too_many_words};
 
 /// Runs a command of the session. MULTI, EXEC, DISCARD and WATCH are not among them.
@@ -28,7 +28,7 @@ pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
     if call.spec.flags.has(Flags::SCRIPT) {
         return scripts::refusal(cx, call);
     }
-    // Any other is a WAIT inside MULTI, where it does not wait.
+    // The only other command that gets here is a WAIT inside MULTI, where it does not wait.
     let Some(own) = call.spec.own() else { return Reply::Integer(0) };
     let name = call.spec.name;
     let (family, sub) = name.split_once('|').unwrap_or((name, ""));

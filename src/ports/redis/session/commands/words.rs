@@ -1,7 +1,7 @@
 //! Small helpers for the words of commands and of their replies.
 
 use crate::limits::REDIS_NAME_BYTES_MAX;
-use gtstore_cluster::values::reply::Reply;
+use gtstore_values::reply::Reply;
 
 /// Bytes of a client's word that an error quotes.
 const QUOTED_BYTES_MAX: usize = 128;
@@ -33,7 +33,7 @@ pub(super) fn map(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Re
     Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
 }
 
-/// A name that fits into a line of CLIENT LIST. `what` begins the error.
+/// Checks that a name fits into a line of CLIENT LIST, and returns it. `what` begins the error.
 pub(super) fn label(word: &[u8], what: &str) -> Result<String, Reply> {
     if word.len() > REDIS_NAME_BYTES_MAX {
         return Err(Reply::error(format!("ERR {what} cannot be longer than {REDIS_NAME_BYTES_MAX} bytes.")));

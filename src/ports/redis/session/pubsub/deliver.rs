@@ -1,19 +1,20 @@
-//! Gives an item from any node to this node's subscribers, in as many turns as that takes.
+//! Delivers an item from any node to this node's subscribers, in as many turns as that takes. An item is a message, or
+//! a query of PUBSUB.
 
 use super::registry::{Name, Registry};
-use crate::limits::{REDIS_DELIVERY_STEPS, REDIS_MATCH_STEPS_MAX};
+use crate::limits::{REDIS_DELIVERY_STEPS_PER_TURN, REDIS_DELIVERY_STEPS_PER_VISIT, REDIS_MATCH_STEPS_MAX};
 use crate::redis::resp::{encode, encode_push};
 use crate::redis::session::activity::Metrics;
 use crate::redis::session::state::{Session, Stage};
 use bytes::Bytes;
-use gtstore_cluster::access::{Keys, Need};
-use gtstore_cluster::node::Bit;
-use gtstore_cluster::values::commands::glob;
-use gtstore_cluster::values::reply::Reply;
+use gtstore_access::{Keys, Need};
+use gtstore_node::Bit;
 use gtstore_protocol::limits::channels::{ITEM_BYTES_MAX, ITEM_OVERHEAD_BYTES};
 use gtstore_protocol::types::{ConnId, Instant};
 use gtstore_protocol::wire::codec::SHARED_BYTES_MIN;
 use gtstore_protocol::wire::peer::{Audience, Item, Publication, Tally, Topic};
+use gtstore_values::commands::glob;
+use gtstore_values::reply::Reply;
 use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -22,7 +23,7 @@ const SLOW_PATTERN: Reply = Reply::fixed_error(
     "ERR a pattern of this connection takes too long to match; subscribe to a simpler one",
 );
 
-/// The sessions, and what may be done for them in this turn.
+/// The sessions that may receive messages, with what a delivery updates.
 pub(in crate::redis::session) struct Readers<'a> {
     pub(in crate::redis::session) now: Instant,
     pub(in crate::redis::session) sessions: &'a mut BTreeMap<ConnId, Box<Session>>,
@@ -30,11 +31,11 @@ pub(in crate::redis::session) struct Readers<'a> {
     pub(in crate::redis::session) metrics: &'a mut Metrics,
 }
 
-/// How far the oldest item has come, and the work of this turn.
+/// The progress in delivering the oldest message or PUBSUB query, and the work done in this turn of the event loop.
 #[derive(Debug, Default)]
 pub(super) struct Delivery {
     pub(super) steps: usize,
-    /// The last name that was looked at, if a turn has ended within the item.
+    /// The last channel or pattern that was handled, if the delivery was interrupted at the end of a turn.
     after: Option<Name>,
     count: u32,
     is_behind: bool,
@@ -44,22 +45,23 @@ pub(super) struct Delivery {
 
 impl Delivery {
     pub(super) fn has_used_turn(&self) -> bool {
-        self.steps >= REDIS_DELIVERY_STEPS.0
+        self.steps >= REDIS_DELIVERY_STEPS_PER_TURN
     }
 
-    /// Goes on with an item. Returns its tally, unless the turn is used up first.
+    /// Continues to deliver a message, or to answer a PUBSUB query. Returns this node's result, or `None` if the budget
+    /// for this turn of the event loop runs out first.
     pub(super) fn advance(
         &mut self,
         (item, published): (&Item, Instant),
         registry: &Registry,
         readers: &mut Readers<'_>,
     ) -> Option<Tally> {
-        self.steps += REDIS_DELIVERY_STEPS.1;
+        self.steps += REDIS_DELIVERY_STEPS_PER_VISIT;
         let tally = match item {
             Item::Message(message) => self.publish((message, published), registry, readers)?,
             Item::Names { topic, pattern } => self.list(*topic, pattern.as_deref(), registry)?,
             Item::Counts { topic, names } => {
-                self.steps += names.len() * REDIS_DELIVERY_STEPS.1;
+                self.steps += names.len() * REDIS_DELIVERY_STEPS_PER_VISIT;
                 let count = |name| registry.subscribers(*topic, name).map_or(0, BTreeSet::len) as u32;
                 Tally::Counts(names.iter().map(count).collect())
             }
@@ -122,15 +124,16 @@ impl Delivery {
         Some(Tally::Names(std::mem::take(&mut self.names)))
     }
 
-    /// None if the pattern takes too long.
+    /// Whether a channel matches a pattern; `None` if the pattern takes too long.
     fn matches(&mut self, pattern: &[u8], channel: &[u8]) -> Option<bool> {
         let mut left = REDIS_MATCH_STEPS_MAX;
         let is_match = glob::matches_within(pattern, channel, &mut left);
-        self.steps += REDIS_DELIVERY_STEPS.1 + REDIS_MATCH_STEPS_MAX - left;
+        self.steps += REDIS_DELIVERY_STEPS_PER_VISIT + REDIS_MATCH_STEPS_MAX - left;
         is_match
     }
 
-    /// None if the item must go on behind this name in the next turn.
+    /// Returns `None` if the budget for this turn is used up. The delivery then resumes after this name in the next
+    /// turn.
     fn pause_after(&mut self, name: &Name) -> Option<()> {
         self.after = self.has_used_turn().then(|| name.clone());
         self.after.is_none().then_some(())
@@ -147,10 +150,10 @@ impl Delivery {
         let words = pattern.into_iter().chain([&message.channel, &message.payload]).cloned().map(Reply::Bulk);
         let words: SmallVec<[Reply; 4]> = std::iter::once(Reply::bulk(kind)).chain(words).collect();
         let bytes = message.channel.len() + message.payload.len();
-        self.steps += conns.len() * (REDIS_DELIVERY_STEPS.1 + bytes.min(SHARED_BYTES_MIN) / 4);
+        self.steps += conns.len() * (REDIS_DELIVERY_STEPS_PER_VISIT + bytes.min(SHARED_BYTES_MIN) / 4);
         for conn in conns {
             let Some(session) = readers.sessions.get_mut(conn) else { continue };
-            // A message that has waited for this node is not for those who have come since.
+            // A message that was delayed is not for clients that subscribed after it was published.
             if session.stage != Stage::Open || session.subscriber.subscribed.0 > published {
                 continue;
             }
@@ -171,7 +174,7 @@ impl Delivery {
 }
 
 impl Readers<'_> {
-    /// Ends the sessions that have made a subscription since `from`, and had one at `to`. They get no error, because
+    /// Closes the subscribers that may have missed a message between `from` and `to`. They get no error reply, because
     /// clients subscribe again only after a lost connection.
     pub(super) fn end_missed(&mut self, from: Instant, to: Instant) {
         let mut count = 0;

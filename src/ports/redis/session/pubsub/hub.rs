@@ -1,57 +1,67 @@
-//! What all sessions share of pub/sub: it gives the node their orders, and takes its events.
+//! The pub/sub state that all sessions share. It passes their requests (*orders*) to the node, and handles the node's
+//! events.
 
 use super::deliver::{Delivery, Readers};
 use super::registry::Registry;
 use super::replies::{AWAITED, Form, parts};
 use super::subscriber::Subscriber;
-use crate::limits::{REDIS_FILTER_CLEARED_MS, REDIS_PUBLISHER_PACE, REDIS_PUBLISHING_BYTES_MAX};
-use crate::redis::run::{Outcome, Ticket};
+use crate::limits::{
+    REDIS_FILTER_CLEARED_MS, REDIS_PUBLISHER_BYTES_PER_US, REDIS_PUBLISHER_PAUSE_MS_MAX,
+    REDIS_PUBLISHING_BYTES_MAX,
+};
+use crate::redis::run::{JobId, Outcome};
 use crate::redis::session::state::Session;
 use bytes::Bytes;
-use gtstore_cluster::values::events::Classes;
-use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::limits::channels::{CHANNEL_BYTES_MAX, ITEM_BYTES_MAX, WINDOW_BYTES};
 use gtstore_protocol::types::{ConnId, Instant};
 use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder};
 use gtstore_protocol::wire::peer::{Item, Publication, Tally, Topic};
+use gtstore_values::events::Classes;
+use gtstore_values::reply::Reply;
 use slab::Slab;
 use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Debug, Default)]
 pub(in crate::redis::session) struct Hub {
     registry: Registry,
-    /// The filter that the node has, and when it is replaced although it only has bits too many.
-    told: Bytes,
+    /// The bit filter of this node's subscriptions, as last sent. Other nodes use it to decide which messages to
+    /// forward.
+    sent_filter: Bytes,
+    /// When to send a new subscription filter after unsubscribes. That is not urgent, so it is delayed.
     clear_at: Option<Instant>,
-    /// The ticket of the latest filter with new bits, and whether the node is yet to be given that.
-    telling: (u64, bool),
+    /// The id of the request that sends the filter with the latest new subscriptions.
+    filter_order: u64,
+    /// New subscriptions have set bits in the filter, and the node has not been given it yet.
+    is_filter_due: bool,
     orders: Vec<ChannelOrder>,
-    last_ticket: u64,
+    last_order_id: u64,
     awaited: BTreeMap<u64, Awaited>,
-    /// The weight of the items among them.
+    /// The total bytes of the messages and PUBSUB queries for which the nodes' answers are awaited.
     awaited_bytes: usize,
-    /// The items of the reply that is being made: each one's ticket, form and weight.
+    /// The messages and queries that the current command has sent: each one's request id, reply format and size in
+    /// bytes.
     begun: Vec<(u64, Form, usize)>,
     deferred: Slab<Deferred>,
-    /// The orders that are done, and the node's other events in their order.
+    /// The pub/sub requests that the node has completed, each with the answers of all nodes.
     done: Vec<(u64, Vec<Tally>)>,
+    /// The node's other events, in their order.
     inbox: VecDeque<ChannelEvent>,
     delivery: Delivery,
 }
 
-/// Who waits for an order.
+/// Who waits for a pub/sub request to complete.
 #[derive(Debug)]
 enum Awaited {
-    /// The output of these sessions.
+    /// These sessions, whose output is held back until the request is complete.
     Output(Vec<ConnId>),
-    /// A place in a deferred reply.
+    /// One element of a reply that waits for the nodes' answers.
     Part { deferred: usize, place: usize, form: Form, bytes: usize },
 }
 
-/// A reply with this many places to fill.
+/// A reply that waits for the nodes' answers. `left` counts its elements that are still to be filled in.
 #[derive(Debug)]
 struct Deferred {
-    ticket: Ticket,
+    job_id: JobId,
     reply: Reply,
     left: usize,
 }
@@ -67,60 +77,63 @@ impl Hub {
         Ok(())
     }
 
-    /// Sends an item. Returns what stands for its reply, which must be [deferred](Self::defer).
+    /// Sends a message or a PUBSUB query to the nodes. Returns a placeholder for its reply, which must be
+    /// [deferred](Self::defer).
     pub(super) fn ask(&mut self, item: Item, form: Form) -> Result<Reply, Reply> {
-        let (item, ticket) = (checked(item)?, self.next_ticket());
-        // The answer to a short question may be long.
+        let (item, order) = (checked(item)?, self.next_order_id());
+        // A query for channel names is short, but its answer may be long, so count extra bytes for it.
         let bytes = item.bytes() + if matches!(item, Item::Names { .. }) { WINDOW_BYTES } else { 0 };
-        self.begun.push((ticket, form, bytes));
-        self.orders.push(ChannelOrder::Send { ticket: Some(ticket), item });
+        self.begun.push((order, form, bytes));
+        self.orders.push(ChannelOrder::Send { ticket: Some(order), item });
         Ok(AWAITED)
     }
 
-    /// Keeps the reply for which items were just sent, until their tallies have come.
-    pub(super) fn defer(&mut self, ticket: Ticket, mut reply: Reply) {
+    /// Holds back a reply with placeholders, until the nodes have answered the messages or queries that were just sent.
+    pub(super) fn defer(&mut self, job_id: JobId, mut reply: Reply) {
         let (deferred, left) = (self.deferred.vacant_key(), self.begun.len());
         let places = parts(&mut reply).iter().enumerate().filter(|(_, part)| **part == AWAITED);
         for ((place, _), (order, form, bytes)) in places.zip(self.begun.drain(..)) {
             self.awaited_bytes += bytes;
             self.awaited.insert(order, Awaited::Part { deferred, place, form, bytes });
         }
-        self.deferred.insert(Deferred { ticket, reply, left });
+        self.deferred.insert(Deferred { job_id, reply, left });
     }
 
-    /// Subscribes a session. Its output waits until the other nodes know, so no later PUBLISH passes it by.
+    /// Subscribes a session. Its output waits until the other nodes know, so that no later PUBLISH misses it.
     pub(super) fn subscribe(&mut self, now: Instant, session: &mut Session, topic: Topic, name: &[u8]) {
         let (conn, own) = (session.conn, &mut session.subscriber);
         own.subscribed = (if own.is_subscribed() { own.subscribed.0 } else { now }, now);
         let bit = self.registry.add((conn, &mut own.subscriptions), topic, name);
-        if !bit.is_in(&self.told) && !self.telling.1 {
-            self.telling = (self.next_ticket(), true);
-            self.awaited.insert(self.telling.0, Awaited::Output(Vec::new()));
+        if !bit.is_in(&self.sent_filter) && !self.is_filter_due {
+            self.filter_order = self.next_order_id();
+            self.is_filter_due = true;
+            self.awaited.insert(self.filter_order, Awaited::Output(Vec::new()));
         }
-        if let Some(Awaited::Output(conns)) = self.awaited.get_mut(&self.telling.0)
+        if let Some(Awaited::Output(conns)) = self.awaited.get_mut(&self.filter_order)
             && conns.last() != Some(&conn)
         {
             conns.push(conn);
-            own.holds += 1;
+            own.unconfirmed += 1;
         }
     }
 
     /// Sets the keyspace notifications of the cluster. The session goes on once the nodes know.
     pub(in crate::redis::session) fn configure(&mut self, session: &mut Session, classes: Classes) {
-        let ticket = self.next_ticket();
-        self.orders.push(ChannelOrder::Configure { ticket, classes: classes.0 });
-        self.awaited.insert(ticket, Awaited::Output(vec![session.conn]));
-        (session.subscriber.holds, session.subscriber.is_held) = (session.subscriber.holds + 1, true);
+        let order = self.next_order_id();
+        self.orders.push(ChannelOrder::Configure { ticket: order, classes: classes.0 });
+        self.awaited.insert(order, Awaited::Output(vec![session.conn]));
+        (session.subscriber.unconfirmed, session.subscriber.is_held) =
+            (session.subscriber.unconfirmed + 1, true);
     }
 
     pub(super) fn unsubscribe(&mut self, conn: ConnId, own: &mut Subscriber, topic: Topic, name: &[u8]) {
         if self.registry.remove((conn, &mut own.subscriptions), topic, name) {
-            // The clock is read at the next turn.
+            // The real time is filled in by the next `take_orders`, which has the clock.
             self.clear_at.get_or_insert(Instant(0));
         }
     }
 
-    /// Ends all subscriptions of a session, without a word to its client.
+    /// Ends all subscriptions of a session, without notifying its client.
     pub(in crate::redis::session) fn forget(&mut self, session: &mut Session) {
         let all = session.subscriber.subscriptions.all();
         let all: Vec<_> = all.map(|(topic, name)| (topic, name.clone())).collect();
@@ -155,21 +168,22 @@ impl Hub {
             self.inbox.pop_front();
         }
         let mut woken = Vec::new();
-        for (ticket, tallies) in std::mem::take(&mut self.done) {
-            self.finish(ticket, tallies, readers, &mut woken);
+        for (order, tallies) in std::mem::take(&mut self.done) {
+            self.finish(order, tallies, readers, &mut woken);
         }
         woken
     }
 
-    /// The orders for the node. A new filter comes first, so that this node's own messages meet it.
+    /// Takes the pub/sub requests for the node. A new subscription filter comes first, so that it applies to this
+    /// node's own messages.
     pub(in crate::redis::session) fn take_orders(&mut self, now: Instant) -> Vec<ChannelOrder> {
         if self.clear_at == Some(Instant(0)) {
             self.clear_at = Some(now.after_ms(REDIS_FILTER_CLEARED_MS));
         }
-        if self.telling.1 || self.clear_at.is_some_and(|at| at <= now) {
-            let ticket = std::mem::take(&mut self.telling.1).then_some(self.telling.0);
-            (self.told, self.clear_at) = (self.registry.filter(), None);
-            self.orders.insert(0, ChannelOrder::Listen { ticket, filter: self.told.clone() });
+        if self.is_filter_due || self.clear_at.is_some_and(|at| at <= now) {
+            let ticket = std::mem::take(&mut self.is_filter_due).then_some(self.filter_order);
+            (self.sent_filter, self.clear_at) = (self.registry.filter(), None);
+            self.orders.insert(0, ChannelOrder::Listen { ticket, filter: self.sent_filter.clone() });
         }
         std::mem::take(&mut self.orders)
     }
@@ -216,7 +230,7 @@ impl Hub {
                         .sessions
                         .get_mut(conn)
                         .into_iter()
-                        .for_each(|session| session.subscriber.holds -= 1);
+                        .for_each(|session| session.subscriber.unconfirmed -= 1);
                 }
                 woken.extend(conns);
             }
@@ -226,18 +240,17 @@ impl Hub {
                     tallies.iter().any(|it| matches!(it, Tally::Delivered { is_behind: true, .. }));
                 let deferred = &mut self.deferred[id];
                 (parts(&mut deferred.reply)[place], deferred.left) = (form.reply(tallies), deferred.left - 1);
-                let (conn, is_whole) = (deferred.ticket.conn, deferred.left == 0);
+                let (conn, is_whole) = (deferred.job_id.conn, deferred.left == 0);
                 let whole = is_whole.then(|| self.deferred.remove(id));
                 let Some(session) = readers.sessions.get_mut(&conn) else { return };
                 if is_behind {
-                    let (at, (bytes_per_us, pause_ms_max)) =
-                        (&mut session.subscriber.publish_at, REDIS_PUBLISHER_PACE);
-                    let paced = readers.now.max(*at).after_us(bytes as u64 / bytes_per_us);
-                    *at = paced.min(readers.now.after_ms(pause_ms_max));
+                    let at = &mut session.subscriber.publish_at;
+                    let paced = readers.now.max(*at).after_us(bytes as u64 / REDIS_PUBLISHER_BYTES_PER_US);
+                    *at = paced.min(readers.now.after_ms(REDIS_PUBLISHER_PAUSE_MS_MAX));
                 }
-                if let Some(Deferred { ticket, reply, .. }) = whole {
+                if let Some(Deferred { job_id, reply, .. }) = whole {
                     session.subscriber.deferred -= 1;
-                    session.pipeline.finish(ticket.number, Outcome::Reply(reply));
+                    session.pipeline.finish(job_id.number, Outcome::Reply(reply));
                     woken.push(conn);
                 }
             }
@@ -245,13 +258,13 @@ impl Hub {
         }
     }
 
-    fn next_ticket(&mut self) -> u64 {
-        self.last_ticket += 1;
-        self.last_ticket
+    fn next_order_id(&mut self) -> u64 {
+        self.last_order_id += 1;
+        self.last_order_id
     }
 }
 
-/// Passes the name of a channel.
+/// Checks the length of a channel's name.
 pub(super) fn checked_name(name: &Bytes) -> Result<(), Reply> {
     match name.len() <= CHANNEL_BYTES_MAX {
         true => Ok(()),
@@ -259,7 +272,7 @@ pub(super) fn checked_name(name: &Bytes) -> Result<(), Reply> {
     }
 }
 
-/// Passes an item that fits a post.
+/// Checks that a pub/sub message or query fits into a message between nodes, and returns it.
 fn checked(item: Item) -> Result<Item, Reply> {
     match &item {
         Item::Message(message) => checked_name(&message.channel)?,

@@ -18,27 +18,31 @@ pub(super) use deliver::Readers;
 pub(super) use hub::Hub;
 pub(super) use subscriber::Subscriber;
 
-use super::pipeline::{Flight, Reach};
-use super::state::{Context, Session, Then};
+use super::pipeline::{PendingJob, Reach};
+use super::state::{Context, Session, Stage, Then};
 use crate::limits::{REDIS_BATCH_WAIT_MS, REDIS_SUBSCRIPTIONS_MAX};
 use crate::redis::resp::encode_push;
-use crate::redis::run::{Outcome, Ticket};
+use crate::redis::run::{JobId, Outcome};
 use bytes::Bytes;
-use gtstore_cluster::access::Caller;
-use gtstore_cluster::values::call::Call;
-use gtstore_cluster::values::commands::glob;
-use gtstore_cluster::values::need_to_hear;
-use gtstore_cluster::values::reply::{Fate, Reply};
-use gtstore_cluster::values::table::{Own, PubSub};
+use gtstore_access::Caller;
+use gtstore_node::Isolation;
 use gtstore_protocol::types::Instant;
 use gtstore_protocol::wire::peer::{Audience, Item, Publication, Topic};
+use gtstore_values::call::Call;
+use gtstore_values::commands::glob;
+use gtstore_values::need_to_hear;
+use gtstore_values::reply::{Fate, Reply};
+use gtstore_values::table::{Own, PubSub};
 use replies::Form;
 
 const NOT_JOINED: Reply = Fate::Transient.fixed_error("CLUSTERDOWN this node has not joined its cluster yet");
 
-/// Runs a command on the words behind its name. Its reply must pass [`unless_deferred`].
+/// Runs a pub/sub command with these arguments. The caller must pass the reply through [`unless_deferred`].
 pub(super) fn run(cx: &mut Context<'_>, command: PubSub, args: &[Bytes]) -> Result<Reply, Reply> {
     cx.host.table().ok_or(NOT_JOINED)?;
+    if let Some(why) = cx.host.isolation() {
+        return Err(isolated(why));
+    }
     let (item, form) = match (command, args) {
         (PubSub::Publish(topic), [channel, payload]) => {
             (Item::Message(publication(cx, topic, channel, payload)), Form::Receivers)
@@ -68,8 +72,8 @@ pub(super) fn subscribe(cx: &mut Context<'_>, command: PubSub, names: &[Bytes]) 
     Ok(())
 }
 
-/// Returns a command's reply if it can be written now. Otherwise that takes a place in the pipeline: it waits for other
-/// nodes, or behind replies that do.
+/// Returns a command's reply if it can be written now. Otherwise the reply takes a place in the pipeline, where it
+/// waits for other nodes, or behind replies that do.
 #[inline]
 pub(super) fn unless_deferred(cx: &mut Context<'_>, name: &'static str, reply: Reply) -> Option<Reply> {
     let is_awaited = cx.shared.hub.has_begun();
@@ -78,26 +82,31 @@ pub(super) fn unless_deferred(cx: &mut Context<'_>, name: &'static str, reply: R
     }
     let (reach, bytes, command) = (Reach::All(1), reply.weight(), (name, 0));
     cx.shared.keys_in_flight += reach.keys();
-    let number =
-        cx.session.pipeline.push(Flight { reach, bytes, command, started: cx.now.mono, then: Then::Answer });
+    let number = cx.session.pipeline.push(PendingJob {
+        reach,
+        bytes,
+        command,
+        started: cx.now.mono,
+        then: Then::Answer,
+    });
     if is_awaited {
         cx.session.subscriber.deferred += 1;
-        cx.shared.hub.defer(Ticket { conn: cx.session.conn, number }, reply);
+        cx.shared.hub.defer(JobId { conn: cx.session.conn, number }, reply);
     } else {
         cx.session.pipeline.finish(number, Outcome::Reply(reply));
     }
     None
 }
 
-/// Whether a command is a PUBLISH that may start behind the jobs in flight. Only such jobs can be among deferred
-/// replies, and the node keeps their order.
+/// Whether a command is a PUBLISH that may start while jobs are in flight. It may if those are deferred replies, since
+/// the node keeps the order of messages.
 pub(super) fn overlaps(session: &Session, own: Option<Own>) -> bool {
     matches!(own, Some(Own::PubSub(PubSub::Publish(_))))
         && session.subscriber.deferred > 0
         && session.pipeline.room() > 0
 }
 
-/// Until when a command must wait, because it may publish.
+/// Until when a command that may publish must wait, because of pacing, a backlog or CLIENT PAUSE.
 pub(super) fn wait(cx: &Context<'_>, own: Own) -> Option<Instant> {
     let (now, paced) = (cx.now.mono, cx.session.subscriber.publish_at);
     let at = match own {
@@ -142,11 +151,19 @@ pub(super) fn may_keep(caller: &Caller, session: &Session) -> bool {
     session.subscriber.subscriptions.all().all(|(topic, name)| caller.meets(need_to_hear(topic, name)))
 }
 
-/// Publishes the messages that a script has left in its reply, and returns the rest.
+/// Publishes the messages that a script has left in its reply, and returns the rest. If the node is cut off, so that
+/// they may reach nobody, the connection is closed after that reply. An error would wrongly say that the script had no
+/// effect.
 #[inline]
 pub(super) fn without_messages(cx: &mut Context<'_>, reply: Reply) -> Reply {
     let Reply::Publishing(mut parts) = reply else { return reply };
     let reply = parts.pop().unwrap_or(Reply::Nil);
+    if let Some(why) = close_if_isolated(cx) {
+        log::warn!(
+            "the Redis client at {} is closed, because its script has published: {why}",
+            cx.session.peer
+        );
+    }
     for words in parts {
         if let Reply::Array(words) = words
             && let [Reply::Boolean(is_sharded), Reply::Bulk(channel), Reply::Bulk(payload)] = &words[..]
@@ -160,7 +177,22 @@ pub(super) fn without_messages(cx: &mut Context<'_>, reply: Reply) -> Reply {
     reply
 }
 
-/// A client's message. It counts as published.
+/// The error for a command that needs the other nodes, while this node is cut off from them.
+pub(super) fn isolated(why: Isolation) -> Reply {
+    Fate::Transient.error(format!("CLUSTERDOWN {why}"))
+}
+
+/// If the node is cut off from its cluster, ends the session after its present reply, and returns the reason.
+fn close_if_isolated(cx: &mut Context<'_>) -> Option<Isolation> {
+    let why = cx.host.isolation()?;
+    if cx.session.stage == Stage::Open {
+        cx.session.stage = Stage::Ended;
+        cx.shared.activity.metrics.count_closed("missed", 1);
+    }
+    Some(why)
+}
+
+/// Makes a client's message, and counts it as published.
 fn publication(cx: &mut Context<'_>, topic: Topic, channel: &Bytes, payload: &Bytes) -> Publication {
     let audience = if topic == Topic::ShardChannel { Audience::Shard } else { Audience::All };
     cx.shared.activity.metrics.published += 1;
@@ -169,6 +201,10 @@ fn publication(cx: &mut Context<'_>, topic: Topic, channel: &Bytes, payload: &By
 
 fn add(cx: &mut Context<'_>, topic: Topic, names: &[Bytes]) -> Result<(), Reply> {
     cx.host.table().ok_or(NOT_JOINED)?;
+    // Many clients ignore an error here, and subscribe again only after a lost connection.
+    if let Some(why) = close_if_isolated(cx) {
+        return Err(isolated(why));
+    }
     for name in names {
         if topic == Topic::Pattern { glob::checked(name).map(drop) } else { hub::checked_name(name) }?;
     }
@@ -184,7 +220,7 @@ fn add(cx: &mut Context<'_>, topic: Topic, names: &[Bytes]) -> Result<(), Reply>
     Ok(())
 }
 
-/// Without names it ends all subscriptions of its topic.
+/// Ends subscriptions. Without names, it ends all of the session's subscriptions of this topic.
 fn remove(cx: &mut Context<'_>, topic: Topic, names: &[Bytes]) {
     const KINDS: [&str; 3] = ["unsubscribe", "punsubscribe", "sunsubscribe"];
     let own = cx.session.subscriber.subscriptions.of(topic);

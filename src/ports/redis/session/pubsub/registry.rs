@@ -1,8 +1,8 @@
-//! Who is subscribed to what at this node, and the filter that follows from it.
+//! Who is subscribed to what at this node, and the bit filter that summarizes those subscriptions for other nodes.
 
 use crate::limits::REDIS_SUBSCRIPTION_BYTES;
 use bytes::Bytes;
-use gtstore_cluster::node::Bit;
+use gtstore_node::Bit;
 use gtstore_protocol::types::ConnId;
 use gtstore_protocol::wire::peer::Topic;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,28 +10,29 @@ use std::ops::Bound;
 
 pub(super) const TOPICS: [Topic; 3] = [Topic::Channel, Topic::Pattern, Topic::ShardChannel];
 
-/// A name behind its bit. So the patterns that may match a channel are in a few ranges.
+/// A channel or pattern, preceded by its bit in the subscription filter. Sorted this way, the patterns that may match a
+/// channel lie in a few ranges.
 pub(super) type Name = (Bit, Bytes);
 
 /// The subscriptions of all sessions.
 #[derive(Debug, Default)]
 pub(super) struct Registry {
-    /// By topic.
+    /// The subscribers of each name, separately for channels, patterns and shard channels.
     names: [BTreeMap<Name, BTreeSet<ConnId>>; 3],
     filter: Vec<u8>,
 }
 
-/// Those of one session.
+/// The subscriptions of one session.
 #[derive(Debug, Default)]
 pub(super) struct Subscriptions {
-    /// By topic.
+    /// The subscribed names, separately for channels, patterns and shard channels.
     names: [BTreeSet<Bytes>; 3],
-    /// Their memory, here and in the registry.
+    /// The bytes of memory that the subscriptions take, here and in the registry.
     pub(super) bytes: usize,
 }
 
 impl Registry {
-    /// Adds a subscription, unless the session has it. Returns its bit.
+    /// Adds a subscription, unless the session has it. Returns the name's bit in the filter.
     pub(super) fn add(
         &mut self,
         (conn, own): (ConnId, &mut Subscriptions),

@@ -1,17 +1,18 @@
-//! The replies that wait for the tallies of all nodes: those to PUBLISH and PUBSUB, alone or within EXEC's.
+//! The replies that need an answer from every node: those to PUBLISH and PUBSUB, alone or within the reply to EXEC.
 
 use bytes::Bytes;
-use gtstore_cluster::values::reply::Reply;
 use gtstore_protocol::wire::peer::Tally;
+use gtstore_values::reply::Reply;
 use std::collections::BTreeSet;
 
-/// Stands in a reply for one that is not known yet. No command or script can answer it, since a status has one line.
+/// The placeholder for a reply that is not known yet. No command or script can produce it, since a status has no line
+/// end.
 pub(super) const AWAITED: Reply = Reply::Status("\n");
 
 const TOO_MANY: Reply =
     Reply::fixed_error("ERR a node has too many channels to list; give a narrower pattern");
 
-/// How tallies become a reply.
+/// How the answers of all nodes are combined into one reply.
 #[derive(Debug)]
 pub(super) enum Form {
     /// PUBLISH: the number of receivers.

@@ -1,7 +1,7 @@
 //! One session's part in pub/sub: its subscriptions, what holds its output back, and how far behind its client is.
 
 use super::registry::Subscriptions;
-use crate::limits::{REDIS_SUBSCRIBER_BYTES, REDIS_SUBSCRIBER_READS_MS};
+use crate::limits::{REDIS_SUBSCRIBER_BYTES_HIGH, REDIS_SUBSCRIBER_BYTES_MAX, REDIS_SUBSCRIBER_READS_MS};
 use crate::redis::resp::Protocol;
 use gtstore_protocol::types::Instant;
 use gtstore_protocol::wire::peer::Topic;
@@ -9,21 +9,21 @@ use gtstore_protocol::wire::peer::Topic;
 #[derive(Debug, Default)]
 pub(in crate::redis::session) struct Subscriber {
     pub(super) subscriptions: Subscriptions,
-    /// When it made the first of its present subscriptions, and the latest.
+    /// When the session made the first of its present subscriptions, and when the latest.
     pub(super) subscribed: (Instant, Instant),
-    /// The orders that other nodes must have before its output leaves.
-    pub(super) holds: usize,
-    /// It starts no further request until they are done.
+    /// Changes of subscriptions or settings that peers have not confirmed yet. The session's output waits for them.
+    pub(super) unconfirmed: usize,
+    /// The session starts no further request until the peers have confirmed its changes of subscriptions or settings.
     pub(super) is_held: bool,
-    /// Its replies that wait for the tallies of the nodes.
+    /// How many of the session's replies wait for answers from other nodes.
     pub(super) deferred: usize,
-    /// It publishes nothing before then, because a subscriber is behind.
+    /// The session publishes nothing before this time, because a subscriber is behind.
     pub(super) publish_at: Instant,
-    /// When it was given a message, if that was in this turn.
+    /// When the session was given a message, if that was in this turn.
     pub(super) fed_at: Option<Instant>,
-    /// What its connection had not sent after the last turn.
+    /// The bytes that the connection had not sent after the last turn.
     unsent_bytes: usize,
-    /// Until then its client counts as reading.
+    /// Until this time, the client counts as reading its messages.
     reads_until: Instant,
 }
 
@@ -33,7 +33,8 @@ impl Subscriber {
         self.subscriptions.bytes > 0
     }
 
-    /// Whether it takes only the commands of a subscriber. RESP2 cannot tell other replies from messages.
+    /// Whether the session accepts only the commands of a subscriber. In RESP2, a client cannot tell other replies from
+    /// messages.
     #[inline]
     pub(in crate::redis::session) fn only_listens(&self, protocol: Protocol) -> bool {
         self.is_subscribed() && protocol == Protocol::Two
@@ -41,10 +42,10 @@ impl Subscriber {
 
     #[inline]
     pub(in crate::redis::session) fn is_held(&self) -> bool {
-        self.is_held && self.holds > 0
+        self.is_held && self.unconfirmed > 0
     }
 
-    /// The memory of its subscriptions.
+    /// The bytes of memory that the session's subscriptions take.
     pub(in crate::redis::session) fn bytes(&self) -> usize {
         self.subscriptions.bytes
     }
@@ -53,28 +54,28 @@ impl Subscriber {
         self.subscriptions.of(topic).len()
     }
 
-    /// A turn ends. Returns whether its output must wait.
+    /// Ends a turn. Returns whether the session's output must wait.
     #[inline]
     pub(in crate::redis::session) fn end_turn(&mut self) -> bool {
-        self.is_held = self.holds > 0;
+        self.is_held = self.unconfirmed > 0;
         self.is_held
     }
 
-    /// Its connection was given `added` bytes, and has not sent `unsent`. Returns whether messages have taken those,
-    /// with the `kept` ones, over the limit.
+    /// Notes that the connection was given `added` bytes in this turn, and has `unsent` bytes queued. The session holds
+    /// `kept` more. Returns whether this turn's messages have taken the total over the limit.
     #[inline]
     pub(in crate::redis::session) fn overflows(&mut self, added: usize, unsent: usize, kept: usize) -> bool {
         let before = std::mem::replace(&mut self.unsent_bytes, unsent);
         let Some(now) = self.fed_at.take() else { return false };
-        // Below that, it may only be the kernel that takes bytes.
-        if before > REDIS_SUBSCRIBER_BYTES.0 / 2 && unsent < before + added {
+        // With a smaller backlog, it may be only the kernel's buffer that takes bytes, and not the client.
+        if before > REDIS_SUBSCRIBER_BYTES_HIGH / 2 && unsent < before + added {
             self.reads_until = now.after_ms(REDIS_SUBSCRIBER_READS_MS);
         }
-        unsent + kept > REDIS_SUBSCRIBER_BYTES.1
+        unsent + kept > REDIS_SUBSCRIBER_BYTES_MAX
     }
 
-    /// Whether its client is far behind, and would catch up if publishers gave it time.
+    /// Whether the client is far behind, and would catch up if publishers gave it time.
     pub(super) fn is_behind(&self, now: Instant) -> bool {
-        self.unsent_bytes > REDIS_SUBSCRIBER_BYTES.0 && now < self.reads_until
+        self.unsent_bytes > REDIS_SUBSCRIBER_BYTES_HIGH && now < self.reads_until
     }
 }

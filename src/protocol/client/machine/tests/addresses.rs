@@ -2,7 +2,8 @@
 
 use super::*;
 
-/// `n02` is node 2 by another address. The addresses that the cluster lists refuse connections, or are silent.
+/// A client outside the cluster's network: the addresses that the cluster lists refuse connections, or are silent.
+/// Among the seeds, `n02` is another address of node 2.
 fn outside(seeds: &[&str], are_silent: bool) -> World {
     let mut world = World::new(Routing::Forwarder);
     let seeds = seeds.iter().map(|&seed| seed.to_owned()).collect();

@@ -2,7 +2,8 @@
 
 use super::*;
 
-/// Has every request to `n1` refused for lack of a quorum, and all others served. Returns the nodes that were asked.
+/// Plays the servers' part: `n1` refuses every request for lack of a quorum, and the other nodes serve it. Returns the
+/// nodes that the client asked.
 fn read(world: &mut World) -> Vec<String> {
     let mut asked = Vec::new();
     world.call(get("k"));

@@ -34,7 +34,7 @@ struct World {
     mute: Vec<String>,
     /// Every server refuses the login.
     denies: bool,
-    /// Managers of clusters without nodes.
+    /// The addresses of managers whose clusters have no nodes.
     deserted: Vec<String>,
     table: Option<Table>,
     contacts: Vec<(NodeId, String)>,
@@ -121,7 +121,8 @@ impl World {
         }
     }
 
-    /// A manager without nodes is in a cluster of its own.
+    /// The cluster id that the mock server at `addr` reports. A manager without nodes reports a different one than all
+    /// others.
     fn cluster_of(&self, addr: &String) -> ClusterId {
         if self.deserted.contains(addr) { ClusterId(2) } else { ClusterId(1) }
     }
@@ -152,7 +153,7 @@ impl World {
         self.now.mono = end;
     }
 
-    /// Takes the only unchecked request.
+    /// Removes and returns the one request that the client has sent since the test last looked.
     fn sent(&mut self) -> (String, RequestId, DataRequest) {
         let mut data: Vec<_> = self.sends.drain(..).collect();
         assert_eq!(data.len(), 1, "{data:?}");

@@ -51,8 +51,8 @@ fn where_all_servers_are_slow_calls_are_not_held_back() {
     }
 }
 
-/// Starts a read on a live but slow contact, and lets it move to another that sends no Welcome. Returns the id
-/// of the first attempt.
+/// Starts a read on a node that is alive but slow, and lets the client move it to another node, which never completes
+/// the handshake. Returns the request id of the first attempt.
 fn read_left_with_a_slow_contact(world: &mut World) -> RequestId {
     world.mute = vec![node_addr(2), node_addr(3)];
     world.call(get("k"));
@@ -128,7 +128,7 @@ fn time_in_which_the_client_stood_still_is_no_calls_time() {
     world.answer("n1", requests[0], stored());
     assert_eq!(world.done.remove(0).0, calls[0]);
 
-    // The other one was lost with its connection, and has time enough to be asked for again.
+    // The other read is lost with its connection, and has enough time left to be retried.
     world.close("n1");
     let (addr, _, ClientRequest::Data { time_left, .. }) = world.sends.remove(0) else { panic!("no read") };
     assert_eq!(
@@ -183,7 +183,7 @@ fn a_read_that_is_given_up_leaves_no_request_behind_with_the_server_that_was_slo
     world.tell(Input::Call { call: CallId(1), request: get("k"), ttl_ms: 10_000 });
     let (addr, _, _) = world.sent();
     assert_eq!(addr, "n1");
-    // It is the only one that can be reached, and names no contacts.
+    // `n1` is the only server that can be reached, and its list of nodes to contact is empty.
     world.unreachable = ["manager", "n2", "n3", "n4"].map(str::to_owned).to_vec();
     world.contacts.clear();
     world.close("manager");

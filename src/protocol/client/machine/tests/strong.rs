@@ -1,4 +1,4 @@
-//! Writes to strong keyspaces: their ids, stamps and repeats.
+//! Writes to strong keyspaces: their ids, stamps and retries.
 
 use super::*;
 use crate::ring::{Keyspace, KeyspaceSettings};
@@ -12,7 +12,8 @@ fn command(action: Action) -> Call {
 }
 
 impl World {
-    /// Answers the only unchecked request, and returns its write.
+    /// Answers the one request that the client has sent since the test last looked, and returns the write that it
+    /// carried.
     fn answer_write(&mut self, result: DataResult) -> Write {
         let (addr, request, message) = self.sent();
         self.answer(&addr, request, result);

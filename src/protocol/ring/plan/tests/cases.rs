@@ -1,4 +1,4 @@
-//! Single situations, each with the promise it shows.
+//! Tests of single situations, each of which shows one guarantee of the planner.
 
 use super::*;
 use crate::ring::sector_of;
@@ -20,14 +20,14 @@ fn a_leave_that_cannot_be_completed_moves_nothing() {
     assert!(plan(&table).is_empty());
 }
 
-/// The nodes that share a sector with this one.
+/// The number of other nodes that share a sector with this one.
 fn peers(table: &Table, node: NodeId) -> usize {
     let n = usize::from(table.n);
     let shared = table.sectors.iter().filter(|sector| sector.nodes(n).any(|owner| owner == node));
     distinct(shared.flat_map(|sector| sector.nodes(n))) - 1
 }
 
-/// A node is rebuilt from its peers, so it needs more than those of one set.
+/// A node is rebuilt from its peers in parallel, so it should share sectors with more than one set of owners.
 #[test]
 fn owners_are_mixed() {
     for (nodes, n, least) in [(6, 3, 4), (7, 3, 4), (10, 3, 5), (9, 2, 4), (20, 5, 12)] {
@@ -70,7 +70,7 @@ fn a_keyspace_of_fewer_copies_keeps_its_owners() {
     let mut two = table.keyspaces[&KeyspaceId(0)].clone();
     two.settings.n = 2;
     table.keyspaces.insert(KeyspaceId(1), two);
-    // Skew the first slots, so that the planner wants to reorder.
+    // Sort each sector's owners by id, so that low ids are first owner too often and the planner wants to reorder them.
     for sector in &mut table.sectors {
         sector.slots.sort_by_key(Slot::holder);
     }
@@ -104,7 +104,7 @@ fn a_node_that_is_heavy_beyond_measure_is_in_every_sector() {
     assert!(spread(loads.values().take(4).map(|load| load.0)) <= 1, "{loads:?}");
 }
 
-/// Sectors, and keys of the patterns that people use, over seven nodes of one copy each.
+/// Checks the balance of sectors, and of keys in common naming patterns, over seven nodes with one copy of each sector.
 #[test]
 fn the_fullest_of_seven_nodes_holds_little_more_than_the_mean() {
     let table = settled(&cluster(7, 1, 1024));
@@ -131,7 +131,8 @@ fn the_fullest_of_seven_nodes_holds_little_more_than_the_mean() {
     }
 }
 
-/// Mean over fullest, of copies and of firsts.
+/// Balance is measured as the mean number of copies per node divided by the highest. It is checked for all copies, and
+/// for those of which a node is the first owner.
 #[test]
 fn thirty_nodes_are_balanced_to_three_parts_in_a_hundred() {
     let mut table = settled(&cluster(30, 3, 1024));
@@ -141,14 +142,15 @@ fn thirty_nodes_are_balanced_to_three_parts_in_a_hundred() {
             (3072, loads.values().map(|load| load.0).collect::<Vec<_>>()),
             (1024, loads.values().map(|load| load.1).collect()),
         ] {
-            // With a mean of 34.13 first slots, the best possible ratio is 34.13 / 35.
+            // A node is the first owner of 34.13 sectors on average, so some node has 35, and the best possible ratio
+            // is 34.13 / 35.
             let (mean, fullest) = (f64::from(total) / 30.0, *counts.iter().max().expect("nodes") as f64);
             assert!(mean / fullest >= 0.97, "{mean} to {fullest}");
             assert!(spread(counts.iter().copied()) <= 1, "{counts:?}");
         }
     };
     check(&table);
-    // And it stays so while members come and go.
+    // The cluster stays balanced while members join and leave.
     for (leaver, weight) in [(3, 100), (17, 100), (30, 100)] {
         table.members.get_mut(&NodeId(leaver)).expect("member").state = MemberState::Leaving;
         add(&mut table, "", weight);
@@ -158,7 +160,8 @@ fn thirty_nodes_are_balanced_to_three_parts_in_a_hundred() {
     }
 }
 
-/// Join, leave, replace, and several at once, in a large cluster.
+/// In a large cluster, a join, a leave, a replacement, and several changes at once each move no more copies than
+/// necessary.
 #[test]
 fn every_change_moves_just_what_it_must() {
     let before = settled(&cluster(100, 3, 1024));
@@ -185,7 +188,8 @@ fn every_change_moves_just_what_it_must() {
     }
 }
 
-/// Two heavy zones cannot both be in every sector twice.
+/// By weight, zones a and b should each have two of every sector's four copies. But a sector must span three zones, so
+/// only one of them can appear twice, and they take turns.
 #[test]
 fn heavy_zones_share_the_room_for_repeats() {
     let mut table = Table::new(ClusterId(1), 4, 64);
@@ -198,7 +202,7 @@ fn heavy_zones_share_the_room_for_repeats() {
     assert_eq!(loads, [48, 48, 48, 48, 32, 32], "three zones in each sector, one of the heavy ones twice");
 }
 
-/// While one copy of a sector moves, the others should stay in place.
+/// When nodes join, the planner should rarely move more than one copy of the same sector.
 #[test]
 fn few_sectors_lose_several_owners_at_once() {
     let mut table = settled(&cluster(20, 3, 1024));

@@ -19,7 +19,8 @@ fn hundredths(table: &Table, heat: &[u64]) -> Vec<u64> {
     shares
 }
 
-/// Some sectors have twenty times the load of others, none a member's whole share.
+/// Generates uneven loads. Some sectors have twenty times the load of others, but no single sector has as much as one
+/// member's fair share.
 fn skewed(sectors: usize) -> Vec<u64> {
     (0..sectors).map(|at| 1_000_000 / (50 + mix(at, 7) % 1000)).collect()
 }

@@ -1,4 +1,4 @@
-//! The planner against a validator that knows only what a good plan is, not how one is made.
+//! Helpers for testing the planner. They check the properties of a good plan, and share no logic with the planner.
 
 mod cases;
 mod heat;
@@ -113,7 +113,8 @@ fn check_sound_around(table: &Table, plan: &Plan, away: &BTreeSet<NodeId>) {
     }
 }
 
-/// Each eligible member's copies and first slots after the moves.
+/// For each member that may own sectors: how many copies it has after the moves, and of how many sectors it is the
+/// first owner.
 fn loads(table: &Table) -> BTreeMap<NodeId, (usize, usize)> {
     let owning = |m: &Member| matches!(m.state, MemberState::Joining | MemberState::Normal);
     let mut loads: BTreeMap<_, _> =
@@ -157,7 +158,7 @@ fn fewest_moves(table: &Table) -> usize {
     (gone + above).max(below)
 }
 
-/// Distinct zones of a sector's future owners; a member without one is alone in its own.
+/// The number of distinct zones among a sector's future owners. A member without a zone counts as a zone of its own.
 fn zones_of(table: &Table, slots: &[Slot]) -> usize {
     let zone = |slot: &Slot| {
         let id = goes_to(*slot);
@@ -192,7 +193,7 @@ impl Dice {
         Self { seed, throws: 0 }
     }
 
-    /// One of `0..sides`.
+    /// Returns a random number in `0..sides`.
     fn throw(&mut self, sides: usize) -> usize {
         self.throws += 1;
         (mix(self.seed, self.throws) % sides as u64) as usize

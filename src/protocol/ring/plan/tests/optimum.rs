@@ -2,7 +2,8 @@
 
 use super::*;
 
-/// Distance from the targets, then copies moved. Lower is better.
+/// The cost of a plan: first the number of copies by which nodes miss their targets, then the number of copies moved.
+/// Lower is better.
 type Price = (usize, usize);
 
 /// The total number of copies by which nodes miss their targets.
@@ -11,7 +12,7 @@ pub(super) fn off_target(draft: &Draft, held: &[usize]) -> usize {
     draft.nodes[..draft.eligible].iter().zip(held).map(off).sum()
 }
 
-/// Where each slot goes in the draft's node numbers, sector by sector.
+/// For each sector, the future owner of each slot, as an index into the draft's nodes.
 pub(super) fn destinations(draft: &Draft, table: &Table) -> Vec<Vec<usize>> {
     let index = |slot: &Slot| {
         let id = goes_to(*slot);
@@ -45,7 +46,8 @@ fn choices(from: &[usize], count: usize) -> Vec<Vec<usize>> {
     all
 }
 
-/// The best price over all assignments. Partial assignments with equal loads are merged.
+/// The lowest cost over all possible assignments of owners, by exhaustive search. Of partial assignments that give
+/// every node the same number of copies, only the cheapest is kept.
 fn best(draft: &Draft, table: &Table) -> Price {
     let mut reached = BTreeMap::from([(vec![0; draft.eligible], 0)]);
     for (places, (sector, &limit)) in draft.sectors.iter().zip(table.sectors.iter().zip(&draft.limits)) {
@@ -82,11 +84,12 @@ fn best(draft: &Draft, table: &Table) -> Price {
     reached.iter().map(|(loads, &moved)| (off_target(draft, loads), moved)).min().expect("some assignment")
 }
 
-/// A small table in any state a table can be in, balanced or not.
+/// Generates a small random table. It may be in any valid state, balanced or not.
 fn any_small_table(dice: &mut Dice) -> Table {
     let n = 1 + dice.throw(3);
     let mut table = Table::new(ClusterId(1), n as u8, 1 << dice.throw(4));
-    // The slots that may trade places in sectors with data.
+    // Give the keyspace a random number of copies. With fewer than N it uses only a sector's first owners, which
+    // restricts how the planner may reorder them.
     table.keyspaces.values_mut().for_each(|keyspace| keyspace.settings.n = 1 + dice.throw(n) as u8);
     let zones = ["", "a", "b", "c", "d"];
     let kinds = 1 + dice.throw(zones.len());

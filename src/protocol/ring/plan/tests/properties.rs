@@ -56,8 +56,8 @@ proptest! {
         prop_assert!(plan(&next).is_empty());
     }
 
-    // With a handful of sectors the one node that lacks a copy may own all that the leaving one
-    // could give it; the bound is exact where there are enough of them.
+    // With only a few sectors, the one node that lacks a copy may already own every sector that the leaving node could
+    // give it. The bound on moves is exact only with enough sectors.
     #[test]
     fn leaving_nodes_hand_over_what_they_have(shape in shape(1..8, 6..=8), leaving in 1usize..4) {
         let mut table = settled(&cluster(shape.nodes, shape.n, shape.sectors));
@@ -113,7 +113,7 @@ proptest! {
         let id = NodeId(leaver.index(shape.nodes + 1) as u32 + 1);
         table.members.get_mut(&id).expect("member").state = MemberState::Leaving;
         add(&mut table, "", 100);
-        // Plans follow each other until the moves have come to an end.
+        // One plan may not be enough, so plan and finish the moves repeatedly, until no move is left.
         for _ in 0..4 {
             let plan_ = plan(&table);
             check_sound(&table, &plan_);
@@ -217,7 +217,7 @@ proptest! {
         check_balanced(&table);
     }
 
-    // No member's share comes to more than one copy of every sector.
+    // The weights are chosen so that no member's share exceeds one copy of every sector.
     #[test]
     fn shares_follow_weights(n in 1u8..=3, weights in prop::collection::vec(50u16..120, 6..12)) {
         let mut table = Table::new(ClusterId(1), n, 256);

@@ -2,12 +2,12 @@
 
 use super::*;
 
-/// The sets of owners of a keyspace with this many copies.
+/// The number of distinct sets of owners in a keyspace with this many copies.
 fn sets(table: &Table, copies: usize) -> usize {
     distinct(table.sectors.iter().map(|sector| sector.holders(copies).collect::<BTreeSet<_>>()))
 }
 
-/// Adds a node to the next of `zones` zones, or to none if there are 0.
+/// Adds a node, assigning zones round-robin among `zones` zones. If `zones` is 0, the node has no zone.
 fn add_in_turn(table: &mut Table, zones: usize, weight: u16) {
     let zone = table.members.len().checked_rem(zones).map(|zone| format!("zone-{zone}"));
     add(table, &zone.unwrap_or_default(), weight);
@@ -19,7 +19,7 @@ fn leaving(table: &Table, id: NodeId) -> Table {
     table
 }
 
-/// Nine nodes with nearly all 84 sets, as earlier releases placed them.
+/// Nine nodes that use nearly all 84 possible sets of three owners, as earlier releases placed them.
 fn scattered() -> Table {
     let mut table = cluster(9, 3, 1024);
     let dice = &mut Dice::new(1);
@@ -44,7 +44,8 @@ fn other_numbers_of_copies_have_few_sets_too() {
         let count = sets(&settled(&cluster(12, n, 256)), usize::from(n));
         assert!(count <= factor * 12, "{count} sets of {n} owners");
     }
-    // A keyspace with fewer copies has some owners of each set.
+    // A keyspace with two copies uses only the first two owners of each sector, so each set of three owners yields at
+    // most three pairs.
     assert!(sets(&settled(&cluster(20, 3, 256)), 2) <= 3 * 20);
 }
 
@@ -109,7 +110,8 @@ fn a_successor_takes_over_the_sets_of_a_dead_node() {
     assert_eq!(sets(&settled(&table), 3), 9);
 }
 
-/// Two nodes with the same sectors could take over none of each other's.
+/// If two nodes owned exactly the same sectors, neither could take over any from the other, which would cost extra
+/// moves.
 #[test]
 fn few_sets_cost_no_moves_when_a_node_leaves_later() {
     let mut grown = settled(&cluster(3, 3, 256));

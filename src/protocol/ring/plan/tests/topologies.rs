@@ -6,7 +6,7 @@
 use super::optimum::{destinations, held, off_target};
 use super::*;
 
-/// What a copy off target costs here: more than all copies moved.
+/// The cost of each copy by which a node misses its target. It exceeds the cost of moving all copies.
 const OFF: i64 = 1 << 32;
 
 #[derive(Default)]
@@ -50,7 +50,8 @@ impl Residual {
     }
 }
 
-/// The network of the table with the flow that the plan stands for.
+/// Builds the residual network of the table's placement problem, for the flow that corresponds to the planned owners in
+/// `after`.
 fn residual(draft: &Draft, table: &Table, after: &[Vec<usize>]) -> Residual {
     let mut net = Residual::default();
     let sink = net.vertex();
@@ -93,7 +94,7 @@ fn residual(draft: &Draft, table: &Table, after: &[Vec<usize>]) -> Residual {
     net
 }
 
-/// A cluster of any shape, with owners.
+/// Generates a cluster with a random size and layout, whose sectors already have owners.
 fn any_cluster(dice: &mut Dice) -> Table {
     let n = 1 + dice.throw(5);
     let zones = if dice.hits(2) { 0 } else { 1 + dice.throw(8) };
@@ -109,7 +110,7 @@ fn any_cluster(dice: &mut Dice) -> Table {
     settled(&table)
 }
 
-/// Some join, some leave, some change weight or zone.
+/// Changes the members at random: some join, some leave, and some change weight or zone.
 fn change(table: &mut Table, dice: &mut Dice) {
     let zones: Vec<_> = table.members.values().map(|member| member.zone.clone()).collect();
     if !dice.hits(3) {

@@ -20,14 +20,14 @@ impl Transaction {
         self
     }
 
-    /// Adds an operation for the case that all comparisons hold.
+    /// Adds an operation that runs if all comparisons hold.
     #[must_use]
     pub fn then(mut self, op: Op) -> Self {
         self.then.push(op);
         self
     }
 
-    /// Adds an operation for the case that one does not.
+    /// Adds an operation that runs if any comparison fails.
     #[must_use]
     pub fn or_else(mut self, op: Op) -> Self {
         self.otherwise.push(op);
@@ -41,7 +41,7 @@ impl Transaction {
         compared.chain(self.then.iter().chain(&self.otherwise).map(|op| (op.keyspace.as_str(), &op.key)))
     }
 
-    /// Refuses what a node could not decode. The node checks the other limits.
+    /// Rejects a transaction that a node could not decode. The node checks the other limits.
     pub(crate) fn check(&self) -> Result<(), Rejection> {
         if self.compare.len().max(self.then.len()).max(self.otherwise.len()) > TRANSACTION_OPS_MAX {
             return Err(Rejection::TransactionTooLarge);
@@ -51,7 +51,7 @@ impl Transaction {
 }
 
 impl Comparison {
-    /// Any test of a key.
+    /// A comparison that applies `test` to a key.
     pub fn new(key: impl AsRef<[u8]>, test: Test) -> Self {
         Self { keyspace: String::new(), key: Key::copy_from_slice(key.as_ref()), test }
     }
@@ -89,7 +89,7 @@ impl Comparison {
 }
 
 impl Op {
-    /// Any action on a key.
+    /// An operation that applies `action` to a key.
     pub fn new(key: impl AsRef<[u8]>, action: Action) -> Self {
         Self { action: Some(action), ..Self::get(key) }
     }
@@ -125,13 +125,13 @@ impl Op {
         Self { keyspace: keyspace.to_owned(), ..self }
     }
 
-    /// Gives the value that it creates a lifetime.
+    /// Sets the TTL of the value that the operation creates.
     #[must_use]
     pub fn with_ttl(self, ttl: Duration) -> Self {
         Self { ttl_ms: Some(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX).max(1)), ..self }
     }
 
-    /// Whether it never changes its key.
+    /// Whether the operation never changes its key.
     pub(crate) fn is_read(&self) -> bool {
         self.action.as_ref().is_none_or(Action::is_read)
     }

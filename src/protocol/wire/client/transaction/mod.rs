@@ -1,4 +1,4 @@
-//! Transactions over the keys of strong keyspaces: what a client asks, and what it is told.
+//! Transactions over the keys of strong keyspaces: a client's requests and their replies.
 
 mod builder;
 mod parts;
@@ -15,7 +15,8 @@ use crate::wire::layout::{enums, structs};
 use bytes::Bytes;
 use std::fmt;
 
-/// Comparisons, and the operations to apply atomically if all of them hold or if one does not.
+/// A list of comparisons and two branches of operations. One branch is applied atomically: `then` if all comparisons
+/// hold, and `otherwise` if any fails.
 ///
 /// ```
 /// use gtstore::client::{Comparison, Op, Relation, Transaction};
@@ -29,11 +30,11 @@ use std::fmt;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct Transaction {
-    /// Without any, the transaction always succeeds.
+    /// The comparisons. Without any, the transaction always takes the `then` branch.
     pub compare: Vec<Comparison>,
-    /// Applied in order if it succeeds. An operation sees the earlier ones.
+    /// The operations applied, in order, if all comparisons hold. Each sees the effects of the earlier ones.
     pub then: Vec<Op>,
-    /// Applied if it does not.
+    /// The operations applied if any comparison fails.
     pub otherwise: Vec<Op>,
 }
 
@@ -41,11 +42,11 @@ pub struct Transaction {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Comparison {
-    /// Empty for the keyspace of the call.
+    /// The key's keyspace; empty for the keyspace of the call.
     pub keyspace: String,
     /// The key.
     pub key: Key,
-    /// What must be true of it.
+    /// What must be true of the key.
     pub test: Test,
 }
 
@@ -53,25 +54,26 @@ pub struct Comparison {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Test {
-    /// It has a value, or has none.
+    /// Tests that the key has a value (`true`) or has none (`false`).
     Exists(bool),
-    /// Its version, which is 0 without a value.
+    /// Compares the key's version, which is 0 if it has no value.
     Version {
-        /// How it must relate to the operand.
+        /// How the key's version must relate to the operand.
         relation: Relation,
         /// The operand.
         version: u64,
     },
-    /// Its value, byte by byte. A missing key meets only [`Relation::NotEqual`].
+    /// Compares the key's value, byte by byte. A missing key meets only [`Relation::NotEqual`].
     Value {
-        /// How it must relate to the operand.
+        /// How the key's value must relate to the operand.
         relation: Relation,
         /// The operand.
         value: Bytes,
     },
-    /// Its value as a decimal integer. A missing key counts as 0, and other text meets only [`Relation::NotEqual`].
+    /// Compares the key's value as a decimal integer. A missing key counts as 0. A value that is not an integer meets
+    /// only [`Relation::NotEqual`].
     Number {
-        /// How it must relate to the operand.
+        /// How the key's number must relate to the operand.
         relation: Relation,
         /// The operand.
         number: i64,
@@ -99,13 +101,13 @@ pub enum Relation {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Op {
-    /// Empty for the keyspace of the call.
+    /// The key's keyspace; empty for the keyspace of the call.
     pub keyspace: String,
     /// The key.
     pub key: Key,
-    /// `None` for a get.
+    /// What to do to the key; `None` for a get.
     pub action: Option<Action>,
-    /// The lifetime in milliseconds of a value that it creates.
+    /// The TTL, in milliseconds, of a value that the operation creates.
     pub ttl_ms: Option<u64>,
 }
 
@@ -115,9 +117,9 @@ pub struct Op {
 pub struct OpResult {
     /// Whether the key had a value before the operation.
     pub existed: bool,
-    /// The key's version after it; 0 without a value.
+    /// The key's version after the operation; 0 if it has no value.
     pub version: u64,
-    /// As in [`Effect::number`](super::Effect::number).
+    /// The operation's numeric result, as in [`Effect::number`](super::Effect::number).
     pub number: i64,
     /// The value that a get has found.
     pub value: Option<Bytes>,
@@ -127,7 +129,7 @@ pub struct OpResult {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct TransactionId(pub(crate) u128);
 
-/// A request about transactions. Any node takes it.
+/// A request about transactions. Any node accepts it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum TransactionCall {
@@ -135,8 +137,9 @@ pub enum TransactionCall {
     Run(Transaction),
     /// Run a transaction, and hold its keys until it is committed or aborted by its id.
     Prepare(Transaction),
-    /// Prepare for a foreign two-phase-commit leader, and record the node that was asked as a voter. An equal
-    /// transaction that another node has voted for is joined. One whose comparisons fail is not held.
+    /// Prepare a transaction for an external two-phase-commit coordinator, and record the receiving node as a voter. If
+    /// another node has voted for an identical transaction, this node joins that one. A transaction whose comparisons
+    /// fail holds no keys.
     Vote(Transaction),
     /// Commit a prepared transaction.
     Commit(TransactionId),
@@ -152,18 +155,18 @@ pub enum TransactionCall {
 pub enum TransactionReply {
     /// The transaction has run, and is committed.
     Applied(Results),
-    /// The transaction has run, and waits for a decision. The results hold if that is to commit.
+    /// The transaction has run, and waits for a commit or abort. The results apply if it is committed.
     Prepared(Results),
     /// Nothing was changed, because an operation cannot be applied.
     Rejected {
-        /// Which branch was chosen.
+        /// True if the failing operation is in the `then` branch, false if it is in `otherwise`.
         succeeded: bool,
         /// The operation's position in that branch, from 0.
         op: u16,
-        /// Why not.
+        /// Why the operation cannot be applied.
         status: Status,
     },
-    /// Nothing was changed, because the values that it reads exceed the limit of one value together.
+    /// Nothing was changed, because the values that the transaction reads together exceed the size limit of one value.
     ResultsTooLarge,
     /// Nothing was changed, because this prepared transaction holds one of the keys.
     Blocked(TransactionId),
@@ -187,9 +190,9 @@ pub struct Results {
     pub id: TransactionId,
     /// Whether all comparisons held.
     pub succeeded: bool,
-    /// The version of every value that it writes; 0 if the chosen branch only reads.
+    /// The version of every value that the transaction writes; 0 if the chosen branch only reads.
     pub version: u64,
-    /// One for each operation of the chosen branch.
+    /// The result of each operation of the chosen branch.
     pub ops: Vec<OpResult>,
 }
 
@@ -199,21 +202,22 @@ pub struct Results {
 pub struct InDoubt {
     /// The transaction.
     pub id: TransactionId,
-    /// Milliseconds since it was prepared.
+    /// Milliseconds since the transaction was prepared.
     pub age_ms: u64,
-    /// The node that prepared it. Any node can decide it.
+    /// The node that prepared the transaction. Any node can commit or abort it.
     pub node: NodeId,
-    /// The nodes that have [voted](TransactionCall::Vote) for it.
+    /// The nodes that have [voted](TransactionCall::Vote) for the transaction.
     pub voters: Vec<NodeId>,
-    /// The number of keys that it holds.
+    /// The number of keys that the transaction has locked.
     pub key_count: u16,
-    /// Those keys, each with its keyspace. Some are left out if the whole list would be too large.
+    /// The locked keys, each with its keyspace. Some are left out if the whole list would be too large.
     pub keys: Vec<(String, Key)>,
 }
 
 type Name = Max<KEYSPACE_NAME_BYTES_MAX>;
 type Ops = List<TRANSACTION_OPS_MAX>;
-/// Only Redis commands may be this many. The coordinator checks that.
+/// The wire encoding of a list of operations or results that may be longer than `TRANSACTION_OPS_MAX`. The coordinator
+/// allows such a length only in transactions of Redis commands.
 type WideOps = List<REDIS_TRANSACTION_KEYS_MAX>;
 
 structs! {
@@ -255,7 +259,7 @@ enums! {
 }
 
 impl InDoubt {
-    /// Most transactions in a list. Without their keys they fill less than half of a reply.
+    /// The most transactions in one listing. Without their keys they fill less than half of a reply.
     #[doc(hidden)]
     pub const LISTED_MAX: usize = 2 * PREPARED_MAX;
 }
@@ -273,7 +277,8 @@ impl Field for TransactionId {
 }
 
 impl TransactionId {
-    /// An id of 96 bits of `hash`, and of where its record is: in this keyspace, and in the sector of this hash tag.
+    /// Builds an id from 96 bits of `hash` and the location of the transaction's record: its keyspace, and the hash tag
+    /// that selects its sector.
     #[doc(hidden)]
     pub fn new(hash: u128, keyspace: KeyspaceId, tag: [u8; 2]) -> Self {
         Self(hash << 32 | u128::from(u16::from_le_bytes(tag)) << 16 | u128::from(keyspace.0))
@@ -308,7 +313,7 @@ impl std::str::FromStr for TransactionId {
 }
 
 impl TransactionCall {
-    /// Whether it never changes a key.
+    /// Whether the call never changes a key.
     #[doc(hidden)]
     pub fn is_read(&self) -> bool {
         match self {

@@ -1,8 +1,9 @@
-//! Maps each meaning to the released messages of protocol 1, and back.
+//! Encodes newer requests, results and refusals as the released messages of protocol 1, and decodes them again.
 //!
-//! Programs match on the enums of the client protocol, so those cannot gain variants. Meanings that came later travel
-//! as values that are otherwise invalid, and only this module knows which. Other code matches on [`Request`],
-//! [`Payload`], [`KeyResult`], [`Rejection`](super::Rejection) and [`Objection`], which have a variant for each.
+//! Programs match on the enums of the client protocol, so those cannot gain variants. Later additions are therefore
+//! sent as values that would otherwise be invalid, and only this module knows the mapping. Other code matches on
+//! [`Request`], [`Payload`], [`KeyResult`], [`Rejection`](super::Rejection) and [`Objection`], which have a variant for
+//! each addition.
 //!
 //! | meaning | travels as |
 //! |---|---|
@@ -12,7 +13,7 @@
 //! | a keyspace's edit | a command without a key, to the manager |
 //! | a request about access, an erasure, a node's report or the HTTP port | a dump of a keyspace with an invalid name |
 //! | their replies | a value that was found, a table, a table, and the only key of a dump |
-//! | eleven later refusals | older ones with impossible numbers, and with details as dots in the trace |
+//! | later refusals | older ones with impossible numbers, and with details as dots in the trace |
 //! | why another request or a dial has failed | fixed words in the error's text |
 //!
 //! Add nothing here. A new message takes a new kind number behind a capability bit.

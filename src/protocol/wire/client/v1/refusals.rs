@@ -1,4 +1,4 @@
-//! Each [`Rejection`] as a [`Reason`], and its details as dots in the reply's trace.
+//! Encodes each [`Rejection`] as a [`Reason`]. Further details are encoded as dots in the reply's trace.
 
 use crate::types::{Actor, Dot, Incarnation, NodeId, Stamp, WallMs};
 use crate::wire::client::{
@@ -21,19 +21,24 @@ impl Reason {
     pub const HELD: Self = Self::TooManySiblings { max: u16::MAX };
     /// In a strong keyspace: the request has waited for transactions' locks until too little time was left.
     pub const CONTENDED: Self = Self::Unreadable { copies: 0 };
+    /// The keyspace takes no writes for a moment, because it is being flushed, deleted or renamed.
+    pub const SEALED: Self = Self::Unreadable { copies: u8::MAX - 1 };
     /// The transaction has too many keys, operations or bytes.
     pub const TRANSACTION_TOO_LARGE: Self = Self::ValueTooLarge { max: 0 };
-    /// In a strong keyspace: the key has the prefix of transactions' records.
+    /// In a strong keyspace: the key begins with the prefix that is reserved for the internal records of transactions.
     pub const RESERVED_KEY: Self = Self::KeyTooLong { max: 0 };
     /// In a strong keyspace: the key holds a Redis collection, which only Redis commands can read.
     pub const WRONG_KIND: Self = Self::BadQuorum { n: u8::MAX - 1 };
+    /// In a strong `sync` keyspace: most copies of the key were lost, and no operator has accepted that yet.
+    pub const MAJORITY_LOST: Self = Self::Unreadable { copies: u8::MAX - 2 };
     /// The user is over its limit of requests or bytes a second at this node.
     pub const OVER_LIMIT: Self = Self::Unreadable { copies: u8::MAX };
-    /// The keyspace is at its bound on bytes.
+    /// The keyspace has reached its size cap.
     pub const KEYSPACE_FULL: Self = Self::DiskFull { node: NodeId(0) };
 }
 
-/// Derives both directions from one table: the variants that both enums have, then those that travel as a constant.
+/// Derives the conversions in both directions from one list: first the variants that both enums have, then the
+/// rejections that are encoded as a constant of `Reason`.
 macro_rules! reasons {
     ($($same:ident $({ $($named:ident),* })? $(($only:ident))?),*; $($own:ident => $constant:ident),*) => {
         impl From<Reason> for Rejection {
@@ -62,8 +67,8 @@ reasons! {
     ValueTooLarge { max }, TooManySiblings { max }, ForeignContext, HistoryFull { max }, UnknownKeyspace,
     BadQuorum { n }, NotOwner(epoch), NotOnDataPath, Stopping, DiskFull { node }, Unreadable { copies };
     Changed => CHANGED, WrongClock => WRONG_CLOCK, NotStrong => NOT_STRONG, BadCommand => BAD_COMMAND, Held => HELD,
-    Contended => CONTENDED, TransactionTooLarge => TRANSACTION_TOO_LARGE, ReservedKey => RESERVED_KEY,
-    WrongKind => WRONG_KIND, OverLimit => OVER_LIMIT, KeyspaceFull => KEYSPACE_FULL
+    Contended => CONTENDED, Sealed => SEALED, TransactionTooLarge => TRANSACTION_TOO_LARGE, ReservedKey => RESERVED_KEY,
+    WrongKind => WRONG_KIND, OverLimit => OVER_LIMIT, KeyspaceFull => KEYSPACE_FULL, MajorityLost => MAJORITY_LOST
 }
 
 impl Field for Rejection {
@@ -85,7 +90,7 @@ impl DataReply {
         Self::refused_with(Reason::WRONG_CLOCK, by, vec![Dot { actor: Actor::default(), seq: time.0 }])
     }
 
-    /// Refuses to read a Redis collection or long string. `kind` is the number under which its kind is stored.
+    /// Refuses a get of a Redis collection or long string. `kind` is the stored code of the value's type.
     #[doc(hidden)]
     pub fn wrong_kind(by: Provenance, (kind, version, expiry): (u8, u64, Option<WallMs>)) -> Self {
         let numbers = [kind.into(), version, expiry.unwrap_or_default().0];
@@ -96,7 +101,7 @@ impl DataReply {
         )
     }
 
-    /// What a [`wrong_kind`](Self::wrong_kind) reply was made of.
+    /// The type code, version and expiry in a [`wrong_kind`](Self::wrong_kind) reply; `None` for any other reply.
     #[doc(hidden)]
     pub fn collection(&self) -> Option<(u8, u64, Option<WallMs>)> {
         let mut steps =
@@ -117,7 +122,7 @@ impl DataReply {
         Self::refused_with(Reason::HELD, by, dot.into_iter().collect())
     }
 
-    /// A refusal that says more in the dots of its trace.
+    /// A refusal whose details are encoded as the dots of its trace.
     fn refused_with(reason: Reason, mut by: Provenance, dots: Vec<Dot>) -> Self {
         let (node, role) = (by.coordinator, TraceRole::Coordinator);
         by.trace = vec![TraceStep { node, role, asked_us: 0, answered_us: None, dots }];
@@ -133,8 +138,8 @@ impl DataReply {
     }
 }
 
-/// The collection that the trace of a `DataReply::wrong_kind` names, and the Redis command that reads it. An older
-/// server names none.
+/// A refusal to get a Redis collection carries the collection's type in its trace. Decodes that into the type's name
+/// and the Redis command that reads it. Returns `None` for an older server, which sends no type.
 pub(crate) fn collection_in(trace: &[TraceStep]) -> Option<(&'static str, &'static str)> {
     let [TraceStep { dots, answered_us: None, .. }] = trace else { return None };
     match dots.first()?.seq {
@@ -149,7 +154,8 @@ pub(crate) fn collection_in(trace: &[TraceStep]) -> Option<(&'static str, &'stat
 }
 
 impl TransactionId {
-    /// The transaction that the trace of a [`DataReply::held`] names.
+    /// The id of the prepared transaction that has locked the key, which a [`DataReply::held`] refusal carries in its
+    /// trace.
     #[doc(hidden)]
     pub fn in_trace(trace: &[TraceStep]) -> Option<Self> {
         let Dot { actor, seq } = *trace.last()?.dots.first()?;

@@ -1,4 +1,5 @@
-//! The replies to the requests that have no variant in [`ClientReply`]. Only the request tells what such a reply is.
+//! Replies that have no variant of their own in [`ClientReply`]. Such a reply can be decoded only by knowing the
+//! request.
 
 use crate::types::{Dot, SectorId, Stamp};
 use crate::version::Context;
@@ -9,12 +10,13 @@ use bytes::Bytes;
 use core::net::SocketAddr;
 
 impl SelfReport {
-    /// The message that carries it.
+    /// The reply that carries this report. Older programs cannot decode the report's `condition` field, so it is sent
+    /// only if `with_condition` is set.
     #[must_use]
     pub fn to_reply(&self, with_condition: bool) -> ClientReply {
         let mut bytes = encode(self);
         if !with_condition {
-            // The condition is the last field.
+            // Leave out the report's `condition` by cutting it off the end, since it is the last field.
             bytes.truncate(bytes.len() - encode(&self.condition).len());
         }
         ClientReply::Table(bytes)
@@ -29,10 +31,10 @@ impl SelfReport {
 }
 
 impl StorageUse {
-    /// Its first byte. An older node replies with its [`SelfReport`], which begins with 0 or 1.
+    /// The first byte of the encoding. An older node replies with its [`SelfReport`] instead, which begins with 0 or 1.
     const MARK: u8 = 2;
 
-    /// The message that carries it.
+    /// The reply that carries these figures.
     #[must_use]
     pub fn into_reply(self) -> ClientReply {
         ClientReply::Table(encode(&(Self::MARK, self)))
@@ -48,13 +50,13 @@ impl StorageUse {
 }
 
 impl erasure::Reply {
-    /// The message that carries it.
+    /// The client reply that carries this erasure reply.
     #[must_use]
     pub fn message(&self) -> ClientReply {
         ClientReply::Table(encode(self))
     }
 
-    /// The reply that a message carries, if it does.
+    /// The erasure reply in a message, if there is one.
     #[must_use]
     pub fn of(message: ClientReply) -> Option<Self> {
         let ClientReply::Table(bytes) = message else { return None };
@@ -86,7 +88,7 @@ pub fn http_addr_reply(bound: Option<SocketAddr>) -> ClientReply {
     ClientReply::Dump { entries: bound.iter().map(|addr| entry(addr.to_string())).collect(), next: None }
 }
 
-/// What was given to [`http_addr_reply`], if this is such a reply.
+/// The address in an [`http_addr_reply`]: `Some(None)` if HTTP is off, and `None` if this is another kind of reply.
 #[must_use]
 pub fn http_addr_in(reply: ClientReply) -> Option<Option<SocketAddr>> {
     let ClientReply::Dump { entries, .. } = reply else { return None };

@@ -1,4 +1,5 @@
-//! What a [`ClientRequest`] or a put asks for, and the messages that ask for it.
+//! Decodes what a [`ClientRequest`] or a put really asks for, and encodes the requests that have no variant of their
+//! own.
 
 use crate::limits::REQUEST_TTL_MS;
 use crate::ring::{Edit, KeyspaceSettings};
@@ -52,17 +53,19 @@ pub enum Request<'a> {
     Dropped,
     Process,
     CreateKeyspace(&'a str, KeyspaceSettings),
-    /// Rename, change or delete a keyspace. It goes by id, so that a late repeat cannot hit another of the same name.
+    /// Rename, change or delete a keyspace. The keyspace is named by id, so that a late retry cannot hit another
+    /// keyspace of the same name.
     EditKeyspace(KeyspaceId, Edit),
-    /// An encoded `AccessRequest`: about users, tokens, certificates or the mode.
+    /// An encoded `AccessRequest`: about users, tokens, certificates, or whether the cluster requires logins.
     Access(&'a Bytes),
     /// A step of an erasure.
     Erasure(Result<erasure::Request, DecodeError>),
-    /// Get a node's [`SelfReport`]. Older programs refuse one that has its condition.
+    /// Get a node's [`SelfReport`]. Older programs cannot decode a report that includes its `condition`.
     SelfReport {
         with_condition: bool,
     },
-    /// Get the part of a node's report that visits every shard.
+    /// Get a node's disk use and key counts. They are separate from its report because computing them visits every
+    /// shard.
     StorageUse,
     /// Get the address of the server's HTTP port.
     HttpAddr,
@@ -82,7 +85,8 @@ pub enum Payload<'a> {
 }
 
 impl<'a> Request<'a> {
-    /// The message as a node reads it. It never is an edit, whose bytes may also be those of a transaction.
+    /// Decodes the message as a node does. A node never decodes a keyspace edit, because the same bytes may also be a
+    /// transaction.
     #[must_use]
     pub fn at_node(message: &'a ClientRequest) -> Self {
         match message {
@@ -111,7 +115,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// The message as the manager reads it.
+    /// Decodes the message as the manager does, which includes keyspace edits.
     #[must_use]
     pub fn at_manager(message: &'a ClientRequest) -> Self {
         if let ClientRequest::Data { request: DataRequest::Put { terms, write }, .. } = message
@@ -127,7 +131,7 @@ impl<'a> Request<'a> {
 }
 
 impl<'a> Payload<'a> {
-    /// Reads the quorum and the value of a put. A delete has no value.
+    /// Classifies a put by its quorum field and its value. A delete has no value.
     #[inline]
     #[must_use]
     pub fn of(quorum: u8, value: Option<&'a [u8]>) -> Self {
@@ -139,7 +143,7 @@ impl<'a> Payload<'a> {
         }
     }
 
-    /// Whether only a strong keyspace takes it.
+    /// Whether the payload requires a strong keyspace.
     #[inline]
     #[must_use]
     pub fn needs_strong(self) -> bool {
@@ -151,7 +155,7 @@ impl<'a> Payload<'a> {
 }
 
 impl Terms {
-    /// These terms for a put whose value is an encoded command or transaction.
+    /// Marks these options as those of a put whose value is an encoded command or transaction.
     #[doc(hidden)]
     #[must_use]
     pub fn for_command(self) -> Self {
@@ -160,7 +164,7 @@ impl Terms {
 }
 
 impl TransactionCall {
-    /// The value of the put that carries it.
+    /// The encoded call, which is sent as the value of a put.
     #[doc(hidden)]
     #[must_use]
     pub fn encoded(&self) -> Bytes {
@@ -180,7 +184,8 @@ impl TransactionCall {
 }
 
 impl Edit {
-    /// The request for the manager. The reply is that to a creation.
+    /// The request that asks the manager for this edit of keyspace `id`. The reply is the same as for creating a
+    /// keyspace.
     #[must_use]
     pub fn request(&self, id: KeyspaceId) -> ClientRequest {
         let (content, (op, stamp)) = (Content::Value(encode(&(id, self.clone()))), Default::default());
@@ -191,7 +196,7 @@ impl Edit {
 }
 
 impl erasure::Request {
-    /// The message that carries it.
+    /// The client request that carries this erasure request.
     #[must_use]
     pub fn message(&self) -> ClientRequest {
         dump(ERASURE, encode(self))
@@ -199,7 +204,7 @@ impl erasure::Request {
 }
 
 impl SelfReport {
-    /// The request for a node's report, with its condition.
+    /// The request for a node's report on itself, including the `condition` field, which older programs do not ask for.
     #[must_use]
     pub fn request() -> ClientRequest {
         dump(SELF_REPORT, Bytes::from_static(WITH_CONDITION))
@@ -207,7 +212,7 @@ impl SelfReport {
 }
 
 impl StorageUse {
-    /// The request for it.
+    /// The request for a node's storage use.
     #[must_use]
     pub fn request() -> ClientRequest {
         dump(SELF_REPORT, Bytes::from_static(STORAGE_USE))

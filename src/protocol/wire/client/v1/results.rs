@@ -1,4 +1,4 @@
-//! What a [`DataResult`] says, and the results that say it.
+//! Decodes what a [`DataResult`] really means, and encodes the results that have no variant of their own.
 
 use crate::limits::CARRIED_BYTES_MAX;
 use crate::types::{Actor, Dot, Stamp};
@@ -7,7 +7,8 @@ use crate::wire::client::{DataResult, Effect, Rejection, TransactionReply, Versi
 use crate::wire::field::{decode, encode};
 use bytes::Bytes;
 
-// What a value without a dot carries, by its stamp.
+// The results of commands and transactions travel as a found value without a write id (dot). That value's timestamp
+// field has one of these constants, which says what kind of result it is.
 const EFFECT: Stamp = Stamp(0);
 const TRANSACTION: Stamp = Stamp(1);
 const REDIS_READ: Stamp = Stamp(2);
@@ -24,7 +25,7 @@ pub enum KeyResult<'a> {
     Missing,
     /// A command has run.
     Effect(Effect),
-    /// A transaction's request is answered.
+    /// The reply to a request about a transaction.
     Transaction(TransactionReply),
     /// Redis commands have run.
     Redis(RedisReplies<'a>),
@@ -35,7 +36,7 @@ pub enum KeyResult<'a> {
 /// The encoded replies to a batch of Redis commands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RedisReplies<'a> {
-    /// The batch may have written.
+    /// Whether the batch may have written.
     pub writes: bool,
     pieces: &'a [Version],
 }
@@ -53,7 +54,8 @@ impl<'a> KeyResult<'a> {
         }
     }
 
-    /// Reads the values of the result "found".
+    /// Interprets the values of a [`DataResult::Found`]. If the first has no write id (dot), they encode the result of
+    /// a command or a transaction, and its timestamp field says which. Otherwise they are what a read has found.
     #[inline]
     #[must_use]
     pub fn of_values(values: &'a [Version]) -> Self {
@@ -70,7 +72,7 @@ impl<'a> KeyResult<'a> {
 }
 
 impl RedisReplies<'_> {
-    /// The replies. They are copied only if they were longer than one value.
+    /// The encoded replies in one buffer. They are copied only if they were split over several values.
     #[must_use]
     pub fn encoded(self) -> Bytes {
         match self.pieces {
@@ -81,7 +83,7 @@ impl RedisReplies<'_> {
 }
 
 impl Effect {
-    /// The result that carries it.
+    /// The result that carries this effect to the client.
     #[doc(hidden)]
     pub fn into_result(self, key_mark: u32) -> DataResult {
         let context = Context::of_version(self.version, key_mark);
@@ -112,7 +114,7 @@ impl DataResult {
 }
 
 impl Context {
-    /// The context of a strong key. A write that brings it is applied only if the key still has this version.
+    /// The context of a strong key. A write with this context is applied only if the key still has this version.
     #[inline]
     #[doc(hidden)]
     pub fn of_version(version: u64, key_mark: u32) -> Self {

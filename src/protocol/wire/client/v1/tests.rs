@@ -1,4 +1,4 @@
-//! Each meaning keeps the form that released programs send and read.
+//! Tests that each request and reply keeps the encoding that released programs send and read.
 
 use super::*;
 use crate::ring::Edit;
@@ -61,6 +61,8 @@ fn a_later_refusal_travels_as_the_reason_that_released_clients_know() {
         (Rejection::WrongKind, Reason::BadQuorum { n: 254 }),
         (Rejection::BadCommand, Reason::BadQuorum { n: 255 }),
         (Rejection::Contended, Reason::Unreadable { copies: 0 }),
+        (Rejection::Sealed, Reason::Unreadable { copies: 254 }),
+        (Rejection::MajorityLost, Reason::Unreadable { copies: 253 }),
         (Rejection::OverLimit, Reason::Unreadable { copies: 255 }),
         (Rejection::TransactionTooLarge, Reason::ValueTooLarge { max: 0 }),
         (Rejection::ReservedKey, Reason::KeyTooLong { max: 0 }),

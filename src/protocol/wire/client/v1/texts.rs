@@ -1,26 +1,26 @@
-//! The meanings that travel only as words in an error's text. Released programs send and search for these words, so
-//! they are part of the protocol.
+//! Errors that can be recognised only by fixed words in their text. Released programs send and search for these words,
+//! so they are part of the protocol.
 
 use super::requests::ERASURE;
 use crate::ring::ChangeError;
 use crate::wire::hello::{DENIED, NO_TLS};
 
-/// Stands between the user and the right in an [`Objection::LacksRight`].
+/// The text between the user and the missing right in an [`Objection::LacksRight`].
 pub const LACKS_RIGHT: &str = " lacks a right: ";
 
-/// Begins the refusal of a manager that hears too few others. Another manager may hear more.
+/// The start of the error of a manager that cannot reach a majority of the managers. Another manager may reach one.
 pub const NO_MAJORITY: &str = "no majority of the managers answers";
-/// Begins the refusal of a manager during a takeover.
+/// The start of the error of a manager during a takeover.
 pub const TAKING_OVER: &str = "the managers are choosing the one that acts";
 const STANDS_BY: &str = "this manager stands by, and the acting one is at ";
 
-/// Whether an error says that nothing was done because no manager acts.
+/// Whether an error says that nothing was done because there is no acting manager.
 #[must_use]
 pub fn is_declined(text: &str) -> bool {
     text.starts_with(NO_MAJORITY) || text.starts_with(TAKING_OVER)
 }
 
-/// A standby's refusal of a node or an applicant.
+/// The error with which a standby manager refuses a node or a certificate applicant. It names the acting manager.
 #[must_use]
 pub fn stands_by(acting: &str) -> String {
     format!("{STANDS_BY}{acting}")
@@ -37,18 +37,18 @@ pub fn acting_in(failure: &str) -> Option<&str> {
 pub enum Objection {
     /// The user may not make the request.
     LacksRight,
-    /// The manager cannot judge the change yet. A repeat in a few seconds may succeed.
+    /// The manager cannot decide on the change yet. A retry in a few seconds may succeed.
     NotYet,
-    /// The node is too old to erase, and has taken the request for a listing.
+    /// The node's release is too old for erasures, and has mistaken the request for a listing.
     CannotErase,
-    /// Only a person can act on it.
+    /// Any other error. Programs cannot act on it, and should show its text.
     Other,
 }
 
 impl Objection {
-    /// Reads the reply's text.
+    /// Classifies the text of an error reply.
     pub(crate) fn read(text: &str) -> Self {
-        // It comes first because it quotes a key, which may hold any of the other words.
+        // Check for a missing right first, because that error quotes a key, which may contain any of the other phrases.
         if text.contains(LACKS_RIGHT) {
             Self::LacksRight
         } else if text.ends_with(ChangeError::TRY_AGAIN) {
@@ -61,31 +61,32 @@ impl Objection {
     }
 }
 
-/// A login or certificate that was refused in a dial. No repeat mends it.
+/// A login or certificate that was refused while connecting. A retry cannot help.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Denial {
     /// What was refused.
     pub cause: Denied,
-    /// Why, for people.
+    /// The reason, as text for people.
     pub why: String,
-    /// The same with the advice that follows it.
+    /// The reason, followed by advice on what to do.
     pub advised: String,
 }
 
-/// The cause of a [`Denial`]. A certificate comes with its fault, such as "has expired".
+/// The cause of a [`Denial`]. The variants about certificates carry what is wrong with the certificate, such as "has
+/// expired".
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Denied {
-    /// The dialer has TLS, and the server has not.
+    /// The dialer uses TLS, and the server does not.
     NoTls,
     /// The dialer does not trust the server's certificate.
     ServerCertificate(String),
-    /// The server does not take the dialer's certificate.
+    /// The server does not accept the dialer's certificate.
     DialerCertificate(String),
     /// Anything else, such as a wrong password.
     Other,
 }
 
-/// Reads the text of one or more failed dials.
+/// Finds the denials in the error text of one or more failed dials.
 pub fn denials(text: &str) -> impl Iterator<Item = Denial> {
     text.match_indices(DENIED).filter_map(|(at, _)| {
         let advised = text.get(at + DENIED.len()..)?.strip_prefix(": ")?;

@@ -1,0 +1,283 @@
+//! The result of a health check, for `health`, `status`, `/v1/cluster/health`, `/metrics` and the web console.
+
+use super::diagnosis::{Diagnosis, MAJORITY_LOST, diagnose, repairs};
+use super::finding::{Finding, count_of, describe, listed, names, what_to_do};
+use super::json::{json_side, object};
+use super::names::Names;
+use super::service::Side;
+use super::survey::{MANAGER, Survey, answered};
+use super::transaction::in_doubt;
+use gtstore_protocol::ring::{MemberState, Table};
+use gtstore_protocol::text::human_span;
+use gtstore_protocol::types::{Health, NodeId};
+use gtstore_protocol::wire::client::{ClusterStatus, InDoubt};
+use serde_json::{Map, Value};
+use std::collections::BTreeSet;
+
+/// Most prepared transactions that the report describes.
+const PREPARED_SHOWN: usize = 10;
+
+/// The effect of a cluster's problems on its clients.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum State {
+    /// There is no finding.
+    Healthy,
+    /// There are findings, and all keys are served.
+    Degraded,
+    /// Some keys are refused.
+    Unavailable,
+}
+
+impl State {
+    pub const ALL: [Self; 3] = [State::Healthy, State::Degraded, State::Unavailable];
+
+    /// The stable name in JSON and in metrics.
+    pub fn word(self) -> &'static str {
+        match self {
+            State::Healthy => "healthy",
+            State::Degraded => "degraded",
+            State::Unavailable => "unavailable",
+        }
+    }
+
+    /// The word that a report begins with.
+    pub fn heading(self) -> &'static str {
+        match self {
+            State::Healthy => "Healthy",
+            State::Degraded => "Degraded",
+            State::Unavailable => "Unavailable",
+        }
+    }
+}
+
+/// The findings of a survey, and the background work in progress.
+pub struct Checkup {
+    /// The view of the server that was asked first. If that is a manager, a node that has answered the survey counts as
+    /// cut off rather than down.
+    pub status: ClusterStatus,
+    pub names: Names,
+    pub findings: Vec<Finding>,
+    /// The groups of nodes that hear each other: one, unless the cluster is partitioned.
+    pub sides: Vec<Side>,
+    pub best: Side,
+    /// Sector copies that await comparison or repair.
+    repairs: u64,
+    /// The prepared transactions, oldest first; `None` if they could not be listed.
+    prepared: Option<Vec<InDoubt>>,
+    /// The servers that need no login and listen beyond loopback. This is not a finding, so it does not change the exit
+    /// code.
+    open: BTreeSet<NodeId>,
+    /// The age of the last backup that any node knows of, in milliseconds.
+    backup_age_ms: Option<u64>,
+    /// The keyspaces with the fewest copies; `None` if no keyspace has fewer than `default`.
+    weakest: Option<Weakest>,
+}
+
+/// The keyspaces that have the fewest copies.
+struct Weakest {
+    names: Vec<String>,
+    copies: u8,
+}
+
+impl Weakest {
+    fn of(table: &Table) -> Option<Self> {
+        let live = || table.keyspaces.values().filter(|keyspace| !keyspace.is_draining());
+        let copies = live().map(|keyspace| keyspace.settings.n).min()?;
+        let names = live().filter(|it| it.settings.n == copies).map(|it| it.name.clone()).collect();
+        Some(Self { names, copies })
+    }
+
+    fn clause(&self) -> String {
+        let copies = count_of(self.copies.into(), "copy", "copies");
+        match &self.names[..] {
+            [name, others @ ..] if !others.is_empty() => {
+                format!("the keyspace {name:?} and {} more have only {copies}", others.len())
+            }
+            names => format!("the keyspace {:?} has only {copies}", names.concat()),
+        }
+    }
+}
+
+impl Checkup {
+    pub fn of(survey: &Survey) -> Self {
+        let Diagnosis { findings, sides, best } = diagnose(survey);
+        let mut status = survey.status.clone();
+        for row in status.nodes.iter_mut().filter(|row| survey.views.contains_key(&row.node)) {
+            if survey.status.observer == MANAGER {
+                row.health = row.health.min(Health::CutOff);
+            }
+        }
+        let open = answered(&survey.security_statuses)
+            .filter(|(_, report)| report.security.is_exposed)
+            .map(|(node, _)| node)
+            .collect();
+        // The manager's report is first if it has answered, so its names of the nodes are preferred.
+        let told = answered(&survey.security_statuses).next();
+        Self {
+            names: Names::new(told.map_or(&[], |(_, report)| &report.names), &status),
+            status,
+            findings,
+            sides,
+            best,
+            repairs: repairs(survey),
+            prepared: survey.prepared.0.clone(),
+            open,
+            backup_age_ms: answered(&survey.reports).filter_map(|(_, it)| it.condition.backup_age_ms).min(),
+            weakest: survey.table.as_ref().and_then(Weakest::of).filter(|it| it.copies < survey.status.n),
+        }
+    }
+
+    pub fn state(&self) -> State {
+        if self.findings.is_empty() {
+            State::Healthy
+        } else if !self.status.serving
+            || self.best.refused() > 0
+            || self.findings.iter().any(|it| it.kind == MAJORITY_LOST)
+        {
+            State::Unavailable
+        } else {
+            State::Degraded
+        }
+    }
+
+    /// A sentence on the effect on clients, and the findings that the sentence does not mention.
+    fn summary(&self) -> (String, &[Finding]) {
+        match (self.state(), self.findings.as_slice()) {
+            (_, []) => (self.all_is_well(), &[]),
+            (State::Unavailable, [first, rest @ ..]) => (format!("{}.", first.text), rest),
+            (_, [split, rest @ ..]) if self.sides.len() > 1 => {
+                (format!("all keys are served, but {}.", split.text), rest)
+            }
+            (_, all) => ("all keys are served.".to_owned(), all),
+        }
+    }
+
+    /// The first line of a report: the state, and the effect.
+    pub fn headline(&self) -> String {
+        let stop = if self.state() == State::Healthy { '.' } else { ':' };
+        format!("{}{stop} {}", self.state().heading(), self.names.label_text(&self.summary().0))
+    }
+
+    /// The findings that the headline leaves out, and what to do. Empty if the cluster is healthy.
+    pub fn causes(&self) -> String {
+        if self.findings.is_empty() {
+            return String::new();
+        }
+        format!("{}\n{}\n", self.names.label_text(&listed(self.summary().1)), what_to_do(&self.findings))
+    }
+
+    /// Clauses about moves, repairs and transactions in progress; empty if there are none.
+    fn going_on(&self) -> String {
+        let moving = u64::from(self.status.moving);
+        let prepared = self.prepared.as_ref().map_or(0, |prepared| prepared.len() as u64);
+        // After a node is told to join or leave, nothing moves until the manager has planned the moves.
+        let changes = |state| moving == 0 && matches!(state, MemberState::Joining | MemberState::Leaving);
+        let changing = self.status.nodes.iter().filter(|row| changes(row.state)).count() as u64;
+        let clauses = [
+            (moving, "of them is moving", "of them are moving"),
+            (changing, "node is joining or leaving", "nodes are joining or leaving"),
+            (self.repairs, "copy is being repaired", "copies of sectors are being repaired"),
+            (prepared, "transaction is prepared", "transactions are prepared"),
+        ];
+        let going_on = clauses.into_iter().filter(|&(count, ..)| count > 0);
+        going_on.map(|(count, one, many)| format!("; {}", count_of(count, one, many))).collect()
+    }
+
+    fn all_is_well(&self) -> String {
+        let ClusterStatus { nodes, sectors, n, .. } = &self.status;
+        let standing = match (nodes.len(), n) {
+            (1, 1) => format!("the one node is up, {sectors} sectors have one copy each"),
+            (up, 1) => format!("{up} nodes are up, {sectors} sectors have one copy each"),
+            (up, _) => format!("{up} nodes are up, {sectors} sectors have {n} copies each"),
+        };
+        let weakest = self.weakest.as_ref().map(|weakest| format!(", but {}", weakest.clause()));
+        format!("All is well: {standing}{}{}.", weakest.unwrap_or_default(), self.going_on())
+    }
+
+    pub fn report(&self) -> String {
+        let backup =
+            self.backup_age_ms.map(|ms| format!("The last backup is {} old.\n", human_span(ms / 1000)));
+        // If the cluster is healthy, the headline already names these keyspaces.
+        let weakest = self.weakest.as_ref().filter(|_| !self.findings.is_empty());
+        let weakest = weakest.map(|weakest| format!("With all nodes up, {}.\n", weakest.clause()));
+        self.headline()
+            + "\n"
+            + &self.causes()
+            + &weakest.unwrap_or_default()
+            + &backup.unwrap_or_default()
+            + &self.prepared_report()
+            + &self.open_report()
+    }
+
+    fn open_report(&self) -> String {
+        if self.open.is_empty() {
+            return String::new();
+        }
+        format!(
+            "\nThe cluster is open: anybody who reaches {} over the network can read, write and change it. To \
+             secure it, see 'gtstore help security'; if it is meant, start the servers with --open.\n",
+            names(&self.open)
+        )
+    }
+
+    fn prepared_report(&self) -> String {
+        let prepared = match self.prepared.as_deref() {
+            None => {
+                return "\nPrepared transactions could not be listed; 'gtstore tx list' says why.\n"
+                    .to_owned();
+            }
+            Some([]) => return String::new(),
+            Some(prepared) => prepared,
+        };
+        let mut lines: Vec<String> = prepared.iter().take(PREPARED_SHOWN).map(describe).collect();
+        if prepared.len() > lines.len() {
+            lines.push(format!("and {} more: see 'gtstore tx list'", prepared.len() - lines.len()));
+        }
+        format!("\nWaiting for a decision:\n  {}\n", lines.join("\n  "))
+    }
+
+    pub fn one_line(&self) -> String {
+        self.summary().1.iter().fold(self.headline(), |line, finding| line + " | " + &finding.text)
+    }
+
+    /// One row per finding: kind, node, count and text.
+    pub fn rows(&self) -> Vec<Vec<String>> {
+        let row = |finding: &Finding| {
+            let node = finding.node.map_or("-".to_owned(), |node| node.to_string());
+            let count = finding.count.map_or("-".to_owned(), |count| count.to_string());
+            vec![finding.kind.to_owned(), node, count, finding.text.clone()]
+        };
+        self.findings.iter().map(row).collect()
+    }
+
+    /// The state, its summary and the findings.
+    pub fn json_verdict(&self) -> Map<String, Value> {
+        let mut json = object([
+            ("well", self.findings.is_empty().into()),
+            ("state", self.state().word().into()),
+            ("summary", self.summary().0.into()),
+            ("findings", self.findings.iter().map(Finding::json).collect()),
+            ("sides", self.sides.iter().map(json_side).collect()),
+        ]);
+        self.names.add_to(&mut json, "findings", "node");
+        json
+    }
+
+    pub fn json(&self) -> Map<String, Value> {
+        let mut json = self.json_verdict();
+        json.append(&mut object([
+            ("nodes", self.status.nodes.len().into()),
+            ("moving", self.status.moving.into()),
+            ("repairs", self.repairs.into()),
+        ]));
+        let prepared = self.prepared.as_ref().map(|all| all.iter().map(in_doubt).collect::<Value>());
+        json.insert("prepared".to_owned(), prepared.into());
+        json.insert("backup_age_seconds".to_owned(), self.backup_age_ms.map(|ms| ms / 1000).into());
+        let weakest = self.weakest.as_ref().map(|Weakest { names, copies }| {
+            object([("keyspaces", names.clone().into()), ("copies", (*copies).into())])
+        });
+        json.insert("weakest".to_owned(), weakest.into());
+        json.insert("open".to_owned(), self.open.iter().map(|node| node.0).collect());
+        json
+    }
+}

@@ -1,0 +1,70 @@
+//! The finding about `sync` keyspaces that refuse keys, because they have lost most of their copies.
+
+use crate::finding::{Finding, names};
+use crate::service::Keys;
+use crate::survey::{Survey, answered};
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::{Epoch, NodeId, SectorId};
+use std::collections::BTreeSet;
+
+/// The kind of the findings in this module. Any such finding makes the cluster unavailable.
+pub(crate) const MAJORITY_LOST: &str = "majority_lost";
+
+/// The finding about the losses that the table records and that no operator has accepted. Its text has the command that
+/// accepts these losses, and no later ones.
+pub(super) fn unaccepted(table: &Table) -> Option<Finding> {
+    let (mut keys, mut nodes, mut epoch) =
+        (Keys { of: table.sectors.len(), ..Keys::default() }, BTreeSet::new(), Epoch(0));
+    for (&id, keyspace) in &table.keyspaces {
+        let Some(loss) = table.unaccepted_loss(id) else { continue };
+        keys.keyspaces.insert(keyspace.name.clone());
+        keys.sectors.extend(loss.copies.sectors.iter());
+        nodes.extend(loss.copies.nodes());
+        epoch = epoch.max(loss.epoch);
+    }
+    let all = Vec::from_iter(keys.keyspaces.iter().map(String::as_str)).join(" ");
+    let remedy =
+        format!("to go on with what is left, run 'gtstore keyspace accept-loss {all} --epoch {epoch}'");
+    let advice = "Keys that have lost most of their copies may lack acknowledged writes, and parts of transactions. \
+                  They stay refused until you accept the loss, which changes no data. Stop the programs that must not \
+                  see that state first, or restore a backup instead. Until then 'get --local' reads one copy.";
+    finding(&keys, &nodes, &remedy, advice)
+}
+
+/// The finding about losses that the nodes' reports show, while no manager answers that could record them.
+pub(super) fn unrecorded(survey: &Survey) -> Option<Finding> {
+    let table = survey.table.as_ref().filter(|_| matches!(survey.manager, Some(Err(_))))?;
+    let (mut keys, mut nodes) = (Keys { of: table.sectors.len(), ..Keys::default() }, BTreeSet::new());
+    let is_open = |id| table.stops_at_loss(id) && table.unaccepted_loss(id).is_none();
+    for (&id, keyspace) in table.keyspaces.iter().filter(|(id, _)| is_open(**id)) {
+        let learners = answered(&survey.reports).map(|(node, report)| (node, &report.condition.learning));
+        let learners: Vec<_> = learners.filter(|(_, shards)| shards.keyspaces.contains(&id)).collect();
+        let accepted = table.losses.get(&id).map(|loss| loss.copies.nodes()).unwrap_or_default();
+        for sector in (0..=u16::MAX).map(SectorId).take(if learners.is_empty() { 0 } else { keys.of }) {
+            let is_learner = |node| learners.iter().any(|it| it.0 == node && it.1.contains((id, sector)));
+            let lacks = |node| is_learner(node) || table.is_lost(node);
+            let mut holders = table.sector(sector).holders(keyspace.settings.n.into());
+            let is_new = holders.any(|holder| is_learner(holder) && !accepted.contains(&holder));
+            if is_new && table.has_lost_majority((id, sector), lacks) {
+                keys.keyspaces.insert(keyspace.name.clone());
+                keys.sectors.insert(sector);
+                nodes
+                    .extend(table.sector(sector).holders(keyspace.settings.n.into()).filter(|&it| lacks(it)));
+            }
+        }
+    }
+    let advice =
+        "A loss can be accepted only once the manager has recorded it: start the manager, and look again.";
+    finding(&keys, &nodes, "'gtstore keyspace accept-loss' needs the manager", advice)
+}
+
+fn finding(keys: &Keys, nodes: &BTreeSet<NodeId>, remedy: &str, advice: &'static str) -> Option<Finding> {
+    let text = format!(
+        "the strong keys of {} are refused in {}: most of their copies were lost, at {}; {remedy}",
+        keys.keyspaces(),
+        keys.share(),
+        names(nodes)
+    );
+    (!keys.sectors.is_empty())
+        .then(|| Finding::new(MAJORITY_LOST, text, advice).counting(keys.sectors.len() as u64))
+}

@@ -1,0 +1,60 @@
+//! The findings about disks, load and clocks.
+
+use crate::finding::{Finding, name};
+use crate::limits::CLOCK_OFFSET_MS_MAX;
+use crate::survey::{MANAGER, Replies, answered};
+use gtstore_protocol::text::{counted, human_span};
+use gtstore_protocol::types::{NodeId, Room};
+use gtstore_protocol::wire::SelfReport;
+use gtstore_protocol::wire::client::NodeStatus;
+
+pub(super) fn stalled_disk((node, report): (NodeId, &SelfReport)) -> Option<Finding> {
+    let stall_ms = report.condition.disk_stall_ms;
+    let span = human_span(stall_ms / 1000);
+    let text = format!("the disk of node {node} is stalled: no sync has finished for {span}");
+    let advice = "A node whose disk is stalled stores no copies, so stop no other node. Check its disk and the \
+                  kernel's log. It goes on by itself when the disk does.";
+    (stall_ms > 0).then(|| Finding::new("disk_stalled", text, advice).about(node).counting(stall_ms))
+}
+
+/// A live node's disk is below its reserve, or full.
+pub(super) fn no_room((&node, &room): (&NodeId, &Room)) -> Finding {
+    let text = if room == Room::Full {
+        format!("node {node} refuses every write: its disk is full, or no file can be opened")
+    } else {
+        format!("node {node} refuses puts: less is free on its disk than its reserve")
+    };
+    let advice = "A node whose disk is full: free some space there, or add a node. If there is space, its log says \
+                  which limit it has met. Writes are taken again without a restart; reads go on.";
+    Finding::new("disk", text, advice).about(node)
+}
+
+pub(super) fn overloaded(row: &NodeStatus) -> Option<Finding> {
+    let (node, refused) = (row.node, u64::from(row.vitals.refused));
+    let text = format!("node {node} cannot keep up: it has just refused {}", counted(refused, "request"));
+    let advice = "Nodes that cannot keep up refuse requests that have waited too long, without applying them: reduce \
+                  the load, or add nodes. If only one node is overloaded, 'gtstore ring --heat' shows the busiest \
+                  sectors.";
+    (refused > 0).then(|| Finding::new("overloaded", text, advice).about(node).counting(refused))
+}
+
+/// The findings about clocks that are far from the cluster's time, the manager's last. Each count is the offset in
+/// milliseconds.
+pub(super) fn clocks(reports: &Replies<SelfReport>) -> impl Iterator<Item = Finding> {
+    let nodes = answered(reports).filter_map(|(node, report)| Some((node, report.clock_offset_ms?)));
+    let all = nodes.chain(manager_clock_offset_ms(reports).map(|offset_ms| (MANAGER, offset_ms)));
+    all.filter(|clock| clock.1.unsigned_abs() > CLOCK_OFFSET_MS_MAX).map(|(of, offset_ms)| {
+        let span = human_span(offset_ms.unsigned_abs().saturating_add(500) / 1000);
+        let side = if offset_ms > 0 { "ahead of" } else { "behind" };
+        let text = format!("the clock of {} is {span} {side} the median of the cluster's clocks", name(of));
+        let advice = "Set the wrong clock, and keep it right with NTP. Until then values with a TTL may expire early \
+                      or late, and the wrong one of two concurrent writes may win.";
+        Finding::new("clock", text, advice).about(of).counting(offset_ms.unsigned_abs())
+    })
+}
+
+/// The manager's clock minus the cluster's: the smallest difference that a node has measured.
+pub fn manager_clock_offset_ms(reports: &Replies<SelfReport>) -> Option<i64> {
+    let offsets = answered(reports).filter_map(|(_, report)| report.manager_clock_offset_ms);
+    offsets.min_by_key(|offset_ms| offset_ms.unsigned_abs())
+}

@@ -1,0 +1,169 @@
+//! The findings about keys that are refused.
+
+use crate::finding::{Finding, count_of, describe, names};
+use crate::limits::PREPARED_OVERDUE_MS;
+use crate::service::{Keys, Side};
+use crate::standing::joined;
+use crate::survey::{Survey, answered};
+use std::collections::BTreeSet;
+
+/// Most keyspaces that a line names.
+const KEYSPACES_SHOWN: usize = 4;
+
+pub(super) fn not_serving(survey: &Survey) -> Option<Finding> {
+    let members = joined(&survey.status);
+    let needed = usize::from(survey.table.as_ref().map_or(survey.status.n.into(), |table| table.members_min));
+    let (text, advice) = if members < needed {
+        let text = format!("nothing is served: {members} of the {needed} nodes needed have joined");
+        (text, "Start more nodes with gtstore-storage.")
+    } else {
+        ("nothing is served yet: sectors are being given to nodes".to_owned(), "Look again in a moment.")
+    };
+    (!survey.status.serving).then(|| Finding::new("not_serving", text, advice))
+}
+
+/// The finding that the nodes form groups which do not hear each other.
+pub(super) fn split(sides: &[Side]) -> Option<Finding> {
+    let [first, _, ..] = sides else { return None };
+    let effect = if sides.iter().all(|side| side.effect() == first.effect()) {
+        format!("each side {}", first.effect())
+    } else {
+        sides.iter().map(|side| format!("{} {}", side.name(), side.effect())).collect::<Vec<_>>().join("; ")
+    };
+    let names: Vec<String> = sides.iter().map(Side::name).collect();
+    let text = format!("the cluster is split into {}: {effect}", names.join(" and "));
+    let advice = "A split cluster: mend the network between the sides, and replace no node. Eventual keys that both \
+                  sides have written are merged afterwards.";
+    Some(Finding::new("split", text, advice).counting(sides.len() as u64))
+}
+
+/// The findings about keys for which one side of a partition, or the whole cluster, refuses ordinary requests.
+pub(super) fn refused(side: &Side) -> impl Iterator<Item = Finding> {
+    let all = [no_quorum(&side.unserved), no_majority(&side.no_majority), no_writes(&side.unwritable)];
+    all.into_iter().filter(|finding| finding.count > Some(0))
+}
+
+fn no_quorum(keys: &Keys) -> Finding {
+    let (keyspaces, share) = (keys.keyspaces(), keys.share());
+    let text = format!("reads and writes of {keyspaces} are refused in {share}: no quorum of owners is up");
+    let advice = "Keys that are refused are served again once enough owners are back. Until then a key that has one \
+                  copy on a node that is up can be read with '-r 1'.";
+    Finding::new("no_quorum", text, advice).counting(keys.sectors.len() as u64)
+}
+
+fn no_majority(keys: &Keys) -> Finding {
+    let (keyspaces, share) = (keys.keyspaces(), keys.share());
+    let text = format!(
+        "the strong keys of {keyspaces} are refused in {share}: no majority of owners is up and votes"
+    );
+    let advice = "No node stands in for the owner of a strong key. Until a majority is back, 'get --local' reads one \
+                  copy, which may be old.";
+    Finding::new("no_majority", text, advice).counting(keys.sectors.len() as u64)
+}
+
+fn no_writes(keys: &Keys) -> Finding {
+    let (keyspaces, share) = (keys.keyspaces(), keys.share());
+    let text = format!("puts to {keyspaces} fail in {share}: too few owners are up whose disks take them");
+    let advice = "Puts go on once enough owners are up whose disks have room and finish syncs.";
+    Finding::new("no_writes", text, advice).counting(keys.sectors.len() as u64)
+}
+
+/// The finding about sectors that lack a quorum of owners, and are served only by a sloppy quorum with fallback nodes.
+pub(super) fn stood_in(side: &Side) -> Option<Finding> {
+    let in_all = side.no_quorum.sectors.len() as u64;
+    let sectors = side.no_quorum.sectors.difference(&side.unserved.sectors).count() as u64;
+    let help = match in_all - sectors {
+        0 => "other nodes stand in".to_owned(),
+        refused => format!(
+            "some keys are refused in {refused} of them, and other nodes stand in for the other {sectors}"
+        ),
+    };
+    let have = count_of(in_all, "sector has", "sectors have");
+    let text = format!("{have} no quorum of owners that are up: {help}, but not for strict reads and writes");
+    let advice = "Where other nodes stand in, only reads and writes with '--strict' need the owners back.";
+    (sectors > 0).then(|| Finding::new("no_quorum", text, advice).counting(sectors))
+}
+
+/// The finding about learners (owners that may not vote yet) that wait for an owner which they cannot reach.
+pub(super) fn learners(survey: &Survey, sides: &[Side]) -> Option<Finding> {
+    let table = survey.table.as_ref()?;
+    let (mut nodes, mut awaited) = (BTreeSet::new(), BTreeSet::new());
+    for (node, report) in answered(&survey.reports) {
+        let Some(side) = sides.iter().find(|side| side.nodes.contains(&node)) else { continue };
+        let learning = &report.condition.learning;
+        let copies =
+            learning.keyspaces.iter().filter_map(|id| Some(table.keyspaces.get(id)?.settings.n)).max();
+        let sectors = learning.sectors.iter().filter_map(|sector| table.sectors.get(usize::from(sector.0)));
+        let owners = sectors.flat_map(|sector| sector.nodes(copies.unwrap_or(0).into()));
+        for absent in owners.filter(|&owner| !side.nodes.contains(&owner) && !table.is_lost(owner)) {
+            nodes.insert(node);
+            awaited.insert(absent);
+        }
+    }
+    let (who, awaited) = (names(&nodes), names(&awaited));
+    let text = format!(
+        "{who} may have lost writes, as in a power cut, and cannot vote on strong keys without {awaited}"
+    );
+    let advice = "A node that may have lost writes votes again once all owners of a key are up. Start those that are \
+                  down. If one is lost for good, its last writes may be too: see 'gtstore help cluster replace'.";
+    (!nodes.is_empty()).then(|| Finding::new("learners", text, advice).about_all(&nodes))
+}
+
+/// The prepared transactions that have waited too long for their decision.
+pub(super) fn in_doubt(survey: &Survey) -> Option<Finding> {
+    let prepared = survey.prepared.0.iter().flatten();
+    let overdue = prepared.filter(|prepared| prepared.age_ms > PREPARED_OVERDUE_MS);
+    let oldest = describe(overdue.clone().max_by_key(|prepared| prepared.age_ms)?);
+    let overdue = overdue.count() as u64;
+    let text = match overdue {
+        1 => format!("a prepared transaction is in doubt: {oldest}"),
+        _ => format!("{overdue} prepared transactions are in doubt; the oldest: {oldest}"),
+    };
+    let advice = "A prepared transaction refuses writes to its keys until it is decided. Find out what the program \
+                  that prepared it has decided, and run 'gtstore tx commit ID' or 'gtstore tx abort ID'. 'gtstore tx \
+                  list' shows them all.";
+    Some(Finding::new("in_doubt", text, advice).counting(overdue))
+}
+
+impl Keys {
+    /// The affected sectors as text: `512 of 1024 sectors`, or `all 1024 sectors`.
+    pub(super) fn share(&self) -> String {
+        match self.sectors.len() {
+            1 if self.of == 1 => "the one sector".to_owned(),
+            all if all == self.of => format!("all {all} sectors"),
+            some => format!("{some} of {} sectors", self.of),
+        }
+    }
+
+    /// The affected keyspaces as text: `keyspace a`, or `keyspaces a, b, c, d and 3 more`.
+    pub(super) fn keyspaces(&self) -> String {
+        let shown: Vec<&str> = self.keyspaces.iter().take(KEYSPACES_SHOWN).map(String::as_str).collect();
+        match (shown.as_slice(), self.keyspaces.len() - shown.len()) {
+            ([one], _) => format!("keyspace {one}"),
+            (_, 0) => format!("keyspaces {}", shown.join(", ")),
+            (_, more) => format!("keyspaces {} and {more} more", shown.join(", ")),
+        }
+    }
+}
+
+impl Side {
+    fn name(&self) -> String {
+        format!("{{{}}}", self.nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))
+    }
+
+    fn effect(&self) -> String {
+        let kinds = [
+            (&self.no_majority, "the strong keys of"),
+            (&self.unserved, "the eventual keys of"),
+            (&self.unwritable, "puts to"),
+        ];
+        let refused = kinds.iter().filter(|(keys, _)| !keys.sectors.is_empty());
+        let refused: Vec<String> =
+            refused.map(|(keys, what)| format!("{what} {} in {}", keys.keyspaces(), keys.share())).collect();
+        if refused.is_empty() {
+            "serves all keys".to_owned()
+        } else {
+            format!("refuses {}", refused.join(", and "))
+        }
+    }
+}

@@ -1,0 +1,28 @@
+//! The limits of reports and administrative procedures, each with its reason.
+
+/// How long a node that starts before the others stays unready, in milliseconds. Nodes that are started together have
+/// connected to each other by then.
+pub(crate) const READY_ALONE_AFTER_MS: u64 = 5000;
+
+/// A clock that is further than this from the cluster's time is reported. The limit is twice the error of a
+/// measurement, and far above NTP's error.
+pub const CLOCK_OFFSET_MS_MAX: u64 = 1000;
+
+/// Age at which `health` reports a prepared transaction as a problem. A working coordinator decides far sooner.
+pub(crate) const PREPARED_OVERDUE_MS: u64 = 60_000;
+
+/// Fewest characters of a new password.
+pub(crate) const PASSWORD_CHARS_MIN: usize = 8;
+
+/// How long a server may take to list its clients without a login or TLS. It is longer than a survey's timeout, because
+/// `security close` cannot list the clients of a server that is late.
+pub(crate) const CLIENTS_REPLY_MS: u32 = 2000;
+
+/// How long the acting manager may take to store a new level. With several managers, a majority must sync it.
+pub(crate) const FINISH_UPGRADE_MS: u32 = 10_000;
+
+/// Most slow requests in a report.
+pub const SLOW_SHOWN: usize = 100;
+
+/// About how many slow requests all nodes together send for one report, so that a large cluster sends no more.
+pub(crate) const SLOW_GATHERED: usize = 1000;

@@ -1,0 +1,124 @@
+//! The members in one status: their states as letters and words, whether they make a quorum, and notes on them.
+
+use gtstore_protocol::ring::{MemberState, Table};
+use gtstore_protocol::types::Health;
+use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
+
+/// The legend for [`state_letters`].
+pub const LETTERS: &str = "State: U up, S suspected, C cut off, D down; \
+                                  N normal, J joining, L leaving, W waiting, G evicted";
+
+/// Two letters, as in `nodetool status`. The first is Up, Suspected, Cut off or Down. The second is Joining, Normal,
+/// Leaving, Waiting, `G` for evicted, or `X` for left.
+pub fn state_letters(node: &NodeStatus) -> String {
+    let health = match node.health {
+        Health::Up => 'U',
+        Health::Suspected => 'S',
+        Health::CutOff => 'C',
+        Health::Down => 'D',
+    };
+    let state = match node.state {
+        MemberState::Joining => 'J',
+        MemberState::Normal => 'N',
+        MemberState::Leaving => 'L',
+        MemberState::Left | MemberState::Removed => 'X',
+        MemberState::Waiting => 'W',
+        MemberState::Lost => 'G',
+    };
+    [health, state].iter().collect()
+}
+
+/// A member state's stable name in JSON and plain output.
+pub fn word(state: MemberState) -> &'static str {
+    match state {
+        MemberState::Joining => "joining",
+        MemberState::Normal => "normal",
+        MemberState::Leaving => "leaving",
+        MemberState::Left => "left",
+        MemberState::Waiting => "waiting",
+        MemberState::Lost => "lost",
+        MemberState::Removed => "removed",
+    }
+}
+
+/// Counts the normal and joining members.
+pub(crate) fn joined(status: &ClusterStatus) -> usize {
+    let joined = |node: &&NodeStatus| matches!(node.state, MemberState::Joining | MemberState::Normal);
+    status.nodes.iter().filter(joined).count()
+}
+
+/// Whether enough nodes are up for a quorum of the default keyspace, counting fallbacks. If not, every request that
+/// needs more than one copy is refused.
+pub fn is_served(status: &ClusterStatus, table: &Table) -> bool {
+    let needed = table.keyspace("").map_or(1, |(_, keyspace)| keyspace.settings.r.max(keyspace.settings.w));
+    // A node that waits to join is neither an owner nor a fallback.
+    status.nodes.iter().filter(|row| row.health <= Health::Suspected && row.sectors.0 > 0).count()
+        >= needed.into()
+}
+
+/// Explains what happens next to waiting, leaving and evicted members.
+pub fn advice(status: &ClusterStatus) -> Option<String> {
+    let named = |state: MemberState| {
+        let nodes = status.nodes.iter().filter(|node| node.state == state);
+        let ids: Vec<String> = nodes.map(|node| node.node.to_string()).collect();
+        (!ids.is_empty()).then(|| ids.join(", "))
+    };
+    let waiting = named(MemberState::Waiting).map(|ids| {
+        format!("Waiting: node {ids}: owns nothing until it is to join: 'gtstore cluster join NODE...'.")
+    });
+    let leaving = named(MemberState::Leaving).map(|ids| {
+        format!(
+            "Leaving: node {ids}: hands over what it has, as 'gtstore cluster transfers' shows. Stop it when \
+             its log says\n'safe to stop', or when it is no longer in this table."
+        )
+    });
+    let lost = named(MemberState::Lost).map(|ids| {
+        format!(
+            "Evicted: node {ids}: it cannot rejoin; with an empty directory its machine joins as a new node."
+        )
+    });
+    let dead = status.nodes.iter().find(|node| node.health == Health::Down && node.sectors.0 > 0);
+    let new = status.nodes.iter().find(|node| node.state == MemberState::Joining && node.sectors.0 == 0);
+    let successor = dead.zip(new).filter(|_| status.moving == 0).map(|(dead, new)| {
+        let (dead, new) = (dead.node, new.node);
+        format!(
+            "Joining: node {new}: it waits while node {dead} is down. If that is lost for good: 'gtstore cluster \
+             replace {dead} {new} --apply'."
+        )
+    });
+    let lines: Vec<String> = [successor, waiting, leaving, lost].into_iter().flatten().collect();
+    (!lines.is_empty()).then(|| lines.join("\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use gtstore_protocol::types::{Incarnation, NodeId};
+    use gtstore_protocol::wire::Vitals;
+
+    fn node(id: u32, state: MemberState) -> NodeStatus {
+        NodeStatus {
+            node: NodeId(id),
+            addr: format!("n{id}:1"),
+            zone: String::new(),
+            state,
+            health: Health::Up,
+            sectors: (0, 0),
+            incarnation: Incarnation(1),
+            vitals: Vitals::default(),
+        }
+    }
+
+    #[test]
+    fn a_node_that_is_no_ordinary_member_is_explained() {
+        let status = |nodes| ClusterStatus { nodes, ..ClusterStatus::default() };
+        let usual = [MemberState::Normal, MemberState::Joining].map(|state| node(1, state));
+        assert_eq!(advice(&status(usual.to_vec())), None);
+        let others =
+            [node(4, MemberState::Waiting), node(5, MemberState::Waiting), node(2, MemberState::Lost)];
+        assert_eq!(others.iter().map(state_letters).collect::<Vec<_>>(), ["UW", "UW", "UG"]);
+        let said = advice(&status(others.to_vec())).unwrap();
+        assert!(said.starts_with("Waiting: node 4, 5: owns nothing"), "{said}");
+        assert!(said.contains("\nEvicted: node 2: it cannot rejoin"), "{said}");
+    }
+}

@@ -1,0 +1,366 @@
+//! The storage node: forwarder, coordinator and replica in one machine. It never touches a socket, a file or a clock.
+//!
+//! ```text
+//!             Node: dispatch, intake, membership, probing, status
+//!                  |              |                  |
+//!              requests     feed, channels        upkeep          may use all below (an Env), not each other
+//!    forward, write, read, strong   transfer, handoff, anti-entropy, reaping
+//!                  |                                 |
+//!               replica            peers          traffic         may use the Base, not each other
+//!          this node's data    the other nodes   measurements
+//!                  |                 |
+//!        Base: time, options, the table, pending rows, outputs
+//! ```
+//! Each part owns its state. Only the files of the top row see the whole node: they pass inputs on, and inform one part
+//! of what has happened in another.
+
+mod access;
+mod activity;
+mod base;
+mod channels;
+mod disk_wait;
+mod dispatch;
+mod drain;
+mod env;
+mod faults;
+mod feed;
+mod flush;
+mod handover;
+pub mod identity;
+mod intake;
+mod invariants;
+pub mod io;
+mod isolation;
+mod lasting;
+mod leave;
+pub mod limits;
+mod losses;
+mod membership;
+mod options;
+mod peers;
+mod pending;
+mod probing;
+mod replica;
+mod requests;
+mod routes;
+mod seals;
+mod status;
+#[cfg(test)]
+mod tests;
+mod timekeeping;
+mod traffic;
+mod upkeep;
+mod view;
+
+pub use channels::Bit;
+pub use isolation::Isolation;
+pub use options::Options;
+pub use peers::lives_fault;
+pub use replica::DiskFigures;
+pub use replica::{fence_fault, is_accounted_for};
+pub use status::{BoundMetrics, NodeMetrics};
+pub use traffic::StrongCounts;
+pub use traffic::is_late;
+pub use traffic::{Interest, Note, Pick, Sampler};
+
+use crate::limits::{OWED_BYTES_MAX, TABLE_CHECK_MS};
+use base::Base;
+use channels::Channels;
+use drain::Drain;
+use env::Env;
+use faults::Faults;
+use feed::Feed;
+use flush::Flushes;
+use gtstore_access::AccessList;
+use gtstore_access::copy::NodeCopy;
+use gtstore_engine::{Engine, Storage};
+use gtstore_protocol::machine::Machine;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::{Durability, Table};
+use gtstore_protocol::types::{Epoch, Fence, Health, Instant, Key, KeyspaceId, NodeId, Now, Shard, WallMs};
+use gtstore_protocol::wire::client::Rejection;
+use gtstore_protocol::wire::hello;
+use gtstore_values::events::Classes;
+use handover::Handover;
+use io::{Input, Output};
+use lasting::Lasting;
+use leave::Departure;
+use peers::{Incarnations, Peers};
+use pending::Owner;
+use replica::Replica;
+use requests::Requests;
+use std::sync::Arc;
+use traffic::Traffic;
+use upkeep::Upkeep;
+use view::View;
+
+/// A storage node.
+#[derive(Debug)]
+pub struct Node {
+    requests: Requests,
+    upkeep: Upkeep,
+    feed: Feed,
+    channels: Channels,
+    env: Env,
+    access: NodeCopy,
+    faults: Faults,
+    stage: Stage,
+    departure: Departure,
+    drain: Drain,
+    flushes: Flushes,
+    lasting: Lasting,
+    handover: Handover,
+    is_manager_up: bool,
+    /// The number of reports sent since the last message from the manager.
+    reports_unanswered: u64,
+    /// When the next report to the manager is due.
+    report_at: Instant,
+    /// A counter that numbers clients, for display.
+    clients: u32,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Stage {
+    /// No input has come yet.
+    Opened,
+    Running,
+    /// The log has been closed.
+    Closed,
+}
+
+impl Node {
+    /// Opens a data directory: begins a new incarnation durably, and recovers the log.
+    ///
+    /// # Errors
+    /// A message that says why the directory cannot be used, and what the operator can do.
+    pub fn open(storage: &mut impl Storage, options: Options) -> Result<Self, String> {
+        let mut replica = Replica::open(storage, &options)?;
+        let view = View::open(storage, replica.identity.node, options.planted)?;
+        // The manifest may have been lost.
+        replica.engine.raise_level(view.level());
+        let peers = Peers::new(Incarnations::read(storage)?);
+        Ok(Self {
+            requests: Requests::default(),
+            upkeep: Upkeep::open(storage),
+            feed: Feed::new(&replica),
+            channels: Channels::new(replica.identity.incarnation),
+            faults: Faults::new(options.allow_fault_injection),
+            env: Env { traffic: Traffic::new(&options), base: Base::new(options, view), replica, peers },
+            access: NodeCopy::new(AccessList::awaited()),
+            stage: Stage::Opened,
+            departure: Departure::default(),
+            drain: Drain::default(),
+            flushes: Flushes::default(),
+            lasting: Lasting::default(),
+            handover: Handover::default(),
+            is_manager_up: false,
+            reports_unanswered: 0,
+            report_at: Instant::default(),
+            clients: 0,
+        })
+    }
+
+    /// Applies the options that may change while the node runs: the limits on transfers and hints, and `leave_on_stop`.
+    pub fn retune(&mut self, fresh: &Options) {
+        if self.env.base.options.transfer_bytes_per_second != fresh.transfer_bytes_per_second {
+            self.upkeep.transfers.forget_limit(&mut self.env);
+        }
+        let options = &mut self.env.base.options;
+        options.transfer_bytes_per_second = fresh.transfer_bytes_per_second;
+        (options.hint_bytes_max, options.leave_on_stop) = (fresh.hint_bytes_max, fresh.leave_on_stop);
+    }
+
+    /// Records that a sync has failed, so that the next start doubts unsynced data. The process must then end.
+    ///
+    /// # Errors
+    /// The disk refuses this write, too.
+    pub fn doubt_unsynced(&mut self, storage: &mut impl Storage) -> std::io::Result<()> {
+        if self.env.is_planted(Mutant::TrustFailedSync) {
+            return Ok(());
+        }
+        self.env.replica.identity.doubt_unsynced(storage, self.env.base.options.boot_id)
+    }
+
+    /// The node's identity for Hello. Cluster and node are 0 before it has joined.
+    #[must_use]
+    pub fn identity(&self) -> hello::Identity {
+        let identity::Identity { cluster_id, node, incarnation, .. } = self.env.replica.identity;
+        let level = self.env.base.view.level();
+        hello::Identity { cluster_id, server: hello::Server::Node(node), incarnation, level }
+    }
+
+    /// The table in force here, if there is one.
+    #[must_use]
+    pub fn table(&self) -> Option<&Arc<Table>> {
+        self.env.table()
+    }
+
+    /// An upper bound on the cluster's time when this node's clocks show `now`, if that is known.
+    #[must_use]
+    pub fn cluster_time(&self, now: Now) -> Option<WallMs> {
+        self.env.cluster_time_at(now).map(|time| time.latest)
+    }
+
+    /// The table, if the node takes clients' requests.
+    ///
+    /// # Errors
+    /// Why it does not.
+    pub fn serving_table(&self) -> Result<&Table, Rejection> {
+        self.env.serving_table()
+    }
+
+    /// A version number of the link to a member; `None` if the member is unreachable. The number changes whenever
+    /// requests on the link may have been lost.
+    #[must_use]
+    pub fn link_to(&self, node: NodeId) -> Option<u32> {
+        self.env.reaches(node).then(|| self.feed.losses_of(node))
+    }
+
+    /// The keyspace notifications that are sent.
+    #[must_use]
+    pub fn classes(&self) -> Classes {
+        self.env.base.classes
+    }
+
+    /// The number of keys in a keyspace and of those with a lifetime, estimated from a sample of this node's copies.
+    #[must_use]
+    pub fn estimate_keys(&self, keyspace: KeyspaceId) -> (u64, u64) {
+        requests::estimate_keys(keyspace, &self.env)
+    }
+
+    /// The keys of a hash slot in this node's copy; `None` if its sector has too many to look through.
+    #[must_use]
+    pub fn keys_in_slot(&self, keyspace: KeyspaceId, slot: u16) -> Option<Vec<Key>> {
+        requests::keys_in_slot(keyspace, slot, &self.env)
+    }
+
+    /// Names the directories beside the log that hold another node's files. No erasure succeeds while there are any.
+    pub fn set_foreign_directories(&mut self, names: Vec<String>) {
+        self.upkeep.erasures.foreign = names;
+    }
+
+    /// How many client requests the next turn of the loop may read. None while many bytes are in flight to other
+    /// owners, because new writes would only queue behind them.
+    #[must_use]
+    pub fn requests_to_read(&self) -> usize {
+        let is_congested = self.env.base.pending.owed_bytes() > OWED_BYTES_MAX;
+        if is_congested { 0 } else { self.env.traffic.admission.requests_to_read() }
+    }
+
+    /// Resumes under the stored table, so that the node serves even if the manager is down.
+    fn start(&mut self) {
+        self.stage = Stage::Running;
+        let env = &mut self.env;
+        env.traffic.statistics.start(env.base.now.wall);
+        if !env.is_planted(Mutant::TrustStoredNames) {
+            env.base.table_checked_at = env.now().after_ms(TABLE_CHECK_MS);
+        }
+        env.replica.assess(&env.base.view);
+        env.replica.count_hints();
+        if env.base.has_moved() {
+            log::info!(
+                "this node has a new address: it contacts its peers once the manager has admitted it there"
+            );
+        }
+        self.upkeep.anti_entropy.start(env);
+        if let Some(table) = env.base.view.table() {
+            env.base.renames.follow(None, table, env.base.now.mono);
+            env.base.seals.follow(None, table, env.base.now.mono);
+            env.peers.follow(table, env.base.view.me(), env.base.now.mono, &mut env.base.out);
+            self.end_if_evicted();
+            self.upkeep.transfers.follow_table(&mut self.env);
+        }
+    }
+}
+
+/// The accessors that the simulator's checks use.
+impl Node {
+    /// The number of clients' and peers' requests in flight.
+    #[must_use]
+    pub fn requests_in_hand(&self) -> usize {
+        let is_request = |waiter: &Owner| matches!(waiter, Owner::Requests | Owner::Replica);
+        self.requests.in_flight() + self.env.base.disk_waits.waiters().filter(is_request).count()
+    }
+
+    /// The bytes of all hints.
+    #[must_use]
+    pub fn hints_kept(&self) -> u64 {
+        self.env.replica.ledger.bytes()
+    }
+
+    /// Whether every hint since the start is counted as kept, delivered or dropped.
+    #[must_use]
+    pub fn hints_add_up(&self) -> bool {
+        self.env.replica.ledger.all().all(|(_, owed)| owed.adds_up())
+    }
+
+    /// A node's health and the epoch of its table, as far as this node knows.
+    #[must_use]
+    pub fn hears_of(&self, node: NodeId) -> (Health, Epoch) {
+        let (health, heartbeat) = self.state_of(node);
+        (health, heartbeat.vitals.epoch)
+    }
+
+    /// The storage engine.
+    #[must_use]
+    pub fn engine(&self) -> &Engine {
+        &self.env.replica.engine
+    }
+
+    /// Whether this node's copy of a strong shard may not vote.
+    #[must_use]
+    pub fn is_learner(&self, shard: Shard) -> bool {
+        self.engine().votes(shard).is_learner
+    }
+
+    /// The fence that the node has adopted, and the one that it enforces.
+    pub fn fences(&self) -> (Fence, Fence) {
+        (self.env.replica.fence(), self.env.replica.enforced_fence())
+    }
+
+    /// The number of keys and hints that this node has dropped because they may have been reaped without it.
+    pub fn discarded(&self) -> u64 {
+        self.env.replica.discarded
+    }
+
+    /// Whether an earlier incarnation may have lost unsynced writes.
+    pub fn may_lack_unsynced(&self) -> bool {
+        self.env.replica.trust.has_lost(Durability::Os)
+    }
+}
+
+impl Machine for Node {
+    type Input = Input;
+    type Output = Output;
+
+    fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+        let first = out.len();
+        self.env.base.now = now;
+        std::mem::swap(out, &mut self.env.base.out);
+        if self.stage == Stage::Opened {
+            self.start();
+        }
+        if self.faults.admit(&input) {
+            self.dispatch(input);
+        }
+        self.env.peers.hold_unlinked(first, &mut self.env.base);
+        std::mem::swap(out, &mut self.env.base.out);
+        self.faults.withhold(first, out);
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        let timers = [self.report_at, self.env.peers.schedule.wake(), self.upkeep.wake()];
+        let optional = [
+            self.env.base.pending.next_wake(),
+            self.engine().deadline(),
+            self.drain.look_at,
+            self.flushes.deadline(),
+            self.requests.bounds.look_at,
+            self.feed.deadline(),
+            self.channels.deadline(),
+            self.access.deadline(),
+            self.requests.strong.wake(&self.env),
+        ];
+        timers.into_iter().chain(optional.into_iter().flatten()).min()
+    }
+}

@@ -1,0 +1,367 @@
+//! Sends proposals to a shard's owners, and counts their votes. It does not know what the proposals are for.
+//!
+//! ```text
+//! propose: this node votes --seal--> sent --a majority agrees, or no longer can--> a Decision
+//! ```
+//! The proposals of one turn with the same keyspace and owners form a round: one row, one message to each owner and
+//! one reply from each. Every proposal is [counted](super::count) by itself. Confirmations have rounds of their own,
+//! because they wait for no disk and need only the fewest owners. A round is sent again until an owner votes or is
+//! found to be down. A proposal times out only if an owner has dropped out of it, because that owner may agree in a
+//! new term. The delay before a resend and the timeout both scale with the duration of recent rounds.
+
+use super::count::{Count, Decision, Proposer, Turnout};
+use super::dead::RemovalPace;
+use super::own_frames::OwnFrames;
+use super::prompt::PromptOwners;
+use crate::env::Env;
+use crate::io::{Lane, Output};
+use crate::limits::{BATCH_BYTES_MAX, FORWARD_LOOK_MS, FRAME_NEWS_MS, FRAME_OVERDUE_MS, PROPOSE_AGAIN_MS};
+use crate::pending::{Event, Owner, RowId, Wait};
+use crate::requests::trace::Trace;
+use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::quorum::{Majority, Owners};
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{Epoch, Instant, KeyspaceId, NodeId, SectorId};
+use gtstore_protocol::wire::client::TraceRole;
+use gtstore_protocol::wire::peer::{Motion, PeerReply, PeerRequest, Proposal, Report, Vote, Voting};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+/// All rounds of this node.
+#[derive(Debug, Default)]
+pub struct Rounds {
+    drafts: Vec<Draft>,
+    sent: BTreeMap<RowId, Round>,
+    pub prompt: PromptOwners,
+    /// Decisions that have not been passed to their proposers yet. `Strong` takes them.
+    pub decided: VecDeque<Decision>,
+    /// Set when the owners that this node hears are no majority for some round. `Strong` clears it.
+    pub is_stranded: bool,
+    /// This node's atomic multi-key proposals, from when the owners are asked to log them until they may drop them.
+    pub frames: OwnFrames,
+    pub removals: RemovalPace,
+}
+
+/// What all proposals of a round have in common.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Class {
+    keyspace: KeyspaceId,
+    epoch: Epoch,
+    /// The number that the table of `epoch` gives to the set of owners.
+    owners: u32,
+    /// Whether the proposals are confirmations.
+    confirms: bool,
+}
+
+/// The proposals that are collected for a round, before it is sent.
+#[derive(Debug)]
+struct Draft {
+    class: Class,
+    majority: Majority,
+    proposals: Vec<Proposal>,
+    counts: Vec<Count>,
+    bytes: usize,
+    send_at: Instant,
+}
+
+/// Proposals that are sent, and not all decided. `counts` has the votes on each.
+#[derive(Debug)]
+struct Round {
+    majority: Majority,
+    proposals: Arc<Vec<Proposal>>,
+    counts: Vec<Count>,
+    asked: Owners,
+    /// Owners whose votes count: they have arrived, and are durable.
+    voted: Owners,
+    lost: Owners,
+    /// Whether every owner was reachable at the start. If so, none can have lost data after another had voted.
+    reached_all: bool,
+    started: Instant,
+    /// Milliseconds after which a vote is late. It follows the duration of the latest rounds.
+    patience_ms: u64,
+    again_at: Instant,
+    /// When the round next checks whether the awaited owners still answer probes.
+    look_at: Instant,
+    /// Whether `again_at` has passed once. A comparison then no longer waits for all owners.
+    is_overdue: bool,
+    trace: Trace,
+}
+
+impl Rounds {
+    /// Casts this node's vote, and queues the proposal for the other owners. Unless this node agrees in all shards of
+    /// the proposal, the proposal fails at once and is not sent.
+    pub fn propose(&mut self, proposal: Proposal, proposer: Option<Proposer>, env: &mut Env) {
+        let Some(first) = proposal.shards.first().map(|led| led.sector) else { return };
+        let (voting, mut count) = (env.replica.vote(&proposal, &env.base), Count::new(proposer));
+        if voting.votes().all(|vote| matches!(vote, Vote::Agreed { .. })) {
+            let draft = self.draft_for(&proposal, first, env);
+            count.add(draft.majority.select(|node| node == env.me()), &voting);
+            draft.add(proposal, count, env.now());
+        } else {
+            count.add(0, &voting);
+            self.decided.extend(count.refuse(&proposal, &env.base.view.majority((proposal.keyspace, first))));
+        }
+    }
+
+    /// Applies a proposal here, and queues it for the other owners of a sector. Nobody awaits their votes.
+    pub fn broadcast(&mut self, proposal: Proposal, sector: SectorId, env: &mut Env) {
+        env.replica.vote(&proposal, &env.base);
+        self.draft_for(&proposal, sector, env).add(proposal, Count::new(None), env.now());
+    }
+
+    /// Sends the collected proposals that are due, in order.
+    pub fn seal(&mut self, env: &mut Env) {
+        for draft in self.drafts.extract_if(.., |draft| draft.is_due(env)).collect::<Vec<_>>() {
+            let id = env.base.pending.begin(Owner::Strong);
+            let round = Round::start(id, draft, &self.prompt, env);
+            self.decide(id, round, env);
+        }
+    }
+
+    /// Whether no round is sent and undecided.
+    pub fn is_idle(&self) -> bool {
+        self.sent.is_empty()
+    }
+
+    /// Everyone who awaits a decision, once for each proposal.
+    pub fn proposers(&self) -> impl Iterator<Item = Proposer> {
+        let drafted = self.drafts.iter().flat_map(|draft| &draft.counts);
+        let sent = self.sent.values().flat_map(|round| &round.counts);
+        let undecided = drafted.chain(sent).filter_map(|count| count.proposer);
+        undecided.chain(self.decided.iter().map(|decision| decision.proposer))
+    }
+
+    pub fn has_due(&self, env: &Env) -> bool {
+        self.drafts.iter().any(|draft| draft.is_due(env))
+    }
+
+    /// When the next collected proposal is due.
+    pub fn wake(&self) -> Option<Instant> {
+        self.drafts.iter().map(|draft| draft.send_at).min()
+    }
+
+    pub fn on(&mut self, id: RowId, event: Event, env: &mut Env) {
+        let Some(mut round) = self.sent.remove(&id) else { return };
+        match event {
+            Event::Reply(from, PeerReply::Voted(votes)) => round.count(from, &votes, env),
+            Event::Durable => round.count(env.me(), &[], env),
+            Event::Lost(peer, Lane::Foreground) => round.lost |= round.majority.select(|node| node == peer),
+            Event::TableChanged => round.lost |= round.majority.select(|node| !env.reaches(node)),
+            Event::Due => {
+                if env.now() >= round.again_at {
+                    round.ask_again(id, env);
+                }
+                self.is_stranded |= round.expect_votes(env);
+            }
+            Event::Reply(..) | Event::Lost(..) | Event::Loaded(_) => {}
+        }
+        self.decide(id, round, env);
+    }
+
+    fn draft_for(&mut self, proposal: &Proposal, sector: SectorId, env: &Env) -> &mut Draft {
+        let (view, shard) = (&env.base.view, (proposal.keyspace, sector));
+        let class = Class {
+            keyspace: proposal.keyspace,
+            epoch: view.epoch(),
+            owners: view.route_of(shard).owners,
+            confirms: proposal.motion == Motion::Confirm,
+        };
+        let open = self.drafts.iter().position(|draft| draft.class == class && !draft.is_full());
+        let at = open.unwrap_or_else(|| {
+            let news_ms =
+                env.traffic.latencies.rounds.ms(env.now()).clamp(FRAME_NEWS_MS, FRAME_OVERDUE_MS / 8);
+            self.drafts.push(Draft {
+                class,
+                majority: view.majority(shard),
+                proposals: Vec::new(),
+                counts: Vec::new(),
+                bytes: 0,
+                send_at: env.now().after_ms(news_ms),
+            });
+            self.drafts.len() - 1
+        });
+        &mut self.drafts[at]
+    }
+
+    /// Queues the decisions that a round's votes allow. The round is kept if some of its proposals are undecided.
+    fn decide(&mut self, id: RowId, mut round: Round, env: &mut Env) {
+        let (turnout, mut is_timed) = (round.turnout(env), false);
+        for (proposal, count) in round.proposals.iter().zip(&mut round.counts) {
+            let is_traced = count.is_traced();
+            let Some(mut decision) = count.decide(proposal, &round.majority, turnout) else { continue };
+            if is_traced {
+                decision.by.trace = round.trace.steps();
+            }
+            // A round's duration is recorded if it has waited for the disks of a majority, and for no other owner. A
+            // round that has timed out is recorded too, or later rounds would never get more time.
+            is_timed |= !matches!(proposal.motion, Motion::Confirm | Motion::Compare { .. })
+                && (decision.is_carried() || turnout.has_timed_out);
+            self.decided.push_back(decision);
+        }
+        if is_timed {
+            env.traffic.latencies.rounds.note(round.started, env.base.now.mono);
+            self.prompt.note(round.majority.nodes(round.voted), round.started, env.now());
+        }
+        if round.counts.iter().all(|count| count.proposer.is_none()) {
+            return env.base.pending.end(id);
+        }
+        if round.asked & round.awaited() == 0 {
+            round.ask(id, round.awaited(), 0, env);
+        }
+        env.base.pending.wait(id, Wait::until(round.again_at.min(round.look_at)));
+        self.sent.insert(id, round);
+    }
+}
+
+impl Draft {
+    fn add(&mut self, proposal: Proposal, count: Count, now: Instant) {
+        let can_wait = matches!(proposal.motion, Motion::Merge(_) | Motion::Release(_));
+        self.bytes += proposal.bytes();
+        self.proposals.push(proposal);
+        self.counts.push(count);
+        if !can_wait || self.is_full() {
+            self.send_at = now;
+        }
+    }
+
+    /// Whether these proposals are to be sent now. Those of an earlier table are due at once, so that no proposal of
+    /// the new table overtakes them.
+    fn is_due(&self, env: &Env) -> bool {
+        self.send_at <= env.now() || self.class.epoch != env.base.view.epoch() || env.base.is_stopping
+    }
+
+    fn is_full(&self) -> bool {
+        self.proposals.len() >= BATCH_REQUESTS_MAX || self.bytes >= BATCH_BYTES_MAX
+    }
+}
+
+impl Round {
+    fn start(id: RowId, draft: Draft, prompt: &PromptOwners, env: &mut Env) -> Self {
+        let Draft { class: Class { keyspace, confirms, .. }, majority, proposals, counts, .. } = draft;
+        let (now, own) = (env.now(), majority.select(|node| node == env.me()));
+        let is_traced = counts.iter().any(Count::is_traced);
+        let (least_ms, most_ms) = PROPOSE_AGAIN_MS;
+        let patience_ms = (env.traffic.latencies.rounds.ms(now) * 3 / 2).clamp(least_ms, most_ms);
+        let (first, again_at) = match confirms {
+            true => (
+                majority.fewest(own, majority.select(|node| env.trusts(node))),
+                now.after_us(env.peers.hedge_delay_us(now)),
+            ),
+            false => (majority.all(), now.after_ms(patience_ms)),
+        };
+        let lost = majority.select(|node| !env.reaches(node));
+        let mut round = Self {
+            lost,
+            reached_all: lost == 0,
+            majority,
+            proposals: Arc::new(proposals),
+            counts,
+            asked: own,
+            voted: 0,
+            started: now,
+            patience_ms,
+            again_at,
+            look_at: now.after_ms(FORWARD_LOOK_MS),
+            is_overdue: false,
+            trace: Trace::new(env.me(), now, is_traced),
+        };
+        if confirms && env.is_planted(Mutant::ReadWithoutConfirm) {
+            round.voted = round.majority.all();
+            let agreed = Vote::Agreed { is_learner: false, report: Report::Nothing };
+            round.counts.iter_mut().for_each(|count| count.add(round.voted, &agreed.into()));
+        }
+        let durability = env.base.view.durability(keyspace);
+        // Syncs vary so much that the fastest owners differ from round to round.
+        let may_spare = durability != Durability::Sync && round.only_writes();
+        let spare = if may_spare { prompt.spare(&round.majority, lost, now) } else { 0 };
+        round.ask(id, first & round.awaited(), spare, env);
+        if confirms
+            || env.is_planted(Mutant::OwnVoteBeforeDurable)
+            || env.replica.await_durable(id, env.replica.voter.ticket(durability), durability, &env.base)
+        {
+            round.count(env.me(), &[], env);
+        }
+        round
+    }
+
+    /// Sends the proposals to some owners. The `spare` owners are probably not needed for a majority, so their messages
+    /// may wait in the send buffer for more traffic.
+    fn ask(&mut self, id: RowId, owners: Owners, spare: Owners, env: &mut Env) {
+        let me = env.me();
+        for node in self.majority.nodes(owners & !self.asked) {
+            self.trace.asked(env.now(), node, TraceRole::Replica);
+        }
+        for to in self.majority.nodes(owners).filter(|&node| node != me) {
+            let message = PeerRequest::Propose(Arc::clone(&self.proposals));
+            let may_wait = self.majority.nodes(spare).any(|node| node == to);
+            env.base.out.push(Output::Peer {
+                to,
+                lane: Lane::Foreground,
+                request: id.into(),
+                message,
+                may_wait,
+            });
+        }
+        self.asked |= owners;
+    }
+
+    /// Sends the proposals to the owners that were not asked yet or, once votes are late, to all silent owners. The
+    /// pauses between repeats double.
+    fn ask_again(&mut self, id: RowId, env: &mut Env) {
+        // An owner that was away at the start may be back.
+        self.lost &= self.asked | self.majority.select(|node| !env.reaches(node));
+        let (now, awaited) = (env.now(), self.awaited());
+        env.peers.pass_over_silent(self.majority.nodes(awaited & self.asked), self.started, now);
+        let (waited_us, patience_us) = (now.micros_since(self.started), self.patience_ms * 1000);
+        self.ask(id, if waited_us < patience_us { awaited & !self.asked } else { awaited }, 0, env);
+        (self.again_at, self.is_overdue) = (now.after_us(waited_us.max(patience_us)), true);
+    }
+
+    /// Has the silent owners probed. Returns whether the owners that this node hears are too few for a majority.
+    fn expect_votes(&mut self, env: &mut Env) -> bool {
+        let looks = self.majority.nodes(self.awaited()).map(|node| env.peers.expect(node, &mut env.base));
+        self.look_at = looks.min().unwrap_or(self.again_at);
+        !self.majority.decides(self.majority.select(|node| env.hears(node)), 0)
+    }
+
+    fn turnout(&self, env: &Env) -> Turnout {
+        Turnout {
+            me: env.me(),
+            asked: self.asked,
+            voted: self.voted,
+            awaited: self.awaited(),
+            lost: self.lost,
+            reached_all: self.reached_all,
+            is_overdue: self.is_overdue,
+            has_timed_out: env.now() >= self.started.after_ms(2 * self.patience_ms),
+        }
+    }
+
+    /// Counts an owner's votes, and ignores repeats. This node's own votes were added when they were cast.
+    fn count(&mut self, from: NodeId, votes: &[Voting], env: &mut Env) {
+        let owner = self.majority.select(|node| node == from) & !self.voted;
+        if owner == 0 {
+            return;
+        }
+        self.voted |= owner;
+        self.counts.iter_mut().zip(votes).for_each(|(count, voting)| count.add(owner, voting));
+        self.trace.answered(env.now(), from, std::iter::empty());
+        if from != env.me() && !self.is_overdue {
+            let took_us = env.now().micros_since(self.started);
+            env.traffic.statistics.copy_answered(took_us, votes.len());
+            if self.proposals[0].motion == Motion::Confirm {
+                env.peers.hedges.answered(from, took_us);
+            }
+        }
+    }
+
+    fn only_writes(&self) -> bool {
+        use Motion::{Accept, Hold, Merge, Release};
+        self.proposals.iter().all(|it| matches!(it.motion, Accept(_) | Hold(_) | Merge(_) | Release(_)))
+    }
+
+    fn awaited(&self) -> Owners {
+        self.majority.all() & !self.voted & !self.lost
+    }
+}

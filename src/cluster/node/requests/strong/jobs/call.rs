@@ -1,0 +1,410 @@
+//! One client's request to a strong key: what it asks of the register, and how it is answered.
+
+use crate::base::Requester;
+use crate::env::Env;
+use crate::requests::check::{Checked, check_mirror};
+use crate::requests::noting::About;
+use crate::requests::request::{NotBegun, ReplyTo};
+use bytes::{Bytes, BytesMut};
+use gtstore_engine::{Fetched, Loaded};
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::quorum::{Quorum, select};
+use gtstore_protocol::ring::Slot;
+use gtstore_protocol::types::{Actor, Dot, Instant, Key, NodeId, Room, Shard, Stamp, WallMs};
+use gtstore_protocol::version::{Content, Context};
+use gtstore_protocol::wire::backup::RESTORING;
+use gtstore_protocol::wire::client::{
+    Action, Command, Condition, DataReply, DataRequest, DataResult, Effect, Provenance, Rejection,
+    RequestRef, Status, Terms, TransactionId, Version, Write,
+};
+use gtstore_protocol::wire::peer::PeerReply;
+use gtstore_values::batch::Paging;
+use gtstore_values::commands::Kind;
+use gtstore_values::pages::PageName;
+use gtstore_values::register::{Holder, Operation, Ran, Register, Rules, is_reserved};
+use gtstore_values::runs::{Batch, is_address};
+use gtstore_values::scripts::is_script_key;
+
+/// Copies keys and small values into shared blocks, which saves two allocations for each.
+#[derive(Debug, Default)]
+pub struct Arena(BytesMut);
+
+impl Arena {
+    const BLOCK_BYTES: usize = 4096;
+
+    pub fn of(&mut self, bytes: &[u8]) -> Bytes {
+        if self.0.capacity() < bytes.len() {
+            self.0 = BytesMut::with_capacity(bytes.len().max(Self::BLOCK_BYTES));
+        }
+        self.0.extend_from_slice(bytes);
+        self.0.split().freeze()
+    }
+}
+
+#[derive(Debug)]
+pub struct Call {
+    pub to: ReplyTo,
+    pub checked: Checked,
+    /// The write or the command; `None` for a get.
+    pub operation: Option<Operation>,
+    /// Whether the request came as a command, not as a plain put or delete.
+    is_command: bool,
+    pub is_traced: bool,
+    /// Whether an attempt at the call may have been applied, here or at another node.
+    pub may_be_applied: bool,
+    /// Whether the call has waited for more than its own round trip, not counting earlier requests for its key.
+    pub is_delayed: bool,
+    pub bytes: usize,
+    /// The decoded Redis commands, if the request is a batch of them, which is sent to a reserved key.
+    pub batch: Option<Box<Batch>>,
+    /// Whether the call restores a page of a collection.
+    pub is_for_page: bool,
+    /// The answer to send if a majority accepts the proposal that the request is part of.
+    pub outcome: Option<Outcome>,
+    started: Instant,
+    /// A write that has not run by this time is refused, because its round would end after the deadline.
+    last_start: Instant,
+    /// What the call is waiting behind. That decides which refusal it gets at its deadline.
+    pub behind: Behind,
+}
+
+/// Why a call has not run yet.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Behind {
+    /// An election, or the votes on an earlier proposal.
+    Votes,
+    /// Other calls for its key, which are being served.
+    Calls,
+    /// A transaction's lock.
+    Lock,
+}
+
+/// The answer to a call.
+#[derive(Debug)]
+pub enum Outcome {
+    /// The value, or the kind of collection that the key holds instead.
+    Read(Result<Option<Version>, Collection>),
+    Ran(Ran),
+    /// A prepared transaction has blocked the write. Its id is given if it still holds the key.
+    Held(Option<TransactionId>),
+}
+
+impl Call {
+    pub fn new(
+        to: ReplyTo,
+        request: &RequestRef<'_>,
+        checked: &Checked,
+        arena: &mut Arena,
+        env: &Env,
+    ) -> Result<Self, Rejection> {
+        let mut call = Self {
+            to,
+            checked: *checked,
+            operation: None,
+            is_command: request.is_command(),
+            is_traced: request.trace,
+            may_be_applied: false,
+            is_delayed: false,
+            bytes: request.key.len(),
+            batch: None,
+            is_for_page: false,
+            outcome: None,
+            started: env.now(),
+            last_start: checked.deadline,
+            behind: Behind::Votes,
+        };
+        let Some(write) = &request.write else { return Ok(call) };
+        let value = write.value.map(|value| arena.of(value));
+        let command = if call.is_command {
+            value.and_then(|value| Command::decode(value).ok()).ok_or(Rejection::BadCommand)?
+        } else {
+            let context = write.context.as_deref().filter(|context| !context.is_empty());
+            let version =
+                context.map(|context| context.version().ok_or(Rejection::ForeignContext)).transpose()?;
+            Command::new(
+                version.map_or(Condition::Always, Condition::Version),
+                value.map_or(Action::Delete, Action::Put),
+            )
+        };
+        if let Action::Restore { version, .. } = command.action {
+            call.is_for_page = PageName::of(request.key).is_some();
+            if !request.keyspace.ends_with(RESTORING) || call.is_for_page != (version == 0) {
+                return Err(Rejection::BadCommand);
+            }
+        }
+        if let Action::Mirror { keyspace, .. } = command.action {
+            check_mirror(keyspace, checked, env)?;
+        }
+        if is_reserved(request.key) && !call.is_for_page && !is_script_key(request.key) {
+            let batch = match &command.action {
+                Action::Redis { batch, .. } if is_address(request.key) => batch,
+                _ => return Err(Rejection::ReservedKey),
+            };
+            call.batch = Some(Box::new(Batch::decode(batch).ok_or(Rejection::BadCommand)?));
+        }
+        let adds_value = command.action.adds_value();
+        env.replica.check_space(!adds_value, checked.settings.durability)?;
+        if adds_value {
+            check_room(checked.place.shard(), env)?;
+        }
+        call.operation = Some(Operation { id: write.op, stamp: write.stamp, command, ttl_ms: write.ttl_ms });
+        call.may_be_applied = write.attempt > 0 && !call.is_read();
+        if !call.is_read() && !env.is_planted(Mutant::BeginTooLate) {
+            let timeout_ms = u64::from(checked.deadline.ms_left(env.now()));
+            let reserve_ms = env.traffic.latencies.rounds.reserve_ms(timeout_ms, env.now());
+            call.last_start = env.now().after_ms(timeout_ms - reserve_ms);
+        }
+        call.bytes += write.value.map_or(0, <[u8]>::len);
+        Ok(call)
+    }
+
+    pub fn is_read(&self) -> bool {
+        self.operation.as_ref().is_none_or(|operation| operation.command.is_read())
+    }
+
+    /// Whether the call would have the same effect on a blank register as on the key's own, which then need not be
+    /// read.
+    pub fn overwrites(&self, blank: &Register, rules: &Rules) -> bool {
+        self.operation.as_ref().is_some_and(|it| it.overwrites(rules) && blank.takes(it.stamp, rules))
+    }
+
+    /// Runs the call on the register that is about to be proposed. Returns whether the register has changed, or `None`
+    /// if the call must wait for a lock.
+    #[inline]
+    pub fn run(
+        &mut self,
+        register: &mut Register,
+        holder: Holder,
+        rules: &Rules,
+        paging: Option<Paging<'_>>,
+    ) -> Option<bool> {
+        let may_run = match self.is_read() {
+            true => register.is_readable(holder, rules),
+            false => register.lock().is_none() || holder == Holder::Prepared,
+        };
+        if !may_run {
+            (self.is_delayed, self.behind) = (true, Behind::Lock);
+            return None;
+        }
+        let Some(operation) = &self.operation else {
+            self.outcome = Some(Outcome::Read(shown(register)));
+            return Some(false);
+        };
+        let only_recalls = self.checked.only_recalls && !self.is_read();
+        let ran = if only_recalls {
+            register.recall_receipt(operation)
+        } else {
+            register.run(operation, rules, paging)
+        };
+        let (is_changed, is_held) =
+            (ran.is_new(), matches!(ran, Ran::Now(Effect::HELD) | Ran::Before(Effect::HELD)));
+        self.keep(ran, rules);
+        if is_held {
+            let lock = register.lock().filter(|_| holder == Holder::Prepared);
+            self.outcome = Some(Outcome::Held(lock.map(|lock| lock.run.transaction)));
+        }
+        Some(is_changed)
+    }
+
+    /// Keeps the result of the request's operation until its proposal is decided.
+    #[inline]
+    pub fn keep(&mut self, ran: Ran, rules: &Rules) {
+        self.may_be_applied |= matches!(ran, Ran::Now(_) | Ran::Before(_) | Ran::Replied { .. })
+            && !self.is_read()
+            && !rules.planted.is(Mutant::FailAfterProposal);
+        self.outcome = Some(Outcome::Ran(ran));
+    }
+
+    /// Turns the call's outcome into a reply, and counts the call as answered in the statistics.
+    #[inline(always)]
+    pub fn reply(self, key: &[u8], by: &Provenance, env: &mut Env) -> Option<DataReply> {
+        let (is_read, outcome) = (self.is_read(), self.outcome?);
+        let key_mark = env.replica.key_marks(self.checked.place.keyspace).of(key);
+        let mut by = Provenance { trace: if self.is_traced { by.trace.clone() } else { Vec::new() }, ..*by };
+        env.traffic.quorum_answered(env.base.now, self.started);
+        if matches!(&outcome, Outcome::Ran(ran) if ran.is_new()) {
+            let counts = &mut env.traffic.strong;
+            *(if self.is_delayed { &mut counts.writes_delayed } else { &mut counts.writes_direct }) += 1;
+        }
+        let result = match outcome {
+            Outcome::Read(Ok(version)) => found(version, key_mark),
+            Outcome::Read(Err(collection)) => return Some(collection.reply(by)),
+            Outcome::Held(holder) => return Some(DataReply::held(by, holder)),
+            Outcome::Ran(Ran::Now(effect) | Ran::Before(effect)) => match effect.status {
+                _ if self.is_command => effect.into_result(key_mark),
+                Status::Applied => {
+                    DataResult::Stored { context: Context::of_version(effect.version, key_mark) }
+                }
+                _ => DataResult::Refused(Rejection::Changed.into()),
+            },
+            Outcome::Ran(Ran::Replied { replies, .. }) => DataResult::of_replies(replies, !is_read),
+            Outcome::Ran(Ran::WrongClock(time)) if !self.may_be_applied => {
+                return Some(DataReply::wrong_clock(by, time));
+            }
+            Outcome::Ran(Ran::WrongClock(_) | Ran::Superseded) => {
+                DataResult::Refused(Rejection::Unconfirmed.into())
+            }
+        };
+        if let DataResult::Stored { context } | DataResult::Found { context, .. } = &result {
+            let voters = by.trace.iter_mut().filter(|step| step.answered_us.is_some());
+            voters.for_each(|step| step.dots = vec![Dot { actor: Actor::default(), seq: context.stamp.0 }]);
+        }
+        Some(DataReply { by, result })
+    }
+
+    /// Refuses the call for this reason, or answers "outcome unknown" if it may have been applied.
+    pub fn refuse(&self, key: &[u8], reason: Rejection, env: &mut Env) {
+        let reason = if self.may_be_applied { Rejection::Unconfirmed } else { reason };
+        self.to.note(env, || About { refusal: Some(reason), ..self.about(key) });
+        self.to.send(self.checked.refusal(reason, env), env);
+    }
+
+    /// Answers the call, and offers it to the sampler of slow requests and hot keys.
+    #[cold]
+    pub fn answer_noted(self, key: &[u8], by: &Provenance, env: &mut Env) {
+        let (to, about) = (self.to, self.about(key));
+        if let Some(reply) = self.reply(key, by, env) {
+            to.note(env, || about.answered(&reply));
+            to.send(reply, env);
+        }
+    }
+
+    fn about<'a>(&self, key: &'a [u8]) -> About<'a> {
+        let command = match &self.operation {
+            None => "get",
+            Some(_) if self.is_read() => "read",
+            Some(_) if self.is_command => "command",
+            Some(operation) if operation.command.action == Action::Delete => "delete",
+            Some(_) => "put",
+        };
+        About::key(command, self.checked.place.keyspace, key)
+    }
+
+    /// When the request is refused if it is unanswered. One that has run or may have been applied gets all of its time,
+    /// because only the votes on its proposal, or the result stored with its key, show the outcome.
+    pub fn expiry(&self) -> Instant {
+        if self.may_be_applied || self.outcome.is_some() { self.checked.deadline } else { self.last_start }
+    }
+
+    /// Whether the call is a write that has used half of its time. Another node could still serve its client.
+    pub fn is_half_spent(&self, now: Instant) -> bool {
+        !self.is_read() && self.checked.is_half_spent(self.started, now)
+    }
+
+    /// Refuses the call because its time is over. The reason is one that does not send a forwarder to another owner.
+    pub fn expire(&self, key: &[u8], env: &mut Env) {
+        let reason = match (self.behind, self.to) {
+            (Behind::Lock, _) => Rejection::Contended,
+            (Behind::Calls, _) => Rejection::Overloaded,
+            (Behind::Votes, ReplyTo::Forwarder(_)) => Rejection::Expired,
+            (Behind::Votes, ReplyTo::Client { .. }) => Rejection::NoQuorum,
+        };
+        self.refuse(key, reason, env);
+    }
+
+    /// Returns the call to its forwarder, which then tries another owner.
+    pub fn hand_back(&self, to: Requester, env: &mut Env) {
+        if self.may_be_applied {
+            env.base.reply(to, PeerReply::Returned);
+        } else {
+            self.to.send(self.checked.refusal(Rejection::NoQuorum, env), env);
+        }
+    }
+
+    /// Rebuilds the request, to be forwarded to another owner; `None` if its keyspace has been deleted.
+    pub fn request(&self, key: Key, env: &Env) -> Option<DataRequest> {
+        let key_mark = env.replica.key_marks(self.checked.place.keyspace).of(&key);
+        let terms = Terms { trace: self.is_traced, ..self.checked.terms(key, env)? };
+        let Some(Operation { id: op, stamp, ref command, ttl_ms }) = self.operation else {
+            return Some(DataRequest::Get { terms });
+        };
+        let attempt = self.may_be_applied.into();
+        let mut write = Write { content: Content::Tombstone, context: None, op, attempt, stamp, ttl_ms };
+        if self.is_command {
+            write.content = Content::Value(command.encoded());
+            return Some(DataRequest::Put { terms: terms.for_command(), write });
+        }
+        if let Action::Put(value) = &command.action {
+            write.content = Content::Value(value.clone());
+        }
+        if let Condition::Version(version) = command.condition {
+            write.context = Some(Context::of_version(version, key_mark));
+        }
+        Some(DataRequest::Put { terms, write })
+    }
+}
+
+/// Answers a get from this node's copy alone, which may be stale or not accepted by a majority.
+pub fn read_local(
+    to: ReplyTo,
+    key: &[u8],
+    checked: &Checked,
+    loaded: &Loaded,
+    env: &mut Env,
+) -> Result<(), NotBegun> {
+    let register = match env.replica.engine.read(checked.place.shard(), key, |_| true, loaded) {
+        Fetched::Absent => Some(Register::default()),
+        Fetched::Whole(object) => Register::of(&object),
+        Fetched::OnDisk(wanted) => return Err(NotBegun::OnDisk(wanted)),
+        Fetched::Unreadable => None,
+    };
+    let mut register = register.ok_or(Rejection::Unreadable { copies: 1 })?;
+    if let Some(time) = env.cluster_time() {
+        register.expire(time);
+    }
+    let by = Provenance { answered: 1, ..checked.provenance(env.me(), env) };
+    let reply = match shown(&register) {
+        Ok(version) => {
+            DataReply { by, result: found(version, env.replica.key_marks(checked.place.keyspace).of(key)) }
+        }
+        Err(collection) => collection.reply(by),
+    };
+    to.note(env, || About::key("get", checked.place.keyspace, key).answered(&reply));
+    to.send(reply, env);
+    Ok(())
+}
+
+/// Refuses a new value unless a majority of the owners has disk space. Once proposed, it could not be taken back.
+pub fn check_room(shard: Shard, env: &Env) -> Result<(), Rejection> {
+    let holders = || env.base.view.slots_of(shard).iter().map(Slot::holder);
+    let lacks_room = |&node: &NodeId| env.peers.heartbeat(node).vitals.room != Room::Enough;
+    let Some(node) = holders().find(lacks_room) else { return Ok(()) };
+    let is_fit = |slot: &Slot| env.reaches(slot.holder()) && !lacks_room(&slot.holder());
+    let majority = Quorum::majority(env.base.view.copies_of(shard.0), env.base.options.planted);
+    if majority.lack(select(env.base.view.slots_of(shard), is_fit)) == 0 {
+        Ok(())
+    } else {
+        Err(Rejection::DiskFull { node })
+    }
+}
+
+/// What a get learns of a collection, or of a string that is too long for its reply.
+#[derive(Debug)]
+pub struct Collection {
+    kind: Kind,
+    version: u64,
+    expiry: Option<WallMs>,
+}
+
+impl Collection {
+    fn reply(self, by: Provenance) -> DataReply {
+        DataReply::wrong_kind(by, (self.kind as u8, self.version, self.expiry))
+    }
+}
+
+fn shown(register: &Register) -> Result<Option<Version>, Collection> {
+    if register.kind != Kind::String || register.value.as_ref().is_some_and(|it| it.len() > VALUE_BYTES_MAX) {
+        return Err(Collection { kind: register.kind, version: register.version, expiry: register.expiry });
+    }
+    let (dot, stamp) = (Dot { actor: Actor::default(), seq: register.version }, Stamp(register.version));
+    Ok(register.value.clone().map(|value| Version { dot, stamp, expiry: register.expiry, value }))
+}
+
+fn found(version: Option<Version>, key_mark: u32) -> DataResult {
+    let context = |version| Context::of_version(version, key_mark);
+    match version {
+        Some(version) => DataResult::Found { context: context(version.stamp.0), values: vec![version] },
+        None => DataResult::Missing { context: context(0) },
+    }
+}

@@ -1,0 +1,114 @@
+//! Reads the register that a job builds on from this node's engine, if it was accepted in the leader's term.
+
+use super::call::Arena;
+use crate::env::Env;
+use crate::limits::JOB_LOADS_MAX;
+use gtstore_engine::{Fetched, HashedKey, Kind, Loaded, Wanted};
+use gtstore_protocol::ring::{KeyspaceLimits, Level};
+use gtstore_protocol::types::{Stamp, Term, WallMs};
+use gtstore_values::events::Event;
+use gtstore_values::register::{ClusterTime, LeaderClock, Register, Rules, is_pinned, last_change};
+
+/// Registers up to this size are copied out of the cache. Longer ones share the cache's buffer.
+const COPIED_BYTES_MAX: u32 = 1024;
+
+/// What a job has asked of the disk.
+#[derive(Debug, Default)]
+pub struct Reads {
+    pub loaded: Loaded,
+    /// Disk reads that the job has begun since it was last woken, and must wait for.
+    pub wanted: Vec<Wanted>,
+    /// Whether a disk read has failed. The register is then fetched from another owner.
+    pub is_disk_failing: bool,
+}
+
+/// Why a register was not read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Miss {
+    /// This node's state of the key is of an earlier term, so another owner may have a later one.
+    EarlierTerm,
+    Unreadable,
+    OnDisk,
+    /// The register has more bytes than the job may still read.
+    TooLarge,
+}
+
+/// The rules under which jobs run in this turn, unless their keyspace has limits of its own.
+pub fn rules(env: &Env) -> Rules {
+    let unknown = || ClusterTime { earliest: WallMs(0), latest: env.peers.clocks.own_time(env.base.now) };
+    Rules {
+        time: env.cluster_time().unwrap_or_else(unknown),
+        clock: LeaderClock { id: env.replica.identity.actor(), now: env.now() },
+        value_bytes_max: env.table().map_or(0, |table| table.profile.value_bytes_max()),
+        redis_bytes_max: env.table().map_or(0, |it| KeyspaceLimits::DEFAULT.string_bytes_max(it.profile)),
+        is_full: false,
+        has_reply_registers: env.table().is_some_and(|table| table.level >= Level::ELEVEN),
+        planted: env.base.options.planted,
+    }
+}
+
+/// Reads registers for one job.
+pub struct Reader<'a> {
+    pub reads: &'a mut Reads,
+    /// The bytes of registers that the job may still read. Each read is subtracted.
+    pub room: &'a mut usize,
+    pub arena: &'a mut Arena,
+    pub rules: &'a Rules,
+}
+
+impl Reader<'_> {
+    /// Reads the register of a key whose shard this node leads in `term`.
+    ///
+    /// An overwrite does not need a register whose receipts have run out. It gets a blank one instead, if `is_enough`
+    /// holds for that and no keyspace notification depends on the old value.
+    #[inline]
+    pub fn read(
+        self,
+        key: HashedKey<'_>,
+        term: Term,
+        is_enough: impl FnOnce(&Register) -> bool,
+        env: &mut Env,
+    ) -> Result<Register, Miss> {
+        let Self { reads, room, arena, rules } = self;
+        let (replica, classes) = (&mut env.replica, env.base.classes);
+        let outline = replica.engine.find(key).outline;
+        let own = replica.accepted(key.shard, outline.as_ref());
+        if own.ballot.term() != term {
+            return Err(Miss::EarlierTerm);
+        }
+        let Some(sibling) =
+            outline.as_ref().filter(|_| own.stored.is_some()).and_then(|it| it.siblings().first())
+        else {
+            return Ok(Register::absent(replica.engine.votes(key.shard).reaped));
+        };
+        let (stamp, changed) = (sibling.stamp, last_change(sibling.stamp));
+        // A register whose record was lost has no stamp.
+        if stamp != Stamp(0) && !is_pinned(stamp) && changed <= rules.time.receipts_end() {
+            let blank = Register::absent(changed);
+            let is_noticed = classes.compares()
+                || (classes.sends(Event::EXPIRED)
+                    && sibling.expiry.is_some_and(|at| at > WallMs::DELETED && at <= rules.time.earliest));
+            if is_enough(&blank) && !is_noticed {
+                return Ok(blank);
+            }
+        }
+        let length = if let Kind::Value(length) = sibling.content.kind { length } else { 0 };
+        *room = room.checked_sub(length as usize).ok_or(Miss::TooLarge)?;
+        if (1..=COPIED_BYTES_MAX).contains(&length)
+            && let Some(bytes) = replica.engine.cached(sibling)
+        {
+            return Register::unseal(arena.of(bytes), stamp, sibling.expiry).map_err(|_| Miss::Unreadable);
+        }
+        if reads.wanted.len() >= JOB_LOADS_MAX {
+            return Err(Miss::OnDisk);
+        }
+        match replica.engine.read(key.shard, key.bytes, |_| true, &reads.loaded) {
+            Fetched::Whole(object) => Register::of(&object).ok_or(Miss::Unreadable),
+            Fetched::OnDisk(wanted) if !reads.is_disk_failing => {
+                reads.wanted.extend(wanted);
+                Err(Miss::OnDisk)
+            }
+            Fetched::OnDisk(_) | Fetched::Absent | Fetched::Unreadable => Err(Miss::Unreadable),
+        }
+    }
+}

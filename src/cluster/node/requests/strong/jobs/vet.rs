@@ -1,0 +1,140 @@
+//! Checks a job against its keyspace before it runs. The keyspace must still exist, take writes and have room, and the
+//! links must not be crowded with large values. A fast path skips most of this while no keyspace is bounded, sealed or
+//! being deleted, and no large proposal is in flight.
+
+use super::call::Behind;
+use super::ids::JobId;
+use super::job::{Job, Later, Work};
+use super::step::StepRequester;
+use crate::env::Env;
+use crate::requests::strong::Strong;
+use crate::traffic::Level;
+use gtstore_protocol::limits::{LARGE_IN_FLIGHT_BYTES_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::wire::client::{Action, Rejection};
+use gtstore_protocol::wire::peer::{Step, StepReply};
+use gtstore_values::register::Rules;
+
+/// Reasons to check jobs closely, apart from the keyspaces' limits in the table.
+#[derive(Debug, Default)]
+pub struct Cautions {
+    /// Whether a keyspace is being deleted. Jobs for it may have been queued before that.
+    has_draining: bool,
+    /// Whether a large proposal may be in flight.
+    pub has_large: bool,
+}
+
+impl Strong {
+    /// The rules under which a job runs now; `None` if the job has ended, or is refused or paused here.
+    #[inline]
+    pub fn vet(&mut self, id: JobId, rules: &Rules, env: &mut Env) -> Option<Rules> {
+        if self.jobs.get(id).is_some_and(|job| env.refuses(job.shard) && job.is_asked_for()) {
+            self.jobs.remove(id)?.refuse(Rejection::MajorityLost, &mut self.stepped, env);
+            return None;
+        }
+        let Cautions { has_draining, has_large } = self.cautions;
+        let is_plain = !has_draining && !has_large && !env.base.seals.is_any_standing;
+        if is_plain && env.table().is_none_or(|table| table.limits.is_empty()) {
+            return Some(*rules);
+        }
+        self.vet_closely(id, rules, env)
+    }
+
+    /// Refuses the reads of keyspaces that are being deleted. The votes that they wait for may come too late to be
+    /// valid.
+    pub fn drop_outdated_reads(&mut self, env: &mut Env) {
+        let Some(table) = env.table().cloned() else { return };
+        self.cautions.has_draining = table.draining().next().is_some();
+        self.jobs.retain(|job| {
+            let is_outdated = job.is_read() && job.serves_client() && table.is_draining(job.shard.0);
+            if is_outdated {
+                job.refuse_as_deleted(&mut self.stepped, env);
+            }
+            !is_outdated
+        });
+    }
+
+    fn vet_closely(&mut self, id: JobId, rules: &Rules, env: &mut Env) -> Option<Rules> {
+        let (job, table) = (self.jobs.get(id)?, env.table()?);
+        let (keyspace, flights) = (job.shard.0, &self.leader.flights);
+        if table.is_draining(keyspace) && job.serves_client() {
+            self.jobs.remove(id)?.refuse_as_deleted(&mut self.stepped, env);
+            return None;
+        }
+        if env.is_sealed(keyspace) && job.serves_client() && !job.is_read() {
+            self.jobs.remove(id)?.refuse(Rejection::Sealed, &mut self.stepped, env);
+            return None;
+        }
+        let redis_bytes_max = table.limits_of(keyspace).string_bytes_max(table.profile);
+        let gauge = env.traffic.usage.gauges.get(&keyspace);
+        let level = gauge.map_or(Level::Room, |it| it.level(flights.bytes(|of| of == keyspace) as u64));
+        let mut waits = level == Level::Behind
+            && job.has_action(Action::adds_value)
+            && !env.is_planted(Mutant::BoundByHandAlone);
+        if self.cautions.has_large && !job.is_read() {
+            let bytes = flights.bytes(|_| true);
+            (self.cautions.has_large, waits) =
+                (bytes > VALUE_BYTES_MAX, waits || bytes > LARGE_IN_FLIGHT_BYTES_MAX);
+        }
+        // Redis commands are refused one by one, and a retry may need only its receipt.
+        let adds_value = |action: &Action| action.adds_value() && !matches!(action, Action::Redis { .. });
+        if level == Level::Full && job.has_action(adds_value) && !job.work.may_be_applied() {
+            self.jobs.remove(id)?.refuse(Rejection::KeyspaceFull, &mut self.stepped, env);
+            return None;
+        }
+        if waits {
+            self.jobs.get_mut(id)?.note(Behind::Calls);
+            self.put_off(id, Later::Pause, env);
+            return None;
+        }
+        if gauge.is_some() && job.serves_client() && !job.has_several_keys() {
+            env.note_use(job.shard, &job.key);
+        }
+        Some(Rules { redis_bytes_max, is_full: level == Level::Full, ..*rules })
+    }
+}
+
+impl Job {
+    /// Whether the job is a client's request or a transaction's step, and not upkeep. Such jobs are refused in a shard
+    /// that has lost a majority of its copies. That includes the steps that end a transaction, because the
+    /// transaction's record may have been lost with those copies.
+    fn is_asked_for(&self) -> bool {
+        matches!(self.work, Work::Call(_) | Work::Step(_))
+    }
+
+    /// Whether the job reads or writes for a client. The other jobs end transactions, or are upkeep.
+    fn serves_client(&self) -> bool {
+        match &self.work {
+            Work::Call(_) => true,
+            Work::Step(call) => matches!(call.step, Step::Whole { .. } | Step::Lock { .. } | Step::Peek(_)),
+            Work::Rewrite(_) | Work::Reclaim(..) => false,
+        }
+    }
+
+    /// Whether the job may apply an action for which `is_meant` holds.
+    fn has_action(&self, is_meant: impl Fn(&Action) -> bool) -> bool {
+        match &self.work {
+            Work::Call(call) => call.operation.as_ref().is_some_and(|it| is_meant(&it.command.action)),
+            Work::Step(call) => match &call.step {
+                Step::Whole { plan, .. } => plan.ops().filter_map(|op| op.action.as_ref()).any(is_meant),
+                Step::Lock { part, .. } => part.ops().filter_map(|op| op.action.as_ref()).any(is_meant),
+                _ => false,
+            },
+            Work::Rewrite(_) | Work::Reclaim(..) => false,
+        }
+    }
+
+    /// Refuses a job of a deleted keyspace. A call's client is to retry, since another keyspace may have the name now.
+    fn refuse_as_deleted(&self, stepped: &mut Vec<(StepRequester, StepReply)>, env: &mut Env) {
+        let is_call = matches!(self.work, Work::Call(_));
+        self.refuse(if is_call { Rejection::Contended } else { Rejection::UnknownKeyspace }, stepped, env);
+    }
+
+    fn refuse(&self, reason: Rejection, stepped: &mut Vec<(StepRequester, StepReply)>, env: &mut Env) {
+        match &self.work {
+            Work::Call(call) => call.refuse(&self.key, reason, env),
+            Work::Step(step) => stepped.push(step.refusal(reason)),
+            Work::Rewrite(_) | Work::Reclaim(..) => {}
+        }
+    }
+}

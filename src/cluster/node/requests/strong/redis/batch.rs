@@ -1,0 +1,84 @@
+//! Runs a batch of Redis commands ([`values::runs`](gtstore_values::runs)) on its keys. The batch is sent to a reserved
+//! key, its address. Its receipt is written to that key's register, in the same frame as its changes.
+
+use crate::env::Env;
+use crate::requests::strong::jobs::attempt::{Asked, Attempt, Reached, Scope};
+use crate::requests::strong::jobs::job::{Job, JobParts, Later, Work};
+use crate::requests::strong::jobs::leader::{Leader, RunResult, wait_for_time};
+use gtstore_values::register::{Ran, Rules, reply_key};
+use gtstore_values::runs::{BatchKey, KeyAccess};
+use std::iter;
+
+impl Leader {
+    pub fn run_batch(&mut self, job: &mut Job, rules: &Rules, env: &mut Env) -> RunResult {
+        let scope @ Scope { writes, .. } = Scope::of(job);
+        let JobParts { key: address, work: Work::Call(call), reads, .. } = job.split() else {
+            return Err(Later::Never);
+        };
+        if let Some(batch) = call.batch.as_mut().filter(|_| writes) {
+            let keyspace = scope.keyspace();
+            batch.has_reply_register = rules.has_reply_registers;
+            batch.line_up(|key, awaited, waiter| self.waiters.ahead_of(keyspace, awaited, key, waiter, env));
+        }
+        let (Some(batch), Some(operation)) = (&call.batch, &call.operation) else { return Err(Later::Never) };
+        let mut attempt = Attempt::new(self, scope, reads, rules, env);
+        let own = writes.then(|| attempt.get_own(address, env)).transpose()?;
+        // Look for the receipt first, because the keys may have moved to other groups since the first attempt.
+        let recalled = own.as_ref().and_then(|own| match call.checked.only_recalls {
+            true => Some(own.register.recall_receipt(operation)),
+            false => own.register.recall_batch(operation, rules),
+        });
+        if let Some((mut ran, own)) = recalled.zip(own.as_ref()) {
+            attempt.recall_replies(&mut ran, address, operation, env)?;
+            let needs = attempt.recall(own);
+            call.keep(ran, rules);
+            return Ok(needs);
+        }
+        if batch.needs_time() && !rules.has_time() {
+            return Err(wait_for_time());
+        }
+        let mut reached = Vec::new();
+        let mut keys = attempt.get_all(batch.keys().iter().map(asked), env)?;
+        let held = keys.iter().map(|used| used.as_ref().map(|used| used.register.held())).collect();
+        let setting = rules.setting(writes);
+        let mut ran = match batch.reaches() {
+            true => attempt.with_any_key(&mut reached, env, |page_cache, outside| {
+                batch.run_with(held, setting, Some(page_cache), Some(outside))
+            })?,
+            false => attempt.with_pages(env, |page_cache| batch.run(held, setting, Some(page_cache)))?,
+        };
+        keys.extend(reached.iter_mut().map(Reached::take).map(Some));
+        for (at, stored) in ran.changes {
+            if let Some(Some(used)) = keys.get_mut(at) {
+                used.register.replace(stored, operation.stamp, rules);
+                used.is_changed = true;
+            }
+        }
+        if !attempt.fits(keys.iter().flatten()) {
+            keys.clear();
+            attempt.pages = Default::default();
+            ran.replies = batch.run(Vec::new(), setting, None).replies;
+        }
+        for used in keys.iter().flatten() {
+            env.traffic.heat.count(env.base.now.mono, used.shard.1);
+            env.note_use(used.shard, used.key());
+        }
+        let needs = match own {
+            Some(mut own) => {
+                own.register.keep_batch(operation, ran.replies.kept.clone(), rules);
+                if let Some(kept) = own.register.reply_register(operation, &ran.replies.kept, rules) {
+                    attempt.keep_replies(reply_key(address, operation), kept, env)?;
+                }
+                own.is_changed = true;
+                attempt.commit(iter::once(own).chain(keys.into_iter().flatten()), env)
+            }
+            None => attempt.confirm(keys.into_iter().flatten()),
+        };
+        call.keep(Ran::Replied { replies: ran.replies.all, is_new: writes }, rules);
+        Ok(needs)
+    }
+}
+
+fn asked(BatchKey { key, hash, access }: &BatchKey) -> Asked<'_> {
+    Asked { key, hash: *hash, overwrites: *access == KeyAccess::Overwrite }
+}

@@ -1,0 +1,21 @@
+//! What the leader adds for Redis' commands and data types. A plain put or get needs none of it.
+//!
+//! | file | owns |
+//! |---|---|
+//! | [`batch`] | running a batch of Redis commands as one job |
+//! | [`replies`] | keeping long replies for a retry |
+//! | [`paging`] | the pages of large collections, as a job reads and changes them |
+//! | [`orphans`] | finding the pages whose collection is gone |
+//! | [`claims`] | keys that a script at another node has claimed |
+//! | [`waiters`] | waking blocked commands |
+//! | [`line`](mod@line) | the order of the blocked commands at one key |
+//! | [`mirrors`] | the changed pages and the drafts that are kept for mirrors |
+
+pub(super) mod batch;
+pub(super) mod claims;
+mod line;
+pub(super) mod mirrors;
+pub(super) mod orphans;
+pub(super) mod paging;
+pub(super) mod replies;
+pub(super) mod waiters;

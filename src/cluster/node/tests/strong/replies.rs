@@ -1,0 +1,163 @@
+//! What a Redis command has removed reaches its client through a retry at another leader, however long it is.
+
+use super::calls::SHARD;
+use super::*;
+use crate::Options;
+use crate::tests::cluster::KEYSPACE;
+use crate::tests::options;
+use bytes::Bytes;
+use gtstore_protocol::limits::{KEY_BYTES_MAX, RECEIPT_MS};
+use gtstore_protocol::ring::Level;
+use gtstore_protocol::types::{Key, NodeId, SectorId, WallMs};
+use gtstore_protocol::wire::client::erasure::{Ask, Part, State};
+use gtstore_protocol::wire::client::{ClientReply, KeyResult, Write};
+use gtstore_values::batch::{Head, decode_replies};
+use gtstore_values::call::Call;
+use gtstore_values::limits::REDIS_RECEIPT_BYTES_MAX;
+use gtstore_values::register::is_reply_key;
+use gtstore_values::reply::Reply;
+use gtstore_values::runs::{Commands, Draft, Terms, address, decode_progress};
+
+const LONG: usize = 3 * REDIS_RECEIPT_BYTES_MAX;
+
+fn call(line: &str) -> Call {
+    Call::parse(line.split(' ').map(|word| word.to_owned().into()).collect()).unwrap()
+}
+
+fn lanes() -> Key {
+    address(SectorId(0), 1, NodeId(3), 0)
+}
+
+/// The bytes of each string in some replies.
+fn lengths(replies: impl Iterator<Item = Reply>) -> String {
+    let length =
+        |reply| if let Reply::Bulk(bytes) = reply { bytes.len().to_string() } else { "lost".to_owned() };
+    Some(replies.map(length).collect::<Vec<_>>().join(" "))
+        .filter(|it| !it.is_empty())
+        .unwrap_or("lost".into())
+}
+
+impl Cluster {
+    /// Node 1 has pushed jobs of these lengths to the list `jobs`.
+    fn with_jobs(lengths: &[usize], planted: Planted) -> Self {
+        let options = Options { planted, reap_after_ms: RECEIPT_MS, ..options("") };
+        let mut cluster = Cluster::with(3, 3, Durability::Sync, options);
+        for &length in lengths {
+            let push = cluster.on_jobs(&format!("RPUSH jobs {}", "j".repeat(length)));
+            cluster.replies(1, b"jobs", &push);
+        }
+        cluster
+    }
+
+    /// A new client's write that runs the Redis command `line` on a single key.
+    fn on_jobs(&mut self, line: &str) -> Write {
+        self.command(Condition::Always, Head::default().run_all(&[call(line)], 1))
+    }
+
+    /// A write with a batch of `runs` separate `LPOP jobs` commands, as if each came from its own connection.
+    fn pops(&mut self, runs: usize) -> Write {
+        let (mut draft, mut commands) = (Draft::default(), Commands::default());
+        commands.push(&call("LPOP jobs"));
+        let run =
+            commands.run(Terms { key_bytes_max: KEY_BYTES_MAX, knows_time: true }, |_| SectorId(0)).unwrap();
+        (0..runs).for_each(|_| draft.add(&commands, &run));
+        self.command(Condition::Always, draft.seal(0))
+    }
+
+    fn replies(&mut self, at: u32, key: &[u8], write: &Write) -> Bytes {
+        let id = self.begin_of(at, key, write);
+        self.until(|cluster| cluster.results.contains_key(&id));
+        let KeyResult::Redis(replies) = KeyResult::of(&self.results[&id]) else {
+            panic!("{:?}", self.results[&id])
+        };
+        replies.encoded()
+    }
+
+    /// What node 2 answers to a retry, once node 1 is gone.
+    fn repeat(&mut self, key: &[u8], write: &Write) -> Bytes {
+        self.connect(&[2, 3]);
+        self.replies(2, key, &Write { attempt: 1, ..write.clone() })
+    }
+
+    /// The replies to a batch of pops when it is repeated.
+    fn repeat_pops(&mut self, runs: usize) -> String {
+        let pops = self.pops(runs);
+        self.replies(1, &lanes(), &pops);
+        let runs = decode_progress(self.repeat(&lanes(), &pops)).unwrap_or_default();
+        lengths(runs.into_iter().flat_map(|run| decode_replies(run.replies)))
+    }
+
+    fn reply_registers(&self, at: u32) -> usize {
+        self.node(at).engine().names(SHARD, None).filter(|name| is_reply_key(name)).count()
+    }
+}
+
+#[test]
+fn a_repeated_batch_gets_all_its_replies() {
+    shows(Mutant::ForgetLongReplies, ["10 49152 49152 20"], ["lost"], |planted| {
+        [Cluster::with_jobs(&[10, LONG, LONG, 20, 30], planted).repeat_pops(4)]
+    });
+}
+
+#[test]
+fn below_level_11_a_repeated_batch_gets_the_replies_that_fit_its_receipt() {
+    let mut cluster = Cluster::at_level(Level::TEN, Planted::NONE);
+    let push = cluster.on_jobs(&format!("RPUSH jobs {} short", "j".repeat(LONG)));
+    cluster.replies(1, b"jobs", &push);
+    assert_eq!((&cluster.repeat_pops(2)[..], cluster.reply_registers(2)), ("lost 5", 0));
+}
+
+#[test]
+fn a_repeated_command_on_one_key_gets_its_reply_and_takes_nothing_more() {
+    shows(Mutant::ForgetLongReplies, ["49152", "7"], ["lost", "7"], |planted| {
+        let mut cluster = Cluster::with_jobs(&[LONG, 7], planted);
+        let [pop, next] = ["LPOP jobs"; 2].map(|line| cluster.on_jobs(line));
+        cluster.replies(1, b"jobs", &pop);
+        [cluster.repeat(b"jobs", &pop), cluster.replies(2, b"jobs", &next)]
+            .map(|it| lengths(decode_replies(it)))
+    });
+}
+
+#[test]
+fn the_replies_of_other_clients_displace_none() {
+    shows(Mutant::DisplaceReplies, ["9000"; 3], ["lost", "lost", "9000"], |planted| {
+        let mut cluster = Cluster::with_jobs(&[9000; 3], planted);
+        let pops = ["LPOP jobs"; 3].map(|line| cluster.on_jobs(line));
+        pops.iter().for_each(|pop| drop(cluster.replies(1, b"jobs", pop)));
+        pops.map(|pop| lengths(decode_replies(cluster.repeat(b"jobs", &pop))))
+    });
+}
+
+#[test]
+fn only_long_replies_get_a_register_which_is_not_listed_and_is_soon_reaped() {
+    let mut cluster = Cluster::with_jobs(&[100, LONG, LONG, 100], Planted::NONE);
+    let mut pops = cluster.pops(1);
+    let counts = [(); 3].map(|()| {
+        pops.op.seq += 1;
+        cluster.replies(1, &lanes(), &pops);
+        cluster.reply_registers(1)
+    });
+    assert_eq!(counts, [0, 1, 1]);
+    let ClientReply::Dump { entries, .. } = cluster.node(1).dump(KEYSPACE, b"", None) else { panic!() };
+    assert_eq!(entries.len(), 1);
+    cluster.pass(RECEIPT_MS - 1000);
+    assert_eq!(cluster.reply_registers(1), 1);
+    cluster.until(|cluster| (1..=3).all(|at| cluster.reply_registers(at) == 0));
+}
+
+#[test]
+fn an_erasure_waits_for_a_reply_register() {
+    shows(Mutant::SealBeforeReplies, ["1"], ["0"], |planted| {
+        let mut cluster = Cluster::with_jobs(&[LONG], planted);
+        let pop = cluster.on_jobs("LPOP jobs");
+        cluster.replies(1, b"jobs", &pop);
+        cluster.pass(50);
+        let (keyspace, keys) = (KEYSPACE.to_owned(), vec!["jobs".into()]);
+        cluster.erase(1, Ask::Select(Part { keyspace, keyspace_id: SHARD.0, keys, ..Part::default() }));
+        let search = Ask::Search { parts: 1, round: 1, page: 0, records_until: Some(WallMs(u64::MAX)) };
+        cluster.erase(1, search.clone());
+        cluster.pass(50);
+        let State::Searched { findings, .. } = cluster.erase(1, search) else { panic!() };
+        [findings.records.to_string()]
+    });
+}

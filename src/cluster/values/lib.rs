@@ -1,0 +1,38 @@
+//! What a key of a strong keyspace holds: its register, and what Redis commands do to the value in it. Pure.
+//!
+//! | module | owns |
+//! |---|---|
+//! | [`register`] | one key of a strong keyspace: its commands, receipts and locks |
+//! | [`table`], [`call`], [`reply`] | the table of all commands; one command with its arguments; its reply |
+//! | `kind`, `prefixed` | the kinds of value that a key can hold; a byte string after its length |
+//! | [`commands`] | what commands on keys mean |
+//! | `needs` | the rights that a command needs |
+//! | [`scripts`] | Lua scripts |
+//! | [`events`] | what keyspace notifications say of a change |
+//! | [`pages`] | large collections, as trees of registers |
+//! | [`mirror`] | what a mirror reads and writes of a key and its pages |
+//! | `expiring` | the value of a hash whose fields expire |
+//! | [`batch`] | the commands for one key, as its leader runs them |
+//! | [`runs`] | the commands of many connections for one group, as its leader runs them |
+
+pub mod batch;
+pub mod call;
+pub mod commands;
+pub mod events;
+pub(crate) mod expiring;
+mod kind;
+pub mod limits;
+pub mod mirror;
+mod needs;
+pub mod pages;
+mod prefixed;
+pub mod register;
+pub mod reply;
+pub mod runs;
+pub mod scripts;
+pub mod table;
+
+pub use needs::{DATABASE_NAMES, need_to_hear};
+
+/// The version of Redis that is reported to clients. They choose their commands by it.
+pub const REDIS_VERSION: &str = "7.2.0";

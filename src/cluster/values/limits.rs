@@ -1,0 +1,106 @@
+//! The limits of registers, Redis commands and scripts, each with its reason.
+
+use gtstore_protocol::limits::{KEY_BYTES_MAX, LARGE_VALUE_BYTES_MAX, PEER_BODY_BYTES_MAX, VALUE_BYTES_MAX};
+
+/// The interval at which a leader stores the remaining time of a lock's lease, in milliseconds, provided that the key
+/// is accessed. After a failover, the next leader counts on from the stored time.
+pub(crate) const LEASE_COUNTED_MS: u64 = 1000;
+
+/// Most clients for which a strong key keeps the result of their latest command, to answer retries. These results are
+/// written with each change of the key: 42 KiB at most.
+pub const RECEIPTS_MAX: usize = 1024;
+/// How far the stamp of a write to a strong key may be ahead of the cluster's time.
+pub const STRONG_STAMP_AHEAD_MS: u64 = 2000;
+
+/// Most aborted attempts that a transaction's record lists. One more ends the transaction.
+pub(crate) const ABORTED_RUNS_MAX: usize = 128;
+
+/// Bytes of new values after which the commands of one MULTI may write no more, unless a single value may be longer.
+/// More could not be committed, and each further COPY, however short the command, would take more memory.
+pub(crate) const REDIS_CHANGED_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
+/// Most work of one Redis command or MULTI, in steps of about a nanosecond. If a node is busy for much longer, its
+/// peers take it for dead.
+pub(crate) const REDIS_STEPS_MAX: usize = 250_000_000;
+/// The size of a collection's pages in bytes, and of the largest collection that stays in its key's value.
+pub const PAGE_BYTES: usize = 1024;
+/// Most bytes of collection pages that one command or MULTI reads, which takes some 30 ms. That is twice what its reply
+/// can hold.
+pub(crate) const PAGES_READ_BYTES_MAX: usize = 16 << 20;
+/// Most bytes of collection pages that one command or MULTI writes. They must fit into one Paxos proposal.
+pub(crate) const PAGES_WRITTEN_BYTES_MAX: usize = 6 << 20;
+/// A removal from a large collection rebuilds it from the remaining entries if it removes more bytes than the first
+/// number, and leaves at most the second.
+pub(crate) const REBUILT_BYTES: (usize, usize) = (64 << 10, 1 << 20);
+/// The latest expiry of a field of a hash in milliseconds since 1970, as in Redis. It is stored in six bytes.
+pub const FIELD_EXPIRY_MS_MAX: u64 = (1 << 46) - 1;
+/// Expired fields that a write to a hash removes beyond the number that it changes, so their backlog shrinks.
+pub(crate) const PURGED_FIELDS_MIN: usize = 4;
+/// Removing expired hash fields stops once a command or MULTI has written this many bytes of pages, which leaves room
+/// for further commands.
+pub(crate) const PURGING_BYTES_MAX: usize = PAGES_WRITTEN_BYTES_MAX / 3;
+/// Expired fields that are removed between two checks of [`PURGING_BYTES_MAX`].
+pub(crate) const PURGED_AT_ONCE: usize = 64;
+/// Most bytes of collection pages that a mirror reads in one request. The key's leader gathers them without yielding to
+/// other requests.
+pub(crate) const MIRROR_READ_BYTES_MAX: usize = 512 << 10;
+/// A mirror copies a collection with fewer pages than this whole, since its changes would have nearly as many pages.
+pub(crate) const MIRROR_FOLLOWED_PAGES_MIN: usize = 8;
+/// The tombstones of collection pages become due for removal together, at this interval in milliseconds, because each
+/// removal pass scans their whole shard.
+pub(crate) const PAGES_REAPED_EVERY_MS: u64 = 5000;
+/// A stream is trimmed in steps of at most this many entries and about this many bytes, as in Redis.
+pub(crate) const STREAM_TRIM_STEP: (usize, usize) = (100, 4096);
+/// Most entries that a trim with `~` removes unless it has a LIMIT, as in Redis.
+pub(crate) const STREAM_TRIM_LIMIT: usize = 10_000;
+/// Most bytes of trimmed stream entries, and of a destroyed consumer group's records, that one write deletes. This
+/// leaves room in the Paxos proposal for the write itself.
+pub(crate) const STREAM_RECLAIMED_BYTES: usize = 2 << 20;
+/// Bytes of entries and new records at which XREAD and XREADGROUP end their reply, so that any backlog can be read.
+pub(crate) const STREAM_READ_BYTES: usize = 3 << 20;
+/// Longest name of a group or a consumer in bytes. Each pending entry stores its consumer's name twice.
+pub(crate) const STREAM_NAME_BYTES_MAX: usize = 1024;
+/// The highest COUNT that has an effect in HSCAN, SSCAN and ZSCAN.
+pub(crate) const SCANNED_ENTRIES_MAX: usize = 10_000;
+/// Longest pattern of KEYS, MATCH and the like, in bytes. A match may take this many steps for each byte of a name.
+pub(crate) const REDIS_PATTERN_BYTES_MAX: usize = KEY_BYTES_MAX;
+/// Most members that SRANDMEMBER and the like draw with repetition. A short request would otherwise fill the memory.
+pub(crate) const REDIS_PICKS_MAX: usize = 100_000;
+/// Longest script in bytes. It must fit a batch.
+pub(crate) const REDIS_SCRIPT_BYTES_MAX: usize = gtstore_lua::limits::SCRIPT_BYTES_MAX;
+/// Bytes of scripts that a node keeps in memory, as texts and again compiled. One that was dropped is fetched again.
+pub(crate) const REDIS_SCRIPTS_BYTES: usize = 16 << 20;
+/// Most work of a script with the commands that it calls, in steps of about a nanosecond. The node serves nobody else
+/// meanwhile.
+pub(crate) const REDIS_SCRIPT_STEPS_MAX: usize = 100_000_000;
+/// Most memory that a script takes, in bytes.
+pub(crate) const REDIS_SCRIPT_MEMORY_BYTES_MAX: usize = 64 << 20;
+/// Most bytes of one command that a script calls. Its words may all be one long string, of which each is a copy.
+pub(crate) const REDIS_SCRIPT_CALL_BYTES_MAX: usize = 16 << 20;
+/// Most bytes of the messages that a script publishes. They travel with its reply.
+pub(crate) const REDIS_SCRIPT_PUBLISHED_BYTES_MAX: usize = 4 << 20;
+/// Most levels of arrays in a reply. Each takes a frame of the stack.
+pub(crate) const REDIS_REPLY_DEPTH_MAX: u8 = 64;
+
+/// Most bytes of the encoded replies to one batch, unless one value may be longer. They must fit a message.
+pub const REDIS_BATCH_REPLY_BYTES_MAX: usize = 8 << 20;
+const _: () = assert!(REDIS_BATCH_REPLY_BYTES_MAX + VALUE_BYTES_MAX < PEER_BODY_BYTES_MAX);
+/// Most bytes of replies that a key's register keeps for retries. They are written again with each change of the key,
+/// so further replies get registers of their own.
+pub const REDIS_RECEIPT_BYTES_MAX: usize = 16 << 10;
+/// If fewer bytes than this are left for the replies that a batch keeps for a retry, a connection's next write is left
+/// to the next batch. So short replies never need a separate register.
+pub(crate) const REDIS_RECEIPT_BYTES: usize = REDIS_RECEIPT_BYTES_MAX / 4;
+/// Most pipelines (runs of one connection's commands) in one batch. Each takes a row in the result that is kept for a
+/// retry.
+pub(crate) const REDIS_BATCH_RUNS_MAX: usize = 1024;
+/// Most keys that a batch of several commands names. Its leader reads them all in one turn.
+pub(crate) const REDIS_BATCH_KEYS: usize = 4096;
+/// Bytes of replies, or of changed keys, at which a batch stops. The remaining commands are left to the next batch.
+pub(crate) const REDIS_RUNS_BYTES: usize = 2 << 20;
+/// Most bytes of the keys that one batch of pipelined commands changes. They must fit into one Paxos proposal.
+pub(crate) const REDIS_RUNS_CHANGED_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + (4 << 20);
+/// A SET of a value this long goes as a put of its own, so that it is not copied with a batch.
+pub(crate) const REDIS_LARGE_SET_BYTES: usize = 16 << 10;
+/// How far the cluster's time may step back, in milliseconds, without WATCH missing a key that was created and deleted
+/// again.
+pub(crate) const REDIS_WATCH_SLACK_MS: u64 = 2000;

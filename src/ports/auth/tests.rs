@@ -1,0 +1,288 @@
+//! Logins by each protocol, without sockets or threads.
+
+use super::*;
+use crate::limits::{TICKET_IDLE_MS, TICKET_LIFETIME_MS, TICKETS_MAX};
+use gtstore_access::{Mode, PasswordHash, Rights, Token, User};
+use gtstore_protocol::http::{Decoder, Part};
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::secret::Secret;
+use gtstore_protocol::types::{ClientId, ClusterId, Incarnation, Now, RequestId};
+use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::client::{ClientRequest, DataRequest, Terms};
+use gtstore_protocol::wire::codec::Writer;
+use gtstore_protocol::wire::frame::Frame;
+use gtstore_protocol::wire::hello::{Hello, Login, Role};
+use gtstore_protocol::wire::peer::TimeLeft;
+
+const CONN: ConnId = ConnId(1);
+/// `Authorization` headers for the user `ann`, with the passwords `right` and `wrong`.
+const RIGHT: &str = "Authorization: Basic YW5uOnJpZ2h0\r\n";
+const WRONG: &str = "Authorization: Basic YW5uOndyb25n\r\n";
+const TOKEN_ENDS_MS: u64 = 5000;
+
+/// A node's authenticator in a secure cluster. Its one user, ann, may read the keys that begin with `ann:`.
+struct Bench {
+    auth: Authenticator,
+    now: Now,
+    out: Vec<Output>,
+}
+
+impl Bench {
+    fn new() -> Self {
+        let rights = Rights { read: vec!["*/ann:*".parse().unwrap()], ..Rights::default() };
+        let password = PasswordHash::new(&Secret::new("right"), 1, (8, 1));
+        let mut list = without_ann();
+        list.users.push(Arc::new(User { password, ..User::new(2, "ann", rights) }));
+        list.tokens.push(Token {
+            digest: Digest::of(&token()),
+            user: "ann".to_owned(),
+            note: String::new(),
+            created: WallMs(0),
+            expires: Some(WallMs(TOKEN_ENDS_MS)),
+        });
+        let auth = Authenticator::new(Options {
+            has_tls: true,
+            holds_keys: true,
+            audit: drop,
+            planted: Planted::NONE,
+        });
+        let mut bench = Self { auth, now: Now::default(), out: Vec::new() };
+        bench.with(|auth, cx| auth.set_list(cx, Arc::new(list)));
+        bench
+    }
+
+    /// Calls the authenticator, and keeps the outputs of that call.
+    fn with(&mut self, act: impl FnOnce(&mut Authenticator, &mut Context<'_>)) {
+        let proof =
+            |_| Some(Proof { peer: ([192, 0, 2, 1], 1).into(), is_encrypted: true, certificate: None });
+        self.out.clear();
+        act(&mut self.auth, &mut Context { now: self.now, proof: &proof, out: &mut self.out });
+    }
+
+    /// Returns the events that pass.
+    fn screen(&mut self, mut events: Vec<NetEvent>) -> Vec<NetEvent> {
+        self.with(|auth, cx| auth.screen(cx, None, [], &mut events));
+        events
+    }
+
+    /// Completes the password check that the authenticator has requested. Returns the events that it then lets through.
+    fn check(&mut self) -> Vec<NetEvent> {
+        let [Output::Check { by, hash, password }] = &self.out[..] else { panic!("{:?}", self.out) };
+        let (checked, mut events) = ((*by, hash.verify(password, &mut Default::default())), Vec::new());
+        self.with(|auth, cx| auth.screen(cx, None, [checked], &mut events));
+        events
+    }
+
+    fn hello(&mut self, role: Role, login: Option<Login>) {
+        let hello = Hello::new(role, ClusterId(1), Incarnation(0));
+        assert!(
+            self.screen(vec![NetEvent::Authenticator(AuthEvent::Hello { conn: CONN, hello, login })])
+                .is_empty()
+        );
+    }
+
+    /// Whether a native read passes.
+    fn reads(&mut self, key: &'static str) -> bool {
+        let request = DataRequest::Get { terms: Terms { key: key.into(), ..Terms::default() } };
+        let message = ClientRequest::Data { time_left: TimeLeft { ttl_ms: 1000, sent_us: 0 }, request };
+        let mut body = Writer::default();
+        message.encode(&mut body);
+        let frame = Frame { kind: message.kind(), request: RequestId(1), body: body.into_bytes() };
+        !self.screen(vec![NetEvent::Frame { conn: CONN, frame }]).is_empty()
+    }
+
+    fn pass(&mut self, ms: u64) {
+        self.now = Now { mono: self.now.mono.after_ms(ms), wall: WallMs(self.now.wall.0 + ms) };
+        self.screen(Vec::new());
+    }
+
+    /// Issues a session token (ticket) for the connection's login, and returns the HTTP header that presents it.
+    fn ticket(&mut self, number: u128) -> String {
+        let (id, text) = TicketId::new(1, [number, 0]);
+        self.with(|auth, cx| auth.open_ticket(cx, CONN, id));
+        format!("Authorization: Bearer {}\r\n", text.expose())
+    }
+
+    fn ticket_of_ann(&mut self) -> String {
+        self.screen(asked(RIGHT));
+        self.check();
+        self.ticket(0)
+    }
+
+    fn takes(&mut self, header: &str) -> bool {
+        self.screen(asked(header));
+        self.user().is_some()
+    }
+
+    fn user(&self) -> Option<String> {
+        self.auth.caller(CONN).unwrap().user().map(|user| user.name.clone())
+    }
+}
+
+const CLIENT: Role = Role::Client(ClientId(1));
+
+fn without_ann() -> AccessList {
+    AccessList::first(ClusterId(1), Mode::CLOSED, 1)
+}
+
+fn token() -> Secret {
+    Token::secret([1, 2])
+}
+
+fn password(text: &str) -> Login {
+    Login::Password { user: "ann".to_owned(), password: Secret::new(text) }
+}
+
+fn http(headers: &str) -> Request {
+    let mut decoder = Decoder::default();
+    decoder.extend(format!("GET /v1/status HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n").as_bytes());
+    let Ok(Some(Part::Request(request))) = decoder.next_part() else { panic!() };
+    request
+}
+
+fn asked(headers: &str) -> Vec<NetEvent> {
+    vec![NetEvent::Asked { conn: CONN, request: Ok(http(headers)) }]
+}
+
+#[test]
+fn a_hello_is_admitted_only_after_its_password_is_checked() {
+    let mut bench = Bench::new();
+    bench.hello(CLIENT, Some(password("right")));
+    assert_eq!(bench.user(), None);
+    bench.check();
+    assert!(matches!(bench.out[..], [Output::Admit(CONN)]));
+    assert!(bench.reads("ann:1"));
+}
+
+#[test]
+fn a_hello_with_a_wrong_password_is_turned_away() {
+    let mut bench = Bench::new();
+    bench.hello(CLIENT, Some(password("wrong")));
+    bench.check();
+    assert!(matches!(bench.out[..], [Output::TurnAway { conn: CONN, why: Refusal::WrongLogin }]));
+    assert!(!bench.reads("ann:1"));
+}
+
+#[test]
+fn a_token_does_not_let_a_server_in() {
+    let mut bench = Bench::new();
+    bench.hello(Role::Peer(NodeId(1)), Some(Login::Token(token())));
+    assert!(matches!(&bench.out[..], [Output::TurnAway { why, .. }] if *why == Refusal::NO_MEMBER));
+}
+
+#[test]
+fn a_native_request_beyond_its_rights_is_answered_at_the_door() {
+    let mut bench = Bench::new();
+    bench.hello(CLIENT, Some(Login::Token(token())));
+    assert!(!bench.reads("bob:1"));
+    assert!(matches!(bench.out[..], [Output::Refuse { conn: CONN, request: RequestId(1), .. }]));
+}
+
+#[test]
+fn a_session_ends_with_its_token() {
+    let mut bench = Bench::new();
+    bench.hello(CLIENT, Some(Login::Token(token())));
+    bench.pass(TOKEN_ENDS_MS - 1);
+    assert!(bench.reads("ann:1"));
+    bench.pass(1);
+    assert!(!bench.reads("ann:1"));
+    assert_eq!(bench.auth.deadline(), Some(bench.now.mono.after_ms(ENDED_SESSION_MS)));
+    bench.pass(ENDED_SESSION_MS);
+    assert!(matches!(bench.out[..], [Output::End { conn: CONN, .. }]));
+}
+
+#[test]
+fn a_user_that_is_dropped_during_the_check_does_not_get_in() {
+    let mut bench = Bench::new();
+    bench.hello(CLIENT, Some(password("right")));
+    let check = std::mem::take(&mut bench.out);
+    bench.with(|auth, cx| auth.set_list(cx, Arc::new(without_ann())));
+    bench.out = check;
+    bench.check();
+    assert!(matches!(bench.out[..], [Output::TurnAway { why: Refusal::WrongLogin, .. }]));
+}
+
+#[test]
+fn each_http_request_has_the_login_of_its_own_header() {
+    let mut bench = Bench::new();
+    assert!(bench.screen(asked(RIGHT)).is_empty());
+    assert_eq!((bench.check().len(), bench.user().as_deref()), (1, Some("ann")));
+    assert_eq!(bench.screen(asked(RIGHT)).len(), 1, "the same header needs no second check");
+    assert_eq!((bench.screen(asked("")).len(), bench.user()), (1, None));
+    assert!(matches!(bench.out[..], [Output::Dismiss(CONN)]));
+}
+
+#[test]
+fn the_body_of_an_http_request_with_a_wrong_password_is_never_read() {
+    let mut bench = Bench::new();
+    bench.screen(vec![NetEvent::Authenticator(AuthEvent::Head { conn: CONN, request: http(WRONG) })]);
+    assert!(matches!(&bench.check()[..], [NetEvent::Asked { request: Ok(request), .. }] if !request.keeps));
+    assert!(matches!(bench.out[..], [Output::Dismiss(CONN)]));
+}
+
+#[test]
+fn an_unused_ticket_ends_and_so_does_its_connection() {
+    let mut bench = Bench::new();
+    let ticket = bench.ticket_of_ann();
+    assert!(bench.takes(&ticket));
+    bench.pass(TICKET_IDLE_MS);
+    bench.pass(ENDED_SESSION_MS);
+    assert!(matches!(bench.out[..], [Output::End { conn: CONN, .. }]));
+    assert!(!bench.takes(&ticket));
+}
+
+#[test]
+fn a_clock_that_is_set_back_does_not_prolong_a_ticket() {
+    let mut bench = Bench::new();
+    bench.pass(TICKET_LIFETIME_MS);
+    let ticket = bench.ticket_of_ann();
+    bench.now.wall = WallMs(0);
+    assert!(bench.takes(&ticket));
+    bench.pass(TICKET_IDLE_MS);
+    assert!(!bench.takes(&ticket));
+}
+
+#[test]
+fn a_ticket_in_use_lasts_its_lifetime_and_gets_no_other() {
+    let mut bench = Bench::new();
+    let ticket = bench.ticket_of_ann();
+    assert!(bench.takes(&ticket));
+    let second = bench.ticket(1);
+    assert!(!bench.takes(&second));
+    while bench.now.wall.0 < TICKET_LIFETIME_MS {
+        assert!(bench.takes(&ticket));
+        bench.pass(TICKET_IDLE_MS / 2);
+    }
+    assert!(!bench.takes(&ticket));
+}
+
+#[test]
+fn a_user_with_too_many_tickets_loses_only_its_own() {
+    let mut bench = Bench::new();
+    let (anns, mut list) = (bench.ticket_of_ann(), bench.auth.gate.list().clone());
+    list.tokens[0].user = "admin".to_owned();
+    bench.with(|auth, cx| auth.set_list(cx, Arc::new(list)));
+    assert!(bench.takes(&format!("Authorization: Bearer {}\r\n", token().expose())));
+    let make = |number| {
+        bench.pass(1);
+        bench.ticket(number)
+    };
+    let many: Vec<_> = (1..=TICKETS_MAX as u128).map(make).collect();
+    assert_eq!([&anns, &many[0], &many[1]].map(|ticket| bench.takes(ticket)), [true, false, true]);
+}
+
+#[test]
+fn a_wrong_auth_leaves_a_redis_session_as_it_was() {
+    let (mut bench, addr) = (Bench::new(), ([192, 0, 2, 1], 1).into());
+    bench.screen(vec![NetEvent::Redis {
+        conn: CONN,
+        event: RedisEvent::Accepted { peer: addr, local: addr },
+    }]);
+    assert!(matches!(bench.out[..], [Output::Dismiss(CONN)]), "no command has asked for an answer");
+    for (text, is_right) in [("right", true), ("wrong", false)] {
+        bench.with(|auth, cx| auth.log_in(cx, CONN, Some(password(text))));
+        bench.check();
+        let [Output::Admit(CONN), Output::LoggedIn { answer, .. }] = &bench.out[..] else { panic!() };
+        assert_eq!((answer.is_ok(), bench.user().as_deref()), (is_right, Some("ann")));
+    }
+}

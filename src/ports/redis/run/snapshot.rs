@@ -1,0 +1,193 @@
+//! A task's local copy of keys and of their collections' B-tree pages, and the tentative executions (*trials*) of
+//! commands on that copy.
+//!
+//! Data that a command asks for and the snapshot lacks is noted, and treated as absent. Such a trial is discarded, and
+//! is repeated once the missing data has been fetched. So a round trip is needed only for reads that depend on earlier
+//! reads, and not for each key.
+
+use super::listing::Listing;
+use bytes::Bytes;
+use gtstore_protocol::types::{Key, WallMs};
+use gtstore_values::batch::{Change, FETCHED_PAGES_MAX, Fetched, Mark, PageCopy, Reprieve, Seen};
+use gtstore_values::call::Call;
+use gtstore_values::commands::{Stored, Surroundings, View};
+use gtstore_values::events::{Event, Journal};
+use gtstore_values::pages::{Page, PageCache, PageName, Pages, collection_id, owner_of};
+use gtstore_values::reply::Reply;
+use gtstore_values::scripts::Interpreter;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use twox_hash::XxHash3_64;
+
+/// The keys, pages and listings of one database that have been fetched.
+#[derive(Debug, Default)]
+pub(super) struct Snapshot {
+    keys: BTreeMap<Key, FetchedKey>,
+    /// The replies to commands that list keys, by their words.
+    listings: BTreeMap<Vec<Bytes>, Reply>,
+}
+
+#[derive(Debug)]
+struct FetchedKey {
+    seen: Seen,
+    pages: BTreeMap<Bytes, Option<Bytes>>,
+}
+
+/// The inputs that stay fixed while one attempt executes its commands repeatedly. Otherwise a script could ask for
+/// other keys each time.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TrialOptions {
+    pub(super) now: WallMs,
+    pub(super) seed: u64,
+    pub(super) page_bytes: usize,
+    /// Keyspace notifications are on.
+    pub(super) notifies: bool,
+}
+
+/// One execution of commands on a snapshot. Their changes are noted, and the snapshot stays as it is.
+#[derive(Debug)]
+pub(super) struct Trial<'a> {
+    snapshot: &'a Snapshot,
+    options: TrialOptions,
+    scripts: &'a Interpreter,
+    collections_made: Cell<u64>,
+    notes: RefCell<Notes>,
+}
+
+/// What one tentative execution of commands has read and changed, and which data it lacked.
+#[derive(Debug, Default)]
+pub(super) struct Notes {
+    /// The keys that must be fetched, each with the B-tree pages that are needed of its collection.
+    pub(super) wanted: BTreeMap<Key, Vec<Bytes>>,
+    pub(super) wanted_listing: Option<Call>,
+    pub(super) used: BTreeMap<Key, Used>,
+}
+
+/// A key that commands have read.
+#[derive(Debug, Default)]
+pub(super) struct Used {
+    pub(super) change: Change,
+    pub(super) pages: Vec<PageCopy>,
+    pub(super) events: Vec<Event>,
+    /// Records that the value's expiry was postponed for the commands, because only the key's leader may expire it. The
+    /// true expiry is restored when a change is kept.
+    reprieve: Reprieve,
+}
+
+impl Snapshot {
+    /// Adds a fetched key. Returns whether the key has changed since an earlier fetch, whose pages are then dropped.
+    pub(super) fn add(&mut self, key: Key, Fetched { seen, pages }: Fetched) -> bool {
+        let earlier = self.keys.remove(&key);
+        let has_changed = earlier.as_ref().is_some_and(|earlier| earlier.seen.mark != seen.mark);
+        let mut all = earlier.filter(|_| !has_changed).map(|earlier| earlier.pages).unwrap_or_default();
+        all.extend(pages.into_iter().map(|page| (page.key, page.bytes)));
+        self.keys.insert(key, FetchedKey { seen, pages: all });
+        has_changed
+    }
+
+    pub(super) fn add_listing(&mut self, call: Call, reply: Reply) {
+        self.listings.insert(call.args, reply);
+    }
+
+    /// Each key with the version and expiry that it had when it was fetched.
+    pub(super) fn marks(&self) -> impl Iterator<Item = (&Key, Mark)> {
+        self.keys.iter().map(|(key, fetched)| (key, fetched.seen.mark))
+    }
+
+    /// The bytes of memory of the snapshot's values, pages and listings.
+    pub(super) fn bytes(&self) -> usize {
+        let bytes = |FetchedKey { seen, pages }: &FetchedKey| -> usize {
+            seen.stored.iter().map(|it| &it.bytes).chain(pages.values().flatten()).map(Bytes::len).sum()
+        };
+        self.keys.values().map(bytes).chain(self.listings.values().map(Reply::weight)).sum()
+    }
+}
+
+impl<'a> Trial<'a> {
+    pub(super) fn new(snapshot: &'a Snapshot, options: TrialOptions, scripts: &'a Interpreter) -> Self {
+        Self { snapshot, options, scripts, collections_made: Cell::new(0), notes: RefCell::default() }
+    }
+
+    /// Records the changes that one client's commands have made in `view`, so that later clients' commands see them.
+    pub(super) fn keep(&self, view: &mut View<'_>) {
+        let used = &mut self.notes.borrow_mut().used;
+        for (key, stored) in view.take_changes() {
+            let used = used.entry(key).or_default();
+            used.change = Some(used.reprieve.revoke(stored));
+        }
+    }
+
+    /// Ends the trial, and adds the changed pages and the events from its page cache to the notes.
+    pub(super) fn finish(&self, page_cache: PageCache<'_>) -> Notes {
+        let mut notes = self.notes.take();
+        for (key, event) in page_cache.journal().into_iter().flat_map(Journal::take) {
+            notes.used.entry(key).and_modify(|used| used.events.push(event));
+        }
+        for (key, bytes) in page_cache.into_changes() {
+            let Some((name, used)) =
+                PageName::of(&key).and_then(|it| Some((it, notes.used.get_mut(it.owner)?)))
+            else {
+                continue;
+            };
+            // Skip the changed pages of a collection that was deleted or replaced. Background cleanup removes its
+            // pages.
+            if used.change.iter().flatten().any(|it| collection_id(it.kind, &it.bytes) == Some(name.id)) {
+                used.pages.push(PageCopy { key, bytes });
+            }
+        }
+        notes
+    }
+}
+
+impl Surroundings for Trial<'_> {
+    fn fetch(&self, key: &Bytes) -> Option<Option<Stored>> {
+        let (notes, fetched) = (&mut *self.notes.borrow_mut(), self.snapshot.keys.get(key));
+        if fetched.is_none() {
+            notes.wanted.entry(key.clone()).or_default();
+        }
+        let used = notes.used.entry(key.clone()).or_default();
+        let mut stored = used.change.clone().unwrap_or_else(|| fetched?.seen.stored.clone());
+        used.reprieve = Reprieve::grant(&mut stored, self.options.now);
+        Some(stored)
+    }
+
+    fn list(&self, call: &Call) -> Option<Reply> {
+        let known = self.snapshot.listings.get(&call.args).cloned().or_else(|| Listing::syntax_error(call));
+        Some(known.unwrap_or_else(|| {
+            self.notes.borrow_mut().wanted_listing.get_or_insert_with(|| call.clone());
+            Reply::fixed_error("ERR the keys have not been listed yet")
+        }))
+    }
+
+    fn interpreter(&self) -> Option<&Interpreter> {
+        Some(self.scripts)
+    }
+}
+
+impl Pages for Trial<'_> {
+    fn get(&self, key: &[u8]) -> Page {
+        let Some((owner, fetched)) = self.snapshot.keys.get_key_value(owner_of(key)) else {
+            return Page::Missing;
+        };
+        if let Some(page) = fetched.pages.get(key) {
+            return page.clone().map_or(Page::Missing, Page::Here);
+        }
+        let mut notes = self.notes.borrow_mut();
+        let wanted = notes.wanted.entry(owner.clone()).or_default();
+        if wanted.len() < FETCHED_PAGES_MAX && !wanted.iter().any(|other| other == key) {
+            wanted.push(Bytes::copy_from_slice(key));
+        }
+        Page::Later
+    }
+
+    fn new_id(&self) -> u64 {
+        self.collections_made.set(self.collections_made.get() + 1);
+        XxHash3_64::oneshot(
+            [self.options.seed, self.collections_made.get()].map(u64::to_le_bytes).as_flattened(),
+        )
+    }
+
+    fn page_bytes(&self) -> usize {
+        self.options.page_bytes
+    }
+}

@@ -1,0 +1,324 @@
+//! A runner in front of a real node that is alone in its cluster. The invariants are checked after every call.
+
+use super::*;
+use bytes::Bytes;
+use gtstore_engine::testing::SimDisk;
+use gtstore_engine::{DiskEvent, LogWriter};
+use gtstore_node::Node;
+use gtstore_node::io::{Input, Output};
+use gtstore_protocol::machine::Machine;
+use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::{Durability, KeyspaceSettings, Member, MemberState, Sector, Slot, Table};
+use gtstore_protocol::types::{ClientId, ClusterId, ConnId, DiskUuid, Epoch, NodeId, Now, WallMs};
+use gtstore_protocol::wire::client::{ClientReply, Provenance};
+use gtstore_protocol::wire::encode_table;
+use gtstore_protocol::wire::manager::ManagerToNode;
+
+const ME: NodeId = NodeId(1);
+const CLUSTER: ClusterId = ClusterId(7);
+
+struct Stage {
+    runner: Runner,
+    node: Node,
+    disk: SimDisk,
+    writer: LogWriter,
+    table: Table,
+    now_ms: u64,
+    /// Requests of the runner that the node has not been given yet.
+    sent: Vec<LocalRequest>,
+    /// The outcomes of the jobs, in the order in which they ended.
+    outcomes: Vec<Outcome>,
+}
+
+impl Stage {
+    fn new() -> Self {
+        let mut disk = SimDisk::default();
+        let mut stage = Self {
+            runner: Runner::new(Options { id: ClientId(1 << 64), durability: Durability::Os }),
+            node: Node::open(&mut disk, node_options()).unwrap(),
+            disk,
+            writer: LogWriter::default(),
+            table: table(),
+            now_ms: 1000,
+            sent: Vec::new(),
+            outcomes: Vec::new(),
+        };
+        stage.tell_node(Input::Manager(ManagerToNode::Joined { node: ME, cluster_id: CLUSTER }));
+        stage.publish_table();
+        stage
+    }
+
+    fn now(&self) -> Now {
+        Now { mono: Instant(self.now_ms * 1000), wall: WallMs(1_700_000_000_000 + self.now_ms) }
+    }
+
+    fn check(&self) {
+        assert_eq!(self.runner.check_invariants(), Ok(()));
+    }
+
+    fn publish_table(&mut self) {
+        self.table.epoch.0 += 1;
+        self.tell_node(Input::Manager(ManagerToNode::Table(encode_table(&self.table))));
+    }
+
+    fn submit(&mut self, conn: u64, job: Job) {
+        self.runner.submit(JobId { conn: ConnId(conn), number: 0 }, job);
+        self.check();
+    }
+
+    /// Lets the runner do all that is due.
+    fn advance(&mut self) {
+        while let Some(request) = self.runner.advance(&Local::of(&self.node, self.now())) {
+            self.sent.push(request);
+            self.check();
+        }
+        self.check();
+        self.outcomes.extend(self.runner.take_done().map(|done| done.outcome));
+        self.check();
+    }
+
+    /// Gives the node an input, and carries out all that follows from it.
+    fn tell_node(&mut self, input: Input) {
+        let mut outputs = Vec::new();
+        self.node.handle(self.now(), input, &mut outputs);
+        outputs.into_iter().for_each(|output| self.carry_out(output));
+    }
+
+    fn carry_out(&mut self, output: Output) {
+        match output {
+            Output::Answers(answers) => answers.to.iter().for_each(|to| self.carry_out(answers.decoded(to))),
+            Output::Reply { request, message: ClientReply::Data(reply), .. } => {
+                self.runner.on_reply(request, &reply);
+            }
+            Output::Page { request, page } => self.runner.on_page(request, page),
+            Output::Disk(request) => self.writer.write(&mut self.disk, &request).unwrap(),
+            _ => {}
+        }
+        self.check();
+    }
+
+    /// The node serves the requests that were sent, and 20 ms pass.
+    fn serve(&mut self) {
+        for request in std::mem::take(&mut self.sent) {
+            self.tell_node(Input::Local(request));
+        }
+        self.tell_node(Input::TurnEnd { is_calm: true });
+        self.writer.sync(&mut self.disk).unwrap();
+        self.tell_node(Input::Disk(DiskEvent::Synced(self.writer.synced())));
+        self.now_ms += 20;
+        self.tell_node(Input::Tick);
+    }
+
+    /// Refuses the reads and writes that were sent, in the place of the node. Each refusal arrives twice.
+    fn refuse(&mut self, reason: Rejection) {
+        let reply = DataReply { by: Provenance::default(), result: DataResult::Refused(reason.into()) };
+        for request in self.sent.extract_if(.., |it| matches!(it, LocalRequest::Data(_))).collect::<Vec<_>>()
+        {
+            let LocalRequest::Data(requests) = request else { continue };
+            for (id, _) in requests.iter().chain(&requests) {
+                self.runner.on_reply(*id, &reply);
+                self.check();
+            }
+        }
+    }
+
+    /// Serves requests until this many jobs have ended in all.
+    fn finish(&mut self, jobs: usize) {
+        for _ in 0..2000 {
+            self.advance();
+            if self.outcomes.len() == jobs {
+                return;
+            }
+            self.serve();
+        }
+        panic!("{} of {jobs} jobs have ended", self.outcomes.len());
+    }
+
+    /// Starts three RENAMEs of one key as tasks, without batching. One fetches its keys, and two wait behind it.
+    fn with_queue() -> Self {
+        let mut stage = Self::new();
+        stage.submit(0, commands(&["SET a 1"]));
+        stage.finish(1);
+        (1..=3).for_each(|conn| stage.submit(conn, Job::Call(Database::default(), call("RENAME a b"))));
+        stage.advance();
+        stage
+    }
+}
+
+fn node_options() -> gtstore_node::Options {
+    gtstore_node::Options {
+        addr: "node1".to_owned(),
+        client_addr: None,
+        redis_addr: None,
+        zone: String::new(),
+        weight: 100,
+        manual: false,
+        leave_on_stop: false,
+        transfer_bytes_per_second: 0,
+        cache_bytes: 1 << 20,
+        segment_bytes: 1 << 20,
+        scrub_bytes_per_second: 0,
+        classes: gtstore_values::events::Classes::default(),
+        page_bytes: gtstore_values::limits::PAGE_BYTES,
+        runs_scripts: true,
+        script_clock: None,
+        hint_bytes_max: 4096,
+        compare_every_ms: 10_000,
+        reap_after_ms: 3000,
+        drop_every_ms: 30_000,
+        allow_fault_injection: false,
+        garbage_bytes: 0,
+        disk_reserve_bytes: 0,
+        chance: 1,
+        boot_id: 1,
+        planted: Planted::NONE,
+    }
+}
+
+/// One node with one sector, and database 0.
+fn table() -> Table {
+    let mut table = Table::new(CLUSTER, 1, 1);
+    let member = Member {
+        addr: "node1".to_owned(),
+        disk_uuid: DiskUuid(1),
+        zone: String::new(),
+        weight: 100,
+        state: MemberState::Normal,
+    };
+    table.members.insert(ME, member);
+    table.sectors = vec![Sector { conf_epoch: Epoch(1), slots: vec![Slot::Settled(ME)] }];
+    table.create_keyspace("redis-0", KeyspaceSettings::strong(1, Durability::Os)).unwrap();
+    table
+}
+
+fn call(line: &str) -> Call {
+    Call::parse(line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()).unwrap()
+}
+
+fn commands(lines: &[&str]) -> Job {
+    let mut commands = Box::<Commands>::default();
+    lines.iter().for_each(|line| commands.push(&call(line)));
+    Job::Commands(Database::default(), commands)
+}
+
+/// One of several jobs, which take different ways through the runner.
+fn any_job(random: &mut SplitMix) -> Job {
+    let database = Database::default();
+    let queued = |line| DatabaseCall { database: Database::default(), call: call(line) };
+    match random.draw() % 12 {
+        0 => commands(&["SET a 1", "RPUSH list x", "GET b"]),
+        1 => commands(&["MGET a b"]),
+        2 => commands(&["RENAME a b"]),
+        3 | 4 => Job::Call(database, call("RENAME a b")),
+        5 => Job::Call(database, call("LMOVE list other LEFT RIGHT")),
+        6 => Job::Call(database, call("KEYS *")),
+        7 => Job::Pop(database, call("BLPOP list other 0"), Waiter { id: 1, has_turn: true }),
+        8 => Job::Look(database, call("BLPOP list other 0")),
+        9 => Job::Watch(database, vec!["a".into(), "b".into()]),
+        10 => Job::Exec(vec![queued("INCR n"), queued("COPY a c")], Vec::new()),
+        // Nobody creates this database, so the job times out.
+        _ => Job::Call(Database::Numbered(1), call("GET a")),
+    }
+}
+
+#[test]
+fn commands_that_queue_at_one_key_take_effect_in_their_order() {
+    let mut stage = Stage::with_queue();
+    stage.finish(4);
+    let is_ok = |outcome: &Outcome| matches!(outcome, Outcome::Reply(reply) if *reply == Reply::OK);
+    assert_eq!(stage.outcomes[1..].iter().map(is_ok).collect::<Vec<_>>(), [true, false, false]);
+}
+
+#[test]
+fn entries_are_the_last_reply_if_the_outcome_for_a_later_stream_is_unknown() {
+    for (reason, is_last) in [(Rejection::Unconfirmed, true), (Rejection::BadCommand, false)] {
+        let mut stage = Stage::new();
+        let lines = ["XADD a 1-1 f v", "XADD b 1-1 f v", "XGROUP CREATE a g 0", "XGROUP CREATE b g 0"];
+        for line in lines {
+            stage.submit(0, commands(&[line]));
+            stage.finish(1);
+            stage.outcomes.clear();
+        }
+        let work = Work::of(Database::default(), call("XREADGROUP GROUP g c NOACK STREAMS a b > >"));
+        let task = Box::new(streams::StreamByStream::of(&work).unwrap());
+        stage.runner.open_jobs += 1;
+        stage.runner.spawn(JobId { conn: ConnId(0), number: 0 }, task, None);
+        stage.advance();
+        let asks_second_stream = (0..100).any(|_| {
+            stage.serve();
+            stage.advance();
+            !stage.sent.is_empty()
+        });
+        assert!(asks_second_stream);
+        // A task that is abandoned must deliver its entries too.
+        stage.submit(0, Job::Abandon);
+        let has_ended = (0..2000).any(|_| {
+            stage.refuse(reason);
+            stage.now_ms += 20;
+            stage.advance();
+            !stage.outcomes.is_empty()
+        });
+        assert!(has_ended);
+        let outcome = stage.outcomes.remove(0);
+        assert_eq!(matches!(outcome, Outcome::Last(_)), is_last, "{outcome:?}");
+        let outcome = if let Outcome::Last(inner) = outcome { *inner } else { outcome };
+        let Outcome::Reply(Reply::Keyed(entries)) = outcome else { panic!("{outcome:?}") };
+        assert_eq!(entries.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), [Reply::bulk("a")]);
+    }
+}
+
+#[test]
+fn every_job_ends_despite_refusals_timeouts_abandoning_and_new_tables() {
+    let reasons =
+        [Rejection::Overloaded, Rejection::Unconfirmed, Rejection::MajorityLost, Rejection::Stopping];
+    for seed in 0..8 {
+        let (mut stage, mut random, mut jobs) = (Stage::new(), SplitMix(seed), 0);
+        for _ in 0..400 {
+            match random.draw() % 40 {
+                0..12 => {
+                    stage.submit(random.draw() % 4, any_job(&mut random));
+                    jobs += 1;
+                }
+                12..24 => stage.advance(),
+                24..33 => stage.serve(),
+                33..37 => stage.refuse(reasons[random.draw() as usize % reasons.len()]),
+                37 => stage.submit(random.draw() % 4, Job::Abandon),
+                38 => stage.now_ms += 1500,
+                _ => {
+                    let (id, _) = stage.table.keyspace("redis-0").unwrap();
+                    // The table refuses this while too many old keyspaces drain.
+                    let _ = stage.table.replace_keyspace(id);
+                    stage.publish_table();
+                }
+            }
+        }
+        stage.finish(jobs);
+        assert!(!stage.runner.is_due() && stage.runner.deadline().is_none(), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_corrupted_state_breaks_an_invariant() {
+    let assert_breaks = |expected: &str, corrupt: fn(&mut Runner)| {
+        let mut stage = Stage::with_queue();
+        stage.submit(4, commands(&["GET a"]));
+        stage.advance();
+        corrupt(&mut stage.runner);
+        let error = stage.runner.check_invariants().unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    };
+    fn first(runner: &mut Runner) -> &mut Running {
+        runner.tasks.iter_mut().map(|(_, running)| running).find(|running| running.in_flight > 0).unwrap()
+    }
+    assert_breaks("4 jobs are open", |runner| _ = runner.tasks.remove(1));
+    assert_breaks("is in 2 places", |runner| runner.ready.push_back(0));
+    assert_breaks("has ended", |runner| _ = runner.paused.insert((Instant(0), 99)));
+    assert_breaks("is in 0 places", |runner| runner.key_queues = KeyQueues::default());
+    assert_breaks("counts 3 requests in flight, and has 2", |runner| first(runner).in_flight += 1);
+    assert_breaks("does not await", |runner| first(runner).answers.clear());
+    assert_breaks("the keys that have a queue differ", |runner| first(runner).queued_at = None);
+    assert_breaks("which is not in flight", |runner| runner.batches = Batches::default());
+    assert_breaks("has 0 flights", |runner| {
+        runner.flights = Flights::new(Options { id: ClientId(1), durability: Durability::Os });
+    });
+}

@@ -1,0 +1,76 @@
+//! `gtstore import` of files that have several databases of Redis.
+
+use super::client::Client;
+use super::files::{run, says};
+use crate::common::cluster::Cluster;
+use crate::common::secure::text;
+use std::process::Command;
+
+/// A snapshot without a checksum. Database 0 has `k=zero` and over a megabyte more, and database 3 has `k=three`.
+fn snapshot() -> Vec<u8> {
+    let mut bytes = b"REDIS0009\xfe\0\0\x01k\x04zero".to_vec();
+    for key in b'a'..=b'c' {
+        bytes.extend([0, 1, key, 0x80].into_iter().chain(500_000_u32.to_be_bytes()));
+        // Without line ends, the first 8 MiB of a pipe would be held in memory.
+        bytes.extend(vec![b'\n'; 500_000]);
+    }
+    [&bytes[..], b"\xfe\x03\0\x01k\x05three\xff", &[0; 8]].concat()
+}
+
+/// Imports the compressed snapshot from a pipe.
+fn import_piped(cluster: &Cluster, options: &str) -> (i32, String) {
+    let file = cluster.path("dump.rdb");
+    std::fs::write(&file, snapshot()).unwrap();
+    let line = format!("gzip -c {} | \"$0\" -m {} import - {options}", text(&file), cluster.manager.addr());
+    let output = Command::new("sh").args(["-c", &line, env!("CARGO_BIN_EXE_gtstore")]).output().unwrap();
+    (output.status.code().unwrap(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into())
+}
+
+#[test]
+fn each_database_of_a_snapshot_goes_into_its_own_keyspace() {
+    let mut cluster = Cluster::new(1, 1);
+    let (code, said) = import_piped(&cluster, "");
+    assert!(code == 0 && said.contains("imported 5 values") && !said.contains("repeats"), "{said}");
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    let answers = ["GET k", "DBSIZE", "SELECT 3", "GET k", "DBSIZE"].map(|line| client.ask(line));
+    assert_eq!(answers, ["\"zero\"", "4", "OK", "\"three\"", "1"]);
+    assert_eq!(run(&cluster, &["get", "k"], "").0, 3);
+}
+
+#[test]
+fn databases_go_into_one_keyspace_only_if_they_are_merged_or_one_is_picked() {
+    let cluster = Cluster::new(1, 1);
+    says(import_piped(&cluster, "-k default"), 2, "nothing of standard input was imported");
+    says(import_piped(&cluster, "-k default --database 1"), 2, "no key in database 1, only in 0, 3");
+    says(import_piped(&cluster, "-k default --database all"), 2, "leave out -k");
+    says(
+        run(&cluster, &["import", "-", "-k", "default"], "SET k 0\nSELECT 1\nSET k 1\n"),
+        2,
+        "databases 0, 1",
+    );
+    assert_eq!(run(&cluster, &["get", "k"], "").0, 3);
+
+    says(import_piped(&cluster, "-k default --database 0"), 0, "imported 4 values");
+    says(run(&cluster, &["get", "k"], ""), 0, "zero");
+    says(import_piped(&cluster, "--merge-databases"), 0, "1 record repeats an earlier key");
+    says(run(&cluster, &["get", "k"], ""), 0, "three");
+}
+
+#[test]
+fn the_databases_of_several_files_are_known_before_anything_is_stored() {
+    let cluster = Cluster::new(1, 1);
+    let [first, second] = [0_u8, 3].map(|database| {
+        let file = cluster.path(&format!("dump{database}.rdb"));
+        let parts: [&[u8]; 5] =
+            [b"REDIS0009\xfe", &[database], b"\0\x01k\x03db", &[b'0' + database, 0xff], &[0; 8]];
+        std::fs::write(&file, parts.concat()).unwrap();
+        file
+    });
+    let manager = cluster.manager.addr();
+    let import = ["-m", &manager, "import", text(&first), text(&second), "-k", "default"];
+    says(run(&cluster, &import, ""), 2, "databases 0, 3");
+    says(run(&cluster, &import[..5], ""), 0, "imported 2 values");
+    assert_eq!(run(&cluster, &["get", "k"], "").0, 3);
+    says(run(&cluster, &["-k", "redis-0", "get", "k"], ""), 0, "db0");
+    says(run(&cluster, &["-k", "redis-3", "get", "k"], ""), 0, "db3");
+}

@@ -1,0 +1,232 @@
+//! How seeds catch the planted bugs: one row for each, with its scenario and the sign by which it shows.
+//!
+//! Some seed below [`SEEDS_MAX`] must catch the bug of every row. A bug that seeds meet less often has no row. It has a
+//! scripted scenario among the unit tests of its crate instead, and `tests/sim.rs` checks that it has one.
+
+use crate::Scenario::{self, *};
+use gtstore_protocol::mutant::Mutant::{self, *};
+use gtstore_protocol::mutant::Planted;
+
+/// The number of seeds that a search for a planted bug tries.
+pub const SEEDS_MAX: u64 = 200;
+
+/// How one planted bug is caught.
+#[derive(Clone, Copy, Debug)]
+pub struct Catch {
+    pub mutant: Mutant,
+    pub scenario: Scenario,
+    /// The seed that caught the bug last. A search begins there to save time, and is no less sure if it is outdated.
+    pub seed: u64,
+    /// Text that one line of the broken promises must contain, where `...` stands for any text.
+    sign: &'static str,
+}
+
+impl Catch {
+    /// Whether a run of the seed breaks the promise that the bug is known to break. `planted` has the bug.
+    #[must_use]
+    pub fn is_made_by(&self, seed: u64, planted: Planted) -> bool {
+        let has_sign = |line: &str| {
+            self.sign.split("...").try_fold(line, |rest, part| Some(rest.split_once(part)?.1)).is_some()
+        };
+        self.scenario.run(seed, planted).is_err_and(|broken| broken.lines().any(has_sign))
+    }
+}
+
+/// The name of a planted bug on the command line and in the design pages, such as `blind-retry`.
+#[must_use]
+pub fn name_of(mutant: Mutant) -> String {
+    let mut name = String::new();
+    for letter in format!("{mutant:?}").chars() {
+        if letter.is_ascii_uppercase() && !name.is_empty() {
+            name.push('-');
+        }
+        name.push(letter.to_ascii_lowercase());
+    }
+    name
+}
+
+const fn bug(mutant: Mutant, scenario: Scenario, seed: u64, sign: &'static str) -> Catch {
+    Catch { mutant, scenario, seed, sign }
+}
+
+/// `gtstore-sim --mutants --seeds 0..200` finds the seeds anew.
+pub const CATCHES: &[Catch] = &[
+    bug(AckBeforeDurable, Eventual, 0, ""),
+    bug(CountDuplicateAck, Eventual, 3, ""),
+    bug(IgnoreNewerReplica, Eventual, 3, ""),
+    bug(ReuseRequestId, Eventual, 11, ""),
+    bug(DropReplicaWrite, Eventual, 0, ""),
+    bug(EqualOnFirstActor, Eventual, 4, ""),
+    bug(StableIncarnation, Eventual, 0, ""),
+    bug(CountLives, Eventual, 21, ""),
+    bug(GoOnWhenPutBack, Eventual, 8, ""),
+    bug(EagerNotFound, Eventual, 1, ""),
+    bug(RebuildFromOneSource, Eventual, 0, ""),
+    bug(SwitchWithoutStream, Eventual, 5, ""),
+    bug(WaitForEqualCopies, Eventual, 28, ""),
+    bug(EvictWhenCutOff, Eventual, 47, ""),
+    bug(EvictThoughHeard, Eventual, 0, ""),
+    bug(EvictOneAlone, Eventual, 19, ""),
+    bug(CountFallbackInStrict, Eventual, 2, ""),
+    bug(HintBeforeDurable, Eventual, 9, ""),
+    bug(HintForgottenWhenSent, Eventual, 11, ""),
+    bug(AbsentBeatsHeld, Eventual, 18, ""),
+    bug(ChunkBeforeDurable, Eventual, 23, ""),
+    bug(HintToExOwner, Eventual, 10, ""),
+    bug(AckUnchangedAtOnce, Eventual, 3, ""),
+    bug(ForgetTombstones, Eventual, 1, ""),
+    bug(SkipRaise, Eventual, 3, ""),
+    bug(ReapWritesOfExcluded, Eventual, 73, ""),
+    bug(ReturnUncompared, Eventual, 0, ""),
+    bug(HintExcluded, Eventual, 0, ""),
+    bug(TakeAnyContext, Eventual, 0, ""),
+    bug(TrustFailedSync, Eventual, 0, ""),
+    bug(KeepStopMark, Eventual, 14, ""),
+    bug(SkipAntiEntropy, Eventual, 0, ""),
+    bug(TrustOwnClock, Eventual, 7, ""),
+    bug(CumulativeAck, Eventual, 1, ""),
+    bug(AckWrittenForSynced, Eventual, 0, ""),
+    bug(AwaitSilentOwner, Eventual, 3, ""),
+    bug(ConfirmDiffering, Eventual, 11, ""),
+    bug(PromiseTwice, Strong, 7, ""),
+    bug(AcceptOldTerm, Strong, 9, ""),
+    bug(OwnVoteBeforeDurable, Strong, 5, ""),
+    bug(ReadWithoutConfirm, Strong, 70, ""),
+    bug(TrustOwnRegister, Strong, 2, ""),
+    bug(CheckpointUncompared, Strong, 7, ""),
+    bug(NoReceipts, Strong, 1, ""),
+    bug(FailAfterProposal, Strong, 23, ""),
+    bug(IgnoreLocks, Transactions, 49, ""),
+    bug(MultiReadOnce, Transactions, 11, ""),
+    bug(UnlockBeforeAbort, Transactions, 53, ""),
+    bug(CommitOverAbort, Transactions, 71, ""),
+    bug(LateCommit, Transactions, 2, ""),
+    bug(ReapPinned, Transactions, 1, ""),
+    bug(BreakPrepared, Transactions, 2, ""),
+    bug(ResolveTwice, Transactions, 1, ""),
+    bug(LevelByLink, Upgrades, 0, "cannot step back"),
+    bug(FinishWithoutMember, Upgrades, 2, "was finished without"),
+    bug(LevelWithoutEpoch, Upgrades, 0, "the upgrade was not finished"),
+    bug(TableBeforeManifest, Upgrades, 0, "the older release would accept"),
+    bug(GuardOnlyChanges, Redis, 17, ""),
+    bug(KeepEndedScript, Redis, 0, ""),
+    bug(IgnoreGuard, Redis, 0, ""),
+    bug(WatchOnlyValues, Redis, 0, ""),
+    bug(ListOneCopy, Redis, 1, ""),
+    bug(TrustListing, Redis, 1, ""),
+    bug(ListThroughLocks, Redis, 2, ""),
+    bug(CutMulti, Redis, 0, ""),
+    bug(KeepTrialPages, Redis, 2, ""),
+    bug(TrustOrphans, Redis, 0, ""),
+    bug(WalkOnlyForDead, Redis, 0, ""),
+    bug(ShortReceipt, Redis, 2, ""),
+    bug(OverlapRuns, Redis, 2, ""),
+    bug(WriteWhileSealed, Flushes, 5, "for Keys"),
+    bug(ConfirmSealEarly, Flushes, 3, "for Keys"),
+    bug(FailFlushEarly, Flushes, 1, "for Keys"),
+    bug(OvertakeWaiters, Waiters, 0, ""),
+    bug(AwaitSilentWaiter, Waiters, 0, ""),
+    bug(WakeOnlyByFrames, Waiters, 0, ""),
+    bug(SkipLostPost, Channels, 4, "has missed"),
+    bug(TakePostTwice, Channels, 7, "behind"),
+    bug(IgnoreDroppedMessages, Channels, 1, "has missed"),
+    bug(TrustLateInterest, Channels, 0, "has missed"),
+    bug(NotifyUndecided, Channels, 4, "reported twice"),
+    bug(LeaveSlowLeader, Troubles, 0, ""),
+    bug(LeadAcrossRift, Troubles, 4, ""),
+    bug(BeginTooLate, Troubles, 6, ""),
+    bug(FixedBulkTimeout, Troubles, 10, ""),
+    bug(SilentRound, Troubles, 11, ""),
+    bug(ReapByStamps, Troubles, 14, ""),
+    bug(LeaseByWallClock, Troubles, 13, ""),
+    bug(TtlFromUnlock, Troubles, 15, ""),
+    bug(EvictLocally, Troubles, 16, "a copy has"),
+    bug(EvictPinned, Troubles, 16, "a lock was"),
+    bug(BoundByHandAlone, Troubles, 16, "a copy has"),
+    bug(DownByRumour, Large, 1, ""),
+    bug(KeepVerdict, Large, 17, ""),
+    bug(PresumeWhenCutOff, Large, 2, ""),
+    bug(OwnPanel, Large, 3, ""),
+    bug(SendUnlinked, Large, 4, ""),
+    bug(CloseBusyLink, Large, 4, ""),
+    bug(KeepIdleLinks, Large, 0, ""),
+    bug(TrustHold, Backups, 70, "their list is"),
+    bug(CutOneCopy, Backups, 0, "the bank's total is off"),
+    bug(CutWithoutFrames, Backups, 0, "transfers, and must have"),
+    bug(NoPreImage, Backups, 0, "do not add up"),
+    bug(RemovePinned, Backups, 0, "without a restart"),
+    bug(PinForEver, Backups, 1, "nobody reads"),
+    bug(DropLocks, Backups, 6, "the bank's total is off"),
+    bug(SkipPage, Backups, 3, "do not add up"),
+    bug(BackupOneOwner, Backups, 7, "which was deleted"),
+    bug(BackupAcrossFence, Backups, 52, "which was deleted"),
+    bug(RestoreOldVersions, Backups, 0, "a version has gone back"),
+    bug(RestoreOverWrites, Backups, 0, "has replaced a client's write"),
+    bug(HideGaps, Backups, 0, "does not say so"),
+    bug(MergeUnnamed, Watches, 1, "and the store has"),
+    bug(PositionBeforeRead, Watches, 1, "and the store has"),
+    bug(DropSecondName, Watches, 6, "and the store has"),
+    bug(WalkWithoutForgotten, Watches, 2, "and the store has"),
+    bug(ResumePastForgotten, Watches, 9, "and the store has"),
+    bug(ResumePastDrop, Watches, 2, "and the store has"),
+    bug(ResumePastCrash, Watches, 1, "and the store has"),
+    bug(NewNodeFromEnd, Watches, 6, "and the store has"),
+    bug(MirrorPastLease, Mirrors, 0, "after the promotion"),
+    bug(MirrorEventualPastLease, Mirrors, 3, "after the promotion"),
+    bug(MirrorByName, Mirrors, 2, "not from this keyspace"),
+    bug(MirrorInDoubt, Mirrors, 2, "lacks write"),
+    bug(PromoteWithoutLock, Mirrors, 0, "after the promotion"),
+    bug(PatchAnyVersion, Mirrors, 1, "stays different"),
+    bug(JournalAcrossTerms, Mirrors, 4, "is torn"),
+    bug(ReadBesideFrame, Mirrors, 0, "is torn"),
+    bug(StoreBeforeCurrent, Mirrors, 0, "is torn"),
+    bug(SweepDrafts, Mirrors, 0, "is torn"),
+    bug(SiblingsReplacedFirst, Mirrors, 3, "lacks a sibling"),
+    bug(CompleteBeforeStrays, Mirrors, 1, "was not deleted"),
+    bug(TrustCopy, Mirrors, 3, "stays different"),
+    bug(RepairInOldWatch, Mirrors, 3, "stays different"),
+    bug(MirrorInRing, Mirrors, 0, "back to the source"),
+    bug(FollowLostSource, Mirrors, 5, "was evicted...keys of the copy were not kept"),
+    bug(DeleteMostOfCopy, Mirrors, 11, "memory was lost...keys of the copy were not kept"),
+    bug(SealBeforeReaped, Erasures, 2, "a receipt, although log-"),
+    bug(SealBeforeRecords, Erasures, 3, "a receipt, although log-"),
+    bug(PurgeAnyOrder, Erasures, 1, "a receipt, although log-"),
+    bug(EraseOwnersOnly, Erasures, 0, "a receipt, although "),
+    bug(ReceiptNamesKey, Erasures, 0, "the receipt names a key"),
+    bug(ReceiptWithoutMember, Erasures, 3, "a receipt although a node is away"),
+    bug(TellUnchosen, Managers, 0, ""),
+    bug(IgnoreVotes, Managers, 0, ""),
+    bug(NewGroupDecides, Managers, 5, ""),
+    bug(EmptyDiskVotes, Managers, 22, ""),
+    bug(NoNodeRollCall, Managers, 8, ""),
+    bug(RetireBeforeHandover, Managers, 1, ""),
+    bug(StayWithSilentManager, Managers, 6, ""),
+    bug(ConfirmUnstoredList, Users, 2, ""),
+    bug(AnswerUnstoredList, Users, 0, ""),
+    bug(ChangeListAtOnce, Users, 0, ""),
+    bug(NeverFetchList, Users, 0, ""),
+    bug(KeepDoorList, Users, 0, "judges by an old list"),
+    bug(UnauditedChange, Users, 0, "0 audited"),
+    bug(TrustAnyPassword, Rights, 0, "LogIn(Password(...Done"),
+    bug(ServeBeforeLogin, Rights, 0, "with Nothing...Done"),
+    bug(SkipNativeRights, Rights, 0, "not in the audit of keys"),
+    bug(SkipNativeRights, Rights, 0, "Native: ...Done"),
+    bug(SkipHttpRights, Rights, 0, "Http: ...Done"),
+    bug(KeepHttpLogin, Rights, 0, "Http: ...Done"),
+    bug(OutliveUser, Rights, 0, "with Password(...Done"),
+    bug(OutliveToken, Rights, 0, "with Token(...Done"),
+    bug(KeepRedisCallers, Rights, 0, "Redis: ...Done"),
+    bug(KeepEndedSession, Rights, 0, "still open"),
+    bug(UnauditedLogin, Rights, 0, "not in the audit of refusals"),
+    bug(TornTailServed, Crashes, 0, ""),
+    bug(SkipDirectorySync, Crashes, 0, ""),
+    bug(SkipSealSync, Crashes, 0, ""),
+    bug(KeepUnsyncedSegment, Crashes, 0, ""),
+    bug(ManifestBeforeSync, Crashes, 0, ""),
+    bug(UnnamedSegment, Crashes, 0, ""),
+    bug(MoveBeforeWritten, Crashes, 13, ""),
+    bug(DropStatements, Crashes, 0, ""),
+    bug(IgnoreWatermark, FlippedBits, 0, ""),
+    bug(TrustIndexFile, FlippedBits, 1, ""),
+    bug(AdmitAll, Overload, 1, "collapses"),
+];
