@@ -20,6 +20,8 @@ const KEYS: usize = 10 * BOUND as usize / VALUE_BYTES;
 const ROUND: usize = 10;
 /// Most writes in flight at once. Together they would exceed the limit by a fifth.
 const IN_FLIGHT: usize = 30;
+/// The fewest puts that must be stored. A keyspace may refuse some as overload while its evictions lag behind.
+const STORED_MIN: usize = KEYS - KEYS / 10;
 
 /// Overfills a strong keyspace on slow disks, where writes come faster than evictions could make room one at a time.
 pub(super) fn strong(stage: &mut Stage) -> Result<(), String> {
@@ -49,28 +51,36 @@ fn overfill(stage: &mut Stage, keyspace: &str) -> Result<(), String> {
     let item = |number: usize| Item::new(keyspace, format!("k{number}"));
     let value = |number: usize| format!("{number:VALUE_BYTES$}");
     stage.ask(0, put(item(0), value(0))).map_err(|error| error.text)?;
-    let (mut puts, mut gets) = (Vec::new(), 0);
+    let (mut puts, mut gets) = (Vec::new(), Vec::new());
     for number in 1..KEYS {
         puts.push(stage.call(number % 3, put(item(number), value(number))));
         while puts.len() > IN_FLIGHT && stage.outcome_of(puts[puts.len() - IN_FLIGHT]).is_none() {
             stage.pass(2);
         }
         if number % ROUND == 0 {
-            gets += 1;
-            stage.call(gets % 3, Call::Get { item: item(0) });
+            gets.push(stage.call(number / ROUND % 3, Call::Get { item: item(0) }));
         }
         stage.pass(2);
         let most = stage.world.nodes().map(|(_, node)| weight(node)).max().unwrap_or(0);
         insist(most <= BOUND + BOUND / 10, || format!("after {number} writes a copy has {most} bytes"))?;
     }
-    let (done, _) = stage.count(puts[0]..puts[puts.len() - 1] + 1);
-    insist(done >= KEYS, || format!("only {done} calls have succeeded"))?;
+    let stored: usize = puts.iter().map(|&call| stage.count(call..call + 1).0).sum();
+    insist(stored >= STORED_MIN, || format!("only {stored} of {} puts have succeeded", puts.len()))?;
+    let is_value_of = |number: usize, answer: &Answer| {
+        let Answer::Found { values, .. } = answer else { return false };
+        values[0].value == value(number)
+    };
+    for call in gets {
+        if let Ok(answer) = stage.outcome(call) {
+            insist(is_value_of(0, &answer), || format!("the hot key is read as {answer:?}"))?;
+        }
+    }
     let mut left = Vec::new();
     for first in (0..KEYS).step_by(100) {
         let gets = (first..first + 100).map(|number| Call::Get { item: item(number) }).collect();
         for (number, outcome) in (first..).zip(stage.ask_all(first % 3, gets)) {
             match outcome {
-                Ok(Answer::Found { values, .. }) if values[0].value == value(number) => left.push(number),
+                Ok(answer) if is_value_of(number, &answer) => left.push(number),
                 Ok(Answer::Missing { .. }) => {}
                 other => return Err(format!("key {number} is read as {other:?}")),
             }

@@ -141,7 +141,8 @@ impl Stage {
         self.calls[call].ended.as_ref().map(|(_, outcome)| outcome)
     }
 
-    fn outcome(&mut self, call: usize) -> Outcome {
+    /// Waits for a call's outcome.
+    pub(super) fn outcome(&mut self, call: usize) -> Outcome {
         loop {
             match &self.calls[call].ended {
                 Some((_, outcome)) => return outcome.clone(),
