@@ -19,8 +19,12 @@ use crate::resp::Told;
 use gtstore_values::reply::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// When a command was sent, and when it was answered, in microseconds.
-pub(super) type Span = (u64, u64);
+/// When a command was sent, and when its client was told the outcome.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Span {
+    pub(super) sent_us: u64,
+    pub(super) told_us: u64,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Checks {
@@ -102,7 +106,7 @@ impl Checks {
             }
         };
         if !is_right {
-            self.blame(format!("client {client} was told {told:?} for {op:?} during {span:?} us"));
+            self.blame(format!("client {client} was told {told:?} for {op:?} during {span:?}"));
         }
     }
 
@@ -126,19 +130,19 @@ impl Checks {
             if !is_right {
                 self.report
                     .broken
-                    .push(format!("{element} is at {places:?}, and {told:?} was told during {span:?} us"));
+                    .push(format!("{element} is at {places:?}, and {told:?} was told during {span:?}"));
             }
         }
         for (list, span, seen) in &self.reads {
             let is_earlier = |element: &u64| {
                 self.pushes
                     .get(element)
-                    .is_some_and(|push| matches!(push.2, Told::Reply(_)) && push.1.1 < span.0)
+                    .is_some_and(|push| matches!(push.2, Told::Reply(_)) && push.1.told_us < span.sent_us)
             };
             let rest = lists[*list as usize].strip_prefix(&seen[..]);
             let is_right = rest.is_some_and(|rest| !rest.iter().any(is_earlier));
             if !is_right {
-                self.report.broken.push(format!("list {list} was read as {seen:?} during {span:?} us"));
+                self.report.broken.push(format!("list {list} was read as {seen:?} during {span:?}"));
             }
         }
         self.report
@@ -179,13 +183,13 @@ impl Checks {
         let mut gaps = BTreeMap::new();
         for (&link, (client, span, told)) in &self.links {
             if !self.may_be(link, set.contains(&link)) {
-                self.report.broken.push(format!("link {link} contradicts {told:?}, told during {span:?} us"));
+                self.report.broken.push(format!("link {link} contradicts {told:?}, told during {span:?}"));
             } else if self.may_have_gaps.contains(&(*client, *span)) {
                 continue;
             } else if *told == Told::Unknown && !set.contains(&link) {
                 gaps.entry((client, span)).or_insert(link);
             } else if let Some(gap) = gaps.get(&(client, span)).filter(|_| *told == Told::Unknown) {
-                self.report.broken.push(format!("link {link} is set without {gap}, sent during {span:?} us"));
+                self.report.broken.push(format!("link {link} is set without {gap}, sent during {span:?}"));
             }
         }
     }

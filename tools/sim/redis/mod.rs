@@ -24,7 +24,7 @@ use super::swarm::{Setup, Tuning};
 use super::weather::{Fault, LeftOut, Weather};
 use super::workload::Outcomes;
 use super::world::{MANAGER, Outside, World};
-use checks::Checks;
+use checks::{Checks, Span};
 use client::{Client, Ended};
 use flushes::LateLink;
 use gtstore_engine::testing::Rng;
@@ -250,12 +250,12 @@ impl Run {
     fn hear(&mut self, at: usize) {
         let (client, now_us) = (&mut self.clients[at], self.world.now_us);
         let Some(pipeline) = &mut client.sent else { return };
-        let span = (pipeline.sent_us, now_us);
+        let span = Span { sent_us: pipeline.sent_us, told_us: now_us };
         let ended = match pipeline.go_on(&mut self.world) {
             Ok(ended) => ended,
             Err(text) => {
                 client.sent = None;
-                return self.checks.blame(format!("client {at} during {span:?} us: {text}"));
+                return self.checks.blame(format!("client {at} during {span:?}: {text}"));
             }
         };
         for Ended { op, told, is_lost } in ended {

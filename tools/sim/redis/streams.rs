@@ -4,6 +4,7 @@
 //! - An entry whose XADD failed is never seen. One whose XADD was acknowledged stays until a consumer acknowledges it.
 //! - No entry is delivered as new twice. It is pending from its delivery until its XACK.
 
+use super::checks::Span;
 use crate::resp::{Told, items, text};
 use gtstore_engine::testing::Rng;
 use gtstore_values::reply::Reply;
@@ -101,7 +102,7 @@ impl Streams {
     }
 
     /// Records a reply, and returns whether it agrees with all earlier replies. An audit must come after all writes.
-    pub(super) fn note(&mut self, op: &StreamOp, (sent_us, told_us): (u64, u64), told: &Told) -> bool {
+    pub(super) fn note(&mut self, op: &StreamOp, Span { sent_us, told_us }: Span, told: &Told) -> bool {
         match (op, told) {
             (StreamOp::Add { element, .. }, Told::Failed) => {
                 self.failed.insert(*element);
