@@ -22,7 +22,7 @@ pub(super) struct Source {
     due: Instant,
     /// When the poll was sent to which the node last replied that it had no further changes. `None` if it has more now,
     /// or has not replied on this link.
-    drained_at: Option<Instant>,
+    complete_until: Option<Instant>,
 }
 
 impl Source {
@@ -35,7 +35,7 @@ impl Source {
             asked: None,
             asked_at: Instant(0),
             due: Instant(0),
-            drained_at: None,
+            complete_until: None,
         }
     }
 
@@ -46,7 +46,7 @@ impl Source {
     /// The time up to which all of the node's changes have been received; `None` if the watch is behind. A reply
     /// proves nothing about the time after its poll was sent, because it may have been delayed on its way.
     pub(super) fn complete_until(&self) -> Option<Instant> {
-        self.drained_at
+        self.complete_until
     }
 
     /// Abandons a poll that is overdue, or whose link has broken. The node may have restarted since, so a scan of its
@@ -54,7 +54,7 @@ impl Source {
     pub(super) fn follow(&mut self, now: Instant, link: Option<u32>) {
         let has_broken = std::mem::replace(&mut self.link, link) != link;
         if has_broken || (self.asked.is_some() && now >= self.due) {
-            (self.asked, self.due, self.drained_at) = (None, now, None);
+            (self.asked, self.due, self.complete_until) = (None, now, None);
             if matches!(self.since, Since::Walk(_)) {
                 self.since = self.bookmark.map_or(Since::Start, Since::Bookmark);
             }
@@ -67,7 +67,7 @@ impl Source {
 
     /// Records that a poll is sent, and returns how many milliseconds the node may hold it while waiting for changes.
     pub(super) fn ask(&mut self, now: Instant, request: RequestId, wait_ms_max: u32) -> u32 {
-        let wait_ms = if self.drained_at.is_some() { wait_ms_max } else { 0 };
+        let wait_ms = if self.complete_until.is_some() { wait_ms_max } else { 0 };
         self.asked_at = now;
         (self.asked, self.due) = (Some(request), now.after_ms((wait_ms + REQUEST_TTL_MS).into()));
         wait_ms
@@ -80,7 +80,7 @@ impl Source {
     /// Records a page of changes. If more follow, the next poll waits for another turn of the loop, because the local
     /// node answers its own polls at once.
     pub(super) fn advance(&mut self, now: Instant, next: Since, has_more: bool) {
-        (self.asked, self.due, self.drained_at) =
+        (self.asked, self.due, self.complete_until) =
             (None, now.after_us(has_more.into()), (!has_more).then_some(self.asked_at));
         if let Since::Bookmark(bookmark) = next {
             self.bookmark = Some(bookmark);
@@ -89,7 +89,7 @@ impl Source {
     }
 
     pub(super) fn rest(&mut self, now: Instant) {
-        (self.asked, self.due, self.drained_at) = (None, now.after_ms(WATCH_PAUSE_MS), None);
+        (self.asked, self.due, self.complete_until) = (None, now.after_ms(WATCH_PAUSE_MS), None);
     }
 
     /// When the poll times out or the next one is due, if that is in the future.
