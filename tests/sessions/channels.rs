@@ -160,6 +160,23 @@ fn no_later_reply_takes_the_place_of_a_dropped_command() {
 }
 
 #[test]
+fn a_connection_that_is_closed_in_doubt_starts_and_answers_nothing_more() {
+    // With `Order::Slot` the GET is a job of its own, which ends after the connection is closed.
+    for (order, jobs) in [(Order::All, &[3][..]), (Order::Slot, &[2, 1])] {
+        let mut stage = Stage::with(order);
+        stage.ask(TWO, "RPUSH {a}jobs x y");
+        stage
+            .send(ONE, "XREADGROUP GROUP g c STREAMS a b > >\nLPOP {a}jobs\nGET other\nPING\nLPOP {a}jobs\n");
+        assert_eq!(stage.gathered(), jobs);
+        stage.answer_as_last(Reply::Keyed(vec![(Reply::bulk("a"), Reply::bulk("entries"))]));
+        stage.send(ONE, "LPOP {a}jobs\n");
+        assert_eq!(stage.ask(TWO, "LLEN {a}jobs"), ":2");
+        assert_eq!((&stage.heard(ONE)[..], stage.action(ONE)), ("*1 *2 $1 a $7 entries", ConnAction::End));
+        assert_eq!(stage.sessions.metrics().connections, 1);
+    }
+}
+
+#[test]
 fn a_blocked_client_waits_out_an_outage_unless_its_node_is_cut_off() {
     let (mut stage, outage) = (Stage::new(), Fate::Transient.fixed_error("CLUSTERDOWN too few owners"));
     stage.send(ONE, "BLPOP jobs 0\n");

@@ -46,8 +46,11 @@ fn land(cx: &mut Context<'_>, pending: PendingJob<Then>, outcome: Outcome) {
     let reply = match outcome {
         Outcome::Commands(commands, replies) => return land_commands(cx, pending, commands, replies),
         Outcome::Last(outcome) => {
-            // An HTTP request that has all its replies counts as a success. Without this one it fails as unknown.
-            if !cx.session.is_visit {
+            if cx.session.is_visit {
+                // An HTTP request that has all its replies counts as a success. Without this one it fails as unknown.
+                // No later job's reply may take its place.
+                cx.session.choices.replies = ReplyMode::Off;
+            } else {
                 land(cx, pending, *outcome);
             }
             return close_in_doubt(cx);
