@@ -92,6 +92,8 @@ pub(super) struct Cluster {
     pub(super) page: Option<Result<KeyPage, Rejection>>,
     /// What the nodes have told their Redis ports about pub/sub.
     pub(super) published: Vec<ChannelEvent>,
+    /// The blocked Redis commands that the nodes have told their Redis ports to try, in that order.
+    pub(super) woken: Vec<u64>,
     /// The steps of transactions that get lost between nodes.
     pub(super) loses: fn(&Step) -> bool,
     /// The proposals that get lost on their way to a node.
@@ -206,6 +208,7 @@ impl Cluster {
             lost: None,
             page: None,
             published: Vec::new(),
+            woken: Vec::new(),
             loses: |_| false,
             strips: |_, _| false,
         };
@@ -515,6 +518,7 @@ impl Cluster {
             }
             Output::Page { page, .. } => self.page = Some(page),
             Output::Channels(events) => self.published.extend(events),
+            Output::Woken(waiters) => self.woken.extend(waiters),
             Output::Fatal(text) => panic!("node {id}: {text}"),
             _ => {}
         }

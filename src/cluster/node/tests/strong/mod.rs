@@ -22,6 +22,7 @@ mod steps;
 mod sweep;
 mod terms;
 mod transactions;
+mod waiters;
 
 use super::cluster::Cluster;
 use super::cluster::Kind::{Forward, Proposal, Question, Vote};
