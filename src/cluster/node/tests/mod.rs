@@ -4,6 +4,7 @@
 mod absence;
 mod backups;
 mod batches;
+mod channels;
 mod cluster;
 mod contexts;
 mod doubts;
