@@ -207,7 +207,8 @@ const RESTORE_HELP: &str = "\
 gtstore backup restore DIR|- [--run N] [-k NAME [--as NEW]] [OPTIONS]
 
 Checks the whole backup, and then writes it into a cluster of any size. It needs the manager. A
-file that 'backup create -' has written will do for DIR. A pipe is first copied to TMPDIR.
+file that 'backup create -' has written will do for DIR. A pipe is first copied to a
+temporary file, in TMPDIR (by default /tmp) or else in the current directory.
 
 It takes the latest run. If DIR has runs of several clusters, or the run is partial, it names
 the choices, writes nothing, and the exit code is 6.
