@@ -187,22 +187,39 @@ pub fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
-/// A number of bytes: plain, or with `K`, `M` or `G` (also `KiB`, `MiB`, `GiB`) for powers of 1024.
+/// Parses a number of bytes: `4096`, `64K`, `2Gi`, `512mb`, `1.5GiB` or `4 GiB`. Every unit is a power of 1024, however
+/// it is spelt, because `K`, `M` and `G` were released with that meaning.
 ///
 /// # Errors
 /// The text is not a size.
 pub fn size(text: &str) -> Result<u64, String> {
-    let letters = text.strip_suffix("iB").unwrap_or(text);
-    let (digits, shift) = match letters.as_bytes().last() {
-        Some(b'k' | b'K') => (&letters[..letters.len() - 1], 10),
-        Some(b'm' | b'M') => (&letters[..letters.len() - 1], 20),
-        Some(b'g' | b'G') => (&letters[..letters.len() - 1], 30),
-        Some(_) | None => (text, 0),
+    const PREFIXES: [char; 5] = ['k', 'm', 'g', 't', 'p'];
+    let lower = text.trim().to_ascii_lowercase();
+    let unsigned = lower.strip_prefix('+').unwrap_or(&lower);
+    let letters = unsigned.trim_start_matches(|letter: char| letter.is_ascii_digit() || letter == '.');
+    let (number, unit) = (&unsigned[..unsigned.len() - letters.len()], letters.trim_start());
+    let is_unit = |&prefix: &char| matches!(unit.strip_prefix(prefix), Some("" | "i" | "b" | "ib"));
+    let bytes = match PREFIXES.iter().position(is_unit) {
+        Some(index) => scaled(number, 1024 << (10 * index)),
+        None if matches!(unit, "" | "b") => number.parse().ok(),
+        None => None,
     };
-    let count: Option<u64> = digits.parse().ok();
-    count
-        .and_then(|count| count.checked_mul(1 << shift))
-        .ok_or_else(|| format!("'{text}' is not a size: use a number of bytes, or 64KiB, 16MiB, 1GiB"))
+    bytes.ok_or_else(|| {
+        format!("'{}' is not a size: use a number of bytes, or 64KiB, 16MiB, 1.5GiB", text.escape_debug())
+    })
+}
+
+/// Multiplies a decimal number such as `1.5` by a unit, without the errors of floating point. The product is rounded
+/// up, because 0 often means "no limit". The result is `None` if the text is no such number, or the product overflows.
+pub fn scaled(number: &str, unit: u64) -> Option<u64> {
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let digits = format!("{whole}{fraction}");
+    if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let divisor = 10u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    let product = digits.parse::<u128>().ok()?.checked_mul(u128::from(unit))?;
+    u64::try_from(product.div_ceil(divisor)).ok()
 }
 
 /// A span of time for a person: `5 s`, `1 min 36 s`, `2 h 5 min`, `3 d 4 h`.

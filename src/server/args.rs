@@ -6,6 +6,7 @@ pub use gtstore_protocol::text::size;
 use super::console::say;
 use getopts::{Matches, Options};
 pub use gtstore_net::sockets::{MANAGER_PORT, check_addr, with_default_port};
+use gtstore_protocol::text::scaled;
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -116,19 +117,40 @@ pub fn addr_list(text: &str) -> Result<Vec<String>, String> {
     text.split(',').map(|addr| with_default_port(addr.trim(), MANAGER_PORT)).collect()
 }
 
-/// Parses a duration into milliseconds: `1500ms`, `10s`, `5m`, `2h`, `1d`.
+/// Parses a duration into milliseconds: `1500ms`, `10s`, `5m`, `1.5h`, `1h30m`, `2 h 5 min`, `1d` or `2w`.
 ///
 /// # Errors
 /// The text is not a duration, or is zero.
 pub fn span_ms(text: &str) -> Result<u64, String> {
-    const UNITS: [(&str, u64); 5] =
-        [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
-    let (digits, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
-    let unit_ms = UNITS.iter().find(|entry| entry.0 == unit).map(|entry| entry.1);
-    let count = digits.parse::<u64>().ok().filter(|&count| count > 0);
-    count
-        .and_then(|count| count.checked_mul(unit_ms?))
+    span_or_zero_ms(text)
+        .filter(|&ms| ms > 0)
         .ok_or_else(|| format!("'{text}' is not a span of time: use 1500ms, 10s, 5m, 2h or 1d"))
+}
+
+/// Like [`span_ms`], but accepts zero. Units are in lower case, because `1M` could be a minute or a month.
+pub(crate) fn span_or_zero_ms(text: &str) -> Option<u64> {
+    let mut rest = text.trim();
+    let mut total_ms = 0u64;
+    loop {
+        let (number, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.')?);
+        let after = after.trim_start();
+        let (unit, after) =
+            after.split_at(after.find(|c: char| !c.is_ascii_lowercase()).unwrap_or(after.len()));
+        let unit_ms = match unit {
+            "ms" => 1,
+            "s" | "sec" => 1000,
+            "m" | "min" => 60_000,
+            "h" => 3_600_000,
+            "d" => 86_400_000,
+            "w" => 604_800_000,
+            _ => return None,
+        };
+        total_ms = total_ms.checked_add(scaled(number, unit_ms)?)?;
+        rest = after.trim_start();
+        if rest.is_empty() {
+            return Some(total_ms);
+        }
+    }
 }
 
 #[cfg(test)]
@@ -171,21 +193,14 @@ mod tests {
         {
             assert_eq!(span_ms(text), Ok(ms));
         }
-        for wrong in [
-            "",
-            "10",
-            "s",
-            "0s",
-            "-1s",
-            "+1s",
-            "1.5s",
-            "1 s",
-            "1S",
-            "1w",
-            "1m30s",
-            "999999999999999999d",
-            "1é",
-        ] {
+        for text in ["1.5h", "1h30m", "90min", "1 h 30 min", "5400sec", "90m\n"] {
+            assert_eq!(span_ms(text), Ok(5_400_000), "{text}");
+        }
+        assert_eq!(span_ms("2w"), span_ms("14d"));
+        assert_eq!(span_ms("0.1ms"), Ok(1));
+        for wrong in
+            ["", "10", "s", "0s", "-1s", "+1s", ".s", "1.2.3s", "1M", "1m30", "999999999999999999d", "1é"]
+        {
             assert!(span_ms(wrong).is_err(), "{wrong}");
         }
     }
@@ -194,7 +209,15 @@ mod tests {
     fn sizes_have_units() {
         assert_eq!((size("7"), size("64K"), size("1g")), (Ok(7), Ok(65536), Ok(1 << 30)));
         assert_eq!((size("64KiB"), size("16MiB"), size("1GiB")), (Ok(65536), Ok(16 << 20), Ok(1 << 30)));
-        for wrong in ["", "K", "iB", "7iB", "-1", "1.5M", "99999999999G", "1kB", "ü"] {
+        for text in ["2Gi", "2GB", "2gb", "2 GiB", "2048mb", "+2G", "2147483648B", "2Gi\n"] {
+            assert_eq!(size(text), Ok(2 << 30), "{text}");
+        }
+        assert_eq!(size("1.5GiB"), Ok(3 << 29));
+        assert_eq!(size("2TiB"), Ok(2 << 40));
+        assert_eq!(size("0.0001K"), Ok(1), "a small limit must not become no limit");
+        assert_eq!(size(&u64::MAX.to_string()), Ok(u64::MAX));
+        for wrong in ["", "K", "iB", "7iB", "-1", "1.5", ".K", "1,5G", "1.2.3M", "99999999999G", "1Gbit", "ü"]
+        {
             assert!(size(wrong).is_err(), "{wrong}");
         }
     }

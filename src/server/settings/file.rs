@@ -75,7 +75,7 @@ fn parse(kind: Kind, value: &DeValue<'_>, file: &Path) -> Result<Value, String> 
         }
         (_, DeValue::String(text)) => text.to_string(),
         (Kind::Switch, DeValue::Boolean(is_on)) => is_on.to_string(),
-        (Kind::Number(..) | Kind::Size(..), DeValue::Integer(number)) => {
+        (Kind::Number(..) | Kind::Size(..) | Kind::Seconds(_), DeValue::Integer(number)) => {
             i128::from_str_radix(number.as_str(), number.radix()).map_err(|_| "it is too large")?.to_string()
         }
         (Kind::List(..), DeValue::Array(items)) => {

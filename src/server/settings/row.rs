@@ -2,7 +2,7 @@
 
 use super::Server;
 use super::addr::Addr;
-use crate::args::size;
+use crate::args::{size, span_or_zero_ms};
 use gtstore_protocol::secret::Secret;
 
 /// One setting.
@@ -34,6 +34,8 @@ pub(super) enum Kind {
     Number(&'static str, u64, u64),
     /// A size in bytes, with its inclusive minimum and maximum.
     Size(u64, u64),
+    /// A whole number of seconds, with its inclusive minimum. It may be written as a span, such as `10m`.
+    Seconds(u64),
     Choice(&'static [&'static str]),
     /// A path. In a configuration file, a relative path is resolved against that file's directory.
     Path(&'static str),
@@ -162,6 +164,7 @@ impl Kind {
                 hint.to_owned()
             }
             Self::Size(..) => "SIZE".to_owned(),
+            Self::Seconds(_) => "SECONDS".to_owned(),
             Self::Choice(words) => words.join("|"),
             Self::Listen | Self::Advertised => "HOST[:PORT]".to_owned(),
             Self::ListenOrOff => "HOST[:PORT]|off".to_owned(),
@@ -174,6 +177,7 @@ impl Kind {
         let (least, most, text): (_, _, fn(u64) -> String) = match self {
             Self::Number(_, least, most) => (least, most, |number| number.to_string()),
             Self::Size(least, most) => (least, most, exact_size),
+            Self::Seconds(least) => (least, u64::MAX, |seconds| seconds.to_string()),
             _ => return None,
         };
         match (least, most) {
@@ -202,6 +206,14 @@ impl Kind {
                 within(number, least, most).map(Value::Number)
             }
             Self::Size(least, most) => within(size(text)?, least, most).map(Value::Size),
+            Self::Seconds(least) => {
+                let of_span =
+                    || span_or_zero_ms(text).filter(|ms| ms.is_multiple_of(1000)).map(|ms| ms / 1000);
+                let seconds = text.trim().parse::<u64>().ok().or_else(of_span).ok_or_else(|| {
+                    format!("'{shown}' is not a whole number of seconds: use 600, 90s, 10m or 1h30m")
+                })?;
+                within(seconds, least, u64::MAX).map(Value::Number)
+            }
             Self::Choice(words) if words.contains(&text) => Ok(Value::Text(text.to_owned())),
             Self::Choice(words) => Err(format!("it is {}, not '{shown}'", words.join(" or "))),
             Self::Path(_) => Ok(Value::Text(text.to_owned())),

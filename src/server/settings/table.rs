@@ -6,7 +6,7 @@
 use super::Server;
 use super::addr::machine;
 use super::row::Kind::{
-    self, Advertised, Choice, List, Listen, ListenOrOff, Number, Path, Size, Switch, Text,
+    self, Advertised, Choice, List, Listen, ListenOrOff, Number, Path, Seconds, Size, Switch, Text,
 };
 use super::row::{Place, Setting, Usual};
 use crate::args::{addr_list, check_addr};
@@ -26,7 +26,6 @@ const EVICT_AFTER_SECONDS_MIN: u64 = 10;
 const QUOTA_BYTES_MIN: u64 = 8 << 20;
 
 const ANY_SIZE: Kind = Size(0, u64::MAX);
-const SECONDS: Kind = Number("SECONDS", 0, u64::MAX);
 
 /// Defines a constant for each row, and `ALL`.
 macro_rules! table {
@@ -87,9 +86,9 @@ table! {
         "the largest key and value: 1024 B and 1 MiB, or with `gtstore` 20 B and 1000 B; fixed when the cluster \
          is made")
         .told("default");
-    EVICT_AFTER = manager("evict-after", Number("SECONDS", EVICT_AFTER_SECONDS_MIN, u64::MAX),
-        "evict a node that has been down for this long, and rebuild its copies elsewhere. It cannot rejoin, so stay \
-         well above the time of a restart")
+    EVICT_AFTER = manager("evict-after", Seconds(EVICT_AFTER_SECONDS_MIN),
+        "evict a node that has been down for this long, as 1800 or 30m, and rebuild its copies elsewhere. It cannot \
+         rejoin, so stay well above the time of a restart")
         .told("never").reloads();
     EVICT_SINGLE_COPIES = manager("evict-single-copies", Switch,
         "let `--evict-after` drop the keys of keyspaces that have one copy")
@@ -110,10 +109,10 @@ table! {
         .told("a quarter of RAM or of the cgroup limit");
     HINT_BYTES = node("hint-bytes", ANY_SIZE, "disk for the hints of each node that is away")
         .usually(Usual::Number(HINT_BYTES_MAX)).reloads();
-    COMPARE_EVERY = node("compare-every", SECONDS,
+    COMPARE_EVERY = node("compare-every", Seconds(0),
         "pause between rounds of anti-entropy; 0: only after an outage, or when an owner lacks data")
         .usually(Usual::Number(COMPARE_EVERY_MS / 1000));
-    REAP_AFTER = node("reap-after", SECONDS,
+    REAP_AFTER = node("reap-after", Seconds(0),
         "least age at which tombstones and expired values are reaped; keep it above timeouts and clock errors")
         .usually(Usual::Number(REAP_AFTER_MS / 1000));
     DISK_RESERVE_BYTES = node("disk-reserve-bytes", ANY_SIZE, "free space below which puts are refused")

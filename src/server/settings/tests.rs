@@ -85,6 +85,19 @@ fn a_flag_beats_the_environment_and_that_beats_the_file() {
 }
 
 #[test]
+fn seconds_are_a_number_or_a_span() {
+    let reap_ms = |text: &str| {
+        File::new(&format!("reap-after = {text}")).values("", &[]).map(|values| values.ms(&table::REAP_AFTER))
+    };
+    for text in ["90", "'90'", "'90s'", "'1m30s'", "'1.5m'"] {
+        assert_eq!(reap_ms(text), Ok(Some(90_000)), "{text}");
+    }
+    assert_eq!(reap_ms("'0s'"), Ok(Some(0)));
+    assert!(reap_ms("'1500ms'").unwrap_err().contains("whole number of seconds"));
+    assert!(values(Server::Manager, "--evict-after 5s", &[]).unwrap_err().contains("10 or more, not 5s"));
+}
+
+#[test]
 fn an_error_names_its_source() {
     let why = values(Server::Manager, "", &[("GTSTORE_MANAGER_REP", "8")]).unwrap_err();
     assert_eq!(why, "the environment's GTSTORE_MANAGER_REP: it is 1 to 7, not 8");

@@ -6,7 +6,7 @@ import { Refusal } from "../core/api.js";
  * @typedef {{text: string, typed: string}} Word */
 
 /** @type {Record<string, number>} */
-const UNITS_MS = { ms: 1, s: 1000, m: 60e3, h: 3600e3, d: 86400e3 };
+const UNITS_MS = { ms: 1, s: 1000, sec: 1000, m: 60e3, min: 60e3, h: 3600e3, d: 86400e3, w: 604800e3 };
 
 /** The error for a line that cannot be sent.
  * @param {string} why */
@@ -50,7 +50,11 @@ export function takeOptions(words, allowed) {
 
 /** @param {string} text */
 export function spanMs(text) {
-  const [, count, unit] = text.match(/^(\d+)(ms|s|m|h|d)$/) ?? [];
-  if (!Number(count)) throw wrong(`'${text}' is not a span of time: use 10s, 5m, 2h or 1d`);
-  return Number(count) * UNITS_MS[unit];
+  let ms = 0;
+  const rest = text.replace(/([\d.]+) *(ms|sec|min|s|m|h|d|w) */g, (_, count, unit) => {
+    ms += Number(count) * UNITS_MS[unit];
+    return "";
+  });
+  if (rest || !ms) throw wrong(`'${text}' is not a span of time: use 10s, 5m, 2h or 1d`);
+  return Math.max(1, Math.round(ms));
 }
