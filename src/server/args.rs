@@ -9,6 +9,7 @@ pub use gtstore_net::sockets::{MANAGER_PORT, check_addr, with_default_port};
 use gtstore_protocol::text::scaled;
 use std::fmt::Display;
 use std::io::{self, Write};
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::str::FromStr;
 
@@ -117,6 +118,21 @@ pub fn addr_list(text: &str) -> Result<Vec<String>, String> {
     text.split(',').map(|addr| with_default_port(addr.trim(), MANAGER_PORT)).collect()
 }
 
+/// Resolves a path that no shell has expanded. A relative path starts at `base`, and a leading `~` is the home
+/// directory.
+///
+/// # Errors
+/// The path begins with `~`, and the home directory is not known.
+pub(crate) fn resolve_path(base: &Path, path: &Path) -> Result<PathBuf, String> {
+    let literal = base.join(path);
+    // 0.2.0 took `~` for the name of a directory. A server that has its data there must find it after an upgrade.
+    let Some(rest) = path.strip_prefix("~").ok().filter(|_| !literal.exists()) else { return Ok(literal) };
+    let home = std::env::home_dir().filter(|home| home.is_absolute());
+    home.map(|home| home.join(rest)).ok_or_else(|| {
+        format!("{} begins with ~, but the home directory is not known; write the whole path", path.display())
+    })
+}
+
 /// Parses a duration into milliseconds: `1500ms`, `10s`, `5m`, `1.5h`, `1h30m`, `2 h 5 min`, `1d` or `2w`.
 ///
 /// # Errors
@@ -202,6 +218,18 @@ mod tests {
             ["", "10", "s", "0s", "-1s", "+1s", ".s", "1.2.3s", "1M", "1m30", "999999999999999999d", "1é"]
         {
             assert!(span_ms(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_tilde_is_the_home_directory_unless_the_literal_path_exists() {
+        let base = tempfile::tempdir().unwrap();
+        let resolve = |text: &str| resolve_path(base.path(), Path::new(text)).ok();
+        let home = std::env::home_dir().filter(|home| home.is_absolute());
+        assert_eq!(resolve("~/data"), home.map(|home| home.join("data")));
+        std::fs::create_dir_all(base.path().join("~/data")).unwrap();
+        for literal in ["~/data", "./~/other", "~other", "a/~", "/srv"] {
+            assert_eq!(resolve(literal), Some(base.path().join(literal)));
         }
     }
 

@@ -7,6 +7,7 @@
 use super::authority::AUTHORITY_KEY_FILE;
 use super::folder::{Folder, mend, parse};
 use super::hosts::{machine, own_hosts};
+use crate::args::resolve_path;
 use crate::limits::{APPLY_AGAIN_MS, APPLY_ATTEMPTS, APPLY_WITHIN_MS, INVITATION_FILE_BYTES_MAX};
 use gtstore_access::certs::Invitation;
 use gtstore_access::names::{is_loopback, name_at};
@@ -39,7 +40,9 @@ pub fn given_invitation() -> Result<Option<Invitation>, String> {
             let invitation = text.to_string_lossy().parse().map(Some);
             invitation.map_err(|why| format!("the environment's {INVITATION_VARIABLE}: {why}"))
         }
-        (None, path) => path.map(|path| invitation_in(Path::new(&path))).transpose(),
+        (None, path) => {
+            path.map(|path| invitation_in(&resolve_path(Path::new(""), Path::new(&path))?)).transpose()
+        }
     }
 }
 

@@ -8,7 +8,7 @@ pub mod toml;
 
 pub use saving::save_manager;
 
-use super::args::addr_list;
+use super::args::{addr_list, resolve_path};
 use crate::limits::CONFIG_BYTES_MAX;
 use ::toml::de::DeValue;
 use gtstore_net::tls::{CA_FILE, Credentials, locate};
@@ -60,7 +60,10 @@ struct Source {
 pub fn dir() -> Option<PathBuf> {
     let path = |name| variable(name).map(PathBuf::from);
     let base = || path("XDG_CONFIG_HOME").or_else(|| Some(path("HOME")?.join(".config")));
-    path("GTSTORE_CONFIG").or_else(|| Some(base()?.join("gtstore")))
+    match path("GTSTORE_CONFIG") {
+        Some(named) => resolve_path(Path::new(""), &named).ok(),
+        None => Some(base()?.join("gtstore")),
+    }
 }
 
 fn variable(name: &str) -> Option<String> {
@@ -104,6 +107,17 @@ impl Config {
         self.environment.manager.as_deref().or(self.file.manager.as_deref())
     }
 
+    /// The certificate directory for a command; `None` if it uses no TLS.
+    ///
+    /// # Errors
+    /// The path begins with `~`, and the home directory is not known.
+    pub fn tls_dir(&self, choice: &Choice) -> Result<Option<PathBuf>, String> {
+        let named = choice.tls.as_ref().or(self.environment.tls.as_ref());
+        let base = if named.is_some() { Path::new("") } else { self.dir.as_path() };
+        let tls = named.or(self.file.tls.as_ref()).filter(|tls| *tls != OFF);
+        tls.map(|tls| resolve_path(base, Path::new(tls))).transpose()
+    }
+
     /// The credentials for a command. `ask` is called with the user's name if the password is configured nowhere.
     ///
     /// # Errors
@@ -116,12 +130,9 @@ impl Config {
         let (environment, nothing) = (&self.environment, Source::default());
         // Ignore the file if certificates are named elsewhere. They may be another cluster's, which must not be sent
         // the file's password or token.
-        let (base, tls, file) = match choice.tls.as_ref().or(environment.tls.as_ref()) {
-            Some(tls) => (Path::new(""), Some(tls), &nothing),
-            None => (self.dir.as_path(), self.file.tls.as_ref(), &self.file),
-        };
-        let mut credentials = match tls.filter(|tls| *tls != OFF) {
-            Some(tls) => Credentials::from_dir(base.join(tls)).map_err(|error| error.text)?,
+        let file = if choice.tls.is_some() || environment.tls.is_some() { &nothing } else { &self.file };
+        let mut credentials = match self.tls_dir(choice)? {
+            Some(dir) => Credentials::from_dir(dir).map_err(|error| error.text)?,
             None => Credentials::default(),
         };
         if let Some(name) = environment.member_name.as_ref().or(file.member_name.as_ref()) {

@@ -70,9 +70,7 @@ fn parse(kind: Kind, value: &DeValue<'_>, file: &Path) -> Result<Value, String> 
         {
             return Err("it is a secret, and every user can read the file; run `chmod o-r` on it".to_owned());
         }
-        (Kind::Path(_), DeValue::String(path)) => {
-            file.parent().unwrap_or(file).join(&**path).to_string_lossy().into_owned()
-        }
+        (Kind::Path(_), DeValue::String(path)) => return Value::of_path(file.parent().unwrap_or(file), path),
         (_, DeValue::String(text)) => text.to_string(),
         (Kind::Switch, DeValue::Boolean(is_on)) => is_on.to_string(),
         (Kind::Number(..) | Kind::Size(..) | Kind::Seconds(_), DeValue::Integer(number)) => {

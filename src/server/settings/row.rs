@@ -2,8 +2,9 @@
 
 use super::Server;
 use super::addr::Addr;
-use crate::args::{size, span_or_zero_ms};
+use crate::args::{resolve_path, size, span_or_zero_ms};
 use gtstore_protocol::secret::Secret;
+use std::path::Path;
 
 /// One setting.
 #[derive(Debug)]
@@ -216,7 +217,7 @@ impl Kind {
             }
             Self::Choice(words) if words.contains(&text) => Ok(Value::Text(text.to_owned())),
             Self::Choice(words) => Err(format!("it is {}, not '{shown}'", words.join(" or "))),
-            Self::Path(_) => Ok(Value::Text(text.to_owned())),
+            Self::Path(_) => Value::of_path(Path::new(""), text),
             Self::Text(_, check) => check(text).map(Value::Text),
             Self::List(_, split) => split(text).map(Value::List),
             Self::ListenOrOff if text == "off" => Ok(Value::Off),
@@ -228,6 +229,11 @@ impl Kind {
 }
 
 impl Value {
+    /// The value of a path, which starts at `base` if it is relative.
+    pub(super) fn of_path(base: &Path, text: &str) -> Result<Self, String> {
+        resolve_path(base, Path::new(text)).map(|path| Self::Text(path.to_string_lossy().into_owned()))
+    }
+
     /// The value in TOML syntax. A secret is replaced by a placeholder.
     pub(super) fn to_toml(&self) -> String {
         // JSON's escapes are also TOML's.
