@@ -82,10 +82,12 @@ impl Credentials {
         Self { login: Some(Login::Password { user: user.into(), password: Secret::new(password) }), ..self }
     }
 
-    /// Logs in with a token from `gtstore token create`.
+    /// Logs in with a token from `gtstore token create`. White space around it is ignored, such as the newline at the
+    /// end of a file.
     #[must_use]
     pub fn with_token(self, token: impl Into<String>) -> Self {
-        Self { login: Some(Login::Token(Secret::new(token))), ..self }
+        let token: String = token.into();
+        Self { login: Some(Login::Token(Secret::new(token.trim()))), ..self }
     }
 
     /// Expects this DNS name in the servers' certificates, if they run with `--member-name`.

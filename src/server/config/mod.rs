@@ -252,6 +252,13 @@ mod tests {
     }
 
     #[test]
+    fn a_token_loses_its_newline_and_a_password_keeps_its_spaces() {
+        let usual = Choice::default();
+        assert_eq!(login("", &[("GTSTORE_TOKEN", "ticket\r\n")], &usual).unwrap(), "ticket");
+        assert_eq!(login(ANN, &[("GTSTORE_PASSWORD", " other ")], &usual).unwrap(), "ann: other ");
+    }
+
+    #[test]
     fn a_secret_goes_neither_to_another_cluster_nor_unencrypted() {
         let off = Choice { tls: Some(OFF.to_owned()), user: None };
         assert_eq!(login(ANN, &[], &off).unwrap(), "");
