@@ -9,15 +9,33 @@ use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
+use std::ops::RangeInclusive;
 
 /// Bytes that go into one frame of zstd. The encoder takes a frame's input all at once.
 const FRAME_BYTES: usize = 1 << 20;
-/// The magic numbers that a compressed file begins with. The last marks a skippable frame, which `pzstd` writes first.
-const MAGIC: [(&[u8], Compression); 3] = [
-    (b"\x1f\x8b", Compression::Gzip),
-    (b"\x28\xb5\x2f\xfd", Compression::Zstd),
-    (b"\x50\x2a\x4d\x18", Compression::Zstd),
+/// The magic numbers that a compressed file begins with. The last stands for the 16 numbers of skippable frames (RFC
+/// 8878, section 3.1.2), one of which `pzstd` writes first.
+const MAGIC: [Magic; 3] = [
+    Magic { first: 0x1f..=0x1f, rest: b"\x8b", compression: Compression::Gzip },
+    Magic { first: 0x28..=0x28, rest: b"\xb5\x2f\xfd", compression: Compression::Zstd },
+    Magic { first: 0x50..=0x5f, rest: b"\x2a\x4d\x18", compression: Compression::Zstd },
 ];
+
+/// Magic numbers that differ only in their first byte.
+struct Magic {
+    first: RangeInclusive<u8>,
+    rest: &'static [u8],
+    compression: Compression,
+}
+
+impl Magic {
+    /// Whether these bytes are one of the numbers, or the start of one.
+    fn begins_with(&self, start: &[u8]) -> bool {
+        start
+            .split_first()
+            .is_none_or(|(first, rest)| self.first.contains(first) && self.rest.starts_with(rest))
+    }
+}
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Compression {
@@ -57,13 +75,13 @@ pub(super) fn unpack(
     mut input: impl Read + Send + 'static,
 ) -> io::Result<(Box<dyn Read + Send>, Option<Compression>)> {
     let mut start = Vec::new();
-    while MAGIC.iter().any(|(magic, _)| magic.len() > start.len() && magic.starts_with(&start)) {
+    while MAGIC.iter().any(|magic| start.len() <= magic.rest.len() && magic.begins_with(&start)) {
         // A terminal reports end of input only once, so it must not be read again.
         if input.by_ref().take(1).read_to_end(&mut start)? == 0 {
             return Ok((Box::new(io::Cursor::new(start)), None));
         }
     }
-    let compression = MAGIC.iter().find(|(magic, _)| start == *magic).map(|(_, compression)| *compression);
+    let compression = MAGIC.iter().find(|magic| magic.begins_with(&start)).map(|magic| magic.compression);
     let input = io::Cursor::new(start).chain(input);
     let unpacked: Box<dyn Read + Send> = match compression {
         None => Box::new(input),

@@ -279,6 +279,11 @@ fn compressed_files_are_read_to_their_last_member_and_checked() {
     // These bytes are a skippable frame, followed by a frame that the `zstd` program wrote.
     piped(gtstore_protocol::text::from_hex(b"502a4d18010000000028b52ffd04582100006109310a27eb8fa8").unwrap())
         .is("a=1");
+    let zstd = packed(b"a\t1\n", Compression::Zstd);
+    for first in 0x50..=0x5f_u8 {
+        piped([&[first][..], b"\x2a\x4d\x18\x04\0\0\0note", &zstd[..]].concat()).is("a=1");
+    }
+    piped(b"Z*M\t1\n").is("Z*M=1");
     piped(b"\x28\xb5\x2f\xfd\x00\xf8\x01\x00\x00").is_refused("window");
 }
 
