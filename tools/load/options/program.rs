@@ -9,7 +9,7 @@ pub fn program() -> Program {
     let mut options = Options::new();
     options
         .optopt(
-            "",
+            "m",
             "manager",
             "the manager, or any node ($GTSTORE_MANAGER, else 127.0.0.1:7400); several are tried in turn",
             "HOST[:PORT][,...]",
