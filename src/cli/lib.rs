@@ -70,6 +70,7 @@ use gtstore_client::{ErrorKind, Store};
 use gtstore_protocol::secret::Secret;
 use gtstore_server::config::{Choice, Config};
 use gtstore_server::console;
+use gtstore_server::settings::stray_variables;
 use options::{Globals, Program};
 use output::Output;
 use parse::{Parsed, parse};
@@ -199,6 +200,9 @@ fn connect(config: &Config, globals: &Globals, contact: Contact) -> Result<Store
 
 /// Chooses the credentials of this process, and asks for the password if it is configured nowhere.
 fn log_in(config: &Config, choice: &Choice) -> CommandResult {
+    for warning in stray_variables(None) {
+        console::say(format_args!("warning: {warning}"));
+    }
     let mut cancelled = None;
     let ask = |user: &str| {
         if !std::io::stdin().is_terminal() {

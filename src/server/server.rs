@@ -13,7 +13,7 @@ use super::operator::AuditReader;
 use super::ports::Ports;
 use super::ports::web::Web;
 use super::process;
-use super::settings::{Configured, Reloads, TlsSettings, Values, table};
+use super::settings::{Configured, Reloads, TlsSettings, Values, stray_variables, table};
 use super::signals::StopSignals;
 use crate::console::CANNOT_LISTEN;
 use gtstore_access::{self as access, AccessList};
@@ -375,8 +375,12 @@ pub(super) fn main<S: Configured>(
 ) -> ExitCode {
     // Raise the open-file limit before any thread starts, when growing the kernel's descriptor table is cheapest.
     process::allow_open_files();
-    let outcome = logging::start(values.text(&table::LOG_LEVEL).as_deref())
-        .and_then(|()| serve(&Reloads::start(values)?));
+    let outcome = logging::start(values.text(&table::LOG_LEVEL).as_deref()).and_then(|()| {
+        for warning in stray_variables(Some(S::SERVER)) {
+            log::warn!("{warning}");
+        }
+        serve(&Reloads::start(values)?)
+    });
     audit::finish();
     logging::exit(S::SERVER.name(), outcome)
 }

@@ -9,6 +9,7 @@ pub mod toml;
 pub use saving::save_manager;
 
 use super::args::{addr_list, resolve_path};
+use crate::certs::{INVITATION_FILE_VARIABLE, INVITATION_VARIABLE};
 use crate::limits::CONFIG_BYTES_MAX;
 use ::toml::de::DeValue;
 use gtstore_net::tls::{CA_FILE, Credentials, locate};
@@ -66,6 +67,22 @@ pub fn dir() -> Option<PathBuf> {
     }
 }
 
+/// The environment variables that users give to the command line.
+pub(crate) fn variables() -> Vec<String> {
+    let others = [
+        "GTSTORE_CONFIG",
+        "GTSTORE_TO_PASSWORD",
+        "GTSTORE_TO_TOKEN",
+        INVITATION_VARIABLE,
+        INVITATION_FILE_VARIABLE,
+    ];
+    KEYS.into_iter().map(variable_of).chain(others.map(str::to_owned)).collect()
+}
+
+fn variable_of(key: &str) -> String {
+    format!("GTSTORE_{}", key.to_uppercase())
+}
+
 fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
@@ -82,7 +99,7 @@ impl Config {
     fn read_from(dir: Option<PathBuf>, variable: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
         let mut config = Self::default();
         for key in KEYS {
-            let name = format!("GTSTORE_{}", key.to_uppercase());
+            let name = variable_of(key);
             if let Some(value) = variable(&name) {
                 config
                     .environment

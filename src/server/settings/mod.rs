@@ -11,6 +11,7 @@
 //! | `values` | one value for each row, with its source |
 //! | `described` | the rows in words, for man pages and completion |
 //! | `file` | the file of `--config` |
+//! | `strays` | warnings about variables that name no setting |
 //! | `addr`, `ports` | addresses with an optional port; where a server listens, and what follows from `--host` |
 //! | `tls` | the settings of TLS |
 //! | `reload` | the thread that reads the file again at SIGHUP |
@@ -21,6 +22,7 @@ mod file;
 mod ports;
 mod reload;
 mod row;
+mod strays;
 pub(super) mod table;
 #[cfg(test)]
 pub(super) mod tests;
@@ -30,6 +32,7 @@ mod values;
 pub(crate) use tls::TlsSettings;
 
 pub use row::Setting;
+pub use strays::stray_variables;
 pub(super) use {
     addr::Addr,
     ports::{Port, listen},
@@ -38,6 +41,7 @@ pub(super) use {
 };
 
 use super::args::Program;
+use super::console::say;
 use getopts::{Matches, Options};
 use row::Place;
 use std::io::{self, Write};
@@ -72,10 +76,20 @@ pub(super) trait Configured: Sized + Send + 'static {
 /// The code to exit with, after help, the version, the settings or a usage error have been printed.
 pub(super) fn read<S: Configured>(args: &[String]) -> Result<(S, Values), ExitCode> {
     let variable = |name: &str| std::env::var_os(name).map(|text| text.to_string_lossy().into_owned());
-    let refuse = |what: String| S::SERVER.program().usage_error(&what);
+    // A server that goes on to start has these warnings in its log instead.
+    let warn = || {
+        for warning in stray_variables(Some(S::SERVER)) {
+            say(format_args!("warning: {warning}"));
+        }
+    };
+    let refuse = |what: String| {
+        warn();
+        S::SERVER.program().usage_error(&what)
+    };
     let values = Values::read(S::SERVER, &S::SERVER.parse(args)?, variable).map_err(refuse)?;
     let settings = S::of(&values).map_err(refuse)?;
     if values.flag(&table::PRINT_CONFIG) {
+        warn();
         // A closed pipe is not an error.
         let _ = io::stdout().write_all(values.to_toml(&settings.derived()).as_bytes());
         return Err(ExitCode::SUCCESS);

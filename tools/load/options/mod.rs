@@ -17,6 +17,8 @@ use gtstore_protocol::limits::{
 use gtstore_protocol::ring::KeyspaceSettings;
 use gtstore_server::args::{addr_list, given, size, value};
 use gtstore_server::config::{Choice, Config};
+use gtstore_server::console::say;
+use gtstore_server::settings::stray_variables;
 use program::program;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -137,6 +139,9 @@ impl Settings {
     pub fn from_args(args: &[String]) -> Result<Self, ExitCode> {
         let mut program = program();
         let matches = program.parse(args)?;
+        for warning in stray_variables(None) {
+            say(format_args!("warning: {warning}"));
+        }
         Config::read()
             .and_then(|config| Self::from_matches(&matches, &config))
             .map_err(|what| program.usage_error(&what))
