@@ -216,6 +216,9 @@ fn log_in(config: &Config, choice: &Choice) -> CommandResult {
     };
     let chosen = config.credentials(choice, ask);
     credentials::set(chosen.map_err(|why| cancelled.unwrap_or_else(|| Failure::usage(why)))?);
+    if let Ok(Some(dir)) = config.tls_dir(choice) {
+        certs::expiry::warn_of_expiry(&dir);
+    }
     Ok(())
 }
 
