@@ -15,6 +15,9 @@ use gtstore_net::sockets::Net;
 use gtstore_net::tls::Tls;
 use gtstore_protocol::certificate::Certificate;
 use gtstore_protocol::text::utc;
+use rustix::fs::{Access, access};
+use rustix::io::Errno;
+use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -50,6 +53,8 @@ struct Renewer {
     /// The hosts that the last renewal requested. They trigger no further renewal, or servers that share a certificate
     /// directory would replace each other's certificate forever.
     asked_hosts: Vec<String>,
+    /// Whether the log has said that the certificate directory cannot be written.
+    has_told_unwritable: bool,
 }
 
 impl Renewal {
@@ -62,7 +67,14 @@ impl Renewal {
             let managers = Arc::clone(&managers);
             let work = move || {
                 let Ok(list) = lists.recv() else { return };
-                let mut renewer = Renewer { tls, managers, list, is_asked: false, asked_hosts: Vec::new() };
+                let mut renewer = Renewer {
+                    tls,
+                    managers,
+                    list,
+                    is_asked: false,
+                    asked_hosts: Vec::new(),
+                    has_told_unwritable: false,
+                };
                 renewer.is_asked = renewer.list_asks();
                 renewer.run(&lists);
             };
@@ -103,7 +115,7 @@ impl Renewer {
                     not_before = Instant::now() + Duration::from_millis(pause_ms);
                 }
                 Some(_) => {}
-                None => self.tls.set_renewal_failure(None),
+                None => self.look_ahead(),
             }
             match lists.recv_timeout(Duration::from_millis(RENEWAL_LOOK_MS)) {
                 Ok(first) => {
@@ -119,6 +131,20 @@ impl Renewer {
                 Err(RecvTimeoutError::Disconnected) => return,
             }
         }
+    }
+
+    /// While no renewal is needed, reports a directory in which the next one would fail. That leaves an operator the
+    /// certificate's whole validity to act.
+    fn look_ahead(&mut self) {
+        let certificate = self.tls.certificate();
+        // A certificate of an external CA is never renewed here, so its directory may be read-only.
+        let obstacle = certificate.holder.and_then(|_| unwritable(self.tls.dir()));
+        if let Some(why) = obstacle.as_ref().filter(|_| !self.has_told_unwritable) {
+            let ends = utc(certificate.ends.0);
+            log::warn!("will not be able to renew its certificate, which expires at {ends}: {why}");
+        }
+        self.has_told_unwritable = obstacle.is_some();
+        self.tls.set_renewal_failure(obstacle);
     }
 
     fn cause(&self) -> Option<Cause> {
@@ -184,9 +210,37 @@ impl Renewer {
     }
 }
 
+/// Why no file can be made in a directory, if it is mounted read-only or its permissions forbid that.
+fn unwritable(dir: &Path) -> Option<String> {
+    let error =
+        access(dir, Access::WRITE_OK).err().filter(|error| [Errno::ROFS, Errno::ACCESS].contains(error))?;
+    Some(format!(
+        "cannot write {}: {error}; make the directory writable, or use a copy that is",
+        dir.display()
+    ))
+}
+
 fn distrust_revoked(net: &mut Net, list: &Arc<AccessList>) {
     let list = Arc::clone(list);
     net.trust_until(move |certificate| {
         list.certs.refusal(certificate).is_none().then(|| list.certs.lasts_until(certificate))
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+    use std::os::unix::fs::PermissionsExt;
+
+    #[test]
+    fn a_directory_is_reported_exactly_if_no_file_can_be_made_in_it() {
+        let dir = tempfile::tempdir().unwrap();
+        for mode in [0o500_u32, 0o700] {
+            fs::set_permissions(dir.path(), PermissionsExt::from_mode(mode)).unwrap();
+            // Permissions do not bind root, so an attempt decides what is expected.
+            let is_refused = fs::write(dir.path().join(mode.to_string()), "").is_err();
+            assert_eq!(unwritable(dir.path()).is_some(), is_refused);
+        }
+    }
 }
