@@ -3,7 +3,7 @@
 use super::screen::{Screen, Style};
 use gtstore_client::{Error, ErrorKind};
 use gtstore_protocol::text::{printable, quoted};
-use gtstore_protocol::wire::client::{Fault, Rejection};
+use gtstore_protocol::wire::client::{Fault, Objection, Rejection};
 use gtstore_server::console::{say, show};
 use std::fmt;
 use std::io;
@@ -114,6 +114,7 @@ pub(crate) fn exit_of(error: &Error) -> Exit {
         ErrorKind::Conflict => Exit::Conflict,
         ErrorKind::Usage => Exit::Usage,
         ErrorKind::Timeout => Exit::Unavailable,
+        ErrorKind::Refused if Objection::of(error) == Some(Objection::NotYet) => Exit::Unavailable,
         ErrorKind::Refused => Exit::Error,
         ErrorKind::Failed => match error.reason.map(Rejection::from) {
             Some(why) if matches!(why.fault(), Fault::Cluster | Fault::Clock) || why.may_pass() => {
@@ -196,5 +197,6 @@ mod tests {
         assert_eq!(failed(ErrorKind::Usage, Some(Reason::EmptyKey)), 2);
         assert_eq!(failed(ErrorKind::Failed, None), 4);
         assert_eq!(failed(ErrorKind::Refused, None), 1);
+        assert_eq!(exit_of(&Error::new(ErrorKind::Refused, "nothing was changed: try again")).code(), 4);
     }
 }

@@ -11,7 +11,7 @@ use crate::servers::{Endpoint, NoReply, release_in};
 use crate::survey::REPLY_TIMEOUT_MS;
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::ClusterId;
-use gtstore_protocol::wire::client::ClientReply;
+use gtstore_protocol::wire::client::{ClientReply, Objection};
 use gtstore_protocol::wire::hello::Server;
 use gtstore_protocol::wire::operator::{OperatorRequest, Release};
 use serde_json::{Map, Value};
@@ -144,6 +144,9 @@ fn raise(cluster: ClusterId, manager: Endpoint, finished: Finished) -> Step<Resu
         move |mut replies| match replies.pop().unwrap_or_else(|| Err(NoReply::unexpected())) {
             Ok(_) => Ok(finished),
             Err(why @ NoReply::TooOld { .. }) => Err(Unfinished::Refused(unchanged(&manager, &why))),
+            Err(NoReply::Refused(why)) if Objection::read(&why) == Objection::NotYet => {
+                Err(Unfinished::Unavailable(why))
+            }
             Err(NoReply::Refused(why)) => Err(Unfinished::Refused(why)),
             Err(NoReply::Silent(why)) => {
                 Err(Unfinished::Unknown(format!("{manager}: {why}; the level may have been raised")))

@@ -83,7 +83,9 @@ fn command(store: &mut Store, command: ClusterCommand) -> Result<ClusterPlan, Fa
     };
     match reply {
         Ok(reply) => plan_in(reply),
-        Err(error) if v1::is_declined(&error.text) => Err(error.into()),
+        Err(error) if v1::is_declined(&error.text) || Objection::of(&error) == Some(Objection::NotYet) => {
+            Err(error.into())
+        }
         Err(error) if error.kind == ErrorKind::Refused => Err(refused(&error.text)),
         Err(error) => {
             let text = format!("{error}\nWhether it was done is not known: see 'gtstore cluster plan'.");

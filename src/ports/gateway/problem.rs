@@ -3,7 +3,7 @@
 use gtstore_admin::json::object;
 use gtstore_protocol::client::{Error, ErrorKind};
 use gtstore_protocol::http::{Fault, Response};
-use gtstore_protocol::wire::client::{Provenance, Rejection};
+use gtstore_protocol::wire::client::{Objection, Provenance, Rejection};
 use serde_json::Value;
 
 /// The message for a read whose values do not fit in memory.
@@ -123,6 +123,7 @@ pub(super) fn status_of(error: &Error) -> (u16, &'static str) {
         (_, Some(reason)) => status_of_reason(reason),
         (ErrorKind::Conflict, None) => (409, "conflict"),
         (ErrorKind::Usage, None) => (400, "bad_request"),
+        (ErrorKind::Refused, None) if Objection::of(error) == Some(Objection::NotYet) => (503, "not_yet"),
         (ErrorKind::Refused, None) => (403, "refused"),
         (ErrorKind::Failed, None) => (503, "unavailable"),
     }
@@ -159,5 +160,17 @@ fn status_of_reason(reason: Rejection) -> (u16, &'static str) {
         Rejection::HistoryFull { .. } => (503, "history_full"),
         Rejection::UnknownKeyspace => (404, UNKNOWN_KEYSPACE),
         Rejection::BadQuorum { .. } => (400, "bad_quorum"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_that_passes_has_a_status_that_is_retried() {
+        let status = |text: &str| status_of(&Error::new(ErrorKind::Refused, text));
+        assert_eq!(status("nothing was changed: try again"), (503, "not_yet"));
+        assert_eq!(status("ann lacks a right: admin"), (403, "refused"));
     }
 }

@@ -34,7 +34,8 @@ pub(super) fn upgrade(request: &Request, mut params: Params) -> Answered {
 fn finish(contact: Contact, level: Level) -> Answered {
     run(upgrade::finish(contact, Some(level)), |outcome| match outcome {
         Ok(finished) => respond(finished.json()),
-        Err(Unfinished::Unavailable(why) | Unfinished::Refused(why)) => Err(problem(409, "conflict", &why)),
+        Err(Unfinished::Unavailable(why)) => Err(problem(503, "unavailable", &why)),
+        Err(Unfinished::Refused(why)) => Err(problem(409, "conflict", &why)),
         Err(Unfinished::Unknown(why)) => Err(problem(504, "unknown_outcome", &why)),
     })
 }

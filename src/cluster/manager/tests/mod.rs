@@ -20,6 +20,7 @@ use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Member};
 use gtstore_protocol::types::{DiskUuid, Incarnation, WallMs};
 use gtstore_protocol::wire::Vitals;
 use gtstore_protocol::wire::client::ClientRequest;
+use gtstore_protocol::wire::client::Objection;
 use gtstore_protocol::wire::manager::NodeToManager;
 
 fn told_epoch(manager: &mut Manager, known: Epoch) -> Option<Epoch> {
@@ -387,7 +388,7 @@ fn a_manager_whose_members_are_dead_is_of_use_after_a_while() {
         assert_eq!(restarted.manager.deadline(), Some(Instant(wait_ms * 1000)));
         let out = restarted.make(wait_ms - 1, "early");
         let [Output::Reply { message: ClientReply::Error(text), .. }] = &out[..] else { panic!("{out:?}") };
-        assert!(text.contains("try again"), "{text}");
+        assert_eq!(Objection::read(text), Objection::NotYet, "{text}");
         let out = restarted.make(wait_ms - 1, "default");
         assert!(
             matches!(out[..], [Output::Reply { message: ClientReply::KeyspaceCreated(_), .. }]),

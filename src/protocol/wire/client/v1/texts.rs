@@ -14,6 +14,16 @@ pub const NO_MAJORITY: &str = "no majority of the managers answers";
 pub const TAKING_OVER: &str = "the managers are choosing the one that acts";
 const STANDS_BY: &str = "this manager stands by, and the acting one is at ";
 
+/// How the errors end with which a server has done nothing, for a cause that passes by itself.
+const PASSING_ENDS: [&str; 6] = [
+    ChangeError::TRY_AGAIN,
+    "; try again",
+    "; try again later",
+    "nothing was changed: try again",
+    "has not done this: ask again",
+    "wait for the manager's disk, the most there can be; see `gtstore health`",
+];
+
 /// Whether an error says that nothing was done because there is no acting manager.
 #[must_use]
 pub fn is_declined(text: &str) -> bool {
@@ -37,7 +47,8 @@ pub fn acting_in(failure: &str) -> Option<&str> {
 pub enum Objection {
     /// The user may not make the request.
     LacksRight,
-    /// The manager cannot decide on the change yet. A retry in a few seconds may succeed.
+    /// The server has done nothing, because it has just started, is busy, or cannot decide yet. A retry in a few
+    /// seconds may succeed.
     NotYet,
     /// The node's release is too old for erasures, and has mistaken the request for a listing.
     CannotErase,
@@ -47,11 +58,12 @@ pub enum Objection {
 
 impl Objection {
     /// Classifies the text of an error reply.
-    pub(crate) fn read(text: &str) -> Self {
+    #[must_use]
+    pub fn read(text: &str) -> Self {
         // Check for a missing right first, because that error quotes a key, which may contain any of the other phrases.
         if text.contains(LACKS_RIGHT) {
             Self::LacksRight
-        } else if text.ends_with(ChangeError::TRY_AGAIN) {
+        } else if PASSING_ENDS.iter().any(|end| text.ends_with(end)) {
             Self::NotYet
         } else if text.contains(ERASURE) {
             Self::CannotErase
@@ -110,6 +122,13 @@ mod tests {
         for (text, meaning) in [
             ("ann lacks a right: write files//erase", Objection::LacksRight),
             ("node 2 has not been heard yet; try again in a few seconds", Objection::NotYet),
+            ("they may know of later changes; nothing was changed: try again", Objection::NotYet),
+            (
+                "the manager could store nothing for a minute, and has not done this: ask again",
+                Objection::NotYet,
+            ),
+            ("this node has only just started; try again", Objection::NotYet),
+            ("ann lacks a right: write files/; try again", Objection::LacksRight),
             ("there is no keyspace \"/erase\"; see `gtstore keyspace list`", Objection::CannotErase),
             ("there is no keyspace \"erase\"; see `gtstore keyspace list`", Objection::Other),
         ] {
