@@ -6,7 +6,7 @@ use gtstore_net::random;
 use gtstore_net::sockets::{Net, NetEvent};
 use gtstore_protocol::ring::{KeyspaceSettings, Table};
 use gtstore_protocol::types::{ClientId, ClusterId, ConnId, Epoch, Incarnation, NodeId, RequestId};
-use gtstore_protocol::wire::client::{ClientReply, ClientRequest, v1};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection, v1};
 use gtstore_protocol::wire::frame::Frame;
 use gtstore_protocol::wire::hello::{Hello, Role};
 use gtstore_protocol::wire::{Message, decode_table};
@@ -40,11 +40,11 @@ impl Cluster {
             )));
         };
         if !self.table.is_serving() || self.contacts.is_empty() {
-            return Err(Failure::Other(format!(
-                "the cluster has {} of the {} members it needs; start more storage nodes",
-                self.table.present().count(),
-                self.table.n
-            )));
+            let members = u16::try_from(self.table.present().count()).unwrap_or(u16::MAX);
+            return Err(Failure::Other(match members {
+                0 => "the cluster has no members; start storage nodes".to_owned(),
+                _ => Rejection::NotServing { members, needed: self.table.members_min }.to_string(),
+            }));
         }
         if settings.txn_keys.is_some() && !id.is_strong() {
             let text = format!("--txn-keys needs a strong keyspace, and '{}' is eventual", keyspace.name);

@@ -5,6 +5,7 @@ use crate::limits::PREPARED_OVERDUE_MS;
 use crate::service::{Keys, Side};
 use crate::standing::joined;
 use crate::survey::{Survey, answered};
+use gtstore_protocol::ring::MemberState;
 use std::collections::BTreeSet;
 
 /// Most keyspaces that a line names.
@@ -15,7 +16,17 @@ pub(super) fn not_serving(survey: &Survey) -> Option<Finding> {
     let needed = usize::from(survey.table.as_ref().map_or(survey.status.n.into(), |table| table.members_min));
     let (text, advice) = if members < needed {
         let text = format!("nothing is served: {members} of the {needed} nodes needed have joined");
-        (text, "Start more nodes with gtstore-storage.")
+        let waiting = survey.status.nodes.iter().filter(|node| node.state == MemberState::Waiting).count();
+        let advice = if survey.status.nodes.is_empty() {
+            "Start nodes with gtstore-storage. If nodes are running already, see their logs: managers that have lost \
+             their directories make another cluster, and turn the old nodes away. In that case keep the nodes' \
+             data, and follow 'Recover a lost manager' in the manual."
+        } else if members + waiting >= needed {
+            "Enough nodes wait to join, as after a start with --manual. Run 'gtstore cluster join NODE... --apply'."
+        } else {
+            "Start more nodes with gtstore-storage."
+        };
+        (text, advice)
     } else {
         ("nothing is served yet: sectors are being given to nodes".to_owned(), "Look again in a moment.")
     };

@@ -544,3 +544,17 @@ fn a_lost_majority_is_reported_although_no_manager_has_recorded_it() {
          lost, at nodes 2, 3; 'gtstore keyspace accept-loss' needs the manager."
     );
 }
+
+#[test]
+fn the_advice_for_a_cluster_that_serves_nothing_fits_its_members() {
+    let advice = |healths: &[Health]| {
+        let mut status = ClusterStatus { serving: false, ..status(healths) };
+        for node in &mut status.nodes {
+            node.state = MemberState::Waiting;
+        }
+        refusals::not_serving(&Survey { status, ..Survey::default() }).unwrap().advice
+    };
+    assert!(advice(&[]).contains("another cluster"));
+    assert!(advice(&[Health::Up]).contains("Start more nodes"));
+    assert!(advice(&[Health::Up, Health::Up]).contains("cluster join"));
+}

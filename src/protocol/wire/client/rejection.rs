@@ -207,6 +207,10 @@ impl fmt::Display for Rejection {
             Self::NotServing { members: 0, .. } => {
                 f.write_str("the node has not joined a cluster yet; its log says what it waits for")
             }
+            Self::NotServing { members, needed } if members >= needed => f.write_str(
+                "the cluster has enough members, but they own no sectors yet; try again in a moment; nodes that were \
+                 started with --manual wait for `gtstore cluster join NODE... --apply`",
+            ),
             Self::NotServing { members, needed } => write!(
                 f,
                 "the cluster has {members} of the {needed} members it needs; start more storage nodes"
