@@ -11,7 +11,7 @@ use bytes::Bytes;
 use gtstore_protocol::client::{Answer, Call, Item, Outcome};
 use gtstore_protocol::text::utc;
 use gtstore_protocol::version::Context;
-use gtstore_protocol::wire::client::{Action, Command, Condition, KeyResult};
+use gtstore_protocol::wire::client::{Action, Command, Condition, KeyResult, Status};
 use gtstore_values::batch::{Head, decode_replies};
 use gtstore_values::call::Call as RedisCall;
 use gtstore_values::reply::Reply;
@@ -117,6 +117,9 @@ impl Books {
             self.flying.extract_if(.., |_, write| stage.outcome_of(write.call).is_some())
         {
             let Some(Ok(answer)) = stage.outcome_of(call) else { continue };
+            if answer.effect().is_some_and(|effect| effect.status != Status::Applied) {
+                continue;
+            }
             let is_retried = stage.world.seen.retried.len() > retries_before;
             if is_retried && !self.is_strong && key.starts_with("comet") && level == 1 {
                 self.retried.insert(key.clone());
