@@ -54,6 +54,9 @@ fn with_a_node_down_the_rest_is_saved_and_the_last_complete_run_is_kept() {
     let create = ["backup", "create", text(&directory), "--wait", "2s", "-o", "json"];
     json(&cluster, &create[..3]);
     fill(&cluster, "orders", 100..120, 10);
+    // The node must not have the only copy of a key, nor leave two owners that differ.
+    cluster.await_replicas("cache", 100);
+    cluster.await_replicas("orders", 120);
     cluster.nodes[4].kill();
     for _ in 0..2 {
         let output = run(&cluster, &create);

@@ -4,7 +4,7 @@ use super::client::Client;
 use super::process::Server;
 use super::secure::{gtstore, printed, text};
 use super::wait_until;
-use gtstore::client::{Credentials, Store, StoreOptions, Target};
+use gtstore::client::{Bytes, Credentials, Store, StoreOptions, Target};
 use gtstore_net::random;
 use gtstore_protocol::ring::{Conflict, Durability, KeyspaceSettings, Level, MemberState, Table};
 use gtstore_protocol::version::new_cluster_id;
@@ -173,6 +173,41 @@ impl Cluster {
         });
         // The manager's view, if it runs: it alone knows every node's load.
         views.into_iter().next_back().unwrap()
+    }
+
+    /// Waits until every running node has the manager's present table. Unlike [`settle`](Self::settle), it allows for
+    /// moves and evicted nodes.
+    pub fn await_table(&self) {
+        let epoch = wait_until("the manager's status", || self.status_of(&self.manager.addr())).epoch;
+        for node in self.nodes.iter().filter(|node| node.is_started()) {
+            wait_until("the table at a node", || self.status_of(&node.addr()).filter(|it| it.epoch >= epoch));
+        }
+    }
+
+    /// Waits until every replica has each of a keyspace's keys, of which there are `keys`. A write is acknowledged once
+    /// a quorum has it. All nodes must run, and versions are not compared.
+    pub fn await_replicas(&self, keyspace: &str, keys: usize) {
+        let table = wait_until("the manager's table", || self.store().table(Target::Manager).ok());
+        let wanted = keys * usize::from(table.keyspace(keyspace).unwrap().1.settings.n);
+        wait_until(&format!("all replicas of the keys of {keyspace}"), || {
+            let held: Option<usize> = self.nodes.iter().map(|node| self.keys_at(node, keyspace)).sum();
+            held.filter(|&held| held == wanted)
+        });
+    }
+
+    /// The number of a keyspace's keys that a node stores; none if it does not list them.
+    fn keys_at(&self, node: &Server, keyspace: &str) -> Option<usize> {
+        let mut client = Client::with(&node.addr(), self.credentials.clone());
+        let (mut keys, mut after) = (0, None);
+        loop {
+            let dump = ClientRequest::Dump { keyspace: keyspace.to_owned(), prefix: Bytes::new(), after };
+            let Ok(ClientReply::Dump { entries, next }) = client.ask(&dump) else { return None };
+            keys += entries.len();
+            if next.is_none() {
+                return Some(keys);
+            }
+            after = next;
+        }
     }
 
     /// Like [`status_of`], with the cluster's credentials.

@@ -9,24 +9,27 @@ use crate::watch::mirror::mirror;
 use gtstore_protocol::ring::Durability;
 use std::process::Command;
 
-/// Three nodes with one key in the `sync` keyspace `bank`, and in the `os` keyspace `quick`.
+/// Three nodes with one key in the `sync` keyspace `bank`, and in the `os` keyspace `quick`. Every node has both.
 fn bank() -> Cluster {
     let cluster = Cluster::of(3, 3, 4, &[]);
     for (name, durability) in [("bank", Durability::Sync), ("quick", Durability::Os)] {
         cluster.create_strong(name, durability);
         wait_until("a put", || cluster.store_in(name, 0).put("ann", "30").ok());
+        cluster.await_replicas(name, 1);
     }
     cluster
 }
 
-/// Waits until `health` says that all sectors are refused, and returns the command that it names.
+/// Waits until `health` says that all sectors are refused and every node knows it. Returns the command that it names.
 fn remedy(cluster: &Cluster) -> Vec<String> {
-    wait_until("the finding", || {
+    let words = wait_until("the finding", || {
         let said = text(&gtstore(cluster, &["health"]).stdout);
         let line =
             said.lines().next().filter(|it| it.starts_with("Unavailable") && it.contains("all 4 sectors"))?;
         Some(line.split_once("run 'gtstore ")?.1.split_once('\'')?.0.split(' ').map(str::to_owned).collect())
-    })
+    });
+    cluster.await_table();
+    words
 }
 
 fn run(cluster: &Cluster, words: &[String]) -> std::process::Output {
@@ -44,10 +47,18 @@ fn await_event(cluster: &mut Cluster, words: &str) {
     wait_until(words, || has(cluster).then_some(()));
 }
 
+/// Waits until every node votes in all of its shards. A learner that restarts before its repair counts as another loss.
+fn await_voters(cluster: &mut Cluster) {
+    for node in &mut cluster.nodes {
+        wait_until("the repair", || (metric(node, "gtstore_strong_learners") == 0.0).then_some(()));
+    }
+}
+
 /// Takes snapshots of nodes 2 and 3, lets them run on, and then starts them from the snapshots.
 fn restore_two(cluster: &mut Cluster) {
     let snapshot = |cluster: &Cluster, at| cluster.path(&format!("snapshot-{at}"));
     for at in [1, 2] {
+        await_voters(cluster);
         cluster.nodes[at].stop();
         let copied =
             Command::new("cp").arg("-a").args([&cluster.nodes[at].dir, &snapshot(cluster, at)]).status();
@@ -60,8 +71,11 @@ fn restore_two(cluster: &mut Cluster) {
         std::fs::remove_dir_all(&cluster.nodes[at].dir).unwrap();
         std::fs::rename(snapshot(cluster, at), &cluster.nodes[at].dir).unwrap();
         cluster.start_node(at);
-        cluster.nodes[at].process().logged.after("was put back to an earlier state");
+        cluster.nodes[at].process().logged.after("this data directory was put back to an earlier state");
+        // Only node 1 can tell node 3 of its restore. Until then node 3 would vote, and could help to repair node 2.
+        cluster.nodes[at].process().signal("STOP");
     }
+    cluster.nodes[1..].iter_mut().for_each(|node| node.process().signal("CONT"));
 }
 
 #[test]
