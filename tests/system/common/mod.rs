@@ -11,6 +11,7 @@ pub mod process;
 pub mod proxy;
 pub mod secure;
 
+use gtstore::client::{Error, ErrorKind};
 use std::io::Write;
 use std::sync::RwLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -89,6 +90,16 @@ pub fn wait_until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
         // Long waits poll less often: a poll may start a process, and other tests need the processor.
         std::thread::sleep((start.elapsed() / 20).clamp(Duration::from_millis(5), Duration::from_millis(50)));
     }
+}
+
+/// Repeats a deletion or rename of a keyspace while it fails without effect. It does so if its seal is confirmed too
+/// late, or ends before its second request.
+#[track_caller]
+pub fn retry_unapplied<T>(what: &str, mut change: impl FnMut() -> Result<T, Error>) {
+    wait_until(what, || match change() {
+        Err(error) if matches!(error.kind, ErrorKind::Failed | ErrorKind::Timeout) => None,
+        result => Some(result.unwrap()),
+    });
 }
 
 /// Lets time pass in which a program is not to do anything: for tests of what it makes of having been away for longer

@@ -1,7 +1,7 @@
 //! Keyspaces that are changed, renamed and deleted, while clients use them and nodes are away.
 
 use crate::common::cluster::Cluster;
-use crate::common::wait_until;
+use crate::common::{retry_unapplied, wait_until};
 use gtstore::client::{
     Conflict, Durability, ErrorKind, KeyspaceSettings, Op, Reason, Routing, Store, StoreOptions, Transaction,
 };
@@ -27,6 +27,7 @@ fn a_keyspace_made_again_is_empty_and_the_disk_is_given_back_also_by_a_node_that
     let settings = KeyspaceSettings { r: 1, w: 3, ..KeyspaceSettings::majority(3) };
     let mut admin = cluster.store();
     admin.create_keyspace("carts", settings).unwrap();
+    cluster.await_table();
     admin.put("other", "stays").unwrap();
     let mut old = direct(&cluster, "carts");
     let keys: Vec<String> = (0..200).map(|at| format!("key{at}")).collect();
@@ -44,9 +45,11 @@ fn a_keyspace_made_again_is_empty_and_the_disk_is_given_back_also_by_a_node_that
     assert!(full > 2_000_000, "{full}");
 
     cluster.nodes[2].kill();
-    admin.delete_keyspace("carts").unwrap();
+    retry_unapplied("the deletion", || admin.delete_keyspace("carts"));
+    cluster.await_table();
     assert_eq!(old.get("key0").unwrap_err().reason, Some(Reason::UnknownKeyspace));
     admin.create_keyspace("carts", settings).unwrap();
+    cluster.await_table();
     cluster.start_node(2);
     for store in [&mut cluster.store_in("carts", 2), &mut old] {
         assert!(store.get_many(&keys).iter().flatten().all(|entry| entry.values.is_empty()));

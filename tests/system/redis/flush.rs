@@ -4,10 +4,8 @@ use super::bounds::keyspace;
 use super::client::{Client, encode};
 use super::store::{clients, exec, pipeline};
 use crate::common::cluster::Cluster;
-use crate::common::{PATIENCE, wait_until};
-use gtstore::client::{
-    Conflict, Durability, Error, ErrorKind, KeyspaceId, Target, WatchEvent, WatchFrom, Watched,
-};
+use crate::common::{PATIENCE, retry_unapplied, wait_until};
+use gtstore::client::{Conflict, Durability, ErrorKind, KeyspaceId, Target, WatchEvent, WatchFrom, Watched};
 use gtstore_protocol::client::keyspaces::KeyspaceCall;
 use gtstore_protocol::ring::Edit;
 use std::time::Duration;
@@ -21,14 +19,6 @@ fn fill(client: &mut Client) {
 
 fn id(cluster: &Cluster) -> KeyspaceId {
     cluster.store().keyspaces().unwrap().into_iter().find(|it| it.name == "redis-0").unwrap().id
-}
-
-/// Repeats a change of a keyspace while it fails without effect, as it does if its seal ends before its second request.
-fn retry<T>(what: &str, mut change: impl FnMut() -> Result<T, Error>) {
-    wait_until(what, || match change() {
-        Err(error) if error.kind == ErrorKind::Failed => None,
-        result => Some(result.unwrap()),
-    });
 }
 
 #[test]
@@ -94,7 +84,7 @@ fn a_deletion_or_rename_that_a_stalled_manager_gets_late_changes_nothing() {
     let mut stores = ["bank", "carts"].map(|name| cluster.store_in(name, 0));
     let table = operator.table(Target::Manager).unwrap();
     for store in &mut stores {
-        store.put("earlier", "v").unwrap();
+        wait_until("a first write", || store.put("earlier", "v").ok());
     }
     cluster.manager.process().signal("STOP");
     for (name, edit) in [("bank", Edit::Delete), ("carts", Edit::Rename("old".to_owned()))] {
@@ -113,10 +103,10 @@ fn a_deletion_or_rename_that_a_stalled_manager_gets_late_changes_nothing() {
     }
 
     cluster.nodes[1].kill();
-    retry("the rename", || operator.rename_keyspace("carts", "old"));
+    retry_unapplied("the rename", || operator.rename_keyspace("carts", "old"));
     cluster.nodes[2].kill();
     assert_eq!(operator.delete_keyspace("bank").unwrap_err().kind, ErrorKind::Failed);
     cluster.start_all();
     cluster.settle();
-    retry("the deletion", || operator.delete_keyspace("bank"));
+    retry_unapplied("the deletion", || operator.delete_keyspace("bank"));
 }

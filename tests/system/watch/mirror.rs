@@ -3,7 +3,7 @@
 use super::{contents, fill, start};
 use crate::common::cluster::Cluster;
 use crate::common::process::Process;
-use crate::common::{PATIENCE, wait_until};
+use crate::common::{PATIENCE, retry_unapplied, wait_until};
 use crate::http::client::Http;
 use crate::redis::client::{Client, Value};
 use gtstore::client::{Conflict, Durability};
@@ -16,6 +16,12 @@ pub fn mirror(source: &Cluster, target: &Cluster, args: &[&str]) -> Process {
 pub(super) fn await_equal(source: &Cluster, target: &Cluster, keyspace: &str) {
     let wanted = contents(&mut source.store_in(keyspace, 0));
     wait_until("equal keyspaces", || (contents(&mut target.store_in(keyspace, 0)) == wanted).then_some(()));
+}
+
+/// Deletes the strong keyspace `data`, and creates it again.
+fn make_anew(cluster: &Cluster) {
+    retry_unapplied("the deletion", || cluster.store().delete_keyspace("data"));
+    cluster.create_strong("data", Durability::Os);
 }
 
 #[test]
@@ -175,12 +181,10 @@ fn a_copy_that_is_made_anew_is_filled_again_and_a_source_that_is_does_not_empty_
     let mut running = mirror(&source, &target, &["-k", "data"]);
     running.logged.after("caught up");
     running.signal("STOP");
-    target.store().delete_keyspace("data").unwrap();
-    target.create_strong("data", Durability::Os);
+    make_anew(&target);
     running.signal("CONT");
     await_equal(&source, &target, "data");
-    source.store().delete_keyspace("data").unwrap();
-    source.create_strong("data", Durability::Os);
+    make_anew(&source);
     assert!(!running.wait().success());
     assert_eq!(mirror(&source, &target, &["-k", "data"]).wait().code(), Some(6));
     assert_eq!(contents(&mut target.store_in("data", 0)).len(), 10);
@@ -196,8 +200,7 @@ fn a_mirror_that_has_stood_by_does_not_use_its_replace_later() {
     let mut second = mirror(&source, &target, &["-k", "data", "--replace"]);
     second.logged.after("--replace no longer applies");
     second.signal("STOP");
-    source.store().delete_keyspace("data").unwrap();
-    source.create_strong("data", Durability::Os);
+    make_anew(&source);
     assert_eq!(first.wait().code(), Some(6));
     second.signal("CONT");
     assert_eq!(second.wait().code(), Some(6));
@@ -226,8 +229,7 @@ fn a_keyspace_that_takes_the_name_of_the_copy_keeps_its_keys() {
     running.signal("STOP");
     // These changes wait for the mirror.
     fill(&mut source.store_in("data", 0), 0..5, "changed");
-    target.store().delete_keyspace("data").unwrap();
-    target.create_strong("data", Durability::Os);
+    make_anew(&target);
     fill(&mut target.store_in("data", 0), 0..10, "restored");
     let restored = contents(&mut target.store_in("data", 0));
     running.signal("CONT");
