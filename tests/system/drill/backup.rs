@@ -73,7 +73,7 @@ fn a_destroyed_cluster_comes_back_from_the_nightly_backup() {
     job.run().unwrap();
     assert!(certificate() != first_certificate, "the job has not renewed its login");
     shop.work_on(2);
-    destroy(lost);
+    destroy(&mut lost);
     let last = shop.end();
 
     let mut new = secure_cluster();

@@ -43,7 +43,7 @@ fn a_destroyed_cluster_comes_back_by_promoting_its_mirror() {
         complete_until(&standby).filter(|until| *until > acknowledged_at)
     });
     shop.work_on(2);
-    destroy(lost);
+    destroy(&mut lost);
     let last = shop.end();
 
     let promoted: Value =

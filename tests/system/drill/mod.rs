@@ -27,10 +27,9 @@ fn add_shop_user(cluster: &Cluster) -> String {
     said.split_whitespace().find(|word| word.starts_with("gts_")).unwrap().to_owned()
 }
 
-/// Kills every server at once, and deletes its data and its certificates.
-fn destroy(mut cluster: Cluster) {
+/// Kills every server at once, and deletes its data and its certificates. The ports stay reserved, because the job and
+/// the mirror still dial them, and must not reach a server of another test.
+fn destroy(cluster: &mut Cluster) {
     cluster.kill_all();
-    let directory = cluster.path("");
-    drop(cluster);
-    assert!(!directory.exists());
+    std::fs::remove_dir_all(cluster.path("")).unwrap();
 }
