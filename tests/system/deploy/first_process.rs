@@ -4,20 +4,22 @@ use crate::common::cluster::Cluster;
 use crate::common::process::Process;
 use crate::common::secure::text;
 use crate::common::{tell_left_out, wait_until};
+use signal_hook::consts::{SIGINT, SIGTERM};
 use std::process::Command;
 
 const GTSTORE: &str = env!("CARGO_BIN_EXE_gtstore");
 const CONTAINER: [&str; 4] = ["--map-root-user", "--pid", "--fork", "--kill-child"];
 
-/// The exit code of a program that gets a signal once it has printed `words`, or else once it catches SIGTERM.
+/// The exit code of a program that gets a signal once it has printed `words`, or else once it catches that signal.
 fn exit_code(line: &[&str], words: Option<&str>, signal: &str) -> Option<i32> {
     let mut container = Process::start("unshare", &[&CONTAINER, line].concat());
     let read = |path: String| std::fs::read_to_string(path).ok();
-    let pid = wait_until("the first process handles SIGTERM", || {
+    let number = if signal == "INT" { SIGINT } else { SIGTERM };
+    let pid = wait_until("the first process handles the signal", || {
         let pid = read(format!("/proc/{0}/task/{0}/children", container.pid()))?.trim().to_owned();
         let status = read(format!("/proc/{pid}/status"))?;
         let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"))?;
-        (u64::from_str_radix(caught.trim(), 16).ok()? >> 14 & 1 == 1).then_some(pid)
+        (u64::from_str_radix(caught.trim(), 16).ok()? >> (number - 1) & 1 == 1).then_some(pid)
     });
     if let Some(words) = words {
         container.said.after(words);
