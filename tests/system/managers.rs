@@ -309,28 +309,31 @@ fn the_command_line_and_http_agree_on_three_managers_and_a_dead_node() {
     group.cluster.settle();
     let command = |at: usize, words: &[&str]| {
         let output = group.run(at, &[words, &["-o", "json"]].concat());
-        (serde_json::from_slice::<Value>(&output.stdout).unwrap(), output.status.code())
+        (serde_json::from_slice::<Value>(&output.stdout).unwrap_or_default(), output.status.code())
     };
     let get = |at: usize, path: &str| Http::to(&ports[at]).ask("GET", path, &login, b"").json();
 
     for at in 0..ports.len() {
         // On a slow machine the connection would otherwise be closed as idle.
         anonymous.get("/v1/kv/k");
-        // The ports show the same state once each has the token, and all agree on the acting manager.
-        let upgrade = wait_until("equal states of the upgrade", || {
-            Some(get(at, "/v1/cluster/upgrade"))
-                .filter(|seen| *seen == command(at % 3, &["cluster", "upgrade"]).0)
+        // The ports show the same state once each has the token, and all agree on the acting manager. A live
+        // server that takes over a second to reply is reported like the dead one, so such answers are passed over.
+        let upgrade = wait_until("equal states of the upgrade, which wait for the dead node", || {
+            let seen = get(at, "/v1/cluster/upgrade");
+            let names_dead = seen["advice"].as_str()?.contains(&format!("{dead} does not answer"));
+            (names_dead && seen == command(at % 3, &["cluster", "upgrade"]).0).then_some(seen)
         });
         let addrs = column(&upgrade["servers"], "addr");
         assert!(addrs.len() == 5 && (0..3).all(|at| addrs.contains(&group.addr(at).into())), "{upgrade}");
-        assert!(
-            upgrade["advice"].as_str().unwrap().contains(&format!("{dead} does not answer")),
-            "{upgrade}"
-        );
 
-        let ((listed, code), served) = (command(at % 3, &["clients"]), get(at, "/v1/activity/clients"));
+        let has_one_silent = |report: &Value| report["silent"].as_array().is_some_and(|it| it.len() == 1);
+        let (listed, code) = wait_until("the command's clients of all live servers", || {
+            Some(command(at % 3, &["clients"])).filter(|(listed, _)| has_one_silent(listed))
+        });
+        let served = wait_until("the port's clients of all live servers", || {
+            Some(get(at, "/v1/activity/clients")).filter(has_one_silent)
+        });
         assert_eq!((&listed["silent"], code), (&served["silent"], Some(4)));
-        assert_eq!(column(&served["silent"], "node").len(), 1, "{served}");
         for report in [listed, served] {
             let is_anonymous = |row: &Value| row["protocol"] == "http" && row["user"] == "(anonymous)";
             assert!(report["clients"].as_array().unwrap().iter().any(is_anonymous), "{report}");
@@ -340,12 +343,21 @@ fn the_command_line_and_http_agree_on_three_managers_and_a_dead_node() {
     for at in 0..3 {
         anonymous.get("/v1/kv/k");
         // The command line has one row for all managers, and HTTP has a row for each.
-        for status in [command(at, &["security", "status"]).0, get(at, "/v1/access/status")] {
+        let lacks_one = |status: &Value| {
+            let rows = status["servers"].as_array().into_iter().flatten();
+            rows.filter(|row| row["clients"].is_null()).count() == 1
+        };
+        let has_anonymous = |status: &Value| {
             let lists = column(&status["servers"], "clients");
-            assert_eq!(lists.iter().filter(|list| list.is_null()).count(), 1, "the dead node: {status}");
-            let mut clients = lists.iter().filter_map(Value::as_array).flatten();
-            assert!(clients.any(|client| client["anonymous"] == true), "{status}");
-        }
+            lists.iter().filter_map(Value::as_array).flatten().any(|client| client["anonymous"] == true)
+        };
+        let is_whole = |status: &Value| lacks_one(status) && has_anonymous(status);
+        wait_until("the command's status with the client, and without only the dead node", || {
+            Some(command(at, &["security", "status"]).0).filter(is_whole)
+        });
+        wait_until("the port's status with the client, and without only the dead node", || {
+            Some(get(at, "/v1/access/status")).filter(is_whole)
+        });
         let question = complaint(group.run(at, &["security", "close"]));
         assert!(question.contains("127.0.0.1 (http): no login"), "{question}");
     }

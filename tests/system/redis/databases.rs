@@ -43,12 +43,12 @@ fn databases_go_into_one_keyspace_only_if_they_are_merged_or_one_is_picked() {
     says(import_piped(&cluster, "-k default"), 2, "nothing of standard input was imported");
     says(import_piped(&cluster, "-k default --database 1"), 2, "no key in database 1, only in 0, 3");
     says(import_piped(&cluster, "-k default --database all"), 2, "leave out -k");
-    says(
-        run(&cluster, &["import", "-", "-k", "default"], "SET k 0\nSELECT 1\nSET k 1\n"),
-        2,
-        "databases 0, 1",
-    );
+    let (file, commands) = (cluster.path("commands"), "SET k 0\nSELECT 1\nSET k 1\n");
+    std::fs::write(&file, commands).unwrap();
+    says(run(&cluster, &["import", text(&file), "-k", "default"], ""), 2, "databases 0, 1");
     assert_eq!(run(&cluster, &["get", "k"], "").0, 3);
+    // A pipe of commands is checked first only if it ends within half a second. Otherwise its first key is stored.
+    says(run(&cluster, &["import", "-", "-k", "default"], commands), 2, "databases 0, 1");
 
     says(import_piped(&cluster, "-k default --database 0"), 0, "imported 4 values");
     says(run(&cluster, &["get", "k"], ""), 0, "zero");

@@ -116,17 +116,21 @@ fn a_stream_ends_with_an_error_at_a_node_that_has_left_or_is_cut_off_and_at_a_ma
         while event(&mut stream, &mut String::new())["event"] != "synced" {}
         stream
     };
-    let expect_error = |mut stream: Http, why: &str| {
-        let error = event(&mut stream, &mut String::new());
+    let expect_error = |mut stream: Http, why: &str, may_repeat: bool| {
+        let mut error = event(&mut stream, &mut String::new());
+        while may_repeat && error["event"] == "deleted" {
+            error = event(&mut stream, &mut String::new());
+        }
         assert!(error["code"] == "unavailable" && error["detail"].to_string().contains(why), "{error}");
         assert!(stream.is_closed());
     };
     let [alone, _, _, leaving] = &mut cluster.nodes[..] else { panic!() };
     let [alone, leaving, at_manager] = [alone, leaving, &mut cluster.manager].map(open);
     assert!(start(&cluster, &["cluster", "leave", &cluster.nodes[3].addr(), "--apply"]).wait().success());
-    expect_error(leaving, "has left the cluster");
+    expect_error(leaving, "has left the cluster", false);
     cluster.nodes[1..].iter_mut().for_each(|node| node.kill());
-    expect_error(alone, "too few of the others");
+    expect_error(alone, "too few of the others", false);
     cluster.nodes[0].kill();
-    expect_error(at_manager, "resume the watch");
+    // Each node at which the manager has resumed the watch reports the key's state again.
+    expect_error(at_manager, "resume the watch", true);
 }

@@ -173,13 +173,18 @@ fn a_mirror_follows_a_flush() {
     running.logged.after("caught up");
     // The keys that make the flush a large one need not be copied.
     running.signal("STOP");
-    fill(&mut source.store_in("redis-0", 0), 10..12_000, "old");
     let id_of = |cluster: &Cluster| {
         cluster.store().keyspaces().unwrap().into_iter().find(|it| it.name == "redis-0").unwrap().id
     };
     let id = id_of(&source);
-    run_all(&mut Client::of(&mut source.nodes[0]), &["FLUSHDB", "SET after 1"]);
-    assert_ne!(id_of(&source), id);
+    let mut redis = Client::of(&mut source.nodes[0]);
+    // A node that has not heard the manager lately deletes the keys one by one instead.
+    wait_until("a flush that replaces the keyspace", || {
+        fill(&mut source.store_in("redis-0", 0), 10..12_000, "old");
+        run_all(&mut redis, &["FLUSHDB"]);
+        (id_of(&source) != id).then_some(())
+    });
+    run_all(&mut redis, &["SET after 1"]);
     running.signal("CONT");
     await_equal(&source, &target, "redis-0");
     assert!(running.runs());
