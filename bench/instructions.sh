@@ -2,17 +2,20 @@
 # Counts the instructions that all nodes run for a put and for a get, outside the kernel. Unlike CPU time, the count
 # hardly depends on other work on the machine. Needs valgrind and python3.
 #
-#   bench/instructions.sh [--ops 60000] [--keys 3000] [--pipeline 16] [--nodes 3] [--strong] [--profiles DIR]
+#   bench/instructions.sh [--ops 60000] [--keys 3000] [--pipeline 16] [--nodes 3] [--strong | --redis]
+#                         [--profiles DIR]
 #
-# The keyspace has `os` durability, a copy on each node, and values of 100 bytes. --profiles keeps the files for
-# callgrind_annotate, which wants the programs of `cargo build --profile profiling` in GTSTORE_BIN.
+# The keyspace has `os` durability, a copy on each node, and values of 100 bytes. --redis counts SET and GET at the
+# database's leader instead, and needs redis-benchmark. --profiles keeps the files for callgrind_annotate, which wants
+# the programs of `cargo build --profile profiling` in GTSTORE_BIN.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
 
-ops=60000 keys=3000 pipeline=16 nodes=3 kind=() profiles=$dir
-parse_options --ops --keys --pipeline --nodes --strong:'kind=(--strong)' --profiles='a directory' -- "$@"
+ops=60000 keys=3000 pipeline=16 nodes=3 kind=() is_redis=false profiles=$dir
+parse_options --ops --keys --pipeline --nodes --strong:'kind=(--strong)' --redis:is_redis=true \
+  --profiles='a directory' -- "$@"
 [ -d "$profiles" ] || usage
 
 start_manager manager --http off --sectors 64 --rep "$nodes"
@@ -20,17 +23,22 @@ servers_with=(valgrind -q --tool=callgrind "--callgrind-out-file=$dir/counts-%p"
 for node in $(seq "$nodes"); do start_node "node-$node" --http off; done
 await_nodes "$nodes"
 pids=("${started[@]:1}")
-"$bin/gtstore" keyspace create bench --durability os "${kind[@]}" >/dev/null
 
 load() {
   "$bin/gtstore-load" -k bench --keys "$keys" --conns 24 --pipeline "$pipeline" --timeout-ms 20000 --seed 1 "$@" \
     >"$dir/load" 2>&1 || { tail "$dir/load" >&2; return 1; }
 }
 
-# count NAME SHARE_OF_GETS
+# redis_load COMMAND OPERATIONS
+redis_load() {
+  redis-benchmark -p "$leader" -t "$1" -n "$2" -r "$keys" -d 100 -c 24 -P "$pipeline" -q \
+    >"$dir/load" 2>&1 || { tail "$dir/load" >&2; return 1; }
+}
+
+# count NAME COMMAND...: prints the instructions for each of the command's operations.
 count() {
   for pid in "${pids[@]}"; do vgdb --pid="$pid" zero >/dev/null 2>&1; done
-  load --ratio "$2" --ops "$ops"
+  "${@:2}"
   for pid in "${pids[@]}"; do
     vgdb --pid="$pid" dump >/dev/null 2>&1
     mv "$dir/counts-$pid".* "$profiles/$1-$pid"
@@ -41,7 +49,19 @@ count() {
 
 # Valgrind translates code when it first runs, and a node that stalls for that refuses requests. So the first fill only
 # warms up, with both kinds of request.
-load --fill --ratio 0.5 --ops "$keys" 2>/dev/null || true
-load --fill --ratio 1 --ops "$keys"
-count put 0
-count get 1
+if $is_redis; then
+  port=$(sed -n 's/.*Redis protocol at .*://p' "$dir/node-1.out")
+  await redis-cli -e -p "$port" set ready yes
+  leader=$(redis_leader "$port" ready)
+  redis_load set,get "$keys" 2>/dev/null || true
+  # The keys are drawn at random, so this leaves about 2 % of them out.
+  redis_load set $((4 * keys))
+  count SET redis_load set "$ops"
+  count GET redis_load get "$ops"
+else
+  "$bin/gtstore" keyspace create bench --durability os "${kind[@]}" >/dev/null
+  load --fill --ratio 0.5 --ops "$keys" 2>/dev/null || true
+  load --fill --ratio 1 --ops "$keys"
+  count put load --ratio 0 --ops "$ops"
+  count get load --ratio 1 --ops "$ops"
+fi
