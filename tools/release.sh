@@ -35,7 +35,7 @@ stop() {
 trap stop EXIT
 
 # Optimise each program as a whole, which takes too long for an ordinary build.
-export CARGO_PROFILE_RELEASE_LTO=fat CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1
+export CARGO_PROFILE_RELEASE_LTO=fat CARGO_PROFILE_RELEASE_OPT_LEVEL=3
 
 # build NAME FLAGS PROGRAM...: into target/NAME. With --target the flags do not reach build scripts.
 build() {
