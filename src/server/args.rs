@@ -126,11 +126,20 @@ pub fn addr_list(text: &str) -> Result<Vec<String>, String> {
 pub(crate) fn resolve_path(base: &Path, path: &Path) -> Result<PathBuf, String> {
     let literal = base.join(path);
     // 0.2.0 took `~` for the name of a directory. A server that has its data there must find it after an upgrade.
-    let Some(rest) = path.strip_prefix("~").ok().filter(|_| !literal.exists()) else { return Ok(literal) };
+    let Some(rest) = path.strip_prefix("~").ok().filter(|_| is_absent(&literal)) else { return Ok(literal) };
     let home = std::env::home_dir().filter(|home| home.is_absolute());
     home.map(|home| home.join(rest)).ok_or_else(|| {
         format!("{} begins with ~, but the home directory is not known; write the whole path", path.display())
     })
+}
+
+/// Whether it is certain that nothing is at `path`. A directory that cannot be searched may hide data, and so may a
+/// dangling link anywhere in the path, such as one to a disk that is not mounted.
+fn is_absent(path: &Path) -> bool {
+    // With a trailing slash, a link would be followed.
+    let path = path.components().as_path();
+    path.symlink_metadata().is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+        && path.parent().is_none_or(|parent| parent.exists() || is_absent(parent))
 }
 
 /// Parses a duration into milliseconds: `1500ms`, `10s`, `5m`, `1.5h`, `1h30m`, `2 h 5 min`, `1d` or `2w`.
@@ -230,6 +239,20 @@ mod tests {
         std::fs::create_dir_all(base.path().join("~/data")).unwrap();
         for literal in ["~/data", "./~/other", "~other", "a/~", "/srv"] {
             assert_eq!(resolve(literal), Some(base.path().join(literal)));
+        }
+    }
+
+    #[test]
+    fn a_literal_path_that_cannot_be_examined_stays_in_use() {
+        // The last link is a loop, which fails with another error than "not found", also for root.
+        for (link, target) in [("~", "unmounted"), ("~/data", "unmounted"), ("~", "~")] {
+            let base = tempfile::tempdir().unwrap();
+            let link = base.path().join(link);
+            std::fs::create_dir_all(link.parent().unwrap()).unwrap();
+            std::os::unix::fs::symlink(target, &link).unwrap();
+            for path in ["~/data", "~/data/", "~/data/node"] {
+                assert_eq!(resolve_path(base.path(), Path::new(path)), Ok(base.path().join(path)));
+            }
         }
     }
 
