@@ -30,10 +30,25 @@ struct Folder {
     keys: Mutex<Arc<Keys>>,
     /// The host names that the server advertises to clients, which its certificate should therefore contain.
     wanted_hosts: Mutex<Vec<String>>,
+    failures: Mutex<Failures>,
+}
+
+/// What keeps the certificate from being replaced.
+#[derive(Default)]
+struct Failures {
     /// Why the last attempt to renew has failed, while a renewal is needed.
-    renewal_failure: Mutex<Option<String>>,
+    renewal: Option<String>,
     /// Why changed files could not be loaded, if they could not.
-    reload_failure: Mutex<Option<String>>,
+    reload: Option<String>,
+    /// Why the next renewal will fail, while none is needed.
+    obstacle: Option<String>,
+}
+
+impl Failures {
+    /// An obstacle comes last, because it can last for months and must not hide what has already failed.
+    fn most_urgent(&self) -> Option<&str> {
+        self.renewal.as_deref().or(self.reload.as_deref()).or(self.obstacle.as_deref())
+    }
 }
 
 impl Tls {
@@ -64,8 +79,7 @@ impl Tls {
             files,
             keys,
             wanted_hosts: Mutex::default(),
-            renewal_failure: Mutex::default(),
-            reload_failure: Mutex::default(),
+            failures: Mutex::default(),
         });
         let watched = Arc::downgrade(&folder);
         std::thread::Builder::new()
@@ -122,14 +136,22 @@ impl Tls {
         lock(&self.0.wanted_hosts).clone()
     }
 
+    /// Records the outcome of an attempt to renew, which replaces any obstacle.
     pub fn set_renewal_failure(&self, why: Option<String>) {
-        *lock(&self.0.renewal_failure) = why;
+        let mut failures = lock(&self.0.failures);
+        (failures.renewal, failures.obstacle) = (why, None);
     }
 
-    /// Why the certificate is not replaced although it should be.
+    /// Records that no renewal is needed now, and why the next one will fail, if it will.
+    pub fn set_renewal_obstacle(&self, why: Option<String>) {
+        let mut failures = lock(&self.0.failures);
+        (failures.renewal, failures.obstacle) = (None, why);
+    }
+
+    /// Why the certificate is not replaced although it should be, or else why its next renewal will fail.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
-        lock(&self.0.renewal_failure).clone().or_else(|| lock(&self.0.reload_failure).clone())
+        lock(&self.0.failures).most_urgent().map(str::to_owned)
     }
 
     /// The certificate directory.
@@ -211,7 +233,7 @@ fn watch(folder: &Weak<Folder>) {
             }
             logged.clone_from(&failure);
             let dir = tls.dir().display();
-            *lock(&tls.0.reload_failure) =
+            lock(&tls.0.failures).reload =
                 failure.as_ref().map(|why| format!("the files in {dir} are not taken: {why}"));
         }
         previous = failure;
@@ -220,4 +242,21 @@ fn watch(folder: &Weak<Folder>) {
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_obstacle_to_the_next_renewal_hides_no_failure() {
+        let mut failures = Failures::default();
+        assert_eq!(failures.most_urgent(), None);
+        failures.obstacle = Some("read-only".to_owned());
+        assert_eq!(failures.most_urgent(), Some("read-only"));
+        failures.reload = Some("corrupt".to_owned());
+        assert_eq!(failures.most_urgent(), Some("corrupt"));
+        failures.renewal = Some("refused".to_owned());
+        assert_eq!(failures.most_urgent(), Some("refused"));
+    }
 }

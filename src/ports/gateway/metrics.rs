@@ -167,7 +167,7 @@ impl Text {
         let help =
             "Time until this server's certificate expires, or a CA in its chain if that expires first.";
         self.one("gtstore_certificate_left_seconds", help, expiry.left_s);
-        let help = "1 while this server needs a new certificate, and cannot get or use one.";
+        let help = "1 while this server cannot get or use a new certificate, even if none is due yet.";
         self.one("gtstore_certificate_renewal_failing", help, u8::from(report.renewal_failure.is_some()));
     }
 

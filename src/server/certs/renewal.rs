@@ -137,14 +137,14 @@ impl Renewer {
     /// certificate's whole validity to act.
     fn look_ahead(&mut self) {
         let certificate = self.tls.certificate();
-        // A certificate of an external CA is never renewed here, so its directory may be read-only.
-        let obstacle = certificate.holder.and_then(|_| unwritable(self.tls.dir()));
+        let dir = self.tls.dir();
+        let obstacle = obstacle_to_renewal(&certificate, dir, access(dir, Access::WRITE_OK));
         if let Some(why) = obstacle.as_ref().filter(|_| !self.has_told_unwritable) {
             let ends = utc(certificate.ends.0);
             log::warn!("will not be able to renew its certificate, which expires at {ends}: {why}");
         }
         self.has_told_unwritable = obstacle.is_some();
-        self.tls.set_renewal_failure(obstacle);
+        self.tls.set_renewal_obstacle(obstacle);
     }
 
     fn cause(&self) -> Option<Cause> {
@@ -210,10 +210,13 @@ impl Renewer {
     }
 }
 
-/// Why no file can be made in a directory, if it is mounted read-only or its permissions forbid that.
-fn unwritable(dir: &Path) -> Option<String> {
+/// Why the next renewal of `certificate` will fail, if `dir` is mounted read-only or its permissions forbid writing.
+/// `writable` is the result of the check for write access to `dir`.
+fn obstacle_to_renewal(certificate: &Certificate, dir: &Path, writable: Result<(), Errno>) -> Option<String> {
+    // A certificate of an external CA is never renewed here, so its directory may be read-only.
+    let is_renewed_here = certificate.holder.is_some();
     let error =
-        access(dir, Access::WRITE_OK).err().filter(|error| [Errno::ROFS, Errno::ACCESS].contains(error))?;
+        writable.err().filter(|error| is_renewed_here && [Errno::ROFS, Errno::ACCESS].contains(error))?;
     Some(format!(
         "cannot write {}: {error}; make the directory writable, or use a copy that is",
         dir.display()
@@ -230,17 +233,21 @@ fn distrust_revoked(net: &mut Net, list: &Arc<AccessList>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::fs;
-    use std::os::unix::fs::PermissionsExt;
+    use crate::certs::{certificate_in, init};
 
     #[test]
-    fn a_directory_is_reported_exactly_if_no_file_can_be_made_in_it() {
-        let dir = tempfile::tempdir().unwrap();
-        for mode in [0o500_u32, 0o700] {
-            fs::set_permissions(dir.path(), PermissionsExt::from_mode(mode)).unwrap();
-            // Permissions do not bind root, so an attempt decides what is expected.
-            let is_refused = fs::write(dir.path().join(mode.to_string()), "").is_err();
-            assert_eq!(unwritable(dir.path()).is_some(), is_refused);
+    fn a_read_only_directory_is_an_obstacle_unless_the_ca_is_external() {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path();
+        init(dir, &[], false).unwrap();
+        let own = certificate_in(dir).unwrap().unwrap();
+        let external = Certificate { holder: None, ..own.clone() };
+        for error in [Errno::ROFS, Errno::ACCESS] {
+            assert!(obstacle_to_renewal(&own, dir, Err(error)).unwrap().starts_with("cannot write"));
+            assert_eq!(obstacle_to_renewal(&external, dir, Err(error)), None);
         }
+        assert_eq!(obstacle_to_renewal(&own, dir, Ok(())), None);
+        // A directory is missing for a moment while it is replaced.
+        assert_eq!(obstacle_to_renewal(&own, dir, Err(Errno::NOENT)), None);
     }
 }
