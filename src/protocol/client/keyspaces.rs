@@ -35,11 +35,21 @@ pub struct KeyspaceCall {
     limits: [KeyspaceLimits; 2],
     /// The N that the keyspace is being resized to after this request, if any.
     next_n: Option<u8>,
-    /// True if the request creates a keyspace that already exists.
-    is_repeat: bool,
+    purpose: Purpose,
     /// Set if this request only seals the keyspace, which stops its writes. It is the deletion or rename to request
     /// once the seal is confirmed.
     order: Option<Order>,
+}
+
+/// What the request of a [`KeyspaceCall`] is for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Purpose {
+    /// It creates or changes a keyspace.
+    Change,
+    /// It creates a keyspace that already exists.
+    Repeat,
+    /// It sets the limits, after an earlier request has made the rest of the change.
+    Limits,
 }
 
 /// A change that first needs the keyspace's writes to be stopped (a seal). Otherwise a delayed request could take
@@ -86,7 +96,8 @@ impl KeyspaceInfo {
 impl KeyspaceCall {
     /// Creates a keyspace, if `table` allows it.
     pub fn create(mut table: Table, name: &str, settings: KeyspaceSettings) -> Result<Self, Error> {
-        let (is_repeat, limits) = (table.keyspace(name).is_some(), [table.limits_named(name); 2]);
+        let purpose = if table.keyspace(name).is_some() { Purpose::Repeat } else { Purpose::Change };
+        let limits = [table.limits_named(name); 2];
         let id = table.create_keyspace(name, settings).map_err(refusal)?;
         let next_n = table.next_n(id);
         let request = ClientRequest::CreateKeyspace { name: name.to_owned(), settings };
@@ -95,7 +106,7 @@ impl KeyspaceCall {
             keyspace: KeyspaceInfo::named(&table, name)?,
             limits,
             next_n,
-            is_repeat,
+            purpose,
             order: None,
         })
     }
@@ -117,7 +128,14 @@ impl KeyspaceCall {
         let seal = Edit::Seal(before.name.clone());
         let request = if order.is_some() { &seal } else { edit }.request(before.id);
         let (limits, next_n) = ([table.limits_of(before.id); 2], table.next_n(before.id));
-        Ok(Self { request, keyspace: after.unwrap_or(before), limits, next_n, is_repeat: false, order })
+        Ok(Self {
+            request,
+            keyspace: after.unwrap_or(before),
+            limits,
+            next_n,
+            purpose: Purpose::Change,
+            order,
+        })
     }
 
     /// Builds the request by which an operator accepts that a keyspace has lost data, so that the affected keys are
@@ -145,7 +163,7 @@ impl KeyspaceCall {
     pub fn limited(mut self, choice: LimitsChoice) -> Result<Self, Error> {
         let [present, wanted] = [self.limits[0], choice.over(self.limits[0])];
         wanted.check(self.keyspace.id).map_err(|text| refusal(KeyspaceError::Invalid(text)))?;
-        if self.is_repeat && wanted != present {
+        if self.purpose == Purpose::Repeat && wanted != present {
             let name = &self.keyspace.name;
             let text =
                 format!("keyspace {name:?} exists with other limits: {present}; see `gtstore keyspace set`");
@@ -191,12 +209,12 @@ impl KeyspaceCall {
                 "too few nodes have confirmed that they take no more writes for the keyspace; nothing was changed; \
                  start or evict the nodes that `gtstore health` names",
             )),
-            (Ok(_), _) => Err(Error::new(
-                ErrorKind::Refused,
-                "the manager does not know this request; upgrade the servers",
-            )),
+            (outcome, _) if self.purpose == Purpose::Limits => {
+                Err(self.without_limits(&outcome.err().unwrap_or_else(unknown_request)))
+            }
+            (Ok(_), _) => Err(unknown_request()),
             (Err(error), _) if error.text == SEAL_LIFTED => Err(Error::new(ErrorKind::Failed, error.text)),
-            (Err(error), _) if error.kind == ErrorKind::Refused || v1::is_declined(&error.text) => Err(error),
+            (Err(error), _) if is_without_effect(&error) => Err(error),
             (Err(error), Some(_)) => {
                 Err(Error::new(ErrorKind::Failed, format!("{}; nothing was changed", error.text)))
             }
@@ -218,8 +236,34 @@ impl KeyspaceCall {
             return Progress::Done(keyspace);
         }
         let request = Edit::Limit(wanted).request(id);
-        Progress::Next(Box::new(Self { request, keyspace, limits: [wanted; 2], is_repeat: false, ..self }))
+        Progress::Next(Box::new(Self {
+            request,
+            keyspace,
+            limits: [wanted; 2],
+            purpose: Purpose::Limits,
+            ..self
+        }))
     }
+
+    /// The error for a failed request that sets the limits. The rest of the change was made, so the error's kind must
+    /// not say that nothing was done.
+    fn without_limits(&self, cause: &Error) -> Error {
+        let (name, why) = (&self.keyspace.name, &cause.text);
+        let state = if is_without_effect(cause) { "are not set" } else { "may not be set" };
+        let text = format!(
+            "keyspace {name:?} has its settings, but its limits {state}: {why}; set them with `gtstore keyspace set`"
+        );
+        Error::new(ErrorKind::Unknown, text)
+    }
+}
+
+/// Whether the error proves that the manager has not applied the request.
+fn is_without_effect(error: &Error) -> bool {
+    error.kind == ErrorKind::Refused || v1::is_declined(&error.text)
+}
+
+fn unknown_request() -> Error {
+    Error::new(ErrorKind::Refused, "the manager does not know this request; upgrade the servers")
 }
 
 fn refusal(error: KeyspaceError) -> Error {
@@ -229,4 +273,39 @@ fn refusal(error: KeyspaceError) -> Error {
         KeyspaceError::Limit(_) | KeyspaceError::NotNow(_) => ErrorKind::Refused,
     };
     Error::new(kind, error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_to_set_the_limits_does_not_say_that_nothing_was_done() {
+        let (id, name, settings) = (KeyspaceId(1), "cache".to_owned(), KeyspaceSettings::majority(1));
+        let create = KeyspaceCall {
+            request: ClientRequest::CreateKeyspace { name: name.clone(), settings },
+            keyspace: KeyspaceInfo { id, name, settings },
+            limits: [
+                KeyspaceLimits::DEFAULT,
+                KeyspaceLimits { bytes_max: 1 << 30, ..KeyspaceLimits::DEFAULT },
+            ],
+            next_n: None,
+            purpose: Purpose::Change,
+            order: None,
+        };
+        let busy = Error::new(ErrorKind::Refused, "nothing was changed: try again");
+        assert_eq!(create.clone().finish(Err(busy.clone())).unwrap_err().kind, ErrorKind::Refused);
+
+        let created = create.finish(Ok(Answer::Told(ClientReply::KeyspaceCreated(id))));
+        let Ok(Progress::Next(limit)) = created else { panic!("{created:?}") };
+        for (cause, said) in [
+            (busy, "limits are not set"),
+            (Error::new(ErrorKind::Failed, v1::NO_MAJORITY), "limits are not set"),
+            (Error::new(ErrorKind::Timeout, "no reply"), "limits may not be set"),
+        ] {
+            let error = limit.clone().finish(Err(cause)).unwrap_err();
+            assert_eq!(error.kind, ErrorKind::Unknown);
+            assert!(error.text.contains(said) && error.text.contains("keyspace set"), "{error}");
+        }
+    }
 }
