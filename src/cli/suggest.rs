@@ -2,27 +2,8 @@
 
 use super::exit::{Exit, Failure};
 use gtstore_ports::redis::run::Database;
-use gtstore_protocol::limits::KEYSPACE_NAME_BYTES_MAX;
 use gtstore_protocol::ring::{Keyspace, Table};
-
-/// The known word that begins with `typed`, or else the one with the smallest edit distance, if that is small for the
-/// length of `typed`.
-pub(crate) fn closest<'a>(typed: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    // No name is longer than a keyspace's, and a line of a script may have megabytes.
-    if typed.len() > 2 * KEYSPACE_NAME_BYTES_MAX {
-        return None;
-    }
-    let typed = typed.to_lowercase();
-    let edits_max = (typed.chars().count() / 3).clamp(1, 3);
-    let rate = |word: &'a str| {
-        let lower = word.to_lowercase();
-        let edits = strsim::osa_distance(&typed, &lower);
-        let begins = typed.len() >= 3 && lower.starts_with(&typed);
-        let is_near = edits <= edits_max && edits < typed.len();
-        (begins || is_near).then_some(((edits > 0, !begins, edits), word))
-    };
-    known.into_iter().filter_map(rate).min_by_key(|rated| rated.0).map(|rated| rated.1)
-}
+use gtstore_server::spelling::closest;
 
 /// `; did you mean 'WORD'?`, or nothing.
 pub(crate) fn clause(meant: Option<&str>) -> String {

@@ -24,6 +24,7 @@
 //! | [`settings`] | the servers' settings: one table for flags, environment and file |
 //! | [`storage`], [`manager`] | the two processes: their start, and their machine's inputs and outputs |
 //! | [`args`] | command lines |
+//! | [`spelling`] | the known name that is closest to a wrong one |
 
 mod activity;
 pub mod args;
@@ -50,6 +51,7 @@ mod serve;
 mod server;
 pub mod settings;
 mod signals;
+pub mod spelling;
 pub mod storage;
 mod trash;
 mod turn;

@@ -1,7 +1,8 @@
 //! The error for a word that is no command.
 
 use crate::exit::Failure;
-use crate::suggest::{clause, closest};
+use crate::suggest::clause;
+use gtstore_server::spelling::closest;
 
 /// The most bytes of an unknown command that its error message repeats.
 const SHOWN_BYTES_MAX: usize = 60;

@@ -5,9 +5,10 @@ use super::commands::{self, Opt, Spec};
 use super::execute::Command;
 use super::exit::Failure;
 use super::options::{Format, Globals};
-use super::suggest::{clause, closest};
+use super::suggest::clause;
 use getopts::{Fail, HasArg, Matches, Occur, Options};
 use gtstore_protocol::limits::{KEYSPACE_NAME_BYTES_MAX, REPLICAS_MAX, REQUEST_TTL_MS_MAX};
+use gtstore_server::spelling::closest;
 
 use gtstore_server::args;
 use std::collections::BTreeSet;

@@ -6,15 +6,13 @@ use super::row::{Kind, Setting, Value};
 use super::{Server, table};
 use crate::config::toml::{self, Cause};
 use crate::limits::CONFIG_BYTES_MAX;
+use crate::spelling::closest;
 use ::toml::de::DeValue;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 /// Reads a file. The second argument is its largest allowed size, in bytes.
 pub(super) type ReadFile = fn(&Path, usize) -> std::io::Result<Vec<u8>>;
-
-/// The largest edit distance at which an unknown key is taken for a misspelling of a known one.
-const EDITS_MAX: usize = 2;
 
 /// The file's settings, each with its line.
 pub(super) fn read(
@@ -54,10 +52,8 @@ fn find(server: Server, key: &str) -> Result<&'static Setting, String> {
             None => format!("--{key} cannot stand in a file"),
         });
     }
-    let spelt = key.to_lowercase().replace('_', "-");
-    let near = keys().map(|setting| (strsim::osa_distance(&spelt, setting.name), setting.name)).min();
-    let advice = match near.filter(|&(edits, _)| edits <= EDITS_MAX) {
-        Some((_, name)) => format!("did you mean {name}?"),
+    let advice = match closest(&key.replace('_', "-"), keys().map(|setting| setting.name)) {
+        Some(name) => format!("did you mean {name}?"),
         None => "the keys are the names of the flags, and there are no [sections]".to_owned(),
     };
     Err(format!("there is no setting '{}'; {advice}", key.escape_debug()))
