@@ -6,10 +6,9 @@
 
 use super::{Server, table};
 use crate::config;
+use crate::spelling::closest;
 
 const PREFIX: &str = "GTSTORE_";
-/// The largest edit distance at which a variable is taken for a misspelt one.
-const EDITS_MAX: usize = 2;
 
 /// The warnings about this process's environment. `reader` is the server that runs, or `None` in a client.
 #[must_use]
@@ -53,31 +52,54 @@ fn is_service_link(name: &str, value: &str) -> bool {
 
 /// Says why a server does not read a variable that has its prefix.
 fn not_of_server(server: Server, name: &str, known: &[String]) -> Option<String> {
-    let key = name.strip_prefix(server.prefix())?.replace('_', "-").to_lowercase();
+    let rest = name.strip_prefix(server.prefix())?;
+    let key = rest.replace('_', "-").to_lowercase();
     if server.settings().any(|setting| setting.name == key && setting.variables(server).next().is_none()) {
         return Some(format!("--{key} is only a flag"));
+    }
+    // A typo comes first, because it can spell a setting of the other server: `managers` for `manager`.
+    if let Some(meant) = closest_after(server.prefix(), rest, known) {
+        return Some(format!("it names no setting; did you mean {meant}?"));
     }
     if table::ALL.iter().any(|setting| setting.name == key && setting.only.is_some_and(|only| only != server))
     {
         return Some(format!("{key} is a setting of the other server, not of {}", server.name()));
     }
-    let upper = name.to_uppercase();
-    let nearest = known.iter().min_by_key(|known| {
-        let edits = strsim::osa_distance(&upper, known);
-        // A slip of the finger comes first, and then a name that only lacks its end.
-        (edits > 1, !known.starts_with(&upper), edits)
-    })?;
-    Some(format!("it names no setting; the nearest is {nearest}"))
+    Some("it names no setting".to_owned())
 }
 
-/// The known variable that `name` misspells, or that it names without the server's prefix.
-fn resembled<'a>(reader: Option<Server>, name: &str, known: &'a [String]) -> Option<&'a String> {
+/// The known variable that `name` misspells, or that it names with a wrong prefix or without the server's.
+fn resembled(reader: Option<Server>, name: &str, known: &[String]) -> Option<String> {
     let rest = name.strip_prefix(PREFIX)?.to_uppercase();
-    let prefixed = reader.map(|server| format!("{}{rest}", server.prefix()));
-    let edits = |known: &String| strsim::osa_distance(&rest, known.strip_prefix(PREFIX).unwrap_or(known));
-    let edits_max = (rest.len() / 3).clamp(1, EDITS_MAX);
-    let misspelt = || known.iter().filter(|known| edits(known) <= edits_max).min_by_key(|known| edits(known));
-    known.iter().find(|known| prefixed.as_ref() == Some(*known)).or_else(misspelt)
+    let Some(server) = reader else { return closest_after(PREFIX, &rest, known) };
+    let prefixed = format!("{}{rest}", server.prefix());
+    if known.contains(&prefixed) {
+        return Some(prefixed);
+    }
+    let words: &[&str] = match server {
+        Server::Manager => &["MANAGER"],
+        // The node's program is `gtstore-storage`.
+        Server::Node => &["NODE", "STORAGE"],
+    };
+    match rest.split_once('_') {
+        Some((word, key)) if closest(word, words.iter().copied()).is_some() => {
+            closest_after(server.prefix(), key, known)
+        }
+        Some(_) | None => {
+            closest_after(PREFIX, &rest, known.iter().filter(|it| !it.starts_with(server.prefix())))
+        }
+    }
+}
+
+/// The known variable with this prefix whose remainder is closest to `rest`. The prefix is left out of the comparison,
+/// because more edits are allowed in a longer name.
+fn closest_after<'a>(
+    prefix: &str,
+    rest: &str,
+    known: impl IntoIterator<Item = &'a String>,
+) -> Option<String> {
+    let meant = closest(rest, known.into_iter().filter_map(|it| it.strip_prefix(prefix)))?;
+    Some(format!("{prefix}{meant}"))
 }
 
 #[cfg(test)]
@@ -89,8 +111,11 @@ mod tests {
     #[test]
     fn a_wrong_name_is_reported_with_the_right_one_and_without_its_value() {
         for (reader, name, said) in [
-            (NODE, "GTSTORE_NODE_TSL", "the nearest is GTSTORE_NODE_TLS"),
-            (NODE, "GTSTORE_NODE_DISK_QUOTA", "the nearest is GTSTORE_NODE_DISK_QUOTA_BYTES"),
+            (NODE, "GTSTORE_NODE_TSL", "did you mean GTSTORE_NODE_TLS?"),
+            (NODE, "GTSTORE_NODE_DISK_QUOTA", "did you mean GTSTORE_NODE_DISK_QUOTA_BYTES?"),
+            (NODE, "GTSTORE_NODE_MANAGERS", "did you mean GTSTORE_NODE_MANAGER?"),
+            (NODE, "GTSTORE_STORAGE_TLS", "did you mean GTSTORE_NODE_TLS?"),
+            (NODE, "GTSTORE_STORAGE_DATA_DIR", "did you mean GTSTORE_NODE_DATA_DIR?"),
             (NODE, "GTSTORE_NODE_PORT", "names no setting"),
             (NODE, "GTSTORE_NODE_REP", "a setting of the other server"),
             (NODE, "GTSTORE_NODE_CHECK", "--check is only a flag"),
@@ -105,6 +130,14 @@ mod tests {
     }
 
     #[test]
+    fn no_name_is_suggested_unless_it_is_near() {
+        for name in ["GTSTORE_NODE_TOKEN", "GTSTORE_NODE_ID", "GTSTORE_NODE_PASSWORD"] {
+            let warning = warning(NODE, name, "sesame").unwrap();
+            assert!(warning.ends_with("it names no setting"), "{warning}");
+        }
+    }
+
+    #[test]
     fn the_variables_of_kubernetes_of_scripts_and_of_our_other_programs_are_left_alone() {
         for name in [
             "GTSTORE_SERVICE_HOST",
@@ -115,6 +148,8 @@ mod tests {
             "GTSTORE_NODE_PORT_7401_TCP_ADDR",
             "GTSTORE_NODES_SERVICE_HOST",
             "GTSTORE_BIN",
+            "GTSTORE_NODE",
+            "GTSTORE_STORAGE_BIN",
             "GTSTORE_SEED",
             "GTSTORE_BLESS",
             "GTSTORE_PORT_PREFIX",
