@@ -18,6 +18,7 @@ mod voice;
 pub(crate) use promote::{Promote, promote};
 
 use crate::ask::{fitted, keyspace_name};
+use crate::certs::expiry::warn_of_expiry;
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::{interrupt, suggest};
 use gtstore_client::{Credentials, Durability, Error, KeyspaceSettings, Reason, Store, StoreOptions, Target};
@@ -33,6 +34,7 @@ use gtstore_protocol::types::KeyspaceId;
 use metrics::Metrics;
 use signal_hook::consts::SIGTERM;
 use sockets::Sockets;
+use std::path::Path;
 use std::time::Duration;
 use voice::Voice;
 
@@ -88,6 +90,9 @@ fn failure_of(error: gtstore_mirror::Error) -> Failure {
 fn credentials(asked: &Mirror) -> Result<Credentials, Failure> {
     let variable = |name| std::env::var(name).ok().filter(|value: &String| !value.is_empty());
     let credentials = asked.tls.as_ref().map(Credentials::from_dir).transpose()?.unwrap_or_default();
+    if let Some(dir) = &asked.tls {
+        warn_of_expiry(Path::new(dir));
+    }
     Ok(match (&asked.user, variable("GTSTORE_TO_PASSWORD"), variable("GTSTORE_TO_TOKEN")) {
         (Some(user), Some(password), _) => credentials.with_password(user, password),
         (Some(_), None, _) => return Err(Failure::usage_of("mirror", "--to-user needs GTSTORE_TO_PASSWORD")),
