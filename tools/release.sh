@@ -34,7 +34,8 @@ stop() {
 }
 trap stop EXIT
 
-# Optimise each program as a whole, which takes too long for an ordinary build.
+# Optimise each program as a whole, which takes too long for an ordinary build. Use level 3: with a profile and LTO
+# the manual's figures were measured at that level, and build time matters less here.
 export CARGO_PROFILE_RELEASE_LTO=fat CARGO_PROFILE_RELEASE_OPT_LEVEL=3
 
 # build NAME FLAGS PROGRAM...: into target/NAME. With --target the flags do not reach build scripts.
