@@ -9,6 +9,7 @@ use gtstore_admin::procedure::Contact;
 use gtstore_admin::upgrade::{self, Surveying, Unfinished};
 use gtstore_protocol::http::{Header, Method, Request};
 use gtstore_protocol::ring::Level;
+use gtstore_protocol::wire::client::Objection;
 
 /// GET reports the state of an upgrade, and POST finishes it. That cannot be undone, so a POST must name the cluster
 /// level (feature version) that its sender expects.
@@ -34,6 +35,9 @@ pub(super) fn upgrade(request: &Request, mut params: Params) -> Answered {
 fn finish(contact: Contact, level: Level) -> Answered {
     run(upgrade::finish(contact, Some(level)), |outcome| match outcome {
         Ok(finished) => respond(finished.json()),
+        Err(Unfinished::Unavailable(why)) if Objection::read(&why) == Objection::NotYet => {
+            Err(problem(503, "not_yet", &why))
+        }
         Err(Unfinished::Unavailable(why)) => Err(problem(503, "unavailable", &why)),
         Err(Unfinished::Refused(why)) => Err(problem(409, "conflict", &why)),
         Err(Unfinished::Unknown(why)) => Err(problem(504, "unknown_outcome", &why)),
