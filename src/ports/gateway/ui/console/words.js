@@ -48,13 +48,25 @@ export function takeOptions(words, allowed) {
   return { options, operands: [...operands, ...rest] };
 }
 
+/**
+ * Multiplies a decimal number by a unit, and rounds up as the command line does. It computes with integers, because in
+ * floating point a whole product can come out slightly too large.
+ * @param {string} number
+ * @param {number} unit
+ */
+function scaled(number, unit) {
+  const [whole, fraction = ""] = number.split(".");
+  const divisor = 10n ** BigInt(fraction.length);
+  return Number((BigInt(whole + fraction) * BigInt(unit) + divisor - 1n) / divisor);
+}
+
 /** @param {string} text */
 export function spanMs(text) {
   let ms = 0;
-  const rest = text.replace(/([\d.]+) *(ms|sec|min|s|m|h|d|w) */g, (_, count, unit) => {
-    ms += Number(count) * UNITS_MS[unit];
+  const rest = text.replace(/(\d+\.?\d*|\.\d+) *(ms|sec|min|s|m|h|d|w) */g, (_, count, unit) => {
+    ms += scaled(count, UNITS_MS[unit]);
     return "";
   });
   if (rest || !ms) throw wrong(`'${text}' is not a span of time: use 10s, 5m, 2h or 1d`);
-  return Math.max(1, Math.round(ms));
+  return ms;
 }
