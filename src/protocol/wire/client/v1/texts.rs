@@ -14,8 +14,8 @@ pub const NO_MAJORITY: &str = "no majority of the managers answers";
 pub const TAKING_OVER: &str = "the managers are choosing the one that acts";
 const STANDS_BY: &str = "this manager stands by, and the acting one is at ";
 
-/// How the errors end with which a server has done nothing, for a cause that passes by itself.
-const PASSING_ENDS: [&str; 6] = [
+/// Suffixes of errors that report a transient refusal. Nothing was done.
+const TRANSIENT_SUFFIXES: [&str; 6] = [
     ChangeError::TRY_AGAIN,
     "; try again",
     "; try again later",
@@ -63,7 +63,7 @@ impl Objection {
         // Check for a missing right first, because that error quotes a key, which may contain any of the other phrases.
         if text.contains(LACKS_RIGHT) {
             Self::LacksRight
-        } else if PASSING_ENDS.iter().any(|end| text.ends_with(end)) {
+        } else if TRANSIENT_SUFFIXES.iter().any(|suffix| text.ends_with(suffix)) {
             Self::NotYet
         } else if text.contains(ERASURE) {
             Self::CannotErase
