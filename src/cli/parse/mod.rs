@@ -8,9 +8,8 @@ use super::options::{Format, Globals};
 use super::suggest::clause;
 use getopts::{Fail, HasArg, Matches, Occur, Options};
 use gtstore_protocol::limits::{KEYSPACE_NAME_BYTES_MAX, REPLICAS_MAX, REQUEST_TTL_MS_MAX};
-use gtstore_server::spelling::closest;
-
 use gtstore_server::args;
+use gtstore_server::spelling::closest;
 use std::collections::BTreeSet;
 
 /// A valid command line.
