@@ -22,11 +22,9 @@ pub fn tag_of(key: &[u8]) -> u32 {
 /// The part of a key that is hashed: the hash tag between the first `{` and the next `}`, or the whole key if there is
 /// no tag or the tag is empty. Tags let users keep keys together.
 fn tag(key: &[u8]) -> &[u8] {
-    // Fast path, since most keys have no hash tag. `fold` has no early exit, so the compiler compares eight bytes at a
-    // time.
+    // Fast path, since most keys have no hash tag.
     let (words, rest) = key.as_chunks::<8>();
-    let has_brace = |word: &[u8; 8]| word.iter().fold(false, |found, &byte| found | (byte == b'{'));
-    if !words.iter().any(has_brace) && !rest.contains(&b'{') {
+    if !words.iter().copied().any(has_brace) && !rest.contains(&b'{') {
         return key;
     }
     let Some(open) = key.iter().position(|&byte| byte == b'{') else { return key };
@@ -35,6 +33,13 @@ fn tag(key: &[u8]) -> &[u8] {
         Some(0) | None => key,
         Some(close) => rest.get(..close).unwrap_or(key),
     }
+}
+
+/// Whether one of eight bytes is `{`. The XOR turns such a byte into 0, and only a 0 gets its high bit from a borrow.
+fn has_brace(bytes: [u8; 8]) -> bool {
+    let repeated = |byte| u64::from_ne_bytes([byte; 8]);
+    let word = u64::from_ne_bytes(bytes) ^ repeated(b'{');
+    word.wrapping_sub(repeated(1)) & !word & repeated(0x80) != 0
 }
 
 /// The key's hash slot, 0..16384, as `CLUSTER KEYSLOT` gives it.
@@ -93,6 +98,18 @@ mod tests {
         assert_eq!(tag(b"foo{{bar}}zap"), b"{bar");
         assert_eq!(tag(b"foo{bar}{zap}"), b"bar");
         assert_eq!(tag(b"foo{bar"), b"foo{bar");
+    }
+
+    #[test]
+    fn a_brace_is_found_at_each_place_beside_any_byte() {
+        for other in 0..=u8::MAX {
+            assert_eq!(has_brace([other; 8]), other == b'{');
+            for place in 0..8 {
+                let mut bytes = [other; 8];
+                bytes[place] = b'{';
+                assert!(has_brace(bytes), "{bytes:?}");
+            }
+        }
     }
 
     #[test]

@@ -268,7 +268,7 @@ impl<'a> Attempt<'a> {
     }
 
     /// Ends an attempt that has changed nothing. A majority must still confirm its reads.
-    pub fn confirm<'k>(self, used: impl Iterator<Item = Used<'k>>) -> Needs {
+    pub fn confirm<'k: 'u, 'u>(self, used: impl Iterator<Item = &'u Used<'k>>) -> Needs {
         Needs::Confirmation(used.map(|used| used.shard.1).chain([self.scope.home.1]).collect())
     }
 

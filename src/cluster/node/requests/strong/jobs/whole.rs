@@ -52,7 +52,7 @@ impl Leader {
                 record.is_changed = true;
                 attempt.commit(std::iter::once(record).chain(keys), env)
             }
-            None => attempt.confirm(keys.into_iter()),
+            None => attempt.confirm(keys.iter()),
         };
         call.keep(StepReply::Decided(verdict), writes);
         Ok(needs)

@@ -72,7 +72,7 @@ impl Leader {
                 own.is_changed = true;
                 attempt.commit(iter::once(own).chain(keys.into_iter().flatten()), env)
             }
-            None => attempt.confirm(keys.into_iter().flatten()),
+            None => attempt.confirm(keys.iter().flatten()),
         };
         call.keep(Ran::Replied { replies: ran.replies.all, is_new: writes }, rules);
         Ok(needs)
