@@ -332,7 +332,7 @@ mod tests {
             ("--http-role follower --http off", "--http off"),
             ("--http-keyspace a/b", "--http-keyspace"),
             ("--cache-bytes x", "--cache-bytes"),
-            ("--disk-reserve-bytes 1.5G", "--disk-reserve-bytes"),
+            ("--disk-reserve-bytes 1,5G", "--disk-reserve-bytes"),
             ("--disk-quota-bytes 100", "8MiB or more"),
             ("--disk-quota-bytes 1GiB --disk-reserve-bytes 1GiB", "--disk-reserve-bytes"),
             ("--segment-bytes 63K", "64KiB to 1GiB"),

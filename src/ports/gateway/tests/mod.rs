@@ -20,7 +20,7 @@ use gtstore_protocol::types::{
 use gtstore_protocol::version::Context;
 use gtstore_protocol::wire::client::{
     ClientRequest, ClusterStatus, DataReply, DataRequest, DataResult, DumpEntry, Effect, Figures, NodeStatus,
-    Provenance, Reason, Status, Version,
+    ProcessFigures, Provenance, Reason, Status, Version,
 };
 use gtstore_protocol::wire::hello::Server;
 use gtstore_protocol::wire::relay::Served;
@@ -200,6 +200,12 @@ impl Node {
             }
             ClientRequest::Faults { .. } if self != Node::Waits => ClientReply::FaultsSet,
             ClientRequest::Dropped if self != Node::Waits => ClientReply::Dropped(vec![NodeId(2)]),
+            ClientRequest::Process if self == Node::Follows => {
+                ClientReply::Process(Box::new(ProcessFigures {
+                    manager: "m:1".to_owned(),
+                    ..Default::default()
+                }))
+            }
             ClientRequest::Process => ClientReply::Process(Box::default()),
             ClientRequest::Cluster(_) if self == Node::Follows => ClientReply::Plan(Default::default()),
             ClientRequest::Repair { .. } if self != Node::Waits => ClientReply::Repair(Default::default()),
