@@ -22,6 +22,8 @@ pub struct Record {
     pub ends: Option<WallMs>,
     /// For an invitation that several nodes share, how many more nodes may use it.
     pub uses_left: Option<usize>,
+    /// Whether this is a standing invitation. Its name is then its pattern.
+    pub is_standing: bool,
 }
 
 impl Record {
@@ -57,6 +59,7 @@ pub fn records(reply: CertsReply, now: WallMs) -> Vec<Record> {
         },
         ends: Some(issued.ends),
         uses_left: None,
+        is_standing: false,
     });
     let invited = reply.invited.chunk_by(|one, other| one.digest == other.digest).map(|uses| Record {
         id: uses[0].holder(),
@@ -64,7 +67,8 @@ pub fn records(reply: CertsReply, now: WallMs) -> Vec<Record> {
         is_member: Some(uses[0].terms.is_member),
         state: "invited",
         ends: Some(uses[0].expires),
-        uses_left: uses[0].is_shared().then_some(uses.len()),
+        uses_left: uses[0].is_shared().then(|| uses.iter().filter(|it| it.used_by.is_none()).count()),
+        is_standing: uses[0].pattern().is_some(),
     });
     let revoked = reply.revoked.into_iter().map(|revoked| Record {
         id: revoked.id,
@@ -73,6 +77,7 @@ pub fn records(reply: CertsReply, now: WallMs) -> Vec<Record> {
         state: "revoked",
         ends: revoked.ends,
         uses_left: None,
+        is_standing: false,
     });
     issued.chain(invited).chain(revoked).collect()
 }

@@ -60,7 +60,7 @@ pub(crate) enum Stdin {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Contact {
     Once,
-    /// The command waits briefly for a manager, which a script may have started in the line before.
+    /// The command waits for managers that have just been started.
     Patiently,
     /// The cluster is not contacted first, because the command keeps running while the cluster does not answer.
     Never,

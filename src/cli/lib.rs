@@ -222,19 +222,39 @@ fn log_in(config: &Config, choice: &Choice) -> CommandResult {
     Ok(())
 }
 
-/// Waits a moment for a manager that a script has started in the line before.
+/// Waits a moment for a manager that a script has started in the line before, and longer for managers that run but are
+/// still finding each other.
 fn wait_for_start(store: &mut Store) -> CommandResult {
-    let until = Instant::now() + Duration::from_secs(3);
-    while store.contact().is_err_and(|error| error.kind == ErrorKind::Failed) && Instant::now() < until {
+    let (began, mut has_told) = (Instant::now(), false);
+    while let Err(error) = store.contact() {
+        let is_forming = are_managers_apart(&error.text);
+        let is_late = began.elapsed() >= limits::MANAGER_STARTS_WITHIN;
+        let may_start = error.kind == ErrorKind::Failed && !is_late;
+        if !(may_start || is_forming) || began.elapsed() >= limits::MANAGERS_MEET_WITHIN {
+            break;
+        }
+        if is_late && !std::mem::replace(&mut has_told, true) {
+            console::say(format_args!("waiting: {error}"));
+        }
         interrupt::sleep(Duration::from_millis(50))?;
     }
     Ok(())
+}
+
+/// Whether an error says that a manager runs, but lacks the others. A new one has no access list until it finds them.
+fn are_managers_apart(text: &str) -> bool {
+    ask::is_leaderless(text) || text.contains(&gtstore_access::Refusal::NotReady.to_string())
 }
 
 /// Contacts the cluster. If nobody answers, the error says where else to ask, and how to start one.
 fn meet(store: &mut Store) -> CommandResult {
     match store.contact() {
         Ok(_) => Ok(()),
+        Err(error) if error.kind == ErrorKind::Failed && are_managers_apart(&error.text) => {
+            let advice = "Start the managers, or wait until they have found each other. Nodes that were running \
+                          still serve keys: name one, as in --manager NODE:7401.";
+            Err(Failure::new(exit_of(&error), format!("{error}\n{advice}")))
+        }
         Err(error) if error.kind == ErrorKind::Failed => {
             let advice = "If only the manager is down, the nodes still serve keys: name one, as in \
                           --manager NODE:7401.\n\

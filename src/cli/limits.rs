@@ -100,3 +100,9 @@ pub(crate) const MIRROR_CLOCK_MS: u64 = 100;
 pub(crate) const PROMOTE_WAIT_MS: u64 = 60_000;
 /// The `nice` value at which a backup into a directory is read and written.
 pub(crate) const BACKUP_NICE: i32 = 19;
+
+/// How long `certs invite` waits for a manager to listen, which a script may have started in the line before.
+pub(crate) const MANAGER_STARTS_WITHIN: std::time::Duration = std::time::Duration::from_secs(3);
+/// How long `certs invite` waits for managers to find each other. The DNS of Kubernetes remembers for 30 seconds that a
+/// name was missing.
+pub(crate) const MANAGERS_MEET_WITHIN: std::time::Duration = std::time::Duration::from_secs(60);

@@ -41,6 +41,8 @@ pub(crate) struct Invite {
     pub(crate) terms: Terms,
     /// How many nodes may use the invitation; `None` if it works only once.
     pub(crate) nodes: Option<u16>,
+    /// Whether a node may use the invitation again. The name in `terms` is then the pattern of the nodes' names.
+    pub(crate) is_standing: bool,
     /// How long the invitation works.
     pub(crate) within_ms: u64,
     pub(crate) at: Option<Vec<String>>,
@@ -66,6 +68,7 @@ pub(crate) fn invite(store: &mut Store, out: &mut Output<'_>, asked: &Invite) ->
         let within = human_span(asked.within_ms / 1000);
         let uses =
             asked.nodes.map_or("once".to_owned(), |count| format!("for {}", counted(count.into(), "node")));
+        let uses = if asked.is_standing { format!("again and again {uses} named '{name}'") } else { uses };
         let next = if invitation.is_member {
             let host =
                 if invitation.managers.iter().all(|addr| is_loopback(addr)) { "" } else { " --host MACHINE" };
@@ -94,6 +97,7 @@ pub(crate) fn new_invitation(store: &mut Store, asked: &Invite) -> Result<Invita
     invitation.is_shared = asked.nodes.is_some();
     let (digest, terms, within_ms) = (invitation.digest(), asked.terms.clone(), asked.within_ms);
     let request = match asked.nodes {
+        Some(count) if asked.is_standing => CertsRequest::InviteStanding { digest, terms, within_ms, count },
         Some(count) => CertsRequest::InviteNodes { digest, terms, within_ms, count },
         None => CertsRequest::Invite { digest, terms, within_ms },
     };

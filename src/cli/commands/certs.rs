@@ -5,7 +5,7 @@ use crate::arguments::Arguments;
 use crate::certs::{folders, records};
 use crate::execute::{Command, Contact, Prints, Stdin};
 use crate::exit::Failure;
-use gtstore_access::certs::check_host;
+use gtstore_access::certs::{check_host, check_pattern};
 use gtstore_ports::limits::INVITATION_MS;
 use gtstore_protocol::limits::certs::{
     AUTHORITY_VALID_MS, COMMON_NAME_BYTES_MAX, HOSTS_MAX, INVITED_NODES_MAX, MEMBER_VALID_MS, USER_VALID_MS,
@@ -27,7 +27,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "certs invite",
         usage: "node|user NAME, nodes N",
         summary: "an invitation to get a certificate",
-        options: &[value("host"), value("valid"), value("expires"), value("at")],
+        options: &[value("host"), value("valid"), value("expires"), value("at"), value("standing")],
         parse: invite,
         help: CERTS_HELP,
     },
@@ -117,6 +117,14 @@ fn invite(given: &Arguments<'_>) -> Result<Command, Failure> {
             return wrong(&format!("'invite nodes' takes their number, 1 to {INVITED_NODES_MAX}"));
         }
     };
+    let pattern = given.text("standing");
+    if let Some(pattern) = &pattern {
+        if nodes.is_none() {
+            return wrong("--standing is for 'invite nodes COUNT'");
+        }
+        check_pattern(pattern).map_err(|why| Failure::usage_of("certs", &format!("--standing: {why}")))?;
+    }
+    let (is_standing, name) = (pattern.is_some(), pattern.unwrap_or(name));
     let terms = Terms { name, is_member, hosts: hosts(given)?, valid_ms };
     if !(1..=COMMON_NAME_BYTES_MAX).contains(&terms.name.len()) {
         return wrong(&format!("a name has 1 to {COMMON_NAME_BYTES_MAX} bytes"));
@@ -127,8 +135,9 @@ fn invite(given: &Arguments<'_>) -> Result<Command, Failure> {
     if !is_member && !terms.hosts.is_empty() {
         return wrong("--host is for nodes: a user's certificate has no host names");
     }
-    let within_ms = given.span_ms("expires")?.unwrap_or(INVITATION_MS);
-    let asked = records::Invite { terms, nodes, within_ms, at: at(given)? };
+    let lasts_ms = if is_standing { AUTHORITY_VALID_MS } else { INVITATION_MS };
+    let within_ms = given.span_ms("expires")?.unwrap_or(lasts_ms);
+    let asked = records::Invite { terms, nodes, is_standing, within_ms, at: at(given)? };
     let command = Command::data(move |store, out| records::invite(store, out, &asked));
     Ok(Command { contact: Contact::Patiently, ..command })
 }
@@ -152,7 +161,7 @@ const CERTS_HELP: &str = "\
 gtstore certs init DIR [--host NAMES] [--admin] [--from MANAGER_DIR]
 gtstore certs invite node NAME [--host NAMES] [--valid 90d] [--expires 1h]
                                [--at HOST:PORT]
-gtstore certs invite nodes COUNT [the same options]
+gtstore certs invite nodes COUNT [--standing PATTERN] [the same options]
 gtstore certs invite user NAME [--valid 365d] [--expires 1h] [--at HOST:PORT]
 gtstore certs join [DIR] [--at HOST:PORT] [--yes]
 gtstore certs list
@@ -177,12 +186,17 @@ With --from, DIR is for a further manager, and gets a copy of that directory's C
 manager signs it: no key travels. A user must exist first ('gtstore user add').
 'invite nodes' prints one that COUNT nodes can use. Each is named after its own --host, and uses
 it only if it has no certificate. 'revoke nodes' cancels it; the nodes keep their certificates.
+'invite' waits up to a minute for managers that are still finding each other.
 
   --host NAMES     names and addresses by which browsers and Redis clients reach the server,
                    separated by commas. Its machine's name, localhost and the addresses that it
                    hands out are added anyway, and follow its options
   --valid TIME     how long the certificate lasts, and each renewal of it
   --expires TIME   how long the invitation works
+  --standing PATTERN
+                   lets a node that has lost its --tls directory use the invitation again, which
+                   revokes its earlier certificate. The nodes' names must match PATTERN, as in
+                   'db*'. It works for ten years, or until 'revoke PATTERN'
   --at HOST:PORT   where the receiver reaches the manager, if not where this command does
 
 'join' reads the invitation from $GTSTORE_INVITATION, from the file $GTSTORE_INVITATION_FILE, or

@@ -69,7 +69,7 @@ impl Secure {
             Terms { name: name.to_owned(), is_member: true, hosts: Vec::new(), valid_ms: MEMBER_VALID_MS };
         let mut store = Store::open_with(StoreOptions::new(manager), self.credentials()?)?;
         let invitation =
-            new_invitation(&mut store, &Invite { terms, nodes: None, within_ms: INVITATION_MS, at: None })?;
+            new_invitation(&mut store, &Invite { terms, nodes: None, is_standing: false, within_ms: INVITATION_MS, at: None })?;
         certs::join(&dir, &invitation, &[]).map(drop).map_err(Failure::error)
     }
 }

@@ -15,7 +15,7 @@ use super::list::{AccessList, Mode, Version};
 use super::sync::{ToManager, ToNode};
 use crate::limits::{ACCESS_RECOVERY_MS, ACCESS_WAITING_MAX};
 use core::net::SocketAddr;
-use gtstore_protocol::certificate::Proof;
+use gtstore_protocol::certificate::{Holder, Proof};
 use gtstore_protocol::limits::access::ACCESS_ROLL_CALL_MS;
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::types::{ConnId, Instant, NodeId};
@@ -207,6 +207,12 @@ impl<W> Registry<W> {
     /// The address and the certificate, if any, of the node on this connection.
     pub fn proof(&self, conn: ConnId) -> Option<&Proof> {
         self.links.get(&conn).map(|link| &link.proof)
+    }
+
+    /// Whether a node is connected with a certificate of this holder.
+    #[must_use]
+    pub fn is_connected(&self, holder: Holder) -> bool {
+        self.links.values().any(|link| link.proof.certificate.as_ref().is_some_and(|it| it.id() == holder))
     }
 
     /// Which list each member holds.

@@ -23,6 +23,9 @@ use bytes::Bytes;
 
 /// The name under which an invitation for several nodes is listed.
 pub const SHARED_NAME: &str = "nodes";
+/// The start of the entry in a standing invitation's hosts that holds its pattern. No host name begins with it. The
+/// pattern is kept there so that the records keep the layout that released clients read.
+const PATTERN_MARK: char = '=';
 
 /// The messages of an applicant's connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -148,6 +151,17 @@ pub enum CertsRequest {
     },
     /// Asks for the address at which other machines reach the manager, to put it in an invitation.
     Reach,
+    /// Records a standing invitation, which a node may use again after it has lost its key. It needs level 11.
+    InviteStanding {
+        /// The SHA-256 of the secret.
+        digest: Fingerprint,
+        /// The contents of the certificates. The name is the pattern that the nodes' own names must match.
+        terms: Terms,
+        /// How long the invitation is valid, in milliseconds.
+        within_ms: u64,
+        /// How many names may have a certificate from it at a time.
+        count: u16,
+    },
 }
 
 /// The manager's records, which are the reply to every [`CertsRequest`] but `Reach`.
@@ -157,7 +171,7 @@ pub struct CertsReply {
     pub authority: Option<Fingerprint>,
     /// The users and servers that have been issued certificates, and are not revoked.
     pub issued: Vec<Issued>,
-    /// The invitations that can still be used.
+    /// The invitations that can still be used. A standing one also has the records of its places that are taken.
     pub invited: Vec<Invited>,
     pub revoked: Vec<Revoked>,
 }
@@ -179,7 +193,34 @@ impl Invited {
     /// The invitation's name in lists and messages.
     #[must_use]
     pub fn name(&self) -> &str {
-        if self.is_shared() { SHARED_NAME } else { &self.terms.name }
+        if self.is_shared() { self.pattern().unwrap_or(SHARED_NAME) } else { &self.terms.name }
+    }
+
+    /// The holder that a node with this key becomes, if the invitation is for several nodes.
+    #[must_use]
+    pub fn holder_for(&self, key: Fingerprint) -> Holder {
+        Holder::of(Fingerprint::of(&[self.digest.0, key.0].concat()))
+    }
+
+    /// Turns an invitation for several nodes into a standing one, for the names that match `pattern`.
+    #[must_use]
+    pub fn standing_for(mut self, pattern: &str) -> Self {
+        self.terms.hosts.push(format!("{PATTERN_MARK}{pattern}"));
+        self
+    }
+
+    /// The pattern of a standing invitation; `None` for any other.
+    #[must_use]
+    pub fn pattern(&self) -> Option<&str> {
+        self.terms.hosts.last()?.strip_prefix(PATTERN_MARK)
+    }
+
+    /// The contents of the certificate that the invitation grants.
+    #[must_use]
+    pub fn granted(&self) -> Terms {
+        let mut terms = self.terms.clone();
+        terms.hosts.retain(|host| !host.starts_with(PATTERN_MARK));
+        terms
     }
 }
 
@@ -214,5 +255,6 @@ enums! {
         4 => Revoke(id),
         5 => InviteNodes { digest, terms, within_ms, count },
         6 => Reach,
+        7 => InviteStanding { digest, terms, within_ms, count },
     }
 }

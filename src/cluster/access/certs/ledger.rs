@@ -6,7 +6,8 @@
 //!               +---- revoke ----+--> revoked
 //! ```
 //! An invitation for several nodes is one record for each, so a use is counted by the same write that records its
-//! certificate. Each node is a holder of its own, which outlasts the invitation.
+//! certificate. Each node is a holder of its own, which outlasts the invitation. `standing` has the rules
+//! of invitations that may be used again.
 //!
 //! A certificate need not be recorded to be valid: `certs init` and other CAs sign without the manager. Expired holders
 //! and revocations are removed only to make room, so that a clock that jumps ahead revives nothing.
@@ -30,9 +31,9 @@ use rustls_pki_types::ServerName;
 /// The records about certificates.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Ledger {
-    invited: Vec<Invited>,
+    pub(super) invited: Vec<Invited>,
     issued: Vec<Issued>,
-    revoked: Vec<Revoked>,
+    pub(super) revoked: Vec<Revoked>,
     /// The names of dropped users, and when each was last dropped. The earliest comes first.
     dropped: Vec<(String, WallMs)>,
 }
@@ -123,15 +124,24 @@ impl Ledger {
         expires: WallMs,
         now: WallMs,
     ) -> Result<(), String> {
+        self.add_invited(&Self::place_for((digest, count), terms, expires)?, count.into(), now)
+    }
+
+    /// The record that an invitation for `count` nodes has for each of them.
+    pub(super) fn place_for(
+        (digest, count): (Fingerprint, u16),
+        terms: Terms,
+        expires: WallMs,
+    ) -> Result<Invited, String> {
         if !terms.is_member || !(1..=INVITED_NODES_MAX).contains(&count) {
             return Err(format!("such an invitation is for 1 to {INVITED_NODES_MAX} nodes"));
         }
         check_terms(&Terms { name: SHARED_NAME.to_owned(), ..terms.clone() })?;
         let terms = Terms { name: String::new(), ..terms };
-        self.add_invited(&Invited { digest, terms, expires, used_by: None }, count.into(), now)
+        Ok(Invited { digest, terms, expires, used_by: None })
     }
 
-    fn add_invited(&mut self, new: &Invited, count: usize, now: WallMs) -> Result<(), String> {
+    pub(super) fn add_invited(&mut self, new: &Invited, count: usize, now: WallMs) -> Result<(), String> {
         if self.invited.iter().any(|invited| invited.digest == new.digest) {
             return Ok(());
         }
@@ -158,6 +168,7 @@ impl Ledger {
         now: WallMs,
     ) -> Result<Grant, String> {
         let grant = self.decide(application, shown, now)?;
+        let (place, predecessor) = (self.place_of(&grant), self.predecessor(&grant));
         let (issued, today) = (self.record(&grant, grant.ends(now), now)?, now.0 / DAY_MS);
         let before = if issued.signed.0 == today { issued.signed.1 } else { 0 };
         (issued.signed, issued.must_renew) = ((today, before.saturating_add(1)), false);
@@ -166,8 +177,15 @@ impl Ledger {
         // again, the record that it has used is found before any free one.
         let is_its =
             |invited: &&mut Invited| invited.holder() == id && invited.used_by.is_none_or(|it| it == key);
-        if let Some(invited) = self.invited.iter_mut().find(is_its) {
+        let used = match place {
+            Some(at) => self.invited.get_mut(at),
+            None => self.invited.iter_mut().find(is_its),
+        };
+        if let Some(invited) = used {
             invited.used_by = Some(key);
+        }
+        if let Some(holder) = predecessor {
+            self.revoke(holder, now)?;
         }
         Ok(grant)
     }
@@ -318,8 +336,11 @@ impl Ledger {
     /// The records as an administrator sees them.
     #[must_use]
     pub fn reply(&self, authority: Option<Fingerprint>, now: WallMs) -> CertsReply {
-        let is_open = |invited: &&Invited| invited.used_by.is_none() && invited.expires > now;
-        let invited = self.invited.iter().filter(is_open).cloned().collect();
+        let listed = |invited: &Invited| match invited.pattern() {
+            Some(_) => Some(Invited { used_by: self.tenant(invited).and(invited.used_by), ..invited.clone() }),
+            None => invited.used_by.is_none().then(|| invited.clone()),
+        };
+        let invited = self.invited.iter().filter(|invited| invited.expires > now).filter_map(listed).collect();
         CertsReply { authority, issued: self.issued.clone(), invited, revoked: self.revoked.clone() }
     }
 
@@ -361,7 +382,7 @@ impl Ledger {
         let invited =
             records().next().ok_or("the invitation is not known: it was revoked, or has expired")?;
         let name = invited.name();
-        if !records().any(|invited| invited.used_by.is_none_or(|first| first == key)) {
+        if invited.pattern().is_none() && !records().any(|invited| invited.used_by.is_none_or(|first| first == key)) {
             return Err(match records().count() {
                 1 => format!("the invitation for '{name}' has been used already"),
                 count => format!("the invitation has been used already by all of its {count} nodes"),
@@ -370,16 +391,19 @@ impl Ledger {
         if invited.expires <= now {
             return Err(format!("the invitation for '{name}' has expired"));
         }
-        let (id, terms) = (invited.holder(), invited.terms.clone());
+        let (id, terms) = (invited.holder(), invited.granted());
         let mut grant = Grant { holder: id, terms, own_hosts: Vec::new(), invitation: Some(id) };
         if invited.is_shared() {
-            grant.holder = Holder::of(Fingerprint::of(&[digest.0, key.0].concat()));
+            grant.holder = invited.holder_for(key);
             // A key that asks again gets the name that it was given.
             let given = self.holder(grant.holder).map(|issued| issued.name.clone());
             grant.terms.name = given.map_or_else(|| own_name(application), Ok)?;
         }
         if self.is_revoked(id) || self.is_revoked(grant.holder) {
             return Err(format!("the invitation for '{name}' was revoked"));
+        }
+        if let Some(pattern) = invited.pattern() {
+            self.check_standing(pattern, &grant, now)?;
         }
         match (grant.terms.is_member, application.is_member) {
             (false, true) => Err(format!("the invitation is for the user '{name}', not for a node")),
@@ -388,7 +412,7 @@ impl Ledger {
         }
     }
 
-    fn holder(&self, holder: Holder) -> Option<&Issued> {
+    pub(super) fn holder(&self, holder: Holder) -> Option<&Issued> {
         self.issued.iter().find(|issued| issued.holder == holder)
     }
 

@@ -4,6 +4,7 @@ mod expiry;
 mod invitation;
 mod issuer;
 mod ledger;
+mod standing;
 #[cfg(test)]
 mod tests;
 
@@ -11,3 +12,4 @@ pub use expiry::{Concern, Expiry, is_near};
 pub use invitation::Invitation;
 pub use issuer::Issuer;
 pub use ledger::{Grant, Ledger, check_host, check_terms};
+pub use standing::check_pattern;

@@ -43,6 +43,7 @@ impl Applicant {
     /// Records a signed certificate in the access list, and returns its entry for the audit log.
     fn record(&self, list: &mut AccessList, signed: &Grant) -> Result<Entry, Refusal> {
         let shown = self.proof.certificate.as_deref();
+        let predecessor = list.certs.predecessor(signed);
         let grant = list.certs.grant(&self.application, shown, self.at).map_err(Refusal::Conflict)?;
         if grant != *signed {
             return Err(Refusal::NotYet("the access list has changed during the signing".to_owned()));
@@ -55,6 +56,9 @@ impl Applicant {
         }
         if let Some(id) = invitation.filter(|id| id != holder) {
             detail += &format!(", by the invitation {id}");
+        }
+        if let Some(id) = predecessor {
+            detail += &format!(", which revokes {id}");
         }
         Ok(self.attribute(Entry::changed(self.action()).user(&terms.name).detail(detail)))
     }
@@ -101,7 +105,17 @@ impl Access {
         }
         self.registry.check_ready(now)?;
         check_user(self.registry.list(), &grant.terms)?;
+        self.check_succession(&grant)?;
         Ok(grant)
+    }
+
+    /// Refuses a grant that would revoke the certificate of a node that is connected.
+    fn check_succession(&self, grant: &Grant) -> Result<(), Refusal> {
+        if self.registry.list().certs.predecessor(grant).is_some_and(|it| self.registry.is_connected(it)) {
+            let name = &grant.terms.name;
+            return Err(Refusal::Conflict(format!("a node named '{name}' is still connected to the manager")));
+        }
+        Ok(())
     }
 
     /// Records a signed certificate, which its applicant gets once that is durable. Returns the refusal, if any.
@@ -114,6 +128,7 @@ impl Access {
     ) -> Vec<Output> {
         let Some((applicant, grant)) = self.signing.remove(&conn) else { return Vec::new() };
         let changed = signed.map_err(Refusal::Failed).and_then(|(certificate, authorities)| {
+            self.check_succession(&grant)?;
             let answer = Answer::Issued(applicant.to, Applying::Issued { certificate, authorities });
             let edit = |list: &mut _| Ok(Waiter { entry: Some(applicant.record(list, &grant)?), answer });
             self.registry.change(now, edit, out)
@@ -136,7 +151,7 @@ impl Access {
         let Issuer { ca, own, group, admin } =
             asked.issuer.as_ref().ok_or_else(|| Refusal::Conflict(NO_USERS.to_owned()))?;
         if let (
-            CertsRequest::Invite { .. } | CertsRequest::InviteNodes { .. } | CertsRequest::Renew,
+            CertsRequest::Invite { .. } | CertsRequest::InviteNodes { .. } | CertsRequest::InviteStanding { .. } | CertsRequest::Renew,
             Err(why),
         ) = (request, ca)
         {
@@ -185,6 +200,12 @@ fn carry_out(
                 .invite_nodes((*digest, *count), terms.clone(), expires, now)
                 .map_err(Refusal::Invalid)?;
             Some(Entry::changed("certs invite").detail(format!("nodes {count} {}", Holder::of(*digest))))
+        }
+        CertsRequest::InviteStanding { digest, terms, within_ms, count } => {
+            let expires = WallMs(now.0.saturating_add(*within_ms));
+            list.certs.invite_standing((*digest, *count), terms, expires, now).map_err(Refusal::Invalid)?;
+            let detail = format!("nodes {count} {}, standing for {}", Holder::of(*digest), terms.name);
+            Some(Entry::changed("certs invite").detail(detail))
         }
         CertsRequest::Renew => {
             list.certs.ask_to_renew(now);

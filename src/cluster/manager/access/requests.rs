@@ -6,7 +6,7 @@ use gtstore_access::admin::{AccessReply, AccessRequest, Change, Logins, Refusal,
 use gtstore_access::audit::Entry;
 use gtstore_access::registry::NO_USERS;
 use gtstore_access::{AccessList, Asked, PasswordHash, Requester, names};
-use gtstore_protocol::ring::Table;
+use gtstore_protocol::ring::{Level, Table};
 use gtstore_protocol::types::Now;
 use gtstore_protocol::wire::certs::CertsRequest;
 use std::sync::Arc;
@@ -66,6 +66,11 @@ impl Access {
                 .and_then(|()| own_password(caller, *hash))
                 .and_then(|change| self.change_for(now, to, caller, &change, out)),
             (AccessRequest::Change(change), Some(caller)) => self.change_for(now, to, caller, change, out),
+            (AccessRequest::Certs(request @ CertsRequest::InviteStanding { .. }), Some(caller)) => table
+                .level
+                .permit(Level::ELEVEN, "a standing invitation")
+                .map_err(Refusal::Conflict)
+                .and_then(|()| self.administer(now, asked, caller, request, out)),
             (AccessRequest::Certs(request), Some(caller)) => {
                 self.administer(now, asked, caller, request, out)
             }
