@@ -216,7 +216,7 @@ impl Checkup {
         format!(
             "\nThe cluster is open: anybody who reaches {} over the network can read, write and change it. To \
              secure it, see 'gtstore help security'; if it is meant, start the servers with --open.\n",
-            names(&self.open)
+            self.names.label_text(&names(&self.open))
         )
     }
 

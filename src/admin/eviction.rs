@@ -51,17 +51,20 @@ pub fn answering(table: &Table, views: &Replies<ClusterStatus>) -> Option<String
 /// What to do about the certificates of evicted nodes.
 pub fn certificate_note(names: &Names, dead: &BTreeSet<NodeId>) -> Option<String> {
     let first = dead.first()?;
-    // The advice names the certificate by its id, since the node's successor may have the same name.
-    if let Some(holder) =
-        names.holder_of(*first).filter(|&it| dead.len() == 1 && names.held_by(it).count() == 1)
-    {
-        return Some(format!(
+    // The advice names a certificate by its id, since the node's successor may have the same name.
+    let note = |&node: &NodeId| {
+        let holder = names.holder_of(node).filter(|&it| names.held_by(it).count() == 1)?;
+        Some(format!(
             "The certificate of node {} stays valid, and gives access to all data. Unless its successor uses it, run \
              'gtstore certs revoke {holder}'.",
-            names.label(*first)
-        ));
+            names.label(node)
+        ))
+    };
+    if let Some(notes) = dead.iter().map(note).collect::<Option<Vec<_>>>() {
+        return Some(notes.join("\n"));
     }
-    let whose = if dead.len() == 1 { format!("node {first}") } else { "each of these nodes".to_owned() };
+    let whose =
+        if dead.len() == 1 { format!("node {}", names.label(*first)) } else { "each of these nodes".to_owned() };
     Some(format!(
         "The certificate of {whose} stays valid, and gives access to all data. Unless its successor uses it, find \
          it with 'gtstore certs list', and run 'gtstore certs revoke NAME'."

@@ -1,7 +1,12 @@
-//! Shows the [names of nodes](gtstore_access::names) beside their numbers.
+//! Shows people the [names of nodes](gtstore_access::names) in place of their numbers, and finds the nodes they type.
+//!
+//! Findings, refusals and tables are made with numbers, which is how programs get them. The names are put in last. A
+//! number stays beside a name only where the name alone would be ambiguous.
 
 use gtstore_access::names::{self, NodeName};
 use gtstore_protocol::certificate::Holder;
+use gtstore_protocol::limits::NODE_PORT;
+use gtstore_protocol::ring::Table;
 use gtstore_protocol::text::escaped;
 use gtstore_protocol::types::NodeId;
 use gtstore_protocol::wire::client::ClusterStatus;
@@ -10,13 +15,27 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The nodes that have a name.
 #[derive(Clone, Debug, Default)]
-pub struct Names(BTreeMap<NodeId, NodeName>);
+pub struct Names {
+    named: BTreeMap<NodeId, NodeName>,
+    /// The present members. A node that has left keeps its name, but does not make its successor's ambiguous.
+    members: BTreeSet<NodeId>,
+}
 
 impl Names {
     /// The names that a server has reported, and those that follow from the addresses in its status.
     pub fn new(told: &[NodeName], status: &ClusterStatus) -> Self {
-        let all = names::all(told, status.nodes.iter().map(|row| (row.node, row.addr.as_str())));
-        Self(all.into_iter().map(|named| (named.node, named)).collect())
+        Self::among(told, &status.nodes.iter().map(|row| (row.node, row.addr.as_str())).collect())
+    }
+
+    /// Like [`new`](Self::new), with the addresses in a table.
+    pub fn in_table(told: &[NodeName], table: &Table) -> Self {
+        Self::among(told, &table.present().map(|(node, member)| (node, member.addr.as_str())).collect())
+    }
+
+    fn among(told: &[NodeName], addrs: &BTreeMap<NodeId, &str>) -> Self {
+        let all = names::all(told, addrs.iter().map(|(&node, &addr)| (node, addr)));
+        let named = all.into_iter().map(|named| (named.node, named)).collect();
+        Self { named, members: addrs.keys().copied().collect() }
     }
 
     /// Adds `name` to each object in the array `rows`, whose `field` is a node's number.
@@ -29,26 +48,49 @@ impl Names {
     }
 
     pub fn of(&self, node: NodeId) -> Option<&str> {
-        self.0.get(&node).map(|named| named.name.as_str())
+        self.named.get(&node).map(|named| named.name.as_str())
+    }
+
+    /// The present members that have this name, or else this address. An address may lack the usual port.
+    pub fn find(&self, table: &Table, word: &str) -> Vec<NodeId> {
+        let present = table.present().map(|(node, _)| node);
+        let named: Vec<NodeId> = present.filter(|&node| self.of(node) == Some(word)).collect();
+        if !named.is_empty() {
+            return named;
+        }
+        let addrs = [word.to_owned(), format!("{word}:{NODE_PORT}"), format!("[{word}]:{NODE_PORT}")];
+        let is_typed = |addr: &str| addrs.iter().any(|typed| typed.eq_ignore_ascii_case(addr));
+        table.present().filter(|(_, member)| is_typed(&member.addr)).map(|(node, _)| node).collect()
     }
 
     /// The nodes whose certificates have this holder.
     pub fn held_by(&self, holder: Holder) -> impl Iterator<Item = NodeId> {
-        self.0.values().filter(move |named| named.holder == Some(holder)).map(|named| named.node)
+        self.named.values().filter(move |named| named.holder == Some(holder)).map(|named| named.node)
     }
 
     /// The holder of a node's certificate, if that is known.
     pub fn holder_of(&self, node: NodeId) -> Option<Holder> {
-        self.0.get(&node)?.holder
+        self.named.get(&node)?.holder
     }
 
-    /// A node's number with its name, as in `2 (db2)`; only the number if the node has no name.
+    /// A node as people see it: `db2`, or `2 (db2)` if that name is ambiguous, or `2` if it has no name.
     pub fn label(&self, node: NodeId) -> String {
-        self.of(node)
-            .map_or_else(|| node.to_string(), |name| format!("{node} ({})", escaped(name.as_bytes())))
+        match self.of(node).map(|name| escaped(name.as_bytes())) {
+            Some(name) if self.unique(node).is_some() => name,
+            Some(name) => format!("{node} ({name})"),
+            None => node.to_string(),
+        }
     }
 
-    /// Adds the node's name to each cell in these columns that holds a node's number.
+    /// A node as a word in a printed command: its name if that is unique and needs no quotes, or else its number.
+    pub fn word(&self, node: NodeId) -> String {
+        let is_plain = |name: &&str| {
+            !name.starts_with('-') && name.bytes().all(|it| it.is_ascii_alphanumeric() || b".-_".contains(&it))
+        };
+        self.unique(node).filter(is_plain).map_or_else(|| node.to_string(), str::to_owned)
+    }
+
+    /// Labels each cell in these columns that holds a node's number.
     pub fn label_rows(&self, mut rows: Vec<Vec<String>>, columns: &[usize]) -> Vec<Vec<String>> {
         for (_, cell) in
             rows.iter_mut().flat_map(|row| row.iter_mut().enumerate()).filter(|it| columns.contains(&it.0))
@@ -60,36 +102,87 @@ impl Names {
         rows
     }
 
-    /// Adds each node's name to the first `node N` that mentions the node in a text for people.
+    /// Labels each `node 1` and `nodes 1, 2` in a text for people. Ranges stay, and so does what is in double quotes,
+    /// which may be a key.
     pub fn label_text(&self, text: &str) -> String {
-        const WORD: &str = "node ";
-        let (mut labelled, mut seen) = (String::new(), BTreeSet::new());
-        for part in text.split_inclusive(WORD) {
-            let digits = part.bytes().take_while(u8::is_ascii_digit).count();
-            match part[..digits].parse().map(NodeId) {
-                Ok(node) if labelled.ends_with(WORD) && seen.insert(node) => {
-                    labelled += &(self.label(node) + &part[digits..]);
-                }
-                Ok(_) | Err(_) => labelled += part,
-            }
+        let (mut labelled, mut rest, mut is_list) = (String::new(), text, false);
+        while let Some(start) = rest.find(|letter: char| letter.is_ascii_digit()) {
+            let (before, from) = rest.split_at(start);
+            let (number, after) = from.split_at(from.bytes().take_while(u8::is_ascii_digit).count());
+            let ends_range = is_list && before == " to ";
+            is_list = ends_range || (is_list && before == ", ") || ends_with_word(before, "nodes ");
+            let is_range = ends_range || (is_list && after.starts_with(" to "));
+            let is_node = (is_list || ends_with_word(before, "node ")) && !is_range && !goes_on(after);
+            labelled += before;
+            let is_quoted = labelled.matches('"').count() % 2 == 1;
+            let label = number.parse().ok().filter(|_| is_node && !is_quoted).map(|id| self.label(NodeId(id)));
+            labelled += label.as_deref().filter(|label| !from.starts_with(label)).unwrap_or(number);
+            rest = after;
         }
-        labelled
+        labelled + rest
     }
+
+    /// The node's name, if typing it means this node and no other.
+    fn unique(&self, node: NodeId) -> Option<&str> {
+        let name = self.of(node).filter(|name| name.parse::<u32>().is_err())?;
+        let counts = |other: NodeId| self.members.contains(&other) || !self.members.contains(&node);
+        let is_shared = self.named.values().any(|it| it.node != node && it.name == name && counts(it.node));
+        (!is_shared).then_some(name)
+    }
+}
+
+/// Whether a text may mention a node by its number, so that it is worth asking for the names.
+pub fn mentions_node(text: &str) -> bool {
+    let precedes_number = |(at, _): (usize, &str)| {
+        ends_with_word(&text[..at], "node ") || ends_with_word(&text[..at], "nodes ")
+    };
+    text.match_indices(|letter: char| letter.is_ascii_digit()).any(precedes_number)
+}
+
+/// Whether a text ends with this word, in small letters or capitals.
+fn ends_with_word(text: &str, word: &str) -> bool {
+    let tail = text.len().checked_sub(word.len()).and_then(|at| text.get(at..));
+    tail.is_some_and(|tail| tail.eq_ignore_ascii_case(word))
+}
+
+/// Whether the digits before `after` are only the start of a word, such as an IP address.
+fn goes_on(after: &str) -> bool {
+    after.strip_prefix(['.', '-', '_']).unwrap_or(after).starts_with(char::is_alphanumeric)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// Nodes 1, 2 and so on with these names, of which only `members` are present.
+    fn names(all: &[&str], members: &[u32]) -> Names {
+        let named = |(id, name): (u32, &&str)| NodeName { node: NodeId(id), name: (*name).to_owned(), holder: None };
+        let told: Vec<_> = (1..).zip(all).map(named).collect();
+        Names::among(&told, &members.iter().map(|&id| (NodeId(id), "127.0.0.1:1")).collect())
+    }
+
     #[test]
-    fn a_text_names_each_node_once_and_leaves_other_numbers_alone() {
-        let names = Names::new(
-            &[NodeName { node: NodeId(2), name: "db2".to_owned(), holder: None }],
-            &ClusterStatus::default(),
-        );
-        assert_eq!(
-            names.label_text("2 of 3: node 21 and node 2 are down; start node 2, or another node "),
-            "2 of 3: node 21 and node 2 (db2) are down; start node 2, or another node "
-        );
+    fn a_text_names_its_nodes_and_leaves_other_numbers_alone() {
+        let names = names(&["a", "b", "c", "c"], &[1, 2, 3, 4]);
+        for (text, labelled) in [
+            ("Node 1 is down, as seen by nodes 2, 3, 21", "Node a is down, as seen by nodes b, 3 (c), 21"),
+            ("by node 1, 2 of 3 replicas, on node 2.", "by node a, 2 of 3 replicas, on node b."),
+            ("nodes 1, 2 to 14, 1 and the manager", "nodes a, 2 to 14, a and the manager"),
+            ("\"node 1\" is at node 1.2.3.4, é 1", "\"node 1\" is at node 1.2.3.4, é 1"),
+        ] {
+            assert!(mentions_node(text));
+            assert_eq!(names.label_text(text), labelled);
+            assert_eq!(names.label_text(labelled), labelled);
+        }
+        assert!(!mentions_node("3 nodes are up"));
+    }
+
+    #[test]
+    fn a_number_is_shown_only_where_the_name_would_not_do() {
+        let shown = |names: &Names| [1, 2, 3].map(|id| names.label(NodeId(id)));
+        let both = names(&["db", "db", "1"], &[1, 2, 3]);
+        assert_eq!(shown(&both), ["1 (db)", "2 (db)", "3 (1)"]);
+        assert_eq!(both.word(NodeId(2)), "2");
+        assert_eq!(shown(&names(&["db", "db"], &[2, 3])), ["1 (db)", "db", "3"]);
     }
 }

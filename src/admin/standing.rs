@@ -1,5 +1,6 @@
 //! The members in one status: their states as letters and words, whether they make a quorum, and notes on them.
 
+use super::names::Names;
 use gtstore_protocol::ring::{MemberState, Table};
 use gtstore_protocol::types::Health;
 use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
@@ -57,10 +58,10 @@ pub fn is_served(status: &ClusterStatus, table: &Table) -> bool {
 }
 
 /// Explains what happens next to waiting, leaving and evicted members.
-pub fn advice(status: &ClusterStatus) -> Option<String> {
+pub fn advice(status: &ClusterStatus, names: &Names) -> Option<String> {
     let named = |state: MemberState| {
         let nodes = status.nodes.iter().filter(|node| node.state == state);
-        let ids: Vec<String> = nodes.map(|node| node.node.to_string()).collect();
+        let ids: Vec<String> = nodes.map(|node| names.label(node.node)).collect();
         (!ids.is_empty()).then(|| ids.join(", "))
     };
     let waiting = named(MemberState::Waiting).map(|ids| {
@@ -80,7 +81,7 @@ pub fn advice(status: &ClusterStatus) -> Option<String> {
     let dead = status.nodes.iter().find(|node| node.health == Health::Down && node.sectors.0 > 0);
     let new = status.nodes.iter().find(|node| node.state == MemberState::Joining && node.sectors.0 == 0);
     let successor = dead.zip(new).filter(|_| status.moving == 0).map(|(dead, new)| {
-        let (dead, new) = (dead.node, new.node);
+        let (dead, new) = (names.word(dead.node), names.word(new.node));
         format!(
             "Joining: node {new}: it waits while node {dead} is down. If that is lost for good: 'gtstore cluster \
              replace {dead} {new} --apply'."
@@ -113,11 +114,11 @@ mod tests {
     fn a_node_that_is_no_ordinary_member_is_explained() {
         let status = |nodes| ClusterStatus { nodes, ..ClusterStatus::default() };
         let usual = [MemberState::Normal, MemberState::Joining].map(|state| node(1, state));
-        assert_eq!(advice(&status(usual.to_vec())), None);
+        assert_eq!(advice(&status(usual.to_vec()), &Names::default()), None);
         let others =
             [node(4, MemberState::Waiting), node(5, MemberState::Waiting), node(2, MemberState::Lost)];
         assert_eq!(others.iter().map(state_letters).collect::<Vec<_>>(), ["UW", "UW", "UG"]);
-        let said = advice(&status(others.to_vec())).unwrap();
+        let said = advice(&status(others.to_vec()), &Names::default()).unwrap();
         assert!(said.starts_with("Waiting: node 4, 5: owns nothing"), "{said}");
         assert!(said.contains("\nEvicted: node 2: it cannot rejoin"), "{said}");
     }

@@ -3,9 +3,10 @@
 //! This module only sends and waits. [`survey`] decides whom to ask and reads the replies.
 
 use super::exit::{Failure, warn};
+use super::limits::NAMES_WITHIN_MS;
 use super::options::Format;
 use super::suggest;
-use gtstore_admin::names::Names;
+use gtstore_admin::names::{Names, mentions_node};
 use gtstore_admin::survey::{self, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster};
 use gtstore_client::store::unexpected;
 use gtstore_client::{Call, Outcome, Reason, Store, StoreOptions, Target};
@@ -41,6 +42,18 @@ pub(crate) fn ask_certain_names(store: &mut Store) -> Names {
 /// The names that label nodes in table output. Other formats show node numbers, so no names are fetched for them.
 pub(crate) fn ask_labels(store: &mut Store, format: Format) -> Names {
     if format == Format::Table { ask_names(store, Target::Any) } else { Names::default() }
+}
+
+/// A message with the names of the nodes that it mentions. It keeps their numbers if the names do not come at once.
+pub(crate) fn with_names(store: &mut Store, text: &str) -> String {
+    if !mentions_node(text) {
+        return text.to_owned();
+    }
+    let names = store.within_ms(NAMES_WITHIN_MS, |store| {
+        let report = ask_one(store, Target::Any, &survey::security()).ok()?;
+        Some(Names::new(&report.names, &ask_one(store, Target::Any, &survey::status()).ok()?))
+    });
+    names.unwrap_or_default().label_text(text)
 }
 
 /// The settings of the store's keyspace. Checking them up front reports an unknown keyspace or an oversized
@@ -118,14 +131,15 @@ pub(crate) fn is_down(status: &ClusterStatus, node: NodeId) -> bool {
 
 /// Warns that a node has not replied. `what` is the information that was asked for, and `why` is the error. The error
 /// is left out if the cluster already knows that the node is down, unless another node has taken its address.
-pub(crate) fn warn_silent(status: &ClusterStatus, node: NodeId, what: &str, why: &str) {
+pub(crate) fn warn_silent(store: &mut Store, status: &ClusterStatus, node: NodeId, what: &str, why: &str) {
     let addr = status.nodes.iter().find(|row| row.node == node).map(|row| &row.addr);
     let is_taken = status.nodes.iter().any(|row| row.node != node && Some(&row.addr) == addr);
-    if is_down(status, node) && !is_taken {
-        warn(format_args!("node {node} is down, and does not say {what}"));
+    let text = if is_down(status, node) && !is_taken {
+        format!("node {node} is down, and does not say {what}")
     } else {
-        warn(format_args!("node {node} does not say {what}: {why}"));
-    }
+        format!("node {node} does not say {what}: {why}")
+    };
+    warn(with_names(store, &text));
 }
 
 /// Asks each listed node for its status, to find out whether it is really at its address.

@@ -72,7 +72,7 @@ pub(super) fn offer(cluster: &StoreOptions, before: &[String], word: &str) -> Of
         (Some(option), ..) => of_placeholder(help::placeholder(spec, option).unwrap_or_default()),
         (None, ..) if word.starts_with('-') => options(spec),
         (None, None, []) => first_words([("help".to_owned(), "explain a command".to_owned())]),
-        (None, None, ["help"]) => first_words([]),
+        (None, None, ["help"]) => first_words([("all".to_owned(), "every command and option".to_owned())]),
         (None, None, [first] | ["help", first]) | (None, Some(_), [first @ "mirror"]) => {
             let second = |spec: &Spec| Some((spec.second_word()?.to_owned(), spec.summary.to_owned()));
             let specs = commands::all().filter(|spec| spec.first_word() == *first);

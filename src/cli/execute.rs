@@ -1,6 +1,6 @@
 //! A parsed command, and running it, for the command line and the interactive shell alike.
 
-use super::ask::name_keyspace;
+use super::ask::{name_keyspace, with_names};
 use super::exit::{CommandResult, Exit, Failure};
 use super::interrupt::{self, Muted};
 use super::keys::print_conflict;
@@ -125,7 +125,11 @@ pub(super) fn execute(
     let done = done.or_else(|failure| {
         print_conflict(out, key.as_ref(), &failure)?;
         let keyspace = store.options().keyspace.clone();
-        Err(name_keyspace(store, &[&keyspace], failure))
+        let mut failure = name_keyspace(store, &[&keyspace], failure);
+        if globals.format == Format::Table && failure.exit != Exit::Interrupted {
+            failure.text = with_names(store, &failure.text);
+        }
+        Err(failure)
     });
     let flushed = out.flush();
     if interrupt::is_raised() && !done.as_ref().is_err_and(|failure| failure.exit == Exit::Interrupted) {

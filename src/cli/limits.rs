@@ -106,3 +106,6 @@ pub(crate) const MANAGER_STARTS_WITHIN: std::time::Duration = std::time::Duratio
 /// How long `certs invite` waits for managers to find each other. The DNS of Kubernetes remembers for 30 seconds that a
 /// name was missing.
 pub(crate) const MANAGERS_MEET_WITHIN: std::time::Duration = std::time::Duration::from_secs(60);
+/// How long a message waits for the names of the nodes that it mentions, in milliseconds. It may be about an outage,
+/// and numbers will do.
+pub(crate) const NAMES_WITHIN_MS: u32 = 500;

@@ -470,7 +470,7 @@ fn outlook(survey: &Survey) -> [String; 2] {
 fn the_verdict_on_a_dead_node_counts_the_copies_for_each_n() {
     let (seen, owners): (_, [&[u32]; 3]) = ([UP, UP, UP, DOWN], [&[1, 2, 3], &[2, 3, 4], &[3, 4, 1]]);
     let mut survey = Survey { table: table(&owners, 3), ..survey(&[(1, &seen), (2, &seen), (3, &seen)]) };
-    let served = "Node 4 (n4-1) is down: all keys are served";
+    let served = "Node n4-1 is down: all keys are served";
     assert_eq!(outlook(&survey), [&format!("{served}; 2 sectors have 2 of 3 copies."), "up, up, up, down"]);
 
     let pair = Keyspace { name: "pair".to_owned(), settings: KeyspaceSettings::majority(2) };
@@ -495,7 +495,7 @@ fn the_verdict_names_a_suspected_node_once_also_beside_a_dead_one() {
     assert_eq!(
         outlook(&survey(&[(1, &seen), (2, &doubting), (3, &seen)])),
         [
-            "Node 4 (n4-1) is down: all keys are served; node 3 (n3-1) is suspected.",
+            "Node n4-1 is down: all keys are served; node n3-1 is suspected.",
             "up, up, suspected, down"
         ]
     );

@@ -8,6 +8,7 @@ pub(super) mod users;
 
 pub(super) use security::security_statuses;
 
+use super::ask::with_names;
 use super::exit::{CommandResult, Exit, Failure};
 use super::interrupt;
 use super::output::{Output, cells, object};
@@ -129,7 +130,7 @@ impl Changed {
                 Link::Plain => "runs without a certificate, and lets anybody in",
                 Link::Certified(_) => "has not confirmed the change; see its log",
             };
-            say(format!("warning: node {node} {why}"));
+            say(with_names(store, &format!("warning: node {node} {why}")));
         }
         Self { version, unconfirmed }
     }

@@ -2,6 +2,7 @@
 
 use super::unready::Clients;
 use super::{change, standing};
+use crate::ask::{ask_labels, with_names};
 use crate::ask::ask_members;
 use crate::cluster::driver::Driver;
 use crate::exit::{CommandResult, Failure};
@@ -47,7 +48,9 @@ pub(crate) fn status(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     }
     let headings =
         ["Server", "Mode", "Certificate", "Users up to date", "Anonymous clients", "Plain clients"];
-    out.rows(&headings, &[], rows.iter().map(Row::cells).collect())?;
+    let names = ask_labels(store, out.format);
+    let cells = |row: &Row| row.cells().iter().map(|cell| names.label_text(cell)).collect();
+    out.rows(&headings, &[], names.label_rows(rows.iter().map(cells).collect(), &[0]))?;
     if out.format == Format::Table && !clients.is_empty() {
         write!(out, "\nThese clients have read or written keys:\n{}", clients.lines())?;
     }
@@ -85,6 +88,7 @@ pub(crate) fn close(
             SecurityStatus { .. } => continue,
         };
         let server = if server == MANAGER { "the manager".to_owned() } else { format!("node {server}") };
+        let server = with_names(store, &server);
         say(format!(
             "warning: {server} served clients without {lacking} in the last {lately}; they are refused now"
         ));

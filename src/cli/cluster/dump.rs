@@ -106,8 +106,12 @@ pub(crate) fn dump_node(store: &mut Store, out: &mut Output<'_>, named: &Named) 
     let [(&node, member)] =
         table.members.iter().filter(|entry| found.contains(entry.0)).collect::<Vec<_>>()[..]
     else {
-        let count = if found.is_empty() { "no" } else { "more than one" };
-        return Err(Failure::new(Exit::Usage, format!("there is {count} {named}; see `gtstore status`")));
+        let text = if found.is_empty() {
+            format!("there is no {named}; see `gtstore status`")
+        } else {
+            format!("there is more than one {named}: name {} by number", crate::output::joined(&found, " or "))
+        };
+        return Err(Failure::new(Exit::Usage, text));
     };
     let seen = roll_call(store, Roster::of([(node, member.addr.clone())]));
     if let Some(other) = seen.replaced.get(&node) {

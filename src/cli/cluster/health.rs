@@ -40,7 +40,8 @@ pub(crate) fn watch(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
             (Ok(found), Format::Table) if redraws => {
                 write!(out, "{CLEAR}{}", coloured(found, &found.report()))?;
             }
-            (Ok(found), Format::Table | Format::Plain) => writeln!(out, "{}", found.one_line())?,
+            (Ok(found), Format::Table) => writeln!(out, "{}", found.names.label_text(&found.one_line()))?,
+            (Ok(found), Format::Plain) => writeln!(out, "{}", found.one_line())?,
             (Err(failure), Format::Json) => {
                 out.json(object([("well", Value::Null), ("error", failure.text.clone().into())]))?;
             }

@@ -38,7 +38,7 @@ pub(crate) fn hints(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     out.flush()?;
     for (node, answer) in &answers {
         if let Err(why) = answer {
-            warn_silent(&status, *node, "which hints it holds", why);
+            warn_silent(store, &status, *node, "which hints it holds", why);
         }
     }
     if all_silent(&answers) {

@@ -1,6 +1,6 @@
 //! `repair`: has every node compare its copies with the other owners now, and waits for that.
 
-use crate::ask::{ask_each, ask_labels, ask_status, roll_call, warn_silent};
+use crate::ask::{ask_each, ask_labels, ask_status, roll_call, warn_silent, with_names};
 use crate::exit::{CommandResult, Exit, Failure, warn};
 use crate::interrupt;
 use crate::options::Format;
@@ -52,7 +52,7 @@ pub(crate) fn repair(
     }
     // Flush, so that the result precedes any message on standard error.
     out.flush()?;
-    conclude(&status, &rows, waits)
+    conclude(store, &status, &rows, waits)
 }
 
 /// Polls until all nodes are done or `--timeout-ms`, if given, has passed.
@@ -100,15 +100,15 @@ fn wait(store: &mut Store, nodes: &Roster, rows: &mut Rows) -> CommandResult {
 }
 
 /// Reports incomplete repairs on standard error and chooses the exit code.
-fn conclude(status: &ClusterStatus, rows: &Rows, waits: bool) -> CommandResult {
+fn conclude(store: &mut Store, status: &ClusterStatus, rows: &Rows, waits: bool) -> CommandResult {
     for (node, said) in rows {
         match said {
-            Err(why) => warn_silent(status, *node, "how far it is", why),
-            Ok(row) if row.missed > 0 => warn(format_args!(
+            Err(why) => warn_silent(store, status, *node, "how far it is", why),
+            Ok(row) if row.missed > 0 => warn(with_names(store, &format!(
                 "node {node} could not compare {} of its shards: their other owners are away, or \
                  cannot do it now; see 'gtstore health'",
                 row.missed
-            )),
+            ))),
             Ok(_) => {}
         }
     }

@@ -51,7 +51,7 @@ fn collect(store: &mut Store, time: &str) -> Result<Map<String, Value>, Failure>
         ("time", time.into()),
         ("version", env!("CARGO_PKG_VERSION").into()),
         ("health", Checkup::of(&survey).json().into()),
-        ("status", json_of(|out| status::print(store, out, &survey))),
+        ("status", json_of(|out| status::print(store, out, &survey, true))),
         ("upgrade", json_of(|out| upgrade::show(store, out, None))),
         ("servers", diagnostics(store, &survey)?),
         ("keyspaces", json_of(|out| keyspace::list(store, out))),

@@ -6,7 +6,7 @@ use super::versions::Versions;
 use crate::ask::{ask_each, ask_one};
 use crate::exit::CommandResult;
 use crate::options::Format;
-use crate::output::{Output, cell, plain, table_sparing};
+use crate::output::{Output, cell, plain, table, table_sparing};
 use gtstore_admin::checkup::Checkup;
 use gtstore_admin::diagnosis::manager_clock_offset_ms;
 use gtstore_admin::json::{json_process, json_status};
@@ -17,6 +17,7 @@ use gtstore_admin::status::Known;
 use gtstore_admin::survey::{self, Replies, Roster, Survey};
 use gtstore_admin::usage::{json_disk, json_keyspaces};
 use gtstore_client::{Store, Target};
+use gtstore_protocol::ring::MemberState;
 use gtstore_protocol::text::{counted, escaped, human_bytes};
 use gtstore_protocol::types::{NodeId, Room};
 use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
@@ -25,7 +26,10 @@ use gtstore_protocol::wire::{SelfReport, StorageUse, Vitals};
 use serde_json::{Map, Value};
 use std::io::Write;
 
-/// The usual columns.
+/// The columns without `--wide`.
+const BRIEF: [&str; 6] = ["Node", "State", "Address", "Sectors", "Keys", "Data"];
+
+/// The usual columns of `--wide`.
 const HEADINGS: [&str; 12] = [
     "State",
     "Health",
@@ -94,12 +98,12 @@ const OPTIONAL_COLUMNS: [Column; 5] = [
     Column { heading: "Refused", is_needed: |vitals| vitals.refused > 0, cell: |known| cell(known.refused) },
 ];
 
-pub(crate) fn status(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
+pub(crate) fn status(store: &mut Store, out: &mut Output<'_>, is_wide: bool) -> CommandResult {
     let survey = ask(store, Listing::IfOverdue)?;
-    print(store, out, &survey)
+    print(store, out, &survey, is_wide)
 }
 
-pub(super) fn print(store: &mut Store, out: &mut Output<'_>, survey: &Survey) -> CommandResult {
+pub(super) fn print(store: &mut Store, out: &mut Output<'_>, survey: &Survey, is_wide: bool) -> CommandResult {
     let (found, reports) = (Checkup::of(survey), &survey.reports);
     let status = &found.status;
     match out.format {
@@ -123,9 +127,15 @@ pub(super) fn print(store: &mut Store, out: &mut Output<'_>, survey: &Survey) ->
         Format::Table => {
             writeln!(out, "{}\n{}", coloured(&found, &found.headline()), found.causes())?;
             let versions = Versions::ask(store, survey)?;
-            let table =
-                status_table(status, &found.names, reports, &versions, &ask_storage(store, status, reports));
-            write!(out, "{}{}\n{table}", status_head(status, &versions), legend(&table))?;
+            out.text(&found.names.label_text(&status_head(status, &versions)))?;
+            if is_wide {
+                let used = ask_storage(store, status, reports);
+                let table = status_table(status, &found.names, reports, &versions, &used);
+                let letters = standing::LETTERS.replace("; ", "\n       ");
+                write!(out, "{letters}\n{}\n{table}", legend(&table))?;
+            } else {
+                write!(out, "\n{}", brief_table(status, &found.names))?;
+            }
             for table in survey.table.iter().filter(|table| table.is_resizing()) {
                 let changes = table.keyspaces.iter().filter_map(|(&id, keyspace)| {
                     Some(format!("{} from {} to {}", keyspace.name, keyspace.settings.n, table.next_n(id)?))
@@ -135,7 +145,7 @@ pub(super) fn print(store: &mut Store, out: &mut Output<'_>, survey: &Survey) ->
             if survey.group.managers.len() > 1 {
                 write!(out, "\n{}", managers::listing(&survey.group))?;
             }
-            if let Some(text) = standing::advice(status) {
+            if let Some(text) = standing::advice(status, &found.names) {
                 writeln!(out, "\n{text}")?;
             }
         }
@@ -209,14 +219,31 @@ fn status_head(status: &ClusterStatus, versions: &Versions) -> String {
     };
     format!(
         "Cluster {}, {serving}: {} copies, {} sectors, table epoch {}, as {by} sees it\n\
-         {}{}\n",
+         {}",
         status.cluster_id,
         status.n,
         status.sectors,
         status.epoch,
-        versions.line(),
-        standing::LETTERS.replace("; ", "\n       ")
+        versions.line()
     )
+}
+
+fn brief_table(status: &ClusterStatus, names: &Names) -> String {
+    let row = |node: &NodeStatus| {
+        let known = Known::of(node, status.observer);
+        let state = match node.state {
+            MemberState::Normal => node.health.to_string(),
+            state @ (MemberState::Joining
+            | MemberState::Leaving
+            | MemberState::Left
+            | MemberState::Waiting
+            | MemberState::Lost
+            | MemberState::Removed) => format!("{}, {state}", node.health),
+        };
+        let (sectors, data) = (node.sectors.0.to_string(), cell(known.bytes.map(human_bytes)));
+        vec![names.label(node.node), state, node.addr.clone(), sectors, cell(known.keys), data]
+    };
+    table(&BRIEF, &[3, 4, 5], status.nodes.iter().map(row).collect())
 }
 
 /// A line for each column of [`LEGEND`] that the table had room for.
@@ -280,7 +307,6 @@ fn status_row(node: &NodeStatus, known: &Known, bytes: String) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use gtstore_protocol::ring::MemberState;
     use gtstore_protocol::types::{Epoch, Health, Incarnation};
 
     fn node(up: bool, epoch: u64) -> NodeStatus {
@@ -315,6 +341,15 @@ mod tests {
         assert_eq!(shown(&node(false, 0), 0), ["-"; 5], "never heard of since the manager started");
         assert_eq!(shown(&node(true, 1), 1)[2], "-", "another node's requests are not told to nodes");
         assert_eq!(shown(&node(true, 1), 2)[2], "3");
+    }
+
+    #[test]
+    fn the_brief_table_names_a_node_and_says_its_state_in_words() {
+        let nodes = vec![NodeStatus { state: MemberState::Leaving, ..node(true, 1) }];
+        let status = ClusterStatus { nodes, ..ClusterStatus::default() };
+        let text = brief_table(&status, &Names::new(&[], &status));
+        let words: Vec<&str> = text.split_whitespace().collect();
+        assert_eq!(words.join(" "), "Node State Address Sectors Keys Data n2-1 up, leaving n2:1 4 5 7 B");
     }
 
     #[test]

@@ -42,7 +42,7 @@ pub(crate) fn transfers(store: &mut Store, out: &mut Output<'_>) -> CommandResul
     out.flush()?;
     interrupt::check()?;
     for (node, why) in &seen.silent {
-        warn_silent(&seen.status, *node, "how far it is", why);
+        warn_silent(store, &seen.status, *node, "how far it is", why);
     }
     Ok(())
 }
@@ -161,7 +161,7 @@ fn line(tally: &Tally, seen: &Seen) -> String {
         text +=
             &format!("; node {node} is down, and {part}: start it, or see 'gtstore help cluster replace'");
     }
-    text
+    seen.names.label_text(&text)
 }
 
 /// A row for each pair of nodes.

@@ -2,10 +2,12 @@
 //! compatibility level, which turns on the newer formats.
 
 use super::driver::{Driver, label};
+use crate::ask::ask_labels;
 use crate::direct::Endpoint;
 use crate::exit::{CommandResult, Exit, Failure, warn};
 use crate::interrupt;
 use crate::output::{Output, cell, table};
+use gtstore_admin::names::Names;
 use gtstore_admin::upgrade::{self, NextStep, Row, Surveying, Unfinished, Upgrade};
 use gtstore_client::Store;
 use gtstore_protocol::limits::cli::PROBE_EVERY;
@@ -31,7 +33,8 @@ pub(crate) fn show(store: &mut Store, out: &mut Output<'_>, wait_ms: Option<u64>
         }
         interrupt::sleep(PROBE_EVERY)?;
     };
-    print(out, &upgrade)?;
+    let names = ask_labels(store, out.format);
+    print(out, &upgrade, &names)?;
     if wait_ms.is_some() && matches!(upgrade.step, NextStep::Wait(_)) {
         Err(Failure::new(Exit::NotWell, ""))
     } else {
@@ -82,15 +85,17 @@ fn look(store: &mut Store) -> Result<Upgrade, Failure> {
     driver.run(store, upgrade::look(driver.contact.clone(), Surveying::Always))
 }
 
-fn print(out: &mut Output<'_>, upgrade: &Upgrade) -> CommandResult {
+fn print(out: &mut Output<'_>, upgrade: &Upgrade, names: &Names) -> CommandResult {
     let row = |row: &Row| {
         let ((version, level_max), state) = (row.known().unzip(), upgrade.state_of(row).to_owned());
         vec![label(row.at.server), row.at.addr.clone(), cell(version), cell(level_max), state]
     };
     let cells: Vec<_> = upgrade.rows.iter().map(row).collect();
-    let shown = table(&["Server", "Address", "Version", "Newest level", "State"], &[3], cells.clone());
+    let named = cells.iter().map(|row| row.iter().map(|cell| names.label_text(cell)).collect()).collect();
+    let shown = table(&["Server", "Address", "Version", "Newest level", "State"], &[3], named);
     let advice: String =
         upgrade.cautions.iter().chain([&upgrade.step.advice()]).map(|line| format!("{line}\n")).collect();
+    let advice = names.label_text(&advice);
     let text = format!("The cluster is at level {}.\n\n{shown}\n{advice}", cell(upgrade.level()));
     out.report(&text, &cells, upgrade.json())
 }

@@ -12,10 +12,13 @@ use gtstore_server::args::with_default_port;
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "status",
-        usage: "",
+        usage: "[--wide]",
         summary: "one row per node: is it up, what does it hold",
-        options: &[],
-        parse: |given| given.none().map(|()| Command::report(status::status)),
+        options: &[flag("wide")],
+        parse: |given| {
+            let is_wide = given.has("wide");
+            given.none().map(|()| Command::report(move |store, out| status::status(store, out, is_wide)))
+        },
         help: STATUS_HELP,
     },
     Spec {
@@ -124,10 +127,14 @@ fn dump(given: &Arguments<'_>) -> Result<Command, Failure> {
 }
 
 const STATUS_HELP: &str = "\
-gtstore status
+gtstore status [--wide]
 
 First what 'gtstore health' says ('health' in json); the exit code is 0 whatever that is.
-Then one row per node. The first letter is its health as the contacted server sees it (U up;
+Then one row per node: its name, its state and address, and the sectors, keys and data it holds.
+A node that has no name of its own is shown by its number.
+
+--wide adds the other columns, and shows the state as two letters. The first is its health
+as the contacted server sees it (U up;
 S suspected: silent for a moment; C cut off: others hear it; D down: nobody does), the second
 its standing: N normal; J joining, being given its first sectors; L leaving, handing over all
 it has; W waiting, owning nothing until 'cluster join', as a node that is started with --manual
@@ -138,7 +145,7 @@ flight. 'Incarnation' rises at each start, and whenever it has dropped sectors, 
 count restarts. 'Keys' are those that can be read. Keys and data are as each node last reported them,
 up to half a second ago, and include sectors that have moved away until it drops them.
 
-These columns are there only when a node has something to say in them:
+With --wide, these columns are there only when a node has something to say in them:
   Dead keys   deleted and expired keys, which it holds until they are reaped
   Damaged     sectors in which its log was found damaged: their other owners serve them, and
               fill them again

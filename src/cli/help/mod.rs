@@ -16,7 +16,30 @@ use layout::{Block, blocks, render};
 const SYNOPSIS_COLUMNS: usize = 26;
 
 const ABOUT: &str = "a distributed, replicated key-value store";
-const USAGE: [&str; 2] = ["gtstore [OPTIONS] COMMAND [ARGUMENTS]", "gtstore help [COMMAND]"];
+const USAGE: [&str; 2] = ["gtstore [OPTIONS] COMMAND [ARGUMENTS]", "gtstore help [COMMAND|all]"];
+
+/// What `help` alone prints. It fits a terminal of 24 lines.
+const BRIEF: &str = "\
+Commands to begin with
+  dev                    start a cluster on this machine, to try things out
+  put, get, del, keys    write, read, delete and list keys
+  import, export         move keys from and to files
+  keyspace               create, change and list keyspaces
+  txn, lock, watch       transactions, locks, and following changes
+  health, status         is the cluster well, and what does each node hold
+  cluster                add, remove, replace and upgrade servers
+  backup, mirror         back up and restore; keep a standby copy
+  user, token, certs     logins, rights and certificates
+  shell                  a prompt for all of these
+
+Common options
+  -m HOST[:PORT]         where the cluster is; 127.0.0.1 if not given
+  --tls DIR              the certificates for a secure cluster
+  -k NAME                the keyspace of the keys
+  -o json|plain          stable output for programs
+
+'gtstore help all' lists every command, option and exit code.
+";
 
 const OPTIONS: &str = "\
 Options, before or after the command
@@ -113,18 +136,15 @@ fn source(name: &str) -> Option<&'static str> {
     if name == "cluster" { Some(CLUSTER_HELP) } else { spec.map(|spec| spec.help) }
 }
 
-/// Help about one command, or about all.
+/// Help about one command, about `all`, or else the first screen.
 ///
 /// # Errors
 /// There is no such command.
 pub(super) fn text(screen: Screen, about: Option<&str>) -> Result<String, Failure> {
-    // `help help` shows the overview.
-    let Some(about) = about.filter(|about| *about != "help") else {
+    let Some(about) = about.filter(|about| !["all", "help"].contains(about)) else {
         let [usual, help] = USAGE;
-        return Ok(format!(
-            "gtstore - {ABOUT}\n\nUsage: {usual}\n       {help}\n\n{}",
-            render(screen, &overview())
-        ));
+        let body = render(screen, &if about.is_some() { overview() } else { BRIEF.to_owned() });
+        return Ok(format!("gtstore - {ABOUT}\n\nUsage: {usual}\n       {help}\n\n{body}"));
     };
     let first = about.split(' ').next().unwrap_or(about);
     if commands::is_process_command(first) {
@@ -138,7 +158,7 @@ pub(super) fn text(screen: Screen, about: Option<&str>) -> Result<String, Failur
 /// What `help` alone prints at a prompt: the commands without the reference that follows them.
 pub(super) fn at_prompt(screen: Screen, has_processes: bool) -> String {
     let processes = if has_processes { processes() + "\n" } else { String::new() };
-    let more = "'help COMMAND' explains one, and 'help help' adds options and exit codes.\n\
+    let more = "'help COMMAND' explains one, and 'help all' adds options and exit codes.\n\
                 'use KEYSPACE' chooses the keyspace for the commands that follow.\n\
                 Tab completes, Ctrl-C ends a command, and 'exit' leaves.\n";
     render(screen, &format!("{}{processes}{more}", list()))
@@ -198,10 +218,19 @@ mod tests {
             assert!(overview().contains(&format!("  {name} ")), "{name}");
             assert!(plain(name).starts_with(&format!("gtstore {name}")), "{name}");
         }
-        assert_eq!(plain("help"), text(Screen::default(), None).unwrap());
+        assert_eq!(plain("help"), plain("all"));
         assert_eq!(plain("leave"), plain("cluster leave"), "as the shell has it");
         assert_eq!(plain("get k"), plain("get"));
         assert!(text(Screen::default(), Some("frobnicate")).is_err());
+    }
+
+    #[test]
+    fn help_alone_fits_a_screen_and_names_only_commands() {
+        assert!(text(Screen::default(), None).unwrap().lines().count() <= 24);
+        let rows = BRIEF.lines().skip(1).take_while(|line| !line.is_empty());
+        for word in rows.flat_map(|row| row.trim().split("  ").next().unwrap().split(", ")) {
+            assert!(source(word).is_some(), "{word}");
+        }
     }
 
     #[test]

@@ -24,7 +24,8 @@ pub(crate) fn one(
     seen: Option<Context>,
 ) -> CommandResult {
     let call = Call::Delete { item: store.item(key, store.options().w), context: seen };
-    print(out, key, store.call(call).and_then(blocking::written))
+    let result = store.call(call).and_then(blocking::written);
+    print(store, out, key, result)
 }
 
 /// `del KEY KEY...`: a line for each key. The exit code is that of the first failure, or else 3 if a key was missing.
@@ -37,7 +38,7 @@ pub(crate) fn many(store: &mut Store, out: &mut Output<'_>, keys: &[Key]) -> Com
     }
     let mut exits = Vec::new();
     for (key, result) in keys.iter().zip(results) {
-        let Err(failure) = print(out, key, result) else { continue };
+        let Err(failure) = print(store, out, key, result) else { continue };
         if failure.cause.as_ref().is_some_and(|cause| cause.reason == Some(Reason::UnknownKeyspace)) {
             return Err(failure);
         }
@@ -128,10 +129,10 @@ fn delete_each(store: &mut Store, keys: &[Key]) -> Vec<Result<Written, Error>> {
     store.many(keys, call, blocking::written)
 }
 
-fn print(out: &mut Output<'_>, key: &[u8], result: Result<Written, Error>) -> CommandResult {
+fn print(store: &mut Store, out: &mut Output<'_>, key: &[u8], result: Result<Written, Error>) -> CommandResult {
     let written = result.map_err(|error| Failure::of_key("del", key, &error))?;
     if written.written {
-        return print_written(out, "deleted", key, &written);
+        return print_written(store, out, "deleted", key, &written);
     }
     Err(not_found(out, key, &Entry { by: written.by, ..Entry::default() })?)
 }

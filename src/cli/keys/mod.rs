@@ -10,6 +10,7 @@ pub(super) mod strong;
 pub(super) mod trace;
 pub(super) mod watch;
 
+use crate::ask::with_names;
 use crate::exit::{CommandResult, Exit, Failure, warn};
 use crate::files::target::Target;
 use crate::options::Format;
@@ -44,7 +45,8 @@ impl Put {
 }
 
 pub(crate) fn put(store: &mut Store, out: &mut Output<'_>, key: &[u8], put: Put) -> CommandResult {
-    print_written(out, "stored", key, &put.send(store, key)?)
+    let written = put.send(store, key)?;
+    print_written(store, out, "stored", key, &written)
 }
 
 /// Reads a file, or standard input for `-`. Reads at most one byte over the limit, which is enough to have it rejected.
@@ -66,9 +68,12 @@ pub(crate) fn read_input(path: &str, what: &str, bytes_max: usize) -> Result<Vec
     read.map_err(|error| Failure::error(format!("cannot read {name}: {error}")))
 }
 
-fn print_written(out: &mut Output<'_>, verb: &str, key: &[u8], written: &Written) -> CommandResult {
+fn print_written(store: &mut Store, out: &mut Output<'_>, verb: &str, key: &[u8], written: &Written) -> CommandResult {
     let Written { by, context, .. } = written;
-    let text = format!("OK, {verb} {}{} ({})\n", quoted(key), version_clause(context), stood_behind(by));
+    // The names cost two more requests, which a script should not pay for with each write.
+    let is_read = out.format == Format::Table && io::stdout().is_terminal();
+    let whom = if is_read { with_names(store, &stood_behind(by)) } else { stood_behind(by) };
+    let text = format!("OK, {verb} {}{} ({whom})\n", quoted(key), version_clause(context));
     let mut row = cells(&[&"OK", &by.coordinator, &context_hex(context)]);
     row.extend(written.version().map(|version| version.to_string()));
     let mut json = object([("result", verb.into())]);
@@ -286,7 +291,7 @@ pub(crate) fn print_pair(out: &mut Output<'_>, key: &[u8], value: &[u8]) -> Comm
 pub(crate) fn short_put(store: &mut Store, out: &mut Output<'_>, key: &[u8], put: Put) -> CommandResult {
     let written = put.send(store, key)?;
     if out.format == Format::Json {
-        return print_written(out, "stored", key, &written);
+        return print_written(store, out, "stored", key, &written);
     }
     Ok(writeln!(out, "OK, server{}", written.by.coordinator)?)
 }

@@ -22,7 +22,7 @@ pub(crate) fn run(store: &mut Store, out: &mut Output<'_>, key: &[u8], command: 
     match out.format {
         Format::Json => out.json(json_effect(key, &command.action, effect, &written.by, &written.context))?,
         Format::Table | Format::Plain if written.written => {
-            print_applied(out, key, &command.action, effect.number, &written)?;
+            print_applied(store, out, key, &command.action, effect.number, &written)?;
         }
         Format::Table | Format::Plain => {}
     }
@@ -88,6 +88,7 @@ fn unmet(condition: &Condition, version: u64) -> String {
 
 #[deny(clippy::wildcard_enum_match_arm)]
 fn print_applied(
+    store: &mut Store,
     out: &mut Output<'_>,
     key: &[u8],
     action: &Action,
@@ -104,7 +105,7 @@ fn print_applied(
         Action::Put(_) | Action::Lease { .. } | Action::Redis { .. } | Action::Restore { .. } => "stored",
         _ => "changed",
     };
-    print_written(out, verb, key, written)
+    print_written(store, out, verb, key, written)
 }
 
 /// The result of [`Action::Ttl`], for people.

@@ -2,7 +2,6 @@
 
 use crate::exit::Failure;
 use gtstore_admin::names::Names;
-use gtstore_protocol::limits::NODE_PORT;
 use gtstore_protocol::ring::{Change, Table};
 use gtstore_protocol::types::{NodeId, SectorId};
 use gtstore_server::args;
@@ -64,20 +63,9 @@ impl Typed {
 impl Named {
     /// The members that match this id, address or name.
     pub(crate) fn members(&self, table: &Table, names: &Names) -> Vec<NodeId> {
-        let at =
-            |addr: &str| table.present().filter(|entry| entry.1.addr == addr).map(|entry| entry.0).collect();
         match self {
             Named::Id(node) => table.members.get(node).map(|_| *node).into_iter().collect(),
-            Named::Addr(addr) => at(addr),
-            Named::Name(name) => {
-                let present = table.present().map(|(node, _)| node);
-                let named: Vec<NodeId> = present.filter(|&node| names.of(node) == Some(name)).collect();
-                if named.is_empty() {
-                    at(&args::with_default_port(name, NODE_PORT).unwrap_or_default())
-                } else {
-                    named
-                }
-            }
+            Named::Addr(word) | Named::Name(word) => names.find(table, word),
         }
     }
 }

@@ -3,6 +3,7 @@
 use super::ask::ask_all;
 use super::driver::{ask_contact, run};
 use super::keys::{entry, other_answer, respond};
+use super::nodes::{find_node, take_node};
 use super::params::Params;
 use super::problem::{failed, problem, wrong};
 use super::{Answered, Next, transactions};
@@ -44,10 +45,12 @@ pub(super) fn slow(mut params: Params) -> Answered {
         Some(b"slowest") => true,
         Some(_) => return Err(wrong("order is newest or slowest")),
     };
-    let only = params.number("node", 1, u32::MAX)?.map(NodeId);
+    let only = take_node(&mut params)?;
     params.finish()?;
-    ask_activity(Ask::Slow { by_duration, limit: 0 }, only, move |answers| {
-        activity::slow(answers, by_duration, SLOW_SHOWN)
+    find_node(only, move |only| {
+        ask_activity(Ask::Slow { by_duration, limit: 0 }, only, move |answers| {
+            activity::slow(answers, by_duration, SLOW_SHOWN)
+        })
     })
 }
 

@@ -3,6 +3,7 @@
 use super::ask::{ask_each, ask_json_status, ask_members, ask_status, ask_table};
 use super::compat::dynamo::KILLED;
 use super::keys::{json, respond};
+use super::nodes::{find_nodes, is_node};
 use super::problem::{other_method, problem, wrong};
 use super::tags::Conditions;
 use super::{Answered, Gateway, Next};
@@ -12,6 +13,7 @@ use gtstore_admin::ranges::Owned;
 use gtstore_admin::rights::json_rights;
 use gtstore_admin::survey::{self, Replies, Roster, answered};
 use gtstore_admin::usage::json_usage;
+use gtstore_protocol::client::Target;
 use gtstore_protocol::http::{Method, Request};
 use gtstore_protocol::ring::{Sector, Table};
 use gtstore_protocol::types::{NodeId, SectorId};
@@ -141,7 +143,14 @@ fn faults_in_force() -> Answered {
 fn set_faults(body: &[u8]) -> Answered {
     let groups = super::body::list(body, "partition")?;
     let groups = read_groups(&groups)
-        .ok_or_else(|| wrong("groups of nodes are lists of numbers, as in {\"partition\":[[1,2],[3]]}"))?;
+        .ok_or_else(|| wrong("groups of nodes are lists of names or numbers, as in {\"partition\":[[1,2],[3]]}"))?;
+    find_nodes(Target::Any, groups.concat(), move |nodes| {
+        let mut nodes = nodes.into_iter();
+        partition(groups.iter().map(|group| nodes.by_ref().take(group.len()).collect()).collect())
+    })
+}
+
+fn partition(groups: Vec<BTreeSet<NodeId>>) -> Answered {
     let mut named = BTreeSet::new();
     if let Some(twice) = groups.iter().flatten().find(|node| !named.insert(**node)) {
         return Err(wrong(&format!("node {twice} is in two groups")));
@@ -163,8 +172,11 @@ fn set_faults(body: &[u8]) -> Answered {
     })
 }
 
-fn read_groups(groups: &[Value]) -> Option<Vec<BTreeSet<NodeId>>> {
-    let node = |node: &Value| u32::try_from(node.as_u64()?).ok().filter(|&id| id != 0).map(NodeId);
+fn read_groups(groups: &[Value]) -> Option<Vec<Vec<String>>> {
+    let node = |node: &Value| {
+        let word = node.as_str().map(str::to_owned).or_else(|| node.as_u64().map(|id| id.to_string()));
+        word.filter(|word| is_node(word))
+    };
     let group = |group: &Value| group.as_array()?.iter().map(node).collect();
     groups.iter().map(group).collect()
 }

@@ -1,11 +1,12 @@
-//! `/v1/history/...`: series and events, from this server's own copy of the history. No other server is asked.
+//! `/v1/history/...`: series and events, from this server's own copy of the history.
 
 use super::checkup::ask_survey;
 use super::keys::respond;
+use super::nodes::{find_node, take_node};
 use super::params::Params;
 use super::problem::wrong;
 use super::{Answered, Gateway, Next, Output};
-use crate::history::Store;
+use crate::history::{SharedStore, Store};
 use crate::history::entry::{Event, Row, Source, Step, Tone, Track};
 use crate::history::figures::{COLUMNS, REQUESTS};
 use crate::history::limits::{EVENTS_KEPT, KEYSPACES_CHARTED};
@@ -70,8 +71,12 @@ impl<'a> Grid<'a> {
 
 /// `GET /v1/history/series`.
 pub(super) fn series(gateway: &Gateway, now: Now, mut params: Params) -> Answered {
+    let history = gateway.history.clone();
+    find_node(take_node(&mut params)?, move |node| series_of(&history, now, node, params))
+}
+
+fn series_of(history: &SharedStore, now: Now, node: Option<NodeId>, mut params: Params) -> Answered {
     let range = (params.parsed("to")?, params.parsed("span")?.unwrap_or(Step::Fine.kept_ms()));
-    let node = params.number("node", 1, u32::MAX)?.map(NodeId);
     let (keyspace, names) = (params.parsed::<String>("keyspace")?, params.parsed::<String>("series")?);
     params.finish()?;
     let known = || COLUMNS.iter().map(|it| it.0).chain([BY_NODE, BY_KEYSPACE]);
@@ -79,7 +84,7 @@ pub(super) fn series(gateway: &Gateway, now: Now, mut params: Params) -> Answere
         return Err(wrong(&format!("the series are {}", known().collect::<Vec<_>>().join(", "))));
     }
     let wants = |name: &str| names.as_ref().is_none_or(|names| names.split(',').any(|it| it == name));
-    let mut store = gateway.history.lock();
+    let mut store = history.lock();
     node.into_iter().for_each(|node| store.want(node));
     let source = node.map_or(Source::Cluster, Source::Node);
     let grid = Grid::new(&store, source, store.time(now), range);
@@ -140,13 +145,16 @@ fn array(rows: &[Option<&Row>], column: usize) -> String {
 
 /// `GET /v1/history/events`.
 pub(super) fn events(gateway: &Gateway, now: Now, mut params: Params) -> Answered {
+    let history = gateway.history.clone();
+    find_node(take_node(&mut params)?, move |node| events_of(history, now, node, params))
+}
+
+fn events_of(history: SharedStore, now: Now, node: Option<NodeId>, mut params: Params) -> Answered {
     let (to, span_ms) = (params.parsed::<u64>("to")?, params.parsed("span")?.unwrap_or(u64::MAX));
-    let node = params.number("node", 1, u32::MAX)?.map(NodeId);
     let limit = params.number("limit", 1, EVENTS_KEPT as u32)?.unwrap_or(EVENTS_DEFAULT) as usize;
     let is_trouble = params.parsed("trouble")?.unwrap_or(false);
     let words = params.parsed::<String>("text")?.map(|text| text.to_ascii_lowercase());
     params.finish()?;
-    let history = gateway.history.clone();
     Next::with_caller(move |caller| {
         // A user's name is half of a login, so only callers who may change the cluster themselves see who made a
         // change.

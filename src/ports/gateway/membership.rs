@@ -4,6 +4,7 @@
 
 use super::ask::{ask_each, ask_members, ask_status, ask_table_of};
 use super::keys::respond;
+use super::nodes::find_nodes;
 use super::params::Params;
 use super::problem::{failed, json_problem, mismatch, other_method, problem, wrong};
 use super::{Answered, Next};
@@ -35,9 +36,19 @@ pub(super) fn plan(request: &Request, mut params: Params) -> Answered {
     match request.method {
         Method::Get | Method::Head => params.finish().and_then(|()| show()),
         Method::Post => {
-            let change = change_in(&mut params)?;
-            params.finish()?;
-            change.map_or_else(stage_balance_by_load, stage)
+            let kind: String = required(&mut params, "change")?;
+            let mut words: Vec<String> = Vec::new();
+            if !kind.starts_with("balance") {
+                words.extend(params.parsed::<String>("node")?);
+            }
+            if kind == "replace" && !words.is_empty() {
+                words.extend(params.parsed::<String>("by")?);
+            }
+            find_nodes(Target::Manager, words, move |nodes| {
+                let change = change_in(&kind, &nodes, &mut params)?;
+                params.finish()?;
+                change.map_or_else(stage_balance_by_load, stage)
+            })
         }
         Method::Delete => params.finish().and_then(|()| command(ClusterCommand::Revert, |_| show())),
         Method::Put | Method::Options | Method::Other => {
@@ -83,13 +94,13 @@ fn required<T: std::str::FromStr>(params: &mut Params, name: &str) -> Result<T, 
 }
 
 /// Reads the change that the parameters describe; `None` for a balance by load, whose load has yet to be measured.
-fn change_in(params: &mut Params) -> Result<Option<Change>, Response> {
-    let node = |params: &mut Params| required(params, "node").map(NodeId);
-    Ok(Some(match required::<String>(params, "change")?.as_str() {
-        "join" => Change::Join(node(params)?),
-        "leave" => Change::Leave(node(params)?),
-        "replace" => Change::Replace { dead: node(params)?, by: params.parsed("by")?.map(NodeId) },
-        "weight" => Change::Weight { node: node(params)?, weight: required(params, "weight")? },
+fn change_in(kind: &str, nodes: &[NodeId], params: &mut Params) -> Result<Option<Change>, Response> {
+    let node = || nodes.first().copied().ok_or_else(|| wrong("the parameter node is missing"));
+    Ok(Some(match kind {
+        "join" => Change::Join(node()?),
+        "leave" => Change::Leave(node()?),
+        "replace" => Change::Replace { dead: node()?, by: nodes.get(1).copied() },
+        "weight" => Change::Weight { node: node()?, weight: required(params, "weight")? },
         "balance-count" => Change::Balance { load: 0 },
         "balance-load" => return Ok(None),
         _ => return Err(wrong("a change is join, leave, replace, weight, balance-count or balance-load")),

@@ -36,6 +36,7 @@
 //! | `ask` | requests about the cluster |
 //! | `cluster`, `moves`, `pace`, `checkup` | reports about the cluster |
 //! | `events`, `troubles` | the event stream; counts of troubles that are over |
+//! | `nodes` | the nodes that a request names |
 //! | `history`, `polls` | stored series and events; answers that the web console's polls share |
 //! | `metrics`, `targets` | metrics for Prometheus, and the addresses that it scrapes |
 //! | `ui` | the web console's files |
@@ -66,6 +67,7 @@ mod listing;
 mod membership;
 mod metrics;
 mod moves;
+mod nodes;
 mod operator;
 mod pace;
 mod params;

@@ -29,17 +29,18 @@ fn a_dead_node_is_shown_replaced_and_revoked_by_the_name_of_its_certificate() {
     });
     let list = json(&cluster, &["certs", "list"]);
     assert_eq!(list.as_array().unwrap().iter().find(|record| record["name"] == "n3").unwrap()["node"], 1);
-    assert!(cluster.ok(&["query"]).contains("1 (n3)"));
+    assert!(cluster.ok(&["query"]).contains("n3  127.0.0.1:"));
+    assert!(cluster.ok(&["certs", "list"]).contains("node n3"));
 
-    assert!(cluster.ok(&["trace", "put", "k", "v", "-w", "2"]).contains(" (n"));
-    assert!(!cluster.ok(&["trace", "get", "k", "-o", "plain"]).contains(" (n"));
+    assert!(cluster.ok(&["trace", "put", "k", "v", "-w", "2"]).contains("(by node n"));
+    assert!(!cluster.ok(&["trace", "get", "k", "-o", "plain"]).contains("n3"));
     for (number, name) in [("1", "n3"), ("2", "n1"), ("3", "n2")] {
         assert_eq!(cluster.ok(&["dump", "--node", name]), cluster.ok(&["dump", "--node", number]));
     }
     assert!(complaint(cluster.run(&["dump", "--node", "n4"])).contains("no node named 'n4'"));
     cluster.ok(&["keyspace", "create", "s", "--strong"]);
     cluster.ok(&["-k", "s", "txn", "--prepare", "put a 1"]);
-    assert!(cluster.ok(&["tx", "list"]).contains(" (n"));
+    assert!(cluster.ok(&["tx", "list"]).split_whitespace().any(|word| all.contains(&Some(word))));
     cluster.ok(&["tx", "abort", &cluster.ok(&["tx", "list", "-o", "plain"])[..32]]);
 
     cluster.nodes[0].kill();
@@ -49,14 +50,14 @@ fn a_dead_node_is_shown_replaced_and_revoked_by_the_name_of_its_certificate() {
     wait_until("a finding", || {
         String::from_utf8(cluster.run(&["health"]).stdout)
             .unwrap()
-            .contains("node 1 (n3) is down")
+            .contains("node n3 is down")
             .then_some(())
     });
     assert!(complaint(cluster.run(&["cluster", "leave", "n4"])).contains("no node named 'n4'"));
     let replaced = wait_until("the replacement", || {
         Some(cluster.run(&["cluster", "replace", "n3", "--apply"])).filter(|output| output.status.success())
     });
-    assert!(String::from_utf8_lossy(&replaced.stderr).contains("certificate of node 1 (n3) stays valid"));
+    assert!(String::from_utf8_lossy(&replaced.stderr).contains("certificate of node n3 stays valid"));
     assert!(cluster.ok(&["certs", "revoke", "n3"]).contains("revoked n3"));
 }
 
@@ -69,9 +70,16 @@ fn without_a_certificate_a_node_has_the_name_of_its_host() {
     let manager = cluster.manager.addr();
     let run = |args: &[&str]| printed(gtstore(&[("GTSTORE_MANAGER", &manager)], args, ""));
     let status = run(&["status"]);
-    assert!(status.contains("Node  Name") && status.contains("1  db2 "), "{status}");
+    assert!(status.contains("\ndb2   up "), "{status}");
+    assert!(run(&["status", "--wide"]).contains("1  db2 "));
     assert!(!run(&["status", "-o", "plain"]).contains("db2"));
-    assert!(run(&["cluster", "weight", "db2", "50"]).contains("1 (db2)"));
+    assert!(run(&["cluster", "weight", "db2", "50"]).contains("node db2 weighs 50"));
+    let mut node = http(&mut cluster.nodes[0]);
+    for (word, status) in [("db2", 200), ("db2.invalid", 200), ("1", 200), ("db3", 404), ("0", 400)] {
+        assert_eq!(node.get(&format!("/v1/history/events?node={word}")).status, status, "{word}");
+    }
+    let staged = http(&mut cluster.manager).ask("POST", "/v1/cluster/plan?change=weight&node=db2&weight=70", "", b"");
+    assert_eq!(staged.status, 200);
     for path in ["/v1/cluster/status", "/v1/cluster/nodes"] {
         assert_eq!(names(&http(&mut cluster.nodes[0]).get(path).json()), [Some("db2")]);
     }

@@ -305,6 +305,7 @@ fn output_fits_80_columns_and_has_colours_only_where_they_are_wanted() {
         "help",
         "help dev",
         "status",
+        "status --wide",
         "ring",
         "ring --heat",
         "health",

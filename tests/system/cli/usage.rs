@@ -20,7 +20,7 @@ fn a_keyspace_counts_each_key_once_also_while_an_owner_is_dead() {
     let node = &settled()["nodes"][0];
     let bytes = ["log_bytes", "disk_free_bytes", "disk_size_bytes"].map(|name| node[name].as_u64().unwrap());
     assert!(bytes[0] > 0 && bytes.is_sorted(), "{bytes:?}");
-    assert!(dev.ok(&["status", "-o", "table"]).contains("Disk free"));
+    assert!(dev.ok(&["status", "--wide", "-o", "table"]).contains("Disk free"));
     assert_eq!(dev.json(&["keyspace", "list"])[1]["bytes"], 8);
 
     let mut http = Http::to(node["http"].as_str().unwrap());

@@ -111,7 +111,7 @@ fn the_limits_are_those_of_the_code() {
 
 #[test]
 fn every_exit_code_of_the_help_is_in_the_table() {
-    let help = Command::new(env!("CARGO_BIN_EXE_gtstore")).arg("help").output().unwrap().stdout;
+    let help = Command::new(env!("CARGO_BIN_EXE_gtstore")).args(["help", "all"]).output().unwrap().stdout;
     let help = String::from_utf8(help).unwrap();
     let lines = help.split_once("\nExit codes\n").unwrap().1.lines();
     let codes: Vec<u8> = lines.filter_map(|line| line.split_whitespace().next()?.parse().ok()).collect();

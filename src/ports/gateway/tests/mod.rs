@@ -468,7 +468,7 @@ const CASES: &[Case] = &[
     ("get", "/v1/cluster/faults", "/v1/cluster/faults?x", "", ONE, 400),
     ("put", "/v1/cluster/faults", "/v1/cluster/faults", r#"{"partition":[[1]]}"#, ONE, 200),
     ("put", "/v1/cluster/faults", "/v1/cluster/faults", r#"{"partition":[[1],[2]]}"#, ONE, 404),
-    ("put", "/v1/cluster/faults", "/v1/cluster/faults", r#"{"partition":[["1"]]}"#, ONE, 400),
+    ("put", "/v1/cluster/faults", "/v1/cluster/faults", r#"{"partition":[[true]]}"#, ONE, 400),
     ("put", "/v1/cluster/faults", "/v1/cluster/faults", r#"{"partition":[[1],[1,2]]}"#, ONE, 400),
     ("put", "/v1/cluster/faults", "/v1/cluster/faults", r#"{"partition":[]}"#, Node::Waits, 403),
     ("get", "/v1/history/series", "/v1/history/series?to=0&span=18446744073709551615", "", ONE, 200),

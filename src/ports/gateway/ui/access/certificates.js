@@ -1,6 +1,6 @@
 // The certificates and invitations by their end: inviting, renewing and revoking.
 
-import { quoted, UNKNOWN } from "../core/format.js";
+import { nodeName, quoted, UNKNOWN } from "../core/format.js";
 import { known } from "../core/poll.js";
 import { el, fill, update } from "../parts/dom.js";
 import { field } from "../parts/form.js";
@@ -17,7 +17,10 @@ const HOURS = [["1", "an hour"], ["24", "a day"], ["168", "a week"]];
 /** @type {import("../parts/table.js").Column<CertificateRow>[]} */
 const COLUMNS = [
   { head: "Name", kind: "wide", cell: ({ name, id }) => el("span.named", null, name, el("small", null, code(id))) },
-  { head: "For", cell: ({ kind, node }) => (node ? link(`#/cluster/nodes/${node}`, `node ${node}`) : kind ?? UNKNOWN) },
+  {
+    head: "For",
+    cell: ({ kind, node }) => (node ? link(`#/cluster/nodes/${node}`, `node ${nodeName(node)}`) : kind ?? UNKNOWN),
+  },
   {
     head: "State",
     cell: ({ state, uses_left: left }) =>

@@ -1,6 +1,6 @@
 // The table of answered requests, slow or followed, and the trace of one's key.
 
-import { capital, count, latency, moment, UNKNOWN } from "../core/format.js";
+import { capital, count, latency, moment, nodeName, UNKNOWN } from "../core/format.js";
 import { keyAddress } from "../core/keys.js";
 import { copies } from "../data/copies.js";
 import { el } from "../parts/dom.js";
@@ -40,7 +40,7 @@ const command = (it) =>
 function wait({ awaited, awaited_node: peer, node, coordinator, batch, stall_us: stall }) {
   const more = [
     stall && `its process stalled for ${latency(stall)}`,
-    coordinator && coordinator !== node && `forwarded to node ${coordinator}`,
+    coordinator && coordinator !== node && `forwarded to node ${nodeName(coordinator)}`,
     batch > 1 && `in a batch of ${count(batch)}`,
   ];
   const what = awaited === "node" ? nodeLink(peer ?? 0) : awaited && AWAITED[awaited];

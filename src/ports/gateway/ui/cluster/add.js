@@ -1,6 +1,6 @@
 // Add and Replace: dialogs that show how to start a new node, notice when it is there, and go on to the plan.
 
-import { capital, nodes } from "../core/format.js";
+import { capital, nodeName, nodes, nodeWord } from "../core/format.js";
 import { follow, known } from "../core/poll.js";
 import { el, update } from "../parts/dom.js";
 import { askForm, field } from "../parts/form.js";
@@ -71,14 +71,14 @@ export function replace(node) {
   function submit(by = Number(heir.value) || null) {
     if (heir.value === "new") throw new Error(NOT_THERE);
     return changeMembers([{ change: "replace", node, by }], {
-      title: `Replace node ${node}?`,
+      title: `Replace node ${nodeName(node)}?`,
       effect: "Its copies are rebuilt from the other owners.",
       verb: "Replace the node",
-      command: () => `gtstore cluster replace ${by ? `${node} ${by}` : node} --apply`,
+      command: () => `gtstore cluster replace ${(by ? [node, by] : [node]).map(nodeWord).join(" ")} --apply`,
     });
   }
 
   const hint = el("p", null, "If its data directory is intact, start it again. Replace it if it is lost for good.");
   const fields = [hint, field("Rebuild its copies on", heir, spare), start.node, status];
-  return askLive({ title: `Replace node ${node}`, fields, submit }, draw);
+  return askLive({ title: `Replace node ${nodeName(node)}`, fields, submit }, draw);
 }

@@ -1,6 +1,6 @@
 // Network: who hears whom and how quickly, as a matrix, and what each side of a partition refuses.
 
-import { capital, counted, latency, nodes } from "../core/format.js";
+import { capital, counted, latency, nodeName, nodes } from "../core/format.js";
 import { el, update } from "../parts/dom.js";
 import { nodeLink, nodeState, noNodes } from "../parts/health.js";
 import { table } from "../parts/table.js";
@@ -85,7 +85,8 @@ function matrix(rows, isRoomy, slowUs) {
   function cell({ observer, id, seen, us }) {
     if (id === observer) return el("td");
     const [level, mark] = CELLS[seen] ?? ["bad", "✕"];
-    const title = `${observer ? `Node ${observer}` : "Manager"} to node ${id}: ${us ? latency(us) : seen}`;
+    const from = observer ? `Node ${nodeName(observer)}` : "Manager";
+    const title = `${from} to node ${nodeName(id)}: ${us ? latency(us) : seen}`;
     const pace = us ? (us >= slowUs ? ".slow" : ".timed") : "";
     return el(`td.${level}${pace}`, { title, "aria-label": isRoomy && title }, isRoomy && (us ? latency(us) : mark));
   }
@@ -112,7 +113,7 @@ function unheard(rows) {
   const observers = (sights) =>
     sights.length > OBSERVERS_NAMED_MAX
       ? counted(sights.length, "server")
-      : sights.map(({ observer }) => (observer ? `node ${observer}` : "the manager")).join(", ");
+      : sights.map(({ observer }) => (observer ? `node ${nodeName(observer)}` : "the manager")).join(", ");
   const list = table("Nodes that are not heard", missed, [
     { head: "Node", cell: ([{ id }]) => nodeLink(id) },
     { head: "State", cell: ([{ id }]) => nodeState(id) },

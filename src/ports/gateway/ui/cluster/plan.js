@@ -1,7 +1,7 @@
 // Stages changes of the membership, shows their plan, and applies only what the user has seen.
 
 import { ask, get, Refusal, refusalOf } from "../core/api.js";
-import { bytes, capital, count, counted, percent, sum } from "../core/format.js";
+import { bytes, capital, count, counted, percent, sum, withNames } from "../core/format.js";
 import { hasRole } from "../core/rights.js";
 import { confirmAction } from "../parts/confirm.js";
 import { inform } from "../parts/dialog.js";
@@ -124,7 +124,7 @@ function confirmPlan(plan, wording, hasChanged) {
     null,
     hasChanged && notice("warn", "The plan has changed meanwhile, and nothing was applied. This is the new one."),
     plan.lose > 0 ? notice("bad", loss, `${plan.losses.join(", and ")}.`) : names && notice("warn", EVICTION),
-    el("p", null, el("strong", null, `${capital(plan.changes.join("; "))}. `), moving),
+    el("p", null, el("strong", null, `${capital(withNames(plan.changes.join("; ")))}. `), moving),
     plan.moves > 0 && plan.nodes.some((row) => row.state_after === "lost") && note(REBUILD),
     shares(plan),
   );

@@ -1,6 +1,8 @@
 // Numbers, times and lists as people read them. Pure: no page, no requests.
 /// <reference path="types.d.ts" />
 
+import { known } from "./poll.js";
+
 const COUNT = new Intl.NumberFormat("en-US", { maximumFractionDigits: 0 });
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
 export const UNKNOWN = "–";
@@ -60,11 +62,32 @@ export function moment(ms) {
   return `${date.toLocaleDateString("en-GB", { day: "numeric", month: "short", year: "numeric" })}, ${clock(ms)}`;
 }
 
-/** "node 3", "nodes 1, 2 and 3"
+/** A node as people see it: "db2", or "2 (db2)" if that name is ambiguous, or "2" if it has no name.
+ * @param {number | string} id */
+export function nodeName(id) {
+  const members = known.health?.members ?? [];
+  const name = members.find((member) => member.id === +id)?.name;
+  if (!name) return `${id}`;
+  return /^\d+$/.test(name) || members.some((it) => it.name === name && it.id !== +id) ? `${id} (${name})` : name;
+}
+
+/** A node as a word of a command line.
+ * @param {number} id */
+export const nodeWord = (id) => (/^\w[\w.-]*$/.test(nodeName(id)) ? nodeName(id) : `${id}`);
+
+/** A server's sentence, with names for "node 1" and "nodes 1, 2". Ranges stay, and so does what is in double quotes.
+ * @param {string} text */
+export const withNames = (text) =>
+  text.replace(/"[^"]*"|\bnode \d+(?![.-]?\w| \()|\bnodes \d+(, \d+)*(?![.-]?\w| \(| to )/gi, (found) =>
+    found.startsWith('"') ? found : found.replace(/\d+/g, nodeName),
+  );
+
+/** "node db3", "nodes db1, db2 and db3"
  * @param {(number | string)[]} ids */
 export function nodes(ids) {
-  if (ids.length < 2) return ids.length ? `node ${ids[0]}` : "no node";
-  return `nodes ${ids.slice(0, -1).join(", ")} and ${ids[ids.length - 1]}`;
+  const names = ids.map(nodeName);
+  if (names.length < 2) return names.length ? `node ${names[0]}` : "no node";
+  return `nodes ${names.slice(0, -1).join(", ")} and ${names[names.length - 1]}`;
 }
 
 /** @param {string} text */

@@ -1,6 +1,6 @@
 // Says when the page's own server stops answering, and offers the same view at the other nodes.
 
-import { clock, span } from "../core/format.js";
+import { clock, nodeName, span } from "../core/format.js";
 import { contact, follow, known } from "../core/poll.js";
 import { byId, el, fill } from "../parts/dom.js";
 import { memberOf, nodeLabel } from "../parts/health.js";
@@ -33,7 +33,7 @@ function offers() {
 
 function draw() {
   const [{ about }, { lostAt, heardAt }, box] = [known, contact, byId("contact")];
-  const server = about?.node ? `Node ${about.node}` : about ? "The manager" : "The server";
+  const server = about?.node ? `Node ${nodeName(about.node)}` : about ? "The manager" : "The server";
   document.body.classList.toggle("stale", lostAt > 0);
   if (lostAt) {
     lostSince = lostAt;

@@ -1,6 +1,6 @@
 // The charts of Metrics, and the series that each draws.
 
-import { bytes, count, latency, percent, rate } from "../core/format.js";
+import { bytes, count, latency, nodeName, percent, rate } from "../core/format.js";
 import { nodeColour } from "../parts/palette.js";
 
 /** @typedef {import("../parts/chart.js").Line} Line */
@@ -38,7 +38,12 @@ const byKeyspace = (what) => (steps) =>
 function byNode(steps) {
   const each = Object.entries(steps.nodes).filter(([, values]) => values.some((value) => value !== null));
   if (!each.length) return named({ busiest_node: "Busiest node", idlest_node: "Idlest node" })(steps);
-  return each.map(([id, values]) => ({ label: `Node ${id}`, colour: nodeColour(+id), values, isDashed: +id % 2 < 1 }));
+  return each.map(([id, values]) => ({
+    label: `Node ${nodeName(id)}`,
+    colour: nodeColour(+id),
+    values,
+    isDashed: +id % 2 < 1,
+  }));
 }
 
 const ERRORS = { failed: "Failed", overloaded: "Overload", redis_errors: "Redis errors" };

@@ -1,6 +1,6 @@
 // The server's health check in signs and words. Every view shows the cluster's and a node's state through these.
 
-import { bytes, capital, UNKNOWN } from "../core/format.js";
+import { bytes, capital, nodeName, UNKNOWN, withNames } from "../core/format.js";
 import { known } from "../core/poll.js";
 import { hasRole } from "../core/rights.js";
 import { el } from "./dom.js";
@@ -37,10 +37,7 @@ export const levelOf = (state) => LEVELS[state] ?? "warn";
 export const memberOf = (id) => known.health?.members.find((member) => member.id === id);
 
 /** @param {number} id */
-export function nodeLabel(id) {
-  const name = memberOf(id)?.name;
-  return name ? `Node ${id} (${name})` : `Node ${id}`;
-}
+export const nodeLabel = (id) => `Node ${nodeName(id)}`;
 
 /** @param {number} id */
 export const nodeLink = (id) => link(`#/cluster/nodes/${id}`, nodeLabel(id));
@@ -96,7 +93,7 @@ function remedies(alike) {
   const dead = alike.flatMap(({ node }) => (node && isReplaceable(node) ? [node] : []));
   if (kind === "node") {
     const first = dead.slice(0, REPLACE_BUTTONS_MAX);
-    return first.map((id) => remedy(`cluster/nodes/${id}?do=replace`, `Replace node ${id}`));
+    return first.map((id) => remedy(`cluster/nodes/${id}?do=replace`, `Replace node ${nodeName(id)}`));
   }
   const offered = REMEDIES.filter(([kinds, , , role]) => kinds.includes(kind) && hasRole(role));
   // No repair reaches a node that is down.
@@ -110,10 +107,14 @@ export function findingList(findings, verdict = "") {
   const items = [...new Set(findings.map(({ advice }) => advice))].map((advice) => {
     const alike = findings.filter((finding) => finding.advice === advice);
     const [{ kind, node }] = alike;
-    const ofNodes = alike.length > 1 ? ["cluster/nodes", "Show nodes"] : [`cluster/nodes/${node}`, `Show node ${node}`];
+    const ofNodes =
+      alike.length > 1 ? ["cluster/nodes", "Show nodes"] : [`cluster/nodes/${node}`, `Show node ${nodeName(node)}`];
     const [path, words] = DETAILS.find(([kinds]) => kinds.includes(kind))?.slice(1) ?? (node ? ofNodes : []);
     const more = path && location.hash !== `#/${path}` && el("a.button", { href: `#/${path}` }, words);
-    const texts = alike.filter(({ text }) => !verdict.includes(text.slice(1))).map(({ text }) => `${capital(text)}.`);
+    const texts = alike
+      .map(({ text }) => withNames(text))
+      .filter((text) => !verdict.includes(text.slice(1)))
+      .map((text) => `${capital(text)}.`);
     const buttons = el("div.buttons", null, more, remedies(alike));
     return el("li", null, el("div", null, texts.length ? [texts.join(" "), note(advice)] : advice), buttons);
   });
