@@ -63,8 +63,11 @@ pub fn certificate_note(names: &Names, dead: &BTreeSet<NodeId>) -> Option<String
     if let Some(notes) = dead.iter().map(note).collect::<Option<Vec<_>>>() {
         return Some(notes.join("\n"));
     }
-    let whose =
-        if dead.len() == 1 { format!("node {}", names.label(*first)) } else { "each of these nodes".to_owned() };
+    let whose = if dead.len() == 1 {
+        format!("node {}", names.label(*first))
+    } else {
+        "each of these nodes".to_owned()
+    };
     Some(format!(
         "The certificate of {whose} stays valid, and gives access to all data. Unless its successor uses it, find \
          it with 'gtstore certs list', and run 'gtstore certs revoke NAME'."

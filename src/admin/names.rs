@@ -85,7 +85,8 @@ impl Names {
     /// A node as a word in a printed command: its name if that is unique and needs no quotes, or else its number.
     pub fn word(&self, node: NodeId) -> String {
         let is_plain = |name: &&str| {
-            !name.starts_with('-') && name.bytes().all(|it| it.is_ascii_alphanumeric() || b".-_".contains(&it))
+            !name.starts_with('-')
+                && name.bytes().all(|it| it.is_ascii_alphanumeric() || b".-_".contains(&it))
         };
         self.unique(node).filter(is_plain).map_or_else(|| node.to_string(), str::to_owned)
     }
@@ -115,7 +116,8 @@ impl Names {
             let is_node = (is_list || ends_with_word(before, "node ")) && !is_range && !goes_on(after);
             labelled += before;
             let is_quoted = labelled.matches('"').count() % 2 == 1;
-            let label = number.parse().ok().filter(|_| is_node && !is_quoted).map(|id| self.label(NodeId(id)));
+            let label =
+                number.parse().ok().filter(|_| is_node && !is_quoted).map(|id| self.label(NodeId(id)));
             labelled += label.as_deref().filter(|label| !from.starts_with(label)).unwrap_or(number);
             rest = after;
         }
@@ -156,7 +158,8 @@ mod tests {
 
     /// Nodes 1, 2 and so on with these names, of which only `members` are present.
     fn names(all: &[&str], members: &[u32]) -> Names {
-        let named = |(id, name): (u32, &&str)| NodeName { node: NodeId(id), name: (*name).to_owned(), holder: None };
+        let named =
+            |(id, name): (u32, &&str)| NodeName { node: NodeId(id), name: (*name).to_owned(), holder: None };
         let told: Vec<_> = (1..).zip(all).map(named).collect();
         Names::among(&told, &members.iter().map(|&id| (NodeId(id), "127.0.0.1:1")).collect())
     }

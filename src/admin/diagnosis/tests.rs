@@ -494,10 +494,7 @@ fn the_verdict_names_a_suspected_node_once_also_beside_a_dead_one() {
     let (seen, doubting) = ([UP, UP, UP, DOWN], [UP, UP, Health::Suspected, DOWN]);
     assert_eq!(
         outlook(&survey(&[(1, &seen), (2, &doubting), (3, &seen)])),
-        [
-            "Node n4-1 is down: all keys are served; node n3-1 is suspected.",
-            "up, up, suspected, down"
-        ]
+        ["Node n4-1 is down: all keys are served; node n3-1 is suspected.", "up, up, suspected, down"]
     );
     let [verdict, _] = outlook(&survey(&[(1, &seen[..3]), (2, &doubting[..3]), (3, &seen[..3])]));
     assert_eq!(verdict.matches("suspected").count(), 1, "{verdict}");

@@ -2,8 +2,8 @@
 
 use super::unready::Clients;
 use super::{change, standing};
-use crate::ask::{ask_labels, with_names};
 use crate::ask::ask_members;
+use crate::ask::{ask_labels, with_names};
 use crate::cluster::driver::Driver;
 use crate::exit::{CommandResult, Failure};
 use crate::options::Format;

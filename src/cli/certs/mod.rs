@@ -3,3 +3,4 @@
 pub(super) mod expiry;
 pub(super) mod folders;
 pub(super) mod records;
+pub(super) mod servers;

@@ -1,5 +1,6 @@
 //! `certs invite`, `list`, `renew` and `revoke`: the commands about the manager's records.
 
+use super::servers::Managers;
 use crate::access::{self, Changed};
 use crate::ask::ask_names;
 use crate::cluster::managers::ask_group;
@@ -13,7 +14,6 @@ use gtstore_access::admin::{AccessReply, AccessRequest, Reach};
 use gtstore_access::certs::Invitation;
 use gtstore_access::names::is_loopback;
 use gtstore_admin::access::{Record, json_invitation};
-use gtstore_admin::names::Names;
 use gtstore_admin::survey::answered;
 use gtstore_client::{Store, Target};
 use gtstore_net::clock;
@@ -130,8 +130,13 @@ fn managers(store: &mut Store) -> Vec<String> {
 }
 
 pub(crate) fn list(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
-    let records = records(ask(store, CertsRequest::List)?);
-    print(out, &records, &ask_names(store, Target::Manager))
+    let records = ask_records(store)?;
+    print(store, out, &records)
+}
+
+/// The manager's records. To answer, it also records the certificates of the managers that it is connected to.
+pub(crate) fn ask_records(store: &mut Store) -> Result<Vec<Record>, Failure> {
+    ask(store, CertsRequest::List).map(records)
 }
 
 /// `certs renew`. A server has renewed once it is seen to use another certificate, not when the manager has signed one.
@@ -155,7 +160,7 @@ pub(crate) fn renew(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     }
     let mut servers = records(reply);
     servers.retain(|record| record.is_member == Some(true) && matches!(record.state, "valid" | "renewing"));
-    print(out, &servers, &ask_names(store, Target::Manager))?;
+    print(store, out, &servers)?;
     servers.retain(|record| record.state == "renewing");
     if servers.is_empty() {
         return Ok(());
@@ -176,7 +181,7 @@ fn in_use(store: &mut Store) -> Result<BTreeMap<Holder, Fingerprint>, Failure> {
 }
 
 pub(crate) fn revoke(store: &mut Store, out: &mut Output<'_>, which: &str) -> CommandResult {
-    let id = find(&records(ask(store, CertsRequest::List)?), which)?;
+    let id = find(&ask_records(store)?, which)?;
     let (reply, version) = change(store, CertsRequest::Revoke(id))?;
     let mut revoked = records(reply);
     revoked.retain(|record| record.id == id);
@@ -238,18 +243,24 @@ fn records(reply: CertsReply) -> Vec<Record> {
     gtstore_admin::access::records(reply, clock::wall())
 }
 
-fn print(out: &mut Output<'_>, records: &[Record], names: &Names) -> CommandResult {
+fn print(store: &mut Store, out: &mut Output<'_>, records: &[Record]) -> CommandResult {
+    let names = &ask_names(store, Target::Manager);
     if out.format == Format::Json {
         return out.json(records.iter().map(|record| record.json(names)).collect::<Value>());
     }
+    let group = if out.format == Format::Table { ask_group(store).ok() } else { None };
+    let managers = group.map(|group| Managers::ask(store, &group)).unwrap_or_default();
     let row = |record: &Record| {
         let mut row = record.fields().map(|(_, text)| cell(text)).to_vec();
+        if record.is_standing && out.format == Format::Table {
+            "standing".clone_into(&mut row[2]);
+        }
         if let Some(left) = record.uses_left.filter(|_| out.format == Format::Table) {
             row[2] += &format!(", {left} left");
         }
-        row.extend((out.format == Format::Table).then(|| cell(names.held_by(record.id).last())));
+        row.extend((out.format == Format::Table).then(|| cell(managers.server_of(record, names))));
         row
     };
     let rows = records.iter().map(row).collect();
-    out.rows(&["Name", "Kind", "State", "Expires", "Id", "Node"], &[5], rows)
+    out.rows(&["Name", "Kind", "State", "Expires", "Id", "Used by"], &[], rows)
 }

@@ -109,7 +109,10 @@ pub(crate) fn dump_node(store: &mut Store, out: &mut Output<'_>, named: &Named) 
         let text = if found.is_empty() {
             format!("there is no {named}; see `gtstore status`")
         } else {
-            format!("there is more than one {named}: name {} by number", crate::output::joined(&found, " or "))
+            format!(
+                "there is more than one {named}: name {} by number",
+                crate::output::joined(&found, " or ")
+            )
         };
         return Err(Failure::new(Exit::Usage, text));
     };

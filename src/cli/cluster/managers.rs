@@ -1,6 +1,9 @@
 //! `cluster managers`: shows the managers, or changes them and waits until the former ones may be stopped.
 
 use crate::access::{self, unexpected};
+use crate::ask::ask_names;
+use crate::certs::records::ask_records;
+use crate::certs::servers::Managers;
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::interrupt;
 use crate::output::{Output, object, table};
@@ -31,6 +34,10 @@ pub(crate) fn show(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
 
 pub(crate) fn set(store: &mut Store, out: &mut Output<'_>, addrs: &[String]) -> CommandResult {
     let before = ask_group(store)?;
+    let security = access::ask(store, &Target::Manager, &AccessRequest::SecurityStatus);
+    let is_secure =
+        matches!(security, Ok(AccessReply::SecurityStatus(security)) if security.expiry.is_some());
+    let certified = is_secure.then(|| Managers::ask(store, &before));
     let group = settle(store, addrs)?;
     let mut head = format!("OK, the cluster has {}\n", counted(addrs.len() as u64, "manager"));
     if before.decree == 0 && addrs.len() > 1 {
@@ -49,12 +56,16 @@ pub(crate) fn set(store: &mut Store, out: &mut Output<'_>, addrs: &[String]) -> 
             "No longer managers, and safe to stop once no client names only them: {}\n",
             former.join(", ")
         );
-        let security = access::ask(store, &Target::Manager, &AccessRequest::SecurityStatus);
-        if matches!(security, Ok(AccessReply::SecurityStatus(security)) if security.expiry.is_some()) {
-            say(
+        if let Some(certified) = &certified {
+            // Only an administrator may list the certificates. Others get the warning without the commands.
+            let (records, names) =
+                (ask_records(store).unwrap_or_default(), ask_names(store, Target::Manager));
+            let commands = Managers::ask(store, &group).leftovers(certified, &records, &names);
+            say(format_args!(
                 "warning: a former manager's --tls directory gives all rights: unless others use it, revoke its \
-                 certificate and destroy it. Keep its audit, of which there is no copy",
-            );
+                 certificate and destroy it. Keep its audit, of which there is no copy. 'gtstore certs list' shows \
+                 who uses each certificate{commands}"
+            ));
         }
     }
     print(out, &(head + "\n"), &group)

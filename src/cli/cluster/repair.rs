@@ -104,11 +104,14 @@ fn conclude(store: &mut Store, status: &ClusterStatus, rows: &Rows, waits: bool)
     for (node, said) in rows {
         match said {
             Err(why) => warn_silent(store, status, *node, "how far it is", why),
-            Ok(row) if row.missed > 0 => warn(with_names(store, &format!(
-                "node {node} could not compare {} of its shards: their other owners are away, or \
+            Ok(row) if row.missed > 0 => warn(with_names(
+                store,
+                &format!(
+                    "node {node} could not compare {} of its shards: their other owners are away, or \
                  cannot do it now; see 'gtstore health'",
-                row.missed
-            ))),
+                    row.missed
+                ),
+            )),
             Ok(_) => {}
         }
     }

@@ -103,7 +103,12 @@ pub(crate) fn status(store: &mut Store, out: &mut Output<'_>, is_wide: bool) -> 
     print(store, out, &survey, is_wide)
 }
 
-pub(super) fn print(store: &mut Store, out: &mut Output<'_>, survey: &Survey, is_wide: bool) -> CommandResult {
+pub(super) fn print(
+    store: &mut Store,
+    out: &mut Output<'_>,
+    survey: &Survey,
+    is_wide: bool,
+) -> CommandResult {
     let (found, reports) = (Checkup::of(survey), &survey.reports);
     let status = &found.status;
     match out.format {

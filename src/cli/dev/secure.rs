@@ -68,8 +68,10 @@ impl Secure {
         let terms =
             Terms { name: name.to_owned(), is_member: true, hosts: Vec::new(), valid_ms: MEMBER_VALID_MS };
         let mut store = Store::open_with(StoreOptions::new(manager), self.credentials()?)?;
-        let invitation =
-            new_invitation(&mut store, &Invite { terms, nodes: None, is_standing: false, within_ms: INVITATION_MS, at: None })?;
+        let invitation = new_invitation(
+            &mut store,
+            &Invite { terms, nodes: None, is_standing: false, within_ms: INVITATION_MS, at: None },
+        )?;
         certs::join(&dir, &invitation, &[]).map(drop).map_err(Failure::error)
     }
 }

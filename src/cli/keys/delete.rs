@@ -129,7 +129,12 @@ fn delete_each(store: &mut Store, keys: &[Key]) -> Vec<Result<Written, Error>> {
     store.many(keys, call, blocking::written)
 }
 
-fn print(store: &mut Store, out: &mut Output<'_>, key: &[u8], result: Result<Written, Error>) -> CommandResult {
+fn print(
+    store: &mut Store,
+    out: &mut Output<'_>,
+    key: &[u8],
+    result: Result<Written, Error>,
+) -> CommandResult {
     let written = result.map_err(|error| Failure::of_key("del", key, &error))?;
     if written.written {
         return print_written(store, out, "deleted", key, &written);

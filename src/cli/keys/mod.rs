@@ -68,7 +68,13 @@ pub(crate) fn read_input(path: &str, what: &str, bytes_max: usize) -> Result<Vec
     read.map_err(|error| Failure::error(format!("cannot read {name}: {error}")))
 }
 
-fn print_written(store: &mut Store, out: &mut Output<'_>, verb: &str, key: &[u8], written: &Written) -> CommandResult {
+fn print_written(
+    store: &mut Store,
+    out: &mut Output<'_>,
+    verb: &str,
+    key: &[u8],
+    written: &Written,
+) -> CommandResult {
     let Written { by, context, .. } = written;
     // The names cost two more requests, which a script should not pay for with each write.
     let is_read = out.format == Format::Table && io::stdout().is_terminal();

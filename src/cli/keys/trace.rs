@@ -79,7 +79,8 @@ fn print(
         json_provenance(&mut line, by, context);
         return out.json(line);
     }
-    let head = format!("{what}: {said}{} ({})", version_clause(context), with_names(store, &stood_behind(by)));
+    let head =
+        format!("{what}: {said}{} ({})", version_clause(context), with_names(store, &stood_behind(by)));
     print_steps(store, out, &head, &by.trace, took)
 }
 

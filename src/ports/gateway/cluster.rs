@@ -142,8 +142,9 @@ fn faults_in_force() -> Answered {
 
 fn set_faults(body: &[u8]) -> Answered {
     let groups = super::body::list(body, "partition")?;
-    let groups = read_groups(&groups)
-        .ok_or_else(|| wrong("groups of nodes are lists of names or numbers, as in {\"partition\":[[1,2],[3]]}"))?;
+    let groups = read_groups(&groups).ok_or_else(|| {
+        wrong("groups of nodes are lists of names or numbers, as in {\"partition\":[[1,2],[3]]}")
+    })?;
     find_nodes(Target::Any, groups.concat(), move |nodes| {
         let mut nodes = nodes.into_iter();
         partition(groups.iter().map(|group| nodes.by_ref().take(group.len()).collect()).collect())

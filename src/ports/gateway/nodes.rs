@@ -64,7 +64,10 @@ fn find(table: &Table, names: &Names, word: &str) -> Result<NodeId, Response> {
         [] => Err(problem(404, "unknown_node", &format!("no node has the name or address {word:?}"))),
         several => {
             let numbers: Vec<String> = several.iter().map(ToString::to_string).collect();
-            Err(wrong(&format!("there is more than one node {word:?}: name {} by number", numbers.join(" or "))))
+            Err(wrong(&format!(
+                "there is more than one node {word:?}: name {} by number",
+                numbers.join(" or ")
+            )))
         }
     }
 }

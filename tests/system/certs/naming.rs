@@ -48,10 +48,7 @@ fn a_dead_node_is_shown_replaced_and_revoked_by_the_name_of_its_certificate() {
     cluster.manager.start(None);
     assert_eq!(names(&json(&cluster, &["status"])), all);
     wait_until("a finding", || {
-        String::from_utf8(cluster.run(&["health"]).stdout)
-            .unwrap()
-            .contains("node n3 is down")
-            .then_some(())
+        String::from_utf8(cluster.run(&["health"]).stdout).unwrap().contains("node n3 is down").then_some(())
     });
     assert!(complaint(cluster.run(&["cluster", "leave", "n4"])).contains("no node named 'n4'"));
     let replaced = wait_until("the replacement", || {
@@ -78,7 +75,8 @@ fn without_a_certificate_a_node_has_the_name_of_its_host() {
     for (word, status) in [("db2", 200), ("db2.invalid", 200), ("1", 200), ("db3", 404), ("0", 400)] {
         assert_eq!(node.get(&format!("/v1/history/events?node={word}")).status, status, "{word}");
     }
-    let staged = http(&mut cluster.manager).ask("POST", "/v1/cluster/plan?change=weight&node=db2&weight=70", "", b"");
+    let staged =
+        http(&mut cluster.manager).ask("POST", "/v1/cluster/plan?change=weight&node=db2&weight=70", "", b"");
     assert_eq!(staged.status, 200);
     for path in ["/v1/cluster/status", "/v1/cluster/nodes"] {
         assert_eq!(names(&http(&mut cluster.nodes[0]).get(path).json()), [Some("db2")]);

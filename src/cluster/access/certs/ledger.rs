@@ -337,10 +337,13 @@ impl Ledger {
     #[must_use]
     pub fn reply(&self, authority: Option<Fingerprint>, now: WallMs) -> CertsReply {
         let listed = |invited: &Invited| match invited.pattern() {
-            Some(_) => Some(Invited { used_by: self.tenant(invited).and(invited.used_by), ..invited.clone() }),
+            Some(_) => {
+                Some(Invited { used_by: self.tenant(invited).and(invited.used_by), ..invited.clone() })
+            }
             None => invited.used_by.is_none().then(|| invited.clone()),
         };
-        let invited = self.invited.iter().filter(|invited| invited.expires > now).filter_map(listed).collect();
+        let invited =
+            self.invited.iter().filter(|invited| invited.expires > now).filter_map(listed).collect();
         CertsReply { authority, issued: self.issued.clone(), invited, revoked: self.revoked.clone() }
     }
 
@@ -382,7 +385,9 @@ impl Ledger {
         let invited =
             records().next().ok_or("the invitation is not known: it was revoked, or has expired")?;
         let name = invited.name();
-        if invited.pattern().is_none() && !records().any(|invited| invited.used_by.is_none_or(|first| first == key)) {
+        if invited.pattern().is_none()
+            && !records().any(|invited| invited.used_by.is_none_or(|first| first == key))
+        {
             return Err(match records().count() {
                 1 => format!("the invitation for '{name}' has been used already"),
                 count => format!("the invitation has been used already by all of its {count} nodes"),

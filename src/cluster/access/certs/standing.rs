@@ -65,7 +65,8 @@ impl Ledger {
     pub(super) fn place_of(&self, grant: &Grant) -> Option<usize> {
         let is_its = |place: &Invited| place.pattern().is_some() && Some(place.holder()) == grant.invitation;
         let places = || self.invited.iter().enumerate().filter(|(_, place)| is_its(place));
-        let own = places().find(|(_, place)| self.tenant(place).is_some_and(|it| it.name == grant.terms.name));
+        let own =
+            places().find(|(_, place)| self.tenant(place).is_some_and(|it| it.name == grant.terms.name));
         own.or_else(|| places().find(|(_, place)| self.tenant(place).is_none())).map(|(at, _)| at)
     }
 
@@ -82,7 +83,8 @@ impl Ledger {
 pub fn check_pattern(pattern: &str) -> Result<(), String> {
     let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b".-_*".contains(&byte);
     let is_short = (1..=COMMON_NAME_BYTES_MAX).contains(&pattern.len());
-    if is_short && pattern != SHARED_NAME && pattern.bytes().all(is_plain) && pattern.matches('*').count() < 2 {
+    if is_short && pattern != SHARED_NAME && pattern.bytes().all(is_plain) && pattern.matches('*').count() < 2
+    {
         return Ok(());
     }
     Err(format!(
@@ -115,7 +117,8 @@ mod tests {
     /// A ledger with a standing invitation for two nodes named `db*`, as it is read from a file.
     fn ledger() -> Ledger {
         let (name, hosts) = ("db*".to_owned(), vec!["all.example".to_owned()]);
-        let (terms, mut ledger) = (Terms { name, is_member: true, hosts, valid_ms: DAY_MS }, Ledger::default());
+        let (terms, mut ledger) =
+            (Terms { name, is_member: true, hosts, valid_ms: DAY_MS }, Ledger::default());
         ledger.invite_standing((invitation().digest(), 2), &terms, WallMs(NOW.0 + DAY_MS), NOW).unwrap();
         decode(encode(&ledger)).unwrap()
     }
@@ -134,7 +137,8 @@ mod tests {
     #[test]
     fn a_new_key_under_an_old_name_revokes_its_predecessor_and_no_other() {
         let mut ledger = ledger();
-        let [first, other] = [("db1", 1), ("db2", 2)].map(|(name, key)| join(&mut ledger, name, key).unwrap());
+        let [first, other] =
+            [("db1", 1), ("db2", 2)].map(|(name, key)| join(&mut ledger, name, key).unwrap());
         assert_eq!(first.terms.hosts, ["all.example"]);
         let second = join(&mut ledger, "db1", 3).unwrap();
         assert_eq!(join(&mut ledger, "db1", 3).as_ref(), Ok(&second), "the reply was lost");

@@ -113,7 +113,9 @@ impl Access {
     fn check_succession(&self, grant: &Grant) -> Result<(), Refusal> {
         if self.registry.list().certs.predecessor(grant).is_some_and(|it| self.registry.is_connected(it)) {
             let name = &grant.terms.name;
-            return Err(Refusal::Conflict(format!("a node named '{name}' is still connected to the manager")));
+            return Err(Refusal::Conflict(format!(
+                "a node named '{name}' is still connected to the manager"
+            )));
         }
         Ok(())
     }
@@ -151,7 +153,10 @@ impl Access {
         let Issuer { ca, own, group, admin } =
             asked.issuer.as_ref().ok_or_else(|| Refusal::Conflict(NO_USERS.to_owned()))?;
         if let (
-            CertsRequest::Invite { .. } | CertsRequest::InviteNodes { .. } | CertsRequest::InviteStanding { .. } | CertsRequest::Renew,
+            CertsRequest::Invite { .. }
+            | CertsRequest::InviteNodes { .. }
+            | CertsRequest::InviteStanding { .. }
+            | CertsRequest::Renew,
             Err(why),
         ) = (request, ca)
         {
