@@ -23,11 +23,16 @@ pub fn jittered(ms: u64) -> u64 {
     ms - chance % (ms / 2 + 1)
 }
 
-/// The low 64 bits of the kernel's boot id; 0 if unavailable.
+/// The low 64 bits of the kernel's boot id. If that is unavailable, every call gives another random number, so that
+/// each start counts as the first after a reboot.
 #[must_use]
 pub fn boot_id() -> u64 {
-    let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
-    u128::from_str_radix(&text.trim().replace('-', ""), 16).unwrap_or(0) as u64
+    boot_id_in(&std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default())
+}
+
+fn boot_id_in(text: &str) -> u64 {
+    let known = u128::from_str_radix(&text.trim().replace('-', ""), 16).ok().filter(|&id| id != 0);
+    known.map_or_else(|| RandomState::new().build_hasher().finish(), |id| id as u64)
 }
 
 #[cfg(test)]
@@ -52,5 +57,13 @@ mod tests {
     #[test]
     fn a_boot_has_one_id() {
         assert_eq!(boot_id(), boot_id());
+    }
+
+    #[test]
+    fn an_unknown_boot_is_never_taken_for_an_earlier_one() {
+        assert_eq!(boot_id_in("00000000-0000-0001-0000-00000000002a\n"), 42);
+        for text in ["", "hidden", "00000000-0000-0000-0000-000000000000"] {
+            assert_ne!(boot_id_in(text), boot_id_in(text));
+        }
     }
 }
