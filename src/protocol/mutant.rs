@@ -154,6 +154,10 @@ mutants! {
     TrustFailedSync,
     /// The on-disk marker of a clean shutdown stays when the node runs again, and so hides a later power loss.
     KeepStopMark,
+    /// A start that is killed before it has read the log makes the next one doubt all unsynced writes.
+    DoubtKilledStart,
+    /// Recovery cuts a tail that has a hole before the doubt about unsynced writes is durable.
+    CutBeforeDoubt,
     /// A node takes an access list that is older than its own.
     TakeOlderList,
     /// A node confirms an access list before it is durable.

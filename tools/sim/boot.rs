@@ -3,8 +3,8 @@
 use super::process::{LinkKey, ProcId, Process, Running};
 use super::swarm::Setup;
 use super::world::{MANAGER, World};
-use gtstore_engine::LogWriter;
-use gtstore_engine::testing::Rng;
+use gtstore_engine::testing::{Rng, SimDisk};
+use gtstore_engine::{FileName, LogWriter};
 use gtstore_node::{self as node, Node};
 use gtstore_protocol::client::{self, Client, Routing};
 use gtstore_protocol::limits::COMPARE_EVERY_MS;
@@ -13,6 +13,27 @@ use gtstore_protocol::types::ClientId;
 
 /// Time limit for a cluster to form.
 const FORM_US: u64 = 60_000_000;
+
+/// Before one restart in three, up to three starts are killed, each after a random number of its disk operations.
+/// Returns whether the first of them would have doubted unsynced writes, if it had run to its end.
+fn kill_starts(disk: &mut SimDisk, options: &node::Options) -> Option<bool> {
+    let (mut rng, mut undisturbed) = (Rng::new(options.chance as u64), None);
+    let kills =
+        if disk.length(FileName::Identity).is_some() && rng.once_in(3) { 1 + rng.below(3) } else { 0 };
+    for _ in 0..kills {
+        let mut trial = disk.clone();
+        trial.record();
+        let Ok(node) = Node::open(&mut trial, node::Options { chance: rng.any_u128(), ..options.clone() })
+        else {
+            break;
+        };
+        undisturbed.get_or_insert(node.may_lack_unsynced());
+        let (mut replay, steps) = (trial.replay(), rng.index(trial.steps() + 1));
+        while replay.at() < steps && replay.step() {}
+        disk.clone_from(replay.disk());
+    }
+    undisturbed
+}
 
 fn open_node(process: &mut Process, setup: Setup, fresh: u128) -> Result<Running, String> {
     let Setup { tuning, planted, .. } = setup;
@@ -44,7 +65,12 @@ fn open_node(process: &mut Process, setup: Setup, fresh: u128) -> Result<Running
         planted,
     };
     process.writer = LogWriter::new(planted);
+    let undisturbed = kill_starts(&mut process.disk, &options);
     let machine = Node::open(&mut process.disk, options)?;
+    if undisturbed.is_some_and(|may_lack| may_lack != machine.may_lack_unsynced()) {
+        let outcome = if machine.may_lack_unsynced() { "lost its vote" } else { "forgotten a loss" };
+        return Err(format!("the node was killed while it started, and has {outcome}"));
+    }
     if std::mem::take(&mut process.has_dropped) && !machine.may_lack_unsynced() {
         return Err(
             "a failed sync or a power loss has dropped unsynced writes, and the node vouches for them"

@@ -5,6 +5,9 @@
 //! synced. Anything else is *damage*: it is skipped, reported and left in place, so every recovery reports it
 //! again.
 //!
+//! A process that ends in the middle of a write leaves only its last record unfinished. Any other torn tail has a
+//! *hole*: the system has lost data that was written, and perhaps acknowledged as written.
+//!
 //! Two sources prove that bytes were durable: the manifest, and the watermark of any later batch.
 //!
 //! A segment not known to be durable is copied and synced before it is trusted, because after a failed sync its
@@ -155,8 +158,23 @@ pub fn recover(
     planted: Planted,
     each: &mut impl FnMut(&[RecordOutline]),
 ) -> Result<Recovered, RecoveryError> {
+    recover_noting_holes(storage, segment_bytes, planted, &mut |_| Ok(()), each)
+}
+
+/// Is called before recovery cuts a tail that has a hole, which removes the only sign that written data was lost. It
+/// may be called more than once.
+type NoteHole<'a, S> = &'a mut dyn FnMut(&mut S) -> io::Result<()>;
+
+/// Like [`recover`], and calls `note_hole` before a tail with a hole is cut.
+fn recover_noting_holes<S: Storage>(
+    storage: &mut S,
+    segment_bytes: u64,
+    planted: Planted,
+    note_hole: NoteHole<'_, S>,
+    each: &mut impl FnMut(&[RecordOutline]),
+) -> Result<Recovered, RecoveryError> {
     let mode = Mode { planted, copies: !planted.is(Mutant::KeepUnsyncedSegment), reads_all: false };
-    run(storage, segment_bytes, mode, &mut |told: Replayed<'_>| match told {
+    run(storage, segment_bytes, mode, note_hole, &mut |told: Replayed<'_>| match told {
         Replayed::Outlines(outlines) => each(outlines),
         Replayed::Whole(_, location, record) => {
             each(&[RecordOutline { location, record: record.into_outline() }]);
@@ -174,7 +192,7 @@ pub(super) fn survey(
     each: &mut impl FnMut(u64, Location, Record),
 ) -> Result<Recovered, RecoveryError> {
     let mode = Mode { planted: Planted::NONE, copies: false, reads_all: true };
-    run(storage, u64::MAX, mode, &mut |told: Replayed<'_>| match told {
+    run(storage, u64::MAX, mode, &mut |_| Ok(()), &mut |told: Replayed<'_>| match told {
         Replayed::Whole(segment, location, record) => each(segment, location, record),
         Replayed::Outlines(_) => {}
     })
@@ -198,14 +216,16 @@ struct Mode {
     reads_all: bool,
 }
 
-fn run(
-    storage: &mut impl Storage,
+fn run<S: Storage>(
+    storage: &mut S,
     segment_bytes: u64,
     mode: Mode,
+    note_hole: NoteHole<'_, S>,
     each: &mut impl FnMut(Replayed<'_>),
 ) -> Result<Recovered, RecoveryError> {
     let (found, damage) = (Recovered::default(), BTreeMap::new());
-    let mut recovery = Recovery { storage, mode, each, found, damage, durable: 0, knows_all: false };
+    let mut recovery =
+        Recovery { storage, mode, note_hole, each, found, damage, durable: 0, knows_all: false };
     let present = recovery.present()?;
     let (manifest, is_lost) = recovery.manifest(&present)?;
     recovery.durable = if is_lost { u64::MAX } else { manifest.durable.max(manifest.high_water) };
@@ -243,6 +263,7 @@ type DamageKey = (u64, Option<(KeyspaceId, SectorId)>, u64);
 struct Recovery<'a, S, F> {
     storage: &'a mut S,
     mode: Mode,
+    note_hole: NoteHole<'a, S>,
     each: &'a mut F,
     found: Recovered,
     /// Keyed by segment and shard. Damage to unknown shards is keyed by its position as well.

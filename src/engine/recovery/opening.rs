@@ -3,7 +3,7 @@
 //! Runs once at startup. Shards that have lost records go into [`quarantine`](super::quarantine).
 
 use super::quarantine::Quarantine;
-use super::recover;
+use super::recover_noting_holes;
 use crate::changes::Changes;
 use crate::index::outline::{Kind, Location, Outline, Stored, records_of};
 use crate::index::prefetch::Prefetch;
@@ -32,6 +32,19 @@ impl Engine {
     /// # Errors
     /// An I/O error, or a log written in an unknown format.
     pub fn open(storage: &mut impl Storage, settings: Settings) -> Result<(Self, Recovered), RecoveryError> {
+        Self::open_noting_holes(storage, settings, |_| Ok(()))
+    }
+
+    /// Like [`open`](Self::open). If the log's tail shows that the system has lost unsynced data, `note_hole` is called
+    /// before that tail is cut, because no later recovery can notice the loss.
+    ///
+    /// # Errors
+    /// As for `open`, or the error of `note_hole`.
+    pub fn open_noting_holes<S: Storage>(
+        storage: &mut S,
+        settings: Settings,
+        mut note_hole: impl FnMut(&mut S) -> std::io::Result<()>,
+    ) -> Result<(Self, Recovered), RecoveryError> {
         let mut engine = Self {
             settings,
             index: Index::new(settings.cache_bytes),
@@ -52,13 +65,18 @@ impl Engine {
             shelf_records: ShardMap::default(),
             unreadable: 0,
         };
-        let found =
-            recover(storage, settings.segment_bytes, settings.planted, &mut |group: &[RecordOutline]| {
+        let found = recover_noting_holes(
+            storage,
+            settings.segment_bytes,
+            settings.planted,
+            &mut note_hole,
+            &mut |group: &[RecordOutline]| {
                 if group.len() > 1 {
                     engine.index.prefetch(group.iter().filter_map(key_of).map(|key| (key, Prefetch::Leaf)));
                 }
                 group.iter().for_each(|record| engine.replay(record));
-            })?;
+            },
+        )?;
         engine.log = Appender::new((found.next_position, found.segment), settings);
         engine.raise_level(found.level);
         engine.count_segments(&found);

@@ -1,7 +1,9 @@
 //! Recovers the tail: the contiguous segments that no manifest lists yet, whose end may be torn.
 
 use super::{Recovery, RecoveryError, Replayed, known_version, unknown};
-use crate::log::record::{Record, SEGMENT_HEADER_BYTES, segment_header};
+use crate::log::record::{
+    RECORD_HEADER_BYTES, Record, SEGMENT_HEADER_BYTES, read_record_head, segment_header,
+};
 use crate::log::scan::{Found, Lost, PIECE_BYTES, Scan};
 use crate::log::writer::is_full;
 use crate::storage::{FileName, Storage};
@@ -132,7 +134,11 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
                     if self.mode.planted.is(Mutant::TornTailServed) {
                         continue;
                     }
-                    self.found.cut_bytes += written_past(self.storage, source, start, bad.position)?;
+                    let written = written_past(self.storage, source, start, bad.position)?;
+                    if written >= record_bytes_at(self.storage, source, start, bad.position)? {
+                        (self.note_hole)(self.storage)?;
+                    }
+                    self.found.cut_bytes += written;
                     return Ok((kept, TailEnd::Torn));
                 }
                 Found::Bad(bad) => {
@@ -232,7 +238,11 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
     fn cut(&mut self, starts: &[u64]) -> io::Result<()> {
         for &start in starts {
             let file = FileName::Segment(start);
-            self.found.cut_bytes += written_past(self.storage, file, start, start)?;
+            let written = written_past(self.storage, file, start, start)?;
+            if written > 0 {
+                (self.note_hole)(self.storage)?;
+            }
+            self.found.cut_bytes += written;
             self.storage.remove(file)?;
         }
         Ok(())
@@ -251,6 +261,13 @@ fn highest_watermark(storage: &mut impl Storage, mut scan: Scan) -> io::Result<u
             Found::End => return Ok(highest),
         }
     }
+}
+
+/// The length that the record at `position` has by its header, or the length of a header if that is not valid.
+fn record_bytes_at(storage: &mut impl Storage, file: FileName, start: u64, position: u64) -> io::Result<u64> {
+    let offset = (position - start).saturating_add(SEGMENT_HEADER_BYTES as u64);
+    let front = storage.read_at(file, offset, RECORD_HEADER_BYTES)?.unwrap_or_default();
+    Ok(read_record_head(&front, position).map_or(RECORD_HEADER_BYTES, |head| head.bytes) as u64)
 }
 
 /// The number of bytes in a segment from `position` on, excluding the preallocated zeros at its end.

@@ -20,6 +20,9 @@
 //! would have in the same boot, and removes the mark before it serves. The mark says nothing about snapshots: peers
 //! detect a restored directory with or without it.
 //!
+//! A process that is killed loses nothing that it has written, so a start changes the boot id only for a loss that it
+//! has found. Recovery cuts off the signs of such a loss, so the doubt is made durable first.
+//!
 //! A node must be able to start on a full disk, to serve reads. So the two blocks are overwritten in place, one after
 //! the other, and the block with more starts wins. An incarnation begins when both are durable: if one is lost later,
 //! the other is still current. In format 1 the file ended after the second slot. It keeps that length while the disk
@@ -112,26 +115,30 @@ pub struct Raised {
 }
 
 impl Raised {
-    /// Records that the log was recovered up to `end`. Recovery truncates a torn tail, so a later start would not
-    /// notice the loss. The identity therefore names the present boot again only if the log `is_whole`.
+    /// Records durably that unsynced writes may be lost. Recovery calls this before it cuts a tail that has a hole.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn note_loss(&mut self, storage: &mut impl Storage, boot_id: u64) -> io::Result<()> {
+        if std::mem::replace(&mut self.lost_unsynced, true) || self.planted.is(Mutant::CutBeforeDoubt) {
+            return Ok(());
+        }
+        self.identity.stopped_at = None;
+        self.identity.doubt_unsynced(storage, boot_id)
+    }
+
+    /// Records that the log was recovered up to `end`.
     ///
     /// # Errors
     /// A message, if the disk fails.
-    pub fn log_read(
-        &mut self,
-        storage: &mut impl Storage,
-        boot_id: u64,
-        (end, is_whole): (u64, bool),
-    ) -> Result<(), String> {
+    pub fn log_read(&mut self, storage: &mut impl Storage, boot_id: u64, end: u64) -> Result<(), String> {
         let unread = self.identity.former.iter_mut().filter(|lived| lived.until == UNREAD);
         unread.for_each(|lived| lived.until = end);
         // If the log ends before the stop mark's position, it was copied at another time than the identity file.
         let is_short = self.identity.stopped_at.is_some_and(|stopped_at| end < stopped_at);
         self.identity.stopped_at.take_if(|_| !self.planted.is(Mutant::KeepStopMark));
-        self.lost_unsynced |= !is_whole || is_short;
-        if !self.lost_unsynced {
-            self.identity.boot_id = boot_id;
-        }
+        self.lost_unsynced |= is_short;
+        self.identity.boot_id = if self.lost_unsynced { !boot_id } else { boot_id };
         self.identity.overwrite(storage).map_err(|error| cannot_write(&error))
     }
 }
@@ -195,10 +202,21 @@ impl Identity {
         let next = (0..).map(draw).find(is_free).unwrap_or_default();
         if self.incarnation != Incarnation(0) {
             self.former.insert(0, Lived { life: self.incarnation, until });
-            self.former.truncate(FORMER_LIVES_MAX);
+            self.shorten_past();
         }
         self.incarnation = next;
         self.starts = self.starts.saturating_add(1);
+    }
+
+    /// Keeps the list of former incarnations within its cap. Those in its older half that wrote nothing go first.
+    /// Otherwise a long series of killed starts would push out the incarnation that the peers know, and they would
+    /// take the directory for a restored one.
+    fn shorten_past(&mut self) {
+        if self.former.len() > FORMER_LIVES_MAX {
+            let wrote_nothing = |&at: &usize| self.former[at].until == self.former[at + 1].until;
+            let dropped = (FORMER_LIVES_MAX / 2..FORMER_LIVES_MAX).rfind(wrote_nothing);
+            self.former.remove(dropped.unwrap_or(FORMER_LIVES_MAX));
+        }
     }
 
     /// Begins a new incarnation without a restart.
@@ -382,10 +400,13 @@ impl Identity {
         let lost_unsynced = before.as_ref().is_some_and(|old| !is_intact(old));
         let mut identity = match before {
             None => Self { disk_uuid: DiskUuid(chance), boot_id, ..Self::default() },
-            // If the process dies during recovery, the next start must doubt the log, unless the stop mark shows that
-            // it is complete. The old boot id must go, too: the directory may return to that machine after writes on
-            // this one.
-            Some(old) => Self { boot_id: !boot_id, stopped_at: old.stopped_at.filter(|_| !is_worn), ..old },
+            // If the process dies during recovery, the next start must come to the same verdict. The id of another
+            // boot must go in any case: the directory may return to that machine after writes on this one.
+            Some(old) => {
+                let is_doubted = lost_unsynced || planted.is(Mutant::DoubtKilledStart);
+                let boot_id = if is_doubted { !boot_id } else { boot_id };
+                Self { boot_id, stopped_at: old.stopped_at.filter(|_| !is_worn), ..old }
+            }
         };
         if planted.is(Mutant::CountLives) {
             identity.starts += 1;

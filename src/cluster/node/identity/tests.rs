@@ -143,7 +143,7 @@ fn what_a_power_loss_or_a_failed_sync_took_is_not_forgotten_with_the_next_start(
     let mut disk = SimDisk::default();
     let mut lost = |boot_id, fails| {
         let mut raised = Identity::raise(&mut disk, 1, boot_id, Planted::NONE).unwrap();
-        raised.log_read(&mut disk, boot_id, (9, true)).unwrap();
+        raised.log_read(&mut disk, boot_id, 9).unwrap();
         if fails {
             raised.identity.doubt_unsynced(&mut disk, boot_id).unwrap();
         }
@@ -153,33 +153,31 @@ fn what_a_power_loss_or_a_failed_sync_took_is_not_forgotten_with_the_next_start(
     let mut disk = SimDisk::default();
     let mut lost = |boot_id| {
         let mut raised = Identity::raise(&mut disk, 1, boot_id, Planted::NONE).unwrap();
-        raised.log_read(&mut disk, boot_id, (9, true)).unwrap();
+        raised.log_read(&mut disk, boot_id, 9).unwrap();
         raised.lost_unsynced
     };
     assert_eq!([lost(1), lost(1), lost(2), lost(2)], [false, false, true, true]);
 }
 
 #[test]
-fn nor_is_what_a_log_lacked_even_if_the_start_that_found_it_came_to_nothing() {
-    for is_told in [true, false] {
-        let mut disk = SimDisk::default();
-        let mut lost = |is_whole: Option<bool>| {
-            let mut raised = Identity::raise(&mut disk, 1, 1, Planted::NONE).unwrap();
-            if let Some(is_whole) = is_whole {
-                raised.log_read(&mut disk, 1, (9, is_whole)).unwrap();
-            }
-            raised.lost_unsynced
-        };
-        assert_eq!([lost(Some(true)), lost(Some(true))], [false, false]);
-        lost(is_told.then_some(false));
-        assert_eq!([lost(Some(true)), lost(Some(true))], [true, true]);
+fn any_number_of_killed_starts_leaves_no_doubt_and_keeps_the_incarnation_that_peers_know() {
+    let mut disk = SimDisk::default();
+    assert!(!doubts(&mut disk, 1, 5));
+    let served = Identity::decode(&disk.read(FileName::Identity).unwrap().unwrap()).unwrap().incarnation;
+    for chance in 0..2 * FORMER_LIVES_MAX as u128 {
+        raise_with(&mut disk, chance).unwrap();
     }
+    assert!(!doubts(&mut disk, 1, 9));
+    let identity = raise_with(&mut disk, 1).unwrap();
+    assert_eq!(identity.former.len(), FORMER_LIVES_MAX);
+    assert!(goes_on(&identity.former, Lived { life: served, until: 9 }));
+    assert!(doubts(&mut disk, 2, 9), "a killed start hides no reboot");
 }
 
 /// Starts under a boot id with a log that ends at `end`. Returns whether unsynced writes are in doubt.
 fn doubts(disk: &mut SimDisk, boot_id: u64, end: u64) -> bool {
     let mut raised = Identity::raise(disk, 1, boot_id, Planted::NONE).unwrap();
-    raised.log_read(disk, boot_id, (end, true)).unwrap();
+    raised.log_read(disk, boot_id, end).unwrap();
     raised.lost_unsynced
 }
 

@@ -48,7 +48,9 @@ use super::pending::RowId;
 use bytes::Bytes;
 use fences::Fences;
 use frames::Frames;
-use gtstore_engine::{Damage, DiskEvent, Engine, EngineSettings, FileName, Recovered, Storage, Ticket};
+use gtstore_engine::{
+    Damage, DiskEvent, Engine, EngineSettings, FileName, Recovered, RecoveryError, Storage, Ticket, is_full,
+};
 use gtstore_protocol::clock::HybridClock;
 use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
 use gtstore_protocol::mutant::{Mutant, Planted};
@@ -126,9 +128,16 @@ impl Replica {
             scrub_bytes_per_second: options.scrub_bytes_per_second,
             planted: options.planted,
         };
-        let (mut engine, found) = Engine::open(storage, settings).map_err(|error| error.to_string())?;
         let has_stopped_in_order = raised.identity.stopped_at.is_some();
-        raised.log_read(storage, options.boot_id, (found.next_position, found.cut_bytes == 0))?;
+        let opened = Engine::open_noting_holes(storage, settings, |storage| {
+            raised.note_loss(storage, options.boot_id)
+        });
+        if matches!(&opened, Err(RecoveryError::Io(error)) if !is_full(error)) {
+            // A sync may have failed. If this write fails too, the first error is still the one to report.
+            let _ = raised.note_loss(storage, options.boot_id);
+        }
+        let (mut engine, found) = opened.map_err(|error| error.to_string())?;
+        raised.log_read(storage, options.boot_id, found.next_position)?;
         log_recovery(&found, engine.unsettled_damage());
         let mut replica = Self {
             frames: Frames::read(&mut engine, storage),

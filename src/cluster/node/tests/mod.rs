@@ -23,6 +23,7 @@ mod reaping;
 mod rebuild;
 mod resize;
 mod slow_disk;
+mod starts;
 mod strong;
 mod transfer;
 

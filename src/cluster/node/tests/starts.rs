@@ -1,0 +1,56 @@
+//! Processes that are killed while they write or start.
+
+use super::*;
+use gtstore_engine::{FileName, SEGMENT_HEADER_BYTES, Storage};
+
+/// The disk of a node whose last write was a put, and the segment with that put's bytes.
+fn written() -> (SimDisk, FileName, Vec<u8>) {
+    let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
+    stage.sync();
+    let mut synced = stage.disk.clone();
+    stage.ask(put(5, None, "value"));
+    stage.sync();
+    let is_segment = |file: &FileName| matches!(file, FileName::Segment(_));
+    let file = stage.disk.list().unwrap().into_iter().rfind(is_segment).unwrap();
+    let bytes = stage.disk.read(file).unwrap().unwrap();
+    if synced.length(file).is_none() {
+        synced.append(file, &bytes[..SEGMENT_HEADER_BYTES]).unwrap();
+    }
+    let write = bytes[synced.length(file).unwrap() as usize..].to_vec();
+    assert!(!write.is_empty());
+    (synced, file, write)
+}
+
+/// Kills a start after each of its disk operations. Returns the verdicts of the starts that follow on whether unsynced
+/// writes may be lost, without repeats.
+fn verdicts_after_kills(mut disk: SimDisk, planted: Planted) -> Vec<bool> {
+    let open = |disk: &mut SimDisk| Node::open(disk, Options { planted, ..options("node1") }).unwrap();
+    disk.record();
+    open(&mut disk);
+    let (mut replay, mut verdicts) = (disk.replay(), Vec::new());
+    while replay.step() {
+        verdicts.push(open(&mut replay.disk().clone()).may_lack_unsynced());
+    }
+    verdicts.dedup();
+    verdicts
+}
+
+#[test]
+fn a_kill_within_a_write_and_another_within_the_next_start_leave_no_doubt() {
+    let (disk, file, write) = written();
+    for length in 0..=write.len() {
+        let mut disk = disk.clone();
+        disk.append(file, &write[..length]).unwrap();
+        assert_eq!(verdicts_after_kills(disk, Planted::NONE), [false], "after {length} bytes");
+    }
+    assert!(verdicts_after_kills(disk, Planted::one(Mutant::DoubtKilledStart)).contains(&true));
+}
+
+#[test]
+fn a_hole_in_the_log_is_not_forgotten_wherever_the_start_that_cuts_it_is_killed() {
+    let (mut disk, file, mut write) = written();
+    write[..8].fill(0);
+    disk.append(file, &write).unwrap();
+    assert_eq!(verdicts_after_kills(disk.clone(), Planted::NONE), [true]);
+    assert!(verdicts_after_kills(disk, Planted::one(Mutant::CutBeforeDoubt)).contains(&false));
+}
