@@ -465,6 +465,8 @@ mutants! {
     LeaveSlowLeader,
     /// An owner takes over from a leader that it does not hear, although others do.
     LeadAcrossRift,
+    /// A node that has been away leads again before it has caught up.
+    LeadWhileBehind,
     /// A node marks a peer as down only because another node says so.
     DownByRumour,
     /// A node does not notify the others when it has found a peer to be down.

@@ -138,7 +138,7 @@ impl Node {
             return Err(Refusal::Stale(self.env.base.view.epoch()));
         }
         let now = self.env.now();
-        let Env { base, replica, peers, traffic } = &mut self.env;
+        let Env { base, replica, peers, traffic, .. } = &mut self.env;
         let mut deadline_of = |time_left| traffic.freshness.deadline(requester.conn, now, time_left);
         match message {
             PeerRequest::Forward {
@@ -397,6 +397,7 @@ impl Node {
         self.check_peers();
         self.channels.tick(&mut self.env);
         self.upkeep.anti_entropy.tick(&self.upkeep.transfers, &mut self.env);
+        self.check_caught_up();
         self.upkeep.reaping.tick(self.upkeep.erasures.awaits_reaping(), &mut self.env);
         self.requests.strong.tick(&mut self.env);
     }
@@ -406,6 +407,7 @@ impl Node {
             self.store_incarnations();
         }
         self.ask_clocks();
+        self.announce_return();
         self.requests.keep_bounds(&mut self.env);
         self.upkeep.erasures.follow_writes(&mut self.env);
         self.upkeep.backups.end_turn(|| self.requests.strong.is_quiet(), &mut self.env);

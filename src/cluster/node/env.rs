@@ -3,7 +3,7 @@
 
 use super::base::Base;
 use super::io::Lane;
-use super::peers::Peers;
+use super::peers::{Peers, Report};
 use super::replica::Replica;
 use super::traffic::Traffic;
 use gtstore_protocol::mutant::Mutant;
@@ -22,14 +22,18 @@ pub struct Env {
     pub replica: Replica,
     pub peers: Peers,
     pub traffic: Traffic,
+    /// Whether this node has been away and has not caught up yet: see `returning`.
+    pub is_behind: bool,
 }
 
-/// How well a node could lead strong shards.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// How well a node could lead strong shards, from best to worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Fitness {
     Sound,
     /// The node has damaged copies, or little disk space.
     Impaired,
+    /// The node has been away, and may lack writes.
+    Behind,
     Unfit,
 }
 
@@ -119,9 +123,9 @@ impl Env {
         node == self.me() || self.peers.is_responsive(node, self.now())
     }
 
-    /// The owner that should lead a strong shard: the first that is well, with disk space and no damage. An owner that
-    /// only other nodes hear keeps its place. Nodes that disagree about this take terms from each other, which is slow
-    /// but safe.
+    /// The owner that should lead a strong shard: the first that is well and has caught up, with disk space and no
+    /// damage. An owner that only other nodes hear keeps its place. Nodes that disagree about this take terms from each
+    /// other, which is slow but safe.
     pub fn leader_of(&self, shard: Shard) -> Option<NodeId> {
         self.first_serving(shard, None)
     }
@@ -132,12 +136,12 @@ impl Env {
     }
 
     fn first_serving(&self, shard: Shard, responsive_at: Option<Instant>) -> Option<NodeId> {
-        let mut best = None;
+        let (mut best, mut best_fitness) = (None, Fitness::Unfit);
         for node in self.base.view.leaders(shard) {
             match self.fitness(node, responsive_at) {
                 Fitness::Sound => return Some(node),
-                Fitness::Impaired => best = best.or(Some(node)),
-                Fitness::Unfit => {}
+                fitness if fitness < best_fitness => (best, best_fitness) = (Some(node), fitness),
+                Fitness::Impaired | Fitness::Behind | Fitness::Unfit => {}
             }
         }
         best
@@ -145,15 +149,23 @@ impl Env {
 
     /// How well a node could lead. With `responsive_at`, a node that is not answering probes at that time is unfit.
     pub fn fitness(&self, node: NodeId, responsive_at: Option<Instant>) -> Fitness {
-        let state = match node == self.me() {
-            true => Some((self.replica.room(), self.replica.engine.quarantined().next().is_some())),
-            false if self.is_planted(Mutant::LeadAcrossRift) && !self.reaches(node) => None,
-            false => self.peers.vitals_if_serving(node, responsive_at).map(|it| (it.room, it.damaged > 0)),
+        let (room, is_damaged, is_behind) = if node == self.me() {
+            (self.replica.room(), self.replica.engine.quarantined().next().is_some(), self.is_behind)
+        } else {
+            let is_ignored = self.is_planted(Mutant::LeadAcrossRift) && !self.reaches(node);
+            let serving = self.peers.report_if_serving(node, responsive_at).filter(|_| !is_ignored);
+            let Some(Report { heartbeat, is_stale }) = serving else { return Fitness::Unfit };
+            // A peer that is back counts as behind until it has said otherwise, unless this node was the one away.
+            let may_be_behind = is_stale && !self.is_behind && self.base.view.defers_leading();
+            (heartbeat.vitals.room, heartbeat.vitals.damaged > 0, heartbeat.is_behind || may_be_behind)
         };
-        match state {
-            Some((Room::Enough, false)) => Fitness::Sound,
-            Some((Room::Enough | Room::Low, _)) => Fitness::Impaired,
-            Some((Room::Full, _)) | None => Fitness::Unfit,
+        match room {
+            Room::Full => Fitness::Unfit,
+            Room::Enough | Room::Low if is_behind && !self.is_planted(Mutant::LeadWhileBehind) => {
+                Fitness::Behind
+            }
+            Room::Enough if !is_damaged => Fitness::Sound,
+            Room::Enough | Room::Low => Fitness::Impaired,
         }
     }
 

@@ -42,6 +42,7 @@ mod pending;
 mod probing;
 mod replica;
 mod requests;
+mod returning;
 mod routes;
 mod seals;
 mod status;
@@ -111,6 +112,8 @@ pub struct Node {
     lasting: Lasting,
     handover: Handover,
     is_manager_up: bool,
+    /// Whether the peers were last told that this node is behind.
+    is_announced_behind: bool,
     /// The number of reports sent since the last message from the manager.
     reports_unanswered: u64,
     /// When the next report to the manager is due.
@@ -145,7 +148,13 @@ impl Node {
             feed: Feed::new(&replica),
             channels: Channels::new(replica.identity.incarnation),
             faults: Faults::new(options.allow_fault_injection),
-            env: Env { traffic: Traffic::new(&options), base: Base::new(options, view), replica, peers },
+            env: Env {
+                is_behind: view.defers_leading(),
+                traffic: Traffic::new(&options),
+                base: Base::new(options, view),
+                replica,
+                peers,
+            },
             access: NodeCopy::new(AccessList::awaited()),
             stage: Stage::Opened,
             departure: Departure::default(),
@@ -154,6 +163,7 @@ impl Node {
             lasting: Lasting::default(),
             handover: Handover::default(),
             is_manager_up: false,
+            is_announced_behind: false,
             reports_unanswered: 0,
             report_at: Instant::default(),
             clients: 0,

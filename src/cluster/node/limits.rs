@@ -141,6 +141,9 @@ pub(crate) const PEER_ASK_MS: u64 = 500;
 pub(crate) const PEER_ASK_AGAIN_MS: u64 = 2000;
 /// How many peers are asked about a silent one (SWIM's k).
 pub(crate) const PEERS_ASKED: usize = 3;
+/// After a stall of this many milliseconds a node assumes that other owners have led its strong shards meanwhile. Its
+/// peers have found it down by then.
+pub(crate) const ABSENT_STALL_MS: u64 = 2 * PEER_SILENT_MS;
 /// How often a node gossips with a random peer, in milliseconds.
 pub(crate) const GOSSIP_MS: u64 = 1000;
 /// In a large cluster, how many of a node's neighbours are the next members by id. Every member is watched by at least

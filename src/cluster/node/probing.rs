@@ -13,6 +13,7 @@ use super::base::Requester;
 use super::env::Env;
 use super::io::{Lane, Output};
 use super::peers::{Next, RedisPort};
+use crate::limits::ABSENT_STALL_MS;
 use gtstore_engine::FileName;
 use gtstore_protocol::limits::members::STALL_MS;
 use gtstore_protocol::mutant::Mutant;
@@ -27,6 +28,9 @@ impl Node {
         if late_us > STALL_MS * 1000 {
             log::warn!("this node was stalled for {} ms", late_us / 1000);
             self.env.peers.forgive(now, late_us);
+        }
+        if late_us > ABSENT_STALL_MS * 1000 {
+            self.note_absence();
         }
         let me = self.env.replica.identity.actor();
         for (peer, next) in self.env.peers.tick(now) {
@@ -226,6 +230,9 @@ impl Node {
             Health::CutOff => log::warn!("node {peer} does not answer this node, though others hear it"),
             Health::Down => log::warn!("node {peer} is down: no node that was asked hears it"),
             Health::Up | Health::Suspected => {}
+        }
+        if self.has_lost_most_owners() {
+            self.note_absence();
         }
         self.env.peers.end_opening(peer);
         self.env.peers.spread_verdict(peer, &mut self.env.base);

@@ -71,6 +71,7 @@ impl Node {
             reaped: self.env.replica.reaped_stamp(),
             outdated_since: self.env.replica.outdated_since(),
             vitals: self.vitals(),
+            is_behind: self.env.is_behind,
         }
     }
 

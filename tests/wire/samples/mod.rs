@@ -312,6 +312,7 @@ fn saying(first: u32) -> Heartbeat {
         reaped: Stamp(87),
         outdated_since: Some(Fence(46)),
         vitals: vitals(first),
+        is_behind: false,
     }
 }
 

@@ -30,6 +30,15 @@ impl Peers {
         }
     }
 
+    /// Raises this node's heartbeat, and sends it to every linked peer at once.
+    pub fn announce(&mut self, own: Heartbeat, base: &mut Base) {
+        self.beat = self.beat.saturating_add(1);
+        let rumors = vec![(base.view.me(), Heartbeat { beat: self.beat, ..own })];
+        for to in self.linked() {
+            base.notify(to, Lane::Foreground, PeerRequest::Gossip { rumors: rumors.clone() });
+        }
+    }
+
     /// Takes the heartbeats that a peer passes on. If some name a newer table, one of those nodes is asked for it.
     pub fn hear_rumors(&mut self, rumors: &[(NodeId, Heartbeat)], base: &mut Base) {
         let mut newest = None;

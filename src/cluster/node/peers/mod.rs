@@ -58,6 +58,7 @@ pub use panel::Source;
 use panel::Tiers;
 use schedule::Schedule;
 use std::collections::BTreeMap;
+pub use waiting::Report;
 
 /// Every other member of the table.
 #[derive(Debug)]
@@ -106,6 +107,8 @@ struct Peer {
     /// Another node that has lately reported hearing this peer.
     witness: Option<NodeId>,
     heartbeat: Heartbeat,
+    /// Whether the peer has restarted or been down since that heartbeat.
+    is_heartbeat_stale: bool,
     /// The incarnation on the foreground link, once the peer has introduced itself.
     life: Option<Incarnation>,
     /// The incarnation that the peer named last, on any link.
@@ -145,6 +148,7 @@ impl Peer {
             distance: Distance::default(),
             witness: None,
             heartbeat: Heartbeat::default(),
+            is_heartbeat_stale: false,
             life: None,
             last_life: None,
             restored: None,
@@ -295,6 +299,7 @@ impl Peers {
             return false;
         }
         peer.foreground_up = true;
+        peer.is_heartbeat_stale |= peer.heartbeat.starts > 0 && peer.heartbeat.lived.life != life;
         peer.liveness.hear(now);
         true
     }
@@ -333,6 +338,7 @@ impl Peers {
     /// Records a reply from a peer. Returns whether it ends a silence.
     pub fn hear(&mut self, node: NodeId, now: Instant) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else { return false };
+        peer.is_heartbeat_stale |= peer.liveness.health() == Health::Down;
         let was_silent = peer.liveness.hear(now);
         if !peer.is_watched(now) || peer.line == Line::Closed {
             peer.liveness.rest();
@@ -503,7 +509,7 @@ impl Peers {
         let Some(peer) = self.peers.get_mut(&node) else { return false };
         let is_news = (heartbeat.starts, heartbeat.beat) > (peer.heartbeat.starts, peer.heartbeat.beat);
         if is_news {
-            peer.heartbeat = heartbeat;
+            (peer.heartbeat, peer.is_heartbeat_stale) = (heartbeat, false);
         }
         is_news
     }

@@ -6,8 +6,14 @@ use crate::base::Base;
 use crate::io::Lane;
 use crate::limits::{AWAIT_LOOK_MS, DIAL_ROUND_TRIPS, PEER_SILENT_MS};
 use gtstore_protocol::types::{Health, Instant, NodeId};
-use gtstore_protocol::wire::Vitals;
-use gtstore_protocol::wire::peer::PeerRequest;
+use gtstore_protocol::wire::peer::{Heartbeat, PeerRequest};
+
+/// What a peer has last said of itself.
+pub struct Report<'a> {
+    pub heartbeat: &'a Heartbeat,
+    /// Whether the peer has restarted or been down since.
+    pub is_stale: bool,
+}
 
 impl Peers {
     /// Called when a request has waited for a peer for a while. Probes the peer if it is silent, and returns when to
@@ -47,13 +53,14 @@ impl Peers {
         self.peers.get(&node).and_then(|peer| self.relay_of(peer))
     }
 
-    /// The vitals of a peer that is well or can be reached through a relay. With `now`, a peer without a relay must
+    /// The report of a peer that is well or can be reached through a relay. With `now`, a peer without a relay must
     /// also be responsive. Without `now`, a suspected peer counts too, while its link is up.
-    pub fn vitals_if_serving(&self, node: NodeId, now: Option<Instant>) -> Option<&Vitals> {
+    pub fn report_if_serving(&self, node: NodeId, now: Option<Instant>) -> Option<Report<'_>> {
         let peer = self.peers.get(&node)?;
         let is_undecided = peer.is_reachable() && peer.liveness.health() == Health::Suspected;
         let is_heard = now.map_or(peer.is_well() || is_undecided, |now| peer.is_responsive(now));
-        (is_heard || self.relay_of(peer).is_some()).then_some(&peer.heartbeat.vitals)
+        (is_heard || self.relay_of(peer).is_some())
+            .then_some(Report { heartbeat: &peer.heartbeat, is_stale: peer.is_heartbeat_stale })
     }
 
     /// The usual round trip to a peer, in milliseconds, with the time to open a link if that is needed.

@@ -386,10 +386,13 @@ impl Cluster {
 
     /// Gives a node one input in a turn of its own.
     pub(super) fn tell(&mut self, id: u32, input: Input) {
-        let (mut now, mut out, host) = (self.now(), Vec::new(), self.host(id));
+        let (mut now, mut out, repairs) = (self.now(), Vec::new(), self.repairs);
+        let host = self.host(id);
         now.wall.0 = now.wall.0.saturating_add_signed(host.clock_error_ms);
         for input in [input, Input::TurnEnd { is_calm: true }] {
             host.node.handle(now, input, &mut out);
+            // Without repairs a node could never catch up, so it takes its place as the leader at once.
+            host.node.env.is_behind &= repairs;
             host.node.check_invariants().unwrap();
         }
         out.into_iter().for_each(|output| self.carry_out(id, output));

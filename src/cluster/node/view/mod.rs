@@ -361,6 +361,12 @@ impl View {
         self.table().map_or(Level::OLDEST, |table| table.level)
     }
 
+    /// Whether a node that has been away leaves strong shards to other leaders until it has caught up. Older servers
+    /// would still send it their requests, and two owners would lead in turn.
+    pub(crate) fn defers_leading(&self) -> bool {
+        self.level() >= Level::ELEVEN && self.has_strong()
+    }
+
     fn is_living_peer(&self, node: NodeId) -> bool {
         node != self.me && self.table().is_some_and(|table| !table.is_lost(node))
     }

@@ -11,7 +11,8 @@ use crate::limits::{
     KEY_BYTES_MAX, KEYSPACES_MAX, LISTED_KEYS_MAX, MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, PEER_BODY_BYTES_MAX,
     READS_TOLD_MAX, REAPED_AT_ONCE, SECTORS_MAX, STRONG_FRAMES_MAX,
 };
-use crate::types::Lived;
+use crate::types::{Fence, Lived, Stamp, WallMs};
+use crate::wire::Vitals;
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::field::{Field, List, Max, NoneIsZero, Optional, Plain, Shared};
 use crate::wire::layout::{enums, messages, structs};
@@ -127,10 +128,50 @@ structs! {
     Records { keyspace, bytes: Shared<PEER_BODY_BYTES_MAX> }
     Questions { keyspace, bytes: Shared<PEER_BODY_BYTES_MAX> }
     Lived { life, until }
-    Heartbeat { starts, beat, lived, long_past, enforced, reaped, outdated_since, vitals }
     Introduction { lives: Incarnations, is_sound, missed, common: NoneIsZero, reaped, epoch, notify }
     Listed { key, object }
     Share { sectors, bytes, evicted }
+}
+
+/// The bit of a heartbeat's `forgetful` count that carries `is_behind`. No count reaches it, so a heartbeat has the
+/// same layout at every level.
+const BEHIND_BIT: u32 = 1 << 31;
+
+/// A heartbeat as it is sent.
+struct PackedHeartbeat {
+    starts: u32,
+    beat: u32,
+    lived: Lived,
+    long_past: WallMs,
+    enforced: Fence,
+    reaped: Stamp,
+    outdated_since: Option<Fence>,
+    vitals: Vitals,
+}
+
+structs! {
+    PackedHeartbeat { starts, beat, lived, long_past, enforced, reaped, outdated_since, vitals }
+}
+
+impl Field for Heartbeat {
+    const BYTES_MIN: usize = <PackedHeartbeat as Field>::BYTES_MIN;
+
+    fn write(&self, out: &mut Writer) {
+        let Self { starts, beat, lived, long_past, enforced, reaped, outdated_since, mut vitals, is_behind } =
+            *self;
+        vitals.forgetful = vitals.forgetful.min(BEHIND_BIT - 1) | if is_behind { BEHIND_BIT } else { 0 };
+        let packed =
+            PackedHeartbeat { starts, beat, lived, long_past, enforced, reaped, outdated_since, vitals };
+        <PackedHeartbeat as Field>::write(&packed, out);
+    }
+
+    fn read(reader: &mut Reader, name: &'static str) -> Result<Self, DecodeError> {
+        let PackedHeartbeat { starts, beat, lived, long_past, enforced, reaped, outdated_since, mut vitals } =
+            <PackedHeartbeat as Field>::read(reader, name)?;
+        let is_behind = vitals.forgetful & BEHIND_BIT != 0;
+        vitals.forgetful &= !BEHIND_BIT;
+        Ok(Self { starts, beat, lived, long_past, enforced, reaped, outdated_since, vitals, is_behind })
+    }
 }
 
 enums! {

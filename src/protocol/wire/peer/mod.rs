@@ -85,6 +85,9 @@ pub struct Heartbeat {
     /// round that the node took part in.
     pub outdated_since: Option<Fence>,
     pub vitals: Vitals,
+    /// Whether the node has been away and has not caught up yet, so that other owners should lead its strong shards.
+    /// It is never set below level 11.
+    pub is_behind: bool,
 }
 
 /// A request from one node to another.

@@ -18,6 +18,7 @@ mod refusals;
 mod replies;
 mod resize;
 mod retries;
+mod returns;
 mod steps;
 mod sweep;
 mod terms;

@@ -1,0 +1,58 @@
+//! Keeps a node that has been away from leading strong shards until it has caught up (`docs/design/strong.md`).
+//!
+//! ```text
+//! current --it restarts, stalls for long, or loses most other owners--> behind
+//!    ^------------it has compared its copies with every other owner that is up--'
+//! ```
+//! The node decides this itself, and says so in its heartbeat, so that all nodes choose the same leaders. It only
+//! steers requests: a node that is behind votes as ever, and leads if no other owner can.
+
+use super::Node;
+use gtstore_protocol::types::{Health, NodeId};
+
+impl Node {
+    /// Notes that the other owners have probably gone on without this node.
+    pub(super) fn note_absence(&mut self) {
+        self.env.is_behind |= self.env.base.view.defers_leading();
+    }
+
+    /// Whether this node and the other owners that are not down are at most half of all those nodes.
+    pub(super) fn has_lost_most_owners(&self) -> bool {
+        let down = self.co_owners().filter(|&peer| self.env.peers.health(peer) == Health::Down);
+        2 * down.count() > self.co_owners().count()
+    }
+
+    /// Ends the time of being behind, once no other owner that is up is left to compare with.
+    pub(super) fn check_caught_up(&mut self) {
+        if !self.is_announced_behind || self.has_lost_most_owners() {
+            return;
+        }
+        let (env, anti_entropy) = (&self.env, &self.upkeep.anti_entropy);
+        let awaited = anti_entropy.awaited(env);
+        let is_uncompared = |peer| awaited.contains(&peer) || anti_entropy.gaps_of(peer) > 0;
+        if !self.co_owners().any(|peer| env.peers.health(peer) <= Health::Suspected && is_uncompared(peer)) {
+            log::info!("this node has caught up, and leads its strong shards again");
+            self.env.is_behind = false;
+        }
+    }
+
+    /// Tells the peers at once that this node has fallen behind or has caught up. Until all know that, two owners would
+    /// take terms from each other.
+    pub(super) fn announce_return(&mut self) {
+        if self.is_announced_behind == self.env.is_behind {
+            return;
+        }
+        self.is_announced_behind = self.env.is_behind;
+        if self.env.is_behind {
+            for peer in self.co_owners().collect::<Vec<_>>() {
+                self.upkeep.anti_entropy.peer_returned(peer, &mut self.env);
+            }
+        }
+        let heartbeat = self.heartbeat();
+        self.env.peers.announce(heartbeat, &mut self.env.base);
+    }
+
+    fn co_owners(&self) -> impl Iterator<Item = NodeId> {
+        self.env.peers.all().filter(|&peer| self.env.peers.is_co_owner(peer))
+    }
+}
