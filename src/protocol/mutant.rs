@@ -457,6 +457,8 @@ mutants! {
     TrustTombstones,
     /// A listing trusts equal copies, although a repair may have made them equal after a later term began.
     ListAcrossTerms,
+    /// After a change of leader, a listing has every key read and so written again, and waits for no checkpoint.
+    ListBeforeCheckpoint,
     /// A listing trusts copies that are not durable yet.
     ListBeforeDurable,
     /// A locked key is listed by its old value, although the lock may hold a committed write.

@@ -169,6 +169,13 @@ pub(crate) const VISITS_AT_ONCE: usize = 8;
 pub(crate) const VISIT_AGAIN_MS: u64 = 60_000;
 /// One page of a key listing covers no further sector once it needs replies from this many nodes.
 pub(crate) const SCAN_NODES_MAX: usize = MESH_MEMBERS_MAX;
+/// Most keys that one page of a listing has read at once although their sectors lack a checkpoint. Each such read is a
+/// replicated write, so a page with more waits for the checkpoints.
+pub(crate) const SCAN_REWRITES_MAX: usize = 32;
+/// How long such a page waits before it is gathered again, in milliseconds.
+pub(crate) const SCAN_PAUSE_MS: u64 = 100;
+/// Most pauses of one page. They outlast [`COMPARE_RETRY_MS`], within which the repair of unequal copies begins.
+pub(crate) const SCAN_PAUSES_MAX: u8 = 15;
 /// Bytes charged per hint in addition to its key and values.
 pub(crate) const HINT_OVERHEAD_BYTES: u64 = 64;
 /// Keys looked at in one turn for hints to deliver.

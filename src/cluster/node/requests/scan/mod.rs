@@ -7,6 +7,7 @@
 //! An acknowledged write is on a majority, so one of these owners has it or a later one. What they all hold is final if
 //! a majority has accepted it in one term. Any other key is marked, for the caller to read. No leader is needed.
 //! Where the owners' terms differ, the shard's leader is asked for a checkpoint, so that later listings read less.
+//! Without a checkpoint each read is a replicated write, so a page with many such keys waits a moment for one.
 
 mod lister;
 
@@ -15,7 +16,7 @@ pub use lister::{Lister, estimate_keys, keys_in_slot};
 use super::request::{Request, Step};
 use crate::env::Env;
 use crate::io::{Lane, Output};
-use crate::limits::{FORWARD_HOP_MS, SCAN_NODES_MAX};
+use crate::limits::{FORWARD_HOP_MS, SCAN_NODES_MAX, SCAN_PAUSE_MS, SCAN_PAUSES_MAX, SCAN_REWRITES_MAX};
 use crate::pending::{Event, Owner, RowId, Wait};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Table, tag_of};
@@ -39,6 +40,8 @@ pub(super) struct Gather {
     /// The nodes whose pages are awaited. This node is among them until [`Gather::list_own`] is called.
     awaited: Vec<NodeId>,
     pages: Vec<(NodeId, CopyPage)>,
+    /// How often the page has waited for checkpoints. While it waits, no node is awaited.
+    pauses: u8,
 }
 
 /// Why pages cannot be merged.
@@ -48,6 +51,8 @@ enum Lack {
     Majority,
     /// A tombstone on a minority may hide an acknowledged value.
     DeadKeys,
+    /// Many keys are in sectors that have had no checkpoint since their leader changed.
+    Checkpoints,
 }
 
 impl Request for Gather {
@@ -71,6 +76,7 @@ impl Request for Gather {
         match event {
             Event::Reply(node, PeerReply::Scanned(page)) => self.take(node, Some(page), env),
             Event::Reply(node, _) | Event::Lost(node, Lane::Foreground) => self.take(node, None, env),
+            Event::Due if self.awaited.is_empty() => self.start_again(env),
             Event::Due => {
                 self.awaited.clear();
                 self.decide(env)
@@ -91,8 +97,8 @@ impl Request for Gather {
 
 impl Gather {
     pub(super) fn new(request: RequestId, scan: Scan, epoch: Epoch) -> Self {
-        let (with_dead, end, id, deadline, awaited, pages) = Default::default();
-        Self { request, scan, epoch, with_dead, end, id, deadline, awaited, pages }
+        let (with_dead, end, id, deadline, awaited, pages, pauses) = Default::default();
+        Self { request, scan, epoch, with_dead, end, id, deadline, awaited, pages, pauses }
     }
 
     /// Lists this node's copies, if the last step has asked for them.
@@ -126,12 +132,20 @@ impl Gather {
             }
             Err(Lack::Majority) if self.awaited.is_empty() => self.answer(Err(Rejection::NoQuorum), env),
             Err(Lack::Majority) => Step::Wait,
-            Err(Lack::DeadKeys) => {
-                env.base.pending.end(self.id);
-                (self.with_dead, self.pages) = (true, Vec::new());
-                self.start(env)
+            Err(Lack::DeadKeys) => self.start_again(env),
+            Err(Lack::Checkpoints) => {
+                self.ask_for_checkpoints(env);
+                (self.pauses, self.deadline) = (self.pauses + 1, env.now().after_ms(SCAN_PAUSE_MS));
+                Step::Wait
             }
         }
+    }
+
+    /// Asks for all pages once more, with dead keys.
+    fn start_again(&mut self, env: &mut Env) -> Step {
+        env.base.pending.end(self.id);
+        (self.with_dead, self.pages) = (true, Vec::new());
+        self.start(env)
     }
 
     /// Asks for a checkpoint where the owners' terms differ. The leader of an idle shard proposes none by itself, so
@@ -174,16 +188,23 @@ impl Gather {
         let copies = self.pages.iter().flat_map(|(_, page)| &page.keys).map(|copy| (placed(copy), copy));
         let mut copies: Vec<_> = copies.filter(|&(position, _)| is_before_next(position)).collect();
         copies.sort_by_key(|&(position, copy)| (position, &copy.key));
+        let mut rewrites = 0;
         let keys = copies.chunk_by(|a, b| a.1.key == b.1.key).filter_map(|of_key| {
             let (position, first) = of_key[0];
             let expected =
                 witnesses.get(usize::from(position.sector.0.checked_sub(self.scan.from.sector.0)?));
+            rewrites += usize::from(expected == Some(&None));
             let are_equal = first.dot.is_some() && of_key.iter().all(|&(_, copy)| copy == first);
             let is_sure =
                 (are_equal && expected == Some(&Some(of_key.len()))) || env.is_planted(Mutant::TrustListing);
             (first.is_live || !is_sure).then(|| ListedKey { key: first.key.clone(), is_sure })
         });
-        Ok(KeyPage { keys: keys.collect(), next })
+        let keys = keys.collect();
+        let may_wait = self.scan.keyspace.is_strong() && self.pauses < SCAN_PAUSES_MAX;
+        if rewrites > SCAN_REWRITES_MAX && may_wait && !env.is_planted(Mutant::ListBeforeCheckpoint) {
+            return Err(Lack::Checkpoints);
+        }
+        Ok(KeyPage { keys, next })
     }
 
     /// The number of a sector's owners that have listed it, if their pages are enough. None if equal copies prove

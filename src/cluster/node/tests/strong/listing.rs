@@ -9,8 +9,12 @@ use gtstore_protocol::wire::peer::{Motion, Position, Scan};
 
 /// Lists the first page of keys as FLUSHDB does, with the expired ones.
 fn list(cluster: &mut Cluster, at: u32) -> KeyPage {
+    list_up_to(cluster, at, 1)
+}
+
+fn list_up_to(cluster: &mut Cluster, at: u32, count: u16) -> KeyPage {
     let scan =
-        Scan { keyspace: KeyspaceId::FIRST_STRONG, from: Position::default(), count: 1, with_expired: true };
+        Scan { keyspace: KeyspaceId::FIRST_STRONG, from: Position::default(), count, with_expired: true };
     cluster.tell(at, Input::Local(LocalRequest::Scan(RequestId(0), scan)));
     cluster.until(|cluster| cluster.page.is_some());
     cluster.page.take().unwrap().unwrap()
@@ -125,4 +129,39 @@ fn a_listing_gets_an_owner_the_checkpoint_that_it_has_missed() {
     assert!(!list(&mut cluster, 1).keys[0].is_sure);
     cluster.pass(1000);
     assert!(list(&mut cluster, 1).keys[0].is_sure);
+}
+
+/// Node 2 has taken over 50 keys from node 1, and node 3 has missed the last of them.
+fn after_failover(planted: Planted) -> Cluster {
+    let mut cluster = Cluster::of_three(planted);
+    for number in 0..50 {
+        if number == 49 {
+            cluster.connect(&[1, 2]);
+        }
+        let write = cluster.command(Condition::Always, Action::Put("a".into()));
+        let call = cluster.begin_of(1, number.to_string().as_bytes(), &write);
+        assert_eq!(cluster.answer(call), "applied");
+    }
+    cluster.connect(&[2, 3]);
+    assert_eq!(cluster.get_of(2, b"0"), "a");
+    cluster
+}
+
+fn keys_to_read(cluster: &mut Cluster) -> String {
+    let keys = list_up_to(cluster, 3, 100).keys;
+    format!("{} of {}", keys.iter().filter(|key| !key.is_sure).count(), keys.len())
+}
+
+#[test]
+fn a_listing_after_a_failover_waits_for_the_checkpoint_and_has_no_key_written_again() {
+    shows(Mutant::ListBeforeCheckpoint, ["0 of 50"], ["50 of 50"], |planted| {
+        let mut cluster = after_failover(planted);
+        cluster.repairs = true;
+        [keys_to_read(&mut cluster)]
+    });
+}
+
+#[test]
+fn a_listing_has_its_keys_read_if_no_checkpoint_comes() {
+    assert_eq!(keys_to_read(&mut after_failover(Planted::NONE)), "50 of 50");
 }
