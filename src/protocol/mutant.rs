@@ -89,6 +89,16 @@ mutants! {
     EvictThoughHeard,
     /// No member is evicted during a rebuild, not even one that blocks the rebuild.
     EvictOneAlone,
+    /// A new node gets sectors although it and their owners do not hear each other.
+    JoinUnheard,
+    /// A new node gets sectors of which an owner is away.
+    JoinBesideAbsent,
+    /// The moves to a new node go on although it has become unreachable.
+    KeepStalledJoin,
+    /// An empty node at a dead member's address joins beside it, and does not take its place.
+    IgnoreSuccessor,
+    /// An empty node takes a dead member's place although the old directory may have the last copy of a write.
+    SucceedLastCopy,
     /// A fallback counts toward a strict quorum.
     CountFallbackInStrict,
     /// A fallback acknowledges a hint before it is durable.

@@ -46,10 +46,12 @@ impl Manager {
         now >= self.known_at() && !self.members.is_up(node, now)
     }
 
-    /// Members that are away but may return. They keep their sectors, even those they are due to hand over.
+    /// Members that are away but may return. They keep their sectors, even those they are due to hand over. New members
+    /// that are [held back](Self::held_back) count too, since plans must leave them out in the same way.
     pub(super) fn away(&self, now: Instant, table: &Table) -> BTreeSet<NodeId> {
         let members = table.members.iter().filter(|entry| may_hold_sectors(entry.1.state));
-        members.map(|(&node, _)| node).filter(|&node| self.is_away(node, now)).collect()
+        let away = members.map(|(&node, _)| node).filter(|&node| self.is_away(node, now));
+        away.chain(self.held_back(now, table)).collect()
     }
 
     /// Checks that neither the manager nor any live member hears a node.
@@ -110,7 +112,7 @@ impl Manager {
     /// were left out.
     ///
     /// Plans with all members instead if there is no valid plan without them, or if half are away: then it is more
-    /// likely the manager that is cut off.
+    /// likely the manager that is cut off. New members that are held back get nothing even then.
     pub(super) fn planned(
         &self,
         now: Instant,
@@ -126,7 +128,8 @@ impl Manager {
                 return Ok((planned, away));
             }
         }
-        Ok((plan(&BTreeSet::new())?, BTreeSet::new()))
+        let held_back = self.held_back(now, table);
+        Ok((plan(&held_back)?, held_back))
     }
 
     /// Checks that the `owners` that are up are a majority and can hold `n` copies of each sector.

@@ -24,6 +24,7 @@ pub mod limits;
 mod losses;
 mod members;
 mod membership;
+mod newcomers;
 mod outlook;
 mod resize;
 mod rivals;
@@ -31,6 +32,7 @@ mod roll_call;
 mod room;
 mod seals;
 mod status;
+mod succession;
 #[cfg(test)]
 mod tests;
 mod upgrade;
@@ -55,6 +57,7 @@ use io::{Input, Output};
 use keyspaces::{Granted, KeyspaceChange};
 use members::Members;
 use membership::{Arrivals, FormerWeights};
+use newcomers::Newcomers;
 use rivals::Rival;
 use roll_call::RollCall;
 use std::collections::{BTreeMap, BTreeSet};
@@ -116,6 +119,7 @@ pub struct Manager {
     evict_after_ms: Option<u64>,
     evicts_single_copies: bool,
     silences: Silences,
+    newcomers: Newcomers,
     /// Since when the manager has run without a break: its start, or the end of its last stall.
     awake_since: Option<Instant>,
     /// When the last input came.
@@ -343,6 +347,7 @@ impl Manager {
             evict_after_ms: options.evict_after_ms,
             evicts_single_copies: options.evicts_single_copies,
             silences: Silences::default(),
+            newcomers: Newcomers::default(),
             awake_since: None,
             awake_at: Instant::default(),
             roll_call,
@@ -392,6 +397,7 @@ impl Manager {
         self.settle_arrived(&mut next);
         let done = self.carry_out(now, &mut next);
         self.grant_leaves(now, &mut next, &mut replies);
+        self.tend_joins(now.mono, &mut next);
         self.evict(now, &mut next);
         self.record_evictions(&mut next);
         self.end_resize(now.mono, &mut next);
@@ -453,8 +459,8 @@ impl Manager {
         let is_outdated =
             self.table.managers != self.managers || self.idle_seals(&self.table).next().is_some();
         let queued_at = (!self.queued.is_empty() || is_outdated).then(Instant::default);
-        let due =
-            [queued_at, self.plan_at, self.evict_at(), self.arrivals.due].into_iter().flatten().min()?;
+        let times = [queued_at, self.plan_at, self.evict_at(), self.arrivals.due, self.newcomers.check_at];
+        let due = times.into_iter().flatten().min()?;
         (self.storing.is_none() && self.behind.is_none())
             .then(|| due.max(self.epoch_at).max(self.begins_at()))
     }
@@ -544,7 +550,7 @@ impl Manager {
             self.plan_at = Some(self.known_at());
             return;
         }
-        if !first && self.is_successor_awaited(now.mono, next) {
+        if !first && (self.is_successor_awaited(now.mono, next) || self.awaits_newcomer(now.mono, next)) {
             return self.plan_soon(now.mono);
         }
         // The first placement includes members that are away, since the cluster can serve without them.
@@ -553,7 +559,8 @@ impl Manager {
         } else {
             self.planned(now.mono, &self.table, next, |away| Ok(outlook::placed(next, away)))
         };
-        let Ok((placed, left_out)) = placed else { return };
+        let Ok((mut placed, mut left_out)) = placed else { return };
+        left_out.extend(self.spare_weak_sectors(now.mono, next, &mut placed));
         if self.hold_back_joiners(now.mono, &placed, next) {
             return self.plan_soon(now.mono);
         }

@@ -6,7 +6,7 @@ use super::io::Output;
 use crate::limits::REPORT_STALE_MS;
 use bytes::Bytes;
 use gtstore_protocol::limits::MEMBERS_MAX;
-use gtstore_protocol::limits::members::MESH_MEMBERS_MAX;
+use gtstore_protocol::limits::members::{MESH_MEMBERS_MAX, REPORT_MS};
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::{Level, Member, MemberState, Table, check_descent};
 use gtstore_protocol::types::{ConnId, DiskUuid, Epoch, Incarnation, Instant, NodeId, Now};
@@ -35,6 +35,8 @@ pub(super) struct Seen {
     /// The epoch that the node joined with, or that was last sent on this connection.
     sent_epoch: Epoch,
     joined: Instant,
+    /// The epoch of a table that has the node at its present address.
+    listed_at: Epoch,
     heard: Instant,
     /// Whether the node has sent a report since it joined.
     has_reported: bool,
@@ -121,9 +123,27 @@ impl Members {
     /// Whether `node` is up and has heard `other` well after the manager last did.
     pub(super) fn still_hears(&self, node: NodeId, other: NodeId, now: Instant) -> bool {
         let since = self.heard(other).unwrap_or_default();
-        let verdict_ms = if self.seen.len() < MESH_MEMBERS_MAX { VERDICT_MS } else { DISTANT_VERDICT_MS };
-        let is_later = |seen: &Seen| seen.heard >= since.max(seen.joined).after_ms(verdict_ms);
+        let is_later = |seen: &Seen| seen.heard >= since.max(seen.joined).after_ms(self.verdict_ms());
         self.is_up(node, now) && self.may_hear(node, other) && self.seen.get(&node).is_some_and(is_later)
+    }
+
+    /// Whether the last report of `reporter` would show it if `newcomer` and its peers did not hear each other. If the
+    /// nodes are `prompt`, any report under a table that lists the newcomer does.
+    pub(super) fn has_reported_on(&self, reporter: NodeId, newcomer: NodeId, is_prompt: bool) -> bool {
+        let Some((report, new)) = self.seen.get(&reporter).zip(self.seen.get(&newcomer)) else {
+            return false;
+        };
+        let has_table = is_prompt && report.vitals.epoch >= new.listed_at;
+        report.has_reported && (has_table || report.heard >= new.joined.after_ms(self.verdict_ms()))
+    }
+
+    /// Whether a node has connected so lately that its peers may not have reached it yet.
+    pub(super) fn is_recent(&self, node: NodeId, now: Instant) -> bool {
+        self.seen.get(&node).is_some_and(|seen| now < seen.joined.after_ms(self.verdict_ms() + 2 * REPORT_MS))
+    }
+
+    fn verdict_ms(&self) -> u64 {
+        if self.seen.len() < MESH_MEMBERS_MAX { VERDICT_MS } else { DISTANT_VERDICT_MS }
     }
 
     /// Checks that a connection that is assigned to a node is that node's current one.
@@ -164,7 +184,8 @@ impl Manager {
                     seen.silent = silent.into_iter().collect();
                 }
                 self.void_arrivals_in_minority(node);
-                if self.left_out.remove(&node) {
+                if self.left_out.contains(&node) && !self.held_back(now.mono, &self.table).contains(&node) {
+                    self.left_out.remove(&node);
                     self.plan_soon(now.mono);
                 }
             }
@@ -294,7 +315,9 @@ impl Manager {
                         None => next.client_addrs.remove(&node),
                     };
                     self.warn_of_shared_address(now.mono, next, node);
-                    replies.extend(self.meet(now, conn, node, &join));
+                    let is_listed = self.table.members.get(&node).is_some_and(|it| it.addr == join.addr);
+                    let listed_at = if is_listed { self.table.epoch } else { next.epoch };
+                    replies.extend(self.meet(now, conn, node, listed_at, &join));
                     let cluster_id = next.cluster_id;
                     replies.push(Output::Node { conn, message: ManagerToNode::Joined { node, cluster_id } });
                     joined.push(conn);
@@ -325,7 +348,14 @@ impl Manager {
 
     /// Registers a node's connection. If an earlier process with the same directory did not answer (see `rivals`),
     /// returns the message that stops it should it resume.
-    fn meet(&mut self, now: Now, conn: ConnId, node: NodeId, join: &Join) -> Option<Output> {
+    fn meet(
+        &mut self,
+        now: Now,
+        conn: ConnId,
+        node: NodeId,
+        listed_at: Epoch,
+        join: &Join,
+    ) -> Option<Output> {
         log::info!("node {node} at {} is connected", join.addr);
         self.members.by_conn.retain(|_, known| *known != node);
         self.members.by_conn.insert(conn, node);
@@ -334,6 +364,7 @@ impl Manager {
             conn: Some(conn),
             sent_epoch: join.epoch,
             joined: now.mono,
+            listed_at,
             heard: now.mono,
             has_reported: false,
             vitals: Vitals { epoch: join.epoch, ..Vitals::default() },

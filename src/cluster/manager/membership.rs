@@ -284,6 +284,7 @@ impl Manager {
         if let Some(node) = gets.filter(is_away) {
             return Err(ChangeError::Other(format!("node {node} is away: start it first")));
         }
+        gets.map_or(Ok(()), |node| self.check_heard(now, node))?;
         let may_be_back = |node| self.table.present().any(|(id, _)| id == node) && !self.table.is_lost(node);
         match change {
             Change::Leave(node) | Change::Weight { node, weight: 0 }
@@ -366,11 +367,13 @@ impl Manager {
         let is_at_rest = next.is_serving() && !next.is_moving() && self.plan_at.is_none();
         for (node, member) in &mut next.members {
             let owns = owners.contains(node);
+            let awaits_share = self.left_out.contains(node) || (!owns && !self.left_out.is_empty());
             member.state = match member.state {
                 MemberState::Leaving if !owns && handed_over.contains(node) => MemberState::Left,
                 MemberState::Lost if !owns => MemberState::Removed,
-                // A member left out of the plan stays joining, so that a restarted manager plans for it too.
-                MemberState::Joining if is_at_rest && !self.left_out.contains(node) => MemberState::Normal,
+                // A member that got nothing because it or another is away stays joining, so that a restarted manager
+                // plans for it too.
+                MemberState::Joining if is_at_rest && !awaits_share => MemberState::Normal,
                 state @ (MemberState::Joining
                 | MemberState::Normal
                 | MemberState::Leaving

@@ -29,6 +29,9 @@ impl Manager {
             matches!(edit, Edit::Resize(settings) if ![copies.now, copies.next].contains(&settings.n));
         match self.away(now, table).first().filter(|_| begins) {
             None => Ok(()),
+            Some(&node) if self.members.is_up(node, now) => Err(format!(
+                "node {node} is still joining, and a change of n needs all nodes: see `gtstore health` if that lasts"
+            )),
             Some(node) => Err(format!(
                 "node {node} is away, and a change of n needs all nodes: start it, or see `gtstore help cluster \
                  replace`"

@@ -89,8 +89,9 @@ impl Manager {
     fn contact(&mut self, now: Now) -> ClientReply {
         let members: Vec<(NodeId, String)> =
             self.table.present().map(|(id, member)| (id, member.addr.clone())).collect();
-        let up: Vec<_> =
-            members.iter().filter(|node| self.members.is_up(node.0, now.mono)).cloned().collect();
+        // A node that is up and still left out of plans may not reach the owners.
+        let serves = |node| self.members.is_up(node, now.mono) && !self.left_out.contains(&node);
+        let up: Vec<_> = members.iter().filter(|node| serves(node.0)).cloned().collect();
         let mut nodes = if up.is_empty() { members } else { up };
         if !nodes.is_empty() {
             let turn = self.contacts as usize % nodes.len();

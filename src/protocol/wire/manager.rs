@@ -24,8 +24,8 @@ pub enum NodeToManager {
     Report {
         /// The node's vitals. The epoch is that of its *durable* table.
         vitals: Vitals,
-        /// Peers that do not reply to this node. Usually empty; a report that lists some has its own frame
-        /// kind.
+        /// Peers that do not reply to this node. Between a joining node and its peers, that includes those that
+        /// have not replied yet. Usually empty; a report that lists some has its own frame kind.
         silent: Vec<NodeId>,
     },
     /// The node's disk space, sent with each report unless the disk has no size.

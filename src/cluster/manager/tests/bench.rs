@@ -18,6 +18,8 @@ pub(super) struct Bench {
     pub(super) up: BTreeSet<u32>,
     /// The nodes that their peers can reach, whether or not they report to the manager.
     pub(super) heard: BTreeSet<u32>,
+    /// Pairs of nodes of which the first does not hear the second.
+    pub(super) deaf: BTreeSet<(u32, u32)>,
     /// Per node, the reported numbers of damaged copies and of copies that may lack writes.
     pub(super) incomplete: BTreeMap<u32, (u16, u32)>,
     /// Each node's zone.
@@ -44,6 +46,7 @@ impl Bench {
             now_ms: 0,
             up: BTreeSet::new(),
             heard: BTreeSet::new(),
+            deaf: BTreeSet::new(),
             incomplete: BTreeMap::new(),
             zone,
         };
@@ -70,7 +73,7 @@ impl Bench {
     pub(super) fn restart(&mut self) {
         let mut disk = SimDisk::default();
         replace(&mut disk, FileName::Table, &encode_table(self.manager.table())).unwrap();
-        self.manager = Manager::open(&mut disk, Self::options()).unwrap();
+        self.manager = Manager::open(&mut disk, Options { n: None, ..Self::options() }).unwrap();
         std::mem::take(&mut self.up).into_iter().for_each(|node| self.join(node));
         self.pass(10_000);
     }
@@ -100,10 +103,16 @@ impl Bench {
             let answers = |node: &NodeId| self.up.contains(&node.0) || self.heard.contains(&node.0);
             let silent: Vec<NodeId> =
                 self.manager.table().members.keys().copied().filter(|node| !answers(node)).collect();
+            // The nodes confirm tables only during a join, so that other tests can script the confirmations.
+            let table = self.manager.table();
+            let is_joining = table.members.values().any(|member| member.state == MemberState::Joining);
+            let epoch = if is_joining { table.epoch } else { Epoch(1) };
             for node in self.up.clone() {
                 let (damaged, forgetful) = self.incomplete.get(&node).copied().unwrap_or_default();
-                let vitals = Vitals { epoch: Epoch(1), bytes: 1024, damaged, forgetful, ..Vitals::default() };
-                let message = NodeToManager::Report { vitals, silent: silent.clone() };
+                let vitals = Vitals { epoch, bytes: 1024, damaged, forgetful, ..Vitals::default() };
+                let unheard = self.deaf.iter().filter(|pair| pair.0 == node).map(|pair| NodeId(pair.1));
+                let message =
+                    NodeToManager::Report { vitals, silent: unheard.chain(silent.clone()).collect() };
                 self.tell(Input::Node { conn: ConnId(node.into()), message });
             }
         }

@@ -14,7 +14,7 @@ fn a_plan_for_a_dead_node_has_what_is_rebuilt_when_present_moves_are_over() {
     let mut bench = Bench::new(4);
     let held = bench.manager.table().loads()[&NodeId(2)].0;
     bench.die(2);
-    // The machine returns with an empty directory and is given sectors, some from the dead node.
+    // A new node is given sectors by the live ones.
     bench.join(5);
     bench.pass(5_000);
     let moving = bench.manager.table().moves();

@@ -5,6 +5,7 @@ mod changes;
 mod eviction;
 mod flush;
 mod invariants;
+mod joins;
 mod keyspaces;
 mod losses;
 mod resize;

@@ -1,0 +1,173 @@
+//! Keeps new members from costing a key its quorum.
+//!
+//! A moving slot counts only when both its nodes reply. So a move to a node that does not reply takes one copy out of
+//! every quorum, although that node holds nothing.
+//!
+//! ```text
+//! admitted --it and every owner that is up report that they hear each other--> gets sectors
+//! gets sectors --it and an owner do not hear each other for JOIN_STALL_MS--> its moves are cancelled, as if admitted
+//! ```
+//! Nothing here is durable: a restarted manager learns it again from the reports. See `docs/design/replication.md`,
+//! "Joins".
+
+use super::Manager;
+use crate::limits::JOIN_STALL_MS;
+use gtstore_protocol::limits::members::REPORT_MS;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::{ChangeError, Level, Member, MemberState, Slot, Table};
+use gtstore_protocol::types::{Instant, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What the manager remembers about the joins in progress.
+#[derive(Debug, Default)]
+pub(super) struct Newcomers {
+    /// When the joins are next checked; `None` while no member is joining.
+    pub(super) check_at: Option<Instant>,
+    /// For each joining member that is cut off from an owner, since when it has been.
+    cut_off_since: BTreeMap<NodeId, Instant>,
+    /// The dead members whose successors must wait. Each has been logged once.
+    pub(super) spared: BTreeSet<NodeId>,
+}
+
+impl Manager {
+    /// The new members that must get no sectors now: they and the owners are not known to hear each other, or they wait
+    /// to take a dead member's place.
+    pub(super) fn held_back(&self, now: Instant, table: &Table) -> BTreeSet<NodeId> {
+        if !table.is_serving() {
+            return BTreeSet::new();
+        }
+        let (owners, holders) = (table.owners(), holders(table));
+        let is_held_back = |&(node, member): &(NodeId, &Member)| {
+            let is_empty = !owners.contains(&node);
+            (is_empty || member.state == MemberState::Joining)
+                && (!self.is_heard(now, node, &holders) || (is_empty && self.awaits_succession(table, node)))
+        };
+        table.eligible().filter(is_held_back).map(|(node, _)| node).collect()
+    }
+
+    /// Whether `node` is up, and it and all `holders` that are up have reported that they hear each other.
+    pub(super) fn is_heard(&self, now: Instant, node: NodeId, holders: &BTreeSet<NodeId>) -> bool {
+        if self.planted.is(Mutant::JoinUnheard) {
+            return true;
+        }
+        // Nodes of earlier releases call a new peer silent only once their failure detector has given up on it.
+        let is_prompt = self.table.level >= Level::ELEVEN;
+        let has_tried = |reporter| self.members.has_reported_on(reporter, node, is_prompt);
+        let others = || holders.iter().copied().filter(|&holder| holder != node);
+        let up = || others().filter(|&holder| self.members.is_up(holder, now));
+        self.members.is_up(node, now)
+            && (up().next().is_some() || others().next().is_none())
+            && up().chain([node]).all(has_tried)
+            && self.cut_off_from(now, node, holders).is_none()
+    }
+
+    /// A holder that is up, and that does not hear `node` or is not heard by it.
+    fn cut_off_from(&self, now: Instant, node: NodeId, holders: &BTreeSet<NodeId>) -> Option<NodeId> {
+        let misses = |one, other| self.members.is_up(one, now) && !self.members.may_hear(one, other);
+        let mut up = holders.iter().copied().filter(|&it| it != node && self.members.is_up(it, now));
+        up.find(|&holder| misses(holder, node) || misses(node, holder))
+    }
+
+    /// Refuses an operator's change that gives sectors to a new member which is cut off from an owner.
+    pub(super) fn check_heard(&self, now: Instant, node: NodeId) -> Result<(), ChangeError> {
+        let holders = holders(&self.table);
+        let is_new = !holders.contains(&node) || is_joining(&self.table, node);
+        let Some(holder) = self.cut_off_from(now, node, &holders).filter(|_| is_new) else { return Ok(()) };
+        let text = format!("nodes {node} and {holder} do not hear each other");
+        Err(match self.members.is_recent(node, now) {
+            true => ChangeError::NotKnownYet(format!("{text} yet")),
+            false => ChangeError::Other(format!(
+                "{text}: check the address that node {node} advertises, and the network between them"
+            )),
+        })
+    }
+
+    /// Whether a plan should wait for a member that has just connected, so that nodes that start together share one
+    /// plan. A rebuild never waits.
+    pub(super) fn awaits_newcomer(&self, now: Instant, table: &Table) -> bool {
+        let is_coming = |&node: &NodeId| {
+            is_joining(table, node) && self.members.is_up(node, now) && self.members.is_recent(node, now)
+        };
+        table.present().all(|(node, _)| !table.is_lost(node))
+            && self.held_back(now, table).iter().any(is_coming)
+    }
+
+    /// Takes out of `planned` the moves to joining members in sectors that have an absent owner. Such a sector has no
+    /// copy to spare. Rebuilds and handovers stay. Returns the absent owners that have held up a move.
+    pub(super) fn spare_weak_sectors(
+        &self,
+        now: Instant,
+        before: &Table,
+        planned: &mut Table,
+    ) -> Vec<NodeId> {
+        if self.planted.is(Mutant::JoinBesideAbsent) {
+            return Vec::new();
+        }
+        let away = self.away(now, before);
+        let stays = |node| before.members.get(&node).is_some_and(Member::may_own);
+        let is_join = |slot: &Slot| matches!(*slot, Slot::Moving { new, .. } if is_joining(before, new));
+        let is_needed = |slot: &Slot| matches!(*slot, Slot::Moving { old, .. } if !stays(old));
+        let mut awaited = Vec::new();
+        for (old, new) in before.sectors.iter().zip(&mut planned.sectors) {
+            if let Some(absent) = old.holders(old.slots.len()).find(|holder| away.contains(holder))
+                && new.slots.iter().any(is_join)
+                && !new.slots.iter().any(is_needed)
+            {
+                new.clone_from(old);
+                awaited.push(absent);
+            }
+        }
+        awaited
+    }
+
+    /// Undoes the joins that have stalled, and lets successors take the places of dead members.
+    pub(super) fn tend_joins(&mut self, now: Instant, next: &mut Table) {
+        if !next.members.values().any(|member| member.state == MemberState::Joining) {
+            self.newcomers = Newcomers::default();
+            return;
+        }
+        // A slot takes one step in a table, so this waits if another change has moved slots already.
+        let is_due = self.newcomers.check_at.is_some_and(|at| at <= now);
+        if is_due && next.is_serving() && next.sectors == self.table.sectors {
+            self.undo_stalled_joins(now, next);
+            self.grant_successions(now, next);
+        }
+        if is_due || self.newcomers.check_at.is_none() {
+            self.newcomers.check_at = Some(now.after_ms(REPORT_MS));
+        }
+    }
+
+    fn undo_stalled_joins(&mut self, now: Instant, next: &mut Table) {
+        let (holders, known) = (holders(next), std::mem::take(&mut self.newcomers.cut_off_since));
+        let joining: Vec<NodeId> = next.members.keys().copied().filter(|&it| is_joining(next, it)).collect();
+        for node in joining {
+            let Some(holder) = self.cut_off_from(now, node, &holders) else { continue };
+            let since = known.get(&node).copied().unwrap_or(now);
+            self.newcomers.cut_off_since.insert(node, since);
+            if now < since.after_ms(JOIN_STALL_MS) || self.planted.is(Mutant::KeepStalledJoin) {
+                continue;
+            }
+            // If the old node is down or evicted, cancelling restores no vote, and may drop the slot's only copy.
+            let before = next.moves();
+            next.call_off(|old, new| new == node && holders.contains(&old) && self.members.is_up(old, now));
+            if next.moves() < before {
+                log::warn!(
+                    "nodes {node} and {holder} do not hear each other: {} moves to node {node} are cancelled, and \
+                     begin again once they do",
+                    before - next.moves()
+                );
+                self.plan_soon(now);
+            }
+        }
+    }
+}
+
+/// The members that have a complete copy of some sector, and are not evicted.
+pub(super) fn holders(table: &Table) -> BTreeSet<NodeId> {
+    let all: BTreeSet<NodeId> = table.sectors.iter().flat_map(|it| &it.slots).map(Slot::holder).collect();
+    all.into_iter().filter(|&node| !table.is_lost(node)).collect()
+}
+
+pub(super) fn is_joining(table: &Table, node: NodeId) -> bool {
+    table.members.get(&node).is_some_and(|member| member.state == MemberState::Joining)
+}
