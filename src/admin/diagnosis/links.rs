@@ -115,14 +115,18 @@ fn out_of_reach(sight: &Sight, successor: Option<NodeId>) -> (String, &'static s
     let advice = if sight.is_up() {
         "A node that some reach and others do not: if this lasts, check the network between them."
     } else if successor.is_some() {
-        "A node whose directory was lost has joined as a new one. The old one stays down, and its sectors \
-         lack a copy until they are rebuilt: see 'gtstore help cluster replace'."
+        "An empty node at a dead one's address takes its place within seconds, unless it has --manual or that could \
+         lose writes; the manager's log says why. If the old directory still exists, mount it and restart the node. \
+         If it is lost, start any other nodes that are down, and run the command above."
     } else {
         "A node that is down: if its process has ended, start it again from its data directory; its log says \
          why it ended. If the process exists, it is paused, hung or cut off from the network. If it is lost \
          for good, rebuild its copies: see 'gtstore help cluster replace'."
     };
-    let instead = successor.map(|other| format!("; node {other} is at its address now"));
+    let instead = successor.map(|other| {
+        let command = format!("gtstore cluster replace {} {other} --apply", sight.node);
+        format!("; node {other} is at its address now, and '{command}' gives it its place")
+    });
     (sight.text() + &instead.unwrap_or_default(), advice)
 }
 

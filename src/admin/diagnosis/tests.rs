@@ -101,12 +101,13 @@ fn a_node_is_down_even_if_another_has_its_address() {
     survey.status.observer = NodeId(1);
     survey.table = table(&[&[1, 2], &[1, 3]], 0);
     let expected = [
-        "node 2 is down, as seen by nodes 1, 3; node 3 is at its address now",
+        "node 2 is down, as seen by nodes 1, 3; node 3 is at its address now, and \
+         'gtstore cluster replace 2 3 --apply' gives it its place",
         "1 sector has fewer than 2 copies on nodes that are up (the fewest: 1)",
         "1 sector has no quorum of owners that are up: other nodes stand in, but not for strict reads and writes",
     ];
     assert_eq!(texts(&survey), expected);
-    assert!(findings(&survey)[0].advice.contains("see 'gtstore help cluster replace'"));
+    assert!(findings(&survey)[0].advice.contains("If the old directory still exists"));
 }
 
 #[test]

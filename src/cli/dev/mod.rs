@@ -427,8 +427,8 @@ fn run_command(shared: &SharedCluster, words: &[String], out: &mut dyn Write) ->
             } else {
                 writeln!(
                     out,
-                    "node {now} is there: the directory was empty, so that it has joined as a new node. Node \
-                     {before} stays down;\n'cluster replace {before} --apply' has what it held rebuilt"
+                    "node {now} is there: the directory was empty, so that it has joined as a new node. It takes \
+                     the place of node {before}\nif that is safe; otherwise 'health' names the command to run"
                 )?;
             }
         }

@@ -60,6 +60,8 @@ fn of_kind<'a>(findings: &'a [Value], kind: &str) -> &'a Value {
 #[test]
 fn a_node_whose_directory_was_lost_stays_down_though_another_has_its_address() {
     let mut cluster = Cluster::new(3, 3);
+    // A write to this keyspace may be only in the lost directory, so the new node waits for an operator.
+    assert!(gtstore(&cluster, &["keyspace", "create", "hasty", "--w", "1"]).status.success());
     let lost = id_of(&cluster, 1);
     cluster.nodes[1].kill();
     std::fs::remove_dir_all(&cluster.nodes[1].dir).unwrap();

@@ -635,10 +635,9 @@ fn a_node_that_joined_anew_is_not_counted_for_the_one_that_it_was() {
     }
     let health = json_of(&mut bench, "/v1/cluster/health");
     let texts: Vec<_> = health["findings"].as_array().unwrap().iter().map(|found| &found["text"]).collect();
-    assert!(
-        texts.contains(&&"node 1 is down, as seen by node 4; node 4 is at its address now".into()),
-        "{health}"
-    );
+    let down = "node 1 is down, as seen by node 4; node 4 is at its address now, and \
+                'gtstore cluster replace 1 4 --apply' gives it its place";
+    assert!(texts.contains(&&down.into()), "{health}");
     let rows = json_of(&mut bench, "/v1/cluster/nodes");
     assert_eq!((&rows["nodes"][0]["answers"], &rows["nodes"][1]["answers"]), (&false.into(), &true.into()));
     // The new node is staged, which this manager refuses. The old one owns sectors and would have succeeded.
