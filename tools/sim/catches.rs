@@ -67,6 +67,8 @@ pub const CATCHES: &[Catch] = &[
     bug(EvictWhenCutOff, Eventual, 47, ""),
     bug(EvictThoughHeard, Eventual, 0, ""),
     bug(EvictOneAlone, Eventual, 19, ""),
+    bug(JoinUnheard, Eventual, 0, "no owner hears it"),
+    bug(KeepStalledJoin, Strong, 0, "is not served when a join has stalled"),
     bug(CountFallbackInStrict, Eventual, 2, ""),
     bug(HintBeforeDurable, Eventual, 9, ""),
     bug(HintForgottenWhenSent, Eventual, 11, ""),

@@ -4,6 +4,7 @@ mod away;
 mod contents;
 mod ending;
 mod evicting;
+mod joining;
 mod leaving;
 mod rebuilds;
 mod resizing;
@@ -246,6 +247,7 @@ impl Run {
             self.demand();
             self.drain();
             self.reap_while_away();
+            self.join_beside_failures();
             self.evict();
             self.leave_under_writes();
         }
