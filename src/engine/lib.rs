@@ -74,7 +74,7 @@ pub use recovery::{Damage, Recovered, RecoveryError, recover};
 pub use settings::Settings as EngineSettings;
 pub use storage::{FileName, ReadFault, Storage, replace};
 pub use upkeep::purge::{PurgeObstacle, Tapped};
-pub use usage::Figures;
+pub use usage::{Figures, MemoryUse};
 pub use write::Merged;
 
 use crate::shard_map::ShardMap;

@@ -31,6 +31,20 @@ pub(crate) const SCAN_BYTES: u32 = 128 << 10;
 pub(crate) const CACHE_CHUNKS_PER_TURN: usize = 256;
 /// Chunks of small values that eviction may copy per turn to give them a second chance: up to ten milliseconds.
 pub(crate) const CACHE_COPIES_PER_TURN: usize = 4;
+/// The cache is compacted while more than one part in this many is removed values. With more parts, compaction would
+/// copy more for what it frees. It must be below eight, since an eighth of a full chunk can be unused.
+pub(crate) const CACHE_DEAD_PARTS: usize = 5;
+/// Cached values after which a turn stops compacting the cache: about a millisecond.
+pub(crate) const CACHE_VALUES_PER_TURN: usize = 16 << 10;
+/// An arena's objects are moved together once more than one part in this many of its pages is free.
+pub(crate) const ARENA_FREE_PARTS: usize = 6;
+/// Keys that a turn visits to move index entries together, or to find expired values: about half a millisecond.
+pub(crate) const TIDIED_KEYS_PER_TURN: usize = 2000;
+/// Least pause between two sweeps for expired values, in milliseconds.
+pub(crate) const EXPIRY_REST_MS: u64 = 1000;
+/// The pause after a sweep for expired values is also a millisecond for this many keys that it visited. So the sweeps
+/// take about 2 % of a core at most.
+pub(crate) const EXPIRY_KEYS_PER_REST_MS: u64 = 100;
 /// Least time between two rounds of the scrub, in milliseconds: a day.
 pub(crate) const SCRUB_EVERY_MS: u64 = 86_400_000;
 /// The number of keys that a background sweep handles per turn, for example to find the keys of a damaged log range or

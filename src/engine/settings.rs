@@ -5,7 +5,7 @@ use gtstore_protocol::mutant::Planted;
 /// How an engine is set up.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// Capacity of the value cache, in bytes.
+    /// The first capacity of the value cache, and the limit of memory-only values, in bytes.
     pub cache_bytes: usize,
     /// Segment size in bytes. A segment is sealed at between 75 % and 100 % of it.
     pub segment_bytes: u64,

@@ -7,7 +7,7 @@ use super::log::record::value_of;
 use super::read::ValueName;
 use super::storage::FileName;
 use super::{DiskEvent, Engine, ReadDone, ReadFault, ReadRequest};
-use crate::limits::{CACHE_CHUNKS_PER_TURN, SWEEP_EVERY_MS, SWEEP_KEYS_PER_TURN};
+use crate::limits::{SWEEP_EVERY_MS, SWEEP_KEYS_PER_TURN};
 use bytes::Bytes;
 use gtstore_protocol::types::{Instant, Now};
 
@@ -16,7 +16,8 @@ impl Engine {
     pub fn work(&mut self, now: Now) {
         self.clear_dropped();
         self.index.pins.free_ended(SWEEP_KEYS_PER_TURN);
-        self.index.evict(self.log.written_position(), CACHE_CHUNKS_PER_TURN);
+        self.index.sweep_expired(now, self.log.written_position());
+        self.index.shrink(self.log.written_position());
         self.index.follow_clock(now.wall);
         self.build_indexes();
         self.apply_moves();
@@ -32,7 +33,10 @@ impl Engine {
     /// When background work is next due if no event arrives first.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
-        let is_sweeping = self.is_dropping() || self.index.pins.has_ended() || self.is_salvage_due();
+        let is_sweeping = self.is_dropping()
+            || self.index.pins.has_ended()
+            || self.is_salvage_due()
+            || self.index.is_shrinking(self.log.written_position());
         let sweeps = is_sweeping.then(|| self.compaction.now().after_ms(SWEEP_EVERY_MS));
         let purges = self.compaction.next_look().filter(|_| self.is_purging());
         [self.scrub.deadline(), self.compaction.deadline(), sweeps, purges].into_iter().flatten().min()

@@ -22,7 +22,35 @@ pub struct Figures {
     pub unreadable: u64,
 }
 
+/// The memory that an engine has allocated.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct MemoryUse {
+    /// What cannot be evicted: live and dead keys, hints, the keys that the log still lists as removed, and the values of
+    /// memory-only keyspaces.
+    pub index_bytes: u64,
+    /// Cached values, which are also in the log.
+    pub cache_bytes: u64,
+    /// Log records that wait for the disk, the changed keys that watches read, and the snapshots of backups.
+    pub buffer_bytes: u64,
+}
+
 impl Engine {
+    /// Sets the capacity of the cache, to at least 1 MiB unless it was opened smaller than 4 MiB. [`work`](Self::work)
+    /// frees any excess in steps of that size. The limit of memory-only values does not change.
+    pub fn set_cache_bytes(&mut self, bytes: u64) {
+        self.index.set_cache_bytes(usize::try_from(bytes).unwrap_or(usize::MAX));
+    }
+
+    /// The memory in use. This takes constant time.
+    #[must_use]
+    pub fn memory(&self) -> MemoryUse {
+        MemoryUse {
+            index_bytes: (self.index.resident_bytes() + self.valueless.bytes()) as u64,
+            cache_bytes: self.index.cache_bytes() as u64,
+            buffer_bytes: self.log.buffer_bytes() + (self.changes.bytes() + self.index.pins.bytes) as u64,
+        }
+    }
+
     /// Whether the index ran out of space for a key. The process must then exit, because an accepted write exists
     /// only in the log.
     #[must_use]
@@ -67,7 +95,7 @@ impl Engine {
         self.segments.totals()
     }
 
-    /// Statistics for benchmarks and tests. It visits every shard.
+    /// Statistics for benchmarks and tests.
     #[must_use]
     pub fn figures(&self) -> Figures {
         let ((keys, bytes), (log_bytes, live_bytes)) = (self.index.size(), self.log_bytes());
@@ -77,7 +105,7 @@ impl Engine {
             log_bytes,
             live_bytes,
             segments: self.segments.len(),
-            memory_bytes: self.index.memory_bytes(),
+            memory_bytes: self.index.resident_bytes() + self.index.cache_bytes(),
             unreadable: self.unreadable,
         }
     }

@@ -26,6 +26,13 @@ pub(crate) struct Changes {
     untraced_at_start: u64,
 }
 
+impl Changes {
+    /// An estimate of the memory used, in bytes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.ring.bytes()
+    }
+}
+
 impl Engine {
     /// Starts recording a keyspace's changed keys in the ring.
     pub fn follow(&mut self, keyspace: KeyspaceId) {

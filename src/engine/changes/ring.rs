@@ -64,6 +64,11 @@ impl Ring {
         self.end
     }
 
+    /// An estimate of the memory used, in bytes. A chunk's offsets and its unused capacity take about as much as its keys.
+    pub(super) fn bytes(&self) -> usize {
+        self.chunks.len() * 2 * RING_CHUNK_BYTES
+    }
+
     /// Discards all entries and frees their memory.
     pub(super) fn clear(&mut self) {
         (self.chunks, self.floor) = (VecDeque::new(), self.end);

@@ -2,7 +2,7 @@
 //!
 //! A general allocator adds padding, a header and a 64-bit pointer to every object, which dominates memory at a
 //! hundred million keys. Here objects of one size class share 64 KiB pages without headers, and empty pages are
-//! freed. Objects are opaque and never move. The index uses it for entries, the [`Cache`](super::cache::Cache) for
+//! freed. Objects are opaque, and move only on request. The index uses it for entries, the [`Cache`](super::cache::Cache) for
 //! pinned values.
 //!
 //! ```text
@@ -10,7 +10,7 @@
 //! page     | object | object | free: zeros 6 bytes | next free u16 ... | object | never used yet ... |
 //! ```
 
-use crate::limits::{PINNED_SMALL_BYTES_MAX, PINNED_SMALL_BYTES_OVER};
+use crate::limits::{ARENA_FREE_PARTS, PINNED_SMALL_BYTES_MAX, PINNED_SMALL_BYTES_OVER};
 use std::collections::BTreeSet;
 
 /// The address of an object in an [`Arena`]. Never `u32::MAX`.
@@ -51,6 +51,10 @@ pub struct Arena {
     spare: Option<Box<[u8]>>,
     /// Bytes of all pages.
     page_bytes: usize,
+    /// Bytes of the cells in use.
+    used_bytes: usize,
+    /// The number of classes that have a page.
+    classes_used: usize,
 }
 
 #[derive(Debug, Default)]
@@ -74,12 +78,22 @@ struct Class {
     current: Option<u32>,
     /// Other pages with free cells. The lowest is filled first, so that higher ones drain.
     roomy: BTreeSet<u32>,
+    /// The number of the class's pages, including the full ones.
+    pages: usize,
 }
 
 impl Default for Arena {
     fn default() -> Self {
         let classes = (0..CLASSES).map(|_| Class::default()).collect();
-        Self { pages: Vec::new(), vacant: Vec::new(), classes, spare: None, page_bytes: 0 }
+        Self {
+            pages: Vec::new(),
+            vacant: Vec::new(),
+            classes,
+            spare: None,
+            page_bytes: 0,
+            used_bytes: 0,
+            classes_used: 0,
+        }
     }
 }
 
@@ -153,12 +167,39 @@ impl Arena {
             page.free = (start / UNIT_BYTES) as u16;
         }
         page.used = page.used.saturating_sub(1);
+        self.used_bytes -= page.size as usize;
         let (class, empty) = (usize::from(page.class), page.used == 0);
         if empty {
             self.give_back(number, class);
         } else if was_full && let Some(class) = self.classes.get_mut(class) {
             class.roomy.insert(number as u32);
         }
+    }
+
+    /// Moves an object to the lowest page of its class that has room, if that is below its own, and returns its new
+    /// handle. After this has been called once for each object, in any order, no class has two pages with room.
+    pub fn relocate(&mut self, handle: Handle) -> Option<Handle> {
+        let (number, start) = parts(handle);
+        let class = usize::from(self.pages.get(number)?.class);
+        let Class { current, roomy, .. } = self.classes.get_mut(class)?;
+        let lowest = *current.iter().chain(roomy.first()).min().filter(|&&it| (it as usize) < number)?;
+        if roomy.remove(&lowest) {
+            roomy.extend(current.replace(lowest));
+        }
+        let moved = self.place_in(class)?;
+        let [source, target] = self.pages.get_disjoint_mut([number, lowest as usize]).ok()?;
+        let (size, at) = (source.size as usize, parts(moved).1);
+        target.bytes.get_mut(at..at + size)?.copy_from_slice(source.bytes.get(start..start + size)?);
+        self.remove(handle);
+        Some(moved)
+    }
+
+    /// Whether it is worthwhile to [relocate](Self::relocate) all objects. Each class may have one page that is not
+    /// full.
+    #[must_use]
+    pub fn is_sparse(&self) -> bool {
+        self.page_bytes - self.used_bytes
+            > self.page_bytes / ARENA_FREE_PARTS + self.classes_used * PAGE_BYTES
     }
 
     /// Bytes of all pages and of the page table.
@@ -180,6 +221,7 @@ impl Arena {
         };
         let page = self.pages.get_mut(number as usize)?;
         let unit = page.take_place()?;
+        self.used_bytes += page.size as usize;
         let entry = self.classes.get_mut(class)?;
         entry.current = (!page.is_full()).then_some(number);
         Some(Handle(number << UNIT_BITS | u32::from(unit)))
@@ -190,11 +232,12 @@ impl Arena {
         let mut page = Page::new(vec![0; length].into_boxed_slice(), length, ALONE);
         (page.used, page.fresh) = (1, 1);
         let number = self.add_page(page)?;
+        self.used_bytes += length;
         Some(Handle(number << UNIT_BITS))
     }
 
     fn add_page(&mut self, page: Page) -> Option<u32> {
-        let bytes = page.bytes.len();
+        let (bytes, class) = (page.bytes.len(), usize::from(page.class));
         let number = match self.vacant.pop() {
             Some(number) => number,
             None if self.pages.len() < PAGES_MAX => {
@@ -205,6 +248,10 @@ impl Arena {
         };
         *self.pages.get_mut(number as usize)? = page;
         self.page_bytes += bytes;
+        if let Some(class) = self.classes.get_mut(class) {
+            self.classes_used += usize::from(class.pages == 0);
+            class.pages += 1;
+        }
         Some(number)
     }
 
@@ -214,6 +261,8 @@ impl Arena {
         self.page_bytes -= bytes.len();
         self.vacant.push(number as u32);
         if let Some(class) = self.classes.get_mut(class) {
+            class.pages -= 1;
+            self.classes_used -= usize::from(class.pages == 0);
             class.roomy.remove(&(number as u32));
             class.current = class.current.filter(|&current| current as usize != number);
             self.spare = Some(bytes);
@@ -279,6 +328,7 @@ mod tests {
         Insert(usize),
         Replace(usize, usize),
         Remove(usize),
+        Relocate(usize),
     }
 
     fn length() -> impl Strategy<Value = usize> {
@@ -290,6 +340,7 @@ mod tests {
             3 => length().prop_map(Step::Insert),
             1 => (any::<usize>(), length()).prop_map(|(at, length)| Step::Replace(at, length)),
             2 => any::<usize>().prop_map(Step::Remove),
+            1 => any::<usize>().prop_map(Step::Relocate),
         ]
     }
 
@@ -316,7 +367,11 @@ mod tests {
                     Step::Remove(at) if !held.is_empty() => {
                         arena.remove(held.swap_remove(at % held.len()).0);
                     }
-                    Step::Replace(..) | Step::Remove(_) => {}
+                    Step::Relocate(at) if !held.is_empty() => {
+                        let at = at % held.len();
+                        held[at].0 = arena.relocate(held[at].0).unwrap_or(held[at].0);
+                    }
+                    Step::Replace(..) | Step::Remove(_) | Step::Relocate(_) => {}
                 }
                 for (handle, bytes) in &held {
                     prop_assert_eq!(&arena.get(*handle)[..bytes.len()], &bytes[..]);
@@ -325,7 +380,7 @@ mod tests {
             for (handle, _) in held {
                 arena.remove(handle);
             }
-            prop_assert_eq!(arena.page_bytes, 0);
+            prop_assert_eq!((arena.page_bytes, arena.used_bytes, arena.classes_used), (0, 0, 0));
             prop_assert!(arena.classes.iter().all(|class| class.current.is_none() && class.roomy.is_empty()));
         }
     }

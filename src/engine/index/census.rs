@@ -93,6 +93,11 @@ impl Census {
         (self.live, self.dead)
     }
 
+    /// An estimate of the memory used, in bytes. The nodes of a B-tree are at least half full.
+    pub(super) fn bytes(&self) -> usize {
+        self.expiring.len() * 2 * size_of::<(u32, u32)>()
+    }
+
     fn add(&mut self, expiry: Expiry) {
         *self.count_of(expiry) += 1;
         if expiry != Expiry::DELETED && expiry != Expiry::NEVER {

@@ -6,7 +6,9 @@
 mod arena;
 mod cache;
 pub(super) mod census;
+mod defragment;
 mod entry;
+mod expiry;
 #[cfg(test)]
 mod footprint;
 pub(super) mod outline;
@@ -25,6 +27,8 @@ use self::outline::{CacheSlot, Kind, Location, Outline, Stored};
 use self::pins::{Pin, Pins};
 use self::shelf::{Shelf, tag_in};
 use self::tree::{LEAVES, first_tag, hash_of, hash_of_parts, leaf_of};
+use self::weight::Load;
+use crate::limits::{CACHE_CHUNKS_PER_TURN, SWEEP_KEYS_PER_TURN};
 use bytes::Bytes;
 use gtstore_protocol::ring::tag_of;
 use gtstore_protocol::types::{Dot, Key, KeyspaceId, SectorId, Shard, WallMs};
@@ -79,7 +83,11 @@ impl Spot {
 pub(super) struct Index {
     /// Each shard's hash table, by keyspace and then by sector number.
     shelves: BTreeMap<KeyspaceId, Vec<Shelf>>,
+    /// The memory of all hash tables, including those in `dropped`.
+    shelf_bytes: usize,
     arena: Arena,
+    defragmenting: Option<defragment::Cursor>,
+    expiry: expiry::Sweep,
     actors: Actors,
     cache: Cache,
     /// Scratch buffer for encoding an entry.
@@ -99,7 +107,10 @@ impl Index {
     pub(super) fn new(cache_bytes: usize) -> Self {
         Self {
             shelves: BTreeMap::new(),
+            shelf_bytes: 0,
             arena: Arena::default(),
+            defragmenting: None,
+            expiry: expiry::Sweep::default(),
             actors: Actors::default(),
             cache: Cache::new(cache_bytes),
             packed: Vec::new(),
@@ -182,7 +193,10 @@ impl Index {
         self.census.note((spot.shard.0, key), expiry, Some(Expiry::of(after.1)));
         let shelf = shelf_mut(&mut self.shelves, spot.shard);
         shelf.tree.swap(spot.tag, old_hash, hash_of_parts(spot.tag, after));
-        shelf.weight.note((spot.shard.0, key), before.map(Outline::siblings).unwrap_or_default(), after.1);
+        let (key, horizon) = ((spot.shard.0, key), shelf.horizon.at(spot.tag));
+        let held = before.map(Outline::siblings).unwrap_or_default();
+        shelf.weight.note(key, Load::of(key, held, horizon), Load::of(key, after.1, horizon));
+        self.expiry.note(spot.shard.0, &mut shelf.horizon, after.1);
     }
 
     /// A key's versions and the locations of its values, if it is stored.
@@ -223,7 +237,12 @@ impl Index {
         match spot.at {
             Ok(_) if spot.handle == Some(new) => {}
             Ok(at) => shelf_mut(&mut self.shelves, spot.shard).replace_at(at, spot.tag, new),
-            Err(at) => shelf_mut(&mut self.shelves, spot.shard).insert_at(at, spot.tag, new),
+            Err(at) => {
+                let shelf = shelf_mut(&mut self.shelves, spot.shard);
+                self.shelf_bytes -= shelf.footprint();
+                shelf.insert_at(at, spot.tag, new);
+                self.shelf_bytes += shelf.footprint();
+            }
         }
         Some(new)
     }
@@ -262,10 +281,22 @@ impl Index {
         }
     }
 
-    /// Evicts at most `chunks` chunks while the cache is over capacity. Values beyond log position `written` stay,
-    /// because they cannot be read from disk yet.
-    pub(super) fn evict(&mut self, written: u64, chunks: usize) {
-        self.cache.evict_slice(written, chunks, &mut self.arena);
+    /// Does one turn's share of giving memory back. Values beyond log position `written` stay cached, because they
+    /// cannot be read from disk yet.
+    pub(super) fn shrink(&mut self, written: u64) {
+        self.cache.compact_slice(&mut self.arena);
+        self.cache.evict_slice(written, CACHE_CHUNKS_PER_TURN, &mut self.arena);
+        self.defragment();
+    }
+
+    /// Whether [`shrink`](Self::shrink) or the sweep for expired values has work for another turn.
+    pub(super) fn is_shrinking(&self, written: u64) -> bool {
+        self.defragmenting.is_some() || self.expiry.at.is_some() || self.cache.can_shrink(written)
+    }
+
+    /// Sets the capacity of the cache. [`shrink`](Self::shrink) frees any excess.
+    pub(super) fn set_cache_bytes(&mut self, bytes: usize) {
+        self.cache.set_capacity(bytes);
     }
 
     /// The keys of a shard after `after`, in the order of their hashes, each with its versions and value locations.
@@ -389,15 +420,19 @@ impl Index {
         below: u64,
         said_at: impl Fn(&Key) -> Option<Location>,
     ) {
-        let old: Vec<(Key, Outline)> = self
-            .walk(shard, None)
-            .filter(|(key, outline)| {
+        // One shard can have all keys of a node, so only a few are copied at a time.
+        let mut after = None;
+        loop {
+            let mut keys: Vec<(Key, Outline)> =
+                self.walk(shard, after.as_ref()).take(SWEEP_KEYS_PER_TURN).collect();
+            for (key, outline) in &keys {
                 let newest = outline.siblings().iter().filter_map(|sibling| sibling.content.location).max();
-                newest.or_else(|| said_at(key)).is_none_or(|location| location.position < below)
-            })
-            .collect();
-        for (key, outline) in old {
-            self.remove(shard, &key, &outline);
+                if newest.or_else(|| said_at(key)).is_none_or(|location| location.position < below) {
+                    self.remove(shard, key, outline);
+                }
+            }
+            let Some((last, _)) = keys.pop() else { return };
+            after = Some(last);
         }
     }
 
@@ -408,8 +443,11 @@ impl Index {
         self.pins.save((shard, spot.tag, key), Some(outline));
         let shelf = shelf_mut(&mut self.shelves, shard);
         shelf.tree.swap(spot.tag, hash_of(spot.tag, outline), 0);
-        shelf.weight.note((shard.0, key), outline.siblings(), &[]);
+        let load = Load::of((shard.0, key), outline.siblings(), shelf.horizon.at(spot.tag));
+        shelf.weight.note((shard.0, key), load, Load::default());
+        self.shelf_bytes -= shelf.footprint();
         shelf.remove(spot.tag, handle);
+        self.shelf_bytes += shelf.footprint();
         self.forget(handle, (shard.0, key), outline);
     }
 
@@ -428,7 +466,9 @@ impl Index {
     pub(super) fn drop_shelf(&mut self, shard: Shard) {
         self.pins.lose(shard);
         let shelf = std::mem::take(shelf_mut(&mut self.shelves, shard));
-        if !shelf.is_empty() {
+        if shelf.is_empty() {
+            self.shelf_bytes -= shelf.footprint();
+        } else {
             self.dropped.push((shard.0, shelf));
         }
     }
@@ -440,7 +480,8 @@ impl Index {
 
     /// Frees the hash tables of a keyspace's shards, which must all be empty.
     pub(super) fn remove_keyspace(&mut self, keyspace: KeyspaceId) {
-        self.shelves.remove(&keyspace);
+        self.shelf_bytes -=
+            self.shelves.remove(&keyspace).iter().flatten().map(Shelf::footprint).sum::<usize>();
     }
 
     /// Whether entries of dropped shards still wait to be freed.
@@ -454,6 +495,7 @@ impl Index {
             let Some((keyspace, shelf)) = self.dropped.last_mut() else { return };
             let (keyspace, last) = (*keyspace, shelf.pop());
             if shelf.is_empty() {
+                self.shelf_bytes -= shelf.footprint();
                 self.dropped.pop();
             }
             let Some(handle) = last else { continue };
@@ -479,11 +521,14 @@ impl Index {
         self.census.counts()
     }
 
-    /// The bytes of memory used by the shards' hash tables, the entries and the cached values.
-    pub(super) fn memory_bytes(&self) -> usize {
-        let dropped = self.dropped.iter().map(|(_, shelf)| shelf);
-        let shelves: usize = self.shelves.values().flatten().chain(dropped).map(Shelf::bytes).sum();
-        shelves + self.arena.bytes() + self.cache.bytes() + self.cache.pinned_bytes()
+    /// The bytes of memory that cannot be evicted: the hash tables, the entries and the memory-only values.
+    pub(super) fn resident_bytes(&self) -> usize {
+        self.shelf_bytes + self.arena.bytes() + self.census.bytes() + self.cache.pinned_bytes()
+    }
+
+    /// The bytes of memory of the values that can be evicted.
+    pub(super) fn cache_bytes(&self) -> usize {
+        self.cache.bytes()
     }
 
     /// Whether the arena has ever had no space for an entry.

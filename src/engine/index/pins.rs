@@ -19,6 +19,8 @@ pub(crate) struct Pins {
     open: BTreeMap<PinId, Pin>,
     /// The saved index entries of snapshots that have ended, which are freed a few at a time.
     ended: Vec<Saved>,
+    /// An estimate of the memory of all saved entries, in bytes.
+    pub(crate) bytes: usize,
     /// A bug that the simulator can plant: old entries are not saved.
     pub(crate) saves_nothing: bool,
 }
@@ -75,8 +77,9 @@ impl Pins {
     pub(crate) fn free_ended(&mut self, entries_max: usize) {
         for _ in 0..entries_max {
             let Some(saved) = self.ended.last_mut() else { return };
-            if saved.pop_last().is_none() {
-                self.ended.pop();
+            match saved.pop_last() {
+                Some(((_, key), _)) => self.bytes -= saved_bytes(&key),
+                None => drop(self.ended.pop()),
             }
         }
     }
@@ -100,7 +103,10 @@ impl Pins {
         }
         for pin in self.open.values_mut().filter(|pin| pin.predates(before)) {
             // The cache slot is freed or reused when the key changes, so the saved copy must not point to it.
-            let uncached = || before.map(|sibling| Stored { slot: None, ..sibling.content });
+            let uncached = || {
+                self.bytes += saved_bytes(key);
+                before.map(|sibling| Stored { slot: None, ..sibling.content })
+            };
             pin.saved
                 .entry(shard)
                 .or_default()
@@ -108,4 +114,9 @@ impl Pins {
                 .or_insert_with(uncached);
         }
     }
+}
+
+/// An estimate of the memory of a saved entry. The nodes of a B-tree are about two thirds full.
+fn saved_bytes(key: &[u8]) -> usize {
+    size_of::<((u32, Key), Outline)>() * 3 / 2 + key.len()
 }

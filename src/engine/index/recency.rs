@@ -8,9 +8,10 @@
 use super::entry::{self, Entry};
 use super::outline::Outline;
 use super::shelf::Shelf;
-use super::weight::{self, Weight};
+use super::weight::{self, Load, Weight};
 use super::{HashedKey, Index};
 use crate::Engine;
+use gtstore_protocol::ring::WhenFull;
 use gtstore_protocol::types::{KeyspaceId, SectorId, Shard};
 use std::cmp::Ordering;
 
@@ -32,11 +33,26 @@ impl Engine {
         self.index.shelf(shard).map(|shelf| shelf.weight).unwrap_or_default()
     }
 
-    /// The total bytes that these sectors of a keyspace count toward its size limit.
+    /// The total bytes that these sectors of a keyspace count toward its size limit. Expired memory-only values count
+    /// only where keys are evicted: there they keep no write out, and eviction frees their memory.
     #[must_use]
-    pub fn weigh(&self, keyspace: KeyspaceId, sectors: &[SectorId]) -> u64 {
+    pub fn weigh(&self, keyspace: KeyspaceId, sectors: &[SectorId], when_full: WhenFull) -> u64 {
+        let bytes = |weight: &Weight| match when_full {
+            WhenFull::Refuse => weight.bytes,
+            WhenFull::Evict => weight.bytes + weight.expired_pinned_bytes,
+        };
         let shelves = self.index.shelves.get(&keyspace).map_or(&[][..], Vec::as_slice);
-        sectors.iter().filter_map(|sector| shelves.get(usize::from(sector.0))).map(|it| it.weight.bytes).sum()
+        sectors
+            .iter()
+            .filter_map(|sector| shelves.get(usize::from(sector.0)))
+            .map(|it| bytes(&it.weight))
+            .sum()
+    }
+
+    /// Whether the sizes have stopped counting the values that expired before the engine was opened.
+    #[must_use]
+    pub fn has_found_expired(&self) -> bool {
+        self.index.expiry.has_caught_up
     }
 
     /// Whether a shard may have orphaned collection pages, because one of its keys has lost its value since the last
@@ -73,9 +89,8 @@ impl Engine {
     ) -> Option<u32> {
         let Index { shelves, arena, actors, .. } = &mut self.index;
         let (mut last, mut goes_on) = (None, true);
-        for (tag, handle) in
-            shelves.get(&shard.0)?.get(usize::from(shard.1.0))?.after(from, |_| Ordering::Greater)
-        {
+        let shelf = shelves.get(&shard.0)?.get(usize::from(shard.1.0))?;
+        for (tag, handle) in shelf.after(from, |_| Ordering::Greater) {
             // Stop only between different tags, because the pass resumes from a tag.
             if last.replace(tag) != Some(tag) && (*looks == 0 || !goes_on) {
                 return Some(tag);
@@ -86,7 +101,8 @@ impl Engine {
                 entry::set_idle(arena.get_mut(handle), true);
             } else if !weight::is_page((shard.0, entry.key())) {
                 let (key, outline) = (entry.key(), entry.outline(actors));
-                let bytes = weight::bytes_of((shard.0, key), outline.siblings());
+                let load = Load::of((shard.0, key), outline.siblings(), shelf.horizon.at(tag));
+                let bytes = load.bytes + load.expired_pinned_bytes;
                 goes_on &= bytes == 0 || show(IdleKey { key, outline, bytes });
             }
         }

@@ -8,7 +8,8 @@
 //! This table (a *shelf*) stores no keys: the caller supplies the comparison.
 
 use super::arena::Handle;
-use super::tree::Tree;
+use super::expiry::Horizon;
+use super::tree::{LEAVES, Tree};
 use super::weight::Weight;
 use std::cmp::Ordering;
 
@@ -32,6 +33,8 @@ pub struct Shelf {
     pub(crate) tree: Tree,
     /// The shard's key and byte counts. The caller updates them along with the keys.
     pub(super) weight: Weight,
+    /// Which values `weight` treats as expired.
+    pub(super) horizon: Horizon,
 }
 
 impl Shelf {
@@ -78,6 +81,22 @@ impl Shelf {
         }
     }
 
+    /// Lets `relocate` move the entries of up to `looks` slots from `from` on, and counts `looks` down. Returns the slot
+    /// at which to go on, or `None` at the table's end.
+    pub fn relocate(
+        &mut self,
+        from: usize,
+        looks: &mut usize,
+        mut relocate: impl FnMut(Handle) -> Handle,
+    ) -> Option<usize> {
+        let end = self.slots.len().min(from + *looks);
+        *looks -= end.saturating_sub(from);
+        for slot in self.slots.get_mut(from..end)?.iter_mut().filter(|slot| **slot != EMPTY) {
+            *slot = slot_of(tag_in(*slot), relocate(handle_of(*slot)));
+        }
+        (end < self.slots.len()).then_some(end)
+    }
+
     /// Inserts a key's handle at the insertion point that `seek` returned.
     pub fn insert_at(&mut self, spot: usize, tag: u32, handle: Handle) {
         debug_assert!(handle.0 != u32::MAX, "a handle of all ones names nothing");
@@ -105,7 +124,7 @@ impl Shelf {
         }
         self.len -= 1;
         let may_shrink = self.crowded_at == 0 || self.len <= self.crowded_at / 2;
-        if self.len * 4 < self.homes && self.homes > HOMES_MIN * 4 && may_shrink {
+        if self.len * 5 < self.homes * 2 && self.homes > HOMES_MIN * 4 && may_shrink {
             self.shrink();
         } else if self.len == 0 {
             *self = Self::default();
@@ -156,6 +175,15 @@ impl Shelf {
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.slots.capacity() * size_of::<u64>()
+    }
+
+    /// Like [`bytes`](Self::bytes), with the fixed cost of a shard that has keys, which is mostly its hash tree.
+    #[must_use]
+    pub fn footprint(&self) -> usize {
+        match self.bytes() {
+            0 => 0,
+            bytes => bytes + size_of::<Self>() + LEAVES * size_of::<u64>(),
+        }
     }
 
     fn home(&self, tag: u32) -> usize {

@@ -130,6 +130,11 @@ impl Appender {
         self.is_sealed
     }
 
+    /// The bytes of the records that are not written yet, and of the buffer that is kept for the next batch.
+    pub(crate) fn buffer_bytes(&self) -> u64 {
+        self.next_position - self.written_position + self.previous.len() as u64
+    }
+
     /// Log position after the last record.
     pub(crate) fn end(&self) -> u64 {
         self.next_position

@@ -16,7 +16,8 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 /// A key that is stored inside the map's node if it is short, so that comparing it costs no extra cache miss.
-type InlineKey = SmallVec<[u8; 24]>;
+type InlineKey = SmallVec<[u8; INLINE_KEY_BYTES]>;
+const INLINE_KEY_BYTES: usize = 24;
 
 /// The keys whose latest record carries no sibling, with that record's location.
 #[derive(Debug, Default)]
@@ -25,6 +26,8 @@ pub(crate) struct ValuelessRecords {
     /// The number of records that mark a key as removed for good (forgotten), and their bytes.
     forgotten: u64,
     forgotten_bytes: u64,
+    /// The sum of the records' `memory_bytes`.
+    bytes: usize,
     /// The records of dropped shards. They count as live until they are freed, a few per turn.
     dropped: Vec<BTreeMap<InlineKey, ValuelessRecord>>,
 }
@@ -33,6 +36,8 @@ pub(crate) struct ValuelessRecords {
 struct ValuelessRecord {
     location: Location,
     is_forgotten: bool,
+    /// An estimate of the memory that tracking this record takes.
+    memory_bytes: u32,
 }
 
 impl ValuelessRecords {
@@ -44,7 +49,11 @@ impl ValuelessRecords {
         location: Location,
         is_forgotten: bool,
     ) -> Option<Location> {
-        let record = ValuelessRecord { location, is_forgotten };
+        // The nodes of a B-tree are about two thirds full.
+        let spilled_bytes = if key.len() > INLINE_KEY_BYTES { key.len() } else { 0 };
+        let memory_bytes = size_of::<(InlineKey, ValuelessRecord)>() * 3 / 2 + spilled_bytes;
+        self.bytes += memory_bytes;
+        let record = ValuelessRecord { location, is_forgotten, memory_bytes: memory_bytes as u32 };
         let of_shard = self.by_key.entry(shard).or_default();
         let old = match of_shard.get_mut(key) {
             Some(known) => Some(std::mem::replace(known, record)),
@@ -67,12 +76,13 @@ impl ValuelessRecords {
         self.uncount(old)
     }
 
-    /// Removes and returns a shard's valueless records before log position `below`.
-    pub(crate) fn remove_older(&mut self, shard: Shard, below: u64) -> Vec<Location> {
-        let of_shard = self.by_key.get(&shard).into_iter().flatten();
-        let old = of_shard.filter(|(_, said)| said.location.position < below);
-        let old: Vec<InlineKey> = old.map(|(key, _)| key.clone()).collect();
-        old.iter().filter_map(|key| self.remove(shard, key)).collect()
+    /// Removes a shard's valueless records before log position `below`, and returns their number.
+    pub(crate) fn remove_older(&mut self, shard: Shard, below: u64) -> usize {
+        let Some(mut of_shard) = self.by_key.remove(&shard) else { return 0 };
+        let old = of_shard.extract_if(.., |_, said| said.location.position < below);
+        let removed = old.filter_map(|(_, said)| self.uncount(Some(said))).count();
+        self.by_key.extend((!of_shard.is_empty()).then_some((shard, of_shard)));
+        removed
     }
 
     /// Stops tracking a shard's keys at once. [`pop_dropped`](Self::pop_dropped) frees their records.
@@ -87,6 +97,11 @@ impl ValuelessRecords {
         self.uncount(old.map(|(_, record)| record))
     }
 
+    /// An estimate of the memory used, in bytes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Whether there are records of dropped shards.
     pub(crate) fn is_dropping(&self) -> bool {
         !self.dropped.is_empty()
@@ -94,6 +109,7 @@ impl ValuelessRecords {
 
     fn uncount(&mut self, old: Option<ValuelessRecord>) -> Option<Location> {
         let old = old?;
+        self.bytes -= old.memory_bytes as usize;
         if old.is_forgotten {
             self.forgotten -= 1;
             self.forgotten_bytes -= u64::from(old.location.bytes);
@@ -208,9 +224,9 @@ mod tests {
         assert!(!valueless.are_too_many(FORGOTTEN_MAX + 1, KEYS_PER_FORGOTTEN, 0));
         assert_eq!(valueless.remove(SHARD, &key(7)), Some(location(7)));
         assert!(!valueless.are_too_many(0, 1, 0));
-        assert_eq!(valueless.remove_older((KeyspaceId(0), SectorId(1)), u64::MAX), []);
-        assert_eq!(valueless.remove_older(SHARD, 9).len(), 8);
-        assert_eq!(valueless.remove_older(SHARD, u64::MAX).len() as u64, FORGOTTEN_MAX - 8);
+        assert_eq!(valueless.remove_older((KeyspaceId(0), SectorId(1)), u64::MAX), 0);
+        assert_eq!(valueless.remove_older(SHARD, 9), 8);
+        assert_eq!(valueless.remove_older(SHARD, u64::MAX) as u64, FORGOTTEN_MAX - 8);
         assert_eq!((valueless.iter().count(), valueless.forgotten), (0, 0));
     }
 }

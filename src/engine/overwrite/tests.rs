@@ -72,7 +72,7 @@ fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability, reuses_
         let [found, expected] = [&mut fast, &mut general].map(|engine| {
             let requests: Vec<_> = engine.take_batch().into_iter().chain(engine.take_requests()).collect();
             engine.on_disk(DiskEvent::Synced(engine.last_request()));
-            engine.index.evict(engine.log.written_position(), 4);
+            engine.index.shrink(engine.log.written_position());
             let compared = |sibling: &Sibling<Stored>| Stored {
                 slot: sibling.content.slot.filter(|_| !reuses_slots),
                 ..sibling.content

@@ -75,6 +75,8 @@ impl Engine {
                     engine.index.prefetch(group.iter().filter_map(key_of).map(|key| (key, Prefetch::Leaf)));
                 }
                 group.iter().for_each(|record| engine.replay(record));
+                // The node that wrote the log gave the memory of removed keys back, and may have used it for others.
+                engine.index.defragment();
             },
         )?;
         engine.log = Appender::new((found.next_position, found.segment), settings);

@@ -1,5 +1,6 @@
 //! Tests of the engine on a simulated disk, with injected bit flips.
 
+mod memory;
 mod purge;
 mod slices;
 

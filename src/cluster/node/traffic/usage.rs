@@ -146,7 +146,8 @@ impl Gauge {
     }
 
     fn weigh(&mut self, keyspace: KeyspaceId, engine: &Engine) {
-        (self.own.sectors, self.own.bytes) = (self.led.len() as u32, engine.weigh(keyspace, &self.led));
+        (self.own.sectors, self.own.bytes) =
+            (self.led.len() as u32, engine.weigh(keyspace, &self.led, self.limits.when_full));
         self.add_up();
     }
 

@@ -7,8 +7,8 @@
 //!
 //! A value is addressed only by its [`CacheSlot`]. Slots are reused, so an index entry must clear its slot when the
 //! value is removed or evicted. Each value records its owning entry so that eviction can update it. Removal only
-//! decrements the chunk's count, which avoids touching cold memory; eviction later asks each owner whether it still
-//! holds its slot.
+//! lowers the chunk's live bytes, which avoids touching cold memory; eviction later asks each owner whether it still
+//! holds its slot. [`shrink`] gives the memory of removed values back.
 //!
 //! Values of memory-only keyspaces are pinned: stored separately, never evicted and not counted against the
 //! capacity. This module never interprets values or accesses the disk.
@@ -18,6 +18,8 @@
 //!          | 1 | zero 15 bits | arena handle 32 bits |     small and pinned
 //! chunk    | owner u32 | length 15 bits, touched | value | owner ...
 //! ```
+
+mod shrink;
 
 use super::arena::{Arena, Handle};
 use crate::CacheSlot;
@@ -85,7 +87,9 @@ impl Pinned {
 /// Cached and pinned values.
 #[derive(Debug)]
 pub struct Cache {
+    /// The capacity that eviction keeps to. It falls in steps to `wanted_bytes`, the capacity that was last set.
     bytes_max: usize,
+    wanted_bytes: usize,
     chunk_bytes: usize,
     large_bytes: usize,
     chunks: Vec<Option<Chunk>>,
@@ -94,6 +98,8 @@ pub struct Cache {
     /// Evictable chunks, oldest first.
     queue: BTreeMap<u64, u32>,
     next_turn: u64,
+    /// The chunk number at which the search for sparse chunks goes on.
+    hand: usize,
     /// The chunk that values are appended to.
     current: Option<u32>,
     /// The buffer of the small-value chunk freed last. It is reused because it may still be in the processor's
@@ -119,7 +125,7 @@ struct Chunk {
 
 #[derive(Debug)]
 enum Held {
-    /// Values, each after its header. `live` counts those not yet removed.
+    /// Values, each after its header. `live` is the bytes of those not yet removed, with their headers.
     Small { bytes: Vec<u8>, live: usize },
     /// A single large value, which has the chunk to itself.
     Large { owner: Handle, value: Bytes, touched: bool },
@@ -135,12 +141,14 @@ impl Cache {
         let chunk_bytes = (bytes_max / 16).clamp(CHUNK_BYTES_MIN, CHUNK_BYTES);
         Self {
             bytes_max,
+            wanted_bytes: bytes_max,
             chunk_bytes,
             large_bytes: (chunk_bytes / 8).min(LARGE_BYTES),
             chunks: Vec::new(),
             vacant: Vec::new(),
             queue: BTreeMap::new(),
             next_turn: 0,
+            hand: 0,
             current: None,
             spare: None,
             bytes: 0,
@@ -158,7 +166,7 @@ impl Cache {
             return self.pin(value);
         }
         if value.len() < self.large_bytes {
-            return self.append(owner, value, position);
+            return self.append(Header { owner, bits: value.len() as u16 }, value, position);
         }
         self.bytes += weight(value);
         self.live_bytes += weight(value);
@@ -252,7 +260,7 @@ impl Cache {
         let left = match &mut chunk.held {
             Held::Small { live, .. } => {
                 self.live_bytes -= HEADER_BYTES + value_bytes;
-                *live -= 1;
+                *live -= HEADER_BYTES + value_bytes;
                 *live
             }
             Held::Large { value, .. } => {
@@ -317,7 +325,12 @@ impl Cache {
         // Free the chunk number only after updating all owners, so that no new slot equals an old one.
         match self.take_chunk(number).map(|chunk| chunk.held) {
             Some(Held::Small { bytes, .. }) => {
-                self.sift(number, &bytes, roomy, owners);
+                let second_chance = |header: Header| {
+                    (roomy || header.bits & TOUCHED != 0)
+                        .then_some(Header { bits: header.bits & LENGTH_MASK, ..header })
+                };
+                // Position 0: the records are written, or the chunk would not be evicted.
+                self.sift(number, &bytes, 0, second_chance, owners);
                 self.spare = Some(bytes);
             }
             Some(Held::Large { owner, value, .. }) => {
@@ -334,6 +347,7 @@ impl Cache {
     /// shard move every value is marked as read, so the whole cache is copied once before it shrinks. That copying is
     /// spread over many turns, as long as the cache is less than a quarter over its capacity.
     pub fn evict_slice(&mut self, written: u64, chunks: usize, owners: &mut impl Owners) {
+        self.lower_capacity();
         let mut copied = 0;
         for _ in 0..chunks {
             let next = self.queue.values().next().and_then(|&number| self.chunks.get(number as usize));
@@ -394,7 +408,7 @@ impl Cache {
     }
 
     /// Appends a small value to the current chunk.
-    fn append(&mut self, owner: Handle, value: &[u8], position: u64) -> Option<CacheSlot> {
+    fn append(&mut self, header: Header, value: &[u8], position: u64) -> Option<CacheSlot> {
         let needed = HEADER_BYTES + value.len();
         let fits = |chunk: &Chunk| match &chunk.held {
             Held::Small { bytes, .. } => bytes.len() + needed <= self.chunk_bytes,
@@ -415,31 +429,39 @@ impl Cache {
         let chunk = self.chunks.get_mut(number as usize)?.as_mut()?;
         let Held::Small { bytes, live } = &mut chunk.held else { return None };
         let offset = bytes.len();
-        let header = Header { owner, bits: value.len() as u16 };
         bytes.extend_from_slice(&header.to_bytes());
         bytes.extend_from_slice(value);
-        *live += 1;
+        *live += needed;
         chunk.newest = chunk.newest.max(position);
         self.live_bytes += needed;
         Some(slot_of(number, offset))
     }
 
-    /// Copies the surviving values of an evicted chunk to the current one.
-    fn sift(&mut self, number: usize, bytes: &[u8], all: bool, owners: &mut impl Owners) {
-        for (at, (offset, header)) in headers(bytes, 0).enumerate() {
-            if at % PREFETCHED_KEYS == 0 {
+    /// Empties a chunk that was unlinked. A value for which `keep` gives a header is copied to the current chunk, as if
+    /// inserted at log position `position`, and the others are evicted. Returns the number of headers in the chunk.
+    fn sift(
+        &mut self,
+        number: usize,
+        bytes: &[u8],
+        position: u64,
+        keep: impl Fn(Header) -> Option<Header>,
+        owners: &mut impl Owners,
+    ) -> usize {
+        let mut count = 0_usize;
+        for (offset, header) in headers(bytes, 0) {
+            if count.is_multiple_of(PREFETCHED_KEYS) {
                 owners.prefetch(headers(bytes, offset).map(|(_, header)| header.owner));
             }
+            count += 1;
             let slot = slot_of(number as u32, offset);
             if owners.hold(header.owner, slot) {
                 self.live_bytes -= HEADER_BYTES + header.length();
-                let keep = all || header.bits & TOUCHED != 0;
-                // Position 0: the record is already written, or the chunk would not have been evicted.
                 let place =
-                    if keep { self.append(header.owner, header.value(bytes, offset), 0) } else { None };
+                    keep(header).and_then(|kept| self.append(kept, header.value(bytes, offset), position));
                 owners.change(header.owner, slot, place);
             }
         }
+        count
     }
 
     /// Adds a chunk at the end of the eviction queue, and returns its number.

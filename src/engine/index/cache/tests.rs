@@ -12,6 +12,7 @@ enum Step {
     SetOwner(usize),
     /// Evicts once, with all but this number of records on disk.
     Evict(u64),
+    Compact,
 }
 
 fn length() -> impl Strategy<Value = usize> {
@@ -25,6 +26,7 @@ fn step() -> impl Strategy<Value = Step> {
         4 => any::<usize>().prop_map(Step::Read),
         3 => any::<usize>().prop_map(Step::Remove),
         1 => any::<usize>().prop_map(Step::SetOwner),
+        1 => Just(Step::Compact),
         3 => (0_u64..20).prop_map(Step::Evict),
     ]
 }
@@ -100,6 +102,10 @@ impl Model {
         self.cache.evict(written, &mut Holders { held: &mut self.held, written })
     }
 
+    fn compact(&mut self) {
+        self.cache.compact_slice(&mut Holders { held: &mut self.held, written: 0 });
+    }
+
     fn remove(&mut self, owner: Handle) {
         if let Some(held) = self.held.remove(&owner) {
             self.cache.remove(held.slot, held.value.len());
@@ -124,6 +130,7 @@ impl Model {
                 self.cache.set_owner(held.slot, Handle(self.next));
                 self.held.insert(Handle(self.next), held);
             }
+            Step::Compact => self.compact(),
             Step::Evict(behind) => drop(self.evict(u64::from(self.next).saturating_sub(behind))),
         }
     }
@@ -219,4 +226,18 @@ fn pinned_values_are_counted_apart_and_stay() {
     model.evict_all(u64::MAX);
     owners.iter().for_each(|&owner| model.read(owner));
     assert!(model.cache.pinned_bytes() >= 100_410 && model.cache.bytes <= model.cache.bytes_max);
+}
+
+#[test]
+fn a_few_values_among_removed_ones_do_not_keep_their_chunks() {
+    let mut model = Model::new(1 << 20);
+    let owners: Vec<Handle> = (0..5000).map(|_| model.insert(100, false)).collect();
+    owners.iter().filter(|owner| !owner.0.is_multiple_of(50)).for_each(|&owner| model.remove(owner));
+    assert!(model.cache.bytes > 500_000);
+    model.compact();
+    assert!(model.cache.bytes <= 3 * model.cache.chunk_bytes && !model.cache.can_shrink(0));
+    // The copies are not on disk either, so even the smallest cache must keep them.
+    model.cache.bytes_max = 0;
+    model.evict_all(1);
+    owners.iter().filter(|owner| owner.0.is_multiple_of(50)).for_each(|&owner| model.read(owner));
 }

@@ -106,7 +106,9 @@ impl Requests {
         if excess_bytes == 0 && !(evicts && gauge.used >= bound / 2 && keeper.hand.is_new()) {
             return None;
         }
-        if now < keeper.rest_until || env.base.pending.is_crowded() {
+        // After a start the size includes expired values for a moment, and no live key may be evicted for those.
+        if now < keeper.rest_until || env.base.pending.is_crowded() || !env.replica.engine.has_found_expired()
+        {
             return Some(keeper.rest_until.max(now.after_ms(1)));
         }
         let (led, evicted) = (gauge.led.clone(), gauge.own.evicted);

@@ -1,0 +1,77 @@
+//! Gives the cache's memory back: that of removed values, and the excess over a capacity that was lowered.
+//!
+//! One live value keeps its whole chunk. So while a fifth of the cache is dead, the live values of the emptiest chunks
+//! are copied together. That copies at most four bytes for each byte that it frees, and evicts nothing.
+
+use super::{CHUNKS_MAX, Cache, Chunk, Held, IN_ARENA, Owners, pinned_handle};
+use crate::CacheSlot;
+use crate::limits::{CACHE_CHUNKS_PER_TURN, CACHE_COPIES_PER_TURN, CACHE_DEAD_PARTS, CACHE_VALUES_PER_TURN};
+
+impl Cache {
+    /// Sets the capacity, to at least four chunks. [`evict_slice`](Self::evict_slice) frees any excess in steps.
+    pub fn set_capacity(&mut self, bytes: usize) {
+        self.wanted_bytes = bytes.max(4 * self.chunk_bytes);
+        self.bytes_max = self.bytes_max.max(self.wanted_bytes);
+    }
+
+    /// Does one turn's share of freeing the memory of removed values.
+    pub fn compact_slice(&mut self, owners: &mut impl Owners) {
+        let mut left = CACHE_VALUES_PER_TURN;
+        while left > 0 && self.is_sparse() {
+            let Some(number) = self.find_sparse() else { return };
+            let Some(Chunk { newest, held: Held::Small { bytes, .. }, .. }) = self.take_chunk(number) else {
+                return;
+            };
+            let values = self.sift(number, &bytes, newest, Some, owners);
+            // A chunk of few values still costs the search for it, and the copying of their bytes.
+            left = left.saturating_sub(values + 2 * CACHE_CHUNKS_PER_TURN);
+            self.spare = Some(bytes);
+            self.vacant.push(number as u32);
+        }
+    }
+
+    /// Whether another turn would free memory. Values from log position `written` on cannot be evicted yet.
+    #[must_use]
+    pub fn can_shrink(&self, written: u64) -> bool {
+        let oldest = || self.chunks.get(*self.queue.values().next()? as usize)?.as_ref();
+        self.is_sparse() || (self.bytes > self.wanted_bytes && oldest().is_some_and(|it| it.newest < written))
+    }
+
+    /// Whether the small values of memory-only keyspaces are worth [moving together](Self::relocate_pinned).
+    #[must_use]
+    pub fn is_pinned_sparse(&self) -> bool {
+        self.pinned.is_sparse()
+    }
+
+    /// Moves a small memory-only value to a lower page, if one has room, and returns its new slot.
+    pub fn relocate_pinned(&mut self, slot: CacheSlot) -> Option<CacheSlot> {
+        let moved = self.pinned.relocate(pinned_handle(slot)?)?;
+        Some(CacheSlot(IN_ARENA | u64::from(moved.0)))
+    }
+
+    /// Lowers the capacity by one turn's step towards the one that was set.
+    pub(super) fn lower_capacity(&mut self) {
+        let step = self.bytes.saturating_sub(CACHE_COPIES_PER_TURN * self.chunk_bytes);
+        self.bytes_max = self.bytes_max.min(step).max(self.wanted_bytes);
+    }
+
+    /// Whether enough is dead that a chunk other than the current one must be sparse. Copying also needs a free chunk
+    /// number, because a value that is not on disk yet must not be dropped.
+    fn is_sparse(&self) -> bool {
+        self.bytes - self.live_bytes > self.bytes / CACHE_DEAD_PARTS + 2 * self.chunk_bytes
+            && (self.chunks.len() < CHUNKS_MAX || !self.vacant.is_empty())
+    }
+
+    /// The emptiest of the next few chunks, if it is sparse.
+    fn find_sparse(&mut self) -> Option<usize> {
+        let from = if self.hand < self.chunks.len() { self.hand } else { 0 };
+        self.hand = from + CACHE_CHUNKS_PER_TURN;
+        let next = self.chunks.iter().enumerate().skip(from).take(CACHE_CHUNKS_PER_TURN);
+        let small = next.filter_map(|(number, chunk)| match chunk.as_ref()?.held {
+            Held::Small { live, .. } => (self.current != Some(number as u32)).then_some((live, number)),
+            Held::Large { .. } | Held::Pinned(_) => None,
+        });
+        let (live, number) = small.min()?;
+        (self.chunk_bytes - live > self.chunk_bytes / CACHE_DEAD_PARTS).then_some(number)
+    }
+}
