@@ -6,7 +6,7 @@
 mod values;
 
 use super::index::outline::{Kind, Location};
-use super::log::index_file::{self, BuildError, Encoded, IndexFile};
+use super::log::index_file::{self, BuildError, IndexFile};
 use super::log::manifest::Manifest;
 use super::log::record::{OutlineRecord, Record, SEGMENT_HEADER_BYTES, SegmentHead, ShelfRecord};
 use super::log::scan::Scan;
@@ -114,7 +114,7 @@ fn read_index(storage: &mut impl Storage, segment: (u64, u64)) -> io::Result<Opt
 fn check_whole(storage: &mut impl Storage, segment: (u64, u64), report: &mut Report) -> io::Result<()> {
     let (start, end) = segment;
     let (file, index) = (FileName::Segment(start), FileName::SegmentIndex(start));
-    let encoded = match index_file::encode_segment(storage, start, end) {
+    let encoded = match index_file::encode_segment(storage, start, end, |_, _| Ok(())) {
         Ok(encoded) => Some(encoded),
         Err(BuildError::Io(error)) => return Err(error),
         Err(BuildError::Missing | BuildError::Damaged) => {
@@ -125,7 +125,7 @@ fn check_whole(storage: &mut impl Storage, segment: (u64, u64), report: &mut Rep
     match (read_index(storage, segment)?, encoded) {
         (None, _) => {}
         (Some(None), _) => report.faults.push((index, BAD_INDEX)),
-        (Some(Some(found)), Some(Encoded { body, count })) if found.is(&body, count) => report.indexed += 1,
+        (Some(Some(found)), Some(summary)) if found.summary == summary => report.indexed += 1,
         (Some(Some(_)), _) => report.faults.push((index, "it does not describe its segment")),
     }
     Ok(())

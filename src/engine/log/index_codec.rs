@@ -120,6 +120,12 @@ impl Outlines {
         Self { bytes, at: 0, position, spare: Vec::new() }
     }
 
+    /// Adds the next piece of the input. An outline that was cut short by the end of the last piece can then be read.
+    pub(crate) fn extend(&mut self, piece: &[u8]) {
+        self.bytes = [self.bytes.get(self.at..).unwrap_or_default(), piece].concat().into();
+        self.at = 0;
+    }
+
     /// Log position after the last record read.
     pub(crate) fn position(&self) -> u64 {
         self.position

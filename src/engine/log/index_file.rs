@@ -6,6 +6,8 @@
 //! ```
 //! A missing or damaged index file loses nothing: recovery reads the segment instead. Only undamaged segments are
 //! indexed, so a valid index file describes its whole segment.
+//!
+//! With small values a file is half as large as its segment, so it is written and read in pieces and never held whole.
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
@@ -58,56 +60,10 @@ impl From<BuildError> for ReadFault {
 /// # Errors
 /// The segment cannot be read, or the file cannot be written; there is then no new index file.
 pub fn build(storage: &mut impl Storage, segment: u64, end: u64) -> Result<(), BuildError> {
-    let Encoded { body, count } = encode_segment(storage, segment, end)?;
-    let mut header = Vec::with_capacity(HEADER_BYTES);
-    header.put_slice(&MAGIC);
-    header.put_u32_le(FORMAT_VERSION);
-    header.put_u32_le(count);
-    header.put_u64_le(segment);
-    header.put_u64_le(end);
-    header.put_u64_le(body.len() as u64);
-    header.put_u32_le(crc32c::crc32c(&body));
-    header.put_u32_le(crc32c::crc32c(&header));
-    install(storage, FileName::SegmentIndex(segment), &header, &body)?;
-    Ok(())
-}
-
-/// The body of an index file and its record count.
-pub(crate) struct Encoded {
-    pub(crate) body: Vec<u8>,
-    pub(crate) count: u32,
-}
-
-/// Reads a segment and encodes the body of its index file.
-pub(crate) fn encode_segment(
-    storage: &mut impl Storage,
-    segment: u64,
-    end: u64,
-) -> Result<Encoded, BuildError> {
-    let file = FileName::Segment(segment);
-    if read_what_is_left(storage, file, 0, 1)?.is_none() {
-        return Err(BuildError::Missing);
-    }
-    let mut scan = Scan::sealed(file, segment, end);
-    let (mut body, mut count) = (Vec::new(), 0u32);
-    loop {
-        match scan.next(storage)? {
-            Found::Record(location, record) => {
-                encode(&mut body, &RecordOutline { location, record: record.into_outline() });
-                count = count.saturating_add(1);
-            }
-            Found::Bad(_) | Found::Unknown(_) => return Err(BuildError::Damaged),
-            Found::End if scan.position() == end => return Ok(Encoded { body, count }),
-            Found::End => return Err(BuildError::Damaged),
-        }
-    }
-}
-
-/// Writes the file atomically. On failure it removes the temporary file, which on a full disk would take the last free
-/// bytes from the log.
-fn install(storage: &mut impl Storage, file: FileName, header: &[u8], body: &[u8]) -> io::Result<()> {
+    let file = FileName::SegmentIndex(segment);
     storage.remove(file.draft())?;
-    let outcome = write(storage, file, header, body);
+    let outcome = write(storage, file, segment, end);
+    // On a full disk the draft would take the last free bytes from the log.
     if outcome.is_err()
         && let Err(error) = storage.remove(file.draft())
     {
@@ -116,15 +72,75 @@ fn install(storage: &mut impl Storage, file: FileName, header: &[u8], body: &[u8
     outcome
 }
 
-fn write(storage: &mut impl Storage, file: FileName, header: &[u8], body: &[u8]) -> io::Result<()> {
+/// Writes the draft, and renames it. The header describes the body, so it is filled in last.
+fn write(storage: &mut impl Storage, file: FileName, segment: u64, end: u64) -> Result<(), BuildError> {
     let draft = file.draft();
-    storage.append(draft, header)?;
-    for piece in body.chunks(PIECE_BYTES) {
-        storage.append(draft, piece)?;
-    }
+    storage.append(draft, &[0; HEADER_BYTES])?;
+    let Summary { count, length, crc } =
+        encode_segment(storage, segment, end, |storage, piece| storage.append(draft, piece))?;
+    let mut header = Vec::with_capacity(HEADER_BYTES);
+    header.put_slice(&MAGIC);
+    header.put_u32_le(FORMAT_VERSION);
+    header.put_u32_le(count);
+    header.put_u64_le(segment);
+    header.put_u64_le(end);
+    header.put_u64_le(length);
+    header.put_u32_le(crc);
+    header.put_u32_le(crc32c::crc32c(&header));
+    storage.overwrite(draft, 0, &header)?;
     storage.sync(draft)?;
     storage.rename(draft, file)?;
-    storage.sync_directory()
+    Ok(storage.sync_directory()?)
+}
+
+/// What the header of an index file says of its body.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Summary {
+    /// The number of records.
+    count: u32,
+    length: u64,
+    crc: u32,
+}
+
+impl Summary {
+    fn add(&mut self, piece: &[u8]) {
+        self.length += piece.len() as u64;
+        self.crc = crc32c::crc32c_append(self.crc, piece);
+    }
+}
+
+/// Reads a segment, and passes the body of its index file to `take` in pieces.
+pub(crate) fn encode_segment<S: Storage>(
+    storage: &mut S,
+    segment: u64,
+    end: u64,
+    mut take: impl FnMut(&mut S, &[u8]) -> io::Result<()>,
+) -> Result<Summary, BuildError> {
+    let file = FileName::Segment(segment);
+    if read_what_is_left(storage, file, 0, 1)?.is_none() {
+        return Err(BuildError::Missing);
+    }
+    let mut scan = Scan::sealed(file, segment, end);
+    let (mut piece, mut summary) = (Vec::new(), Summary::default());
+    loop {
+        match scan.next(storage)? {
+            Found::Record(location, record) => {
+                encode(&mut piece, &RecordOutline { location, record: record.into_outline() });
+                summary.count = summary.count.saturating_add(1);
+            }
+            Found::End if scan.position() == end => {
+                summary.add(&piece);
+                take(storage, &piece)?;
+                return Ok(summary);
+            }
+            Found::Bad(_) | Found::Unknown(_) | Found::End => return Err(BuildError::Damaged),
+        }
+        if piece.len() >= PIECE_BYTES {
+            summary.add(&piece);
+            take(storage, &piece)?;
+            piece.clear();
+        }
+    }
 }
 
 /// A verified index file.
@@ -132,8 +148,17 @@ fn write(storage: &mut impl Storage, file: FileName, header: &[u8], body: &[u8])
 pub struct IndexFile {
     start: u64,
     end: u64,
-    count: u32,
-    body: Bytes,
+    pub(crate) summary: Summary,
+    /// The pieces of the body, in order.
+    pieces: Vec<Piece>,
+}
+
+/// A piece of a body as it was verified. It is read again for its records, and must then be the same.
+#[derive(Debug)]
+struct Piece {
+    offset: u64,
+    length: usize,
+    crc: u32,
 }
 
 /// Reads the index file of the segment from `start` to `end`; `None` if it is missing or invalid.
@@ -147,47 +172,68 @@ pub fn read(
 ) -> io::Result<Option<IndexFile>> {
     let file = FileName::SegmentIndex(start);
     let Some(header) = read_what_is_left(storage, file, 0, HEADER_BYTES)? else { return Ok(None) };
-    let Some((count, length, body_crc)) = read_header(&header, (start, end)) else { return Ok(None) };
-    let length = usize::try_from(length).unwrap_or(usize::MAX);
-    let body = read_what_is_left(storage, file, HEADER_BYTES as u64, length)?.unwrap_or_default();
-    let is_good = body.len() == length && crc32c::crc32c(&body) == body_crc;
-    Ok((is_good || planted.is(Mutant::TrustIndexFile)).then_some(IndexFile { start, end, count, body }))
+    let Some(summary) = read_header(&header, (start, end)) else { return Ok(None) };
+    let (mut found, mut pieces) = (Summary { count: summary.count, ..Summary::default() }, Vec::new());
+    while found.length < summary.length {
+        let offset = HEADER_BYTES as u64 + found.length;
+        let wanted = usize::try_from(summary.length - found.length).unwrap_or(usize::MAX).min(PIECE_BYTES);
+        let bytes = read_what_is_left(storage, file, offset, wanted)?.unwrap_or_default();
+        if bytes.is_empty() {
+            break;
+        }
+        found.add(&bytes);
+        pieces.push(Piece { offset, length: bytes.len(), crc: crc32c::crc32c(&bytes) });
+    }
+    let is_trusted = found == summary || planted.is(Mutant::TrustIndexFile);
+    Ok(is_trusted.then_some(IndexFile { start, end, summary, pieces }))
 }
 
 /// Verifies an index file's header, and returns the record count, the body's length and the body's checksum. A length
 /// that is implausibly large for the segment is rejected.
-fn read_header(bytes: &[u8], (start, end): (u64, u64)) -> Option<(u32, u64, u32)> {
+fn read_header(bytes: &[u8], (start, end): (u64, u64)) -> Option<Summary> {
     let (mut fields, mut sum) = bytes.split_at_checked(HEADER_BYTES - 4)?;
     let is_whole = sum.try_get_u32_le().ok()? == crc32c::crc32c(fields) && fields.starts_with(&MAGIC);
     fields.advance(MAGIC.len());
     let version = fields.get_u32_le();
     let count = fields.get_u32_le();
     let is_its = (fields.get_u64_le(), fields.get_u64_le()) == (start, end);
-    let found = (count, fields.get_u64_le(), fields.get_u32_le());
-    let has_room = found.1 <= end.saturating_sub(start).saturating_mul(BODY_TIMES_MAX);
+    let found = Summary { count, length: fields.get_u64_le(), crc: fields.get_u32_le() };
+    let has_room = found.length <= end.saturating_sub(start).saturating_mul(BODY_TIMES_MAX);
     (is_whole && version == FORMAT_VERSION && is_its && has_room).then_some(found)
 }
 
 impl IndexFile {
-    /// Whether the file has exactly this body and count.
-    pub(crate) fn is(&self, body: &[u8], count: u32) -> bool {
-        self.body == body && self.count == count
-    }
-
     /// Passes all records to `each` in order, as many at once as can be prefetched. Returns false if the file does not
     /// describe the whole segment; the records visited are then unreliable.
-    pub fn visit(&self, each: &mut impl FnMut(&[RecordOutline])) -> bool {
-        let mut outlines = Outlines::new(self.body.clone(), self.start);
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn visit(
+        &self,
+        storage: &mut impl Storage,
+        each: &mut impl FnMut(&[RecordOutline]),
+    ) -> io::Result<bool> {
+        let (file, mut left) = (FileName::SegmentIndex(self.start), self.summary.count);
+        let mut outlines = Outlines::new(Bytes::new(), self.start);
         let mut group = Vec::with_capacity(PREFETCHED_KEYS);
-        for left in (0..self.count).rev() {
-            let Some(outline) = outlines.next() else { return false };
-            group.push(outline);
-            if group.len() == PREFETCHED_KEYS || left == 0 {
-                each(&group);
-                group.drain(..).for_each(|outline| outlines.recycle(outline));
+        for piece in &self.pieces {
+            let bytes = read_what_is_left(storage, file, piece.offset, piece.length)?.unwrap_or_default();
+            if crc32c::crc32c(&bytes) != piece.crc {
+                return Ok(false);
+            }
+            outlines.extend(&bytes);
+            while left > 0
+                && let Some(outline) = outlines.next()
+            {
+                left -= 1;
+                group.push(outline);
+                if group.len() == PREFETCHED_KEYS || left == 0 {
+                    each(&group);
+                    group.drain(..).for_each(|outline| outlines.recycle(outline));
+                }
             }
         }
-        outlines.is_done() && outlines.position() == self.end
+        Ok(left == 0 && outlines.is_done() && outlines.position() == self.end)
     }
 }
 
@@ -208,7 +254,7 @@ mod tests {
     fn outlines(log: &mut Log, segment: (u64, u64)) -> Option<Vec<RecordOutline>> {
         let index = read(&mut log.disk, segment, Planted::NONE).unwrap()?;
         let mut all = Vec::new();
-        assert!(index.visit(&mut |group| all.extend_from_slice(group)));
+        assert!(index.visit(&mut log.disk, &mut |group| all.extend_from_slice(group)).unwrap());
         Some(all)
     }
 
@@ -221,6 +267,22 @@ mod tests {
             log.told.iter().filter(|told| told.location.position < segment.1).cloned().collect();
         assert_eq!(outlines(&mut log, segment), Some(told));
         assert_eq!(outlines(&mut log, (segment.0, segment.1 + 1)), None, "another segment's");
+    }
+
+    #[test]
+    fn a_record_may_span_two_pieces_and_a_piece_that_has_changed_is_not_used() {
+        let (mut log, segment) = log();
+        build(&mut log.disk, segment.0, segment.1).unwrap();
+        let (file, whole) = (FileName::SegmentIndex(segment.0), outlines(&mut log, segment).unwrap());
+        let mut index = read(&mut log.disk, segment, Planted::NONE).unwrap().unwrap();
+        let bytes = log.disk.read(file).unwrap().unwrap();
+        let piece = |at: usize| Piece { offset: at as u64, length: 1, crc: crc32c::crc32c(&bytes[at..=at]) };
+        index.pieces = (HEADER_BYTES..bytes.len()).map(piece).collect();
+        let mut all = Vec::new();
+        assert!(index.visit(&mut log.disk, &mut |group| all.extend_from_slice(group)).unwrap());
+        assert_eq!(all, whole);
+        assert!(log.disk.flip(file, HEADER_BYTES as u64 + 20, 0));
+        assert!(!index.visit(&mut log.disk, &mut |_| {}).unwrap());
     }
 
     #[test]
@@ -267,7 +329,7 @@ mod tests {
             header[32..40].copy_from_slice(&length.to_le_bytes());
             let sum = crc32c::crc32c(&header[..HEADER_BYTES - 4]);
             header[HEADER_BYTES - 4..].copy_from_slice(&sum.to_le_bytes());
-            read_header(&header, segment).map(|found| found.1)
+            read_header(&header, segment).map(|found| found.length)
         };
         let most = 2 * (segment.1 - segment.0);
         assert_eq!((with(most), with(most + 1), with(u64::MAX)), (Some(most), None, None));

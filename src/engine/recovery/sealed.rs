@@ -23,10 +23,10 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         {
             let mut told = 0;
             let each = &mut *self.each;
-            let is_whole = index.visit(&mut |outlines| {
+            let is_whole = index.visit(self.storage, &mut |outlines| {
                 told += outlines.len() as u64;
                 each(Replayed::Outlines(outlines));
-            });
+            })?;
             if is_whole {
                 self.found.records += told;
                 return Ok(());
@@ -84,8 +84,9 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         }
         let mut lost = BTreeMap::new();
         let mut stretches = unknown.iter().peekable();
-        let is_known = index_file::read(self.storage, segment, Planted::NONE)?.is_some_and(|index| {
-            index.visit(&mut |outlines| {
+        let is_known = match index_file::read(self.storage, segment, Planted::NONE)? {
+            None => false,
+            Some(index) => index.visit(self.storage, &mut |outlines| {
                 for outline in outlines {
                     let (at, end) = (outline.location.position, outline.location.end());
                     while stretches.next_if(|stretch| stretch.end <= at).is_some() {}
@@ -94,8 +95,8 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
                         lost.extend(place_of(&outline.record).map(|shard| (shard, (extent, stretch.what))));
                     }
                 }
-            })
-        });
+            })?,
+        };
         if !is_known {
             for stretch in unknown {
                 self.damaged(segment.0, (stretch.position, stretch.end), None, stretch.what);
