@@ -50,6 +50,7 @@ benchmarks=(
   "bench/against.sh $bin --rounds 1 --keys 1000 --rate 500 --seconds 0.3"
   "bench/redis.sh --rounds 1 --keys 300 --requests 480 --pipelines 2 --tests set,get,lpush"
   "bench/eviction.sh --keys 200"
+  "bench/memory.sh --keys 200 --seconds 0"
   "bench/scripts.sh --rounds 1 --keys 100 --requests 480 --pipelines 2"
   "bench/scripts.sh --abuse --seconds 0"
   "bench/collections.sh --elements 1000 --changes 10 --rounds 1 --seconds 0"

@@ -122,6 +122,24 @@ fn an_eviction_spares_a_write_that_its_node_has_not_seen() {
     });
 }
 
+#[test]
+fn an_expired_key_keeps_no_write_out_of_a_bounded_eventual_keyspace() {
+    let (mut cluster, mut brief) = (Cluster::of_three(Planted::NONE), put(1, None, "a"));
+    if let DataRequest::Put { write, .. } = &mut brief {
+        write.ttl_ms = Some(3000);
+    }
+    cluster.ask_eventual(1, brief);
+    let limits = KeyspaceLimits { bytes_max: 1, when_full: WhenFull::Refuse, ..KeyspaceLimits::DEFAULT };
+    cluster.change_table(|table| table.edit_keyspace(KeyspaceId(0), &Edit::Limit(limits)).unwrap());
+    let reads = [(1000, 2, "b"), (4000, 3, "c")].map(|(wait_ms, client, value)| {
+        cluster.pass(wait_ms);
+        cluster.ask_eventual(1, put(client, None, value));
+        let read = cluster.ask_eventual(1, get());
+        cluster.answer(read)
+    });
+    assert_eq!(reads, ["a", "c"]);
+}
+
 fn seal_strong(table: &mut gtstore_protocol::ring::Table) {
     let name = table.keyspaces[&KeyspaceId::FIRST_STRONG].name.clone();
     table.edit_keyspace(KeyspaceId::FIRST_STRONG, &Edit::Seal(name)).unwrap();
