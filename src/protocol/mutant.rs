@@ -405,6 +405,12 @@ mutants! {
     KeepQuorumOverResize,
     /// A change of the number of copies ends without the owners that are away.
     ResizeWithoutOwner,
+    /// A table is stored before the log is synced, so a keyspace that has become `sync` may lack earlier writes.
+    TableBeforeSync,
+    /// A node that has lost power and its table trusts its copy, if the manager's table says `sync` by then.
+    TrustLaterDurability,
+    /// A change to `sync` is reported as done before every owner has stored its table.
+    SyncedWithoutOwner,
     /// A write that was proposed is reported as not applied.
     FailAfterProposal,
     /// A leader sets TTLs and expires values by its own clock.

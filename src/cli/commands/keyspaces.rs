@@ -159,9 +159,10 @@ LIMITS:
   --when-full refuse|evict  refuse writes that add data (default), or delete keys not used lately
   --max-value-bytes SIZE    longest string or MULTI of Redis clients: 1MiB to 16MiB (8MiB)
 
-'set' changes the limits, and an eventual keyspace for later requests. With --n it changes the
-copies of any keyspace while that serves: see 'gtstore help cluster copies'. Other changes are not
-safe for stored keys, and are refused: create another keyspace, and copy with export and import.
+'set' changes the limits, the durability, and an eventual keyspace's R and W, while it serves. A
+strong keyspace's change to sync needs all nodes, and covers its earlier writes too. With --n it
+changes the copies: see 'gtstore help cluster copies'. Other changes are not safe for stored keys,
+and are refused: create another keyspace, and copy with export and import.
 
 'rename' and 'delete' first stop the keyspace's writes. If too few nodes are up for that, nothing
 is changed: exit code 4.

@@ -30,7 +30,8 @@ impl Store {
         self.keyspace_call(call)
     }
 
-    /// Changes an eventual keyspace's R and W, or its durability between `sync` and `os`, for later requests.
+    /// Changes an eventual keyspace's R and W for later requests, or any keyspace's durability between `sync` and `os`.
+    /// A strong keyspace's change to `sync` needs all nodes, and succeeds once they have synced its earlier writes.
     ///
     /// # Errors
     /// A setting that cannot be changed differs from the present one, the keyspace does not exist, or the manager does

@@ -3,6 +3,7 @@
 //! `ring::keyspaces` has the rules. A reply waits until the nodes have the new table, so that the client's next request
 //! finds the change on any of them.
 
+use super::durability::promises_sync;
 use super::flush::Order;
 use super::io::Output;
 use super::seals::Requester;
@@ -37,6 +38,8 @@ pub(super) struct Granted {
     keyspace: KeyspaceId,
     pub(super) epoch: Epoch,
     pub(super) until: Instant,
+    /// Whether success means that every owner has synced the keyspace's earlier writes.
+    awaits_sync: bool,
 }
 
 impl KeyspaceChange {
@@ -54,7 +57,7 @@ impl KeyspaceChange {
 
 impl Granted {
     fn new(reply_to: ReplyAddress, keyspace: KeyspaceId, epoch: Epoch, now: Instant) -> Self {
-        Self { reply_to, keyspace, epoch, until: now.after_ms(KEYSPACE_WAIT_MS) }
+        Self { reply_to, keyspace, epoch, until: now.after_ms(KEYSPACE_WAIT_MS), awaits_sync: false }
     }
 }
 
@@ -94,6 +97,7 @@ impl Manager {
     /// Makes the queued changes in the next table.
     pub(super) fn grant_keyspaces(&mut self, now: Now, next: &mut Table, replies: &mut Vec<Output>) {
         for change in std::mem::take(&mut self.queued.keyspaces) {
+            let mut awaits_sync = false;
             let (reply_to, done) = match change {
                 KeyspaceChange::EndDraining(id) => {
                     log::info!(
@@ -130,12 +134,16 @@ impl Manager {
                     (reply_to, next.create_keyspace(&name, settings).map_err(|error| error.to_string()))
                 }
                 KeyspaceChange::Edit(reply_to, id, edit) => {
-                    let allowed = self.check_all_up_for(now.mono, next, id, &edit);
+                    awaits_sync = promises_sync(next, id, &edit);
+                    let allowed = match awaits_sync {
+                        true => self.check_owners_can_sync(now.mono, next),
+                        false => self.check_all_up_for(now.mono, next, id, &edit),
+                    };
                     (reply_to, allowed.and_then(|()| edit_logged(next, id, &edit)))
                 }
             };
             match done {
-                Ok(keyspace) => self.granted.push(Granted::new(reply_to, keyspace, next.epoch, now.mono)),
+                Ok(keyspace) => self.granted.push(Granted { awaits_sync, ..Granted::new(reply_to, keyspace, next.epoch, now.mono) }),
                 Err(text) => replies.push(reply_to.reply(ClientReply::Error(text))),
             }
         }
@@ -144,11 +152,21 @@ impl Manager {
     /// Replies to granted requests that are durable, once every connected node has the table or the wait has expired.
     pub(super) fn answer_granted(&mut self, now: Now, out: &mut Vec<Output>) {
         let (known, durable) = (self.members.lowest_epoch(now.mono), self.durable.0);
-        let is_done = |wait: &mut Granted| {
-            wait.epoch <= durable && (known.is_none_or(|epoch| epoch >= wait.epoch) || wait.until <= now.mono)
-        };
-        let done = self.granted.extract_if(.., is_done);
-        out.extend(done.map(|wait| wait.reply_to.reply(ClientReply::KeyspaceCreated(wait.keyspace))));
+        for wait in std::mem::take(&mut self.granted) {
+            let unsynced = wait.awaits_sync.then(|| self.unsynced_owner(wait.epoch)).flatten();
+            let is_known = unsynced.is_none() && known.is_none_or(|epoch| epoch >= wait.epoch);
+            if wait.epoch > durable || (!is_known && now.mono < wait.until) {
+                self.granted.push(wait);
+                continue;
+            }
+            out.push(wait.reply_to.reply(match unsynced {
+                None => ClientReply::KeyspaceCreated(wait.keyspace),
+                Some(node) => ClientReply::Error(format!(
+                    "the keyspace has durability sync for new writes, but node {node} {}",
+                    Table::SYNC_UNCONFIRMED
+                )),
+            }));
+        }
     }
 
     /// A node has found no open transaction in its copies of these keyspaces, under the table of `epoch`.

@@ -14,6 +14,7 @@
 
 mod absence;
 pub mod access;
+mod durability;
 mod eviction;
 mod flush;
 pub mod group;

@@ -53,6 +53,11 @@ impl Members {
         self.by_conn.keys().copied().collect()
     }
 
+    /// The epoch of the table that a node has reported to be on its disk, since it last joined.
+    pub(super) fn stored_epoch(&self, node: NodeId) -> Option<Epoch> {
+        self.seen.get(&node).filter(|seen| seen.has_reported).map(|seen| seen.vitals.epoch)
+    }
+
     pub(super) fn seen(&self, node: NodeId) -> Option<&Seen> {
         self.seen.get(&node)
     }

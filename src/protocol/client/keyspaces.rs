@@ -150,6 +150,11 @@ impl KeyspaceCall {
     /// number of copies (N) that `choice` names, the request repeats that change.
     pub fn set(table: Table, name: &str, choice: SettingsChoice) -> Result<Self, Error> {
         let KeyspaceInfo { id, settings, .. } = KeyspaceInfo::named(&table, name)?;
+        if choice == SettingsChoice::default() && table.has_become_synced(id) {
+            // Only limits are meant. A request that names `sync` would wait for every owner.
+            let limits = table.limits_of(id);
+            return Self::edit(table, name, &Edit::Limit(limits));
+        }
         let base = match (table.resize.next.get(&id), choice.n) {
             (Some(next), Some(n)) if n == next.n => *next,
             (Some(next), Some(_)) => return Err(refusal(KeyspaceError::resizing(name, settings.n, next.n))),
@@ -214,6 +219,9 @@ impl KeyspaceCall {
             }
             (Ok(_), _) => Err(unknown_request()),
             (Err(error), _) if error.text == SEAL_LIFTED => Err(Error::new(ErrorKind::Failed, error.text)),
+            (Err(error), _) if error.text.ends_with(Table::SYNC_UNCONFIRMED) => {
+                Err(Error::new(ErrorKind::Unknown, error.text))
+            }
             (Err(error), _) if is_without_effect(&error) => Err(error),
             (Err(error), Some(_)) => {
                 Err(Error::new(ErrorKind::Failed, format!("{}; nothing was changed", error.text)))

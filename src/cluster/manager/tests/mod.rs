@@ -2,6 +2,7 @@
 
 mod bench;
 mod changes;
+mod durability;
 mod eviction;
 mod flush;
 mod invariants;

@@ -77,6 +77,12 @@ impl Voter {
         if durability == Durability::Sync { self.synced } else { self.written }
     }
 
+    /// Makes further votes wait for the disk request that stores a table with another durability. A vote that adds no
+    /// record would otherwise rest on one that is not synced, or on a stored table by which a power loss does no harm.
+    pub fn await_table(&mut self, ticket: Ticket) {
+        self.note(ticket, Durability::Sync);
+    }
+
     /// Has the shard's leader write a key again, which replaces every owner's register.
     pub fn ask_rewrite(&mut self, shard: Shard, key: &[u8]) {
         let stale = self.untended.entry(shard).or_default();
@@ -109,9 +115,9 @@ impl Voter {
     }
 
     fn note(&mut self, ticket: Ticket, durability: Durability) {
-        self.written = ticket;
+        self.written = self.written.max(ticket);
         if durability == Durability::Sync {
-            self.synced = ticket;
+            self.synced = self.synced.max(ticket);
         }
     }
 }
@@ -487,7 +493,7 @@ mod tests {
         assert_eq!(voter.check_invariants(), Ok(()));
         voter.learning.insert((KeyspaceId(0), SectorId(0)));
         assert!(voter.check_invariants().unwrap_err().ends_with("which is not strong"));
-        voter.note(Ticket(4), Durability::Os);
+        voter.written = Ticket(4);
         assert!(voter.check_invariants().unwrap_err().starts_with("the last synced vote"));
     }
 }

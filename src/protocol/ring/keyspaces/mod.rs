@@ -8,6 +8,7 @@
 //! cannot see any old data that is still on disk. The manager applies these rules to its table. Clients first try them
 //! on a copy of the table, to learn which kind of error a refusal would be.
 
+mod durability;
 mod limits;
 mod loss;
 mod state;
@@ -221,6 +222,9 @@ impl Table {
                 if settings.n != before.settings.n {
                     return self.begin_resize(id, settings);
                 }
+                if id.is_strong() && settings.durability != before.settings.durability {
+                    self.begin_durability()?;
+                }
                 Some(Keyspace { settings, ..before })
             }
             Edit::Limit(limits) => {
@@ -428,9 +432,9 @@ fn check_change(
     let is_in_memory = |settings: KeyspaceSettings| settings.durability == Durability::Memory;
     Err(if is_strong && !id.is_strong() {
         "an eventual keyspace cannot become strong: strong keys are stored in another form"
-    } else if id.is_strong() && after != KeyspaceSettings::strong(after.n, before.durability).resolved().0 {
-        "the settings of a strong keyspace cannot be changed, except for n: its guarantees rest on majorities that \
-         agree on them"
+    } else if id.is_strong() && after != KeyspaceSettings::strong(after.n, after.durability).resolved().0 {
+        "the settings of a strong keyspace cannot be changed, except for n and the durability: its guarantees rest on \
+         majorities"
     } else if after.conflict != before.conflict {
         match after.conflict {
             Conflict::Lww => {

@@ -63,7 +63,7 @@ fn only_settings_that_stored_keys_allow_are_changed() {
         (eventual, KeyspaceSettings { durability: Durability::Memory, ..USUAL }),
         (eventual, KeyspaceSettings::strong(3, Durability::Sync)),
         (strong, KeyspaceSettings { r: 1, ..USUAL }),
-        (strong, unsynced),
+        (strong, KeyspaceSettings::strong(3, Durability::Memory)),
     ] {
         assert!(
             matches!(edited(&table, id, Edit::Set(refused)), Err(KeyspaceError::Fixed(_))),
@@ -140,4 +140,21 @@ fn a_deletion_that_a_flush_has_overtaken_is_refused_and_its_repeat_is_not() {
     table.create_keyspace("s", KeyspaceSettings::strong(3, Durability::Sync)).unwrap();
     assert_eq!(table.edit_keyspace(id, &delete), Ok(()));
     assert!(table.keyspace("s").is_some());
+}
+
+#[test]
+fn another_durability_of_a_strong_keyspace_ends_all_terms_and_needs_level_11() {
+    let (table, _, strong) = start();
+    let set = |durability| Edit::Set(KeyspaceSettings::strong(3, durability));
+    let unsynced = edited(&table, strong, set(Durability::Os)).unwrap();
+    let synced = edited(&unsynced, strong, set(Durability::Sync)).unwrap();
+    for (before, after) in [(&table, &unsynced), (&unsynced, &synced)] {
+        assert_eq!(check_descent(before, after), Ok(()));
+        assert!(after.sectors.iter().all(|sector| sector.conf_epoch == after.epoch));
+    }
+    assert_eq!([&table, &unsynced, &synced].map(|it| it.has_become_synced(strong)), [false, false, true]);
+    assert_eq!(edited(&synced, strong, set(Durability::Sync)).unwrap().sectors, synced.sectors);
+
+    let old = Table { level: Level::TEN, ..table };
+    assert!(matches!(edited(&old, strong, set(Durability::Os)), Err(KeyspaceError::NotNow(_))));
 }

@@ -18,7 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The table's record of resizes, which are changes of a keyspace's number of copies.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Resize {
-    /// The epoch in which a resize last began or ended, or unused slots were dropped; 0 if never.
+    /// The epoch in which a resize last began or ended, unused slots were dropped, or a strong keyspace's durability
+    /// changed; 0 if never.
     pub epoch: Epoch,
     /// The keyspaces that are being resized, with the settings that they will have afterwards.
     pub next: BTreeMap<KeyspaceId, KeyspaceSettings>,
@@ -225,7 +226,7 @@ impl Table {
 
     /// Raises every sector's `conf_epoch`. This ends all leaders' terms, and makes owners refuse requests that were
     /// sent under the earlier quorums.
-    fn reconfigure(&mut self) {
+    pub(super) fn reconfigure(&mut self) {
         self.resize.epoch = self.epoch;
         self.sectors.iter_mut().for_each(|sector| sector.conf_epoch = self.epoch);
     }

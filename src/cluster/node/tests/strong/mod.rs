@@ -3,6 +3,7 @@
 mod calls;
 mod checkpoints;
 mod disks;
+mod durability;
 mod frames;
 mod gets;
 mod isolation;

@@ -70,7 +70,7 @@ function settingsForm(old) {
     [kind.value, r.value, w.value] = [old.strong ? "strong" : old.conflict, String(old.r), String(old.w)];
     [durability.value, whenFull.value] = [old.durability, old.when_full];
     [bound.value, longest.value] = [old.max_bytes, old.max_value_bytes].map(exactSize);
-    [kind.disabled, durability.disabled] = [true, old.strong || old.durability === "memory"];
+    [kind.disabled, durability.disabled] = [true, old.durability === "memory"];
   }
   fitKind();
   kind.addEventListener("change", fitKind);
