@@ -286,6 +286,17 @@ fn refusal(error: KeyspaceError) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::ClusterId;
+    use crate::wire::client::Objection;
+
+    #[test]
+    fn a_change_that_must_wait_says_that_it_may_be_retried() {
+        let more = SettingsChoice { n: Some(2), ..SettingsChoice::default() };
+        let too_early = KeyspaceCall::set(Table::new(ClusterId(1), 1, 1), Keyspace::DEFAULT, more).unwrap_err();
+        for error in [too_early, refusal(KeyspaceError::resizing("carts", 1, 3))] {
+            assert_eq!(Objection::of(&error), Some(Objection::NotYet), "{error}");
+        }
+    }
 
     #[test]
     fn a_failure_to_set_the_limits_does_not_say_that_nothing_was_done() {

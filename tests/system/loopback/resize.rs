@@ -140,7 +140,7 @@ fn a_change_waits_for_a_dead_node_until_it_is_cancelled_or_the_node_is_replaced(
     says(&cluster, "keyspace set s --n 1 --no-wait", 0, "changing to n 1");
     cluster.nodes[3].kill();
     says(&cluster, "keyspace list", 0, "2 -> 1");
-    says(&cluster, "keyspace set s --n 2", 1, "cluster cancel");
+    says(&cluster, "keyspace set s --n 2", 4, "cluster cancel");
     says(&cluster, "status", 0, "s from 2 to 1");
     wait_until("a finding", || {
         String::from_utf8_lossy(&run(&cluster, "health -o json").stdout)

@@ -2,7 +2,7 @@
 //! so they are part of the protocol.
 
 use super::requests::ERASURE;
-use crate::ring::ChangeError;
+use crate::ring::{ChangeError, Table};
 use crate::wire::hello::{DENIED, NO_TLS};
 
 /// The text between the user and the missing right in an [`Objection::LacksRight`].
@@ -15,13 +15,17 @@ pub const TAKING_OVER: &str = "the managers are choosing the one that acts";
 const STANDS_BY: &str = "this manager stands by, and the acting one is at ";
 
 /// Suffixes of errors that report a transient refusal. Nothing was done.
-const TRANSIENT_SUFFIXES: [&str; 6] = [
+const TRANSIENT_SUFFIXES: [&str; 10] = [
     ChangeError::TRY_AGAIN,
     "; try again",
     "; try again later",
     "nothing was changed: try again",
     "has not done this: ask again",
     "wait for the manager's disk, the most there can be; see `gtstore health`",
+    Table::MOVES_FIRST,
+    "or call it off (`gtstore cluster cancel`)",
+    "the cluster does not serve yet; see `gtstore status`",
+    "needs all nodes: start it, or see `gtstore help cluster replace`",
 ];
 
 /// Whether an error says that nothing was done because there is no acting manager.
@@ -47,8 +51,8 @@ pub fn acting_in(failure: &str) -> Option<&str> {
 pub enum Objection {
     /// The user may not make the request.
     LacksRight,
-    /// The server has done nothing, because it has just started, is busy, or cannot decide yet. A retry in a few
-    /// seconds may succeed.
+    /// The server has done nothing, because it has just started, is busy, cannot decide yet, or must wait for moves or
+    /// for a node that is away. The same request may succeed later.
     NotYet,
     /// The node's release is too old for erasures, and has mistaken the request for a listing.
     CannotErase,
@@ -128,6 +132,11 @@ mod tests {
                 Objection::NotYet,
             ),
             ("this node has only just started; try again", Objection::NotYet),
+            ("sectors are moving; wait until `gtstore cluster transfers --watch` ends", Objection::NotYet),
+            (
+                "node 2 is away, and a change of n needs all nodes: start it, or see `gtstore help cluster replace`",
+                Objection::NotYet,
+            ),
             ("ann lacks a right: write files/; try again", Objection::LacksRight),
             ("there is no keyspace \"/erase\"; see `gtstore keyspace list`", Objection::CannotErase),
             ("there is no keyspace \"erase\"; see `gtstore keyspace list`", Objection::Other),
