@@ -85,6 +85,9 @@ impl Server {
                 recorder.note_mirror(now, Mirroring { origin, ..report });
                 Told::Noted
             }
+            Ask::Erasure(id) => Told::Erasure { report: self.service.erasure_report(id) },
+            Ask::OpenTicket(ticket) => self.service.adopt_ticket(now, ticket),
+            Ask::CloseTicket(id) => self.service.close_ticket(now, id),
             Ask::Clients => {
                 let all = self.clients_but(requester.0);
                 Told::Clients {

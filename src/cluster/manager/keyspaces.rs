@@ -143,7 +143,9 @@ impl Manager {
                 }
             };
             match done {
-                Ok(keyspace) => self.granted.push(Granted { awaits_sync, ..Granted::new(reply_to, keyspace, next.epoch, now.mono) }),
+                Ok(keyspace) => self
+                    .granted
+                    .push(Granted { awaits_sync, ..Granted::new(reply_to, keyspace, next.epoch, now.mono) }),
                 Err(text) => replies.push(reply_to.reply(ClientReply::Error(text))),
             }
         }

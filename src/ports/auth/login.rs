@@ -6,7 +6,9 @@
 //! ```
 
 use super::passwords::Check;
-use super::{Authenticator, Checker, Context, Kind, Output, Session, TicketId, Waiting};
+use super::ticket_text::ticket_in;
+use super::tickets::Redeemed;
+use super::{Authenticator, Checker, Context, Kind, Output, Session, Waiting};
 use gtstore_access::audit::Entry;
 use gtstore_access::{Digest, Evidence, Principal, Refusal, Shown, login_of};
 use gtstore_protocol::http::Header;
@@ -67,7 +69,7 @@ impl Authenticator {
         *waiting = Some(asked);
         if is_known {
             if let Some(id) = session.ticket {
-                self.tickets.redeem(id, cx.now.mono);
+                self.tickets.note_use(id, cx.now.mono);
             }
             return self.go_on(cx, conn, None);
         }
@@ -75,9 +77,12 @@ impl Authenticator {
         // After a logout the browser loads the login form over the same connections, so a request with another header
         // revives the session.
         session.is_ended &= is_same || session.ticket.is_none();
-        session.ticket = login.as_ref().and_then(|login| TicketId::of(login.as_ref()?));
-        match (login, session.ticket.map(|id| self.tickets.redeem(id, cx.now.mono))) {
-            (_, Some(shown)) => self.settle(cx, conn, shown, None),
+        session.ticket = login.as_ref().and_then(|login| ticket_in(login.as_ref()?));
+        let ticket = session.ticket.zip(login.as_ref().and_then(Option::as_ref));
+        let redeemed = ticket.map(|(id, text)| self.tickets.redeem(id, text, cx.now.mono));
+        match (login, redeemed) {
+            (_, Some(Redeemed::Checked(shown))) => self.settle(cx, conn, shown, None),
+            (_, Some(Redeemed::Unchecked(login))) => self.prove(cx, conn, Some(login)),
             (Some(None), None) => self.settle(cx, conn, Shown::Refused(Refusal::WrongLogin), None),
             (login, None) => self.prove(cx, conn, login.flatten()),
         }
@@ -135,6 +140,10 @@ impl Authenticator {
     /// Decides on a login, audits a refusal, and answers the connection. `name` is the user name that was given.
     fn settle(&mut self, cx: &mut Context<'_>, conn: ConnId, login: Shown, name: Option<&str>) {
         let Some(session) = self.sessions.get_mut(&conn) else { return };
+        let login = match session.ticket {
+            Some(id) => self.tickets.note_checked(id, login),
+            None => login,
+        };
         let is_unasked = login == Shown::Nothing;
         let evidence = Evidence { login, ..session.evidence.clone() };
         let (caller, ends) = self.gate.judge(&evidence, cx.now.wall);

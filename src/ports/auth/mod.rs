@@ -14,6 +14,7 @@
 //! | `frames` | the requests of native clients |
 //! | `native` | the rights that each native request needs |
 //! | `passwords` | the queue of passwords |
+//! | `ticket_text` | a ticket's text, and the login that is encrypted with it |
 //! | `tickets` | the web console's logins, which outlast a connection |
 
 mod frames;
@@ -23,10 +24,11 @@ pub(crate) mod native;
 mod passwords;
 #[cfg(test)]
 mod tests;
+mod ticket_text;
 mod tickets;
 
 pub use io::{Checker, Context, Options, Output};
-pub use tickets::TicketId;
+pub(crate) use ticket_text::{issue_ticket, ticket_shown_by};
 
 use crate::limits::{ENDED_SESSION_MS, REVOKED_SHOWN_MS, SESSION_LOOK_MS};
 use ahash::AHashMap;
@@ -39,6 +41,7 @@ use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::transport::{AuthEvent, NetEvent, RedisEvent};
 use gtstore_protocol::types::{ConnId, Instant, NodeId, WallMs};
+use gtstore_protocol::wire::activity::TicketId;
 use passwords::Passwords;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};

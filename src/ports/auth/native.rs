@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use gtstore_access::admin::AccessRequest;
-use gtstore_access::{Caller, Keys, Need, Refusal, Role};
+use gtstore_access::{Caller, Keys, Need, Principal, Refusal, Role};
 use gtstore_protocol::ring::{Edit, Table};
 use gtstore_protocol::types::Key;
 use gtstore_protocol::version::Context;
@@ -186,7 +186,9 @@ fn permit_activity(caller: &Caller, ask: &Ask) -> Result<(), Refusal> {
     let require = |need| caller.require("activity", &[need]);
     match ask {
         Ask::Slow { .. } | Ask::Keys | Ask::Follow { .. } => caller.permit_observing("activity"),
-        Ask::Clients => require(Need::Role(Role::Cluster)),
+        Ask::Clients | Ask::Erasure(_) => require(Need::Role(Role::Cluster)),
+        Ask::OpenTicket(_) | Ask::CloseTicket(_) if matches!(caller.principal(), Principal::Member) => Ok(()),
+        Ask::OpenTicket(_) | Ask::CloseTicket(_) => require(Need::Role(Role::Admin)),
         Ask::Backups => require(Need::Role(Role::Backup)),
         Ask::Mirroring(mirror) => require(Need::Read(Keys::Prefix(&mirror.keyspace, b""))),
         Ask::Writes { keys, .. } => {

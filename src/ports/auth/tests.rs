@@ -1,13 +1,14 @@
 //! Logins by each protocol, without sockets or threads.
 
 use super::*;
-use crate::limits::{TICKET_IDLE_MS, TICKET_LIFETIME_MS, TICKETS_MAX};
+use crate::limits::{TICKET_IDLE_MS, TICKET_LIFETIME_MS, TICKET_SHARE_MS, TICKETS_MAX};
 use gtstore_access::{Mode, PasswordHash, Rights, Token, User};
 use gtstore_protocol::http::{Decoder, Part};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::secret::Secret;
 use gtstore_protocol::types::{ClientId, ClusterId, Incarnation, Now, RequestId};
 use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::activity::SharedTicket;
 use gtstore_protocol::wire::client::{ClientRequest, DataRequest, Terms};
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::frame::Frame;
@@ -98,9 +99,9 @@ impl Bench {
 
     /// Issues a session token (ticket) for the connection's login, and returns the HTTP header that presents it.
     fn ticket(&mut self, number: u128) -> String {
-        let (id, text) = TicketId::new(1, [number, 0]);
-        self.with(|auth, cx| auth.open_ticket(cx, CONN, id));
-        format!("Authorization: Bearer {}\r\n", text.expose())
+        let (ticket, header) = issued(number, RIGHT);
+        self.auth.open_ticket(self.now.mono, CONN, ticket);
+        header
     }
 
     fn ticket_of_ann(&mut self) -> String {
@@ -117,6 +118,14 @@ impl Bench {
     fn user(&self) -> Option<String> {
         self.auth.caller(CONN).unwrap().user().map(|user| user.name.clone())
     }
+}
+
+/// A ticket for the login in a header line, and the header line that presents the ticket.
+fn issued(number: u128, login: &str) -> (SharedTicket, String) {
+    let login = Secret::new(login.trim_start_matches("Authorization: ").trim_end());
+    let issued = issue_ticket(1, [number, 0], &login).unwrap();
+    let ticket = SharedTicket { id: issued.id, user: 2, left_ms: TICKET_LIFETIME_MS, sealed: issued.sealed };
+    (ticket, format!("Authorization: Bearer {}\r\n", issued.text.expose()))
 }
 
 const CLIENT: Role = Role::Client(ClientId(1));
@@ -285,4 +294,40 @@ fn a_wrong_auth_leaves_a_redis_session_as_it_was() {
         let [Output::Admit(CONN), Output::LoggedIn { answer, .. }] = &bench.out[..] else { panic!() };
         assert_eq!((answer.is_ok(), bench.user().as_deref()), (is_right, Some("ann")));
     }
+}
+
+#[test]
+fn a_ticket_in_use_is_passed_on_and_works_at_another_server_after_one_check() {
+    let (mut first, mut second) = (Bench::new(), Bench::new());
+    let header = first.ticket_of_ann();
+    assert!(!second.takes(&header));
+    first.pass(TICKET_SHARE_MS);
+    assert!(first.takes(&header) && first.takes(&header));
+    let ticket = first.auth.take_due_ticket().unwrap();
+    assert_eq!((ticket.left_ms, first.auth.take_due_ticket()), (TICKET_LIFETIME_MS - TICKET_SHARE_MS, None));
+    assert!(second.auth.adopt_ticket(second.now.mono, ticket));
+    second.screen(asked(&header));
+    second.check();
+    assert_eq!(second.user().as_deref(), Some("ann"));
+    assert!(!second.takes("") && second.takes(&header));
+}
+
+#[test]
+fn a_server_that_lacks_the_password_cannot_make_a_ticket_for_another_server() {
+    let (mut bench, (ticket, header)) = (Bench::new(), issued(0, WRONG));
+    bench.auth.adopt_ticket(bench.now.mono, ticket);
+    bench.screen(asked(&header));
+    bench.check();
+    assert_eq!(bench.user(), None);
+}
+
+#[test]
+fn a_logout_holds_against_a_check_in_progress_and_a_late_message() {
+    let (mut bench, (ticket, header)) = (Bench::new(), issued(0, RIGHT));
+    bench.auth.adopt_ticket(bench.now.mono, ticket.clone());
+    bench.screen(asked(&header));
+    bench.auth.close_ticket(bench.now.mono, ticket.id);
+    bench.check();
+    assert_eq!(bench.user(), None);
+    assert!(!bench.auth.adopt_ticket(bench.now.mono, ticket) && !bench.takes(&header));
 }

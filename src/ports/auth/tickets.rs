@@ -1,89 +1,126 @@
-//! Tickets: the secrets that `/v1/session` gives out, each of which stands for a password or token at this process.
+//! Tickets: the secrets that `/v1/session` gives out, each of which stands for a password or token.
 //!
 //! A ticket stores the credentials of its login, and the gate checks them again at each use. So a ticket ends when its
 //! password, token or user does. This module also ends it at a logout, when it expires, and when there are too many.
+//!
+//! Servers pass tickets to each other with the login encrypted. A receiver checks that login like any other when the
+//! ticket is first shown there, so no server has to believe another.
 
-use super::login::login_in_header;
+use super::ticket_text::unseal;
 use super::{Authenticator, Context, Session};
-use crate::limits::{TICKET_IDLE_MS, TICKET_LIFETIME_MS, TICKETS_MAX};
+use crate::limits::{TICKET_IDLE_MS, TICKET_LIFETIME_MS, TICKET_SHARE_MS, TICKETS_MAX};
+use bytes::Bytes;
 use gtstore_access::{Refusal, Shown};
-use gtstore_protocol::certificate::Fingerprint;
-use gtstore_protocol::http::{Header, Request};
-use gtstore_protocol::secret::Secret;
 use gtstore_protocol::types::{ConnId, Instant};
+use gtstore_protocol::wire::activity::{SharedTicket, TicketId};
 use gtstore_protocol::wire::hello::Login;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-const PREFIX: &str = "gtsw_";
-
-/// What a server keeps of a ticket's text.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct TicketId {
-    /// A random number that identifies the process that has issued the ticket.
-    issuer: u32,
-    digest: [u8; 32],
-}
-
 #[derive(Default)]
 pub(super) struct Tickets {
     open: BTreeMap<TicketId, Ticket>,
+    /// The tickets whose users have logged out, and when. A late message must not open them again.
+    closed: BTreeMap<TicketId, Instant>,
+    /// The tickets that are due to be passed to the other servers.
+    due: Vec<SharedTicket>,
     /// This process's issuer number, once it has issued a ticket.
     issuer: Option<u32>,
-    /// A lower bound on when the first ticket expires.
+    /// A lower bound on when the first ticket expires, or the sessions of a removed one must be ended.
     first_end: Option<Instant>,
 }
 
 struct Ticket {
-    login: Shown,
+    /// `None` until this server has checked the login in `sealed`.
+    login: Option<Shown>,
+    sealed: Bytes,
     user: u128,
-    made: Instant,
+    expires: Instant,
     used: Instant,
+    /// When the ticket was last passed to the other servers, or received from one.
+    shared: Instant,
 }
 
-impl TicketId {
-    /// A new ticket from 256 random bits, and its text.
-    pub(crate) fn new(issuer: u32, random: [u128; 2]) -> (Self, Secret) {
-        let text = format!("{PREFIX}{issuer:08x}{:032x}{:032x}", random[0], random[1]);
-        (Self { issuer, digest: Fingerprint::of(text.as_bytes()).0 }, Secret::new(text))
-    }
-
-    /// The ticket that a request shows, valid or not.
-    pub(crate) fn shown_by(request: &Request) -> Option<Self> {
-        let header = request.header(Header::Authorization)?;
-        Self::of(&login_in_header(&Secret::new(String::from_utf8_lossy(&header)))?)
-    }
-
-    pub(super) fn of(login: &Login) -> Option<Self> {
-        let Login::Token(text) = login else { return None };
-        let issuer = u32::from_str_radix(text.expose().strip_prefix(PREFIX)?.get(..8)?, 16).ok()?;
-        Some(Self { issuer, digest: Fingerprint::of(text.expose().as_bytes()).0 })
-    }
+/// What a ticket stands for.
+pub(super) enum Redeemed {
+    Checked(Shown),
+    /// A login that this server has yet to check.
+    Unchecked(Login),
 }
 
 impl Ticket {
+    fn new(now: Instant, SharedTicket { user, left_ms, sealed, .. }: SharedTicket) -> Self {
+        let expires = now.after_ms(left_ms.min(TICKET_LIFETIME_MS));
+        // The bytes must not pin the receive buffer.
+        Self { login: None, sealed: Bytes::copy_from_slice(&sealed), user, expires, used: now, shared: now }
+    }
+
     fn ends(&self) -> Instant {
-        self.made.after_ms(TICKET_LIFETIME_MS).min(self.used.after_ms(TICKET_IDLE_MS))
+        self.expires.min(self.used.after_ms(TICKET_IDLE_MS))
     }
 }
 
 impl Tickets {
-    /// Returns the login that a ticket stands for, and marks the ticket as used. A ticket of another process counts as
-    /// no login rather than a wrong one, so that the web console can distinguish a restart or a load balancer from an
-    /// expired login.
-    pub(super) fn redeem(&mut self, id: TicketId, now: Instant) -> Shown {
-        match self.open.get_mut(&id) {
-            Some(ticket) => {
-                ticket.used = now;
-                ticket.login.clone()
+    /// Returns the login that a ticket stands for, and marks the ticket as used. An unknown ticket of another process
+    /// counts as no login rather than a wrong one, so that the web console can tell a restart from an expired login.
+    pub(super) fn redeem(&mut self, id: TicketId, text: &Login, now: Instant) -> Redeemed {
+        self.note_use(id, now);
+        let refused = |why| Redeemed::Checked(Shown::Refused(why));
+        match self.open.get(&id) {
+            Some(Ticket { login: Some(login), .. }) => Redeemed::Checked(login.clone()),
+            Some(Ticket { sealed, .. }) => {
+                unseal(text, sealed).map_or_else(|| refused(Refusal::WrongLogin), Redeemed::Unchecked)
             }
-            None if self.issuer == Some(id.issuer) => Shown::Refused(Refusal::WrongLogin),
-            None => Shown::Refused(Refusal::NoLogin),
+            None if self.issuer == Some(id.issuer) || self.closed.contains_key(&id) => {
+                refused(Refusal::WrongLogin)
+            }
+            None => refused(Refusal::NoLogin),
+        }
+    }
+
+    /// Marks a ticket as used. It is passed on now and then, which keeps it alive at the other servers, and brings it
+    /// to those that have started since.
+    pub(super) fn note_use(&mut self, id: TicketId, now: Instant) {
+        let Some(ticket) = self.open.get_mut(&id) else { return };
+        ticket.used = now;
+        if ticket.shared.after_ms(TICKET_SHARE_MS) <= now && self.due.len() < TICKETS_MAX {
+            ticket.shared = now;
+            let (user, left_ms) = (ticket.user, ticket.expires.micros_since(now) / 1000);
+            self.due.push(SharedTicket { id, user, left_ms, sealed: ticket.sealed.clone() });
+        }
+    }
+
+    /// Records the result of checking a ticket's login, and returns the login that counts. The ticket may have ended
+    /// during the check. A refusal is not kept, because this server's access list may be behind.
+    pub(super) fn note_checked(&mut self, id: TicketId, login: Shown) -> Shown {
+        match (self.open.get_mut(&id), &login) {
+            (_, Shown::Nothing | Shown::Refused(_)) => login,
+            (Some(ticket), Shown::Token(_) | Shown::Password { .. }) => {
+                ticket.login.get_or_insert(login).clone()
+            }
+            (None, Shown::Token(_) | Shown::Password { .. }) => Shown::Refused(Refusal::WrongLogin),
         }
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.first_end
+    }
+
+    fn insert(&mut self, now: Instant, id: TicketId, ticket: Ticket) {
+        if self.open.len() >= TICKETS_MAX
+            && let Some(spare) = self.spare()
+        {
+            self.remove(now, spare);
+        }
+        self.first_end = self.first_end.into_iter().chain([ticket.ends()]).min();
+        self.open.insert(id, ticket);
+    }
+
+    /// Removes a ticket. Its sessions end before the next request is read.
+    fn remove(&mut self, now: Instant, id: TicketId) {
+        if self.open.remove(&id).is_some() {
+            self.first_end = Some(now);
+        }
     }
 
     /// The ticket to evict: the least recently used one of the user who has the most, so that no user can log the
@@ -96,32 +133,50 @@ impl Tickets {
 }
 
 impl Authenticator {
-    /// Registers a session token (ticket) that stands for the password or token with which a connection has logged in.
-    pub(crate) fn open_ticket(&mut self, cx: &mut Context<'_>, conn: ConnId, id: TicketId) {
+    /// Registers a ticket that stands for the password or token with which a connection has logged in.
+    pub(crate) fn open_ticket(&mut self, now: Instant, conn: ConnId, ticket: SharedTicket) {
         let Some(Session { ticket: None, evidence, caller, .. }) = self.sessions.get(&conn) else {
             return;
         };
-        let (Some(user), Shown::Token(_) | Shown::Password { .. }) = (caller.user(), &evidence.login) else {
+        let (Some(_), Shown::Token(_) | Shown::Password { .. }) = (caller.user(), &evidence.login) else {
             return;
         };
-        let ticket =
-            Ticket { login: evidence.login.clone(), user: user.id, made: cx.now.mono, used: cx.now.mono };
-        if self.tickets.open.len() >= TICKETS_MAX
-            && let Some(spare) = self.tickets.spare()
-        {
-            self.close_ticket(cx, spare);
-        }
+        let (id, login) = (ticket.id, Some(evidence.login.clone()));
         self.tickets.issuer = Some(id.issuer);
-        self.tickets.first_end = self.tickets.first_end.into_iter().chain([ticket.ends()]).min();
-        self.tickets.open.insert(id, ticket);
+        self.tickets.insert(now, id, Ticket { login, ..Ticket::new(now, ticket) });
     }
 
-    pub(crate) fn close_ticket(&mut self, cx: &mut Context<'_>, id: TicketId) {
-        self.tickets.open.remove(&id);
-        self.end_ticketless(cx);
+    /// Registers a ticket that was just used at another server. Returns false if its user has logged out.
+    pub(crate) fn adopt_ticket(&mut self, now: Instant, ticket: SharedTicket) -> bool {
+        if self.tickets.closed.contains_key(&ticket.id) {
+            return false;
+        }
+        match self.tickets.open.get_mut(&ticket.id) {
+            Some(known) => (known.used, known.shared) = (now, now),
+            None => self.tickets.insert(now, ticket.id, Ticket::new(now, ticket)),
+        }
+        true
     }
 
-    /// Removes expired tickets, and ends their sessions. Called in each turn, before any ticket is redeemed.
+    /// Ends a ticket at a logout.
+    pub(crate) fn close_ticket(&mut self, now: Instant, id: TicketId) {
+        let closed = &mut self.tickets.closed;
+        closed.insert(id, now);
+        if closed.len() > TICKETS_MAX
+            && let Some((&oldest, _)) = closed.iter().min_by_key(|&(_, &at)| at)
+        {
+            closed.remove(&oldest);
+        }
+        self.tickets.remove(now, id);
+    }
+
+    /// A ticket that is due to be passed to the other servers.
+    pub(crate) fn take_due_ticket(&mut self) -> Option<SharedTicket> {
+        self.tickets.due.pop()
+    }
+
+    /// Removes expired tickets, and ends the sessions of all removed ones. Called in each turn, before any ticket is
+    /// redeemed.
     pub(super) fn expire_tickets(&mut self, cx: &mut Context<'_>) {
         if self.tickets.first_end.is_some_and(|end| end <= cx.now.mono) {
             self.tickets.open.retain(|_, ticket| cx.now.mono < ticket.ends());

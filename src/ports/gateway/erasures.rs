@@ -2,23 +2,28 @@
 //!
 //! An erasure can take many minutes, so it runs apart from any request, driven by `client::erasure`. Its calls are made
 //! with this server's own rights, and the caller's rights are checked once, before it begins. Erasures live in this
-//! process's memory. A finished erasure keeps only its result, which names no key.
+//! process's memory, and other servers fetch their reports from it. A finished erasure keeps only its result, which
+//! names no key.
 
 use super::ask::ask_table;
 use super::keys::json;
+use super::operator::ask_gateways;
 use super::params::Params;
 use super::problem::{failed, problem, status_of, wrong};
 use super::{Answered, Gateway, Next, Output, access, body, upload};
 use crate::limits::HTTP_ERASURES_MAX;
+use bytes::Bytes;
 use gtstore_admin::json::{json_receipt, object};
+use gtstore_admin::servers::NoReply;
 use gtstore_protocol::client::erasure::{Eraser, Step};
 use gtstore_protocol::client::{Erasure, Error, Outcome, Receipt};
 use gtstore_protocol::http::{Request, Response};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::text::from_base64;
 use gtstore_protocol::types::{ClientId, Instant, Key, Now};
+use gtstore_protocol::wire::activity::{Ask, Told};
 use ring::digest::{SHA256, digest};
-use serde_json::Value;
+use serde_json::{Map, Value};
 use std::collections::VecDeque;
 
 /// The erasures of one gateway, oldest first.
@@ -48,7 +53,7 @@ pub(super) fn begin(request: &Request, mut params: Params) -> Answered {
             let eraser = Eraser::new((table, &keyspace), erasure, [at_nodes, salt], now.mono, Planted::NONE)
                 .map_err(|error| failed(&error))?;
             let job = Job::Running(Box::new(eraser), Some(now.mono));
-            let response = job.report(202, id).with("Location", &format!("/v1/erasures/{id:032x}"));
+            let response = json(202, job.report(id)).with("Location", &format!("/v1/erasures/{id:032x}"));
             gateway.erasures.add(id, job).map(|()| Next::Respond(response))
         })
     })
@@ -57,11 +62,16 @@ pub(super) fn begin(request: &Request, mut params: Params) -> Answered {
 impl Erasures {
     /// `GET /v1/erasures/ID`.
     pub(super) fn report(&self, id: &[u8]) -> Answered {
-        let found = self.jobs.iter().find(|(known, _)| format!("{known:032x}").as_bytes() == id);
-        let text =
-            "this server knows no such erasure: ask the one that began it, or post it again after a restart";
-        let (id, job) = found.ok_or_else(|| problem(404, "unknown_erasure", text))?;
-        Ok(Next::Respond(job.report(200, *id)))
+        let digits = str::from_utf8(id).ok().filter(|digits| digits.len() == 32);
+        let id = digits.and_then(|digits| u128::from_str_radix(digits, 16).ok()).ok_or_else(unknown)?;
+        match self.own_report(id) {
+            Some(report) => Ok(Next::Respond(json(200, report))),
+            None => ask_gateways(Ask::Erasure(id), |replies| report_among(&replies).map(Next::Respond)),
+        }
+    }
+
+    fn own_report(&self, id: u128) -> Option<Map<String, Value>> {
+        self.jobs.iter().find(|(known, _)| *known == id).map(|(_, job)| job.report(id))
     }
 
     /// When the earliest pause of an erasure ends.
@@ -108,6 +118,11 @@ impl Erasures {
 }
 
 impl Gateway {
+    /// The report in JSON of an erasure that this server has begun, for another server.
+    pub(crate) fn erasure_report(&self, id: u128) -> Option<Bytes> {
+        self.erasures.own_report(id).map(|report| Value::Object(report).to_string().into())
+    }
+
     /// Goes on with the erasures whose pauses have ended.
     pub(super) fn continue_erasures(&mut self, now: Now, out: &mut Vec<Output>) {
         let due = self.erasures.jobs.iter().filter(|(_, job)| job.due().is_some_and(|at| at <= now.mono));
@@ -123,7 +138,7 @@ impl Job {
         if let Job::Running(_, due) = self { *due } else { None }
     }
 
-    fn report(&self, status: u16, id: u128) -> Response {
+    fn report(&self, id: u128) -> Map<String, Value> {
         let mut fields = object([("id", format!("{id:032x}").into())]);
         fields.append(&mut match self {
             Job::Running(eraser, _) => {
@@ -140,8 +155,29 @@ impl Job {
                 }
             },
         });
-        json(status, fields)
+        fields
     }
+}
+
+/// The response to a poll, from the replies of all servers. A silent server may still be running the erasure.
+fn report_among(replies: &[Result<Told, NoReply>]) -> Result<Response, Response> {
+    let report = replies.iter().find_map(|reply| {
+        let Ok(Told::Erasure { report: Some(report) }) = reply else { return None };
+        serde_json::from_slice::<Map<String, Value>>(report).ok()
+    });
+    let text =
+        "a server that may have begun this erasure does not answer; ask again, or post the erasure again";
+    match report {
+        Some(report) => Ok(json(200, report)),
+        None if replies.iter().any(|reply| matches!(reply, Err(NoReply::Silent(_)))) => {
+            Err(problem(503, "unavailable", text))
+        }
+        None => Err(unknown()),
+    }
+}
+
+fn unknown() -> Response {
+    problem(404, "unknown_erasure", "no such erasure is known; if its server has restarted, post it again")
 }
 
 fn read(body: Value) -> Result<Erasure, String> {
@@ -164,4 +200,19 @@ fn read(body: Value) -> Result<Erasure, String> {
             if are_keys { erasure.and_keys(items) } else { items.iter().fold(erasure, Erasure::and_prefix) };
     }
     Ok(erasure)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_erasure_of_another_server_is_unknown_only_if_all_servers_say_so() {
+        let told = |report: Option<&'static str>| Ok(Told::Erasure { report: report.map(Bytes::from) });
+        let silent = || Err(NoReply::Silent("connection refused".to_owned()));
+        let status = |replies: &[Result<Told, NoReply>]| report_among(replies).unwrap_or_else(|it| it).status;
+        assert_eq!(status(&[told(None), silent(), told(Some(r#"{"state":"running"}"#))]), 200);
+        assert_eq!(status(&[told(None), silent()]), 503);
+        assert_eq!(status(&[told(None), told(None)]), 404);
+    }
 }

@@ -1,10 +1,16 @@
 //! An operator's requests to other servers: connects HTTP requests to the gateway's [`Exchange`].
 
 use super::direct::{self, Heard, Line};
+use super::driver::{ask_contact, run};
 use super::problem::too_late;
 use super::{Answered, Gateway, Next, Output, Requester, access};
+use gtstore_admin::activity;
 use gtstore_admin::exchange::{Broadcast, Exchange, Order, Orders, Reply};
+use gtstore_admin::servers::NoReply;
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ConnId, Instant, Now, RequestId};
+use gtstore_protocol::wire::activity::{Ask, Told};
+use gtstore_protocol::wire::operator::OperatorRequest;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -34,9 +40,31 @@ pub(super) fn ask_servers(
     then: impl FnOnce(Vec<Reply>) -> Answered + Send + 'static,
 ) -> Answered {
     Next::with_caller(move |caller| {
+        let caller = caller.filter(|_| !is_about_ticket(&broadcast.request));
         caller.map_or(Ok(()), |caller| access::permit_operator(caller, &broadcast.request))?;
         Ok(Next::Operate(Box::new(Round { broadcast, then: Box::new(then) })))
     })
+}
+
+/// Puts a question about an HTTP client's erasure or login to all servers, and continues with their replies. Below
+/// level 11 a server may not know the question, so none is asked.
+pub(super) fn ask_gateways(
+    ask: Ask,
+    then: impl FnOnce(Vec<Result<Told, NoReply>>) -> Answered + Send + 'static,
+) -> Answered {
+    ask_contact(move |_, contact| {
+        if contact.table.as_ref().is_none_or(|table| table.level < Level::ELEVEN) {
+            return then(Vec::new());
+        }
+        run(activity::gather(&contact, ask, None), |gathered| {
+            then(gathered.replies.into_iter().map(|(_, reply)| reply).collect())
+        })
+    })
+}
+
+/// Whether a request passes on the caller's own login or logout. The server does that with its own rights.
+fn is_about_ticket(request: &OperatorRequest) -> bool {
+    matches!(request, OperatorRequest::Activity(ask) if matches!(**ask, Ask::OpenTicket(_) | Ask::CloseTicket(_)))
 }
 
 impl Gateway {

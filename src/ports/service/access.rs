@@ -3,7 +3,8 @@
 use super::{Context, Output, Service};
 use crate::gateway::{self, AccessOrder};
 use gtstore_access::{Caller, PasswordHash};
-use gtstore_protocol::types::{ConnId, RequestId};
+use gtstore_protocol::types::{ConnId, Instant, RequestId};
+use gtstore_protocol::wire::activity::{SharedTicket, TicketId, Told};
 use std::sync::Arc;
 
 impl Service {
@@ -12,10 +13,21 @@ impl Service {
         self.at_gateway(cx, gateway::Input::Hashed(hash));
     }
 
+    /// Takes over a login of the web console from another server.
+    pub fn adopt_ticket(&mut self, now: Instant, ticket: SharedTicket) -> Told {
+        if self.auth.adopt_ticket(now, ticket) { Told::Noted } else { Told::TicketClosed }
+    }
+
+    /// Ends a login of the web console, whose user has logged out at another server.
+    pub fn close_ticket(&mut self, now: Instant, id: TicketId) -> Told {
+        self.auth.close_ticket(now, id);
+        Told::TicketClosed
+    }
+
     pub(super) fn do_access_order(&mut self, cx: &mut Context<'_>, order: AccessOrder) {
         match order {
-            AccessOrder::OpenTicket(conn, id) => self.in_auth(cx, |auth, cx| auth.open_ticket(cx, conn, id)),
-            AccessOrder::CloseTicket(id) => self.in_auth(cx, |auth, cx| auth.close_ticket(cx, id)),
+            AccessOrder::OpenTicket(conn, ticket) => self.auth.open_ticket(cx.now.mono, conn, ticket),
+            AccessOrder::CloseTicket(id) => self.auth.close_ticket(cx.now.mono, id),
             AccessOrder::Hash(password, salt) => cx.out.push(Output::Hash { password, salt }),
         }
     }

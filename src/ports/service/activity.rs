@@ -3,6 +3,7 @@
 use super::Service;
 use crate::gateway;
 use crate::redis::session::Sessions;
+use bytes::Bytes;
 use gtstore_protocol::types::{ConnId, RequestId};
 use gtstore_protocol::wire::activity::Protocol;
 use gtstore_protocol::wire::hello::Hello;
@@ -12,6 +13,12 @@ impl Service {
     #[must_use]
     pub fn awaits_servers(&self, conn: ConnId) -> bool {
         self.gateway.as_ref().is_some_and(|gateway| gateway.awaits_servers(conn))
+    }
+
+    /// The report in JSON of an erasure that this server has begun for an HTTP client.
+    #[must_use]
+    pub fn erasure_report(&self, id: u128) -> Option<Bytes> {
+        self.gateway.as_ref()?.erasure_report(id)
     }
 
     #[inline]

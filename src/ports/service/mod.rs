@@ -266,6 +266,9 @@ impl Service {
     pub fn asked(&mut self, cx: &mut Context<'_>, conn: ConnId, request: Result<Request, Fault>) {
         let caller = self.auth.caller(conn).filter(|_| !self.auth.options.planted.is(Mutant::SkipHttpRights));
         self.at_gateway(cx, gateway::Input::Asked { conn, caller, request, waited_us: self.lag_us });
+        while let Some(ticket) = self.auth.take_due_ticket() {
+            self.at_gateway(cx, gateway::Input::Share(ticket));
+        }
     }
 
     /// Something has happened on a Redis client's connection.

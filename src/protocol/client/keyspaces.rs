@@ -292,7 +292,8 @@ mod tests {
     #[test]
     fn a_change_that_must_wait_says_that_it_may_be_retried() {
         let more = SettingsChoice { n: Some(2), ..SettingsChoice::default() };
-        let too_early = KeyspaceCall::set(Table::new(ClusterId(1), 1, 1), Keyspace::DEFAULT, more).unwrap_err();
+        let too_early =
+            KeyspaceCall::set(Table::new(ClusterId(1), 1, 1), Keyspace::DEFAULT, more).unwrap_err();
         for error in [too_early, refusal(KeyspaceError::resizing("carts", 1, 3))] {
             assert_eq!(Objection::of(&error), Some(Objection::NotYet), "{error}");
         }

@@ -3,8 +3,11 @@
 use super::client::TransactionId;
 use super::field::{Clipped, List, Max, Optional};
 use super::layout::{enums, messages, structs};
+use crate::certificate::Fingerprint;
 use crate::limits::KEY_BYTES_MAX;
-use crate::limits::activity::{HELD_KEYS_MAX, PREVIEW_BYTES_MAX, ROWS_MAX};
+use crate::limits::activity::{
+    ERASURE_REPORT_BYTES_MAX, HELD_KEYS_MAX, PREVIEW_BYTES_MAX, ROWS_MAX, SEALED_LOGIN_BYTES_MAX,
+};
 use crate::types::{Key, NodeId, WallMs};
 use bytes::Bytes;
 
@@ -45,6 +48,33 @@ pub enum Ask {
     Backups,
     /// A mirror process reports its own state.
     Mirroring(Mirroring),
+    /// The report of the erasure with this id, if this server has begun it for an HTTP client. Needs level 11.
+    Erasure(u128),
+    /// Take over a login of the web console that is in use at another server. Needs level 11.
+    OpenTicket(SharedTicket),
+    /// End a login of the web console. Needs level 11.
+    CloseTicket(TicketId),
+}
+
+/// What a server keeps of the text of a ticket, which is a login of the web console.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct TicketId {
+    /// A random number that identifies the process that has issued the ticket.
+    pub issuer: u32,
+    /// The SHA-256 of the text.
+    pub digest: Fingerprint,
+}
+
+/// A ticket as servers pass it to each other.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SharedTicket {
+    pub id: TicketId,
+    /// The id of the ticket's user. It grants nothing.
+    pub user: u128,
+    /// How long the ticket lasts at most.
+    pub left_ms: u64,
+    /// The login that the ticket stands for, encrypted with the ticket's text.
+    pub sealed: Bytes,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -87,6 +117,12 @@ pub enum Told {
         mirrors: Vec<(Mirroring, u64)>,
     },
     Noted,
+    /// An erasure's report in JSON; `None` if this server does not know the erasure.
+    Erasure {
+        report: Option<Bytes>,
+    },
+    /// The ticket's user has logged out.
+    TicketClosed,
 }
 
 /// A key or a prefix, with the name of its keyspace.
@@ -258,6 +294,8 @@ structs! {
     HeldWrite { key, succeeded, op: Text, preview: Max<PREVIEW_BYTES_MAX>, bytes, ttl_ms }
     RunningBackup { cut, age_ms, idle_ms, shards_done, shards }
     Mirroring { keyspace: Text, target: Text, copy: Text, lag_ms, keys, origin }
+    TicketId { issuer, digest }
+    SharedTicket { id, user, left_ms, sealed: Max<SEALED_LOGIN_BYTES_MAX> }
 }
 
 enums! {
@@ -270,6 +308,9 @@ enums! {
         6 => Writes { id, keys: List<HELD_KEYS_MAX> },
         7 => Backups,
         8 => Mirroring(report),
+        9 => Erasure(id),
+        10 => OpenTicket(ticket),
+        11 => CloseTicket(id),
     }
     Told, "answer about activity" {
         1 => Slow { threshold_us, requests: Rows },
@@ -280,6 +321,8 @@ enums! {
         6 => Writes { succeeded, known: Rows, writes: Rows },
         7 => Backups { last_age_ms, running: Rows, mirrors: Rows },
         8 => Noted,
+        9 => Erasure { report: Optional<Max<ERASURE_REPORT_BYTES_MAX>> },
+        10 => TicketClosed,
     }
     Protocol, "protocol" { 1 => Native, 2 => Http, 3 => Redis }
     Awaited, "awaited event" { 0 => Unknown, 1 => Peer(node), 2 => LogWrite, 3 => DiskRead, 4 => Timer }

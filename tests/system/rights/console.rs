@@ -25,7 +25,7 @@ fn ok(answer: Answer) -> Value {
 }
 
 #[test]
-fn a_ticket_works_at_one_server_and_ends_with_its_streams_when_its_login_does() {
+fn a_ticket_works_at_every_server_and_ends_with_its_streams_when_its_login_does() {
     let mut closed = Closed::new();
     let (token, [node, manager]) = (closed.user("ann", &["read *"]), closed.http.clone());
     let edit = UserEdit { password: Some(hash("new")), ..UserEdit::default() };
@@ -37,14 +37,14 @@ fn a_ticket_works_at_one_server_and_ends_with_its_streams_when_its_login_does() 
     ] {
         let ticket = bearer(ok(ask(&node, &login, "POST /v1/session"))["ticket"].as_str().unwrap());
         assert_eq!(ok(ask(&node, &ticket, "GET /v1/about"))["user"], "ann");
-        assert_eq!(ask(&manager, &ticket, "GET /v1/about").json()["code"], "login_needed");
+        assert_eq!(ok(ask(&manager, &ticket, "GET /v1/about"))["user"], "ann");
         assert_eq!(ask(&node, &ticket, "POST /v1/session").status, 400, "a ticket gets no other");
         let mut stream = closed.web();
         stream.send(format!("GET /v1/watch?key=k HTTP/1.1\r\n{ticket}\r\n").as_bytes());
         stream.line_with("synced");
         match end {
             Some(change) => closed.change(change),
-            None => drop(ok(ask(&node, &ticket, "DELETE /v1/session"))),
+            None => drop(ok(ask(&manager, &ticket, "DELETE /v1/session"))),
         }
         assert_eq!(ask(&node, &ticket, "GET /v1/about").json()["code"], "wrong_login");
         wait_until("the end of the stream", || stream.line().is_empty().then_some(()));

@@ -1,11 +1,13 @@
 //! Questions about a server's activity.
 
+use gtstore_protocol::certificate::Fingerprint;
 use gtstore_protocol::types::NodeId;
 use gtstore_protocol::wire::activity::*;
 use gtstore_protocol::wire::operator::OperatorRequest;
 
 pub(super) fn requests() -> Vec<(&'static str, OperatorRequest)> {
     let name = KeyName::new("carts", b"ann");
+    let id = TicketId { issuer: 1, digest: Fingerprint([2; 32]) };
     let asks = [
         ("slow", Ask::Slow { by_duration: true, limit: 7 }),
         ("keys", Ask::Keys),
@@ -15,6 +17,9 @@ pub(super) fn requests() -> Vec<(&'static str, OperatorRequest)> {
         ("writes", Ask::Writes { id: Default::default(), keys: vec![name] }),
         ("backups", Ask::Backups),
         ("mirroring", Ask::Mirroring(Mirroring { lag_ms: Some(3), ..Mirroring::default() })),
+        ("erasure", Ask::Erasure(5)),
+        ("open ticket", Ask::OpenTicket(SharedTicket { id, user: 3, left_ms: 4, sealed: "sealed".into() })),
+        ("close ticket", Ask::CloseTicket(id)),
     ];
     asks.map(|(name, ask)| (name, OperatorRequest::Activity(Box::new(ask)))).into()
 }
@@ -36,6 +41,8 @@ pub(super) fn replies() -> Vec<(&'static str, ActivityReply)> {
         ),
         ("backups", Told::Backups { last_age_ms: Some(8), running, mirrors }),
         ("noted", Told::Noted),
+        ("erasure", Told::Erasure { report: Some("{}".into()) }),
+        ("ticket closed", Told::TicketClosed),
     ];
     answers.map(|(name, told)| (name, ActivityReply::Told(told))).into()
 }

@@ -25,7 +25,8 @@ fn set(bench: &mut Bench, durability: Durability, storing: &[u32]) -> Option<Str
         said.extend(bench.tell(Input::Tick));
         for node in bench.up.clone() {
             let epoch = if storing.contains(&node) { bench.manager.table().epoch } else { Epoch(1) };
-            let message = NodeToManager::Report { vitals: Vitals { epoch, ..Vitals::default() }, silent: vec![] };
+            let message =
+                NodeToManager::Report { vitals: Vitals { epoch, ..Vitals::default() }, silent: vec![] };
             said.extend(bench.tell(Input::Node { conn: ConnId(node.into()), message }));
         }
     }

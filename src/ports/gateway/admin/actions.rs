@@ -1,15 +1,14 @@
 //! What the handlers for access need besides calls: random numbers, login tickets, password hashes, and a timeout.
 
-use crate::auth::TicketId;
 use crate::gateway::ask::ask_all;
 use crate::gateway::problem::problem;
 use crate::gateway::{Answered, Gateway, Next, Output, Requester};
 use crate::limits::{ACCESS_REPLY_MS, NEW_PASSWORDS_MAX};
 use gtstore_access::PasswordHash;
 use gtstore_protocol::client::{Error, ErrorKind};
-use gtstore_protocol::http::Response;
 use gtstore_protocol::secret::Secret;
 use gtstore_protocol::types::{ConnId, Instant, Now};
+use gtstore_protocol::wire::activity::{SharedTicket, TicketId};
 use ring::hmac;
 use std::collections::VecDeque;
 use std::fmt;
@@ -18,10 +17,10 @@ type WithHash = Box<dyn FnOnce(PasswordHash) -> Answered + Send>;
 
 /// An action that a handler for users or logins needs, other than a plain call to a server.
 pub(in crate::gateway) enum AccessAction {
-    /// Register a ticket that stands for the request's login, and respond.
-    OpenTicket(TicketId, Response),
-    /// Revoke a ticket, and respond.
-    CloseTicket(TicketId, Response),
+    /// Register a ticket that stands for the request's login, and continue.
+    OpenTicket(Box<SharedTicket>, Box<Next>),
+    /// Revoke a ticket, and continue.
+    CloseTicket(TicketId, Box<Next>),
     /// Hash a new password with this salt, and continue.
     Hash(Secret, u128, WithHash),
     /// Make one call to the local manager, with a timeout. A standby never answers a call that coincides with a
@@ -32,7 +31,7 @@ pub(in crate::gateway) enum AccessAction {
 /// What the gateway asks the service to do for a handler of users or logins.
 #[derive(Clone, PartialEq, Debug)]
 pub enum AccessOrder {
-    OpenTicket(ConnId, TicketId),
+    OpenTicket(ConnId, SharedTicket),
     CloseTicket(TicketId),
     /// Hash a password with a salt, outside the event loop. The results come back in the order of the requests.
     Hash(Secret, u128),
@@ -88,25 +87,25 @@ impl Gateway {
         action: AccessAction,
         out: &mut Vec<Output>,
     ) {
-        let Some(requester) = requester else { return };
-        match action {
-            AccessAction::OpenTicket(ticket, response) => {
-                out.push(Output::AccessOrder(AccessOrder::OpenTicket(requester.conn, ticket)));
-                self.respond(now, requester, response, out);
-            }
-            AccessAction::CloseTicket(ticket, response) => {
+        match (action, requester) {
+            (AccessAction::CloseTicket(ticket, next), requester) => {
                 out.push(Output::AccessOrder(AccessOrder::CloseTicket(ticket)));
-                self.respond(now, requester, response, out);
+                self.go_on(now, requester, Ok(*next), out);
             }
-            AccessAction::Hash(..) if self.access.hashing.len() >= NEW_PASSWORDS_MAX => {
+            (AccessAction::OpenTicket(..) | AccessAction::Hash(..) | AccessAction::Timed(_), None) => {}
+            (AccessAction::OpenTicket(ticket, next), Some(requester)) => {
+                out.push(Output::AccessOrder(AccessOrder::OpenTicket(requester.conn, *ticket)));
+                self.go_on(now, Some(requester), Ok(*next), out);
+            }
+            (AccessAction::Hash(..), Some(requester)) if self.access.hashing.len() >= NEW_PASSWORDS_MAX => {
                 let text = "too many new passwords wait to be hashed; nothing was done: ask again";
                 self.respond(now, requester, problem(429, "overloaded", text), out);
             }
-            AccessAction::Hash(password, salt, then) => {
+            (AccessAction::Hash(password, salt, then), Some(requester)) => {
                 out.push(Output::AccessOrder(AccessOrder::Hash(password, salt)));
                 self.access.hashing.push_back((requester, then));
             }
-            AccessAction::Timed(next) => {
+            (AccessAction::Timed(next), Some(requester)) => {
                 let first = self.last_call + 1;
                 self.go_on(now, Some(requester), Ok(*next), out);
                 let due = now.mono.after_ms(ACCESS_REPLY_MS);

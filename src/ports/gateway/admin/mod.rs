@@ -23,7 +23,7 @@ mod users;
 
 pub use actions::AccessOrder;
 pub(super) use actions::{AccessAction, AccessState};
-pub(super) use session::session;
+pub(super) use session::{session, share_again};
 
 use super::keys::respond;
 use super::params::Params;

@@ -1,4 +1,4 @@
-// The page's login: a ticket of its server, stored for this origin alone. A cookie would also go to the other ports of
+// The page's login: a ticket of the cluster, stored for this origin alone. A cookie would also go to the other ports of
 // the host. The password or token is never stored.
 
 import { withStorage } from "./storage.js";
@@ -10,7 +10,7 @@ const STORED = "gtstore-ticket";
  * @property {string} ticket
  * @property {{header: string, endsAt: number, idleMs: number, usedAt: number}} [typed] What was typed into this page.
  * It replaces the ticket, within the same times, once a process answers that does not know that: after a restart, or
- * behind a load balancer.
+ * behind a load balancer until an upgrade from 0.2.0 is finished.
  * @property {boolean} [usesTyped]
  */
 
