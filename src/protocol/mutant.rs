@@ -207,6 +207,8 @@ mutants! {
     StayWithSilentManager,
     /// A node's certificate is enough for a link between managers.
     MemberVotes,
+    /// A standing invitation revokes the certificate of a node that is connected to the manager.
+    RevokeConnectedNode,
     /// The manager adopts an access list that a node offers, even after every member has shown that it has no newer
     /// one.
     TakeListAnyTime,

@@ -46,4 +46,4 @@ pub(crate) const DROPPED_MAX: usize = 4096;
 pub(crate) const LIMIT_BURST_MS: u64 = 1000;
 /// With this many revocations in force, a standing invitation revokes no more predecessors. The other half of the list
 /// stays free, so that whoever has stolen the invitation cannot keep an operator from revoking it.
-pub const REVOKED_BY_STANDING_MAX: usize = gtstore_protocol::limits::certs::HOLDERS_MAX / 2;
+pub(crate) const REVOKED_BY_STANDING_MAX: usize = gtstore_protocol::limits::certs::HOLDERS_MAX / 2;

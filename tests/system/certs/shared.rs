@@ -102,3 +102,24 @@ fn an_invitation_that_names_loopback_says_how_to_name_the_manager_when_nobody_is
     let why = complaint(gtstore(&[], &["certs", "join", text(&cluster.tls("n"))], &invitation));
     assert!(why.contains("--manager") && why.contains("--at"), "{why}");
 }
+
+#[test]
+fn a_node_that_has_lost_its_key_uses_a_standing_invitation_again() {
+    let mut cluster = Cluster::secure(0, 1);
+    let invitation = cluster.ok(&["certs", "invite", "nodes", "1", "--standing", "127.0.0.1-*"]);
+    let mut node = invited(&cluster, "n", &invitation);
+    node.start(None);
+    cluster.nodes.push(node);
+    cluster.settle();
+    assert!(cluster.ok(&["certs", "list"]).contains("standing, 0 left"));
+    assert!(refusal(&cluster, "other", &invitation).contains("taken by other names"));
+
+    let lost = shown(&cluster.tls("n"), "id");
+    cluster.nodes[0].kill();
+    std::fs::remove_dir_all(cluster.tls("n")).unwrap();
+    wait_until("the manager to miss it", || (!cluster.run(&["health"]).status.success()).then_some(()));
+    cluster.start_node(0);
+    cluster.settle();
+    assert_ne!(shown(&cluster.tls("n"), "id"), lost);
+    cluster.manager.audited("changes", &format!("which revokes {lost}"));
+}

@@ -6,8 +6,8 @@
 //!               +---- revoke ----+--> revoked
 //! ```
 //! An invitation for several nodes is one record for each, so a use is counted by the same write that records its
-//! certificate. Each node is a holder of its own, which outlasts the invitation. `standing` has the rules
-//! of invitations that may be used again.
+//! certificate. Each node is a holder of its own, which outlasts the invitation. `standing` has the rules of
+//! invitations that may be used again.
 //!
 //! A certificate need not be recorded to be valid: `certs init` and other CAs sign without the manager. Expired holders
 //! and revocations are removed only to make room, so that a clock that jumps ahead revives nothing.

@@ -15,6 +15,7 @@ use gtstore_access::certs::{Grant, Issuer};
 use gtstore_access::registry::{AWAITED, NO_USERS};
 use gtstore_access::{AccessList, Asked, Output, Requester};
 use gtstore_protocol::certificate::{Certificate, Holder, Proof};
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::text::utc;
 use gtstore_protocol::types::{ConnId, Instant, Now, WallMs};
 use gtstore_protocol::wire::certs::{Application, Applying, CertsRequest, Terms};
@@ -111,10 +112,14 @@ impl Access {
 
     /// Refuses a grant that would revoke the certificate of a node that is connected.
     fn check_succession(&self, grant: &Grant) -> Result<(), Refusal> {
-        if self.registry.list().certs.predecessor(grant).is_some_and(|it| self.registry.is_connected(it)) {
+        let predecessor = self.registry.list().certs.predecessor(grant);
+        if predecessor.is_some_and(|it| self.registry.is_connected(it))
+            && !self.planted.is(Mutant::RevokeConnectedNode)
+        {
             let name = &grant.terms.name;
             return Err(Refusal::Conflict(format!(
-                "a node named '{name}' is still connected to the manager"
+                "a node named '{name}' is still connected to the manager. If its machine has failed, that ends within two \
+                 minutes; start this node again then"
             )));
         }
         Ok(())

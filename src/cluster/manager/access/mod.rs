@@ -39,6 +39,7 @@ pub struct Setup {
 /// The access list of the manager.
 #[derive(Debug)]
 pub(super) struct Access {
+    planted: Planted,
     registry: Registry<Waiter>,
     exposure: Exposure,
     reach: Reach,
@@ -253,6 +254,7 @@ impl Access {
 
     fn new(now: Instant, list: AccessList, setup: Setup, table: &Table, planted: Planted) -> Self {
         Self {
+            planted,
             registry: Registry::new(now, list, setup.start(table), members(table), planted),
             exposure: setup.exposure,
             reach: setup.reach,

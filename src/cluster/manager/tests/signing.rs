@@ -2,9 +2,9 @@
 //! signed.
 
 use super::bench::Bench;
-use crate::Manager;
 use crate::access::Setup;
 use crate::io::{Input, Output};
+use crate::{Manager, Options};
 use gtstore_access::admin::{AccessRequest, Reach};
 use gtstore_access::certs::{Invitation, Issuer};
 use gtstore_access::{self as access, ADMIN, Asked, Exposure, Line, ManagerInput, Principal, Requester};
@@ -12,6 +12,8 @@ use gtstore_engine::testing::SimDisk;
 use gtstore_protocol::certificate::{Certificate, Fingerprint, Holder, Proof, Signer};
 use gtstore_protocol::limits::certs::DAY_MS;
 use gtstore_protocol::machine::Machine;
+use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ConnId, Instant, Now, RequestId, WallMs};
 use gtstore_protocol::wire::certs::{Application, Applying, CertsRequest, Terms};
 use std::sync::Arc;
@@ -37,7 +39,7 @@ fn managers_certificate() -> Certificate {
     }
 }
 
-/// The manager of a new secure cluster, which has invited one node.
+/// The manager of a new secure cluster.
 struct Ca(Manager);
 
 fn invitation() -> Invitation {
@@ -45,18 +47,48 @@ fn invitation() -> Invitation {
 }
 
 impl Ca {
-    fn new(is_shared: bool) -> Self {
-        let mut manager = Manager::open(&mut SimDisk::default(), Bench::options()).unwrap();
+    fn uninviting(planted: Planted) -> Self {
+        let options = Options { planted, ..Bench::options() };
+        let mut manager = Manager::open(&mut SimDisk::default(), options).unwrap();
         let setup = Setup { author: 1, exposure: Exposure::default(), reach: Reach::Loopback, has_tls: true };
         manager.open_access(Instant(0), None, setup, |_| Ok(())).unwrap();
+        Self(manager)
+    }
+
+    /// One that has invited one node.
+    fn new(is_shared: bool) -> Self {
         let terms = Terms { name: "n1".to_owned(), is_member: true, hosts: Vec::new(), valid_ms: DAY_MS };
-        let (mut ca, digest, within_ms) = (Self(manager), invitation().digest(), DAY_MS);
+        let (mut ca, digest, within_ms) = (Self::uninviting(Planted::NONE), invitation().digest(), DAY_MS);
         ca.administer(match is_shared {
             true => CertsRequest::InviteNodes { digest, terms, within_ms, count: 1 },
             false => CertsRequest::Invite { digest, terms, within_ms },
         });
         ca.store();
         ca
+    }
+
+    /// Asks for a standing invitation for one node.
+    fn invite_standing(&mut self) {
+        let terms = Terms { name: "db*".to_owned(), is_member: true, hosts: Vec::new(), valid_ms: DAY_MS };
+        let (digest, within_ms) = (invitation().digest(), DAY_MS);
+        self.administer(CertsRequest::InviteStanding { digest, terms, within_ms, count: 1 });
+    }
+
+    /// One at which the node db1 has got a certificate from a standing invitation. Returns that holder too.
+    fn with_tenant(planted: Planted) -> (Self, Holder) {
+        let mut ca = Self::uninviting(planted);
+        ca.invite_standing();
+        ca.store();
+        assert!(ca.apply(1, 1) && ca.signed(1).is_none() && ca.store());
+        let issued = ca.0.access_list().certs.reply(None, WallMs(0)).issued;
+        (ca, issued.iter().find(|it| it.name == "db1").unwrap().holder)
+    }
+
+    /// The node db1 connects with the certificate of this holder.
+    fn connect(&mut self, conn: u64, holder: Holder) {
+        let shown = Certificate { name: "db1".to_owned(), holder: Some(holder), ..managers_certificate() };
+        let proof = Proof { certificate: Some(Arc::new(shown)), ..anonymous() };
+        self.tell(ManagerInput::Member { conn: ConnId(conn), proof });
     }
 
     fn tell(&mut self, input: ManagerInput) -> Vec<access::Output> {
@@ -184,4 +216,46 @@ fn a_failed_signing_does_not_use_the_invitation_up() {
 fn a_connection_has_one_certificate_signed_at_a_time() {
     let mut ca = Ca::new(false);
     assert!(ca.apply(1, 1) && !ca.apply(1, 2));
+}
+
+/// Whether a node stays certified if it is connected while another key asks for its name.
+fn connected_node_keeps_its_certificate(planted: Planted) -> bool {
+    let (mut ca, first) = Ca::with_tenant(planted);
+    ca.connect(7, first);
+    if ca.apply(1, 2) {
+        ca.signed(1);
+        ca.store();
+    }
+    ca.is_recorded(first)
+}
+
+#[test]
+fn a_standing_invitation_does_not_displace_a_connected_node() {
+    assert!(connected_node_keeps_its_certificate(Planted::NONE));
+    assert!(!connected_node_keeps_its_certificate(Planted::one(Mutant::RevokeConnectedNode)));
+}
+
+#[test]
+fn a_node_that_returns_during_the_signing_keeps_its_place_until_it_has_gone() {
+    let (mut ca, first) = Ca::with_tenant(Planted::NONE);
+    assert!(ca.apply(1, 2));
+    ca.connect(7, first);
+    assert!(is_refused_for_good(ca.signed(1)) && ca.is_recorded(first));
+
+    ca.0.handle(Now::default(), Input::Gone { conn: ConnId(7) }, &mut Vec::new());
+    assert!(ca.apply(1, 2) && ca.signed(1).is_none());
+    assert!(ca.is_recorded(first), "nothing is durable yet");
+    let out = ca.tell(ManagerInput::Stored(Ok(())));
+    assert!(format!("{out:?}").contains(&format!("which revokes {first}")), "{out:?}");
+    assert!(matches!(reply(out), Some(Applying::Issued { .. })));
+    assert!(ca.0.access_list().certs.is_revoked(first));
+}
+
+#[test]
+fn a_standing_invitation_is_not_stored_below_level_11() {
+    let mut ca = Ca::uninviting(Planted::NONE);
+    ca.0.table.level = Level::TEN;
+    ca.invite_standing();
+    ca.store();
+    assert_eq!(ca.0.access_list().certs.reply(None, WallMs(0)).invited, []);
 }
