@@ -68,6 +68,11 @@ impl Names {
         self.named.values().filter(move |named| named.holder == Some(holder)).map(|named| named.node)
     }
 
+    /// Whether a node has neither left nor been removed.
+    pub fn is_member(&self, node: NodeId) -> bool {
+        self.members.contains(&node)
+    }
+
     /// The holder of a node's certificate, if that is known.
     pub fn holder_of(&self, node: NodeId) -> Option<Holder> {
         self.named.get(&node)?.holder
@@ -127,7 +132,7 @@ impl Names {
     /// The node's name, if typing it means this node and no other.
     fn unique(&self, node: NodeId) -> Option<&str> {
         let name = self.of(node).filter(|name| name.parse::<u32>().is_err())?;
-        let counts = |other: NodeId| self.members.contains(&other) || !self.members.contains(&node);
+        let counts = |other: NodeId| self.is_member(other) || !self.is_member(node);
         let is_shared = self.named.values().any(|it| it.node != node && it.name == name && counts(it.node));
         (!is_shared).then_some(name)
     }

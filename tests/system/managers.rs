@@ -362,3 +362,19 @@ fn the_command_line_and_http_agree_on_three_managers_and_a_dead_node() {
         assert!(question.contains("127.0.0.1 (http): no login"), "{question}");
     }
 }
+
+#[test]
+fn the_certificate_of_a_lost_manager_is_named_when_it_is_taken_out() {
+    let mut group = Group::of_three(Cluster::secure(1, 1));
+    let lost =
+        printed(gtstore(&[], &["certs", "show", text(&group.cluster.tls("manager-2")), "-o", "json"], ""));
+    let id = serde_json::from_str::<Value>(&lost).unwrap()[0]["id"].as_str().unwrap().to_owned();
+    let user = format!("manager {}", group.addr(2));
+    let is_its = |line: &str| line.contains(&id) && line.contains(&user);
+    wait_until("its row", || group.insist(0, &["certs", "list"]).lines().any(is_its).then_some(()));
+    group.manager(2).kill();
+    let output = wait_until("the change", || Some(group.set(0, &[0])).filter(|it| it.status.success()));
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert!(said.contains(&format!("gtstore certs revoke {id}")), "{said}");
+    assert_eq!(said.matches("gtstore certs revoke").count(), 2, "{said}");
+}

@@ -56,11 +56,13 @@ pub(crate) fn set(store: &mut Store, out: &mut Output<'_>, addrs: &[String]) -> 
             "No longer managers, and safe to stop once no client names only them: {}\n",
             former.join(", ")
         );
-        if let Some(certified) = &certified {
-            // Only an administrator may list the certificates. Others get the warning without the commands.
-            let (records, names) =
-                (ask_records(store).unwrap_or_default(), ask_names(store, Target::Manager));
-            let commands = Managers::ask(store, &group).leftovers(certified, &records, &names);
+    }
+    if let Some(certified) = &certified {
+        // Listing also records the certificates of new managers, so that they can be named once these are lost. Only an
+        // administrator may list. Others get the warning without the commands.
+        let (records, names) = (ask_records(store).unwrap_or_default(), ask_names(store, Target::Manager));
+        let commands = Managers::ask(store, &group).leftovers(certified, &records, &names);
+        if !(former.is_empty() && commands.is_empty()) {
             say(format_args!(
                 "warning: a former manager's --tls directory gives all rights: unless others use it, revoke its \
                  certificate and destroy it. Keep its audit, of which there is no copy. 'gtstore certs list' shows \

@@ -418,7 +418,8 @@ must reach them at these addresses. Start each new one first, with an empty dire
 
 Nothing changes unless all of them answer. When the command returns, former managers may be
 stopped. Nodes learn the new addresses; give them to clients with --manager db1,db2,db3.
-In a secure cluster, 'gtstore certs init DIR --from MANAGER_DIR' makes a new one's --tls DIR.
+In a secure cluster, add --tls DIR, which 'gtstore certs init DIR --from MANAGER_DIR' makes.
+The command then also names the certificates of former managers, which you should revoke.
 
 Keep --join on all of them, db1 too. One that loses its directory is then taken back by the
 others, and does not make another cluster.
