@@ -154,8 +154,12 @@ impl Checkup {
 
     /// The first line of a report: the state, and the effect.
     pub fn headline(&self) -> String {
+        self.names.label_text(&self.numbered_headline())
+    }
+
+    fn numbered_headline(&self) -> String {
         let stop = if self.state() == State::Healthy { '.' } else { ':' };
-        format!("{}{stop} {}", self.state().heading(), self.names.label_text(&self.summary().0))
+        format!("{}{stop} {}", self.state().heading(), self.summary().0)
     }
 
     /// The findings that the headline leaves out, and what to do. Empty if the cluster is healthy.
@@ -236,8 +240,9 @@ impl Checkup {
         format!("\nWaiting for a decision:\n  {}\n", lines.join("\n  "))
     }
 
+    /// The headline and all findings, with the nodes' numbers.
     pub fn one_line(&self) -> String {
-        self.summary().1.iter().fold(self.headline(), |line, finding| line + " | " + &finding.text)
+        self.summary().1.iter().fold(self.numbered_headline(), |line, finding| line + " | " + &finding.text)
     }
 
     /// One row per finding: kind, node, count and text.

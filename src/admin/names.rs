@@ -13,6 +13,11 @@ use gtstore_protocol::wire::client::ClusterStatus;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The command that takes two nodes.
+const REPLACE: &str = "cluster replace ";
+/// The commands in messages whose first operand is a node.
+const COMMANDS: [&str; 4] = [REPLACE, "cluster join ", "cluster leave ", "cluster weight "];
+
 /// The nodes that have a name.
 #[derive(Clone, Debug, Default)]
 pub struct Names {
@@ -68,9 +73,9 @@ impl Names {
         self.named.values().filter(move |named| named.holder == Some(holder)).map(|named| named.node)
     }
 
-    /// Whether a node has neither left nor been removed.
-    pub fn is_member(&self, node: NodeId) -> bool {
-        self.members.contains(&node)
+    /// Whether a node is known to have left or to have been removed.
+    pub fn is_former(&self, node: NodeId) -> bool {
+        !self.members.is_empty() && !self.members.contains(&node)
     }
 
     /// The holder of a node's certificate, if that is known.
@@ -108,21 +113,25 @@ impl Names {
         rows
     }
 
-    /// Labels each `node 1` and `nodes 1, 2` in a text for people. Ranges stay, and so does what is in double quotes,
-    /// which may be a key.
+    /// Labels each `node 1` and `nodes 1, 2` in a text for people, and the nodes in a command such as `cluster replace
+    /// 1 2`. Ranges stay, and so does what is in double quotes, which may be a key.
     pub fn label_text(&self, text: &str) -> String {
         let (mut labelled, mut rest, mut is_list) = (String::new(), text, false);
+        let mut is_replaced = false;
         while let Some(start) = rest.find(|letter: char| letter.is_ascii_digit()) {
             let (before, from) = rest.split_at(start);
             let (number, after) = from.split_at(from.bytes().take_while(u8::is_ascii_digit).count());
             let ends_range = is_list && before == " to ";
             is_list = ends_range || (is_list && before == ", ") || ends_with_word(before, "nodes ");
             let is_range = ends_range || (is_list && after.starts_with(" to "));
-            let is_node = (is_list || ends_with_word(before, "node ")) && !is_range && !goes_on(after);
+            let is_operand = (is_replaced && before == " ") || ends_with_any(before, &COMMANDS);
+            is_replaced = ends_with_word(before, REPLACE);
+            let is_node =
+                (is_list || is_operand || ends_with_word(before, "node ")) && !is_range && !goes_on(after);
             labelled += before;
             let is_quoted = labelled.matches('"').count() % 2 == 1;
-            let label =
-                number.parse().ok().filter(|_| is_node && !is_quoted).map(|id| self.label(NodeId(id)));
+            let node = number.parse().ok().filter(|_| is_node && !is_quoted).map(NodeId);
+            let label = node.map(|node| if is_operand { self.word(node) } else { self.label(node) });
             labelled += label.as_deref().filter(|label| !from.starts_with(label)).unwrap_or(number);
             rest = after;
         }
@@ -132,7 +141,7 @@ impl Names {
     /// The node's name, if typing it means this node and no other.
     fn unique(&self, node: NodeId) -> Option<&str> {
         let name = self.of(node).filter(|name| name.parse::<u32>().is_err())?;
-        let counts = |other: NodeId| self.is_member(other) || !self.is_member(node);
+        let counts = |other: NodeId| !self.is_former(other) || self.is_former(node);
         let is_shared = self.named.values().any(|it| it.node != node && it.name == name && counts(it.node));
         (!is_shared).then_some(name)
     }
@@ -141,9 +150,13 @@ impl Names {
 /// Whether a text may mention a node by its number, so that it is worth asking for the names.
 pub fn mentions_node(text: &str) -> bool {
     let precedes_number = |(at, _): (usize, &str)| {
-        ends_with_word(&text[..at], "node ") || ends_with_word(&text[..at], "nodes ")
+        ends_with_any(&text[..at], &["node ", "nodes "]) || ends_with_any(&text[..at], &COMMANDS)
     };
     text.match_indices(|letter: char| letter.is_ascii_digit()).any(precedes_number)
+}
+
+fn ends_with_any(text: &str, words: &[&str]) -> bool {
+    words.iter().any(|word| ends_with_word(text, word))
 }
 
 /// Whether a text ends with this word, in small letters or capitals.
@@ -175,6 +188,8 @@ mod tests {
         for (text, labelled) in [
             ("Node 1 is down, as seen by nodes 2, 3, 21", "Node a is down, as seen by nodes b, 3 (c), 21"),
             ("by node 1, 2 of 3 replicas, on node 2.", "by node a, 2 of 3 replicas, on node b."),
+            ("run 'gtstore cluster replace 1 2 --apply'", "run 'gtstore cluster replace a b --apply'"),
+            ("cluster replace 3 4, or cluster weight 3 2", "cluster replace 3 4, or cluster weight 3 2"),
             ("nodes 1, 2 to 14, 1 and the manager", "nodes a, 2 to 14, a and the manager"),
             ("\"node 1\" is at node 1.2.3.4, é 1", "\"node 1\" is at node 1.2.3.4, é 1"),
         ] {

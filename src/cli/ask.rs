@@ -56,6 +56,11 @@ pub(crate) fn with_names(store: &mut Store, text: &str) -> String {
     names.unwrap_or_default().label_text(text)
 }
 
+/// Like [`with_names`], but only in the format for people.
+pub(crate) fn labelled(store: &mut Store, format: Format, text: &str) -> String {
+    if format == Format::Table { with_names(store, text) } else { text.to_owned() }
+}
+
 /// The settings of the store's keyspace. Checking them up front reports an unknown keyspace or an oversized
 /// quorum once rather than per key, and even if there are no keys.
 pub(crate) fn ask_settings(store: &mut Store) -> Result<KeyspaceSettings, Failure> {

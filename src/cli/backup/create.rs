@@ -4,6 +4,7 @@ use super::connections::Connections;
 use super::logins::{self, Fetched};
 use super::runs::{CUT, Directory, PARTIAL, io_error};
 use super::{Meter, gaps_of, is_disk_full, partial_keyspaces, short_id};
+use crate::ask::with_names;
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::interrupt;
 use crate::limits::{BACKUP_NICE, CHAIN_RUNS_MAX, CUTS_MAX};
@@ -78,7 +79,7 @@ pub(crate) fn create(store: &mut Store, out: &mut Output<'_>, asked: &Create) ->
         Job { nodes: Connections::new(store, asked.patience_ms)?, logins, is_quiet: asked.is_quiet };
     if asked.target == "-" {
         let saved = job.stream(out)?;
-        warn(&saved);
+        warn(store, &saved);
         if !asked.is_quiet {
             say(sentence(&saved, began));
         }
@@ -96,7 +97,7 @@ pub(crate) fn create(store: &mut Store, out: &mut Output<'_>, asked: &Create) ->
         };
         Failure::from(error).followed_by(next)
     })?;
-    warn(&saved);
+    warn(store, &saved);
     report(out, number, &saved, began)?;
     verdict(&saved)
 }
@@ -274,11 +275,11 @@ fn warn_of_damage(damage: &Error) {
     say(format_args!("warning: {damage}. This run has every key, and does not need it"));
 }
 
-fn warn(Saved { head, tail, .. }: &Saved) {
+fn warn(store: &mut Store, Saved { head, tail, .. }: &Saved) {
     if !tail.missed.is_empty() {
+        let missed = with_names(store, &format!("node {}", joined(&tail.missed, ", node ")));
         say(format_args!(
-            "warning: not read: node {}. An eventual write that has reached no other owner is missing",
-            joined(&tail.missed, ", node ")
+            "warning: not read: {missed}. An eventual write that has reached no other owner is missing"
         ));
     }
     if !head.prepared.is_empty() {

@@ -44,7 +44,7 @@ impl Managers {
     /// The server that uses a certificate, as `certs list` shows it; `None` if there is none, or it is not known.
     pub(crate) fn server_of(&self, record: &Record, names: &Names) -> Option<String> {
         if let Some(node) = names.held_by(record.id).last() {
-            let what = if names.is_member(node) { "node" } else { "former node" };
+            let what = if names.is_former(node) { "former node" } else { "node" };
             return Some(format!("{what} {}", names.label(node)));
         }
         if let Some(addr) = self.addr_of(record.id) {

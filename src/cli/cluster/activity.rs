@@ -1,7 +1,7 @@
 //! `clients`, `disconnect` and `follow`: who uses the cluster just now, and for what.
 
 use super::driver::{Driver, no_manager};
-use crate::ask::{ask_settings, ask_status, keyspace_name};
+use crate::ask::{ask_labels, ask_settings, ask_status, keyspace_name, with_names};
 use crate::exit::{CommandResult, Exit, Failure, warn};
 use crate::interrupt;
 use crate::options::Format;
@@ -48,7 +48,7 @@ impl Poller {
             if let Err(why) = reply
                 && self.silent.insert(at.addr.clone())
             {
-                warn(format_args!("{at} is left out: {why}"));
+                warn(with_names(store, &format!("{at} is left out: {why}")));
             }
         }
         self.lacks_managers |= gathered.lacks_managers;
@@ -115,6 +115,7 @@ pub(crate) fn follow(store: &mut Store, out: &mut Output<'_>, prefix: &[u8], for
         id: random::id()? as u64,
         prefix: KeyName::new(keyspace_name(store.options()), prefix),
     };
+    let names = store.within_ms(REPLY_TIMEOUT_MS, |store| ask_labels(store, out.format));
     let (mut poller, until, mut has_warned) = (Poller::new(store)?, clock::mono().after_ms(for_ms), false);
     loop {
         let json = activity::followed(&poller.ask(store, ask.clone())?);
@@ -128,7 +129,7 @@ pub(crate) fn follow(store: &mut Store, out: &mut Output<'_>, prefix: &[u8], for
             line.extend(
                 ["took_us", "node", "protocol", "addr", "user", "error"].map(|name| cell(&row[name])),
             );
-            out.text(&plain(&[line]))?;
+            out.text(&plain(&names.label_rows(vec![line], &[4])))?;
         }
         out.flush()?;
         if json["partial"] == true && !std::mem::replace(&mut has_warned, true) {

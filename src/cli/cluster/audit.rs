@@ -1,11 +1,14 @@
 //! `audit`: the audit trails of all servers, merged by time. Only one page of each trail is in memory at a time.
 
 use super::driver::{Driver, label, no_manager};
+use crate::ask::ask_labels;
 use crate::direct::{Direct, Endpoint, NoReply};
 use crate::exit::{CommandResult, Exit, Failure, warn};
 use crate::options::Format;
 use crate::output::{Output, cell};
+use gtstore_admin::names::Names;
 use gtstore_admin::servers::json_server;
+use gtstore_admin::survey::REPLY_TIMEOUT_MS;
 use gtstore_client::{Bytes, Store};
 use gtstore_net::clock;
 use gtstore_protocol::text::{counted, escaped};
@@ -46,6 +49,7 @@ struct Reader<'a> {
 pub(crate) fn audit(store: &mut Store, out: &mut Output<'_>, wanted: &Selection) -> CommandResult {
     let mut driver = Driver::contact(store)?;
     let directory = driver.directory(store)?;
+    let names = store.within_ms(REPLY_TIMEOUT_MS, |store| ask_labels(store, out.format));
     let since = WallMs(wanted.within_ms.map_or(0, |ms| clock::wall().0.saturating_sub(ms)));
     let mut reader = Reader { direct: driver.direct()?, since, failed: Vec::new() };
     let all = directory.endpoints();
@@ -58,11 +62,11 @@ pub(crate) fn audit(store: &mut Store, out: &mut Output<'_>, wanted: &Selection)
     }
     while let Some(((_, at), entry)) = heads.pop_first() {
         if wanted.user.as_ref().is_none_or(|user| entry.get("user").is_some_and(|by| by == user)) {
-            print(out, &sources[at], entry)?;
+            print(out, &sources[at], &names, entry)?;
         }
         heads.extend(reader.next(&mut sources[at])?.map(|entry| head(at, entry)));
     }
-    let verdict = reader.verdict(all.len());
+    let verdict = reader.verdict(all.len(), &names);
     if !directory.managers.is_empty() {
         return verdict;
     }
@@ -135,14 +139,14 @@ impl Reader<'_> {
 
     /// Fails unless the output was complete. `servers` is the number of servers asked. If all of them gave the same
     /// refusal, it is reported once.
-    fn verdict(&self, servers: usize) -> CommandResult {
+    fn verdict(&self, servers: usize, names: &Names) -> CommandResult {
         let Some((at, first)) = self.failed.first() else { return Ok(()) };
         if matches!(first, NoReply::Refused(_))
             && self.failed.iter().filter(|it| it.1 == *first).count() == servers
         {
             return Err(Failure::error(format!("{at}: {first}")));
         }
-        self.failed.iter().for_each(|(at, why)| warn(format_args!("{at}: {why}")));
+        self.failed.iter().for_each(|(at, why)| warn(names.label_text(&format!("{at}: {why}"))));
         let text = format!("lines of {} are missing", counted(self.failed.len() as u64, "server"));
         Err(Failure::new(Exit::Unavailable, text))
     }
@@ -153,8 +157,9 @@ fn field(entry: &Entry, name: &str) -> String {
     cell(entry.get(name).and_then(Value::as_str).map(|text| escaped(text.as_bytes())))
 }
 
-fn print(out: &mut Output<'_>, source: &Source, mut entry: Entry) -> CommandResult {
-    let (server, addr, trail) = (label(source.at.server), &source.at.addr, source.trail.name());
+fn print(out: &mut Output<'_>, source: &Source, names: &Names, mut entry: Entry) -> CommandResult {
+    let (server, addr, trail) =
+        (names.label_text(&label(source.at.server)), &source.at.addr, source.trail.name());
     if out.format == Format::Json {
         entry.insert("trail".to_owned(), trail.into());
         entry.extend(json_server(&source.at));

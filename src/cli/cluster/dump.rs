@@ -1,6 +1,6 @@
 //! `dump`: the whole table, or the keys that one node holds.
 
-use crate::ask::{ask_names, ask_status, is_down, roll_call, settings_in};
+use crate::ask::{ask_labels, ask_names, ask_status, is_down, roll_call, settings_in};
 use crate::exit::{CommandResult, Exit, Failure, exit_of};
 use crate::options::{Format, Named};
 use crate::output::{Output, cell, cells, joined, object, plain};
@@ -20,13 +20,14 @@ use std::io::Write;
 
 /// `dump`: the table.
 pub(crate) fn dump_table(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
-    let table = store.table(Target::Any)?;
+    let (table, names) = (store.table(Target::Any)?, ask_labels(store, out.format));
     match out.format {
         Format::Json => out.json(json_table(&table)),
         Format::Plain => {
             let epoch = |sector| table.sector(SectorId(sector)).conf_epoch;
-            let row =
-                |(first, last, slots)| cells(&[&range(first, last), &epoch(first), &owners_text(slots)]);
+            let row = |(first, last, slots)| {
+                cells(&[&range(first, last), &epoch(first), &owners_text(slots, &names)])
+            };
             out.text(&plain(&runs(&table).into_iter().map(row).collect::<Vec<_>>()))
         }
         Format::Table => {
@@ -35,32 +36,36 @@ pub(crate) fn dump_table(store: &mut Store, out: &mut Output<'_>) -> CommandResu
                 out,
                 "Cluster {cluster_id}, table epoch {epoch}, {n} copies, {sectors} sectors, profile {profile}\n"
             )?;
-            let groups = by_owners(&table).into_iter();
+            let groups = by_owners(&table, &names).into_iter();
             let rows = groups.map(|(owners, (count, ranges))| cells(&[&owners, &count, &shortened(&ranges)]));
             out.rows(&["Owners in order", "Sectors", "Which"], &[1], rows.collect())
         }
     }
 }
 
-fn owners_text(slots: &[Slot]) -> String {
-    if slots.is_empty() { "nobody yet".to_owned() } else { joined(slots.iter().map(slot_text), " ") }
+fn owners_text(slots: &[Slot], names: &Names) -> String {
+    if slots.is_empty() {
+        "nobody yet".to_owned()
+    } else {
+        joined(slots.iter().map(|slot| slot_text(slot, names)), " ")
+    }
 }
 
 /// Groups sectors by their ordered list of owners: the count and the ranges of each group.
-fn by_owners(table: &Table) -> BTreeMap<String, (usize, Vec<String>)> {
+fn by_owners(table: &Table, names: &Names) -> BTreeMap<String, (usize, Vec<String>)> {
     let mut groups: BTreeMap<String, (usize, Vec<String>)> = BTreeMap::new();
     for (first, last, slots) in runs(table) {
-        let group = groups.entry(owners_text(slots)).or_default();
+        let group = groups.entry(owners_text(slots, names)).or_default();
         group.0 += usize::from(last - first) + 1;
         group.1.push(range(first, last));
     }
     groups
 }
 
-fn slot_text(slot: &Slot) -> String {
+fn slot_text(slot: &Slot, names: &Names) -> String {
     match slot {
-        Slot::Settled(node) => node.to_string(),
-        Slot::Moving { old, new, .. } => format!("{old}>{new}"),
+        Slot::Settled(node) => names.word(*node),
+        Slot::Moving { old, new, .. } => format!("{}>{}", names.word(*old), names.word(*new)),
     }
 }
 
@@ -77,7 +82,8 @@ fn runs(table: &Table) -> Vec<(u16, u16, &[Slot])> {
 }
 
 fn json_table(table: &Table) -> Map<String, Value> {
-    let sectors = table.sectors.iter().map(|sector| sector.slots.iter().map(slot_text).collect::<Value>());
+    let numbered = |slot: &Slot| slot_text(slot, &Names::default());
+    let sectors = table.sectors.iter().map(|sector| sector.slots.iter().map(numbered).collect::<Value>());
     let members = table.members.iter().map(|(id, member)| {
         object([
             ("id", id.0.into()),
@@ -109,10 +115,7 @@ pub(crate) fn dump_node(store: &mut Store, out: &mut Output<'_>, named: &Named) 
         let text = if found.is_empty() {
             format!("there is no {named}; see `gtstore status`")
         } else {
-            format!(
-                "there is more than one {named}: name {} by number",
-                crate::output::joined(&found, " or ")
-            )
+            format!("there is more than one {named}: name {} by number", joined(&found, " or "))
         };
         return Err(Failure::new(Exit::Usage, text));
     };

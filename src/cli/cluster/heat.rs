@@ -1,9 +1,10 @@
 //! `ring --heat`: the load and the owners of each sector. Also measures the load for `cluster plan --balance load`.
 
-use crate::ask::{ask_members, ask_status};
+use crate::ask::{ask_labels, ask_members, ask_status};
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::output::{Output, joined, object, table};
 use gtstore_admin::heat::{Heat, per_second};
+use gtstore_admin::names::Names;
 use gtstore_admin::survey::{self, all_silent};
 use gtstore_client::{Store, Target};
 use gtstore_protocol::ring::{Slot, Table};
@@ -30,29 +31,30 @@ pub(super) fn measure(store: &mut Store) -> Result<Vec<SectorLoad>, Failure> {
 
 pub(crate) fn heat(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     let (heat, table) = (ask(store)?, store.table(Target::Any)?);
-    out.report(&text(&heat, &table), &rows(&heat, &table, usize::MAX), json(&heat, &table))
+    let names = ask_labels(store, out.format);
+    out.report(&text(&heat, &table, &names), &rows(&heat, &table, &names, usize::MAX), json(&heat, &table))
 }
 
 fn owners(table: &Table, sector: SectorId) -> Vec<NodeId> {
     table.sector(sector).slots.iter().map(Slot::holder).collect()
 }
 
-fn rows(heat: &Heat, table: &Table, most: usize) -> Vec<Vec<String>> {
+fn rows(heat: &Heat, table: &Table, names: &Names, most: usize) -> Vec<Vec<String>> {
     let total = heat.total().max(1) as f64;
     let row = |(sector, rate): (SectorId, u64)| {
-        let owners = joined(owners(table, sector), " ");
+        let owners = joined(owners(table, sector).into_iter().map(|node| names.word(node)), " ");
         let share = rate as f64 * 100.0 / total;
         vec![sector.to_string(), format!("{:.1}", per_second(rate)), format!("{share:.1}"), owners]
     };
     heat.hottest().into_iter().take(most).map(row).collect()
 }
 
-fn text(heat: &Heat, of: &Table) -> String {
+fn text(heat: &Heat, of: &Table, names: &Names) -> String {
     let mut text = String::new();
     if heat.rates.is_empty() {
         text += "The cluster had no requests in the last 30 s.\n";
     } else {
-        text += &table(&["Sector", "Operations/s", "%", "Owners"], &[0, 1, 2], rows(heat, of, SHOWN));
+        text += &table(&["Sector", "Operations/s", "%", "Owners"], &[0, 1, 2], rows(heat, of, names, SHOWN));
         text += &format!(
             "\n{:.1} operations a second on {} of {} sectors, over the last half minute or so.\n\
              Sectors are not split, they are moved: 'gtstore cluster plan --balance load' spreads them by this \
@@ -63,7 +65,8 @@ fn text(heat: &Heat, of: &Table) -> String {
         );
     }
     if !heat.silent.is_empty() {
-        text += &format!("Not counted are the nodes that do not answer: {}.\n", joined(&heat.silent, ", "));
+        let silent = joined(heat.silent.iter().map(|&node| names.label(node)), ", ");
+        text += &format!("Not counted are the nodes that do not answer: {silent}.\n");
     }
     text
 }
@@ -104,8 +107,8 @@ mod tests {
         let mut of = Table::new(ClusterId(1), 2, 4);
         let slots = vec![Slot::Settled(NodeId(3)), Slot::Settled(NodeId(1))];
         of.sectors[2] = Sector { conf_epoch: Epoch(1), slots };
-        assert_eq!(plain(&rows(&heat(), &of, 9)), "2\t30.0\t96.8\t3 1\n0\t1.0\t3.2\t\n");
-        let text = text(&heat(), &of);
+        assert_eq!(plain(&rows(&heat(), &of, &Names::default(), 9)), "2\t30.0\t96.8\t3 1\n0\t1.0\t3.2\t\n");
+        let text = text(&heat(), &of, &Names::default());
         assert!(text.contains("31.0 operations a second on 2 of 4 sectors"), "{text}");
         assert!(text.contains("do not answer: 4."), "{text}");
         let json = Value::from(json(&heat(), &of));

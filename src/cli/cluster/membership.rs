@@ -268,7 +268,8 @@ pub(crate) fn cancel(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     let before = store.table(Target::Manager)?;
     command(store, ClusterCommand::Cancel)?;
     let after = store.table(Target::Manager)?;
-    look(store)?.print(out, &called_off(&before, &after))
+    let outlook = look(store)?;
+    outlook.print(out, &outlook.names.label_text(&called_off(&before, &after)))
 }
 
 #[cfg(test)]

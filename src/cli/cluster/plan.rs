@@ -96,6 +96,7 @@ impl Outlook {
     /// The commands to type next. `looks` adds `cluster plan`, for a user who has not seen the plan yet.
     pub(super) fn what_next(&self, looks: bool) -> String {
         if let Some(why) = &self.obstacle {
+            let why = self.names.label_text(&why.to_string());
             return format!("It cannot be carried out now: {why}.\nTo forget it: gtstore cluster revert\n");
         }
         let look = if looks { "To look at it:    gtstore cluster plan\n" } else { "" };

@@ -51,7 +51,8 @@ pub(crate) fn ring(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
         row.extend(has_weights.then(|| weight(node).to_string()));
         row
     };
-    let rows = ask_labels(store, out.format).label_rows(status.nodes.iter().map(row).collect(), &[0]);
+    let names = ask_labels(store, out.format);
+    let rows = names.label_rows(status.nodes.iter().map(row).collect(), &[0]);
     let mut headings = vec!["Node", "State", "Share of sectors", "Sectors", "%", "Keys", "%"];
     headings.extend(has_weights.then_some("Weight"));
     out.rows(&headings, &[0, 3, 4, 5, 6, 7], rows)?;
@@ -65,7 +66,7 @@ pub(crate) fn ring(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
         }
         writeln!(out, "Keys are as each node last reported them, up to 0.5 s ago; longer if it is down.")?;
         if let Some(advice) = explain_damage(&status) {
-            writeln!(out, "\n{advice}")?;
+            writeln!(out, "\n{}", names.label_text(&advice))?;
         }
     }
     Ok(())
@@ -92,14 +93,14 @@ pub(crate) fn owners(store: &mut Store, out: &mut Output<'_>, key: &[u8]) -> Com
             quoted(key)
         )?;
     }
+    let names = ask_labels(store, out.format);
     let rows = (1..).zip(slots.iter()).map(|(at, slot): (usize, &Slot)| {
         let addr = table.members.get(&slot.holder()).map_or("?", |member| member.addr.as_str());
         let note = match slot {
             Slot::Settled(_) => String::new(),
-            Slot::Moving { new, .. } => format!("moving to node {new}"),
+            Slot::Moving { new, .. } => format!("moving to node {}", names.label(*new)),
         };
-        cells(&[&at, &slot.holder(), &addr, &note])
+        cells(&[&at, &names.label(slot.holder()), &addr, &note])
     });
-    let rows = ask_labels(store, out.format).label_rows(rows.collect(), &[1]);
-    out.rows(&["Owner", "Node", "Address", ""], &[0, 1], rows)
+    out.rows(&["Owner", "Node", "Address", ""], &[0, 1], rows.collect())
 }

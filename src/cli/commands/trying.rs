@@ -105,7 +105,7 @@ fn vocabulary(given: &Arguments<'_>) -> Result<Vocabulary, Failure> {
 /// Help for the extra commands of the `dev` shell. A macro, so that `concat!` can embed it.
 macro_rules! processes {
     () => {
-        "  kill N               end node N at once, as kill -9 does
+        "  kill N               end node N at once, as kill -9 does; N is its number or name
   kill manager         the same for the manager; so with restart, pause and resume. Further
                        managers are manager-2, manager-3, ...
   restart N            start it again from its directory

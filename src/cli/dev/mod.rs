@@ -368,7 +368,9 @@ fn print_processes(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResu
     };
     let mut rows: Vec<_> = cluster.managers.iter_mut().map(|it| row(it.process.name.clone(), it)).collect();
     for server in &mut cluster.nodes {
-        let name = if server.id == 0 { server.process.name.clone() } else { format!("node {}", server.id) };
+        // In a secure cluster a node has the name of its directory.
+        let is_named = server.id == 0 || cluster.secure.is_some();
+        let name = if is_named { server.process.name.clone() } else { format!("node {}", server.id) };
         rows.push(row(name, server));
     }
     let headings = ["Process", "Address", "PID", "Is", "Log", "HTTP"];

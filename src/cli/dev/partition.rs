@@ -20,7 +20,8 @@ type Group = BTreeSet<NodeId>;
 /// `partition GROUPS`.
 pub(super) fn part(shared: &SharedCluster, groups: &str, out: &mut dyn Write) -> CommandResult {
     let nodes = running(shared);
-    let groups = parse(groups).map_err(|why| Failure::usage_of("dev", &why))?;
+    let id_of = |word: &str| word.parse().ok().or_else(|| lock(shared).find(word).ok().map(|node| node.id));
+    let groups = parse(groups, id_of).map_err(|why| Failure::usage_of("dev", &why))?;
     if let Some(node) = groups.iter().flatten().find(|node| !nodes.contains_key(node)) {
         return Err(Failure::usage_of("dev", &format!("no node {node} runs here; see 'processes'")));
     }
@@ -50,15 +51,16 @@ fn tell(nodes: BTreeMap<NodeId, String>, groups: &[Group]) -> CommandResult {
     if failed.is_empty() { Ok(()) } else { Err(Failure::error(failed.join("\n"))) }
 }
 
-/// Parses groups of nodes, as in `1,2|3,4,5`. A node may be in at most one group.
-fn parse(text: &str) -> Result<Vec<Group>, String> {
+/// Parses groups of nodes, as in `1,2|3,4,5`. A node may be in at most one group. `id_of` gives the number of the node
+/// that a word names.
+fn parse(text: &str, id_of: impl Fn(&str) -> Option<u32>) -> Result<Vec<Group>, String> {
     let wrong = || format!("'{text}' is no partition: name two groups of nodes or more, as in 1,2|3,4,5");
     let mut named = BTreeSet::new();
     let mut groups = Vec::new();
     for part in text.split('|') {
         let mut group = Group::new();
-        for number in part.split(',') {
-            let node = number.trim().parse().ok().filter(|&id| id != 0).map(NodeId).ok_or_else(wrong)?;
+        for word in part.split(',') {
+            let node = id_of(word.trim()).filter(|&id| id != 0).map(NodeId).ok_or_else(wrong)?;
             if !named.insert(node) {
                 return Err(format!("node {node} is named twice"));
             }
@@ -73,10 +75,14 @@ fn parse(text: &str) -> Result<Vec<Group>, String> {
 mod tests {
     use super::*;
 
+    fn parse(text: &str) -> Result<Vec<Group>, String> {
+        super::parse(text, |word| word.trim_start_matches("node-").parse().ok())
+    }
+
     #[test]
     fn bars_separate_groups_and_commas_nodes() {
         let group = |ids: &[u32]| ids.iter().copied().map(NodeId).collect::<Group>();
-        assert_eq!(parse("1, 2|3,4|5").unwrap(), [group(&[1, 2]), group(&[3, 4]), group(&[5])]);
+        assert_eq!(parse("1, 2|3,node-4|5").unwrap(), [group(&[1, 2]), group(&[3, 4]), group(&[5])]);
     }
 
     #[test]

@@ -1,12 +1,14 @@
 //! `erase`: shows the progress of an erasure, and prints its receipt.
 
 use super::delete;
+use crate::ask::ask_labels;
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::interrupt;
 use crate::options::Format;
 use crate::output::{Output, cells, joined, plain, table};
 use crate::progress::Progress;
 use gtstore_admin::json::json_receipt;
+use gtstore_admin::names::Names;
 use gtstore_client::{ErasedNode, Erasure, Receipt, Store};
 use gtstore_protocol::text::{counted, utc};
 use std::io::{self, Write};
@@ -33,12 +35,14 @@ pub(crate) fn erase(store: &mut Store, out: &mut Output<'_>, erasure: &Erasure, 
     match (out.format, result?) {
         (Format::Json, receipt) => out.json(json_receipt(&receipt))?,
         (Format::Plain, receipt) => out.text(&plain(&lines(&receipt)))?,
-        (Format::Table, receipt) => print(out, &receipt, progress.seconds())?,
+        (Format::Table, receipt) => {
+            print(out, &receipt, &ask_labels(store, Format::Table), progress.seconds())?
+        }
     }
     Ok(())
 }
 
-fn print(out: &mut dyn Write, receipt: &Receipt, seconds: f64) -> io::Result<()> {
+fn print(out: &mut dyn Write, receipt: &Receipt, names: &Names, seconds: f64) -> io::Result<()> {
     let Receipt { cluster_id, epoch, keyspace, salt, nodes, former_nodes, .. } = receipt;
     let (count, deleted) = (counted(nodes.len() as u64, "node"), counted(receipt.deleted, "key"));
     writeln!(out, "Erased from every file of {count} in {seconds:.0} s; {deleted} had a value.\n")?;
@@ -46,12 +50,12 @@ fn print(out: &mut dyn Write, receipt: &Receipt, seconds: f64) -> io::Result<()>
     writeln!(out, "Salt    {salt}")?;
     receipt.keys.iter().try_for_each(|hash| writeln!(out, "Key     {hash}"))?;
     receipt.prefixes.iter().try_for_each(|hash| writeln!(out, "Prefix  {hash}"))?;
-    let row = |it: &ErasedNode| cells(&[&it.node, &it.addr, &it.position, &utc(it.at.0)]);
+    let row = |it: &ErasedNode| cells(&[&names.label(it.node), &it.addr, &it.position, &utc(it.at.0)]);
     let headings = ["Node", "Address", "Log removed before", "At (UTC)"];
     writeln!(out, "\n{}\n", table(&headings, &[0, 2], nodes.iter().map(row).collect()).trim_end())?;
     writeln!(out, "Not reached: {}.", Receipt::NOT_REACHED.join("; "))?;
     if !former_nodes.is_empty() {
-        let former = joined(former_nodes, ", ");
+        let former = joined(former_nodes.iter().map(|&node| names.label(node)), ", ");
         writeln!(out, "Nodes that have left or were evicted: {former}. Wipe their disks.")?;
     }
     Ok(())

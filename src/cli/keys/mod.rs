@@ -10,7 +10,7 @@ pub(super) mod strong;
 pub(super) mod trace;
 pub(super) mod watch;
 
-use crate::ask::with_names;
+use crate::ask::labelled;
 use crate::exit::{CommandResult, Exit, Failure, warn};
 use crate::files::target::Target;
 use crate::options::Format;
@@ -76,9 +76,7 @@ fn print_written(
     written: &Written,
 ) -> CommandResult {
     let Written { by, context, .. } = written;
-    // The names cost two more requests, which a script should not pay for with each write.
-    let is_read = out.format == Format::Table && io::stdout().is_terminal();
-    let whom = if is_read { with_names(store, &stood_behind(by)) } else { stood_behind(by) };
+    let whom = confirmed_by(store, out.format, by);
     let text = format!("OK, {verb} {}{} ({whom})\n", quoted(key), version_clause(context));
     let mut row = cells(&[&"OK", &by.coordinator, &context_hex(context)]);
     row.extend(written.version().map(|version| version.to_string()));
@@ -131,6 +129,12 @@ pub(crate) fn stood_behind(by: &Provenance) -> String {
     )
 }
 
+/// Like [`stood_behind`], for the result of a write. Only a terminal gets the node's name, since that costs two more
+/// requests, which a script should not pay for with each write.
+fn confirmed_by(store: &mut Store, format: Format, by: &Provenance) -> String {
+    if io::stdout().is_terminal() { labelled(store, format, &stood_behind(by)) } else { stood_behind(by) }
+}
+
 /// `get KEY`, from one owner's copy if `is_local`, and into `file` if there is one.
 pub(crate) fn get(
     store: &mut Store,
@@ -146,7 +150,7 @@ pub(crate) fn get(
         return Err(Failure::usage_of("get", text));
     }
     match (file, &entry.values[..]) {
-        (None, _) | (_, []) => print_read(out, key, &entry),
+        (None, _) | (_, []) => print_read(store, out, key, &entry),
         (Some(path), [only]) => save(out, key, &only.value, path),
         (Some(_), several) => {
             let (key, count) = (quoted(key), several.len());
@@ -182,7 +186,7 @@ fn save(out: &mut Output<'_>, key: &[u8], value: &[u8], path: &str) -> CommandRe
     Ok(out.flush()?)
 }
 
-fn print_read(out: &mut Output<'_>, key: &[u8], entry: &Entry) -> CommandResult {
+fn print_read(store: &mut Store, out: &mut Output<'_>, key: &[u8], entry: &Entry) -> CommandResult {
     if entry.values.is_empty() {
         return Err(not_found(out, key, entry)?);
     }
@@ -200,13 +204,13 @@ fn print_read(out: &mut Output<'_>, key: &[u8], entry: &Entry) -> CommandResult 
             }
             if entry.by.fallbacks > 0 {
                 // On standard error, since the value may be redirected to a file.
-                say(format_args!("({})", stood_behind(&entry.by)));
+                say(format_args!("({})", labelled(store, out.format, &stood_behind(&entry.by))));
             }
             let version =
                 entry.version().filter(|_| out.format == Format::Table && io::stdout().is_terminal());
             if let Some(note) = local_note(entry).or(version.map(|version| format!("version {version}"))) {
                 out.flush()?;
-                say(format_args!("({note})"));
+                say(format_args!("({})", labelled(store, out.format, &note)));
             }
         }
         Format::Json => out.json(json_entry(key, entry))?,
@@ -306,7 +310,7 @@ pub(crate) fn short_put(store: &mut Store, out: &mut Output<'_>, key: &[u8], put
 pub(crate) fn short_get(store: &mut Store, out: &mut Output<'_>, key: &[u8]) -> CommandResult {
     let entry = store.get(key).map_err(|error| Failure::of_key("get", key, &error))?;
     if entry.values.is_empty() || out.format == Format::Json {
-        return print_read(out, key, &entry);
+        return print_read(store, out, key, &entry);
     }
     for version in &entry.values {
         out.write_all(&[bare(out.format, key), bare(out.format, &version.value)].join(&b", "[..]))?;

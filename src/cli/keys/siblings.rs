@@ -3,7 +3,7 @@
 //! Versions are numbered from 1 in the order of their write ids (dots), so every client sees the same numbers. The
 //! resolving write carries the context of the preceding read, and replaces only the versions that this read returned.
 
-use super::{not_found, stood_behind};
+use super::{confirmed_by, not_found};
 use crate::exit::{CommandResult, Exit, Failure, warn};
 use crate::options::{Choice, Format};
 use crate::output::{Output, cell, cells, json_provenance, object, plain};
@@ -104,7 +104,7 @@ pub(crate) fn resolve(
     if seen.values.len() == 1 {
         let written = Written { written: false, context: seen.context, by: seen.by };
         let said = "nothing to settle: there is one version";
-        return print_settled(out, key, 1, said, &written);
+        return print_settled(store, out, key, 1, said, &written);
     }
     let (written, said) = match (kept, choice) {
         (Some(version), _) => {
@@ -119,7 +119,7 @@ pub(crate) fn resolve(
         }
     };
     let written = written.map_err(|error| Failure::of_key("resolve", key, &error))?;
-    print_settled(out, key, seen.values.len(), &said, &written)?;
+    print_settled(store, out, key, seen.values.len(), &said, &written)?;
     // Flush, so that the result precedes any message on standard error.
     out.flush()?;
     match read(store, "resolve", key) {
@@ -174,6 +174,7 @@ fn come_between(after: &[Version], seen: &Context, deleted: bool) -> usize {
 }
 
 fn print_settled(
+    store: &mut Store,
     out: &mut Output<'_>,
     key: &[u8],
     versions: usize,
@@ -183,7 +184,10 @@ fn print_settled(
     let (name, by) = (quoted(key), &written.by);
     let (text, word, result) = if written.written {
         (
-            format!("OK, settled {versions} versions of {name}: {said} ({})\n", stood_behind(by)),
+            format!(
+                "OK, settled {versions} versions of {name}: {said} ({})\n",
+                confirmed_by(store, out.format, by)
+            ),
             "OK",
             "settled",
         )

@@ -1,7 +1,7 @@
 //! `trace get|put`: runs one request, and shows its steps node by node.
 
 use super::{Put, stood_behind, version_clause};
-use crate::ask::{ask_labels, with_names};
+use crate::ask::{ask_labels, labelled};
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::options::Format;
 use crate::output::{Output, cell, joined, json_provenance, object};
@@ -79,8 +79,11 @@ fn print(
         json_provenance(&mut line, by, context);
         return out.json(line);
     }
-    let head =
-        format!("{what}: {said}{} ({})", version_clause(context), with_names(store, &stood_behind(by)));
+    let head = format!(
+        "{what}: {said}{} ({})",
+        version_clause(context),
+        labelled(store, out.format, &stood_behind(by))
+    );
     print_steps(store, out, &head, &by.trace, took)
 }
 

@@ -94,7 +94,7 @@ impl fmt::Display for ChangeError {
             ChangeError::NoSuccessor { dead, waiting: None } => write!(
                 f,
                 "too few nodes would be left for the copies of each sector; start a new node with an empty directory \
-                 and --manual, then run `gtstore cluster replace {dead} NEW --apply` with its number"
+                 and --manual, then run `gtstore cluster replace {dead} NEW --apply`"
             ),
             ChangeError::NotKnownYet(why) => write!(f, "{why}{}", Self::TRY_AGAIN),
             ChangeError::TooFewUp { up, needed } => write!(

@@ -30,7 +30,11 @@ fn a_dead_node_is_shown_replaced_and_revoked_by_the_name_of_its_certificate() {
     let list = json(&cluster, &["certs", "list"]);
     assert_eq!(list.as_array().unwrap().iter().find(|record| record["name"] == "n3").unwrap()["node"], 1);
     assert!(cluster.ok(&["query"]).contains("n3  127.0.0.1:"));
-    assert!(cluster.ok(&["certs", "list"]).contains("node n3"));
+    for command in ["certs list", "dump", "ring", "security status"] {
+        let args: Vec<&str> = command.split(' ').collect();
+        assert!(cluster.ok(&args).contains("n3"), "{command}");
+    }
+    assert!(!cluster.ok(&["dump", "-o", "plain"]).contains("n3"));
 
     assert!(cluster.ok(&["trace", "put", "k", "v", "-w", "2"]).contains("(by node n"));
     assert!(!cluster.ok(&["trace", "get", "k", "-o", "plain"]).contains("n3"));

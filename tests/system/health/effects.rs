@@ -145,5 +145,5 @@ fn deleted_and_expired_keys_are_counted_apart_from_those_that_can_be_read() {
         ["gtstore_keys", "gtstore_dead_keys"].map(|name| metric(&mut cluster.nodes[0], name)),
         [1.0, 2.0]
     );
-    assert!(text(&gtstore(&cluster, &["status"]).stdout).contains("Dead keys"));
+    assert!(text(&gtstore(&cluster, &["status", "--wide"]).stdout).contains("Dead keys"));
 }

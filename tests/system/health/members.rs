@@ -70,16 +70,15 @@ fn replacing_one_of_three_nodes_moves_only_its_copies_and_names_its_certificate(
     let mut cluster = Cluster::secure(3, 3);
     let dead = cluster.status_of(&cluster.nodes[2].addr()).unwrap().observer.to_string();
     cluster.nodes[2].kill();
-    let refusal = complaint(cluster.run(&["cluster", "replace", &dead, "--apply"]));
-    assert!(
-        refusal.contains(&format!("--manual, then run `gtstore cluster replace {dead} NEW")),
-        "{refusal}"
-    );
+    wait_until("the refusal with the node's name", || {
+        let refusal = complaint(cluster.run(&["cluster", "replace", &dead, "--apply"]));
+        refusal.contains("--manual, then run `gtstore cluster replace node-2 NEW").then_some(())
+    });
 
     // It is started like the others, without --manual.
     cluster.add_secure_node(&[]);
-    let recipe = format!("'gtstore cluster replace {dead} 4 --apply'");
-    wait_until("the recipe", || cluster.ok(&["status"]).contains(&recipe).then_some(()));
+    let recipe = "'gtstore cluster replace node-2 node-3 --apply'";
+    wait_until("the recipe", || cluster.ok(&["status"]).contains(recipe).then_some(()));
     let output = cluster.run(&["cluster", "replace", &dead, "4", "--apply", "-o", "json"]);
     assert!(text(&output.stderr).contains("gtstore certs revoke"), "{output:?}");
     let plan: Value = serde_json::from_slice(&output.stdout).unwrap();

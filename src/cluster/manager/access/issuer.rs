@@ -118,8 +118,8 @@ impl Access {
         {
             let name = &grant.terms.name;
             return Err(Refusal::Conflict(format!(
-                "a node named '{name}' is still connected to the manager. If its machine has failed, that ends within two \
-                 minutes; start this node again then"
+                "a node named '{name}' is still connected to the manager. If its machine has failed, that ends within \
+                 two minutes; start this node again then"
             )));
         }
         Ok(())

@@ -11,7 +11,7 @@ import { keyLink, placeOf, PROTOCOLS, showDetails } from "./parts.js";
 const AWAITED = { log_write: "its log's write or sync", disk_read: "a read from its disk", timer: "a timeout" };
 
 /** @param {number} id */
-const nodeLink = (id) => link(`#/cluster/nodes/${id}`, `node\u00a0${id}`);
+const nodeLink = (id) => link(`#/cluster/nodes/${id}`, `node\u00a0${nodeName(id)}`);
 
 /** @param {Children} first @param {Child} second */
 const twoLines = (first, second) => el("div.two-lines", null, el("span", null, first), el("small", null, second));

@@ -92,7 +92,7 @@ function matrix(rows, isRoomy, slowUs) {
   }
   const step = isRoomy ? 1 : Math.ceil(rows[0].length / 10);
   /** @param {number} id @param {number} at */
-  const tick = (id, at) => at % step === 0 && el("span", null, `${id || "M"}`);
+  const tick = (id, at) => at % step === 0 && el("span", null, isRoomy ? nodeName(id) : `${id || "M"}`);
   /** @param {number} id */
   const name = (id) => (id ? [nodeLink(id), " ", nodeState(id)] : "Manager");
   const lines = rows.map((row, at) =>

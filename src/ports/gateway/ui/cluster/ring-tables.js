@@ -1,6 +1,6 @@
 // The ring in words: the sectors by health, the nodes' shares, and all sectors a page at a time.
 
-import { count, counted, percent, rate } from "../core/format.js";
+import { count, counted, nodeName, percent, rate } from "../core/format.js";
 import { el, update } from "../parts/dom.js";
 import { nodeLabel, nodeState } from "../parts/health.js";
 import { swatch } from "../parts/palette.js";
@@ -17,7 +17,8 @@ const ROWS = 32;
 export const copiesText = ({ reached, owners }) => `${reached} of ${counted(owners.length, "copy", "copies")}`;
 
 /** @param {Sector} sector */
-export const movesText = ({ moves }) => moves.map(({ from, to }) => `moving from ${from} to ${to}`).join(", ");
+export const movesText = ({ moves }) =>
+  moves.map(({ from, to }) => `moving from ${nodeName(from)} to ${nodeName(to)}`).join(", ");
 
 /** @param {Sector[]} sectors @param {boolean} isSplit */
 export function healthSummary(sectors, isSplit) {
@@ -67,7 +68,7 @@ export function sectorsTable(scene) {
     [back.disabled, on.disabled] = [first === 0, first + ROWS >= sectors.length];
     const shown = table("Sectors and their owners", sectors.slice(first, first + ROWS), [
       { head: "Sector", cell: ({ id }) => el(id === sector ? "mark" : "span", null, `${id}`) },
-      { head: "Owners", cell: (it) => [it.owners.join(", "), " ", el("small", null, movesText(it))] },
+      { head: "Owners", cell: (it) => [it.owners.map(nodeName).join(", "), " ", el("small", null, movesText(it))] },
       { head: "Health", cell: (it) => badge(it.level, copiesText(it)) },
       { head: "Requests/s", kind: "number", cell: ({ load }) => rate(load) },
     ]);

@@ -1,7 +1,7 @@
 // The managers, and the state of a rolling upgrade with its next step.
 
 import { ask } from "../core/api.js";
-import { count, counted, nodes, UNKNOWN } from "../core/format.js";
+import { count, counted, nodes, UNKNOWN, withNames } from "../core/format.js";
 import { known } from "../core/poll.js";
 import { hasRole } from "../core/rights.js";
 import { confirmAction } from "../parts/confirm.js";
@@ -49,8 +49,8 @@ export function upgradeCard({ level, step, advice, cautions, servers }) {
     "Upgrade",
     badge(isUnderWay ? "warn" : "good", `${isUnderWay ? "unfinished, " : ""}at level ${count(level)}`),
     rows,
-    cautions.map((text) => notice("warn", text)),
-    isUnderWay ? notice("info", advice) : note("No upgrade is under way."),
+    cautions.map((text) => notice("warn", withNames(text))),
+    isUnderWay ? notice("info", withNames(advice)) : note("No upgrade is under way."),
     finishes && el("div.buttons", null, actionButton("Finish", () => finish(newest), ".main", `${newest}`)),
   );
 }

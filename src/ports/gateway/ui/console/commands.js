@@ -1,7 +1,7 @@
 // The commands of the prompt: those of `gtstore` that the HTTP API can serve, with the same names and operands.
 
 import { ask, get } from "../core/api.js";
-import { bytes, capital, count, counted, nodes, span } from "../core/format.js";
+import { bytes, capital, count, counted, nodeName, nodes, span, withNames } from "../core/format.js";
 import { keyPath, keyRoute, keyText, queryOf, valueText } from "../core/keys.js";
 import { known, refresh } from "../core/poll.js";
 import { hasRole } from "../core/rights.js";
@@ -225,7 +225,7 @@ async function createKeyspace({ args, options }) {
 async function health() {
   /** @type {Health} */
   const { state, verdict, findings } = await get("/v1/cluster/health");
-  return [`${capital(state)}. ${verdict}`, ...findings.map(({ text }) => `  ${text}`)].join("\n");
+  return [`${capital(state)}. ${verdict}`, ...findings.map(({ text }) => `  ${withNames(text)}`)].join("\n");
 }
 
 async function status() {
@@ -233,7 +233,7 @@ async function status() {
   const [{ members, verdict }, all] = await Promise.all([get("/v1/cluster/health"), get("/v1/cluster/status")]);
   const rows = members.map(({ id, state, membership }) => {
     const row = all.nodes.find((it) => it.id === id);
-    return [`${id}`, `${state}, ${membership}`, row?.addr ?? "", count(row?.keys), bytes(row?.bytes)];
+    return [nodeName(id), `${state}, ${membership}`, row?.addr ?? "", count(row?.keys), bytes(row?.bytes)];
   });
   return `${columns([["Node", "State", "Address", "Keys", "Data"], ...rows])}\n${verdict}`;
 }

@@ -1,4 +1,4 @@
-// Numbers, times and lists as people read them. Pure: no page, no requests.
+// Numbers, times and lists as people read them. It touches no page, and makes no requests.
 /// <reference path="types.d.ts" />
 
 import { known } from "./poll.js";
@@ -75,12 +75,17 @@ export function nodeName(id) {
  * @param {number} id */
 export const nodeWord = (id) => (/^\w[\w.-]*$/.test(nodeName(id)) ? nodeName(id) : `${id}`);
 
-/** A server's sentence, with names for "node 1" and "nodes 1, 2". Ranges stay, and so does what is in double quotes.
+/** A server's sentence, with names for "node 1", "nodes 1, 2" and "cluster replace 1 2". Ranges stay, and so does
+ * what is in double quotes.
  * @param {string} text */
 export const withNames = (text) =>
-  text.replace(/"[^"]*"|\bnode \d+(?![.-]?\w| \()|\bnodes \d+(, \d+)*(?![.-]?\w| \(| to )/gi, (found) =>
-    found.startsWith('"') ? found : found.replace(/\d+/g, nodeName),
-  );
+  text
+    .replace(/"[^"]*"|\bnode \d+(?![.-]?\w| \()|\bnodes \d+(, \d+)*(?![.-]?\w| \(| to )/gi, (found) =>
+      found.startsWith('"') ? found : found.replace(/\d+/g, nodeName),
+    )
+    .replace(/\bcluster (replace \d+( \d+)?|(join|leave|weight) \d+)(?![.-]?\w)/g, (found) =>
+      found.replace(/\d+/g, (id) => nodeWord(+id)),
+    );
 
 /** "node db3", "nodes db1, db2 and db3"
  * @param {(number | string)[]} ids */

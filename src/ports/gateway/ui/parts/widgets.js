@@ -1,7 +1,7 @@
 // The small parts that all views are made of.
 
 import { refusalOf } from "../core/api.js";
-import { capital } from "../core/format.js";
+import { capital, withNames } from "../core/format.js";
 import { el, icon } from "./dom.js";
 
 /** Each level has a shape of its own, beside its colour.
@@ -79,4 +79,4 @@ export const keyspaceOptions = (keyspaces) =>
 
 /** Why a request has failed. Anything but a refusal is thrown on.
  * @param {unknown} error */
-export const refusalNotice = (error) => notice("bad", `${capital(refusalOf(error).message)}.`);
+export const refusalNotice = (error) => notice("bad", `${capital(withNames(refusalOf(error).message))}.`);
