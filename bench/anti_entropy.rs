@@ -139,6 +139,7 @@ fn open(id: usize) -> (Node, (SimDisk, LogWriter)) {
         allow_fault_injection: false,
         garbage_bytes: 0,
         disk_reserve_bytes: 0,
+        budget: Default::default(),
         chance: id as u128,
         boot_id: 1,
         planted: Planted::NONE,

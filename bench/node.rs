@@ -205,6 +205,7 @@ impl Cluster {
             allow_fault_injection: false,
             garbage_bytes: 0,
             disk_reserve_bytes: 0,
+            budget: Default::default(),
             chance: id as u128,
             boot_id: 1,
             planted: Planted::NONE,

@@ -58,6 +58,8 @@ pub(crate) const SWEEP_EVERY_MS: u64 = 1;
 /// peers, whose quorums may not need this node. Each waiting value is in memory twice: in its record and in the
 /// cache.
 pub(crate) const WAITING_BYTES_MAX: u64 = 256 << 20;
+/// The least that a small memory budget leaves of [`WAITING_BYTES_MAX`]. One large record must not put the log behind.
+pub(crate) const WAITING_BYTES_MIN: u64 = 16 << 20;
 /// Largest body of a log record.
 pub(crate) const RECORD_BYTES_MAX: usize = PEER_BODY_BYTES_MAX;
 

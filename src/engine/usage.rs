@@ -1,6 +1,8 @@
 //! How much memory and disk the engine uses, and whether it can accept more writes.
 
 use super::Engine;
+use crate::limits::{WAITING_BYTES_MAX, WAITING_BYTES_MIN};
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::ring::Durability;
 
 /// Statistics of an engine.
@@ -56,6 +58,11 @@ impl Engine {
     #[must_use]
     pub fn is_index_full(&self) -> bool {
         self.index.is_full()
+    }
+
+    /// Lowers the disk's longest backlog to suit the node's memory budget.
+    pub fn limit_backlog(&mut self, budget: Budget) {
+        self.log.waiting_bytes_max = (budget.scale(WAITING_BYTES_MAX as usize) as u64).max(WAITING_BYTES_MIN);
     }
 
     /// Whether the disk's backlog is too long to accept writes. Never true for `memory` durability.

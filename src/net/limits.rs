@@ -40,13 +40,13 @@ pub(crate) const OPEN_FILES_RESERVE: u64 = OPEN_SEGMENTS_MAX as u64 + 128;
 /// Most bytes of partly received large frames, for clients and for nodes separately. Further frames wait in their
 /// sockets. This is over two hundred values of 1 MiB; receiving more at once would not be faster.
 pub(crate) const ARRIVING_BYTES_MAX: usize = 256 << 20;
-/// Most bytes of replies that all clients together may leave unread. Above it, clients with unread replies are not
-/// read from, and very slow readers are disconnected. At twice the cap, the client with the largest backlog is
+/// Most bytes of replies that all clients together may leave unread. Above half of it, clients with unread replies
+/// are not read from, and very slow readers are disconnected. Above the cap, the client with the largest backlog is
 /// disconnected.
 pub(crate) const UNREAD_BYTES_MAX: usize = 512 << 20;
-/// While unread replies are over their cap, a client must read [`UNREAD_BYTES_MIN`] within this time.
+/// While unread replies are over half of their cap, a client must read [`UNREAD_BYTES_MIN`] within this time.
 pub(crate) const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
-/// The fewest bytes that a client with unread replies must read per [`UNREAD_TIMEOUT`] while the cap is exceeded.
+/// The fewest bytes that a client with unread replies must read per [`UNREAD_TIMEOUT`] meanwhile.
 pub(crate) const UNREAD_BYTES_MIN: usize = 1 << 20;
 /// How long a non-urgent request to a peer is held back to be batched with others. If the quorum turns out to need that
 /// peer, the write is delayed by this much.

@@ -30,6 +30,7 @@ pub mod http;
 pub mod leb128;
 pub mod limits;
 pub mod machine;
+pub mod memory;
 pub mod mutant;
 #[cfg(feature = "programs")]
 #[allow(missing_docs)]

@@ -1,8 +1,11 @@
-//! How much memory this process may have, for defaults that are a share of it.
+//! How much memory this process may have, and a node's budget within that.
 //!
 //! The limit of every control group above the process holds too. The kernel's `cgroup-v2.rst` and
 //! `cgroup-v1/memory.rst` describe the files, and cgroups(7) the lines of `/proc/self/cgroup`.
 
+use crate::args::size;
+use crate::limits::BUDGET_BYTES_MIN;
+use gtstore_protocol::memory::Budget;
 use std::fs;
 use std::path::Path;
 
@@ -12,8 +15,35 @@ const MEMORY_BYTES_DEFAULT: u64 = 1 << 30;
 /// Reads a file, or returns an empty text.
 type Read<'a> = &'a dyn Fn(&Path) -> String;
 
+/// Checks a value of `--memory-bytes`, and returns its normal form.
+pub(crate) fn check_budget(text: &str) -> Result<String, String> {
+    budget_within(text, MEMORY_BYTES_DEFAULT).map(|_| text.trim().to_owned())
+}
+
+/// A node's budget, by a checked value of `--memory-bytes`.
+pub(crate) fn budget(setting: Option<&str>) -> Budget {
+    let limit = memory_bytes();
+    Budget { bytes: setting.and_then(|text| budget_within(text, limit).ok()).unwrap_or(limit) }
+}
+
+/// The bytes that a size or a percentage of `limit` stands for. They are never more than `limit`.
+fn budget_within(text: &str, limit: u64) -> Result<u64, String> {
+    let wrong = || {
+        let (least, shown) = (BUDGET_BYTES_MIN >> 20, text.escape_debug());
+        format!("it is a size of {least}MiB or more, or a percentage up to 100%, not '{shown}'")
+    };
+    let bytes = match text.trim().strip_suffix('%') {
+        Some(number) => {
+            let percent = number.trim().parse::<f64>().ok().filter(|&it| it > 0.0 && it <= 100.0);
+            percent.map(|percent| ((limit as f64 * percent / 100.0) as u64).max(BUDGET_BYTES_MIN))
+        }
+        None => size(text).ok().filter(|&bytes| bytes >= BUDGET_BYTES_MIN),
+    };
+    bytes.map(|bytes| bytes.min(limit)).ok_or_else(wrong)
+}
+
 /// The machine's memory or the limit of a control group, whichever is lowest.
-pub(crate) fn memory_bytes() -> u64 {
+fn memory_bytes() -> u64 {
     lowest_limit(&|path| fs::read_to_string(path).unwrap_or_default())
 }
 
@@ -109,6 +139,18 @@ mod tests {
         assert_eq!(limit(mount, groups, &[("/cg/memory/memory.limit_in_bytes", "500\n")]), 500);
         let stat = ("/cg/memory/memory.stat", "cache 1\nhierarchical_memory_limit 300\n");
         assert_eq!(limit(mount, groups, &[stat]), 300);
+    }
+
+    #[test]
+    fn a_budget_is_a_size_or_a_percentage_within_the_limit() {
+        for (text, mib) in
+            [("256MiB", 256), ("25%", 256), ("12.5 %", 128), ("100%", 1024), ("2Gi", 1024), ("1%", 32)]
+        {
+            assert_eq!(budget_within(text, 1 << 30), Ok(mib << 20), "{text}");
+        }
+        for text in ["", "%", "0%", "101%", "-5%", "NaN%", "512", "much"] {
+            assert!(check_budget(text).is_err(), "{text}");
+        }
     }
 
     #[test]

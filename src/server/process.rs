@@ -51,7 +51,16 @@ pub(super) fn cpu_us() -> u64 {
 
 /// Resident set size; 0 if unavailable.
 pub(super) fn resident_bytes() -> u64 {
-    let kib = status("VmRSS:").and_then(|text| text.strip_suffix("kB")?.trim().parse::<u64>().ok());
+    status_bytes("VmRSS:")
+}
+
+/// The resident memory that the kernel cannot drop and read again from a file; 0 if unavailable.
+pub(super) fn anonymous_bytes() -> u64 {
+    status_bytes("RssAnon:")
+}
+
+fn status_bytes(name: &str) -> u64 {
+    let kib = status(name).and_then(|text| text.strip_suffix("kB")?.trim().parse::<u64>().ok());
     kib.unwrap_or(0) * 1024
 }
 

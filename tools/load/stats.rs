@@ -90,7 +90,9 @@ impl Trouble {
             (Rejection::NotOwner(_), _) => Trouble::NotOwner,
             (Rejection::Stopping, _) => Trouble::Stopping,
             (Rejection::HintsFull, _) => Trouble::HintsFull,
-            (Rejection::DiskFull { .. } | Rejection::KeyspaceFull, _) => Trouble::DiskFull,
+            (Rejection::DiskFull { .. } | Rejection::OutOfMemory | Rejection::KeyspaceFull, _) => {
+                Trouble::DiskFull
+            }
             (Rejection::Unreadable { .. }, _) => Trouble::Unreadable,
             (Rejection::TooManySiblings { .. } | Rejection::Changed | Rejection::Held, _) => {
                 Trouble::Conflict

@@ -392,6 +392,23 @@ tests:
         exp_samples: [{labels: '{alertname="GTStoreDiskFull",gtstore_cluster="a"}', value: 1}]
       - {eval_time: 20m, expr: *firing, exp_samples: []}
 
+  - name: memory runs low, then out, and is freed
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_memory_pressure{job="kv",instance="a1"}', values: '0 0 1x4 2x2 0x10'}
+    promql_expr_test:
+      - {eval_time: 3m, expr: *firing, exp_samples: []}
+      - eval_time: 5m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreMemoryLow",gtstore_cluster="a"}', value: 1}]
+      - eval_time: 8m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="GTStoreMemoryLow",gtstore_cluster="a"}', value: 1}
+          - {labels: '{alertname="GTStoreOutOfMemory",gtstore_cluster="a"}', value: 1}
+      - {eval_time: 11m, expr: *firing, exp_samples: []}
+
   - name: damage is found, and later some is repaired between two scrapes
     interval: 1m
     input_series:

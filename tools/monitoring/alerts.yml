@@ -338,6 +338,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses puts, or just has: its disk is full up to the reserve"
           description: "Free some space there, or add a node. Nothing has to be restarted."
+      - alert: GTStoreMemoryLow
+        expr: |
+          (gtstore_memory_pressure >= 1) * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is close to its memory budget"
+          description: "Delete keys, give it more memory, or add a node, before it refuses puts."
+      - alert: GTStoreOutOfMemory
+        expr: |
+          (gtstore_memory_pressure >= 2) * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses puts: it has reached its memory budget"
+          description: "Delete keys, give it more memory, or add a node. Reads and deletes go on."
       - alert: GTStoreDiskStalled
         expr: |
           (gtstore_disk_stall_seconds > 30) * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info

@@ -60,6 +60,7 @@ fn open_node(process: &mut Process, setup: Setup, fresh: u128) -> Result<Running
         allow_fault_injection: false,
         garbage_bytes: 0,
         disk_reserve_bytes: 0,
+        budget: Default::default(),
         chance: fresh,
         boot_id: process.boot_id,
         planted,

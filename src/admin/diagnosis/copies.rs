@@ -97,7 +97,7 @@ pub(super) fn owed(
         let advice = if survey.table.as_ref().is_some_and(|table| table.is_lost(node)) {
             "Hints for an evicted node go to the other owners automatically."
         } else if no_room.contains_key(&node) {
-            "Hints for a node whose disk is full are delivered automatically once it has room."
+            "Hints for a node whose disk or memory is full are delivered automatically once it has room."
         } else if survey.successor(node).is_some() || is_held_up {
             "Hints for a node that lost its directory, or whose sectors are moving, are delivered when that node \
              is back or is evicted: see 'gtstore help cluster replace'."

@@ -1,9 +1,10 @@
-//! The findings about disks, load and clocks.
+//! The findings about disks, memory, load and clocks.
 
 use crate::finding::{Finding, name};
 use crate::limits::CLOCK_OFFSET_MS_MAX;
 use crate::survey::{MANAGER, Replies, answered};
-use gtstore_protocol::text::{counted, human_span};
+use gtstore_protocol::memory::Pressure;
+use gtstore_protocol::text::{counted, human_bytes, human_span};
 use gtstore_protocol::types::{NodeId, Room};
 use gtstore_protocol::wire::SelfReport;
 use gtstore_protocol::wire::client::NodeStatus;
@@ -27,6 +28,23 @@ pub(super) fn no_room((&node, &room): (&NodeId, &Room)) -> Finding {
     let advice = "A node whose disk is full: free some space there, or add a node. If there is space, its log says \
                   which limit it has met. Writes are taken again without a restart; reads go on.";
     Finding::new("disk", text, advice).about(node)
+}
+
+/// A node is close to its memory budget, or has reached it. The count is the bytes in use.
+pub(super) fn memory((node, report): (NodeId, &SelfReport)) -> Option<Finding> {
+    let memory = report.memory.filter(|memory| memory.pressure > Pressure::Ample)?;
+    let [used, keys, max, budget] =
+        [memory.used_bytes, memory.key_bytes, memory.used_bytes_max, memory.budget_bytes].map(human_bytes);
+    let (kind, state) = match memory.pressure.refuses_puts() {
+        true => ("memory", "refuses puts, because it is out of memory"),
+        false => ("memory_low", "is low on memory"),
+    };
+    let text =
+        format!("node {node} {state}: it uses {used} ({keys} for keys), and may use {max} of its {budget}");
+    let advice = "A node that lacks memory: delete keys, give it more memory, or add a node. Deleted keys of eventual \
+                  keyspaces free theirs after --reap-after. Reads and deletes go on. If the node uses far less than \
+                  it may, its memory is fragmented: restart it.";
+    Some(Finding::new(kind, text, advice).about(node).counting(memory.used_bytes))
 }
 
 pub(super) fn overloaded(row: &NodeStatus) -> Option<Finding> {

@@ -28,7 +28,7 @@ use super::certificates;
 use super::finding::{Finding, listed, what_to_do};
 use super::service::{Side, sides};
 use super::survey::{Survey, answered};
-use gtstore_protocol::ring::MemberState;
+use gtstore_protocol::ring::{Level, MemberState};
 use gtstore_protocol::types::{NodeId, Room};
 use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
 use links::Sight;
@@ -55,7 +55,17 @@ pub(crate) fn diagnose(survey: &Survey) -> Diagnosis {
     sights.retain(|sight| !evicted.contains_key(&sight.node));
     let no_room =
         self_reports(survey).filter(|row| row.vitals.room != Room::Enough && up.contains(&row.node));
-    let no_room: BTreeMap<NodeId, Room> = no_room.map(|row| (row.node, row.vitals.room)).collect();
+    let mut no_room: BTreeMap<NodeId, Room> = no_room.map(|row| (row.node, row.vitals.room)).collect();
+    let mut low_disks = no_room.clone();
+    for (node, _) in
+        answered(reports).filter(|(_, it)| it.memory.is_some_and(|it| it.pressure.refuses_puts()))
+    {
+        no_room.entry(node).or_insert(Room::Low);
+        // Below level 11 a node reports its lack of memory as a low disk.
+        if survey.table.as_ref().is_some_and(|table| table.level < Level::ELEVEN) {
+            low_disks.retain(|&other, room| other != node || *room == Room::Full);
+        }
+    }
     let sides = sides(survey, &no_room);
     let best = sides.iter().min_by_key(|side| (side.refused(), side.no_quorum.sectors.len()));
     let best = best.cloned().unwrap_or_default();
@@ -80,7 +90,8 @@ pub(crate) fn diagnose(survey: &Survey) -> Diagnosis {
     findings.extend(survey.table.iter().filter_map(|table| copies::stuck_resize(table, &up)));
     findings.extend(survey.table.iter().filter_map(copies::few_zones));
     findings.extend(refusals::stood_in(&best));
-    findings.extend(no_room.iter().map(machines::no_room));
+    findings.extend(low_disks.iter().map(machines::no_room));
+    findings.extend(answered(reports).filter_map(machines::memory));
     findings.extend(copies::owed(survey, &no_room, &up));
     findings.extend(copies::lacking(survey));
     findings.extend(self_reports(survey).filter_map(copies::damaged));

@@ -75,7 +75,8 @@ fn no_majority(keys: &Keys) -> Finding {
 fn no_writes(keys: &Keys) -> Finding {
     let (keyspaces, share) = (keys.keyspaces(), keys.share());
     let text = format!("puts to {keyspaces} fail in {share}: too few owners are up whose disks take them");
-    let advice = "Puts go on once enough owners are up whose disks have room and finish syncs.";
+    let advice =
+        "Puts go on once enough owners are up that have memory, and whose disks have room and finish syncs.";
     Finding::new("no_writes", text, advice).counting(keys.sectors.len() as u64)
 }
 

@@ -4,6 +4,7 @@ use super::*;
 use crate::checkup::Checkup;
 use crate::outlook::{json_outlook, verdict_of};
 use crate::survey::Dial;
+use gtstore_protocol::memory::{MemoryFigures, Pressure};
 use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Member, Sector, Slot, Table};
 use gtstore_protocol::types::{ClusterId, DiskUuid, Epoch, Health, Incarnation, KeyspaceId, SectorId};
 use gtstore_protocol::wire::client::v1::denials;
@@ -189,6 +190,24 @@ fn learners_are_no_majority_and_are_named_with_the_owner_that_they_wait_for() {
     let cause =
         "node 2 may have lost writes, as in a power cut, and cannot vote on strong keys without node 3";
     assert_eq!(texts(&survey)[1], cause);
+}
+
+#[test]
+fn a_node_warns_of_its_memory_before_it_refuses_puts() {
+    let mut survey =
+        Survey { table: table(&[&[1, 2, 3]], 0), ..survey(&[(1, &[UP; 3]), (2, &[UP; 3]), (3, &[UP; 3])]) };
+    let report = |pressure| {
+        let memory = Some(MemoryFigures { pressure, ..MemoryFigures::default() });
+        Ok(SelfReport { memory, ..SelfReport::default() })
+    };
+    survey.reports.insert(NodeId(1), report(Pressure::Ample));
+    assert!(texts(&survey).is_empty());
+    survey.reports.insert(NodeId(1), report(Pressure::Tight));
+    assert!(texts(&survey)[0].starts_with("node 1 is low on memory"));
+    survey.reports.insert(NodeId(1), report(Pressure::Short));
+    assert!(texts(&survey)[0].starts_with("node 1 refuses puts, because it is out of memory"));
+    survey.reports.insert(NodeId(2), report(Pressure::Short));
+    assert!(headline(&survey).starts_with("Unavailable: puts to keyspace default fail"));
 }
 
 #[test]

@@ -29,6 +29,15 @@ pub struct PasswordHash {
 #[derive(Default)]
 pub struct HashMemory(Vec<Block>);
 
+impl HashMemory {
+    /// Memory that goes back to the system when it is dropped. glibc always maps blocks of over 32 MiB separately, and
+    /// only the pages that a hash touches become resident.
+    #[must_use]
+    pub fn transient() -> Self {
+        Self(Vec::with_capacity((33 << 20) / size_of::<Block>()))
+    }
+}
+
 structs! {
     PasswordHash { cost: Cost, salt, digest }
 }
@@ -94,7 +103,7 @@ impl PasswordHash {
     pub fn new_in(password: &Secret, salt: u128, cost: (u32, u32), memory: &mut HashMemory) -> Option<Self> {
         let params = Params::new(cost.0, cost.1, 1, None).ok()?;
         if memory.0.len() < params.block_count() {
-            memory.0 = vec![Block::default(); params.block_count()];
+            memory.0.resize(params.block_count(), Block::default());
         }
         let (mut digest, password) = ([0; 32], password.expose().as_bytes());
         let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);

@@ -7,7 +7,7 @@ use super::options::Options;
 use super::pending::{Owner, Pending, RowId, Wait};
 use super::seals::Seals;
 use super::view::{Renames, View};
-use crate::limits::{REPAIR_STEP_MS_MAX, REQUESTS_BEFORE_REPAIR, UNOWED_ROWS_MAX};
+use crate::limits::{PENDING_BYTES_MAX, REPAIR_STEP_MS_MAX, REQUESTS_BEFORE_REPAIR, UNOWED_ROWS_MAX};
 use gtstore_protocol::limits::PENDING_ROWS_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId, Now, RequestId};
@@ -24,6 +24,8 @@ pub struct Base {
     /// The caller's list of outputs, while an input is handled.
     pub out: Vec<Output>,
     pub options: Options,
+    /// [`PENDING_BYTES_MAX`], lowered to suit the memory budget.
+    pub pending_bytes_max: usize,
     pub view: View,
     pub renames: Renames,
     pub seals: Seals,
@@ -54,6 +56,7 @@ impl Base {
         let pending = Pending::new(PENDING_ROWS_MAX, UNOWED_ROWS_MAX, reuse_ids);
         let (now, out, renames, disk_waits, table_checked_at, held_until) = Default::default();
         Self {
+            pending_bytes_max: options.budget.cap(PENDING_BYTES_MAX),
             classes: options.classes,
             events: Vec::new(),
             losses: Losses::default(),

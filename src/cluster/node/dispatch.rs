@@ -92,7 +92,11 @@ impl Node {
                 self.upkeep.erasures.answer(request, backup, &mut self.env).message()
             }
             Request::Erasure(Err(why)) => error(&format!("the request about an erasure is malformed: {why}")),
-            Request::SelfReport { with_condition } => self.self_report().to_reply(with_condition),
+            Request::SelfReport { with_condition, with_memory } => {
+                let mut report = self.self_report();
+                report.memory = report.memory.filter(|_| with_memory);
+                report.to_reply(with_condition)
+            }
             Request::StorageUse => self.storage_use().into_reply(),
             Request::Dump { keyspace, prefix, after } => self.dump(keyspace, prefix, after.clone()),
             Request::Transfers => ClientReply::Transfers(self.upkeep.transfers.status()),

@@ -76,6 +76,7 @@ use gtstore_access::AccessList;
 use gtstore_access::copy::NodeCopy;
 use gtstore_engine::{Engine, Storage};
 use gtstore_protocol::machine::Machine;
+use gtstore_protocol::memory::{Budget, Pressure};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Durability, Table};
 use gtstore_protocol::types::{Epoch, Fence, Health, Instant, Key, KeyspaceId, NodeId, Now, Shard, WallMs};
@@ -168,6 +169,24 @@ impl Node {
             report_at: Instant::default(),
             clients: 0,
         })
+    }
+
+    /// Takes a reading of the process's anonymous memory, which is 0 if unknown, and of its connections' buffers. The
+    /// node fits its cache to it, and refuses what has no room.
+    pub fn note_memory(&mut self, resident_bytes: u64, buffer_bytes: u64) {
+        self.env.replica.note_memory(resident_bytes, buffer_bytes, self.env.base.options.cache_bytes as u64);
+    }
+
+    /// The memory that the node may use.
+    #[must_use]
+    pub fn budget(&self) -> Budget {
+        self.env.base.options.budget
+    }
+
+    /// How close the node was to its budget at the last [reading](Self::note_memory).
+    #[must_use]
+    pub fn memory_pressure(&self) -> Pressure {
+        self.env.replica.pressure()
     }
 
     /// Applies the options that may change while the node runs: the limits on transfers and hints, and `leave_on_stop`.

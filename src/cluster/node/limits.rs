@@ -1,11 +1,13 @@
 //! The limits and intervals of a storage node, each with its reason.
 
+use crate::replica::Threshold;
 use gtstore_protocol::limits::erasure::REST_MS;
 use gtstore_protocol::limits::members::{GROUP_SILENT_MS, MESH_MEMBERS_MAX, REPORT_MS};
 use gtstore_protocol::limits::{
     ACTORS_MAX, CLIENT_REQUESTS_PER_TURN, LARGE_VALUE_BYTES_MAX, LINK_BYTES_MAX, PENDING_ROWS_MAX,
     REAPED_AT_ONCE, REPLICAS_MAX, STRONG_FRAME_BYTES_MAX,
 };
+use gtstore_protocol::memory::Pressure;
 use gtstore_values::limits::{RECEIPTS_MAX, REDIS_BATCH_REPLY_BYTES_MAX};
 
 /// Most actors in a key's context after a put. An actor is one incarnation of a node; trimming keeps their number low.
@@ -33,6 +35,21 @@ pub(crate) const UNOWED_ROWS_MAX: usize = 4 * PENDING_ROWS_MAX;
 /// Most bytes of keys and values held by requests that were forwarded or wait for a disk read. Writes coordinated
 /// here are already in the engine and do not count.
 pub(crate) const PENDING_BYTES_MAX: usize = 256 << 20;
+/// The part of the memory budget that is left to the program's code and the kernel's buffers. A cgroup counts them, but
+/// the process's anonymous memory does not.
+pub(crate) const MEMORY_UNSEEN_BYTES: u64 = 8 << 20;
+/// The stages of memory pressure, in ascending order. The quarter above the refusal of puts is for deletes, copies from
+/// peers, bursts between two readings, and the page cache.
+pub(crate) const MEMORY_STAGES: [Threshold; 4] = [
+    Threshold { pressure: Pressure::Tight, used: 60, resident: 80 },
+    Threshold { pressure: Pressure::Short, used: 75, resident: 85 },
+    Threshold { pressure: Pressure::Scarce, used: 80, resident: 90 },
+    Threshold { pressure: Pressure::Last, used: 85, resident: 95 },
+];
+/// A stage of memory pressure ends this far below its threshold, so that it does not flip with every key.
+pub(crate) const MEMORY_HYSTERESIS_PERCENT: u64 = 5;
+/// The share of the memory budget that the cache may fill up to. It is gone well before puts are refused.
+pub(crate) const CACHE_PERCENT_MAX: u64 = 65;
 /// Most write ids that a node remembers, as coordinator or replica. They let it deduplicate a repeated request,
 /// and recognise a late first attempt whose retry already ran elsewhere. At 100,000 writes a second this covers
 /// 2.6 seconds, more than the default timeout. The table grows on demand, to about 25 MiB.

@@ -1,5 +1,6 @@
 //! The settings that a storage node is started with.
 
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::types::Instant;
 use gtstore_values::events::Classes;
@@ -17,7 +18,9 @@ pub struct Options {
     pub zone: String,
     /// Share of the data relative to other members; 100 by default.
     pub weight: u16,
-    /// Bytes of values kept in memory.
+    /// The memory that the node may use for everything.
+    pub budget: Budget,
+    /// Most bytes of cached values. The cache shrinks if the budget has no room for that many.
     pub cache_bytes: usize,
     /// The size of the pages of large collections. Only tests choose another than
     /// [`gtstore_values::limits::PAGE_BYTES`].

@@ -10,11 +10,12 @@ use crate::limits::{DUMP_BYTES_MAX, DUMP_KEY_BUFFER_BYTES, DUMP_LOOKED_MAX};
 use bytes::BytesMut;
 use gtstore_engine::{FIRST_UNCOUNTED, Kind, Outline};
 use gtstore_protocol::limits::DUMP_ENTRIES_MAX;
+use gtstore_protocol::memory::MemoryFigures;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::Copies;
 use gtstore_protocol::ring::tag_of;
+use gtstore_protocol::ring::{Copies, Level};
 use gtstore_protocol::types::{
-    Epoch, Health, Incarnation, Key, KeyspaceId, Lived, NodeId, SectorId, Shard, WallMs,
+    Epoch, Health, Incarnation, Key, KeyspaceId, Lived, NodeId, Room, SectorId, Shard, WallMs,
 };
 use gtstore_protocol::wire::client::{
     ClientReply, ClusterStatus, ContactInfo, DumpEntry, Figures, HintStatus, NodeStatus, Rejection, cursor,
@@ -33,6 +34,8 @@ pub struct NodeMetrics {
     pub strong: StrongCounts,
     /// The node's disk space.
     pub disk: DiskFigures,
+    /// The node's memory.
+    pub memory: MemoryFigures,
     /// The clients' requests that the node has refused as overload since it started.
     pub refused: u64,
     /// The age of the last backup that the node took part in, in milliseconds.
@@ -70,6 +73,8 @@ impl Node {
             enforced: self.env.replica.enforced_fence(),
             reaped: self.env.replica.reaped_stamp(),
             outdated_since: self.env.replica.outdated_since(),
+            lacks_memory: self.memory_pressure().refuses_puts()
+                && self.env.base.view.level() >= Level::ELEVEN,
             vitals: self.vitals(),
             is_behind: self.env.is_behind,
         }
@@ -103,6 +108,7 @@ impl Node {
         NodeMetrics {
             strong: self.strong_counts(),
             disk,
+            memory: self.env.replica.memory_figures(),
             refused,
             backup_age_ms,
             log_bytes,
@@ -214,6 +220,8 @@ impl Node {
             .max(replica.trust.unreaped.len())
             .max(replica.voter.learning.len())
             .max(anti_entropy.sectors_uncompared(&self.env));
+        // Below level 11 a heartbeat cannot name memory, so peers are told of a low disk, which they treat alike.
+        let is_short_unsaid = replica.pressure().refuses_puts() && base.view.level() < Level::ELEVEN;
         Vitals {
             epoch: base.view.epoch(),
             keys: replica.engine.key_counts().0,
@@ -223,7 +231,7 @@ impl Node {
             damaged: u16::try_from(replica.engine.quarantined_sectors(sectors)).unwrap_or(u16::MAX),
             forgetful: u32::try_from(uncompared).unwrap_or(u32::MAX),
             repairs: u32::try_from(anti_entropy.repairs_left()).unwrap_or(u32::MAX),
-            room: replica.room(),
+            room: if is_short_unsaid { replica.room().max(Room::Low) } else { replica.room() },
             refused: traffic.admission.lately(base.now.mono),
         }
     }
@@ -252,6 +260,7 @@ impl Node {
             clock_offset_ms: peers.clocks.own_offset_ms(base.now),
             manager_clock_offset_ms: peers.clocks.manager_offset_ms(base.now),
             condition: self.condition(),
+            memory: Some(replica.memory_figures()),
         }
     }
 

@@ -43,6 +43,8 @@ pub(crate) struct Appender {
     /// The log positions up to which everything is known to be written (`written_position`) and synced (`watermark`).
     written_position: u64,
     watermark: u64,
+    /// Unwritten bytes at which the log is behind.
+    pub(crate) waiting_bytes_max: u64,
 }
 
 /// The result of appending a record.
@@ -68,6 +70,7 @@ impl Appender {
             segment_salt: settings.segment_salt,
             is_sealed: false,
             next_ticket: Ticket(1),
+            waiting_bytes_max: WAITING_BYTES_MAX,
             unwritten: VecDeque::new(),
             unsynced: VecDeque::new(),
             written: Ticket(0),
@@ -147,7 +150,7 @@ impl Appender {
 
     /// Whether the write backlog exceeds its limit in bytes or requests.
     pub(crate) fn is_behind(&self) -> bool {
-        self.next_position - self.written_position > WAITING_BYTES_MAX
+        self.next_position - self.written_position > self.waiting_bytes_max
             || self.unwritten.len() > WAITING_REQUESTS_MAX
     }
 

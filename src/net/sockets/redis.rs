@@ -47,7 +47,7 @@ impl Net {
         let queued = found.queued();
         let Phase::Redis(redis) = &mut found.phase else { return Unsent::default() };
         redis.flow = flow;
-        redis.is_backed_up |= queued > REDIS_UNSENT_BYTES_MAX;
+        redis.is_backed_up |= queued > self.room.budget.cap(REDIS_UNSENT_BYTES_MAX);
         let is_backed_up = redis.is_backed_up;
         if found.readable && found.may_read() {
             self.mark_ready(conn);
@@ -128,7 +128,7 @@ impl Net {
                 self.lingering.push_back((Instant::now() + REDIS_LINGER, conn));
             }
             Flow::Reads | Flow::Waits => {
-                if redis.is_backed_up && queued <= REDIS_UNSENT_BYTES_MAX / 2 {
+                if redis.is_backed_up && queued <= self.room.budget.cap(REDIS_UNSENT_BYTES_MAX) / 2 {
                     redis.is_backed_up = false;
                     self.pending.push(NetEvent::Redis { conn, event: RedisEvent::Drained });
                 }

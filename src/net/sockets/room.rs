@@ -10,13 +10,14 @@
 //! Memory is reserved for a whole frame before its body is read, so that the frame can always complete. Clients
 //! cannot use up the nodes' allowance.
 //!
-//! While unread replies exceed their cap, clients with unread replies are not read from, and those that read almost
-//! nothing are disconnected. Above twice the cap, the client with the largest backlog is disconnected too.
+//! While unread replies exceed `unread_max`, clients with unread replies are not read from, and those that read almost
+//! nothing are disconnected. Above twice as much, the client with the largest backlog is disconnected too.
 
 use super::conn::{Arriving, Conn};
 use super::{Net, lookup, now_if_due};
 use crate::limits::{ARRIVING_BYTES_MAX, UNREAD_BYTES_MAX, UNREAD_BYTES_MIN, UNREAD_TIMEOUT};
 use gtstore_protocol::limits::FRAME_TIMEOUT;
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::types::ConnId;
 use std::time::{Duration, Instant};
 
@@ -37,6 +38,8 @@ pub(super) struct Room {
     /// Total bytes of unread client replies, as of each connection's last write.
     unread: usize,
     unread_sweep_at: Instant,
+    /// The memory budget by which the caps are lowered.
+    pub(super) budget: Budget,
     pub(super) arriving_max: usize,
     pub(super) frame_timeout: Duration,
     pub(super) unread_max: usize,
@@ -53,9 +56,10 @@ impl Room {
             sweep_at: Instant::now(),
             unread: 0,
             unread_sweep_at: Instant::now(),
+            budget: Budget::default(),
             arriving_max: ARRIVING_BYTES_MAX,
             frame_timeout: FRAME_TIMEOUT,
-            unread_max: UNREAD_BYTES_MAX,
+            unread_max: UNREAD_BYTES_MAX / 2,
             unread_timeout: UNREAD_TIMEOUT,
         }
     }
@@ -100,6 +104,22 @@ impl Room {
 }
 
 impl Net {
+    /// Lowers the caps on buffers to suit a memory budget. The next flush closes the clients that are over them.
+    pub fn set_budget(&mut self, budget: Budget) {
+        if std::mem::replace(&mut self.room.budget, budget) != budget {
+            self.room.arriving_max = budget.cap(ARRIVING_BYTES_MAX);
+            self.room.unread_max = budget.cap(UNREAD_BYTES_MAX) / 2;
+            self.room.has_grown = true;
+        }
+    }
+
+    /// The bytes of unread replies and of HTTP buffers. Arriving frames do not count, because their memory is only
+    /// reserved.
+    #[must_use]
+    pub fn buffer_bytes(&self) -> usize {
+        self.room.unread + self.web_bytes
+    }
+
     /// Reserves memory for a connection's large frame. Returns false if the connection must wait.
     pub(super) fn reserve_frame(&mut self, conn: ConnId) -> bool {
         let Some(found) = lookup(&mut self.conns, conn) else { return false };

@@ -94,7 +94,7 @@ impl Net {
                 Ok(None)
                     if web.state == State::Listens
                         && web.decoder.held() > HTTP_HEAD_BYTES_MAX
-                        && self.web_bytes > HTTP_BYTES_MAX =>
+                        && self.web_bytes > self.room.budget.cap(HTTP_BYTES_MAX) =>
                 {
                     Err(Fault::NO_ROOM)
                 }
@@ -172,7 +172,7 @@ impl Net {
     /// Bytes that HTTP connections may still buffer in total. The caller must keep responses within this.
     #[must_use]
     pub fn web_room(&self) -> usize {
-        HTTP_BYTES_MAX.saturating_sub(self.web_bytes)
+        self.room.budget.cap(HTTP_BYTES_MAX).saturating_sub(self.web_bytes)
     }
 
     /// Queues the response to the request in flight, for the next [`flush`](Self::flush). A closed connection is
@@ -259,7 +259,7 @@ impl Net {
         }
         let is_stranger_behind = found.stranger.is_some() && queued > 0;
         self.weigh_web(conn);
-        if is_stranger_behind && self.web_bytes > HTTP_STRANGER_BYTES_MAX {
+        if is_stranger_behind && self.web_bytes > self.room.budget.scale(HTTP_STRANGER_BYTES_MAX) {
             self.end(conn, &"it has not logged in, and does not read its answers");
         }
     }

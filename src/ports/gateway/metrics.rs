@@ -17,6 +17,7 @@ use gtstore_node::{BoundMetrics, DiskFigures, NodeMetrics, StrongCounts};
 use gtstore_protocol::client::{Answer, Call, Target};
 use gtstore_protocol::histogram::{Histogram, end_us};
 use gtstore_protocol::http::Response;
+use gtstore_protocol::memory::MemoryFigures;
 use gtstore_protocol::types::{ClusterId, NodeId, Room, WallMs};
 use gtstore_protocol::wire::client::{
     ClientReply, ClientRequest, ClusterStatus, Figures, HintStatus, ProcessFigures, TransferStatus,
@@ -185,6 +186,7 @@ impl Text {
     fn node(&mut self, node: &NodeMetrics, troubles: &Troubles) {
         self.strong(&node.strong);
         self.disk(&node.disk);
+        self.memory(&node.memory);
         self.one(
             "gtstore_log_bytes",
             "Size of this node's log on the disk, garbage included.",
@@ -310,6 +312,18 @@ impl Text {
         self.one("gtstore_refused_lately", help, vitals.refused);
         let help = "Whether the disk has room for more values.";
         self.one("gtstore_disk_has_room", help, u8::from(vitals.room == Room::Enough));
+    }
+
+    fn memory(&mut self, memory: &MemoryFigures) {
+        self.one("gtstore_memory_budget_bytes", "Memory that this node may use.", memory.budget_bytes);
+        self.one("gtstore_memory_used_bytes", "Memory in use, without the cache.", memory.used_bytes);
+        let help = "Memory in use from which puts are refused.";
+        self.one("gtstore_memory_used_max_bytes", help, memory.used_bytes_max);
+        let help = "Memory of keys, dead keys, hints and the values of memory keyspaces.";
+        self.one("gtstore_memory_key_bytes", help, memory.key_bytes);
+        self.one("gtstore_memory_cache_bytes", "Memory of cached values.", memory.cache_bytes);
+        let help = "0 with enough memory, 1 if it is low, and 2 to 4 if puts are refused.";
+        self.one("gtstore_memory_pressure", help, memory.pressure as u8);
     }
 
     fn disk(&mut self, disk: &DiskFigures) {

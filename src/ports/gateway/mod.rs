@@ -110,6 +110,7 @@ use gtstore_protocol::client::{self, Call, CallId, Client, Outcome, Routing, Tar
 use gtstore_protocol::http::{Fault, Method, Request, Response};
 use gtstore_protocol::limits::{HTTP_BODY_BYTES_MAX, HTTP_BYTES_MAX, REQUEST_TTL_MS};
 use gtstore_protocol::machine::Machine;
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::types::{ClientId, ConnId, Instant, Now, RequestId};
 use gtstore_protocol::wire::client::ClientReply;
 use gtstore_protocol::wire::watch::{Subject, WatchFrom};
@@ -185,6 +186,8 @@ pub struct Gateway {
     has_nodes: bool,
     /// Bytes that the connections may still buffer.
     free_bytes: usize,
+    /// The memory budget by which `free_bytes` is capped.
+    pub(crate) budget: Budget,
     /// Bytes of values read for requests in flight.
     value_bytes: usize,
 }
@@ -339,6 +342,7 @@ impl Gateway {
             is_exposed: false,
             has_nodes: options.holds_keys,
             free_bytes: HTTP_BYTES_MAX,
+            budget: Budget::default(),
             value_bytes: 0,
             options,
         }

@@ -146,6 +146,7 @@ fn status_of_reason(reason: Rejection) -> (u16, &'static str) {
         Rejection::Stopping => (503, "stopping"),
         Rejection::HintsFull => (503, "hints_full"),
         Rejection::DiskFull { .. } => (503, "disk_full"),
+        Rejection::OutOfMemory => (503, "out_of_memory"),
         Rejection::KeyspaceFull => (503, "keyspace_full"),
         Rejection::Unreadable { .. } => (503, "unreadable"),
         Rejection::Unconfirmed => (504, "unknown_outcome"),

@@ -175,7 +175,7 @@ impl Gateway {
         let (conn, text) = (ConnId(id), text_of(batch));
         let Some(subject) = self.streams.subjects.get(&conn).cloned() else { return };
         // Half of the memory stays for other requests.
-        if text.len() > HTTP_HEAD_BYTES_MAX && self.free_bytes < HTTP_BYTES_MAX / 2 {
+        if text.len() > HTTP_HEAD_BYTES_MAX && self.free_bytes < self.budget.cap(HTTP_BYTES_MAX) / 2 {
             out.push(Output::EndStream { conn, bytes: COME_BACK.into() });
             return self.end_stream(now, conn, out);
         }

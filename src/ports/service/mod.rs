@@ -35,6 +35,7 @@ use gtstore_protocol::client::{self, watcher};
 use gtstore_protocol::http::{Fault, Request, Response};
 use gtstore_protocol::limits::access::CLIENT_SEEN_LATELY_MS;
 use gtstore_protocol::machine::Machine;
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::secret::Secret;
@@ -156,6 +157,13 @@ impl Service {
     pub fn set_list(&mut self, cx: &mut Context<'_>, list: Arc<AccessList>, is_exposed: bool) {
         self.in_auth(cx, |auth, cx| auth.set_list(cx, list));
         self.gateway.iter_mut().for_each(|gateway| gateway.is_exposed = is_exposed);
+    }
+
+    /// Lowers the caps on the memory of clients to suit a budget.
+    pub fn set_budget(&mut self, budget: Budget) {
+        (self.watches.budget, self.visits.budget) = (budget, budget);
+        self.gateway.iter_mut().for_each(|gateway| gateway.budget = budget);
+        self.redis.iter_mut().for_each(|redis| redis.sessions.set_budget(budget));
     }
 
     /// Replaces the names that HTTP answers to.

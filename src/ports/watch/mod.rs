@@ -26,6 +26,7 @@ use crate::limits::{
 use gtstore_access::{Keys, Need};
 use gtstore_node::{Isolation, Node};
 use gtstore_protocol::limits::watch::WATCH_WAIT_MS;
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{ConnId, Epoch, Instant, Now, RequestId};
@@ -48,6 +49,7 @@ pub type Name = (ConnId, RequestId);
 #[derive(Debug, Default)]
 pub struct Watches {
     planted: Planted,
+    pub(crate) budget: Budget,
     watches: BTreeMap<u32, Watch>,
     serials: BTreeMap<Name, u32>,
     last_serial: u32,
@@ -322,7 +324,10 @@ impl Watches {
         }
         let weight = watch.session.weight();
         self.weight = self.weight + weight - std::mem::replace(&mut watch.weight, weight);
-        if self.weight > WATCH_TOTAL_BYTES_MAX && weight > WATCH_SPARED_BYTES_MAX && watch.asked.is_none() {
+        if self.weight > self.budget.cap(WATCH_TOTAL_BYTES_MAX)
+            && weight > WATCH_SPARED_BYTES_MAX
+            && watch.asked.is_none()
+        {
             let name = watch.name;
             return self.end(name);
         }

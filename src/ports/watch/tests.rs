@@ -142,6 +142,7 @@ fn options() -> Options {
         allow_fault_injection: false,
         garbage_bytes: 0,
         disk_reserve_bytes: 1000,
+        budget: Default::default(),
         chance: 1,
         boot_id: 1,
         planted: Planted::NONE,

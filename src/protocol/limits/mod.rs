@@ -148,6 +148,12 @@ pub const HTTP_BODY_BYTES_MAX: usize = 2 << 20;
 /// Most bytes buffered by all HTTP connections, in both directions. Above it, bodies and values larger than a
 /// request head are refused. Small requests continue, and completed writes are still acknowledged.
 pub const HTTP_BYTES_MAX: usize = 128 << 20;
+/// The memory budget from which a node's caps on buffers have their full size. Below it they shrink in proportion.
+pub const BUDGET_BYTES_AMPLE: u64 = 4 << 30;
+/// The least that a small memory budget leaves of a cap on buffers: two HTTP bodies, or four values of 1 MiB.
+pub const CAP_BYTES_MIN: usize = 4 << 20;
+/// One script or reply takes at most the memory budget divided by this number, because a few may be built at once.
+pub const REQUEST_BUDGET_PART: u64 = 16;
 /// How long an HTTP connection may be idle before the server closes it. A request that is sent just as the server
 /// closes fails, so the other side should close first. Proxies, load balancers and client pools do that after one to
 /// ten minutes.

@@ -1,8 +1,9 @@
 //! What a node knows about its readiness, clock, disk and reaping, for `/readyz`, `/metrics`, `health` and `status`.
 
-use super::field::List;
-use super::layout::structs;
+use super::field::{List, Plain, Trailing};
+use super::layout::{enums, structs};
 use crate::limits::{KEYSPACES_MAX, MEMBERS_MAX, SECTORS_MAX};
+use crate::memory::{MemoryFigures, Pressure};
 use crate::types::{KeyspaceId, NodeId, SectorId, Shard};
 use std::collections::BTreeSet;
 
@@ -27,6 +28,8 @@ pub struct SelfReport {
     pub backlog: Backlog,
     /// Conditions that keep the node from serving, or soon will.
     pub condition: Condition,
+    /// The node's memory; `None` if the node or the program that asks is of release 0.2.0 or older.
+    pub memory: Option<MemoryFigures>,
 }
 
 /// The progress of removing tombstones and expired values (reaping) in the shards that a node leads.
@@ -73,11 +76,16 @@ pub struct Shards {
 structs! {
     SelfReport {
         is_stopping, awaited: List<MEMBERS_MAX>, learners, too_far: List<MEMBERS_MAX>, clock_offset_ms,
-        manager_clock_offset_ms, backlog, condition,
+        manager_clock_offset_ms, backlog, condition, memory: Trailing<Plain>,
     }
+    MemoryFigures { budget_bytes, used_bytes, key_bytes, cache_bytes, used_bytes_max, pressure }
     Backlog { waiting, reaped, awaited: List<MEMBERS_MAX>, excluded: List<MEMBERS_MAX> }
     Condition { dead_keys, disk_stall_ms, backlog_ms, prepared_age_ms, learning, withheld, backup_age_ms }
     Shards { keyspaces: List<KEYSPACES_MAX>, sectors: List<SECTORS_MAX> }
+}
+
+enums! {
+    Pressure, "memory pressure" { 0 => Ample, 1 => Tight, 2 => Short, 3 => Scarce, 4 => Last }
 }
 
 impl Shards {
@@ -119,5 +127,14 @@ mod tests {
         let condition = Condition { dead_keys: 5, ..Condition::default() };
         let report = SelfReport { condition, ..SelfReport::default() };
         assert_eq!(report.to_reply(false), ClientReply::Table(Bytes::from_static(&[0; 39])));
+    }
+
+    #[test]
+    fn the_memory_follows_the_report_that_older_programs_know() {
+        let memory =
+            Some(MemoryFigures { used_bytes: 7, pressure: Pressure::Short, ..MemoryFigures::default() });
+        let report = SelfReport { memory, ..SelfReport::default() };
+        assert_eq!(report.to_reply(false), SelfReport::default().to_reply(false));
+        assert_eq!(SelfReport::from_reply(report.to_reply(true)), Some(report));
     }
 }

@@ -1,18 +1,43 @@
 //! The threads that compute the slow hashes of passwords. The login code decides which thread checks which password.
 
-use crate::limits::{GUESSES_NICE, WRONG_PASSWORD_REST_MS_MAX, WRONG_PASSWORD_REST_TIMES};
+use crate::limits::{
+    GUESSES_NICE, HASH_KEEPING_BUDGET_BYTES_MIN, WRONG_PASSWORD_REST_MS_MAX, WRONG_PASSWORD_REST_TIMES,
+};
 use gtstore_access::{HashMemory, PasswordHash};
 use gtstore_ports::auth::Checker;
 use gtstore_protocol::limits::access::PASSWORD_COST;
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::secret::Secret;
 use mio::Waker;
 use std::io;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// The event loop's handles to the threads, one for each [`Checker`]. Dropping this ends the threads.
-pub(crate) struct Checkers([Thread; Checker::ALL.len()]);
+pub(crate) struct Checkers {
+    threads: [Thread; Checker::ALL.len()],
+    thrift: Arc<Thrift>,
+}
+
+/// Lets the threads of a node with little memory hash one at a time, and free the memory after each hash.
+#[derive(Default)]
+struct Thrift {
+    is_on: AtomicBool,
+    turn: Mutex<()>,
+}
+
+impl Thrift {
+    fn run<T>(&self, kept: &mut HashMemory, hash: impl FnOnce(&mut HashMemory) -> T) -> T {
+        if !self.is_on.load(Ordering::Relaxed) {
+            return hash(kept);
+        }
+        let _turn = self.turn.lock();
+        let mut memory = HashMemory::transient();
+        hash(&mut memory)
+    }
+}
 
 struct Thread {
     questions: Sender<(Job, Secret)>,
@@ -29,33 +54,42 @@ enum Job {
 impl Checkers {
     /// Starts the threads, which wake the loop after each check.
     pub(crate) fn start(waker: &Arc<Waker>) -> io::Result<Self> {
-        let [usual, guesses] = Checker::ALL.map(|checker| Thread::start(Arc::clone(waker), checker));
-        Ok(Self([usual?, guesses?]))
+        let thrift = Arc::<Thrift>::default();
+        let [usual, guesses] =
+            Checker::ALL.map(|checker| Thread::start(Arc::clone(waker), checker, Arc::clone(&thrift)));
+        Ok(Self { threads: [usual?, guesses?], thrift })
+    }
+
+    pub(crate) fn set_budget(&self, budget: Budget) {
+        self.thrift.is_on.store(budget.bytes < HASH_KEEPING_BUDGET_BYTES_MIN, Ordering::Relaxed);
     }
 
     pub(crate) fn begin(&self, by: Checker, hash: PasswordHash, password: Secret) {
         // The send cannot fail, because the thread ends only when this sender is dropped.
-        let _ = self.0[by as usize].questions.send((Job::Verify(hash), password));
+        let _ = self.threads[by as usize].questions.send((Job::Verify(hash), password));
     }
 
     /// Queues a new password to be hashed.
     pub(crate) fn hash(&self, password: Secret, salt: u128) {
-        let _ = self.0[Checker::Usual as usize].questions.send((Job::Hash { salt }, password));
+        let _ = self.threads[Checker::Usual as usize].questions.send((Job::Hash { salt }, password));
     }
 
     /// Takes the result for the oldest password queued by `hash`, if it is finished.
     pub(crate) fn hashed(&self) -> Option<Option<PasswordHash>> {
-        self.0[Checker::Usual as usize].hashes.try_recv().ok()
+        self.threads[Checker::Usual as usize].hashes.try_recv().ok()
     }
 
     /// The checks that have finished, each with whether its password was right.
     pub(crate) fn finished(&self) -> impl Iterator<Item = (Checker, bool)> {
-        Checker::ALL.into_iter().zip(&self.0).filter_map(|(by, it)| Some((by, it.answers.try_recv().ok()?)))
+        Checker::ALL
+            .into_iter()
+            .zip(&self.threads)
+            .filter_map(|(by, it)| Some((by, it.answers.try_recv().ok()?)))
     }
 }
 
 impl Thread {
-    fn start(waker: Arc<Waker>, checker: Checker) -> io::Result<Self> {
+    fn start(waker: Arc<Waker>, checker: Checker, thrift: Arc<Thrift>) -> io::Result<Self> {
         let ((questions, asked), (answer, answers)) = (mpsc::channel(), mpsc::channel());
         let (hashed, hashes) = mpsc::channel();
         let name = if checker == Checker::Guesses { "guesses" } else { "passwords" };
@@ -64,7 +98,7 @@ impl Thread {
             if checker == Checker::Guesses && cfg!(target_os = "linux") {
                 let _ = rustix::process::nice(GUESSES_NICE);
             }
-            work(&asked, &answer, &hashed, &waker);
+            work(&asked, &answer, &hashed, &waker, &thrift);
         })?;
         Ok(Self { questions, answers, hashes })
     }
@@ -75,6 +109,7 @@ fn work(
     answers: &Sender<bool>,
     hashes: &Sender<Option<PasswordHash>>,
     waker: &Waker,
+    thrift: &Thrift,
 ) {
     let mut memory = HashMemory::default();
     for (job, password) in questions {
@@ -82,13 +117,15 @@ fn work(
             Job::Verify(hash) => hash,
             Job::Hash { salt } => {
                 // A failed send is ignored: it only means that the event loop has exited.
-                let _ = hashes.send(PasswordHash::new_in(&password, salt, PASSWORD_COST, &mut memory));
+                let _ = hashes.send(
+                    thrift.run(&mut memory, |it| PasswordHash::new_in(&password, salt, PASSWORD_COST, it)),
+                );
                 let _ = waker.wake();
                 continue;
             }
         };
         let began = Instant::now();
-        let is_right = hash.verify(&password, &mut memory);
+        let is_right = thrift.run(&mut memory, |it| hash.verify(&password, it));
         let rest = began.elapsed() * WRONG_PASSWORD_REST_TIMES;
         if answers.send(is_right).is_err() {
             return;

@@ -104,9 +104,12 @@ table! {
     TRANSFER_BYTES_PER_SECOND = node("transfer-bytes-per-second", ANY_SIZE,
         "bytes of moving sectors sent in a second; 0: as many as clients leave room for")
         .usually(Usual::Number(0)).reloads();
+    MEMORY_BYTES = node("memory-bytes", Text("SIZE", crate::memory::check_budget),
+        "memory for keys, cache and clients together, as 4GiB or 25%. Near it, puts are refused")
+        .told("all RAM, or the cgroup limit");
     CACHE_BYTES = node("cache-bytes", Size(0, usize::MAX as u64),
-        "memory for cached values, as 512MiB. Keys are extra, and `memory` keyspaces may use as much again")
-        .told("a quarter of RAM or of the cgroup limit");
+        "most memory for cached values, as 512MiB. `memory` keyspaces may use as much again")
+        .told("a quarter of the memory budget");
     HINT_BYTES = node("hint-bytes", ANY_SIZE, "disk for the hints of each node that is away")
         .usually(Usual::Number(HINT_BYTES_MAX)).reloads();
     COMPARE_EVERY = node("compare-every", Seconds(0),

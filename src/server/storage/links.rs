@@ -5,6 +5,7 @@ use ahash::AHashMap;
 use gtstore_net::sockets::Net;
 use gtstore_node::io::{Input, Lane};
 use gtstore_protocol::limits::LINK_BYTES_MAX;
+use gtstore_protocol::memory::{Budget, Pressure};
 use gtstore_protocol::types::{ConnId, Instant, NodeId, RequestId};
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::hello::{Hello, Identity, Role, Server, Welcome};
@@ -25,13 +26,26 @@ pub(super) enum Line {
 pub(super) struct Links {
     lines: BTreeMap<Line, Dialer>,
     conns: AHashMap<ConnId, Line>,
+    /// Queued bytes above which a link is closed.
+    queued_max: usize,
 }
 
 impl Links {
     /// Starts with only the manager's connection, which tries these addresses in turn.
     pub(super) fn new(managers: Vec<String>, now: Instant) -> Self {
         let dialer = Dialer::new("the manager".to_owned(), managers, now);
-        Self { lines: BTreeMap::from([(Line::Manager, dialer)]), conns: AHashMap::new() }
+        Self {
+            lines: BTreeMap::from([(Line::Manager, dialer)]),
+            conns: AHashMap::new(),
+            queued_max: LINK_BYTES_MAX,
+        }
+    }
+
+    /// Lowers the cap on a link's queue while memory is scarce. It is not lowered earlier, because a healthy peer may
+    /// be sent a burst of large values.
+    pub(super) fn limit_queues(&mut self, budget: Budget, pressure: Pressure) {
+        self.queued_max =
+            if pressure >= Pressure::Scarce { budget.cap(LINK_BYTES_MAX) } else { LINK_BYTES_MAX };
     }
 
     /// What this connection is for, if it was dialed here.
@@ -155,11 +169,12 @@ impl Links {
         } else {
             net.send(conn, request, message);
         }
-        if net.queued(conn) <= LINK_BYTES_MAX {
+        let queued_max = self.queued_max;
+        if net.queued(conn) <= queued_max {
             return None;
         }
         net.close(conn);
-        self.lost(conn, now, &format_args!("over {LINK_BYTES_MAX} bytes wait to be sent to it"))
+        self.lost(conn, now, &format_args!("over {queued_max} bytes wait to be sent to it"))
     }
 }
 

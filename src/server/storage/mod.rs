@@ -4,6 +4,7 @@
 //! connections carry requests from clients and peers. Dialed connections (`links`) carry replies from peers and
 //! messages from the manager.
 
+mod budget;
 mod disk;
 mod first;
 mod inspect;
@@ -23,6 +24,7 @@ use super::read_thread::Readers;
 use super::server::{self, Server, listen};
 use super::settings::{self as shared, Reloads};
 use super::turn::Driver;
+use budget::Meter;
 use first::{Taken, look_for_first};
 use gtstore_access::copy::NodeCopy;
 use gtstore_access::sync::ToNode;
@@ -138,6 +140,7 @@ fn run_once(
         is_announced: false,
         links: Links::new(seeds, server.now.mono),
         relays: Relays::default(),
+        meter: Meter::default(),
         inputs: VecDeque::new(),
         outputs: Vec::new(),
         taken: None,
@@ -164,6 +167,7 @@ struct Process<'a> {
     /// Connections that we dial.
     links: Links,
     relays: Relays,
+    meter: Meter,
     /// Queued inputs for the node that result from its own outputs: closed links, and completed disk reads.
     inputs: VecDeque<Input>,
     /// A buffer for the node's outputs, kept to reuse its allocation.
@@ -179,6 +183,10 @@ impl Driver for Process<'_> {
         if let Some(addrs) = self.node.table().and_then(|table| self.managers.follow(table)) {
             server.set_managers(&addrs);
             self.links.set_managers(addrs);
+        }
+        if self.meter.look(server, &mut self.node) {
+            self.relays.budget = self.node.budget().under(self.node.memory_pressure());
+            self.links.limit_queues(self.node.budget(), self.node.memory_pressure());
         }
         server.tend_activity(&mut self.node);
         let (net, now) = (&mut server.net, server.now.mono);

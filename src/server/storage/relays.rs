@@ -6,6 +6,7 @@
 use crate::limits::HELD_RELAY_BYTES_MAX;
 use gtstore_net::sockets::Net;
 use gtstore_protocol::limits::{LARGE_WRITE_BYTES_MIN, READ_BYTES_PER_TURN};
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::types::{ConnId, RequestId};
 use gtstore_protocol::wire::client::{DataReply, DataResult};
 use gtstore_protocol::wire::peer::PeerReply;
@@ -16,6 +17,7 @@ use std::collections::{BTreeMap, VecDeque};
 pub(super) struct Relays {
     held: BTreeMap<ConnId, VecDeque<(RequestId, PeerReply)>>,
     bytes: usize,
+    pub(super) budget: Budget,
 }
 
 impl Relays {
@@ -24,7 +26,8 @@ impl Relays {
         let bytes = value_bytes(reply);
         // Beyond the cap, replies are queued directly. The connection then backs up, and the peer's requests are no
         // longer read.
-        let may_wait = bytes > LARGE_WRITE_BYTES_MIN && self.bytes + bytes <= HELD_RELAY_BYTES_MAX;
+        let may_wait =
+            bytes > LARGE_WRITE_BYTES_MIN && self.bytes + bytes <= self.budget.cap(HELD_RELAY_BYTES_MAX);
         if may_wait && (self.held.contains_key(&conn) || !has_room(net, conn)) {
             self.bytes += bytes;
             self.held.entry(conn).or_default().push_back((request, reply.clone()));

@@ -7,7 +7,7 @@ use super::redis;
 use crate::certs;
 use crate::files::Files;
 use crate::limits::{GARBAGE_SEGMENTS, LEFTOVERS_EVERY_MS};
-use crate::memory::memory_bytes;
+use crate::memory;
 use crate::ports::web;
 use crate::settings::{self, Addr, Configured, Server, Setting, Values, table};
 use gtstore_access::certs::Invitation;
@@ -89,6 +89,7 @@ impl Configured for Settings {
             (&table::ADVERTISE_REDIS, redis.map(|addr| self.redis.advertised(addr, &outer))),
             (&table::ADVERTISE_CLIENTS, Some(outer)),
             (&table::DATA_DIR, Some(self.data_dir(listen).display().to_string())),
+            (&table::MEMORY_BYTES, Some(format!("{}MiB", self.node.budget.bytes >> 20))),
             (&table::CACHE_BYTES, Some(format!("{}MiB", self.node.cache_bytes >> 20))),
         ];
         derived.into_iter().filter_map(|(setting, text)| Some((setting, text?))).collect()
@@ -189,7 +190,10 @@ impl Settings {
             files.total_bytes().map_err(|error| format!("cannot see the size of the disk: {error}"))?;
         let (disk_reserve_bytes, segment_bytes) = self.disk.sizes(total);
         let (cache, reserve) = (human_bytes(self.node.cache_bytes as u64), human_bytes(disk_reserve_bytes));
-        log::info!("the cache holds up to {cache}, and the disk's reserve is {reserve}");
+        let budget = human_bytes(self.node.budget.bytes);
+        log::info!(
+            "the memory budget is {budget}, the cache holds up to {cache}, and the disk's reserve is {reserve}"
+        );
         Ok(node::Options {
             addr: self.advertised(bound),
             client_addr: self.client_addr(bound),
@@ -210,14 +214,16 @@ impl Settings {
 }
 
 fn given_options(values: &Values) -> node::Options {
+    let budget = memory::budget(values.text(&table::MEMORY_BYTES).as_deref());
     // By default the cache gets a quarter of the memory, which leaves the rest for the index and the page cache.
-    let quarter = || usize::try_from(memory_bytes() / 4).unwrap_or(usize::MAX);
+    let quarter = || usize::try_from(budget.bytes / 4).unwrap_or(usize::MAX);
     node::Options {
         zone: values.text(&table::ZONE).unwrap_or_default(),
         weight: values.number(&table::WEIGHT).unwrap_or_default(),
         manual: values.flag(&table::MANUAL),
         leave_on_stop: values.flag(&table::LEAVE_ON_STOP),
         transfer_bytes_per_second: values.number(&table::TRANSFER_BYTES_PER_SECOND).unwrap_or_default(),
+        budget,
         cache_bytes: values.number(&table::CACHE_BYTES).unwrap_or_else(quarter),
         scrub_bytes_per_second: values.number(&table::SCRUB_BYTES_PER_SECOND).unwrap_or_default(),
         classes: Classes::parse(values.text(&table::REDIS_NOTIFY).unwrap_or_default().as_bytes())
@@ -331,6 +337,7 @@ mod tests {
             ("--http-role voter", "--http-role"),
             ("--http-role follower --http off", "--http off"),
             ("--http-keyspace a/b", "--http-keyspace"),
+            ("--memory-bytes 1MiB", "32MiB or more"),
             ("--cache-bytes x", "--cache-bytes"),
             ("--disk-reserve-bytes 1,5G", "--disk-reserve-bytes"),
             ("--disk-quota-bytes 100", "8MiB or more"),

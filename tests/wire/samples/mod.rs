@@ -311,6 +311,7 @@ fn saying(first: u32) -> Heartbeat {
         enforced: Fence(47),
         reaped: Stamp(87),
         outdated_since: Some(Fence(46)),
+        lacks_memory: false,
         vitals: vitals(first),
         is_behind: false,
     }

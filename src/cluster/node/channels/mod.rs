@@ -183,7 +183,7 @@ impl Channels {
             if nodes == 0 {
                 detach(&mut item);
             }
-            let number = link.outbound.push(now, item.clone());
+            let number = link.outbound.push(now, item.clone(), env.base.options.budget);
             link.asked.extend(ticket.map(|ticket| Wait { number, ticket, since: now }));
             nodes += 1;
         }

@@ -9,6 +9,7 @@ use crate::limits::{
     CHANNELS_KEPT_BYTES_MAX, CHANNELS_KEPT_MS, CHANNELS_RESEND_MS_MAX, CHANNELS_RESEND_MS_MIN,
 };
 use gtstore_protocol::limits::channels::WINDOW_BYTES;
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::types::{Incarnation, Instant};
 use gtstore_protocol::wire::peer::{Interest, Item, Post, Receipt};
 use std::collections::VecDeque;
@@ -36,10 +37,10 @@ pub(super) struct Outbound {
 
 impl Outbound {
     /// Adds an item, and returns its number.
-    pub(super) fn push(&mut self, now: Instant, item: Item) -> u64 {
+    pub(super) fn push(&mut self, now: Instant, item: Item, budget: Budget) -> u64 {
         self.bytes += item.bytes();
         self.items.push_back((now, item));
-        while self.bytes > CHANNELS_KEPT_BYTES_MAX {
+        while self.bytes > budget.cap(CHANNELS_KEPT_BYTES_MAX) && self.items.len() > 1 {
             self.drop_first();
         }
         self.floor + self.items.len() as u64 - 1

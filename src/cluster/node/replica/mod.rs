@@ -20,6 +20,7 @@ mod fences;
 mod frames;
 mod hints;
 mod ledger;
+mod memory;
 mod raise;
 mod read;
 mod reap;
@@ -60,6 +61,8 @@ use gtstore_protocol::version::{KeyMarks, Object, VersionVector};
 use gtstore_protocol::wire::codec::DecodeError;
 use gtstore_protocol::wire::peer::{PeerReply, Refusal};
 use ledger::Ledger;
+use memory::Gauge;
+pub(crate) use memory::Threshold;
 use recent::RecentWrites;
 pub use space::DiskFigures;
 use space::Space;
@@ -89,6 +92,7 @@ pub struct Replica {
     seq: u64,
     gate: SyncGate<Ack>,
     space: Space,
+    memory: Gauge,
     fences: Fences,
     /// The disk request that last wrote `fences`.
     fences_ticket: Ticket,
@@ -137,6 +141,7 @@ impl Replica {
             let _ = raised.note_loss(storage, options.boot_id);
         }
         let (mut engine, found) = opened.map_err(|error| error.to_string())?;
+        engine.limit_backlog(options.budget);
         raised.log_read(storage, options.boot_id, found.next_position)?;
         log_recovery(&found, engine.unsettled_damage());
         let mut replica = Self {
@@ -147,13 +152,14 @@ impl Replica {
             voter: Voter::default(),
             identity: raised.identity,
             clock: HybridClock::default(),
-            recent: RecentWrites::default(),
+            recent: RecentWrites::new(options.budget),
             ledger: Ledger::default(),
             identity_ticket: Ticket::default(),
             next_identity: None,
             seq: 0,
             gate: SyncGate::default(),
             space: Space::new(options.disk_reserve_bytes),
+            memory: Gauge::new(options.budget),
             fences: Fences::read(storage)?,
             fences_ticket: Ticket::default(),
             joined: Joined::default(),

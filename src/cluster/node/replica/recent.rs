@@ -4,10 +4,12 @@ use crate::limits::REPLY_TABLE_MAX;
 use crate::pending::RowId;
 use gtstore_engine::HashedKey;
 use gtstore_engine::lookup::Lookup;
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::types::{Dot, OpId};
 use std::hash::{Hash, Hasher};
 
-/// The last [`REPLY_TABLE_MAX`] writes that this node coordinated or stored.
+/// The last [`REPLY_TABLE_MAX`] writes that this node coordinated or stored. Below a memory budget of 1 GiB they are
+/// fewer, so that they take about a fortieth of it.
 #[derive(Debug)]
 pub struct RecentWrites(Lookup<WriteName, Applied>);
 
@@ -43,13 +45,11 @@ impl Hash for WriteName {
     }
 }
 
-impl Default for RecentWrites {
-    fn default() -> Self {
-        Self(Lookup::new(REPLY_TABLE_MAX))
-    }
-}
-
 impl RecentWrites {
+    pub(super) fn new(budget: Budget) -> Self {
+        Self(Lookup::new(budget.scale(4 * REPLY_TABLE_MAX).min(REPLY_TABLE_MAX)))
+    }
+
     /// Remembers a write that this node coordinates.
     pub fn note_own(&mut self, name: WriteName, dot: Dot, row: RowId) {
         self.0.insert(name, Applied { dot, row: Some(row) });

@@ -1,4 +1,4 @@
-//! Refuses writes in stages as free disk space shrinks, so that the disk does not fill up.
+//! Refuses writes in stages as free disk space or memory shrinks, so that neither fills up.
 //!
 //! ```text
 //! Enough --free below the reserve--> Low: no puts; deletes, copies from peers and reads go on
@@ -9,10 +9,14 @@
 //! ```
 //! The reserve is for deletes, without which a full disk could never be emptied, and for compaction, which rewrites a
 //! segment's live records before it removes the segment.
+//!
+//! Memory has the same three stages, which `memory.rs` decides: see [`Pressure`].
 
 use super::Replica;
+use super::memory::Reading;
 use gtstore_engine::DiskEvent;
 use gtstore_protocol::limits::SPACE_PERCENT_TIGHT;
+use gtstore_protocol::memory::{MemoryFigures, Pressure};
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Dot, Room, WallMs};
 use gtstore_protocol::version::{Content, Object, ObjectRef};
@@ -108,6 +112,22 @@ fn is_deleted(object: &Object) -> bool {
 }
 
 impl Replica {
+    /// Takes a reading of the memory, and fits the cache into what is left, up to `cache_bytes`.
+    pub fn note_memory(&mut self, resident: u64, buffer_bytes: u64, cache_bytes: u64) {
+        let held = self.engine.memory();
+        let buffers = held.buffer_bytes + buffer_bytes;
+        self.memory.look(Reading { keys: held.index_bytes, cache: held.cache_bytes, buffers, resident });
+        self.engine.set_cache_bytes(self.memory.cache_bytes_max().min(cache_bytes));
+    }
+
+    pub fn pressure(&self) -> Pressure {
+        self.memory.pressure()
+    }
+
+    pub fn memory_figures(&self) -> MemoryFigures {
+        self.memory.figures()
+    }
+
     /// The state of the disk, as the node reports it.
     pub fn room(&self) -> Room {
         self.space.room()
@@ -130,18 +150,26 @@ impl Replica {
         Some(DiskSpace { data_bytes: live_bytes + index_bytes, room_bytes })
     }
 
-    /// Whether an object from a move, a hint or a repair fits on the disk and, for a `memory` keyspace, in memory. Both
-    /// limits are more generous than for puts.
+    /// Whether an object from a move, a hint or a repair fits on the disk and in memory. The limits are more generous
+    /// than for puts.
     pub fn takes_copy(&self, object: &Object, durability: Durability) -> bool {
         let has_memory =
             || durability != Durability::Memory || !self.engine.is_memory_used_up() || is_deleted(object);
-        self.space.takes_copy(object) && has_memory()
+        let is_in_budget = match self.pressure() {
+            Pressure::Ample | Pressure::Tight | Pressure::Short => true,
+            Pressure::Scarce => is_deleted(object),
+            Pressure::Last => false,
+        };
+        self.space.takes_copy(object) && is_in_budget && has_memory()
     }
 
     /// Refuses a client's write that has no room, before anything is stored.
     pub fn check_space(&self, is_delete: bool, durability: Durability) -> Result<(), Rejection> {
         if self.engine.is_disk_behind(durability) {
             return Err(Rejection::Overloaded);
+        }
+        if !is_delete && self.pressure().refuses_puts() {
+            return Err(Rejection::OutOfMemory);
         }
         if durability == Durability::Memory && !is_delete && self.engine.is_memory_full() {
             return Err(Rejection::Overloaded);
@@ -162,7 +190,8 @@ impl Replica {
         if self.engine.is_disk_behind(durability) {
             return Err(Refusal::Overloaded);
         }
-        if self.space.is_full || adds_value && self.space.is_last { Err(Refusal::Full) } else { Ok(()) }
+        let is_last = self.space.is_last || self.pressure() == Pressure::Last;
+        if self.space.is_full || adds_value && is_last { Err(Refusal::Full) } else { Ok(()) }
     }
 
     /// Whether there is room for a coordinator's write `dot`, or for the whole object if there is no dot.
@@ -181,7 +210,7 @@ impl Replica {
         if durability == Durability::Memory && !is_delete && self.engine.is_memory_full() {
             return false;
         }
-        self.space.takes(is_delete)
+        self.space.takes(is_delete) && (is_delete || !self.pressure().refuses_puts())
     }
 }
 

@@ -9,6 +9,7 @@ use crate::base::{Base, Requester};
 use crate::pending::RowId;
 use gtstore_engine::{HashedKey, Outline, Prefetch, Ticket};
 use gtstore_protocol::limits::PREFETCHED_KEYS;
+use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Dot, Fence, Key, KeyspaceId, NodeId};
@@ -175,7 +176,9 @@ impl Replica {
             return Err(Refusal::Overloaded);
         }
         let object = &self.verify(record)?;
-        if !self.has_space_for(object, record.write.map(|(_, dot)| dot), durability) {
+        // Even a tombstone takes memory if its key is new here.
+        let is_one_too_many = self.pressure() == Pressure::Last && !self.engine.has(key);
+        if is_one_too_many || !self.has_space_for(object, record.write.map(|(_, dot)| dot), durability) {
             return Err(Refusal::Full);
         }
         if self.planted.is(Mutant::DropReplicaWrite) {

@@ -11,6 +11,7 @@ use crate::invariants::ensure;
 use crate::view::View;
 use gtstore_engine::{HashedKey, Outline, Prefetch, Ticket, Votes};
 use gtstore_protocol::limits::{PREFETCHED_KEYS, REAPED_AT_ONCE, SECTORS_MAX};
+use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Ballot, Epoch, Key, KeyspaceId, Room, SectorId, Shard};
@@ -156,7 +157,8 @@ impl Replica {
                 return AGREED.into();
             }
             Motion::Accept(frame) | Motion::Hold(frame) | Motion::Adopt(frame) | Motion::Learn(frame) => {
-                let adds_value = matches!(motion, Motion::Accept(_) | Motion::Hold(_))
+                let must_not_learn = matches!(motion, Motion::Learn(_)) && self.pressure() == Pressure::Last;
+                let adds_value = (must_not_learn || matches!(motion, Motion::Accept(_) | Motion::Hold(_)))
                     && frame.entries().filter_map(|entry| entry.envelope).any(|it| !it.is_tombstone());
                 let is_meant = if frame.keyspace == keyspace { Ok(()) } else { Err(Refusal::Unreadable) };
                 is_meant.and(self.check_space_for_vote(adds_value, durability))

@@ -37,7 +37,6 @@ use super::env::Env;
 use super::io::Output;
 use super::pending::{Event, Owner, RowId};
 use super::replica::WriteName;
-use crate::limits::PENDING_BYTES_MAX;
 use bounds::Bounds;
 use confirm::{Added, Confirm};
 use forward::Forward;
@@ -241,6 +240,7 @@ impl Requests {
                 reason @ (Rejection::NoQuorum
                 | Rejection::HintsFull
                 | Rejection::DiskFull { .. }
+                | Rejection::OutOfMemory
                 | Rejection::Unreadable { .. }),
             )) if is_from_client => self.forward(to, request, checked, Some(reason), env),
             Err(NotBegun::Refused(reason)) => to.send(checked.refusal(reason, env), env),
@@ -259,7 +259,7 @@ impl Requests {
         let limits = env.table().filter(|_| is_of_redis).map(|table| table.limits_named(request.keyspace));
         let bytes_max = limits.map_or(VALUE_BYTES_MAX, |limits| limits.command_bytes_max());
         let begun = deadline.and_then(|deadline| match request.transaction() {
-            _ if self.is_full(env) || env.base.pending.owed_bytes() > PENDING_BYTES_MAX => {
+            _ if self.is_full(env) || env.base.pending.owed_bytes() > env.base.pending_bytes_max => {
                 Err(Rejection::Overloaded)
             }
             Some((_, value)) if value.len() > bytes_max => Err(Rejection::TransactionTooLarge),
@@ -367,7 +367,7 @@ impl Requests {
     }
 
     fn is_full(&self, env: &Env) -> bool {
-        env.base.pending.is_full() || self.held_bytes + self.strong.jobs.bytes() > PENDING_BYTES_MAX
+        env.base.pending.is_full() || self.held_bytes + self.strong.jobs.bytes() > env.base.pending_bytes_max
     }
 
     /// A write that this node coordinates and has not answered yet.

@@ -17,6 +17,7 @@ mod leaving;
 mod leftovers;
 mod lifetimes;
 mod lives;
+mod memory;
 mod pressure;
 mod raising;
 mod reaping;
@@ -266,6 +267,7 @@ pub(super) fn options(addr: &str) -> Options {
         allow_fault_injection: true,
         garbage_bytes: 0,
         disk_reserve_bytes: 1000,
+        budget: Default::default(),
         chance: 1,
         boot_id: 1,
         planted: Planted::NONE,

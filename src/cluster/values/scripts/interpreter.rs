@@ -8,6 +8,7 @@ use crate::limits::{REDIS_SCRIPT_BYTES_MAX, REDIS_SCRIPT_MEMORY_BYTES_MAX, REDIS
 use crate::reply::Reply;
 use gtstore_lua::mlua::{self, Table, Value};
 use gtstore_lua::{Failure, KeyHash, Limits, Sandbox};
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::Instant;
 use std::cell::{OnceCell, RefCell};
@@ -16,10 +17,6 @@ use std::rc::Rc;
 pub(super) const TOO_LONG: Reply = Reply::fixed_error(
     "ERR the script was ended, because it ran for too long; nothing was changed; do less in one call",
 );
-const TOO_LARGE: Reply = Reply::fixed_error(
-    "ERR the script was ended, because it needed over 64 MiB of memory; nothing was changed; do less in one call",
-);
-const _: () = assert!(REDIS_SCRIPT_MEMORY_BYTES_MAX == 64 << 20);
 
 /// Runs scripts, and keeps those compiled that were used lately. Nothing that one script does is seen by the next.
 #[derive(Default)]
@@ -28,6 +25,7 @@ pub struct Interpreter {
     clock: Option<fn() -> Instant>,
     /// The cluster's feature level when this interpreter was created. It decides how Lua hashes table keys.
     level: Option<Level>,
+    budget: Budget,
     /// The recently used scripts. A text that does not compile is kept with its error.
     compiled: RefCell<Recent<Result<Rc<Compiled>, Reply>>>,
 }
@@ -49,6 +47,13 @@ impl Interpreter {
     #[must_use]
     pub fn new(clock: Option<fn() -> Instant>, level: Level) -> Self {
         Self { clock, level: Some(level), ..Self::default() }
+    }
+
+    /// Lowers the memory of running and of compiled scripts to suit a node's budget.
+    #[must_use]
+    pub fn within(mut self, budget: Budget) -> Self {
+        (self.budget, self.compiled.get_mut().budget) = (budget, budget);
+        self
     }
 
     /// Whether scripts give the results here that they give on the other nodes of a cluster at this level.
@@ -81,7 +86,8 @@ impl Interpreter {
         let (compiled, Machine { sandbox, hook }) = (self.find(bound.digest, bound.text)?, self.machine()?);
         // The scripts of a MULTI share the limit.
         let steps = REDIS_SCRIPT_STEPS_MAX.saturating_sub(view.work().steps());
-        let (limits, seed) = (Limits { steps, memory_bytes: REDIS_SCRIPT_MEMORY_BYTES_MAX }, view.draw());
+        let memory_bytes = self.budget.per_request(REDIS_SCRIPT_MEMORY_BYTES_MAX);
+        let (limits, seed) = (Limits { steps, memory_bytes }, view.draw());
         let may_write = may_write && compiled.may_write;
         let mut bridge = Bridge::new(view, sandbox.budget(), bound.grants.as_ref(), may_write);
         let ran = sandbox.lua().scope(|scope| {
@@ -92,7 +98,11 @@ impl Interpreter {
             Ok(value) => convert::to_reply(&value, bridge.protocol, bridge.view.work(), sandbox.budget()),
             Err(Failure::Raised { value, line }) => Ok(raised(&value, bound.digest, line)),
             Err(Failure::TooLong) => Err(TOO_LONG),
-            Err(Failure::TooLarge) => Err(TOO_LARGE),
+            Err(Failure::TooLarge) => Err(Reply::error(format!(
+                "ERR the script was ended, because it needed over {} MiB of memory; nothing was changed; do less in \
+                 one call",
+                memory_bytes >> 20
+            ))),
         };
         bridge.finish(reply)
     }

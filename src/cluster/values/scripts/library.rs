@@ -4,6 +4,7 @@ use super::{Digest, Script};
 use crate::limits::{REDIS_SCRIPT_BYTES_MAX, REDIS_SCRIPTS_BYTES};
 use crate::reply::Reply;
 use bytes::Bytes;
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::types::Key;
 use gtstore_protocol::wire::peer::Address;
 use std::collections::BTreeMap;
@@ -25,6 +26,7 @@ pub(super) struct Recent<T> {
     new: BTreeMap<Digest, (T, usize)>,
     old: BTreeMap<Digest, (T, usize)>,
     new_bytes: usize,
+    pub(super) budget: Budget,
 }
 
 impl Library {
@@ -47,6 +49,16 @@ impl Library {
         }))
     }
 
+    /// Lowers the room for scripts to suit a node's memory budget.
+    pub fn set_budget(&mut self, budget: Budget) {
+        self.0.budget = budget;
+    }
+
+    /// Forgets all scripts.
+    pub fn clear(&mut self) {
+        self.0 = Recent { budget: self.0.budget, ..Recent::default() };
+    }
+
     pub fn find(&mut self, digest: Digest) -> Option<Script> {
         self.0.get(digest).map(|text| Script { digest, text })
     }
@@ -60,14 +72,14 @@ impl Library {
 
 impl<T> Default for Recent<T> {
     fn default() -> Self {
-        Self { new: BTreeMap::new(), old: BTreeMap::new(), new_bytes: 0 }
+        Self { new: BTreeMap::new(), old: BTreeMap::new(), new_bytes: 0, budget: Budget::default() }
     }
 }
 
 impl<T: Clone> Recent<T> {
     /// Adds an item that is not in the cache.
     pub(super) fn insert(&mut self, digest: Digest, item: T, text_bytes: usize) {
-        if self.new_bytes >= REDIS_SCRIPTS_BYTES / 2 {
+        if self.new_bytes >= (self.budget.scale(REDIS_SCRIPTS_BYTES) / 2).max(2 * REDIS_SCRIPT_BYTES_MAX) {
             (self.old, self.new_bytes) = (std::mem::take(&mut self.new), 0);
         }
         self.new_bytes += text_bytes.max(SCRIPT_BYTES_MIN);

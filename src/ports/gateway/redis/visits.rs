@@ -12,6 +12,7 @@ use crate::limits::{HTTP_LISTENERS_MAX, HTTP_REDIS_BYTES_MAX, HTTP_REDIS_MS, HTT
 use crate::redis::run::Database;
 use crate::redis::session::{ConnAction, Sessions};
 use gtstore_access::{Caller, Role};
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{ConnId, Instant, RequestId};
 use gtstore_protocol::wire::codec::Writer;
@@ -32,6 +33,7 @@ pub(crate) struct Visits {
     arrived: Vec<(Name, Option<Caller>, Posted)>,
     visits: BTreeMap<ConnId, Visit>,
     count: u64,
+    pub(crate) budget: Budget,
     steps: Vec<(ConnId, Step)>,
     /// Responses, for the service to take.
     pub(crate) served: Vec<(Name, Served)>,
@@ -90,7 +92,7 @@ impl Visits {
         let held = |visit: &Visit| {
             if let Purpose::Pipeline(dialogue) = &visit.purpose { dialogue.bytes() } else { 0 }
         };
-        let room = HTTP_REDIS_BYTES_MAX.saturating_sub(self.visits.values().map(held).sum());
+        let room = self.budget.cap(HTTP_REDIS_BYTES_MAX).saturating_sub(self.visits.values().map(held).sum());
         let step = match self.visits.get_mut(&conn).map(|visit| &mut visit.purpose) {
             Some(Purpose::Pipeline(dialogue)) => dialogue.hear(Replies(&bytes), room),
             Some(Purpose::Listen(listener)) => listener.hear(Replies(&bytes)),

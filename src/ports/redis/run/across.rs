@@ -230,7 +230,7 @@ impl Across {
         }
         let keys = self.snapshots.values().flat_map(Snapshot::marks).count();
         if keys > REDIS_TRANSACTION_KEYS_MAX
-            || self.snapshots.values().map(Snapshot::bytes).sum::<usize>() > REDIS_COMBINED_BYTES_MAX
+            || self.snapshots.values().map(Snapshot::bytes).sum::<usize>() > cx.cap(REDIS_COMBINED_BYTES_MAX)
         {
             return self.give_up(Rejection::TransactionTooLarge, cx);
         }

@@ -186,7 +186,10 @@ impl Batches {
             // These refusals may not apply to every command of the batch, so each is retried as a task of its own. A
             // full disk still allows reads and pops. The limit on values applies to each command separately. A lost
             // majority may concern only the sector to which the batch was addressed.
-            Rejection::DiskFull { .. } | Rejection::ValueTooLarge { .. } | Rejection::MajorityLost => {
+            Rejection::DiskFull { .. }
+            | Rejection::OutOfMemory
+            | Rejection::ValueTooLarge { .. }
+            | Rejection::MajorityLost => {
                 let (last, others): (Vec<_>, Vec<_>) =
                     runs.into_iter().partition(|run| matches!(run.submission.reply_to, ReplyTo::LastRun(_)));
                 others.into_iter().for_each(|run| self.end(run.submission, None));

@@ -70,7 +70,7 @@ pub(super) fn refusal(reason: Rejection) -> Reply {
         | Rejection::Unreadable { .. } => (Fate::Transient, "CLUSTERDOWN"),
         // This state does not end by itself, so a blocked command fails instead of waiting.
         Rejection::MajorityLost => (Fate::Refused, "CLUSTERDOWN"),
-        Rejection::DiskFull { .. } | Rejection::HintsFull => (Fate::Refused, "OOM"),
+        Rejection::DiskFull { .. } | Rejection::OutOfMemory | Rejection::HintsFull => (Fate::Refused, "OOM"),
         Rejection::EmptyKey
         | Rejection::KeyTooLong { .. }
         | Rejection::TooManySiblings { .. }

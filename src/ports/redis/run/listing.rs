@@ -103,7 +103,7 @@ impl Task for Listing {
             Stage::Checking(keys) => {
                 for (key, answer) in keys.into_iter().zip(answers) {
                     kind_in(answer, cx.local.is_eventual(&self.database))?
-                        .map_or(Ok(()), |kind| self.add(key, kind))?;
+                        .map_or(Ok(()), |kind| self.add(key, kind, cx))?;
                 }
             }
             Stage::Deleting => {}
@@ -235,7 +235,7 @@ impl Listing {
             steps += listed.key.len() * pattern.as_ref().map_or(0, Bytes::len);
             let key = client_name(listed.key);
             match pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, &key)) {
-                true if listed.is_sure && !needs_kind => self.add(key, Kind::String)?,
+                true if listed.is_sure && !needs_kind => self.add(key, Kind::String, cx)?,
                 true => unsure.push(key),
                 false => {}
             }
@@ -254,7 +254,7 @@ impl Listing {
     }
 
     /// Takes a key that exists and matches the pattern. Its kind matters only to SCAN with TYPE.
-    fn add(&mut self, key: Key, kind: Kind) -> Result<(), Reply> {
+    fn add(&mut self, key: Key, kind: Kind, cx: &TaskContext<'_>) -> Result<(), Reply> {
         match &self.goal {
             Goal::Scan(scan) if !scan.admits(kind) => return Ok(()),
             Goal::Size | Goal::Flush { .. } => {}
@@ -266,7 +266,7 @@ impl Listing {
             }
         }
         self.found += 1;
-        if self.bytes > REDIS_REPLY_BYTES_MAX { Err(reply_too_large()) } else { Ok(()) }
+        if self.bytes > cx.cap(REDIS_REPLY_BYTES_MAX) { Err(reply_too_large()) } else { Ok(()) }
     }
 
     /// Asks for the next page, or ends.

@@ -73,6 +73,7 @@ use eventual::Eventual;
 use flights::{Failed, Flights, Owner};
 use general::general_task;
 use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::splitmix::SplitMix;
 use gtstore_protocol::types::{Instant, RequestId};
 use gtstore_protocol::wire::client::{DataReply, DataResult, Rejection};
@@ -110,6 +111,8 @@ pub struct Runner {
     open_jobs: usize,
     random: SplitMix,
     scripts: Interpreter,
+    /// The node's memory budget, as of the latest step of a task.
+    budget: Budget,
 }
 
 /// A task in progress, with the requests of its current step.
@@ -148,6 +151,7 @@ impl Runner {
             done: Vec::new(),
             open_jobs: 0,
             scripts: Interpreter::default(),
+            budget: Budget::default(),
             random: SplitMix((options.id.0 >> 64) as u64),
         }
     }
@@ -318,8 +322,9 @@ impl Runner {
         let answers = running.answers.drain(..).flatten().collect();
         let answers = running.failure.take().map_or(Ok(answers), Err);
         let level = local.table.map(|table| table.level).unwrap_or_default();
+        self.budget = local.node.budget();
         if !self.scripts.suits(level) {
-            self.scripts = Interpreter::new(local.node.script_clock(), level);
+            self.scripts = Interpreter::new(local.node.script_clock(), level).within(self.budget);
         }
         let scripts = &self.scripts;
         match running.task.step(answers, &TaskContext { local: *local, scripts, seed, age_ms }) {
@@ -402,7 +407,7 @@ impl Runner {
         running.in_flight -= 1;
         running.bytes += answer.as_ref().map_or(0, Answer::bytes);
         match answer {
-            Ok(_) if running.bytes > REDIS_REPLY_BYTES_MAX => {
+            Ok(_) if running.bytes > self.budget.per_request(REDIS_REPLY_BYTES_MAX) => {
                 running.failure = Some(Rejection::TransactionTooLarge);
             }
             Ok(answer) => running.answers[place] = Some(answer),

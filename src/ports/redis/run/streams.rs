@@ -72,7 +72,7 @@ pub(super) struct StreamByStream {
 }
 
 impl Task for StreamByStream {
-    fn step(&mut self, answers: Answers, _: &TaskContext<'_>) -> Result<Next, Reply> {
+    fn step(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         let reply =
             answers.map_err(refusal).and_then(|mut answers| answers.pop().map(only_reply).transpose());
         self.bytes += reply.iter().flatten().map(Reply::weight).sum::<usize>();
@@ -86,7 +86,7 @@ impl Task for StreamByStream {
             }
             Ok(Some(_) | None) => {}
         }
-        Ok(match self.unasked.next().filter(|_| self.bytes < REDIS_REPLY_BYTES_MAX / 2) {
+        Ok(match self.unasked.next().filter(|_| self.bytes < cx.cap(REDIS_REPLY_BYTES_MAX) / 2) {
             Some((key, call)) => {
                 Next::Fetch(vec![Ask::batch(&self.database, &key, Head::default().run_all(&[call], 1))])
             }

@@ -79,6 +79,11 @@ pub(super) struct TaskContext<'a> {
 }
 
 impl TaskContext<'_> {
+    /// Lowers a cap on the task's memory to suit the node's budget.
+    pub(super) fn cap(&self, bytes_max: usize) -> usize {
+        self.local.node.budget().per_request(bytes_max)
+    }
+
     /// The cluster's time, or this node's if that is unknown. No TTL may start at this node's time.
     pub(super) fn time(&self) -> WallMs {
         self.local.time.unwrap_or(self.local.now.wall)

@@ -169,6 +169,7 @@ fn node_options() -> gtstore_node::Options {
         allow_fault_injection: false,
         garbage_bytes: 0,
         disk_reserve_bytes: 0,
+        budget: Default::default(),
         chance: 1,
         boot_id: 1,
         planted: Planted::NONE,

@@ -54,6 +54,7 @@ use bytes::BytesMut;
 use core::net::SocketAddr;
 use gtstore_access::{Caller, Refusal};
 use gtstore_protocol::limits::FRAME_BYTES_FREE;
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::transport::Unsent;
 use gtstore_protocol::types::{ConnId, Instant, Now};
 use gtstore_protocol::wire::codec::Writer;
@@ -107,6 +108,12 @@ impl Sessions {
     pub fn new(options: Options, now: Instant) -> Self {
         let (sessions, touched, timers) = Default::default();
         Self { sessions, shared: Shared::new(options, now), touched, timers, held_bytes: 0 }
+    }
+
+    /// Lowers the caps on requests, unread messages and scripts to suit a memory budget.
+    pub fn set_budget(&mut self, budget: Budget) {
+        self.shared.budget = budget;
+        self.shared.scripts.set_budget(budget);
     }
 
     /// A client at `peer` has connected to `local`. Without a `caller` it may do everything.
@@ -293,7 +300,7 @@ impl Sessions {
             let replies = if is_kept { &mut Writer::default() } else { &mut session.out };
             let (added, Unsent { bytes, is_backed_up }) = (replies.len(), send(conn, replies, action));
             let is_over = session.stage != Stage::Open;
-            if session.subscriber.overflows(added, bytes, session.out.len()) && !is_over {
+            if session.subscriber.overflows(added, bytes, session.out.len(), self.shared.budget) && !is_over {
                 log::warn!(
                     "the Redis subscriber at {} is closed: it has not read {bytes} bytes",
                     session.peer
@@ -356,7 +363,7 @@ impl Sessions {
     /// Runs one session, and updates its counted memory and its timer.
     fn serve(&mut self, now: Now, host: &dyn Host, session: &mut Session) {
         session.is_runnable = false;
-        let is_crowded = self.held_bytes > REDIS_HELD_BYTES_MAX;
+        let is_crowded = self.held_bytes > self.shared.budget.cap(REDIS_HELD_BYTES_MAX);
         let mut cx = Context { now, host, session, others: &mut self.sessions, shared: &mut self.shared };
         let wake_at = serve::serve(&mut cx).into_iter().chain(cx.session.cork(now.mono)).min();
         let held = cx.session.held();

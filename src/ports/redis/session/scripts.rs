@@ -14,7 +14,7 @@ use bytes::Bytes;
 use gtstore_access::{Need, Role};
 use gtstore_values::call::Call;
 use gtstore_values::reply::Reply;
-use gtstore_values::scripts::{self, Digest, Grants, Library, NO_SCRIPT, Script, is_lock_script};
+use gtstore_values::scripts::{self, Digest, Grants, NO_SCRIPT, Script, is_lock_script};
 use gtstore_values::table::Flags;
 
 const ROLE: Need<'static> = Need::Role(Role::Scripts);
@@ -93,7 +93,7 @@ pub(super) fn begin(cx: &mut Context<'_>, call: &Call) -> Result<ScriptJob, Repl
         // A script's limits end it long before anybody could ask to kill it.
         ("script|kill", _) => Err(Reply::fixed_error("NOTBUSY No scripts in execution right now.")),
         (_, mode @ ([] | [_])) if mode.iter().all(is_mode) => {
-            cx.shared.scripts = Library::default();
+            cx.shared.scripts.clear();
             Ok(ScriptJob::Flush(cx.session.caller.clone()))
         }
         _ => Err(Reply::fixed_error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")),

@@ -16,6 +16,7 @@ use crate::redis::run::{Database, Job, JobId, Watched};
 use core::net::SocketAddr;
 use gtstore_access::{Caller, Keys, Need, Refusal};
 use gtstore_protocol::limits::{FRAME_BYTES_FREE, READ_BYTES_PER_TURN, REQUESTS_PER_CONNECTION_PER_TURN};
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::types::{ConnId, Instant, Now};
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::hello::Login;
@@ -44,6 +45,7 @@ pub(super) struct Shared {
     /// The latest CLIENT ID.
     pub(super) last_id: u64,
     pub(super) scripts: Library,
+    pub(super) budget: Budget,
     pub(super) activity: Activity,
     pub(super) hub: Hub,
     pub(super) pause: Pause,
@@ -222,6 +224,7 @@ impl Shared {
             started: now,
             last_id: 0,
             scripts: Library::default(),
+            budget: Budget::default(),
             activity: Activity::default(),
             hub: Hub::default(),
             pause: Pause::default(),

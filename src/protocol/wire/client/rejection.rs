@@ -42,6 +42,7 @@ pub enum Rejection {
     OverLimit,
     KeyspaceFull,
     MajorityLost,
+    OutOfMemory,
 }
 
 /// Whether a refused write was applied.
@@ -129,7 +130,9 @@ impl Rejection {
             | Self::Unreadable { .. }
             | Self::Contended
             | Self::Sealed => (Fault::Cluster, Retry::Soon, Outcome::Failed),
-            Self::HintsFull | Self::DiskFull { .. } => (Fault::Cluster, Retry::WithSpace, Outcome::Failed),
+            Self::HintsFull | Self::DiskFull { .. } | Self::OutOfMemory => {
+                (Fault::Cluster, Retry::WithSpace, Outcome::Failed)
+            }
             Self::Unconfirmed => (Fault::Cluster, Retry::WithTime, Outcome::Unknown),
             Self::Expired => (Fault::Cluster, Retry::WithTime, Outcome::Failed),
             Self::HistoryFull { .. } | Self::KeyspaceFull | Self::MajorityLost => {
@@ -259,6 +262,10 @@ impl fmt::Display for Rejection {
                 f.write_str("the manager neither reads nor writes keys; ask a storage node")
             }
             Self::Stopping => f.write_str("the node is stopping; ask another"),
+            Self::OutOfMemory => f.write_str(
+                "a node is out of memory; nothing was written; delete keys, give it more memory, or add a node; \
+                 reads and deletes go on; see `gtstore health`",
+            ),
             Self::DiskFull { node } => write!(
                 f,
                 "the disk of node {node} is full up to its reserve; nothing was written; free some of \

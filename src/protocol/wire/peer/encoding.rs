@@ -136,6 +136,8 @@ structs! {
 /// The bit of a heartbeat's `forgetful` count that carries `is_behind`. No count reaches it, so a heartbeat has the
 /// same layout at every level.
 const BEHIND_BIT: u32 = 1 << 31;
+/// The bit of the same count that carries `lacks_memory`.
+const MEMORY_BIT: u32 = 1 << 30;
 
 /// A heartbeat as it is sent.
 struct PackedHeartbeat {
@@ -157,9 +159,22 @@ impl Field for Heartbeat {
     const BYTES_MIN: usize = <PackedHeartbeat as Field>::BYTES_MIN;
 
     fn write(&self, out: &mut Writer) {
-        let Self { starts, beat, lived, long_past, enforced, reaped, outdated_since, mut vitals, is_behind } =
-            *self;
-        vitals.forgetful = vitals.forgetful.min(BEHIND_BIT - 1) | if is_behind { BEHIND_BIT } else { 0 };
+        let Self {
+            starts,
+            beat,
+            lived,
+            long_past,
+            enforced,
+            reaped,
+            outdated_since,
+            mut vitals,
+            is_behind,
+            lacks_memory,
+        } = *self;
+        let flag = |set: bool, bit: u32| if set { bit } else { 0 };
+        vitals.forgetful = vitals.forgetful.min(MEMORY_BIT - 1)
+            | flag(is_behind, BEHIND_BIT)
+            | flag(lacks_memory, MEMORY_BIT);
         let packed =
             PackedHeartbeat { starts, beat, lived, long_past, enforced, reaped, outdated_since, vitals };
         <PackedHeartbeat as Field>::write(&packed, out);
@@ -169,8 +184,20 @@ impl Field for Heartbeat {
         let PackedHeartbeat { starts, beat, lived, long_past, enforced, reaped, outdated_since, mut vitals } =
             <PackedHeartbeat as Field>::read(reader, name)?;
         let is_behind = vitals.forgetful & BEHIND_BIT != 0;
-        vitals.forgetful &= !BEHIND_BIT;
-        Ok(Self { starts, beat, lived, long_past, enforced, reaped, outdated_since, vitals, is_behind })
+        let lacks_memory = vitals.forgetful & MEMORY_BIT != 0;
+        vitals.forgetful &= MEMORY_BIT - 1;
+        Ok(Self {
+            starts,
+            beat,
+            lived,
+            long_past,
+            enforced,
+            reaped,
+            outdated_since,
+            vitals,
+            is_behind,
+            lacks_memory,
+        })
     }
 }
 

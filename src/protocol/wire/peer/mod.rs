@@ -84,6 +84,8 @@ pub struct Heartbeat {
     /// Set while the node catches up after missing rounds of tombstone removal. It is the number (fence) of the last
     /// round that the node took part in.
     pub outdated_since: Option<Fence>,
+    /// Whether the node refuses puts for lack of memory. It is set only from level 11 on.
+    pub lacks_memory: bool,
     pub vitals: Vitals,
     /// Whether the node has been away and has not caught up yet, so that other owners should lead its strong shards.
     /// It is never set below level 11.

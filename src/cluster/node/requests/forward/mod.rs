@@ -423,7 +423,7 @@ impl Forward {
 
     /// Remembers a refusal that is the best explanation if no other owner serves the request either.
     fn note_refusal(&mut self, reason: Rejection) {
-        if matches!(reason, Rejection::DiskFull { .. } | Rejection::HintsFull) {
+        if matches!(reason, Rejection::DiskFull { .. } | Rejection::OutOfMemory | Rejection::HintsFull) {
             self.no_room = Some(reason);
         }
         if let Rejection::Unreadable { copies } = reason {

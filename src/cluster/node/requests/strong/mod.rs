@@ -63,7 +63,7 @@ use super::check::Checked;
 use super::request::{NotBegun, ReplyTo};
 use crate::env::Env;
 use crate::io::Lane;
-use crate::limits::{PENDING_BYTES_MAX, QUEUE_LOOK_MS};
+use crate::limits::QUEUE_LOOK_MS;
 use crate::pending::{Event, Owner, RowId, Wait};
 use consensus::count::{Decision, Proposer};
 use consensus::lead;
@@ -339,7 +339,9 @@ impl Strong {
         }
         // Steps that end a transaction free resources, so their caps are twice as high.
         let share = if begins { 1 } else { 2 };
-        if self.jobs.count() >= share * PENDING_ROWS_MAX || self.jobs.bytes() > share * PENDING_BYTES_MAX {
+        if self.jobs.count() >= share * PENDING_ROWS_MAX
+            || self.jobs.bytes() > share * env.base.pending_bytes_max
+        {
             return Err(Rejection::Overloaded);
         }
         Ok(shard)

@@ -67,7 +67,10 @@ impl Returned {
 
     /// The peers that are yet to be compared with. A peer whose disk is full takes no hints, and so is not compared.
     pub(super) fn awaited(&self, env: &Env) -> impl Iterator<Item = NodeId> {
-        let has_room = |peer| env.peers.heartbeat(peer).vitals.room == Room::Enough;
+        let has_room = |peer| {
+            let heartbeat = env.peers.heartbeat(peer);
+            heartbeat.vitals.room == Room::Enough && !heartbeat.lacks_memory
+        };
         self.0.keys().copied().filter(move |&peer| env.peers.is_peer(peer) && has_room(peer))
     }
 

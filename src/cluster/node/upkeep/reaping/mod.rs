@@ -80,7 +80,7 @@ impl Reaping {
             }
         });
         self.reap_next(env);
-        if now >= self.scan_at && self.has_room() {
+        if now >= self.scan_at && self.has_room(env) {
             self.scan.is_erasing = is_erasing;
             self.scan_on(&attendance, env);
         }
@@ -186,7 +186,7 @@ impl Reaping {
     /// Brings the next tick forward if work is due before it.
     fn plan(&mut self, env: &Env) {
         let soon = env.now().after_ms(REAP_BUSY_MS);
-        let wanted = [self.next_fenced().map(|_| soon), self.has_room().then_some(self.scan_at)];
+        let wanted = [self.next_fenced().map(|_| soon), self.has_room(env).then_some(self.scan_at)];
         let next = wanted.into_iter().chain([self.round_due_at(env)]).flatten().min();
         self.look_at = next.map_or(self.look_at, |next| next.max(soon).min(self.look_at));
     }
@@ -208,10 +208,11 @@ impl Reaping {
     }
 
     /// Whether another batch may begin.
-    fn has_room(&self) -> bool {
+    fn has_room(&self, env: &Env) -> bool {
         self.batches.len() < REAP_BATCHES_MAX
             && self.batches.iter().filter_map(Batch::row).count() < REAP_AGREEING_MAX
-            && self.batches.iter().map(|batch| batch.bytes).sum::<usize>() < REAP_HELD_BYTES_MAX
+            && self.batches.iter().map(|batch| batch.bytes).sum::<usize>()
+                < env.base.options.budget.cap(REAP_HELD_BYTES_MAX)
     }
 }
 

@@ -3,6 +3,7 @@
 use super::registry::Subscriptions;
 use crate::limits::{REDIS_SUBSCRIBER_BYTES_HIGH, REDIS_SUBSCRIBER_BYTES_MAX, REDIS_SUBSCRIBER_READS_MS};
 use crate::redis::resp::Protocol;
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::types::Instant;
 use gtstore_protocol::wire::peer::Topic;
 
@@ -23,6 +24,8 @@ pub(in crate::redis::session) struct Subscriber {
     pub(super) fed_at: Option<Instant>,
     /// The bytes that the connection had not sent after the last turn.
     unsent_bytes: usize,
+    /// [`REDIS_SUBSCRIBER_BYTES_HIGH`], lowered to suit the memory budget when the session was last given a message.
+    bytes_high: usize,
     /// Until this time, the client counts as reading its messages.
     reads_until: Instant,
 }
@@ -64,18 +67,26 @@ impl Subscriber {
     /// Notes that the connection was given `added` bytes in this turn, and has `unsent` bytes queued. The session holds
     /// `kept` more. Returns whether this turn's messages have taken the total over the limit.
     #[inline]
-    pub(in crate::redis::session) fn overflows(&mut self, added: usize, unsent: usize, kept: usize) -> bool {
+    pub(in crate::redis::session) fn overflows(
+        &mut self,
+        added: usize,
+        unsent: usize,
+        kept: usize,
+        budget: Budget,
+    ) -> bool {
         let before = std::mem::replace(&mut self.unsent_bytes, unsent);
         let Some(now) = self.fed_at.take() else { return false };
+        let bytes_max = budget.cap(REDIS_SUBSCRIBER_BYTES_MAX);
+        self.bytes_high = bytes_max / (REDIS_SUBSCRIBER_BYTES_MAX / REDIS_SUBSCRIBER_BYTES_HIGH);
         // With a smaller backlog, it may be only the kernel's buffer that takes bytes, and not the client.
-        if before > REDIS_SUBSCRIBER_BYTES_HIGH / 2 && unsent < before + added {
+        if before > self.bytes_high / 2 && unsent < before + added {
             self.reads_until = now.after_ms(REDIS_SUBSCRIBER_READS_MS);
         }
-        unsent + kept > REDIS_SUBSCRIBER_BYTES_MAX
+        unsent + kept > bytes_max
     }
 
     /// Whether the client is far behind, and would catch up if publishers gave it time.
     pub(super) fn is_behind(&self, now: Instant) -> bool {
-        self.unsent_bytes > REDIS_SUBSCRIBER_BYTES_HIGH && now < self.reads_until
+        self.unsent_bytes > self.bytes_high && now < self.reads_until
     }
 }

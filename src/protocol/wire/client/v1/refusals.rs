@@ -35,6 +35,8 @@ impl Reason {
     pub const OVER_LIMIT: Self = Self::Unreadable { copies: u8::MAX };
     /// The keyspace has reached its size cap.
     pub const KEYSPACE_FULL: Self = Self::DiskFull { node: NodeId(0) };
+    /// An owner has reached its memory budget, and no other owner took the write.
+    pub const OUT_OF_MEMORY: Self = Self::DiskFull { node: NodeId(u32::MAX) };
 }
 
 /// Derives the conversions in both directions from one list: first the variants that both enums have, then the
@@ -68,7 +70,8 @@ reasons! {
     BadQuorum { n }, NotOwner(epoch), NotOnDataPath, Stopping, DiskFull { node }, Unreadable { copies };
     Changed => CHANGED, WrongClock => WRONG_CLOCK, NotStrong => NOT_STRONG, BadCommand => BAD_COMMAND, Held => HELD,
     Contended => CONTENDED, Sealed => SEALED, TransactionTooLarge => TRANSACTION_TOO_LARGE, ReservedKey => RESERVED_KEY,
-    WrongKind => WRONG_KIND, OverLimit => OVER_LIMIT, KeyspaceFull => KEYSPACE_FULL, MajorityLost => MAJORITY_LOST
+    WrongKind => WRONG_KIND, OverLimit => OVER_LIMIT, KeyspaceFull => KEYSPACE_FULL, MajorityLost => MAJORITY_LOST,
+    OutOfMemory => OUT_OF_MEMORY
 }
 
 impl Field for Rejection {

@@ -16,8 +16,9 @@ impl SelfReport {
     pub fn to_reply(&self, with_condition: bool) -> ClientReply {
         let mut bytes = encode(self);
         if !with_condition {
-            // Leave out the report's `condition` by cutting it off the end, since it is the last field.
-            bytes.truncate(bytes.len() - encode(&self.condition).len());
+            // Leave out the report's `condition` by cutting it off the end, with the `memory` after it.
+            let memory_bytes = self.memory.map_or(0, |memory| encode(&memory).len());
+            bytes.truncate(bytes.len() - encode(&self.condition).len() - memory_bytes);
         }
         ClientReply::Table(bytes)
     }

@@ -60,9 +60,11 @@ pub enum Request<'a> {
     Access(&'a Bytes),
     /// A step of an erasure.
     Erasure(Result<erasure::Request, DecodeError>),
-    /// Get a node's [`SelfReport`]. Older programs cannot decode a report that includes its `condition`.
+    /// Get a node's [`SelfReport`]. Older programs cannot decode a report that includes its `condition`, or its
+    /// `memory`.
     SelfReport {
         with_condition: bool,
+        with_memory: bool,
     },
     /// Get a node's disk use and key counts. They are separate from its report because computing them visits every
     /// shard.
@@ -99,7 +101,10 @@ impl<'a> Request<'a> {
                 ERASURE => Self::Erasure(decode(prefix.clone())),
                 HTTP_ADDR => Self::HttpAddr,
                 SELF_REPORT if prefix == STORAGE_USE => Self::StorageUse,
-                SELF_REPORT => Self::SelfReport { with_condition: prefix == WITH_CONDITION },
+                SELF_REPORT => Self::SelfReport {
+                    with_condition: prefix == WITH_CONDITION,
+                    with_memory: after.is_some(),
+                },
                 keyspace => Self::Dump { keyspace, prefix, after },
             },
             ClientRequest::Hints => Self::Hints,
@@ -204,10 +209,12 @@ impl erasure::Request {
 }
 
 impl SelfReport {
-    /// The request for a node's report on itself, including the `condition` field, which older programs do not ask for.
+    /// The request for a node's report on itself, with all its fields. The cursor asks for `memory`. Nodes of
+    /// release 0.2.0 ignore it, whereas another prefix would make them leave out `condition`.
     #[must_use]
     pub fn request() -> ClientRequest {
-        dump(SELF_REPORT, Bytes::from_static(WITH_CONDITION))
+        let (prefix, after) = (Bytes::from_static(WITH_CONDITION), Some((SectorId(0), Key::new())));
+        ClientRequest::Dump { keyspace: SELF_REPORT.to_owned(), prefix, after }
     }
 }
 

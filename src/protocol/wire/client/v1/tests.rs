@@ -17,13 +17,20 @@ fn a_later_request_travels_as_the_dump_that_released_servers_know() {
         (end.message(), "/erase", [&[0; 16][..], &[4]].concat(), Request::Erasure(Ok(end))),
         (http_addr_request(), "/http", Vec::new(), Request::HttpAddr),
         (crate::wire::StorageUse::request(), "/self", b"storage".to_vec(), Request::StorageUse),
-        (SelfReport::request(), "/self", b"condition".to_vec(), Request::SelfReport { with_condition: true }),
     ] {
         assert_eq!(
             message,
             ClientRequest::Dump { keyspace: keyspace.into(), prefix: prefix.into(), after: None }
         );
         assert_eq!(Request::at_node(&message), meaning);
+    }
+}
+
+#[test]
+fn only_a_request_with_a_cursor_gets_a_report_with_the_memory() {
+    let released = ClientRequest::Dump { keyspace: "/self".into(), prefix: "condition".into(), after: None };
+    for (message, with_memory) in [(released, false), (SelfReport::request(), true)] {
+        assert_eq!(Request::at_node(&message), Request::SelfReport { with_condition: true, with_memory });
     }
 }
 

@@ -197,7 +197,9 @@ impl<'a> Attempt<'a> {
         let (room, reached) = (Cell::new(self.room), RefCell::new(reached));
         let level = env.base.view.level();
         if !self.leader.scripts.suits(level) {
-            self.leader.scripts = Rc::new(Interpreter::new(env.base.options.script_clock, level));
+            self.leader.scripts = Rc::new(
+                Interpreter::new(env.base.options.script_clock, level).within(env.base.options.budget),
+            );
         }
         let scripts = env.base.options.runs_scripts.then(|| Rc::clone(&self.leader.scripts));
         let fetch = |source: &mut Source<'_>, key: &Key| {

@@ -365,15 +365,21 @@ pub fn read_local(
     Ok(())
 }
 
-/// Refuses a new value unless a majority of the owners has disk space. Once proposed, it could not be taken back.
+/// Refuses a new value unless a majority of the owners has disk space and memory. Once proposed, it could not be
+/// taken back.
 pub fn check_room(shard: Shard, env: &Env) -> Result<(), Rejection> {
     let holders = || env.base.view.slots_of(shard).iter().map(Slot::holder);
-    let lacks_room = |&node: &NodeId| env.peers.heartbeat(node).vitals.room != Room::Enough;
+    let lacks_room = |&node: &NodeId| {
+        let heartbeat = env.peers.heartbeat(node);
+        heartbeat.vitals.room != Room::Enough || heartbeat.lacks_memory
+    };
     let Some(node) = holders().find(lacks_room) else { return Ok(()) };
     let is_fit = |slot: &Slot| env.reaches(slot.holder()) && !lacks_room(&slot.holder());
     let majority = Quorum::majority(env.base.view.copies_of(shard.0), env.base.options.planted);
     if majority.lack(select(env.base.view.slots_of(shard), is_fit)) == 0 {
         Ok(())
+    } else if env.peers.heartbeat(node).lacks_memory {
+        Err(Rejection::OutOfMemory)
     } else {
         Err(Rejection::DiskFull { node })
     }

@@ -1,0 +1,181 @@
+//! Decides from readings of the node's memory how large the cache may be, and what is refused. `space.rs` refuses it.
+//!
+//! Two measures count, as shares of the budget less [`MEMORY_UNSEEN_BYTES`]. *Used* memory is what the node needs
+//! besides its cache: what the engine and the connections count, and an estimate of the rest. *Resident* memory is what
+//! the kernel counts. It includes what the allocator has kept of freed memory, so it need not fall when keys are
+//! deleted. That is why it has higher thresholds, and only guards against fragmentation.
+
+use crate::limits::{CACHE_PERCENT_MAX, MEMORY_HYSTERESIS_PERCENT, MEMORY_STAGES, MEMORY_UNSEEN_BYTES};
+use gtstore_protocol::memory::{Budget, MemoryFigures, Pressure};
+use gtstore_protocol::text::human_bytes;
+
+/// The shares of the budget, in percent, from which a pressure holds. Either one is enough.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Threshold {
+    pub pressure: Pressure,
+    pub used: u64,
+    pub resident: u64,
+}
+
+/// The node's memory at one moment, in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Reading {
+    pub keys: u64,
+    pub cache: u64,
+    /// The buffers of the log and of connections.
+    pub buffers: u64,
+    /// The process's anonymous memory; 0 if it is unknown.
+    pub resident: u64,
+}
+
+/// The pressure on the node's memory, as of the last reading.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Gauge {
+    budget: Budget,
+    last: Reading,
+    /// The estimated bytes in use that no reading counts, such as scripts, requests in flight and stacks.
+    uncounted: u64,
+    pressure: Pressure,
+}
+
+impl Reading {
+    fn counted(self) -> u64 {
+        self.keys + self.cache + self.buffers
+    }
+}
+
+impl Gauge {
+    pub(super) fn new(budget: Budget) -> Self {
+        Self { budget, last: Reading::default(), uncounted: 0, pressure: Pressure::Ample }
+    }
+
+    /// Takes a reading, and logs if it changes what users see.
+    pub(super) fn look(&mut self, now: Reading) {
+        // The change of resident memory that the counts do not explain is a change of uncounted memory. Counted memory
+        // that is freed and stays resident is not: the allocator will use it again.
+        let last = std::mem::replace(&mut self.last, now);
+        let unexplained = |low: Reading, high: Reading| {
+            high.resident
+                .saturating_sub(low.resident)
+                .saturating_sub(high.counted().saturating_sub(low.counted()))
+        };
+        let uncounted = (self.uncounted + unexplained(last, now)).saturating_sub(unexplained(now, last));
+        self.uncounted = uncounted.min(now.resident.saturating_sub(now.counted()));
+
+        let before = self.pressure;
+        let holds = |stage: &&Threshold| {
+            let slack = if stage.pressure <= before { MEMORY_HYSTERESIS_PERCENT } else { 0 };
+            self.used() >= self.share(stage.used - slack) || now.resident >= self.share(stage.resident)
+        };
+        self.pressure = MEMORY_STAGES.iter().rfind(holds).map_or(Pressure::Ample, |stage| stage.pressure);
+        if before.min(Pressure::Short) != self.pressure.min(Pressure::Short) {
+            self.log();
+        }
+    }
+
+    pub(super) fn pressure(&self) -> Pressure {
+        self.pressure
+    }
+
+    /// The most bytes that the cache may have now.
+    pub(super) fn cache_bytes_max(&self) -> u64 {
+        let [tight, ..] = MEMORY_STAGES;
+        let by_use = self.share(CACHE_PERCENT_MAX).saturating_sub(self.used());
+        by_use.min((self.last.cache + self.share(tight.resident)).saturating_sub(self.last.resident))
+    }
+
+    pub(super) fn figures(&self) -> MemoryFigures {
+        let [_, short, ..] = MEMORY_STAGES;
+        MemoryFigures {
+            budget_bytes: self.budget.bytes,
+            used_bytes: self.used(),
+            key_bytes: self.last.keys,
+            cache_bytes: self.last.cache,
+            used_bytes_max: self.share(short.used),
+            pressure: self.pressure,
+        }
+    }
+
+    fn used(&self) -> u64 {
+        self.last.keys + self.last.buffers + self.uncounted
+    }
+
+    fn share(&self, percent: u64) -> u64 {
+        (self.budget.bytes - MEMORY_UNSEEN_BYTES.min(self.budget.bytes / 4)) / 100 * percent
+    }
+
+    fn log(&self) {
+        let [used, resident, budget] = [self.used(), self.last.resident, self.budget.bytes].map(human_bytes);
+        let state =
+            format!("{used} of the memory budget of {budget} are in use, and {resident} are resident");
+        match self.pressure {
+            Pressure::Ample => log::info!("{state}: there is enough memory again"),
+            Pressure::Tight => log::warn!("{state}: memory is low, and puts are taken"),
+            Pressure::Short | Pressure::Scarce | Pressure::Last => {
+                log::warn!("{state}: puts are refused; deletes and reads go on");
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use Pressure::{Ample, Last, Scarce, Short, Tight};
+
+    /// One percent of the budget in these tests.
+    const PERCENT: u64 = 1 << 20;
+
+    /// Each row has keys, cache and resident memory, and then the expected pressure and cache limit.
+    fn follow(rows: &[(u64, u64, u64, Pressure, u64)]) {
+        let mut gauge = Gauge::new(Budget { bytes: 100 * PERCENT + MEMORY_UNSEEN_BYTES });
+        for &row in rows {
+            let (keys, cache, resident, pressure, cache_max) = row;
+            let [keys, cache, resident] = [keys, cache, resident].map(|share| share * PERCENT);
+            gauge.look(Reading { keys, cache, buffers: 0, resident });
+            assert_eq!(
+                (gauge.pressure(), gauge.cache_bytes_max() / PERCENT),
+                (pressure, cache_max),
+                "{row:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn growing_keys_shrink_the_cache_then_raise_a_warning_and_then_are_refused() {
+        follow(&[
+            (10, 25, 40, Ample, 50),
+            (45, 25, 75, Ample, 15),
+            (55, 15, 75, Tight, 5),
+            (69, 0, 75, Tight, 0),
+            (70, 0, 75, Short, 0),
+            (75, 0, 80, Scarce, 0),
+            (80, 0, 85, Last, 0),
+        ]);
+    }
+
+    #[test]
+    fn deleted_keys_make_room_although_the_allocator_keeps_their_memory() {
+        follow(&[(70, 0, 75, Short, 0), (65, 0, 75, Short, 0), (64, 0, 75, Tight, 0), (10, 0, 75, Ample, 5)]);
+    }
+
+    #[test]
+    fn memory_that_nobody_counts_is_used_until_it_is_returned() {
+        follow(&[(10, 0, 15, Ample, 50), (10, 0, 76, Short, 0), (10, 0, 15, Ample, 50)]);
+    }
+
+    #[test]
+    fn freed_memory_that_is_not_used_again_stops_growth_below_the_budget() {
+        follow(&[
+            (50, 0, 50, Ample, 15),
+            (0, 0, 50, Ample, 30),
+            (30, 0, 80, Tight, 0),
+            (35, 0, 85, Short, 0),
+        ]);
+    }
+
+    #[test]
+    fn the_counts_suffice_where_resident_memory_is_unknown() {
+        follow(&[(10, 20, 0, Ample, 55), (75, 0, 0, Short, 0)]);
+    }
+}

@@ -1,0 +1,31 @@
+//! Measures the process's memory for the node, and caps the buffers of connections by the node's budget.
+
+use crate::limits::{MEMORY_LOOK_BYTES_PER_MS, MEMORY_LOOK_MS};
+use crate::process;
+use crate::server::Server;
+use gtstore_node::Node;
+use gtstore_protocol::types::Instant;
+
+/// Takes readings in the turns of the event loop. It needs no timer, because memory grows only while the loop turns.
+#[derive(Debug, Default)]
+pub(super) struct Meter {
+    look_at: Instant,
+}
+
+impl Meter {
+    /// Takes a reading if one is due. Returns whether it did.
+    pub(super) fn look(&mut self, server: &mut Server, node: &mut Node) -> bool {
+        if server.now.mono < self.look_at {
+            return false;
+        }
+        let (budget, (least_ms, most_ms)) = (node.budget(), MEMORY_LOOK_MS);
+        let pause_ms = (budget.bytes / MEMORY_LOOK_BYTES_PER_MS).clamp(least_ms, most_ms);
+        self.look_at = server.now.mono.after_ms(pause_ms);
+        node.note_memory(process::anonymous_bytes(), server.net.buffer_bytes() as u64);
+        let buffers = budget.under(node.memory_pressure());
+        server.net.set_budget(buffers);
+        server.service.set_budget(buffers);
+        server.ports.checkers.iter().for_each(|checkers| checkers.set_budget(budget));
+        true
+    }
+}
