@@ -20,6 +20,8 @@ pub enum FileName {
     ManifestDraft,
     /// The directory's cluster, node, disk id and incarnation.
     Identity,
+    /// An empty file that records a failed sync, where [`Identity`](Self::Identity) could not be written.
+    SyncFailed,
     /// The latest cluster table.
     Table,
     /// The fence: a counter by which the node refuses copies that were read before tombstones were removed, so that
@@ -156,6 +158,7 @@ impl FileName {
             FileName::Manifest => "manifest".to_owned(),
             FileName::ManifestDraft => "manifest.draft".to_owned(),
             FileName::Identity => "identity".to_owned(),
+            FileName::SyncFailed => "sync-failed".to_owned(),
             FileName::Table => "table".to_owned(),
             FileName::Fence => "fence".to_owned(),
             FileName::FenceDraft => "fence.draft".to_owned(),
@@ -181,6 +184,7 @@ impl FileName {
         };
         let file = match stem {
             "identity" => FileName::Identity,
+            "sync-failed" if !draft => FileName::SyncFailed,
             "table" => FileName::Table,
             "manifest" => FileName::Manifest,
             "fence" => FileName::Fence,
@@ -212,7 +216,7 @@ impl FileName {
                 FileName::SegmentIndexDraft(position)
             }
             FileName::Manifest | FileName::ManifestDraft => FileName::ManifestDraft,
-            FileName::Identity | FileName::IdentityDraft => FileName::IdentityDraft,
+            FileName::Identity | FileName::IdentityDraft | FileName::SyncFailed => FileName::IdentityDraft,
             FileName::Fence | FileName::FenceDraft => FileName::FenceDraft,
             FileName::Lives | FileName::LivesDraft => FileName::LivesDraft,
             FileName::LastBackup | FileName::LastBackupDraft => FileName::LastBackupDraft,
@@ -303,6 +307,7 @@ mod tests {
             FileName::Manifest,
             FileName::ManifestDraft,
             FileName::Identity,
+            FileName::SyncFailed,
             FileName::Table,
             FileName::IdentityDraft,
             FileName::TableDraft,

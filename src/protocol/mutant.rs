@@ -162,6 +162,8 @@ mutants! {
     VouchAfterLoss,
     /// A node whose sync has failed is started again as if it had not.
     TrustFailedSync,
+    /// A start overlooks the file that records a failed sync where the identity file could not be written.
+    IgnoreSyncFailed,
     /// The on-disk marker of a clean shutdown stays when the node runs again, and so hides a later power loss.
     KeepStopMark,
     /// A start that is killed before it has read the log makes the next one doubt all unsynced writes.

@@ -2,7 +2,7 @@
 
 use super::process::{ProcId, Running};
 use super::world::{Outside, Snapshot, World};
-use gtstore_engine::testing::Rng;
+use gtstore_engine::testing::{DiskCall, Rng};
 
 /// How long a process is down, in microseconds.
 const AWAY_US: (u64, u64) = (50_000, 3_000_000);
@@ -70,7 +70,12 @@ impl World {
         let process = &mut self.procs[proc.0];
         process.sync_fails = false;
         if let Running::Node(node) = &mut process.running {
+            // Half the time the sync of that record fails, too.
+            if self.now_us.is_multiple_of(2) {
+                process.disk.fail_next(DiskCall::Sync, std::io::ErrorKind::Other);
+            }
             let _ = node.doubt_unsynced(&mut process.disk);
+            process.disk.fail_no_more();
         }
         process.has_dropped = process.disk.drop_unwritten();
         self.seen.note_loss(self.now_us, proc, gtstore_protocol::ring::Durability::Os);

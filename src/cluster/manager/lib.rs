@@ -270,6 +270,7 @@ fn is_managers(file: FileName) -> bool {
         | FileName::ManifestDraft
         | FileName::Identity
         | FileName::IdentityDraft
+        | FileName::SyncFailed
         | FileName::Fence
         | FileName::FenceDraft
         | FileName::Lives

@@ -202,7 +202,7 @@ impl Node {
     /// Records that a sync has failed, so that the next start doubts unsynced data. The process must then end.
     ///
     /// # Errors
-    /// The disk refuses this write, too.
+    /// The file system takes no change at all.
     pub fn doubt_unsynced(&mut self, storage: &mut impl Storage) -> std::io::Result<()> {
         if self.env.is_planted(Mutant::TrustFailedSync) {
             return Ok(());

@@ -58,7 +58,8 @@ pub struct Options {
     pub disk_reserve_bytes: u64,
     /// A fresh random number for each start. It names the incarnation, and a new data directory.
     pub chance: u128,
-    /// Identifies the machine's boot. When it has changed, unsynced data may be gone.
+    /// Changes whenever unsynced writes may have been dropped: with each boot of the machine, and each mount of the
+    /// data directory's file system.
     pub boot_id: u64,
     /// A planted bug, for the simulator.
     pub planted: Planted,

@@ -150,6 +150,7 @@ fn leftovers(storage: &mut impl Storage, found: &Recovered) -> io::Result<Vec<Fi
         FileName::Decree
         | FileName::Manifest
         | FileName::Identity
+        | FileName::SyncFailed
         | FileName::Table
         | FileName::Fence
         | FileName::Lives

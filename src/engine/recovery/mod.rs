@@ -293,6 +293,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
                 FileName::Table | FileName::TableDamaged(_) => present.has_table = true,
                 FileName::Manifest
                 | FileName::Identity
+                | FileName::SyncFailed
                 | FileName::Fence
                 | FileName::Lives
                 | FileName::Decree

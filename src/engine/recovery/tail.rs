@@ -10,6 +10,9 @@ use crate::storage::{FileName, Storage};
 use gtstore_protocol::mutant::Mutant;
 use std::io;
 
+/// A kill or a full disk ends a write only at a multiple of this size: at the end of a page or of a block.
+const BLOCK_BYTES_MIN: u64 = 512;
+
 /// How a segment of the tail ended.
 enum TailEnd {
     /// The segment ends with a valid record, or with damage that is left in place.
@@ -135,7 +138,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
                         continue;
                     }
                     let written = written_past(self.storage, source, start, bad.position)?;
-                    if written >= record_bytes_at(self.storage, source, start, bad.position)? {
+                    if written > 0 && !is_unfinished(self.storage, source, start, bad.position, written)? {
                         (self.note_hole)(self.storage)?;
                     }
                     self.found.cut_bytes += written;
@@ -263,11 +266,21 @@ fn highest_watermark(storage: &mut impl Storage, mut scan: Scan) -> io::Result<u
     }
 }
 
-/// The length that the record at `position` has by its header, or the length of a header if that is not valid.
-fn record_bytes_at(storage: &mut impl Storage, file: FileName, start: u64, position: u64) -> io::Result<u64> {
+/// Whether the `written` bytes at `position` can be a record whose write was interrupted: the file ends within the
+/// record, or has only zeros from the start of a block within it.
+fn is_unfinished(
+    storage: &mut impl Storage,
+    file: FileName,
+    start: u64,
+    position: u64,
+    written: u64,
+) -> io::Result<bool> {
     let offset = (position - start).saturating_add(SEGMENT_HEADER_BYTES as u64);
     let front = storage.read_at(file, offset, RECORD_HEADER_BYTES)?.unwrap_or_default();
-    Ok(read_record_head(&front, position).map_or(RECORD_HEADER_BYTES, |head| head.bytes) as u64)
+    let end =
+        offset + read_record_head(&front, position).map_or(RECORD_HEADER_BYTES, |head| head.bytes) as u64;
+    let is_cut_short = storage.read_at(file, end - 1, 1)?.is_none_or(|last| last.is_empty());
+    Ok(is_cut_short || (offset + written).next_multiple_of(BLOCK_BYTES_MIN) < end)
 }
 
 /// The number of bytes in a segment from `position` on, excluding the preallocated zeros at its end.

@@ -6,6 +6,7 @@
 
 mod list;
 mod meter;
+mod mount;
 mod spare;
 
 pub(crate) use list::ListFile;
@@ -21,7 +22,7 @@ use rustix::fs::{Advice, FallocateFlags};
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind};
 use std::num::NonZeroU64;
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -281,6 +282,12 @@ impl Files {
     /// Any I/O error.
     pub fn total_bytes(&self) -> io::Result<Option<u64>> {
         Ok(meter::file_system(&self.path)?.map(|disk| disk.size))
+    }
+
+    /// A number that changes whenever the directory's file system is mounted anew; 0 if the kernel does not show that.
+    #[must_use]
+    pub fn mount_id(&self) -> u64 {
+        self.directory.metadata().map_or(0, |found| mount::id(Path::new("/sys"), found.dev()))
     }
 
     /// Runs a change that adds no data but still needs space on a copy-on-write file system. If the disk is full during

@@ -293,8 +293,8 @@ impl Process<'_> {
         if let Err(text) = finished {
             if may_lack_sync && let Err(error) = node.doubt_unsynced(&mut files) {
                 log::error!(
-                    "the possible loss of unsynced writes cannot be recorded either ({error}): keyspaces of \
-                     durability 'os' may lack some of them here after the next start, until copies are compared"
+                    "the possible loss of unsynced writes cannot be recorded either ({error}): before the next start, \
+                     mount the file system anew, or reboot if it is btrfs or ZFS"
                 );
             }
             return Err(text);

@@ -198,6 +198,7 @@ impl Settings {
             addr: self.advertised(bound),
             client_addr: self.client_addr(bound),
             redis_addr,
+            boot_id: self.node.boot_id ^ files.mount_id(),
             disk_reserve_bytes,
             segment_bytes,
             garbage_bytes: segment_bytes * GARBAGE_SEGMENTS,

@@ -334,11 +334,13 @@ impl Identity {
     /// the holes look just like a segment's preallocated space.
     ///
     /// # Errors
-    /// This write fails too.
+    /// The disk takes neither the identity nor a new file.
     pub fn doubt_unsynced(&mut self, storage: &mut impl Storage, boot_id: u64) -> io::Result<()> {
         self.boot_id = !boot_id;
         // Stops at the first error. One damaged block also causes the doubt, and the other must stay intact.
-        self.overwrite(storage)
+        // The kernel may drop a page that it could not write, but a file's name stays until the file system is
+        // unmounted. A new mount has another boot id.
+        self.overwrite(storage).or_else(|_| storage.append(FileName::SyncFailed, &[]))
     }
 
     /// Marks an orderly stop of one of `lives`. All writes must be synced, and the log must reach `position`. It
@@ -395,8 +397,10 @@ impl Identity {
                 .to_owned());
         }
         let lost_memory = before.is_some();
+        let has_failed = files.contains(&FileName::SyncFailed) && !planted.is(Mutant::IgnoreSyncFailed);
         // The fault that damaged one block may have destroyed other data.
-        let is_intact = |old: &Self| !is_worn && (old.boot_id == boot_id || old.stopped_at.is_some());
+        let is_faulty = is_worn || has_failed;
+        let is_intact = |old: &Self| !is_faulty && (old.boot_id == boot_id || old.stopped_at.is_some());
         let lost_unsynced = before.as_ref().is_some_and(|old| !is_intact(old));
         let mut identity = match before {
             None => Self { disk_uuid: DiskUuid(chance), boot_id, ..Self::default() },
@@ -405,7 +409,7 @@ impl Identity {
             Some(old) => {
                 let is_doubted = lost_unsynced || planted.is(Mutant::DoubtKilledStart);
                 let boot_id = if is_doubted { !boot_id } else { boot_id };
-                Self { boot_id, stopped_at: old.stopped_at.filter(|_| !is_worn), ..old }
+                Self { boot_id, stopped_at: old.stopped_at.filter(|_| !is_faulty), ..old }
             }
         };
         if planted.is(Mutant::CountLives) {
@@ -423,6 +427,9 @@ impl Identity {
             written => written,
         };
         written.map_err(|error| cannot_write(&error))?;
+        if has_failed {
+            storage.remove(FileName::SyncFailed).map_err(|error| format!("the data directory: {error}"))?;
+        }
         Ok(Raised { identity, lost_memory, lost_unsynced, planted })
     }
 }
