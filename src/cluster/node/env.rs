@@ -154,10 +154,10 @@ impl Env {
         } else {
             let is_ignored = self.is_planted(Mutant::LeadAcrossRift) && !self.reaches(node);
             let serving = self.peers.report_if_serving(node, responsive_at).filter(|_| !is_ignored);
-            let Some(Report { heartbeat, is_stale }) = serving else { return Fitness::Unfit };
+            let Some(Report { vitals, is_behind, is_stale }) = serving else { return Fitness::Unfit };
             // A peer that is back counts as behind until it has said otherwise, unless this node was the one away.
             let may_be_behind = is_stale && !self.is_behind && self.base.view.defers_leading();
-            (heartbeat.vitals.room, heartbeat.vitals.damaged > 0, heartbeat.is_behind || may_be_behind)
+            (vitals.room, vitals.damaged > 0, is_behind || may_be_behind)
         };
         match room {
             Room::Full => Fitness::Unfit,

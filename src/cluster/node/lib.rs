@@ -369,6 +369,7 @@ impl Machine for Node {
         if self.stage == Stage::Opened {
             self.start();
         }
+        self.notice_stall();
         if self.faults.admit(&input) {
             self.dispatch(input);
         }

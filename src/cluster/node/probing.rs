@@ -13,7 +13,6 @@ use super::base::Requester;
 use super::env::Env;
 use super::io::{Lane, Output};
 use super::peers::{Next, RedisPort};
-use crate::limits::ABSENT_STALL_MS;
 use gtstore_engine::FileName;
 use gtstore_protocol::limits::members::STALL_MS;
 use gtstore_protocol::mutant::Mutant;
@@ -28,9 +27,6 @@ impl Node {
         if late_us > STALL_MS * 1000 {
             log::warn!("this node was stalled for {} ms", late_us / 1000);
             self.env.peers.forgive(now, late_us);
-        }
-        if late_us > ABSENT_STALL_MS * 1000 {
-            self.note_absence();
         }
         let me = self.env.replica.identity.actor();
         for (peer, next) in self.env.peers.tick(now) {
@@ -52,6 +48,7 @@ impl Node {
         let visits = self.env.peers.take_visits(me.node, is_gossip_due, now);
         visits.iter().for_each(|&peer| self.probe(peer));
         if is_gossip_due {
+            self.env.peers.watch_behind(&mut self.env.base);
             self.env.peers.gossip(me, self.heartbeat(), &mut self.env.base);
             let agreed = self.env.long_past_for_most(self.env.peers.all().chain([me.node]));
             self.env.replica.engine.limit_emptying(agreed);

@@ -8,21 +8,31 @@
 //! steers requests: a node that is behind votes as ever, and leads if no other owner can.
 
 use super::Node;
+use crate::limits::ABSENT_STALL_MS;
 use gtstore_protocol::types::{Health, NodeId};
 
 impl Node {
+    /// Notes a long stall before the first input after it. The node would otherwise take its terms back for the
+    /// requests that have waited in its sockets.
+    #[inline]
+    pub(super) fn notice_stall(&mut self) {
+        if self.env.peers.schedule.overdue_us(self.env.now()) > Some(ABSENT_STALL_MS * 1000) {
+            self.note_absence();
+        }
+    }
+
     /// Notes that the other owners have probably gone on without this node.
     pub(super) fn note_absence(&mut self) {
         self.env.is_behind |= self.env.base.view.defers_leading();
     }
 
-    /// Whether this node and the other owners that are not down are at most half of all those nodes.
+    /// Whether more than half of the nodes with which this one shares sectors are down.
     pub(super) fn has_lost_most_owners(&self) -> bool {
         let down = self.co_owners().filter(|&peer| self.env.peers.health(peer) == Health::Down);
         2 * down.count() > self.co_owners().count()
     }
 
-    /// Ends the time of being behind, once no other owner that is up is left to compare with.
+    /// Lets the node lead again once it has compared its copies with every other owner that is up.
     pub(super) fn check_caught_up(&mut self) {
         if !self.is_announced_behind || self.has_lost_most_owners() {
             return;

@@ -244,6 +244,7 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
         ("stale", PeerReply::Refused(Refusal::Stale(Epoch(22)))),
         ("behind", PeerReply::Refused(Refusal::Behind(Epoch(23)))),
         ("", PeerReply::Cluster(ClusterReply::Alive(saying(24)))),
+        ("behind", PeerReply::Cluster(ClusterReply::Alive(Heartbeat { is_behind: true, ..saying(24) }))),
         (
             "",
             PeerReply::Compare(CompareReply::Differ {

@@ -7,7 +7,7 @@
 //! | file | owns |
 //! |---|---|
 //! | `stage` | the cluster, its clients and their calls |
-//! | `slowness` | far nodes, slow and stalled disks, hot keys, lost leaders |
+//! | `slowness` | far nodes, slow and stalled disks, hot keys, lost and returning leaders |
 //! | `upkeep` | the removal of dead keys, and moves, under such troubles |
 //! | `clocks` | steps of all wall clocks at once |
 //! | `bounds` | a keyspace that is written to ten times its bound |
@@ -46,7 +46,7 @@ use stage::Stage;
 type Script = fn(&mut Stage) -> Result<(), String>;
 
 /// Each scripted scenario: its name, the number of its nodes, and its function. Consecutive seeds take them in turn.
-const TROUBLES: [(&str, usize, Script); 18] = [
+const TROUBLES: [(&str, usize, Script); 19] = [
     ("far nodes", 3, slowness::far_nodes),
     ("slow disks", 3, slowness::slow_disks),
     ("a stall", 3, slowness::stall),
@@ -65,6 +65,7 @@ const TROUBLES: [(&str, usize, Script); 18] = [
     ("a TTL in a transaction", 3, clocks::ttl_of_commit),
     ("a strong keyspace at its bound", 3, bounds::strong),
     ("an eventual keyspace at its bound", 3, bounds::eventual),
+    ("a leader that returns", 4, slowness::returning_leader),
 ];
 
 /// The number of consecutive seeds that runs each scripted scenario once.

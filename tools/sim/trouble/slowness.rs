@@ -1,8 +1,9 @@
 //! Scenarios that make a cluster slow or take a leader away. A heavily used key must be served during them, or soon
 //! after.
 
-use super::stage::{Made, Stage, command, get, transact, with_locks};
+use super::stage::{KEYSPACE, Made, Stage, command, get, transact, with_locks};
 use crate::insist;
+use gtstore_node::Node;
 use gtstore_protocol::client::{Answer, Call};
 use gtstore_protocol::limits::{REQUEST_TTL_MS, ROUND_TRIP_MS_MAX};
 use gtstore_protocol::wire::client::{Action, Command, Condition, Op, Status, Transaction};
@@ -88,6 +89,39 @@ pub(super) fn lost_leader(stage: &mut Stage) -> Result<(), String> {
     let calls = stage.load_through(&others, 4000, GAP_MS, mixed);
     let how = ["killed", "paused", "cut off one way", "cut off"][way as usize];
     stage.all_succeed(calls, FAILOVER_MS, &format!("with the leader {how}"))
+}
+
+/// The hot key's leader is killed, paused or cut off, misses many new keys, and returns under load. No call may notice
+/// that, and the node must lead again.
+pub(super) fn returning_leader(stage: &mut Stage) -> Result<(), String> {
+    const AWAY_MS: u64 = 5000;
+    let leader = stage.owners(HOT)[0];
+    let others: Vec<usize> = (0..stage.nodes.len()).filter(|&node| node != leader).collect();
+    let (proc, way) = (stage.nodes[leader], stage.rng.index(3));
+    let busy = |number: usize| match number % 3 {
+        0 => command(&format!("key{number}"), Condition::Always, Action::Add(1)),
+        _ => mixed(number),
+    };
+    stage.load_through(&others, 1000, GAP_MS, busy);
+    match way {
+        0 => stage.world.crash(proc, false),
+        1 => stage.pause(leader, AWAY_MS + 1000),
+        _ => others.iter().for_each(|&other| stage.world.part(proc, stage.nodes[other])),
+    }
+    stage.load_through(&others, AWAY_MS, GAP_MS, busy);
+    stage.world.blocked.clear();
+    if way == 0 {
+        stage.start(proc)?;
+    }
+    let calls = stage.load_through(&others, 6000, GAP_MS / 4, busy);
+    let when = format!("at the return of a leader that was {}", ["killed", "paused", "cut off"][way]);
+    stage.all_succeed(calls, QUICK_MS, &when)?;
+    let leads = |(_, node): (_, &Node)| {
+        let shard =
+            node.table().and_then(|it| Some((it.keyspace(KEYSPACE)?.0, it.sector_of(HOT.as_bytes()))));
+        shard.and_then(|shard| stage.world.proc_of(node.leader_of(shard)?)) == Some(proc)
+    };
+    insist(stage.world.nodes().all(leads), || format!("{when}, it does not lead again"))
 }
 
 /// The leader and one other owner cannot reach each other. The third reaches both.

@@ -6,16 +6,34 @@ use crate::base::Base;
 use crate::io::Lane;
 use crate::limits::{AWAIT_LOOK_MS, DIAL_ROUND_TRIPS, PEER_SILENT_MS};
 use gtstore_protocol::types::{Health, Instant, NodeId};
-use gtstore_protocol::wire::peer::{Heartbeat, PeerRequest};
+use gtstore_protocol::wire::Vitals;
+use gtstore_protocol::wire::peer::PeerRequest;
 
 /// What a peer has last said of itself.
 pub struct Report<'a> {
-    pub heartbeat: &'a Heartbeat,
+    pub vitals: &'a Vitals,
+    /// Whether the peer has yet to catch up. That counts only while its link is kept: gossip may take long to bring the
+    /// next heartbeat of a distant peer.
+    pub is_behind: bool,
     /// Whether the peer has restarted or been down since.
     pub is_stale: bool,
 }
 
+impl Peer {
+    fn is_behind(&self) -> bool {
+        self.heartbeat.is_behind && !self.is_presumed()
+    }
+}
+
 impl Peers {
+    /// Has the distant peers that are behind probed, because they announce their return only to their own neighbours.
+    pub fn watch_behind(&mut self, base: &mut Base) {
+        let behind = self.peers.iter().filter(|(_, peer)| peer.is_behind()).map(|(&node, _)| node);
+        for node in behind.collect::<Vec<_>>() {
+            self.watch(node, base.now.mono, base);
+        }
+    }
+
     /// Called when a request has waited for a peer for a while. Probes the peer if it is silent, and returns when to
     /// check again.
     pub fn expect(&mut self, node: NodeId, base: &mut Base) -> Instant {
@@ -59,8 +77,11 @@ impl Peers {
         let peer = self.peers.get(&node)?;
         let is_undecided = peer.is_reachable() && peer.liveness.health() == Health::Suspected;
         let is_heard = now.map_or(peer.is_well() || is_undecided, |now| peer.is_responsive(now));
-        (is_heard || self.relay_of(peer).is_some())
-            .then_some(Report { heartbeat: &peer.heartbeat, is_stale: peer.is_heartbeat_stale })
+        (is_heard || self.relay_of(peer).is_some()).then_some(Report {
+            vitals: &peer.heartbeat.vitals,
+            is_behind: peer.is_behind(),
+            is_stale: peer.is_heartbeat_stale,
+        })
     }
 
     /// The usual round trip to a peer, in milliseconds, with the time to open a link if that is needed.
