@@ -113,6 +113,10 @@ pub(crate) const APPLY_ATTEMPTS: u32 = 4;
 
 /// The most bytes read of a `/readyz` response. Its list of reasons may name every node.
 pub(crate) const PROBE_REPLY_BYTES_MAX: usize = 64 << 10;
+/// How long a manager waits for its vote before it tells systemd that it has started anyway. A restart takes at most
+/// the 3 s of the roll call and an election. The first manager of a cluster waits in vain, and must not hold up the
+/// commands that start the others.
+pub(crate) const MANAGER_START_WAIT: std::time::Duration = std::time::Duration::from_secs(10);
 /// Largest `config.toml` in bytes: far more than its seven keys need.
 pub(crate) const CONFIG_BYTES_MAX: usize = 64 << 10;
 

@@ -1,9 +1,11 @@
 //! Tells systemd that a server has started, for units of `Type=notify`. Without `$NOTIFY_SOCKET` it does nothing.
 //!
-//! The manager has started once it listens, because nodes must reach it before the cluster serves. A node has started
-//! once its `/readyz` answers 200, so `systemctl restart` on one machine after another is a safe rolling restart.
+//! A node has started once its `/readyz` answers 200, and a manager once it votes in its group. So `systemctl restart`
+//! on one machine after another is a safe rolling restart. A manager does not wait for nodes, which start after it.
 
 use super::probe;
+use crate::limits::MANAGER_START_WAIT;
+use gtstore_admin::readiness::Verdict;
 use gtstore_protocol::limits::cli::{PROBE_EVERY, PROBE_TIMEOUT};
 use std::ffi::OsStr;
 use std::io;
@@ -11,39 +13,61 @@ use std::net::SocketAddr;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{self as unix, UnixDatagram};
+use std::time::Instant;
 
 const SOCKET_VARIABLE: &str = "NOTIFY_SOCKET";
 
-/// Reports the start as complete.
-pub(super) fn started() {
-    send("READY=1\nSTATUS=");
+/// Tells systemd that a node has started once it is ready at the HTTP address `http`, and until then why it is not.
+pub(super) fn started_when_ready(http: Option<SocketAddr>) -> Result<(), String> {
+    started_after(http, wait_until_ready)
 }
 
-/// Tells systemd that startup is complete once the server at the HTTP address `http` is ready, and until then reports
-/// why it is not. Without HTTP, readiness cannot be probed, so startup is reported as complete at once.
-pub(super) fn started_when_ready(http: Option<SocketAddr>) -> Result<(), String> {
+/// Tells systemd that a manager has started once it votes, or has waited in vain for the other managers.
+pub(super) fn started_when_voting(http: Option<SocketAddr>) -> Result<(), String> {
+    started_after(http, wait_for_vote)
+}
+
+/// Reports the start as complete once `wait` has returned in a thread of its own. Without HTTP, readiness cannot be
+/// probed, so the start is reported at once.
+fn started_after(http: Option<SocketAddr>, wait: fn(&str)) -> Result<(), String> {
+    let started = || send("READY=1\nSTATUS=");
     let Some(http) = http.filter(|_| std::env::var_os(SOCKET_VARIABLE).is_some()) else {
         started();
         return Ok(());
     };
-    let thread = std::thread::Builder::new().name("notify".to_owned());
-    let spawned = thread.spawn(move || wait_until_ready(&http.to_string()));
+    let spawned = std::thread::Builder::new().name("notify".to_owned()).spawn(move || {
+        wait(&http.to_string());
+        started();
+    });
     spawned.map(drop).map_err(|error| format!("cannot start the thread that notifies systemd: {error}"))
+}
+
+fn wait_for_vote(http: &str) {
+    let began = Instant::now();
+    while let Some(why) = why_unready(http, probe::ask_group(http, PROBE_TIMEOUT)) {
+        if began.elapsed() >= MANAGER_START_WAIT {
+            log::warn!("this manager has started, but {why}. Start the other managers, and stop none");
+            return;
+        }
+        std::thread::sleep(PROBE_EVERY);
+    }
 }
 
 fn wait_until_ready(http: &str) {
     let mut told = String::new();
-    loop {
-        let why = match probe::ask(http, PROBE_TIMEOUT) {
-            Ok(verdict) if verdict.reasons.is_empty() => return started(),
-            Ok(verdict) => verdict.reasons.join("; "),
-            Err(error) => format!("cannot ask {http}: {error}"),
-        };
+    while let Some(why) = why_unready(http, probe::ask(http, PROBE_TIMEOUT)) {
         if why != told {
             send(&format!("STATUS=not ready: {why}"));
             told = why;
         }
         std::thread::sleep(PROBE_EVERY);
+    }
+}
+
+fn why_unready(http: &str, answer: io::Result<Verdict>) -> Option<String> {
+    match answer {
+        Ok(verdict) => (!verdict.reasons.is_empty()).then(|| verdict.reasons.join("; ")),
+        Err(error) => Some(format!("cannot ask {http}: {error}")),
     }
 }
 

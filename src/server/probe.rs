@@ -13,10 +13,19 @@ use std::time::{Duration, Instant};
 
 /// Asks the server whose HTTP port is at `addr`. Apart from resolving the name, this takes at most `timeout`.
 pub fn ask(addr: &str, timeout: Duration) -> io::Result<Verdict> {
+    ask_at(addr, "/readyz", timeout)
+}
+
+/// Asks a manager whether it votes in its group.
+pub(crate) fn ask_group(addr: &str, timeout: Duration) -> io::Result<Verdict> {
+    ask_at(addr, "/readyz/group", timeout)
+}
+
+fn ask_at(addr: &str, path: &str, timeout: Duration) -> io::Result<Verdict> {
     let until = Instant::now() + timeout;
     let mut stream = connect(addr, until)?;
     // Every server accepts this `Host`, under whatever name it was reached.
-    stream.write_all(b"GET /readyz HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
+    stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n").as_bytes())?;
     let (mut reply, mut chunk) = (Vec::new(), [0; 4096]);
     while reply.len() < PROBE_REPLY_BYTES_MAX {
         stream.set_read_timeout(Some(time_left(until)?))?;

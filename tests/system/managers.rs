@@ -378,3 +378,17 @@ fn the_certificate_of_a_lost_manager_is_named_when_it_is_taken_out() {
     assert!(said.contains(&format!("gtstore certs revoke {id}")), "{said}");
     assert_eq!(said.matches("gtstore certs revoke").count(), 2, "{said}");
 }
+
+#[test]
+fn a_manager_is_ready_for_a_restart_of_another_once_it_votes_whatever_the_nodes_do() {
+    let status = |manager: &mut Server, path| http(manager).get(path).status;
+    let mut group = Group::beside(Cluster::secure(1, 1), 2);
+    assert_eq!(status(group.manager(1), "/readyz/group"), 503, "a candidate does not vote");
+    printed(group.set(0, &[0, 1, 2]));
+    for at in 0..3 {
+        wait_until("a ready manager", || (status(group.manager(at), "/readyz") == 200).then_some(()));
+    }
+    group.cluster.nodes[0].kill();
+    wait_until("a cluster that cannot serve", || (status(group.manager(1), "/readyz") == 503).then_some(()));
+    wait_until("a manager that votes", || (status(group.manager(1), "/readyz/group") == 200).then_some(()));
+}

@@ -1,19 +1,23 @@
 //! Decides whether a process is ready, for `/readyz` and the metric `gtstore_ready`.
 //!
+//! While all servers are ready, any one of them may stop. A missing copy or vote therefore makes exactly one server
+//! unready: the one that lacks it, if that answers at all. The others stay in their load balancer.
+//!
 //! ```text
-//! node:  starting --caught up with every peer that is up, and can serve--> recovered
-//!        ready only to let the next node start                             ready while it can serve
+//! node:  starting --has its copies and votes, has caught up, and can serve--> recovered
+//!        ready only to let the next node start                                ready while it can serve
 //! ```
-//! A node never returns to `starting`, so another node's restart does not make it unready. The manager forwards HTTP
-//! requests to nodes, and is ready while the cluster can serve.
+//! A node returns to `starting` only to take another's place, so another node's restart does not make it unready. A
+//! manager must vote in its group. It forwards HTTP requests to nodes, so it is also unready while those cannot serve.
 
 use super::finding::names;
 use super::standing::{is_served, joined};
 use crate::limits::READY_ALONE_AFTER_MS;
-use gtstore_protocol::ring::Table;
+use gtstore_protocol::ring::{MemberState, Slot, Table};
 use gtstore_protocol::types::{Health, Instant, NodeId};
 use gtstore_protocol::wire::SelfReport;
-use gtstore_protocol::wire::client::ClusterStatus;
+use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
+use gtstore_protocol::wire::group::GroupView;
 use std::collections::BTreeSet;
 
 const HELD_UP: &str = "it cannot store its table: its disk is full or stalled, or too few managers answer";
@@ -28,6 +32,8 @@ pub struct Facts {
     pub report: Option<SelfReport>,
     /// The manager's view, if [`Readiness::needs_manager`] and the manager has replied.
     pub manager: Option<ClusterStatus>,
+    /// A manager's view of its group; `None` if the process is a node.
+    pub group: Option<GroupView>,
 }
 
 /// The answer of `/readyz`.
@@ -35,13 +41,14 @@ pub struct Facts {
 pub struct Verdict {
     /// Why the process is not ready; empty if it is.
     pub reasons: Vec<String>,
-    /// Why a node that counts as ready cannot serve yet.
+    /// Why a node that counts as ready cannot serve yet, or why no other node may stop all the same.
     pub note: Option<String>,
 }
 
 #[derive(Debug, Default)]
 pub struct Readiness {
     started: Option<Instant>,
+    /// Whether a node has finished its start, or a manager has voted beside an acting one.
     has_recovered: bool,
 }
 
@@ -57,7 +64,10 @@ impl Readiness {
         let status = &facts.status;
         let Some(report) = &facts.report else {
             let full = status.held_up.then(|| HELD_UP.to_owned());
-            return unready([facts.cannot_serve(), full, old_table(status)].into_iter().flatten().collect());
+            let mut reasons =
+                facts.group.as_ref().map_or(Vec::new(), |group| self.judge_group(group).reasons);
+            reasons.extend([facts.cannot_serve(), full, old_table(status)].into_iter().flatten());
+            return unready(reasons);
         };
         if status.observer == NodeId(0) {
             return unready(vec!["this node has not joined a cluster yet".to_owned()]);
@@ -65,10 +75,13 @@ impl Readiness {
         if report.is_stopping {
             return unready(vec!["this node is stopping".to_owned()]);
         }
+        let succession = facts.succession_left();
+        self.has_recovered &= succession.is_none();
         let mut reasons = if self.has_recovered { Vec::new() } else { facts.recovery_left(report) };
+        reasons.extend(succession);
         let Some(why) = facts.cannot_serve() else {
             self.has_recovered = reasons.is_empty();
-            return unready(reasons);
+            return Verdict { reasons, note: facts.missing_owners().filter(|_| self.has_recovered) };
         };
         // An orchestrator may start the next node only once this one is ready, so a node that waits for the others
         // reports ready. That is harmless, since no other node could serve the requests.
@@ -78,6 +91,22 @@ impl Readiness {
         }
         reasons.insert(0, why);
         unready(reasons)
+    }
+
+    /// Judges only a manager's place in its group, whatever the nodes do: whether another manager may stop.
+    pub fn judge_group(&mut self, group: &GroupView) -> Verdict {
+        let reason = match group.managers.iter().find(|manager| manager.id == group.observer) {
+            None if group.managers.is_empty() => Some("it has not joined a group of managers yet".to_owned()),
+            None => Some("it is not a member of the group of managers".to_owned()),
+            Some(own) if !own.state.votes() => Some(format!("it does not vote: {}", own.why)),
+            // Later it stays ready through a takeover, which is another manager's failure.
+            Some(_) if !self.has_recovered && group.acting().is_none() => {
+                Some("no manager acts yet".to_owned())
+            }
+            Some(_) => None,
+        };
+        self.has_recovered |= reason.is_none();
+        Verdict { reasons: reason.into_iter().collect(), note: None }
     }
 
     /// Whether the verdict depends on the manager's view. A node alone cannot tell dead peers from a partition.
@@ -107,7 +136,62 @@ impl Facts {
             .then(|| format!("it has just started, and has yet to catch up with {}", names(&awaited)));
         let learning = (report.learners > 0)
             .then(|| format!("it does not vote yet in {} of its strong shards", report.learners));
-        [comparing, learning, old_table(&self.status)].into_iter().flatten().collect()
+        [comparing, learning, self.repair_left(report), old_table(&self.status)]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// Says that a node has damaged or outdated copies, if the others can replace them. Otherwise the wait might never
+    /// end, and a shard that is damaged at all its owners would keep them all out of the load balancer.
+    fn repair_left(&self, report: &SelfReport) -> Option<String> {
+        let (table, withheld) = (self.table.as_ref()?, &report.condition.withheld);
+        let has_source = !withheld.sectors.is_empty()
+            && withheld.keyspaces.iter().all(|&keyspace| table.copies_of(keyspace).now > 1)
+            && self.other_owners().all(|row| row.health == Health::Up && row.vitals.damaged == 0);
+        has_source
+            .then(|| format!("it has yet to repair its copies in {} of its sectors", withheld.sectors.len()))
+    }
+
+    /// What a node has yet to do to take the place of a lost one. Its predecessor is an earlier member at its address,
+    /// or an evicted one whose sectors it joins to receive. A settled member that helps to rebuild a lost node's copies
+    /// has no predecessor, because all members may do that at once.
+    fn succession_left(&self) -> Option<String> {
+        let (table, me) = (self.table.as_ref()?, self.status.observer);
+        let own = self.status.nodes.iter().find(|row| row.node == me)?;
+        let slots = || table.sectors.iter().flat_map(|sector| &sector.slots);
+        let sends_here = |node| {
+            slots().any(|slot| matches!(*slot, Slot::Moving { old, new, .. } if old == node && new == me))
+        };
+        let is_predecessor = |row: &&NodeStatus| {
+            (row.node < me && row.addr == own.addr)
+                || (row.state == MemberState::Lost
+                    && own.state == MemberState::Joining
+                    && sends_here(row.node))
+        };
+        let NodeStatus { node, state, sectors: (left, _), .. } = self.other_owners().find(is_predecessor)?;
+        Some(match state {
+            MemberState::Lost => {
+                format!("it takes the place of node {node}, and {left} sectors have yet to be rebuilt")
+            }
+            _ => format!(
+                "node {node} had this address, and its copies of {left} sectors are missing. If that lasts, run \
+                 'gtstore cluster replace {node} {me} --apply'"
+            ),
+        })
+    }
+
+    /// Warns that the cluster cannot spare a node, although this one is ready.
+    fn missing_owners(&self) -> Option<String> {
+        let down: BTreeSet<NodeId> =
+            self.other_owners().filter(|row| row.health == Health::Down).map(|row| row.node).collect();
+        (!down.is_empty())
+            .then(|| format!("the copies of {} are missing, so stop no other node", names(&down)))
+    }
+
+    /// The other members that hold sectors.
+    fn other_owners(&self) -> impl Iterator<Item = &NodeStatus> {
+        self.status.nodes.iter().filter(|row| row.node != self.status.observer && row.sectors.0 > 0)
     }
 
     /// Whether the manager hears this node, and confirms that too few others run.

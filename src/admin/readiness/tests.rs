@@ -1,10 +1,10 @@
-//! Tests of the readiness of node 1 in made-up situations.
+//! Tests of the readiness of nodes and managers in made-up situations.
 
 use super::*;
-use gtstore_protocol::ring::{MemberState, Sector, Slot};
-use gtstore_protocol::types::{ClusterId, Epoch, Incarnation};
+use gtstore_protocol::ring::Sector;
+use gtstore_protocol::types::{ClusterId, DiskUuid, Epoch, Incarnation, KeyspaceId, SectorId};
 use gtstore_protocol::wire::Vitals;
-use gtstore_protocol::wire::client::NodeStatus;
+use gtstore_protocol::wire::group::{ManagerView, State};
 
 const UP: Health = Health::Up;
 const DOWN: Health = Health::Down;
@@ -13,7 +13,7 @@ const DOWN: Health = Health::Down;
 fn status(observer: u32, healths: &[Health]) -> ClusterStatus {
     let row = |(id, &health): (u32, &Health)| NodeStatus {
         node: NodeId(id),
-        addr: String::new(),
+        addr: format!("n{id}:7401"),
         zone: String::new(),
         state: MemberState::Normal,
         health,
@@ -37,6 +37,7 @@ fn facts(healths: &[Health], awaited: &[u32]) -> Facts {
             ..Default::default()
         }),
         manager: None,
+        group: None,
     }
 }
 
@@ -90,4 +91,110 @@ fn the_first_node_of_an_ordered_start_is_ready_if_the_manager_hears_no_other() {
     let looks = [alone(), with_manager(&[UP; 3], alone()), with_manager(&[DOWN; 3], alone()), first()];
     assert_eq!(are_ready(READY_ALONE_AFTER_MS, looks), [false, false, false, true]);
     assert_eq!(are_ready(READY_ALONE_AFTER_MS, [facts(&[UP; 3], &[]), first()]), [true, false]);
+}
+
+/// The facts of node `observer`, while node 3 is down and in `state`. Its slot is as given, and node 4 is joining.
+fn after_a_loss(observer: u32, state: MemberState, slot: Slot) -> Facts {
+    let mut facts = Facts { status: status(observer, &[UP, UP, DOWN, UP]), ..facts(&[], &[]) };
+    facts.status.nodes[2].state = state;
+    facts.status.nodes[3].state = MemberState::Joining;
+    for row in &mut facts.status.nodes[2..] {
+        row.sectors.0 = u16::from(slot.holder() == row.node);
+    }
+    facts.table.as_mut().unwrap().sectors[0].slots[2] = slot;
+    facts
+}
+
+fn moving_to(new: u32) -> Slot {
+    Slot::Moving { old: NodeId(3), new: NodeId(new), since: Epoch(1) }
+}
+
+#[test]
+fn a_node_at_a_dead_members_address_is_ready_only_once_the_copies_are_rebuilt() {
+    let at_its_address = |observer| {
+        [
+            (MemberState::Normal, Slot::Settled(NodeId(3))),
+            (MemberState::Lost, moving_to(1)),
+            (MemberState::Lost, moving_to(4)),
+            (MemberState::Lost, Slot::Settled(NodeId(4))),
+        ]
+        .map(|(state, slot)| {
+            let mut facts = after_a_loss(observer, state, slot);
+            facts.status.nodes[3].addr = facts.status.nodes[2].addr.clone();
+            facts
+        })
+    };
+    assert_eq!(are_ready(0, at_its_address(4)), [false, false, false, true]);
+    assert_eq!(are_ready(0, at_its_address(1)), [true; 4], "the others stay in the load balancer");
+}
+
+#[test]
+fn a_node_that_was_ready_while_it_waited_is_not_while_it_replaces_another() {
+    let mut learning = after_a_loss(4, MemberState::Lost, Slot::Settled(NodeId(4)));
+    learning.report = Some(SelfReport { learners: 1, ..Default::default() });
+    let looks = [
+        after_a_loss(4, MemberState::Normal, Slot::Settled(NodeId(3))),
+        after_a_loss(4, MemberState::Lost, moving_to(4)),
+        learning,
+        after_a_loss(4, MemberState::Lost, Slot::Settled(NodeId(4))),
+    ];
+    assert_eq!(are_ready(0, looks), [true, false, false, true]);
+}
+
+#[test]
+fn an_ordinary_join_and_a_members_share_of_a_rebuild_leave_a_node_ready() {
+    assert_eq!(are_ready(0, [after_a_loss(4, MemberState::Normal, moving_to(4))]), [true]);
+    assert_eq!(are_ready(0, [after_a_loss(1, MemberState::Lost, moving_to(1))]), [true]);
+}
+
+#[test]
+fn a_ready_node_notes_that_another_is_down() {
+    let note = |healths: &[Health]| Readiness::default().judge(&facts(healths, &[]), Instant(1)).note;
+    assert_eq!(note(&[UP; 3]), None);
+    assert_eq!(note(&[UP, UP, DOWN]).unwrap(), "the copies of node 3 are missing, so stop no other node");
+}
+
+#[test]
+fn a_starting_node_waits_for_a_repair_that_the_others_can_make() {
+    let damaged = |healths: &[Health], elsewhere| {
+        let mut facts = facts(healths, &[]);
+        facts.report.as_mut().unwrap().condition.withheld =
+            [(KeyspaceId(0), SectorId(0))].into_iter().collect();
+        facts.status.nodes[1].vitals.damaged = elsewhere;
+        facts
+    };
+    let looks = [damaged(&[UP; 3], 0), facts(&[UP; 3], &[]), damaged(&[UP; 3], 0)];
+    assert_eq!(are_ready(0, looks), [false, true, true]);
+    assert_eq!(are_ready(0, [damaged(&[UP; 3], 1)]), [true]);
+    assert_eq!(are_ready(0, [damaged(&[UP, UP, DOWN], 0)]), [true]);
+}
+
+/// The facts of manager 1, whose nodes are up. Managers 1, 2 and so on have these states.
+fn of_manager(states: &[State]) -> Facts {
+    let view =
+        |(id, &state)| ManagerView { addr: String::new(), id: DiskUuid(id), state, why: String::new() };
+    let managers = (1..).zip(states).map(view).collect();
+    let group = GroupView { observer: DiskUuid(1), managers, ..GroupView::default() };
+    Facts { status: status(0, &[UP; 3]), report: None, group: Some(group), ..facts(&[], &[]) }
+}
+
+#[test]
+fn a_manager_is_ready_once_it_votes_and_stays_so_through_a_takeover() {
+    use State::{Acting, Down, Joining, Standby};
+    let looks = [
+        of_manager(&[]),
+        of_manager(&[Joining, Acting, Standby]),
+        of_manager(&[Standby, Down, Down]),
+        of_manager(&[Standby, Acting, Standby]),
+        of_manager(&[Standby, Down, Standby]),
+        of_manager(&[Down, Acting, Standby]),
+    ];
+    assert_eq!(are_ready(0, looks), [false, false, false, true, true, false]);
+}
+
+#[test]
+fn a_manager_with_a_new_directory_is_not_ready_before_the_group_names_it() {
+    let mut facts = of_manager(&[State::Joining, State::Acting, State::Standby]);
+    facts.group.as_mut().unwrap().observer = DiskUuid(4);
+    assert_eq!(are_ready(0, [facts]), [false]);
 }

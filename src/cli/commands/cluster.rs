@@ -220,6 +220,7 @@ Asks one server's /readyz, which needs neither TLS nor a login. ADDRESS is its H
 HOST[:PORT] or as the URL that it prints; the port is 8401 by default. Without ADDRESS it asks
 this machine's node, or else its manager. Exit code 0 if the server is ready, 7 if not, with the
 reasons, and 4 if it does not answer. For the whole cluster use 'gtstore health'.
+While all servers are ready, any one of them may stop.
 
   --wait TIME   asks again until the server is ready, for at most this long
 

@@ -3,6 +3,7 @@
 use super::ask::{ask_all, ask_status, ask_table};
 use super::driver::run;
 use super::keys::{json, respond};
+use super::problem::problem;
 use super::{Answered, Gateway, Next};
 use crate::limits::READY_MANAGER_WAIT_MS;
 use gtstore_admin::checkup::Checkup;
@@ -15,6 +16,7 @@ use gtstore_protocol::client::Target;
 use gtstore_protocol::http::{Method, Request, Response};
 use gtstore_protocol::types::Now;
 use gtstore_protocol::wire::client::ClusterStatus;
+use gtstore_protocol::wire::group::GroupView;
 
 /// `GET /v1/cluster/health`: what `gtstore health` says, with the state of each server.
 pub(super) fn health() -> Answered {
@@ -74,9 +76,25 @@ pub(super) fn alive() -> Answered {
     Ok(Next::Respond(ok()))
 }
 
-/// `GET /readyz`: whether this process should be sent requests, and if not, why.
+/// `GET /readyz`: whether this process should be sent requests and can cover for another's stop, and if not, why.
 pub(super) fn ready() -> Answered {
     ask_readiness(|_, verdict| Ok(Next::Respond(readiness(verdict))))
+}
+
+/// `GET /readyz/group`: whether this manager votes in its group, whatever the nodes do.
+pub(super) fn ready_in_group(gateway: &Gateway) -> Answered {
+    if gateway.options.holds_keys {
+        return Err(problem(404, "no_route", "only a manager has this probe; ask a node for /readyz"));
+    }
+    ask_group(|gateway, _, group| Ok(Next::Respond(readiness(gateway.readiness.judge_group(&group)))))
+}
+
+/// Asks the manager in this process for its view of its group. Without a reply it counts as having no group.
+fn ask_group(then: impl FnOnce(&mut Gateway, Now, GroupView) -> Answered + Send + 'static) -> Answered {
+    let question = survey::managers();
+    Next::ask(question.call(Target::Any), 0, move |gateway, now, outcome| {
+        then(gateway, now, question.read(outcome).unwrap_or_default())
+    })
 }
 
 /// Gathers the facts about this process, and continues with them and its readiness.
@@ -99,7 +117,8 @@ pub(super) fn ask_readiness(then: impl FnOnce(Facts, Verdict) -> Answered + Send
     })
 }
 
-/// Asks the node or manager in this process for its status, its cluster table and its report on itself.
+/// Asks the node or manager in this process for its status, its cluster table, and its report on itself or its
+/// view of its group.
 fn ask_facts(then: impl FnOnce(&mut Gateway, Now, Facts) -> Answered + Send + 'static) -> Answered {
     ask_status(|_, _, status| {
         let (table, report) = (survey::table(), survey::self_report());
@@ -107,7 +126,11 @@ fn ask_facts(then: impl FnOnce(&mut Gateway, Now, Facts) -> Answered + Send + 's
             let mut outcomes = outcomes.into_iter();
             let table = outcomes.next().and_then(|outcome| table.read(outcome).ok());
             let report = outcomes.next().and_then(|outcome| report.read(outcome).ok());
-            then(gateway, now, Facts { status, table, report, manager: None })
+            let facts = Facts { status, table, report, manager: None, group: None };
+            if gateway.options.holds_keys {
+                return then(gateway, now, facts);
+            }
+            ask_group(|gateway, now, group| then(gateway, now, Facts { group: Some(group), ..facts }))
         })
     })
 }

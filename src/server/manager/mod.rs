@@ -175,7 +175,8 @@ fn run(settings: &Settings, reloads: &Reloads<Settings>) -> Result<(), String> {
     };
     let hosts = Hosts::new(settings.http.names.clone());
     let web = Web::start(&settings.http, &mut net, (Settings::SERVER, addr), vec![addr.to_string()], hosts)?;
-    let ports = [addr].into_iter().chain(web.as_ref().map(|web| web.bound));
+    let http = web.as_ref().map(|web| web.bound);
+    let ports = [addr].into_iter().chain(http);
     let list_file = ListFile::new(&settings.data_dir, net.waker());
     let setup = Setup {
         author: random_id()? as u64,
@@ -208,7 +209,7 @@ fn run(settings: &Settings, reloads: &Reloads<Settings>) -> Result<(), String> {
         cluster => announce(&format_args!("{NAME}: cluster {cluster} listening on {addr}")),
     }
     server.history.addr = own_addr;
-    notify::started();
+    notify::started_when_voting(http.map(reached_at))?;
     server.set_list(group_member.access_list(), group_member.is_exposed());
     server.run(&mut Process { group_member, identity, peers: Peers::default() }, reloads, Vec::new())?;
     server.finish()

@@ -327,6 +327,7 @@ const ROUTES: &[(&str, &str, &str)] = &[
     ("GET", "/metrics", ""),
     ("GET", "/healthz", ""),
     ("GET", "/readyz", ""),
+    ("GET", "/readyz/group", ""),
     ("GET", "/", ""),
     ("GET", "/?key=KEY", ""),
     ("PUT", "/?key=KEY&val=x", ""),

@@ -10,6 +10,7 @@ mod transactions;
 
 use super::*;
 use crate::limits::HTTP_VALUE_BYTES_MAX;
+use gtstore_access::admin::{AccessReply, AccessRequest};
 use gtstore_protocol::http::{Decoder, Part, Response};
 use gtstore_protocol::limits::FIGURE_STEP_MS;
 use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Member, MemberState, Sector, Slot, Table};
@@ -22,6 +23,7 @@ use gtstore_protocol::wire::client::{
     ClientRequest, ClusterStatus, DataReply, DataRequest, DataResult, DumpEntry, Effect, Figures, NodeStatus,
     ProcessFigures, Provenance, Reason, Status, Version,
 };
+use gtstore_protocol::wire::group::{GroupView, ManagerView, State};
 use gtstore_protocol::wire::hello::Server;
 use gtstore_protocol::wire::relay::Served;
 use gtstore_protocol::wire::{SelfReport, Vitals, encode_table};
@@ -48,6 +50,8 @@ enum Node {
     HoldsOneBehindMany,
     /// The node is a follower in two-phase commit, and has a strong keyspace; see [`transactions::reply`].
     Follows,
+    /// The process is a sole manager in this state, and no node.
+    Manages(State),
 }
 
 fn dot(seq: u64) -> Dot {
@@ -108,6 +112,7 @@ impl Node {
             | Node::Refuses(_)
             | Node::Waits
             | Node::Follows
+            | Node::Manages(_)
             | Node::HoldsOneBehindMany => {
                 vec![row]
             }
@@ -167,6 +172,12 @@ impl Node {
     fn answer(self, request: &ClientRequest) -> ClientReply {
         match request {
             ClientRequest::CreateKeyspace { .. } => ClientReply::KeyspaceCreated(KeyspaceId(1)),
+            _ if let Node::Manages(state) = self
+                && *request == AccessRequest::Managers.message() =>
+            {
+                let own = ManagerView { addr: "m:1".to_owned(), id: DiskUuid(0), state, why: String::new() };
+                AccessReply::Managers(GroupView { managers: vec![own], ..GroupView::default() }).message()
+            }
             _ if let gtstore_protocol::wire::client::Request::EditKeyspace(id, edit) =
                 gtstore_protocol::wire::client::Request::at_manager(request) =>
             {
@@ -240,7 +251,7 @@ impl Bench {
     fn new(node: Node) -> Self {
         let gateway = Gateway::new(Options {
             program: "gtstore-storage",
-            holds_keys: true,
+            holds_keys: !matches!(node, Node::Manages(_)),
             seeds: vec!["m:1".to_owned()],
             hosts: Hosts::default(),
             origins: Origins::default(),
@@ -487,6 +498,10 @@ const CASES: &[Case] = &[
     ("get", "/readyz", "/readyz", "", ONE, 200),
     ("get", "/readyz", "/readyz?x", "", ONE, 400),
     ("get", "/readyz", "/readyz", "", Node::Waits, 503),
+    ("get", "/readyz/group", "/readyz/group", "", Node::Manages(State::Acting), 200),
+    ("get", "/readyz/group", "/readyz/group?x", "", Node::Manages(State::Acting), 400),
+    ("get", "/readyz/group", "/readyz/group", "", ONE, 404),
+    ("get", "/readyz/group", "/readyz/group", "", Node::Manages(State::Joining), 503),
     ("get", "/", "/", "", ONE, 200),
     ("get", "/", "/?key=k", "", ONE, 200),
     ("get", "/", "/?key=k", "", NONE, 500),
