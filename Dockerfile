@@ -7,10 +7,19 @@
 # Any image with Rust 1.95 or later, a C compiler, binutils and glibc 2.34 or later.
 ARG RUST_IMAGE=rust:1.95-bookworm
 
-FROM ${RUST_IMAGE} AS build
+FROM ${RUST_IMAGE} AS skeleton
 WORKDIR /source
 COPY . .
-RUN tools/package/image-root.sh /image
+RUN tools/package/skeleton.sh /skeleton
+
+FROM ${RUST_IMAGE} AS build
+WORKDIR /source
+# The dependencies, in a layer that is cached until a Cargo.toml or Cargo.lock changes.
+COPY --from=skeleton /skeleton .
+RUN cargo build --release --locked --features tools --bin gtstore --bin gtstore-social
+COPY . .
+# Cargo goes by the times of files, and the sources may be older than the skeleton's build.
+RUN find bench src tools -name '*.rs' -exec touch {} + && tools/package/image-root.sh /image
 
 FROM scratch
 COPY --from=build /image/system /

@@ -3,8 +3,8 @@
 #
 #   tools/package/image-root.sh OUT [PROGRAMS]
 #
-# PROGRAMS is a directory with gtstore and gtstore-social; without it they are built. The image also gets this machine's
-# /bin/sh, for set-up scripts, and the shared libraries that the three need.
+# PROGRAMS is a directory with gtstore, and perhaps the example gtstore-social; without it both are built. The image
+# also gets this machine's /bin/sh, for set-up scripts, and the shared libraries that the programs need.
 set -euo pipefail
 # shellcheck source=tools/package/common.sh
 . "$(dirname "$0")/common.sh"
@@ -14,12 +14,17 @@ need ldd strip
 printf '%s\n' 'glibc 2.34' "$(getconf GNU_LIBC_VERSION)" | sort -CV ||
   fail "this needs glibc 2.34 or later; use the Dockerfile: docker build -t gtstore ."
 
-programs=$(programs_in "${2-}" gtstore gtstore-social)
+wanted=(gtstore gtstore-social)
+if [ -n "${2-}" ] && [ -x "$2/gtstore" ] && [ ! -e "$2/gtstore-social" ]; then
+  echo "$2 has no gtstore-social, so the image lacks the example application, which only compose.yaml runs" >&2
+  wanted=(gtstore)
+fi
+programs=$(programs_in "${2-}" "${wanted[@]}")
 root=$1/system
 install -d "$1/data" "$root/etc"
-install_programs "$programs" "$root/usr/bin" gtstore gtstore-social
+install_programs "$programs" "$root/usr/bin" "${wanted[@]}"
 install -D /bin/sh "$root/bin/sh"
-ldd "$root/usr/bin/gtstore" "$root/usr/bin/gtstore-social" /bin/sh |
+ldd "${wanted[@]/#/$root/usr/bin/}" /bin/sh |
   sed -n 's|^\t\(.* => \)\{0,1\}\(/.*\) (0x.*|\2|p' | sort -u |
   while read -r library; do install -D "$library" "$root$library"; done
 

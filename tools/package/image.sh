@@ -3,8 +3,9 @@
 #
 #   tools/package/image.sh [PROGRAMS]
 #
-# PROGRAMS is a directory with gtstore and gtstore-social; without it they are built. The image is named
-# $GTSTORE_IMAGE, by default gtstore, as compose.yaml expects.
+# PROGRAMS is a directory with gtstore, such as target/optimized of tools/release.sh. The example gtstore-social is
+# taken too if it is there. Without PROGRAMS both are built. The image is named $GTSTORE_IMAGE, by default gtstore,
+# as compose.yaml expects.
 set -euo pipefail
 # shellcheck source=tools/package/common.sh
 . "$(dirname "$0")/common.sh"
