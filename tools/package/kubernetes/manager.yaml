@@ -32,13 +32,12 @@ spec:
   # As many as GTSTORE_MANAGER_MANAGERS names.
   replicas: 3
   podManagementPolicy: Parallel
-  # A restarted manager asks the others before it votes again. An update waits for that.
-  minReadySeconds: 10
   selector:
     matchLabels: {app.kubernetes.io/name: gtstore, app.kubernetes.io/component: manager}
   template:
     metadata:
       labels: {app.kubernetes.io/name: gtstore, app.kubernetes.io/component: manager}
+      annotations: {kubectl.kubernetes.io/default-container: manager}
     spec:
       automountServiceAccountToken: false
       # Otherwise each Service adds variables such as GTSTORE_MANAGER_PORT.
@@ -94,8 +93,8 @@ spec:
           ports:
             - {name: native, containerPort: 7400}
             - {name: https, containerPort: 8400}
-          # Not /readyz: the cluster serves only once its nodes have been invited.
-          readinessProbe: {httpGet: {path: /healthz, port: https}, periodSeconds: 2}
+          # It is ready once it votes. /readyz would also wait for the nodes, which the managers must first invite.
+          readinessProbe: {httpGet: {path: /readyz/group, port: https}, periodSeconds: 2, timeoutSeconds: 2}
           livenessProbe: {httpGet: {path: /healthz, port: https}, timeoutSeconds: 5, failureThreshold: 6}
           resources:
             requests: {cpu: 100m, memory: 256Mi}

@@ -60,7 +60,7 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
-      # Two nodes on one machine may hold two of a key's three copies.
+      # The copies of a key can be kept apart only if the nodes are on at least three machines.
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -78,8 +78,10 @@ spec:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: GTSTORE_NODE_HOST, value: "$(POD).gtstore-nodes.$(NAMESPACE).svc"}
+            # The copies of a key go to different machines.
+            - {name: GTSTORE_NODE_MACHINE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             # This puts the Service's names into the certificate.
-            - {name: GTSTORE_NODE_HTTP_HOST, value: "gtstore,gtstore.$(NAMESPACE).svc"}
+            - {name: GTSTORE_NODE_HTTP_HOST, value: "gtstore,gtstore.$(NAMESPACE),gtstore.$(NAMESPACE).svc,gtstore.$(NAMESPACE).svc.cluster.local"}
             - name: GTSTORE_NODE_MANAGER
               value: "gtstore-manager-0.gtstore-manager.$(NAMESPACE).svc,\
                 gtstore-manager-1.gtstore-manager.$(NAMESPACE).svc,\
@@ -93,9 +95,11 @@ spec:
           readinessProbe: {httpGet: {path: /readyz, port: https}, periodSeconds: 2, timeoutSeconds: 2}
           # It is answered while the node reads its log back, so no startup probe is needed.
           livenessProbe: {httpGet: {path: /healthz, port: https}, timeoutSeconds: 5, failureThreshold: 6}
+          # The Service still sends new connections for a moment after the pod's deletion, so SIGTERM is put off.
+          lifecycle: {preStop: {sleep: {seconds: 5}}}
           resources:
             requests: {cpu: 500m, memory: 2Gi}
-            # A quarter of the limit becomes the cache.
+            # The node keeps its keys, its cache and its clients' buffers within this limit.
             limits: {memory: 2Gi}
           securityContext:
             allowPrivilegeEscalation: false
@@ -105,7 +109,7 @@ spec:
             - {name: data, mountPath: /data}
             - {name: invitation, mountPath: /invitation, readOnly: true}
       volumes:
-        # The pods wait until this Secret exists.
+        # The pods wait until this Secret exists. A pod needs it again whenever its volume is empty.
         - name: invitation
           secret: {secretName: gtstore-invitation, defaultMode: 0440}
   volumeClaimTemplates:
